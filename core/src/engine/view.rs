@@ -94,6 +94,7 @@ impl<'e> ReplicaView<'e> {
 
 impl Engine {
     /// A view of the replica of a partition, if this engine holds one.
+    #[inline]
     pub fn view(&self, partition: PartitionId) -> Option<ReplicaView<'_>> {
         let replica = self.partitions.replica(partition)?;
         let raft = &replica.raft;

@@ -88,6 +88,8 @@ impl Line {
 pub(crate) struct Lines {
     /// By node number.
     lines: Vec<Line>,
+    /// The number of frames that wait to be sent, to all nodes together.
+    waiting: usize,
 }
 
 impl Lines {
@@ -112,7 +114,7 @@ impl Lines {
 
     /// Whether anything waits to be sent.
     pub(crate) fn is_busy(&self) -> bool {
-        self.lines.iter().any(|line| line.unsent > 0)
+        self.waiting > 0
     }
 
     /// Takes a message to send in pieces.
@@ -121,11 +123,13 @@ impl Lines {
         let mut frame = Vec::with_capacity(BESIDE + long_part(message));
         put(&mut frame, message);
         self.line(to).push(frame, matches!(message, Message::Forward(_)));
+        self.waiting += 1;
     }
 
     /// The same for a message that was encoded before.
     pub(crate) fn push_frame(&mut self, to: NodeId, frame: Vec<u8>) {
         self.line(to).push(frame, false);
+        self.waiting += 1;
     }
 
     /// Sends pieces of at most `piece` bytes to a node, until `room` bytes are used up. Returns the
@@ -159,6 +163,7 @@ impl Lines {
                 (line.number, line.sent) = (line.number + 1, 0);
             }
         }
+        self.waiting -= done.len();
         done
     }
 
@@ -179,6 +184,7 @@ impl Lines {
 
     /// Forgets all frames to and from a node, because their connection is gone.
     pub(crate) fn reset(&mut self, node: NodeId) {
+        self.waiting -= self.line(node).frames.len();
         let number = self.line(node).number + 1;
         *self.line(node) = Line { number, ..Line::default() };
     }

@@ -29,6 +29,7 @@ impl Store {
             let known = (self.changed | self.expiring) & 1 << at != 0;
             assert!(known || !expires, "all deadlines are known");
         }
+        assert_eq!(self.digest(), self.recompute_digest(), "the digest covers all tables");
         self.check_changes().expect("the remembered changes match the keys");
     }
 

@@ -111,6 +111,8 @@ pub struct Store {
     changed: u32,
     /// One bit for each other table with deadlines.
     expiring: u32,
+    /// One bit for each other table whose digest is not 0.
+    filled: u32,
     changes: Changes,
     events: Events,
     /// The table that [`Store::verify`] is reading.
@@ -145,6 +147,7 @@ impl Store {
             tables: vec![Table::new(Keyspace(0), most, layout)],
             changed: 0,
             expiring: 0,
+            filled: 0,
             changes: Changes::default(),
             events: Events::default(),
             verifying: 0,
@@ -294,6 +297,8 @@ impl Store {
             self.changed &= self.changed - 1;
             self.expiring &= !(1 << at);
             self.expiring |= u32::from(table.has_deadlines()) << at;
+            self.filled &= !(1 << at);
+            self.filled |= u32::from(table.digest() != 0) << at;
         }
     }
 
@@ -370,13 +375,8 @@ impl Store {
 
     /// The earliest deadline of any key or field.
     pub fn next_deadline(&self) -> Option<WallTime> {
-        let (mut left, mut first) = (self.changed | self.expiring, Deadline::NEVER);
-        while left != 0 {
-            let table = &self.tables[left.trailing_zeros() as usize];
-            first = table.first_deadline().map_or(first, |(deadline, _)| deadline.min(first));
-            left &= left - 1;
-        }
-        first.time()
+        let tables = self.tables_in(self.changed | self.expiring);
+        tables.filter_map(Table::first_deadline).min()?.0.time()
     }
 
     /// The earliest deadline of any key or field of a keyspace.
@@ -421,7 +421,7 @@ impl Store {
     /// Wrapping sum of a 128-bit hash of each entry: key, version, expiry and value. Each write
     /// updates it in O(1).
     pub fn digest(&self) -> u128 {
-        self.tables.iter().map(Table::digest).fold(0, u128::wrapping_add)
+        self.tables_in(self.changed | self.filled).map(Table::digest).fold(0, u128::wrapping_add)
     }
 
     /// The part of the digest that belongs to one keyspace.
@@ -461,6 +461,15 @@ impl Store {
         let Table { segment_entries, layout, .. } = self.tables[0];
         let missing = self.tables.len() as u8..=last.0;
         self.tables.extend(missing.map(|at| Table::new(Keyspace(at), segment_entries, layout)));
+    }
+
+    /// The tables whose bits are set. Most keyspaces are empty, so a turn does not visit all.
+    fn tables_in(&self, mut bits: u32) -> impl Iterator<Item = &Table> {
+        core::iter::from_fn(move || {
+            let table = self.tables.get(bits.trailing_zeros() as usize)?;
+            bits &= bits - 1;
+            Some(table)
+        })
     }
 
     /// The bits of all tables.

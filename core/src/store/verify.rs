@@ -9,7 +9,7 @@
 
 use alloc::vec::Vec;
 
-use crate::ids::Key;
+use crate::ids::{Key, Keyspace};
 use crate::store::Store;
 use crate::store::content::{Body, Parts};
 use crate::store::table::Table;
@@ -61,7 +61,7 @@ impl Store {
     /// Sets the digest that a loaded snapshot should have. Returns whether the keys match it.
     pub fn expect_digest(&mut self, digest: u128) -> bool {
         let excess = digest.wrapping_sub(self.digest());
-        let first = &mut self.tables[0];
+        let first = self.table_mut(Keyspace(0));
         first.digest = first.digest.wrapping_add(excess);
         first.verified.excess = excess;
         excess == 0
@@ -69,6 +69,7 @@ impl Store {
 
     /// Accepts the keys as they are, with the differences that the last round found.
     pub fn accept_keys(&mut self) {
+        self.changed = self.all_tables();
         for table in &mut self.tables {
             let excess = core::mem::take(&mut table.verified.excess);
             table.digest = table.digest.wrapping_sub(excess);

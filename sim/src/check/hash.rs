@@ -1,19 +1,13 @@
 //! A fast hash with a fixed definition. With it, checkers remember 8 bytes of each entry.
 
+use xxhash_rust::xxh3::xxh3_64;
+
 const LEFT: u64 = 0x9e37_79b9_7f4a_7c15;
 const RIGHT: u64 = 0xd6e8_feb8_6659_fd93;
 
 /// A 64-bit hash. It is never 0, which callers use for "unknown".
 pub fn of_bytes(bytes: &[u8]) -> u64 {
-    let mut state = fold(bytes.len() as u64 ^ LEFT, RIGHT);
-    let mut words = bytes.chunks_exact(8);
-    for word in words.by_ref() {
-        let word = u64::from_le_bytes(word.try_into().expect("chunks are 8 bytes long"));
-        state = fold(state ^ word, LEFT);
-    }
-    let mut last = [0; 8];
-    last[..words.remainder().len()].copy_from_slice(words.remainder());
-    fold(state ^ u64::from_le_bytes(last), RIGHT).max(1)
+    xxh3_64(bytes).max(1)
 }
 
 /// A 64-bit hash of a digest. It is never 0.

@@ -1,5 +1,6 @@
 //! Makes snapshots, for the disk here or for a follower.
 
+use alloc::boxed::Box;
 use alloc::vec::Vec;
 
 use super::{Making, stuck_after, unheard_after};
@@ -120,7 +121,7 @@ impl Replica {
         } else {
             self.send_chunk(&mut making, chunk, context);
         }
-        self.snapshot.making = Some(making);
+        self.snapshot.making = Some(Box::new(making));
     }
 
     fn make_chunk(&mut self, making: &mut Making, context: &mut Context<'_>, chunk: &mut Vec<u8>) {

@@ -4,6 +4,7 @@
 mod make;
 mod take;
 
+use alloc::boxed::Box;
 use alloc::collections::{BTreeMap, VecDeque};
 use alloc::vec::Vec;
 
@@ -16,7 +17,7 @@ use crate::time::{Instant, Span};
 /// The snapshots of a replica: one that it makes, and one that it takes in.
 #[derive(Debug, Default)]
 pub(crate) struct Snapshots {
-    making: Option<Making>,
+    making: Option<Box<Making>>,
     taking: Option<Taking>,
     /// Followers whose keys are wrong.
     repair: VecDeque<NodeId>,
