@@ -6,6 +6,8 @@
     reason = "virtual times and counts stay far below 2^52"
 )]
 
+mod memory;
+
 use std::io::{IsTerminal as _, Write as _};
 use std::ops::Range;
 use std::path::PathBuf;
@@ -20,10 +22,6 @@ use driftless_sim::run::{Outcome, run};
 use driftless_sim::swarm::{Summary, swarm, usage};
 use driftless_sim::{draw, planted, scenario};
 use indicatif::{ProgressBar, ProgressDrawTarget, ProgressStyle};
-
-/// A run allocates many small buffers: the system's allocator would take a tenth of the time.
-#[global_allocator]
-static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
 
 /// The most operations, in percent, for which the search for a linearization may run out of steps.
 const MOST_GIVEN_UP: f64 = 1.0;
@@ -136,6 +134,7 @@ fn fault_name(text: &str) -> Result<Fault, String> {
 }
 
 fn main() -> ExitCode {
+    memory::keep_freed();
     let arguments = Arguments::parse();
     let result = match arguments.command {
         Command::Run { seed, changes, bug, trace } => one(seed, &changes, bug.as_deref(), trace),

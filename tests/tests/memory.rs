@@ -1,10 +1,11 @@
-//! A client that does not read its answers uses bounded memory, and does not delay other clients.
+//! The memory of a node: it is bounded if clients do not read, and shrinks when keys are removed.
 
 use std::io::{BufReader, Read, Write};
 use std::net::TcpStream;
 use std::time::{Duration, Instant};
 
-use driftless_tests::cluster::Cluster;
+use driftless_tests::cluster::{Cluster, until};
+use driftless_tests::process::resident_bytes;
 use redis::{Commands, Connection};
 
 const VALUE: usize = 100_000;
@@ -23,6 +24,19 @@ fn greedy(cluster: &Cluster, at: usize) -> TcpStream {
     stream.set_read_timeout(Some(Duration::from_mins(1))).expect("a timeout can be set");
     stream.write_all(&b"GET large\r\n".repeat(COUNT)).expect("the socket has room for it");
     stream
+}
+
+#[test]
+fn the_memory_of_removed_keys_returns_to_the_system() {
+    let cluster = Cluster::start(1, &["--fsync", "never"]);
+    let (mut client, value) = (connect(&cluster, 0), "x".repeat(VALUE));
+    for key in 0..COUNT {
+        client.set::<_, _, ()>(key, &value).expect("SET works");
+    }
+    let resident = || resident_bytes(cluster.process(0));
+    let most = resident() - (COUNT * VALUE / 2) as u64;
+    client.flushall::<()>().expect("FLUSHALL works");
+    until("half of the memory has returned", || (resident() < most).then_some(()));
 }
 
 #[test]

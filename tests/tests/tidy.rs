@@ -319,10 +319,16 @@ fn the_core_has_no_standard_library() {
     assert!(root.code.contains("#![no_std]"), "the core cannot do I/O because it has no std");
 }
 
+/// These files set up the allocator, which is written in C.
+const UNSAFE: [&str; 2] = ["node/src/app/memory.rs", "sim/src/memory.rs"];
+
 #[test]
-fn no_crate_contains_unsafe_code() {
+fn only_the_allocator_needs_unsafe_code() {
     let mut wrong = Vec::new();
     for source in sources(&ALL) {
+        if UNSAFE.iter().any(|file| source.path.ends_with(file)) {
+            continue;
+        }
         let path = source.path.display().to_string();
         for (at, line) in source.code.lines().enumerate() {
             let says =

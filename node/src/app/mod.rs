@@ -16,6 +16,7 @@ mod demo;
 mod interactive;
 mod local;
 mod login;
+mod memory;
 mod output;
 mod overview;
 mod prompt;
@@ -166,7 +167,7 @@ fn serve(flags: Flags, check: bool, interactive: bool, accept_loss: bool) -> Res
     }
     log::start(settings.own.log, &settings.own.log_level)?;
     allow_files(settings.own.max_clients);
-    refuse_huge_pages();
+    memory::set_up()?;
     let claim = Claim::new(&settings);
     let runtime = tokio::runtime::Builder::new_current_thread()
         .enable_all()
@@ -188,15 +189,6 @@ fn refuse_beside_cluster(flags: &Flags) -> Result<(), NodeError> {
         cluster.display()
     );
     Err(NodeError::Setting { name: "data-dir", problem })
-}
-
-/// Keeps memory in small pages. The kernel clears a huge page at its first use, which may take
-/// milliseconds of a turn.
-fn refuse_huge_pages() {
-    #[cfg(target_os = "linux")]
-    if let Err(error) = rustix::thread::disable_transparent_huge_pages(true) {
-        tracing::debug!(%error, "the system may use huge pages");
-    }
 }
 
 /// Raises the limit of open files as far as the system allows. Each client is an open file.

@@ -1,0 +1,48 @@
+//! Keeps the system's work on memory out of the turns of engines.
+
+use driftless::NodeError;
+
+/// Keeps memory in small pages, and lets a thread of its own return freed memory to the system.
+///
+/// The kernel clears a huge page at its first use, which may take milliseconds of a turn. To take
+/// memory back costs it a millisecond for about 10 MB.
+pub(super) fn set_up() -> Result<(), NodeError> {
+    #[cfg(target_os = "linux")]
+    if let Err(error) = rustix::thread::disable_transparent_huge_pages(true) {
+        tracing::debug!(%error, "the system may use huge pages");
+    }
+    #[cfg(feature = "mimalloc")]
+    allocator::return_freed().map_err(NodeError::system("starting"))?;
+    Ok(())
+}
+
+#[cfg(feature = "mimalloc")]
+#[expect(unsafe_code, reason = "the allocator has no safe functions for its settings")]
+mod allocator {
+    use std::ffi::c_long;
+    use std::time::Duration;
+    use std::{io, thread};
+
+    use libmimalloc_sys::{mi_collect, mi_option_set, mi_option_t};
+
+    /// How long the allocator waits before it returns freed memory, in milliseconds.
+    const PURGE_DELAY: mi_option_t = 15;
+    /// Longer than the thread below ever pauses.
+    const HOUR: c_long = 3_600_000;
+    /// The pause of that thread. Buffers that are freed and needed again within it stay resident.
+    const PAUSE: Duration = Duration::from_millis(500);
+
+    /// Starts the thread that returns freed memory.
+    pub(super) fn return_freed() -> io::Result<()> {
+        // SAFETY: any number is valid, and no other thread runs yet.
+        unsafe { mi_option_set(PURGE_DELAY, HOUR) };
+        let collect = || {
+            loop {
+                thread::sleep(PAUSE);
+                // SAFETY: all threads may call it at any time.
+                unsafe { mi_collect(true) };
+            }
+        };
+        thread::Builder::new().name("memory".into()).spawn(collect).map(drop)
+    }
+}
