@@ -12,7 +12,9 @@ use driftless_core::engine::{Counts, Kind};
 use driftless_core::ids::KEYSPACES;
 use driftless_core::latency::Histogram;
 use driftless_core::placement::Placement;
-use driftless_core::{Engine, EngineId, Keyspace, Liveness, NodeId, PartitionId, Role, Span};
+use driftless_core::{
+    Engine, EngineId, Keyspace, Liveness, NodeId, PartitionId, Role, Span, store,
+};
 use tokio::sync::watch;
 
 use crate::clock;
@@ -102,6 +104,8 @@ pub struct ReplicaFacts {
     pub last: u64,
     /// Its keys.
     pub keys: u64,
+    /// Its keys, by [`store::Kind`].
+    pub keys_by_type: [u64; store::Kind::ALL.len()],
     /// Keys with a deadline.
     pub expiring: u64,
     /// Bytes of keys, values and tables.
@@ -346,6 +350,7 @@ fn facts_of(engine: &Engine, partition: PartitionId) -> PartitionFacts {
         applied: view.applied.0,
         last: view.last.0,
         keys: keyspaces().map(|keyspace| view.store().len(keyspace)).sum(),
+        keys_by_type: store::Kind::ALL.map(|kind| view.store().len_of(kind)),
         expiring: keyspaces().map(|keyspace| view.store().len_expiring(keyspace)).sum(),
         memory: view.store().memory() as u64,
         damaged: view.damaged,

@@ -8,7 +8,7 @@ use crate::store::deadline::Deadline;
 use crate::store::segment::Segment;
 use crate::store::slots::prefix;
 use crate::store::table::Table;
-use crate::store::{Content, Store, Version};
+use crate::store::{Content, Kind, Store, Version};
 
 impl Store {
     /// The digest, recomputed from all entries.
@@ -125,7 +125,7 @@ fn check_directory(table: &Table) {
 
 fn check_entries(table: &Table) {
     let mut deadlines = [BTreeSet::new(), BTreeSet::new()];
-    let (mut len, mut expiring) = (0, 0);
+    let (mut by_kind, mut expiring) = ([0; Kind::ALL.len()], 0);
     for segment in &table.directory.segments {
         segment.check();
         for slot in segment.slots().iter() {
@@ -138,7 +138,7 @@ fn check_entries(table: &Table) {
             );
             let found = segment.find(hash, entry.key);
             assert_eq!(found, Some(slot), "a key exists twice or cannot be found");
-            len += 1;
+            by_kind[entry.content.kind() as usize] += 1;
             expiring += u64::from(entry.deadline != Deadline::NEVER);
             for (deadlines, deadline) in deadlines.iter_mut().zip(entry.deadlines()) {
                 if deadline != Deadline::NEVER {
@@ -147,7 +147,8 @@ fn check_entries(table: &Table) {
             }
         }
     }
-    assert_eq!(table.len, len, "the number of keys is wrong");
+    assert_eq!(table.len_by_kind, by_kind, "the number of keys of a type is wrong");
+    assert_eq!(table.len, by_kind.iter().sum::<u64>(), "the number of keys is wrong");
     assert_eq!(table.len_expiring, expiring, "the number of keys with a deadline is wrong");
     assert_eq!(table.deadlines, deadlines, "the ordered deadlines differ from the entries");
 }

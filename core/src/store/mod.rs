@@ -41,7 +41,7 @@ pub use text::{Blocks, Text};
 use xxhash_rust::xxh3::xxh3_64_with_seed;
 
 use crate::config::Limits;
-use crate::ids::{Key, Keyspace};
+use crate::ids::{KEYSPACES, Key, Keyspace};
 use crate::store::deadline::Deadline;
 use crate::store::events::Events;
 use crate::store::segment::Entry;
@@ -350,6 +350,12 @@ impl Store {
     /// Keys of a keyspace, including expired ones that are not removed yet.
     pub fn len(&self, keyspace: Keyspace) -> u64 {
         self.table(keyspace).map_or(0, |table| table.len)
+    }
+
+    /// Keys of one type, in all keyspaces that clients can select.
+    pub fn len_of(&self, kind: Kind) -> u64 {
+        let tables = self.tables.iter().take(KEYSPACES.into());
+        tables.map(|table| table.len_by_kind[kind as usize]).sum()
     }
 
     /// Whether all keyspaces are empty.

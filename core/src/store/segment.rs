@@ -90,6 +90,10 @@ impl Segment {
         self.is_large(offset).then(|| &self.large.get(self.large_index(offset)).value)
     }
 
+    pub(super) fn kind(&self, offset: usize) -> Kind {
+        self.large_body(offset).map_or(self.header(offset).kind, |body| body.content().kind())
+    }
+
     pub(super) fn version(&self, offset: usize) -> Version {
         self.header(offset).version
     }

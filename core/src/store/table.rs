@@ -125,6 +125,7 @@ pub(super) struct Table {
     pub(super) snapshot: Option<KeyspaceSnapshot>,
     pub(super) len: u64,
     pub(super) len_expiring: u64,
+    pub(super) len_by_kind: [u64; Kind::ALL.len()],
     /// The sum of the hashes of all entries but [`Table::unhashed`].
     pub(super) digest: u128,
     /// The large value that has changed last. Commands of one turn often change the same one, so
@@ -152,6 +153,7 @@ impl Table {
             snapshot: None,
             len: 0,
             len_expiring: 0,
+            len_by_kind: [0; _],
             digest: 0,
             unhashed: None,
             verified: Verified::default(),
@@ -173,6 +175,9 @@ impl Table {
     pub(super) fn set(&mut self, entry: Entry<'_>) {
         match self.find(entry.key) {
             Ok(place) => {
+                let old = self.directory.segments[place.at].kind(place.slot.offset);
+                self.len_by_kind[old as usize] -= 1;
+                self.len_by_kind[entry.content.kind() as usize] += 1;
                 self.change(place, |segment, slot, waste| segment.overwrite(slot, entry, waste));
             }
             Err(hash) => self.insert(hash, entry),
@@ -190,6 +195,7 @@ impl Table {
         self.segment_bytes = self.segment_bytes - before + segment.memory();
         self.change_digest(hash, entry_hash);
         self.len += 1;
+        self.len_by_kind[entry.content.kind() as usize] += 1;
         self.change_deadlines(hash, [Deadline::NEVER; 2], entry.deadlines());
     }
 
@@ -333,6 +339,7 @@ impl Table {
         }
         self.len = 0;
         self.len_expiring = 0;
+        self.len_by_kind = [0; _];
         self.digest = 0;
         self.unhashed = None;
         self.reset_verifying();
@@ -418,6 +425,7 @@ impl Table {
         let before = segment.memory();
         let deadlines = segment.deadlines(slot.offset);
         let entry_hash = segment.entry_hash(slot.offset, &self.hasher);
+        self.len_by_kind[segment.kind(slot.offset) as usize] -= 1;
         segment.remove(slot, &mut self.waste);
         self.segment_bytes = self.segment_bytes - before + segment.memory();
         self.len -= 1;

@@ -11,7 +11,7 @@ use driftless_core::command::CommandId;
 use driftless_core::engine::Kind;
 use driftless_core::latency::Histogram;
 use driftless_core::placement::SLOTS;
-use driftless_core::{Liveness, NodeId, PartitionId};
+use driftless_core::{Liveness, NodeId, PartitionId, store};
 use serde_json::{Map, Value, json};
 
 use super::{Authenticated, key};
@@ -204,6 +204,9 @@ pub(super) fn own_stats(context: &Context) -> Value {
     for (node, entries) in engines.iter().flat_map(|engine| &engine.behind) {
         *behind.entry(name(*node)).or_default() += entries;
     }
+    let by_type = store::Kind::ALL.map(|kind| {
+        (kind.name(), led().map(|replica| replica.keys_by_type[kind as usize]).sum::<u64>())
+    });
     json!({
         "node_id": name(context.node),
         "version": driftless_core::VERSION,
@@ -217,6 +220,7 @@ pub(super) fn own_stats(context: &Context) -> Value {
         "expired": sum(|engine| engine.counts.expired),
         "clients": engines.iter().map(|engine| engine.clients).sum::<usize>(),
         "keys": led().map(|replica| replica.keys).sum::<u64>(),
+        "keys_by_type": Value::from_iter(by_type),
         "keys_with_ttl": led().map(|replica| replica.expiring).sum::<u64>(),
         "keys_held": replicas().map(|replica| replica.keys).sum::<u64>(),
         "memory_bytes": replicas().map(|replica| replica.memory).sum::<u64>(),
@@ -290,6 +294,7 @@ mod tests {
                 applied: 0,
                 last: 1,
                 keys: 0,
+                keys_by_type: [0; _],
                 expiring: 0,
                 memory: 0,
                 damaged: false,

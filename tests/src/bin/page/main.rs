@@ -56,7 +56,8 @@ fn empty_then_healthy_then_broken(browser: &Browser, pictures: &Path) {
 
     state("healthy");
     fill(&cluster);
-    until("all keys are counted", || (browser.text("[data-number=keys] b") == "40").then_some(()));
+    until("all keys are counted", || (browser.text("[data-number=keys] b") == "41").then_some(()));
+    browser.until_text("#types", |text| text == "string: 40 · hash: 1");
     assert_eq!(count(browser, "#ring path"), 16, "an arc for each partition");
     let nodes = browser.text("#nodes");
     assert_eq!(nodes.matches("alive").count(), 3, "a row for each node: {nodes}");
@@ -109,15 +110,19 @@ fn empty_then_healthy_then_broken(browser: &Browser, pictures: &Path) {
     browser.until_text("#state", |text| text == "healthy");
 }
 
-/// Writes keys, a quarter of them with a time to live.
+/// Writes a hash and strings, a quarter of them with a time to live.
 fn fill(cluster: &Cluster) {
+    let post = |path, body: &str| {
+        let kind = [("content-type", "application/json")];
+        let send = || request(cluster.http_address(0), "POST", path, &kind, body.as_bytes());
+        until("it is written", || (send().status == 200).then_some(()));
+    };
+    post("/command", r#"["HSET", "cart", "apples", 3]"#);
     for number in 0..40 {
         let ends = if number % 4 == 0 { ",\"ttl\":3600" } else { "" };
         let body =
             format!("{{\"key\":\"user:{number:02}\",\"value\":{{\"number\":{number}}}{ends}}}");
-        let kind = [("content-type", "application/json")];
-        let put = || request(cluster.http_address(0), "POST", "/put", &kind, body.as_bytes());
-        until("it is put", || (put().status == 200).then_some(()));
+        post("/put", &body);
     }
 }
 
