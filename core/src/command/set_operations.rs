@@ -98,10 +98,15 @@ fn intersection(sets: Vec<Option<Items<'_>>>) -> Vec<&[u8]> {
 }
 
 fn union(sets: Vec<Option<Items<'_>>>) -> Vec<&[u8]> {
-    let mut members: Vec<_> = sets.into_iter().flatten().flat_map(Items::iter).collect();
+    let mut members = concatenation(sets);
     members.sort_unstable();
     members.dedup();
     members
+}
+
+/// The members of one set after those of the other, with repeats.
+fn concatenation(sets: Vec<Option<Items<'_>>>) -> Vec<&[u8]> {
+    sets.into_iter().flatten().flat_map(Items::iter).collect()
 }
 
 /// The members that all sets have. Looks for those of the smallest set in the others.
@@ -153,7 +158,8 @@ fn sinterstore<'a>(args: &Args<'a>, apply: Apply<'_>, reply: &mut Reply<'_>) -> 
 
 /// SUNIONSTORE destination key [key ...].
 fn sunionstore<'a>(args: &Args<'a>, apply: Apply<'_>, reply: &mut Reply<'_>) -> Done<'a> {
-    store(union, args, apply, reply)
+    // The new set drops repeats, and is filled fastest in the order that sets have already.
+    store(concatenation, args, apply, reply)
 }
 
 /// The destination may be one of the sets, so it changes only once the result is complete.

@@ -16,6 +16,11 @@ const START_BITS: u32 = 16;
 /// shrinks by little then keeps its memory.
 pub(super) const SPARE: usize = 64;
 
+/// Bytes that a processor loads from memory at once.
+const CACHE_LINE: usize = 64;
+/// Cache lines around the expected place of an item. Most items of usual sizes lie within them.
+const PREFETCHED: usize = 7;
+
 /// What a leaf notes about each item: where it starts, and its sort key if the tree has keys.
 pub(in crate::store) trait Slot: Copy + Debug {
     /// The slot of an item.
@@ -192,6 +197,15 @@ impl<S: Slot> Leaf<S> {
     pub(super) fn item_mut(&mut self, at: usize) -> &mut [u8] {
         let range = self.range(at..at + 1);
         &mut self.bytes[range]
+    }
+
+    /// Loads the bytes around an offset into the processor's cache. A search then waits for its
+    /// slot and its item at the same time, instead of one after the other.
+    pub(super) fn prefetch(&self, offset: usize) {
+        let Some(last) = self.bytes.len().checked_sub(1) else { return };
+        let first = offset.saturating_sub(PREFETCHED / 2 * CACHE_LINE);
+        let lines = (0..PREFETCHED).map(|line| self.bytes[last.min(first + line * CACHE_LINE)]);
+        core::hint::black_box(lines.fold(0, u8::wrapping_add));
     }
 
     /// Where the bytes of some items are.

@@ -79,6 +79,9 @@ impl<S: Sorted> Leaf<S> {
         keys: &Range<u64>,
         compare: &mut impl FnMut(&[u8]) -> Ordering,
     ) -> (usize, bool) {
+        if S::EVEN {
+            self.prefetch(expected(key, keys, self.bytes()));
+        }
         let mut exists = false;
         let at = partition_keys::<S>(
             self.len(),
@@ -105,42 +108,37 @@ fn partition_keys<S: Sorted>(
     key_at: impl Fn(usize) -> u64,
     mut before: impl FnMut(usize) -> bool,
 ) -> usize {
-    if !S::EVEN || len == 0 {
+    if !S::EVEN {
         return partition(0..len, |at| match key_at(at).cmp(&key) {
             Ordering::Less => true,
             Ordering::Equal => before(at),
             Ordering::Greater => false,
         });
     }
-    let (below, all) = (key.saturating_sub(keys.start), keys.end.saturating_sub(keys.start));
-    let expected = (below * len as u64 / all.max(1)) as usize;
-    let mut at = partition_near(expected.min(len - 1), len, |at| key_at(at) < key);
+    let mut at = partition_near(expected(key, keys, len), len, |at| key_at(at) < key);
     while at < len && key_at(at) == key && before(at) {
         at += 1;
     }
     at
 }
 
-/// The first of `len` places that is not `before`. Those that are come first. The nearer the guess
-/// is, the fewer places are looked at.
-fn partition_near(guess: usize, len: usize, mut before: impl FnMut(usize) -> bool) -> usize {
-    let (mut range, mut step) = (0..len, 2);
-    if before(guess) {
-        range.start = guess + 1;
-        while range.start + step < len && before(range.start + step) {
-            range.start += step + 1;
-            step *= 2;
-        }
-        range.end = len.min(range.start + step);
-    } else {
-        range.end = guess;
-        while range.end > step && !before(range.end - step) {
-            range.end -= step;
-            step *= 2;
-        }
-        range.start = range.end.saturating_sub(step);
+/// Where a key is expected among `len` places, if `keys` are spread evenly over them.
+fn expected(key: u64, keys: &Range<u64>, len: usize) -> usize {
+    let (below, all) = (key.saturating_sub(keys.start), keys.end.saturating_sub(keys.start));
+    (below * len as u64 / all.max(1)) as usize
+}
+
+/// The first of `len` places that is not `before`. Those that are come first. The places near the
+/// guess are counted, which needs no branch that a processor could mispredict.
+fn partition_near(guess: usize, len: usize, before: impl Fn(usize) -> bool) -> usize {
+    const NEAR: usize = 12;
+    let start = guess.saturating_sub(NEAR / 2).min(len.saturating_sub(NEAR));
+    let end = len.min(start + NEAR);
+    match start + (start..end).filter(|&at| before(at)).count() {
+        at if at == start => partition(0..start, before),
+        at if at == end => partition(end..len, before),
+        at => at,
     }
-    partition(range, before)
 }
 
 /// The first number in a range that is not `before`. Those that are come first.
