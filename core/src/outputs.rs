@@ -191,10 +191,11 @@ impl Buffers {
         self.buffers.get(id as usize).map_or(0, Vec::len)
     }
 
-    /// Takes the bytes of one buffer out.
+    /// Takes the bytes of one buffer out. An empty buffer keeps its memory.
     pub(crate) fn take(&mut self, id: u32) -> Vec<u8> {
         self.filled.retain(|&filled| filled != id);
-        self.buffers.get_mut(id as usize).map(core::mem::take).unwrap_or_default()
+        let filled = self.buffers.get_mut(id as usize).filter(|buffer| !buffer.is_empty());
+        filled.map(core::mem::take).unwrap_or_default()
     }
 
     /// Visits each buffer that has bytes, in the order they were first written to. The visitor may

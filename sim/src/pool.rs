@@ -5,6 +5,9 @@ const KEEP: usize = 4096;
 /// Larger buffers are freed, so that one snapshot does not occupy memory for ever.
 const LARGEST: usize = 1 << 20;
 
+/// Initial capacity of a buffer: most messages fit without growing.
+const USUAL: usize = 256;
+
 /// Idle byte buffers.
 #[derive(Debug, Default)]
 pub struct Pool {
@@ -15,7 +18,7 @@ impl Pool {
     /// An empty buffer.
     #[inline]
     pub fn take(&mut self) -> Vec<u8> {
-        self.idle.pop().unwrap_or_default()
+        self.idle.pop().unwrap_or_else(|| Vec::with_capacity(USUAL))
     }
 
     /// A buffer that holds a copy of `bytes`.

@@ -1,5 +1,6 @@
 //! Elections: pre-votes, votes and the conditions for both.
 
+use alloc::boxed::Box;
 use alloc::vec::Vec;
 
 use crate::config::{Bug, EngineConfig, planted};
@@ -312,7 +313,7 @@ impl Raft {
         } else {
             self.foreign_at.plus(self.longest_lease(context.config))
         };
-        self.leading = Some(Leading::new(self, hold_until, context.now));
+        self.leading = Some(Box::new(Leading::new(self, hold_until, context.now)));
         self.electing.votes.clear();
         context.events.push(Event::Leading { partition: self.partition, term: self.term });
     }

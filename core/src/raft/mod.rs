@@ -17,6 +17,7 @@ mod resend;
 #[cfg(test)]
 mod tests;
 
+use alloc::boxed::Box;
 use alloc::vec::Vec;
 
 use crate::config::{EngineConfig, planted};
@@ -108,7 +109,7 @@ pub(crate) struct Raft {
     following: follow::Following,
     bootstrap: bootstrap::Bootstrap,
     electing: election::Electing,
-    leading: Option<Leading>,
+    leading: Option<Box<Leading>>,
 }
 
 /// The state that recovery has read from the disk.
@@ -198,7 +199,7 @@ impl Raft {
     }
 
     pub(crate) fn leading(&self) -> Option<&Leading> {
-        self.leading.as_ref()
+        self.leading.as_deref()
     }
 
     /// A record of the write-ahead log is on disk. It held the entry at `index`; those before are

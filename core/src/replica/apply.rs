@@ -43,7 +43,7 @@ impl Replica {
                     self.before = (self.applied, self.applied_stamp);
                 }
                 if matches!(kind, Kind::Batch | Kind::Part | Kind::Rest) {
-                    self.parts.extend_from_slice(body);
+                    add_operations(&mut self.parts, kind, body);
                 }
                 if matches!(kind, Kind::Part | Kind::Rest) {
                     let copied = command::items_for(body.len());
@@ -301,7 +301,19 @@ impl Replica {
     }
 }
 
+/// Appends the operations of an entry to those of the parts before it.
+fn add_operations(parts: &mut Vec<u8>, kind: Kind, body: &[u8]) {
+    let needed = parts.len() + body.len();
+    if kind == Kind::Part && needed > parts.capacity() {
+        parts.reserve_exact(PARTS_GROWTH * needed - parts.len());
+    }
+    parts.extend_from_slice(body);
+}
+
 /// Bytes that the buffer for operations may keep.
 const PARTS_KEPT: usize = 64 << 10;
+/// The factor by which it grows for a large batch. Each step copies it, and unused room costs only
+/// addresses.
+const PARTS_GROWTH: usize = 8;
 
 const READABLE: &str = "entries are read before they enter the log";

@@ -262,11 +262,15 @@ fn take_head(
     let kind = reader.u8()?;
     reader.u8()?;
     let head = reader.u16()?;
+    let whole = padded(HEAD + length as usize);
+    // Most holes consist of zeros, which are no kind.
+    if kind == 0 || whole > bytes.len() {
+        return Ok(None);
+    }
     // The checksum of the head is cheap, so that a scan for records does not hash megabytes at each
     // step.
     let seed = seed(position, length, chained);
-    let whole = padded(HEAD + length as usize);
-    if head != head_checksum(seed, bytes) || whole > bytes.len() {
+    if head != head_checksum(seed, bytes) {
         return Ok(None);
     }
     let covered = if kind == KIND_GAP { HEAD } else { whole };

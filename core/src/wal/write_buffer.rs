@@ -66,6 +66,10 @@ impl WriteBuffer {
         }
         let Part { bytes, gaps } = &mut self.last;
         let before = bytes.len();
+        if before > self.part_bytes / 8 {
+            // The part is likely to be filled, and is copied now while it is short.
+            bytes.reserve_exact(2 * self.part_bytes - before);
+        }
         let crc = put(bytes, position, chain, record, chained);
         self.length += (bytes.len() - before) as u64;
         if let Record::Gap(length) = *record {

@@ -7,6 +7,7 @@ use super::observe::{Moment, Observed, ReplicaState};
 use super::term_start_kept::TermStart;
 use super::terms::Terms;
 use super::{Violation, hash};
+use crate::network::MOST_NODES;
 
 /// The violations found, up to a limit: a broken run violates many invariants.
 #[derive(Debug, Default)]
@@ -48,6 +49,7 @@ impl Violations {
     }
 
     /// Records a violation. `what` is called only if it is kept.
+    #[cold]
     pub fn report(&mut self, checker: &'static str, what: impl FnOnce() -> String) {
         if self.list.len() < Self::MOST && (!self.may_lose_writes || KEPT.contains(&checker)) {
             self.list.push(Violation { checker, at: self.at, what: what() });
@@ -163,6 +165,8 @@ pub struct Partition {
     pub id: PartitionId,
     /// Its replicas, in the order of placement.
     pub replicas: Vec<Replica>,
+    /// By node: its position among the replicas.
+    places: [Option<u8>; MOST_NODES + 1],
     /// Committed entries, from index 1 on.
     pub committed: Vec<Committed>,
     /// First index and term of each range of committed entries. The term is that of the first
@@ -184,6 +188,9 @@ impl Partition {
         Self {
             id,
             replicas,
+            places: std::array::from_fn(|node| {
+                members.iter().position(|member| member.0 as usize == node).map(|at| at as u8)
+            }),
             committed: Vec::new(),
             committed_in: Vec::new(),
             term_start: TermStart::default(),
@@ -219,7 +226,7 @@ impl Partition {
 
     /// The position of a node among the replicas.
     pub fn place(&self, node: NodeId) -> Option<usize> {
-        self.replicas.iter().position(|replica| replica.node == node)
+        self.places.get(node.0 as usize)?.map(usize::from)
     }
 
     /// The last index that every leader of a term after `term` must hold.

@@ -4,8 +4,6 @@
 //!
 //! Finds: `UsersGuessed`.
 
-use std::collections::BTreeMap;
-
 use driftless_core::{EngineId, Index, NodeId};
 
 use super::cluster_view::Violations;
@@ -17,15 +15,15 @@ pub const NAME: &str = "UsersKnown";
 #[derive(Debug, Default)]
 pub struct UsersKnown {
     /// By log index of the partition that stores the users, their digest, as seen on some replica.
-    digests: BTreeMap<Index, u128>,
-    /// By engine, the earliest index whose users it may apply.
-    least: BTreeMap<(NodeId, EngineId), Index>,
+    digests: Vec<Option<u128>>,
+    /// By node and engine, the earliest index whose users it may apply.
+    least: Vec<Vec<Index>>,
 }
 
 impl UsersKnown {
     /// An engine has started. `commit`: the commit index at that time.
     pub fn started(&mut self, node: NodeId, engine: EngineId, commit: Index) {
-        self.least.insert((node, engine), commit);
+        *self.least(node, engine) = commit;
     }
 
     /// A replica has applied the log up to an index, and holds the users with this digest.
@@ -34,7 +32,7 @@ impl UsersKnown {
         if digest == 0 && self.digests.is_empty() {
             return;
         }
-        let known = *self.digests.entry(place).or_insert(digest);
+        let known = *or_default(&mut self.digests, place.0 as usize).get_or_insert(digest);
         if known != digest {
             found.report(NAME, || {
                 format!("node {} has different users from others at {}", node.0, place.0)
@@ -51,7 +49,7 @@ impl UsersKnown {
         digest: u128,
         found: &mut Violations,
     ) {
-        let least = self.least.entry((node, engine)).or_default();
+        let least = self.least(node, engine);
         if place < *least {
             let least = *least;
             found.report(NAME, || {
@@ -62,7 +60,8 @@ impl UsersKnown {
             });
         }
         *least = place.max(*least);
-        if self.digests.get(&place).is_some_and(|known| *known != digest) {
+        let known = self.digests.get(place.0 as usize).copied().flatten();
+        if known.is_some_and(|known| known != digest) {
             found.report(NAME, || {
                 format!(
                     "node {}, engine {} applies users that differ from those at {}",
@@ -71,6 +70,18 @@ impl UsersKnown {
             });
         }
     }
+
+    fn least(&mut self, node: NodeId, engine: EngineId) -> &mut Index {
+        or_default(or_default(&mut self.least, node.0 as usize), engine.0.into())
+    }
+}
+
+/// An element of a vector, which grows if it is too short.
+fn or_default<T: Default>(all: &mut Vec<T>, at: usize) -> &mut T {
+    if at >= all.len() {
+        all.resize_with(at + 1, T::default);
+    }
+    &mut all[at]
 }
 
 #[cfg(test)]

@@ -243,7 +243,7 @@ impl World {
             return self.worker_acts(client);
         }
         let now = self.now;
-        let unserved = self.not_served(&self.clients[client]);
+        let unserved = self.settling.then(|| self.not_served(&self.clients[client])).flatten();
         let state = &mut self.clients[client];
         state.done |= self.settling && unserved.is_none();
         if state.done && state.pending.is_empty() {
@@ -260,7 +260,7 @@ impl World {
             || self.settling && self.stop_watching(client)
         {
             pause = RECONNECT_AFTER;
-        } else if let Some(partition) = unserved.filter(|_| self.settling) {
+        } else if let Some(partition) = unserved {
             let key = self.key_of(partition);
             self.ask_one(client, Kind::Get, &key, false, 0);
         } else {

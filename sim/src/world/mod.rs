@@ -357,6 +357,7 @@ impl World {
     }
 
     /// Reports a violation that the simulation itself found.
+    #[cold]
     fn report_violation(&mut self, checker: &'static str, what: String) {
         let at = Moment(self.now);
         self.own_violation.get_or_insert(Violation { checker, at, what });

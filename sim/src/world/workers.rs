@@ -121,9 +121,10 @@ impl World {
         if renames {
             self.send_unrecorded(pusher, &[b"RENAME", list, last], OnAnswer::Nothing);
         }
-        self.run_until(self.now + 2 * SECOND);
-        let forgotten = waiting.into_iter().find(|client| self.waits_until_end(*client));
-        if let Some(client) = forgotten.filter(|_| self.violation().is_none()) {
+        let forgotten =
+            |world: &Self| waiting.iter().find(|client| world.waits_until_end(**client));
+        self.run_while(self.now + 2 * SECOND, |world| forgotten(world).is_none());
+        if let Some(client) = forgotten(self).filter(|_| self.violation().is_none()) {
             let what =
                 format!("client {client} waits for an element, and its leader has forgotten");
             self.report_violation(liveness::LIVENESS, what);
@@ -163,12 +164,12 @@ impl World {
             &[b"DEL", LISTS[0].as_bytes(), LISTS[1].as_bytes()],
             OnAnswer::Nothing,
         );
-        self.run_until(self.now + SECOND);
+        self.run_while(self.now + SECOND, |world| !world.waits(other));
         self.send_unrecorded(worker, &[b"BLPOP", LISTS[0].as_bytes(), b"0"], OnAnswer::Nothing);
         self.run_until(self.now + SECOND / 10);
         self.send_unrecorded(other, &[b"RPUSH", LISTS[0].as_bytes(), b"x"], OnAnswer::Nothing);
-        self.run_until(self.now + 2 * SECOND);
-        if self.waits(worker) && self.violation().is_none() {
+        let served = self.run_while(self.now + 2 * SECOND, |world| !world.waits(worker));
+        if !served && self.violation().is_none() {
             let what = "a client waits for an element that is there".to_string();
             self.report_violation(liveness::LIVENESS, what);
         }
