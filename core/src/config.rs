@@ -184,7 +184,7 @@ pub struct Limits {
     /// A collection of at most this many bytes is stored in one piece, a larger one in pages. All
     /// nodes must have the same limit.
     pub packed_bytes: usize,
-    /// Bytes of a page of a list. Other collections have larger pages.
+    /// Bytes of a page of a collection. Sorted sets have larger pages.
     pub page_bytes: usize,
     /// Pages of removed values that a partition frees in a turn: less than a tenth of a
     /// millisecond.
@@ -212,7 +212,7 @@ impl Default for Limits {
             wal_bytes: 64 << 20,
             volume_bytes: u64::MAX,
             entry_bytes: 256 << 10,
-            chunk_bytes: 256 << 10,
+            chunk_bytes: 128 << 10,
             snapshot_bytes: 1 << 20,
             client_pending: 4096,
             client_reads: 128,
@@ -229,7 +229,7 @@ impl Default for Limits {
             page_bytes: 4096,
             freed_pages: 512,
             steps: 20_000,
-            write_steps: 500,
+            write_steps: 256,
             changes_bytes: 32 << 20,
         }
     }
@@ -516,6 +516,8 @@ pub enum Bug {
     PutOffWriteSkipped,
     /// A node without a replica asks nodes that do not hear it.
     DeafNodeAsked,
+    /// A node without a replica asks again at once if a refusal names an unreachable leader.
+    UnreachableLeaderFollowed,
     /// A node refuses the commands of another one while its own long commands wait for that node.
     CommandsClog,
     /// The users are read while only a part of an entry is applied.
@@ -537,7 +539,11 @@ impl Bug {
     #[inline]
     #[must_use]
     pub fn active(self, chosen: Self) -> bool {
-        cfg!(feature = "planted") && self as u8 == chosen as u8
+        let active = cfg!(feature = "planted") && self as u8 == chosen as u8;
+        if active {
+            core::hint::cold_path();
+        }
+        active
     }
 }
 

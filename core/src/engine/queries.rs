@@ -63,7 +63,7 @@ impl Partitions {
         let leader = leader.map(|leader| (leader, term));
         // A replica here learns of new leaders by itself.
         let partition = self.get_mut(id).filter(|partition| partition.replica.is_none());
-        if partition.is_some_and(|partition| partition.outbox.redirect(from, leader)) {
+        if partition.is_some_and(|partition| partition.outbox.redirect(from, leader, context)) {
             self.ask(&Query { partition: id, engine, life, question }, context);
             // The other engines of this node learn of the leader.
             self.touch(id);

@@ -47,9 +47,10 @@ impl Store {
     /// Verifies about `budget` bytes of keys, and subtracts the bytes from `budget`. At the end of
     /// a round, returns whether all keys are intact; the next call begins another round.
     pub fn verify(&mut self, budget: &mut usize) -> Option<bool> {
-        self.changed = self.all_tables();
         while let Some(table) = self.tables.get_mut(self.verifying) {
-            if !table.verify(budget) {
+            let complete = table.verify(budget);
+            self.changed |= u32::from(!table.waste.is_empty()) << self.verifying;
+            if !complete {
                 return None;
             }
             self.verifying += 1;

@@ -35,6 +35,7 @@ pub mod log_matching;
 pub mod match_index;
 pub mod members_converged;
 pub mod membership_lattice;
+pub mod message_loop;
 pub mod partition_model;
 pub mod popped;
 pub mod promise_is_durable;

@@ -7,9 +7,9 @@ use super::{
     acl_enforced, applied_monotonic, bounded, commit_is_final, committed_immutable, durable_quorum,
     election_safety, exactly_once, false_suspicion, heard, leader_completeness, life_grows,
     linearizable, liveness, log_matching, match_index, members_converged, membership_lattice,
-    popped, promise_is_durable, replay, reply_matches_commit, state_equal, state_machine_safety,
-    term_monotonic, term_start_kept, ttl_bounds, users_known, wait_is_true, watch_guarantees,
-    whole_answer, whole_transaction,
+    message_loop, popped, promise_is_durable, replay, reply_matches_commit, state_equal,
+    state_machine_safety, term_monotonic, term_start_kept, ttl_bounds, users_known, wait_is_true,
+    watch_guarantees, whole_answer, whole_transaction,
 };
 
 const ELECTION: &str = election_safety::NAME;
@@ -560,6 +560,7 @@ const COMMANDS: &[Planted] = &[
     planted(Bug::PopsByPages, &[STATE, RECOVERY], "SPOP on a large set, and snapshots"),
     planted(Bug::FieldDeadlineStays, &[TTL], "fields of hashes with a time to live"),
     planted(Bug::RenameWakesNobody, &[LIVENESS], "a client that waits for a renamed list"),
+    planted(Bug::UnreachableLeaderFollowed, &[message_loop::NAME], "nodes without a replica"),
     planted(Bug::TurnUnbounded, &[BOUNDED], "reads of large collections"),
     planted(Bug::PutOffWriteSkipped, &[RECOVERY, STATE], "turns with many writes"),
     planted(Bug::CopyForgetsDeadline, &[REPLAY], "copies of keys with a time to live"),

@@ -5,6 +5,7 @@ use driftless_core::engine::describe_frames;
 
 use super::node::Input;
 use super::{SimEvent, World};
+use crate::check::message_loop::Chain;
 use crate::hash::ByteHash;
 use crate::network::{Fate, Links};
 use crate::queue::Time;
@@ -25,12 +26,13 @@ pub(super) struct Message {
     pub(super) bytes: Vec<u8>,
     /// Hash of the bytes when they were sent, if they are unchanged.
     sum: Option<ByteHash>,
+    chain: Chain,
 }
 
 impl Message {
     /// A datagram, which has no engine and no connection.
     pub(super) fn datagram(from: u8, to: u8, boot: u32, bytes: Vec<u8>) -> Self {
-        Self { from, to, thread: 0, boot, epoch: 0, split: (0, 0), bytes, sum: None }
+        Self { from, to, boot, bytes, ..Self::default() }
     }
 }
 
@@ -69,6 +71,7 @@ impl World {
             split: (0, 0),
             bytes,
             sum: Some(sum),
+            chain: self.nodes[from].threads[thread].chain,
         };
         let length = message.bytes.len();
         let leaves = self.now.max(self.leaves_at);
@@ -130,6 +133,8 @@ impl World {
             self.pool.give(message.bytes);
             return;
         }
+        let chain = &mut machine.threads[thread].chain;
+        *chain = message.chain.max(*chain);
         let tail = &mut machine.threads[thread].tails[from];
         if !tail.is_empty() {
             // The rest of a split message comes first: a connection keeps its order.

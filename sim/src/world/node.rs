@@ -9,6 +9,7 @@ use driftless_core::{
 };
 
 use super::disks::Worker;
+use crate::check::message_loop::Chain;
 use crate::clock::Clock;
 use crate::disk::Disk;
 use crate::hash::ByteHash;
@@ -102,6 +103,8 @@ pub(super) struct Thread {
     pub(super) scans: Scans,
     /// Number of latest turns without an input or an output.
     pub(super) idle_turns: u32,
+    /// The longest chain among the messages that have arrived since the last turn.
+    pub(super) chain: Chain,
     /// By collection: its pages when they were last counted.
     pub(super) pages: Vec<usize>,
 }
@@ -208,6 +211,7 @@ impl Thread {
             turns: 0,
             scans: Scans::default(),
             idle_turns: 0,
+            chain: Chain::default(),
             pages: Vec::new(),
         }
     }

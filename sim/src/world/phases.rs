@@ -118,7 +118,7 @@ impl World {
         }
     }
 
-    fn receiver_of_snapshot(&self) -> Option<usize> {
+    pub(super) fn receiver_of_snapshot(&self) -> Option<usize> {
         let engines = self.nodes.iter().flat_map(|node| &node.threads);
         let engines = engines.filter_map(|thread| thread.engine.as_ref());
         let mut views = engines.flat_map(|engine| {

@@ -10,6 +10,7 @@ use driftless_core::{Admission, ClientId, Engine, EngineId, Event, NodeId, Outpu
 
 use super::node::Input;
 use super::{SimEvent, World};
+use crate::check::message_loop::{self, Chain};
 use crate::check::planted::MESSAGE_SIZE;
 use crate::check::{Moment, committed_immutable, state_equal};
 use crate::coverage::Situation;
@@ -163,13 +164,28 @@ impl World {
         self.leaves_at = now + moved * MS / self.options.turn_bytes;
         self.nodes[node].threads[thread].busy_until = self.leaves_at + cost;
         self.after_turn(node, thread, &out);
+        self.extend_chain(node, thread, &out);
         self.carry_out(node, thread, &mut out);
+        self.nodes[node].threads[thread].chain = Chain::default();
         if let Some(what) = self.serves_corrupted(node, thread) {
             self.report_violation(state_equal::CORRUPT, what);
         }
         self.check_interval(node, thread);
         self.out = Some(out);
         self.leaves_at = 0;
+    }
+
+    /// Adds a turn to the chain of messages that has caused it.
+    fn extend_chain(&mut self, node: usize, thread: usize, out: &Outputs) {
+        let chain = &mut self.nodes[node].threads[thread].chain;
+        *chain = chain.after(out);
+        if *chain > Chain::MOST {
+            *chain = Chain::default();
+            if self.receiver_of_snapshot().is_none() {
+                let what = format!("node {} and others answer each other without end", node + 1);
+                self.report_violation(message_loop::NAME, what);
+            }
+        }
     }
 
     /// Number of bytes that a turn has written and sent.

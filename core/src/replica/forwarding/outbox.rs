@@ -286,11 +286,17 @@ impl Outbox {
     }
 
     /// `from` does not lead the partition, where this node holds no replica. Returns whether it has
-    /// named a newer leader.
-    pub(crate) fn redirect(&mut self, from: NodeId, leader: Option<(NodeId, Term)>) -> bool {
-        let newer = leader.filter(|(node, term)| {
-            *node != from && self.hint.is_none_or(|(_, known)| *term > known)
-        });
+    /// named a newer leader that can be asked.
+    pub(crate) fn redirect(
+        &mut self,
+        from: NodeId,
+        leader: Option<(NodeId, Term)>,
+        context: &Context<'_>,
+    ) -> bool {
+        let newer =
+            leader.filter(|(node, _)| is_reachable(*node, context)).filter(|(node, term)| {
+                *node != from && self.hint.is_none_or(|(_, known)| *term > known)
+            });
         if newer.is_some() {
             self.hint = newer;
         } else if self.hint.is_none_or(|(node, _)| node == from) {
@@ -345,7 +351,8 @@ impl Outbox {
     /// The attempt has ended early: goes on with a newer leader, or with the same node after a
     /// pause.
     fn pause_or_follow(&mut self, answer: &Answer<'_>, context: &Context<'_>) {
-        let told = answer.leader.map(|leader| (leader, answer.term));
+        let leader = answer.leader.filter(|leader| is_reachable(*leader, context));
+        let told = leader.map(|leader| (leader, answer.term));
         let newer = told.filter(|told| {
             Some(*told) != self.target
                 && (self.hint.is_none_or(|known| told.1 > known.1) || self.hint == self.target)
@@ -467,4 +474,11 @@ impl Outbox {
         let others = [self.queue.deadline(), self.pause_until];
         Some(others.into_iter().flatten().filter(|at| *at > now).fold(regular, Instant::min))
     }
+}
+
+/// Whether to follow a refusal that names this leader. A node that cannot reach the leader would
+/// ask another replica instead, and get the same refusal again without a pause.
+fn is_reachable(leader: NodeId, context: &Context<'_>) -> bool {
+    let reachable = leader == context.config.node || context.peers.connected(leader);
+    planted!(reachable, context.config.bug, UnreachableLeaderFollowed => true)
 }

@@ -1,0 +1,26 @@
+//! **`MessageLoop`**: nodes do not answer each other's messages without end. Every such chain
+//! soon leads to a write or an answer to a client, or waits for a timer. Only the chunks of a
+//! snapshot may form a longer chain.
+//!
+//! Finds: `UnreachableLeaderFollowed`.
+
+use driftless_core::Outputs;
+
+/// The name in violations.
+pub const NAME: &str = "MessageLoop";
+
+/// The number of messages in a row that have each caused the next one, and nothing else.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
+pub struct Chain(u32);
+
+impl Chain {
+    /// A leader needs far fewer to find the end of a follower's log.
+    pub const MOST: Self = Self(500);
+
+    /// The chain of the messages in `out`, if this was the longest one among the turn's inputs.
+    #[must_use]
+    pub fn after(self, out: &Outputs) -> Self {
+        let has_effect = !out.disk.ops.is_empty() || out.replies.filled().next().is_some();
+        Self(if has_effect { 0 } else { self.0 + 1 })
+    }
+}
