@@ -56,6 +56,11 @@ impl Segment {
         self.slots.len()
     }
 
+    /// Bytes of the records that are in use.
+    pub(super) fn live_bytes(&self) -> usize {
+        self.arena.len() - self.wasted
+    }
+
     pub(super) fn memory(&self) -> usize {
         self.slots.memory() + self.arena.capacity() + self.large.memory()
     }
@@ -388,7 +393,7 @@ impl Segment {
     /// Whether an entry of `whole` bytes may be stored in the arena. Cells can only address a
     /// limited arena, so a nearly full one takes only the short records of large entries.
     fn has_room_for(&self, whole: usize) -> bool {
-        whole <= INLINE_MOST && self.arena.len() - self.wasted < OFFSET_LIMIT / 2
+        whole <= INLINE_MOST && self.live_bytes() < OFFSET_LIMIT / 2
     }
 
     fn overwrite_in_place(
@@ -461,7 +466,7 @@ impl Segment {
 
     /// Copies the live records, in hash order, into a new arena with room for `need` more bytes.
     fn compact(&mut self, need: usize) {
-        let live = self.arena.len() - self.wasted;
+        let live = self.live_bytes();
         let old = core::mem::take(&mut self.arena);
         let mut arena = Vec::with_capacity(arena_size(live + need));
         self.slots.map_offsets(|offset| {

@@ -18,6 +18,9 @@ use crate::store::verify::Verified;
 use crate::store::waste::Waste;
 use crate::time::WallTime;
 
+/// A segment also splits beyond this many bytes of records, because a split copies them.
+const SEGMENT_BYTES: usize = 1 << 20;
+
 /// The greatest depth of a segment. Slots store 40 bits of the hash, and some of them must differ
 /// within a segment.
 const MAX_DEPTH: u8 = 28;
@@ -442,7 +445,9 @@ impl Table {
         loop {
             let at = self.directory.position(hash).expect("there is at least one segment");
             let segment = &self.directory.segments[at];
-            if segment.len() < self.segment_entries || !self.directory.may_split(at) {
+            let has_room =
+                segment.len() < self.segment_entries && segment.live_bytes() < SEGMENT_BYTES;
+            if has_room || !self.directory.may_split(at) {
                 return at;
             }
             let before = self.directory.segments[at].memory();

@@ -30,7 +30,7 @@ mod allocator {
     /// Longer than the thread below ever pauses.
     const HOUR: c_long = 3_600_000;
     /// The pause of that thread. Buffers that are freed and needed again within it stay resident.
-    const PAUSE: Duration = Duration::from_millis(500);
+    const PAUSE: Duration = Duration::from_millis(200);
 
     /// Starts the thread that returns freed memory.
     pub(super) fn return_freed() -> io::Result<()> {

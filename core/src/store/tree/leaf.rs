@@ -311,7 +311,12 @@ fn grow<T>(vec: &mut Vec<T>, more: usize) {
 /// Gives memory back that is unlikely to be needed again.
 fn trim<T>(vec: &mut Vec<T>) {
     let spare = SPARE / size_of::<T>();
-    if vec.capacity() - vec.len() > 2 * spare {
+    let unused = vec.capacity() - vec.len();
+    if unused > (2 * spare).max(vec.len() / 2) {
+        // After a split, the allocator would leave the remaining half in the whole block.
+        let mut old = core::mem::replace(vec, Vec::with_capacity(vec.len() + spare));
+        vec.append(&mut old);
+    } else if unused > 2 * spare {
         vec.shrink_to(vec.len() + spare);
     }
 }
