@@ -98,7 +98,7 @@ impl<'a> Value<'a> {
 pub struct Version(pub u64);
 
 /// A segment splits beyond this many entries. Few, so that a split is short; many, so that the
-/// fixed cost of a segment is small. The allocator rounds its arena up to a multiple of 64 KB.
+/// fixed cost of a segment is small. The allocator rounds an arena up to a multiple of 64 KB.
 const SEGMENT_ENTRIES: usize = 4096;
 
 /// The keys and values of one partition.

@@ -29,7 +29,7 @@ mod allocator {
     const PURGE_DELAY: mi_option_t = 15;
     /// Longer than the thread below ever pauses.
     const HOUR: c_long = 3_600_000;
-    /// The pause of that thread. Buffers that are freed and needed again within it stay resident.
+    /// The pause of that thread. Meanwhile, freed memory can be reused without page faults.
     const PAUSE: Duration = Duration::from_millis(200);
 
     /// Starts the thread that returns freed memory.

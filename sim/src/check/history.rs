@@ -226,7 +226,7 @@ pub fn token(number: u32) -> [u8; TOKEN_LENGTH] {
 
 /// Visits the tokens in some bytes, with their offsets.
 pub fn tokens(bytes: &[u8], mut visit: impl FnMut(u32, usize)) {
-    // Large values have none, and this search is many times faster than the loop.
+    // Large values have no tokens, and this search is many times faster than the loop.
     if !bytes.contains(&b'~') {
         return;
     }

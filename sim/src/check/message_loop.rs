@@ -1,4 +1,4 @@
-//! **`MessageLoop`**: nodes do not answer each other's messages without end. Every such chain
+//! **`MessageLoop`**: nodes do not answer each other's messages without end. A chain of messages
 //! soon leads to a write or an answer to a client, or waits for a timer. Only the chunks of a
 //! snapshot may form a longer chain.
 //!
@@ -14,7 +14,7 @@ pub const NAME: &str = "MessageLoop";
 pub struct Chain(u32);
 
 impl Chain {
-    /// A leader needs far fewer to find the end of a follower's log.
+    /// The longest chain allowed. A leader needs far fewer messages to probe a follower.
     pub const MOST: Self = Self(500);
 
     /// The chain of the messages in `out`, if this was the longest one among the turn's inputs.
