@@ -1,18 +1,16 @@
 //! Processor time and memory of a process.
 
 use std::fs;
+use std::time::Duration;
 
-/// Ticks in a second of processor time.
-pub const TICKS_A_SECOND: u32 = 100;
-
-/// Processor time that a process has used, in user and system mode, in ticks.
-pub fn ticks(process: u32) -> u64 {
-    let path = format!("/proc/{process}/stat");
-    let text = fs::read_to_string(&path).unwrap_or_else(|error| panic!("{path}: {error}"));
-    // The name, in parentheses, may contain anything. The times are fields 14 and 15.
-    let (_, fields) = text.rsplit_once(')').expect("the name stands in parentheses");
-    let times = fields.split_whitespace().skip(11).take(2);
-    times.map(|field| field.parse::<u64>().expect("times are numbers")).sum()
+/// Processor time that the present threads of a process have used, in user and system mode. The
+/// sum for the whole process has steps of 10 ms, too coarse for short measurements.
+pub fn processor_time(process: u32) -> Duration {
+    let path = format!("/proc/{process}/task");
+    let threads = fs::read_dir(&path).unwrap_or_else(|error| panic!("{path}: {error}"));
+    let texts = threads.flatten().flat_map(|it| fs::read_to_string(it.path().join("schedstat")));
+    let first = |text: String| text.split(' ').next()?.parse::<u64>().ok();
+    Duration::from_nanos(texts.map(|text| first(text).expect("it begins with the time")).sum())
 }
 
 /// Resident memory of a process, in bytes.
@@ -41,9 +39,9 @@ mod tests {
     #[test]
     fn a_process_that_works_uses_time_and_memory() {
         let own = std::process::id();
-        let begun = ticks(own);
+        let begun = processor_time(own);
         let mut sum = 0_u64;
-        while ticks(own) < begun + 2 {
+        while processor_time(own) < begun + Duration::from_millis(20) {
             sum = (0..100_000).fold(sum, |sum, next: u64| std::hint::black_box(sum ^ next));
         }
         assert!(resident_bytes(own) > 1 << 16, "{sum}");

@@ -3,7 +3,7 @@
 use std::process::Command;
 
 use driftless_tests::cluster::Cluster;
-use driftless_tests::process::{TICKS_A_SECOND, ticks};
+use driftless_tests::process::processor_time;
 
 use crate::Failure;
 
@@ -57,16 +57,16 @@ impl Costs {
 /// Runs `redis-benchmark` with 50 clients. Returns the server's processor time for a command, in
 /// microseconds.
 fn cost(server: Server, requests: u64, arguments: &[&str]) -> Result<f64, Failure> {
-    let before = ticks(server.process);
+    let before = processor_time(server.process);
     let output = Command::new("redis-benchmark")
         .args(["-p", &server.port.to_string(), "-n", &requests.to_string(), "-c", "50", "-q"])
         .args(arguments)
         .output()?;
-    let used = ticks(server.process) - before;
+    let used = processor_time(server.process).checked_sub(before).ok_or("a thread has ended")?;
     let said = [output.stdout, output.stderr].concat();
     let said = String::from_utf8_lossy(&said);
     if !output.status.success() || said.contains("rror") {
         return Err(format!("redis-benchmark at port {}: {said}", server.port).into());
     }
-    Ok(used as f64 * 1e6 / f64::from(TICKS_A_SECOND) / requests as f64)
+    Ok(used.as_secs_f64() * 1e6 / requests as f64)
 }

@@ -10,7 +10,7 @@ use driftless::proto::GetRequest;
 use driftless::proto::kv_client::KvClient;
 use driftless_tests::cluster::{Cluster, PATIENCE};
 use driftless_tests::info::connect;
-use driftless_tests::process::{TICKS_A_SECOND, ticks};
+use driftless_tests::process::processor_time;
 use tonic::transport::Endpoint;
 
 use crate::Failure;
@@ -117,11 +117,11 @@ fn measure(
         for _ in 0..arguments.connections {
             scope.spawn(|| ask(&asking).expect("it answers"));
         }
-        let before = (ticks(process), asking.answered.load(Ordering::Relaxed));
+        let before = (processor_time(process), asking.answered.load(Ordering::Relaxed));
         table.wait(arguments.seconds);
-        let after = (ticks(process), asking.answered.load(Ordering::Relaxed));
+        let after = (processor_time(process), asking.answered.load(Ordering::Relaxed));
         asking.enough.store(true, Ordering::Relaxed);
-        let seconds = (after.0 - before.0) as f64 / f64::from(TICKS_A_SECOND);
+        let seconds = after.0.as_secs_f64() - before.0.as_secs_f64();
         (after.1 - before.1) as f64 / seconds
     })
 }

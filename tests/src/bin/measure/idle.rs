@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use driftless_tests::cluster::{Cluster, until};
 use driftless_tests::info::Info;
-use driftless_tests::process::{TICKS_A_SECOND, resident_bytes, ticks};
+use driftless_tests::process::{processor_time, resident_bytes};
 use rustix::process::{Resource, getrlimit, setrlimit};
 
 use crate::Failure;
@@ -48,7 +48,7 @@ pub(crate) struct Hold {
 
 /// Counters of a node at some moment.
 struct Reading {
-    ticks: u64,
+    used: Duration,
     messages: u64,
     /// Committed entries of all partitions.
     entries: u64,
@@ -108,8 +108,7 @@ fn measure(
     for (at, before) in before.iter().enumerate() {
         let after = read(cluster, at);
         let seconds = arguments.seconds as f64;
-        let processor =
-            (after.ticks - before.ticks) as f64 * 100.0 / f64::from(TICKS_A_SECOND) / seconds;
+        let processor = (after.used.as_secs_f64() - before.used.as_secs_f64()) * 100.0 / seconds;
         let messages = (after.messages - before.messages) as f64 / seconds;
         let entries = after.entries - before.entries;
         let clients = ask(cluster, at).number("connected_clients");
@@ -158,7 +157,7 @@ fn read(cluster: &Cluster, at: usize) -> Reading {
     let messages =
         info.number("driftless_messages_received") + info.number("driftless_datagrams_received");
     let entries = info.number("master_repl_offset");
-    Reading { ticks: ticks(cluster.process(at)), messages, entries }
+    Reading { used: processor_time(cluster.process(at)), messages, entries }
 }
 
 fn ask(cluster: &Cluster, at: usize) -> Info {

@@ -85,12 +85,9 @@ fn deliver(arguments: &Channels) -> Result<(), Failure> {
     };
     let begun = Instant::now();
     let reached = reached(&topics, None);
-    let task = Task { end: messages, batch: BATCH, reached: reached.clone() };
+    let task = Task { end: messages, batch: BATCH, may_fail: false, reached: reached.clone() };
     let publishers = Publishers::start(&urls.iter().collect::<Vec<_>>(), &task, &shared);
     let mut sure: BTreeSet<u32> = publishers.finish()?.into_iter().collect();
-    if sure.len() < messages as usize {
-        return Err(format!("{} PUBLISHs failed", messages as usize - sure.len()).into());
-    }
     let counts = (0..messages).map(|number| reached[(number % CHANNELS) as usize][1] as u64);
     await_count(&shared.received, counts.sum());
     row("all nodes run", sure.len(), begun);
@@ -101,7 +98,8 @@ fn deliver(arguments: &Channels) -> Result<(), Failure> {
     let alive: Vec<&String> = urls.iter().filter(|url| **url != urls[victim]).collect();
     let reached = self::reached(&topics, Some(victim));
     let death = messages + BEFORE_DEATH;
-    let task = Task { end: death + AFTER_DEATH, batch: 1, reached: reached.clone() };
+    let task =
+        Task { end: death + AFTER_DEATH, batch: 1, may_fail: true, reached: reached.clone() };
     let publishers = Publishers::start(&alive, &task, &shared);
     until("some messages are sent", || {
         (shared.next.load(Ordering::Acquire) >= death).then_some(())

@@ -25,6 +25,8 @@ pub(super) struct Task {
     pub(super) end: u32,
     /// Messages that are sent before their answers are read.
     pub(super) batch: u32,
+    /// Whether errors are expected, because a leader is killed.
+    pub(super) may_fail: bool,
     /// The least and the greatest right answer, for each channel. They differ while the leaders do
     /// not know yet that a node is dead.
     pub(super) reached: Vec<[usize; 2]>,
@@ -63,10 +65,13 @@ fn publish(url: &str, task: &Task, shared: &Shared) -> Result<Vec<u32>, String> 
             messages.publish(name(number % CHANNELS), number);
         }
         let answers: RedisResult<Vec<usize>> = messages.query(&mut connection);
-        let Ok(answers) = answers else {
-            // The leader is dead and has no successor yet.
-            connection = connect();
-            continue;
+        let answers = match answers {
+            Ok(answers) => answers,
+            Err(error) if !task.may_fail => return Err(format!("a PUBLISH failed: {error}")),
+            Err(_) => {
+                connection = connect();
+                continue;
+            }
         };
         if leader_may_die {
             continue;

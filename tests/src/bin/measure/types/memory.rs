@@ -1,12 +1,14 @@
 //! Memory of collections: the growth of the resident memory of a new server.
 
+use std::time::Duration;
+
 use driftless_tests::process::resident_bytes;
 
 use super::Both;
 use super::fill::Filler;
 use crate::Failure;
 use crate::costs::Server;
-use crate::table::Table;
+use crate::table::{Table, pause};
 
 /// Number of elements of a large collection, and number of small ones in a copy.
 const COUNT: u64 = 100_000;
@@ -119,8 +121,19 @@ fn growth(server: Server, load: &Load) -> Result<u64, Failure> {
         })?;
     }
     filler.flush()?;
-    let before = resident_bytes(server.process);
+    let before = settled_bytes(server);
     (EARLY..EARLY + load.copies).try_for_each(|copy| (load.fill)(&mut filler, copy))?;
     filler.flush()?;
-    Ok(resident_bytes(server.process).saturating_sub(before))
+    Ok(settled_bytes(server).saturating_sub(before))
+}
+
+/// The memory of a server once it no longer falls. Both return freed memory after a delay.
+fn settled_bytes(server: Server) -> u64 {
+    loop {
+        let before = resident_bytes(server.process);
+        pause(Duration::from_secs(1));
+        if resident_bytes(server.process) >= before {
+            return before;
+        }
+    }
 }

@@ -15,7 +15,7 @@ use crate::redis_server::{RedisServer, version_of};
 #[derive(clap::Args, Debug)]
 pub(crate) struct Types {
     /// Number of measurements of each command; the median counts
-    #[arg(long, default_value_t = 11)]
+    #[arg(long, default_value_t = 21)]
     rounds: u32,
     /// Number of commands in a measurement; a tenth of it for ZRANGE
     #[arg(long, default_value_t = 250_000)]
