@@ -177,7 +177,7 @@ impl Changes {
         self.put(Change { version, kind, key, value: None, expires_at }, Some(value));
     }
 
-    #[inline]
+    #[inline(always)]
     fn put(&mut self, change: Change<'_>, value: Option<Text<'_>>) {
         debug_assert!(change.version >= self.last, "changes come in the order of the log");
         let room = self.most / CHUNKS;

@@ -13,6 +13,7 @@ pub(super) struct LargeEntry {
 }
 
 impl LargeEntry {
+    #[inline(always)]
     fn memory(&self) -> usize {
         self.key.len() + self.value.memory()
     }

@@ -78,6 +78,7 @@ impl Segment {
         &self.slots
     }
 
+    #[inline(always)]
     pub(super) fn entry(&self, offset: usize) -> Entry<'_> {
         let header = self.header(offset);
         let (deadline, version) = (header.deadline, header.version);
@@ -91,6 +92,7 @@ impl Segment {
     }
 
     /// The value of an entry that is not stored in the arena.
+    #[inline(always)]
     pub(super) fn large_body(&self, offset: usize) -> Option<&Body> {
         self.is_large(offset).then(|| &self.large.get(self.large_index(offset)).value)
     }

@@ -363,6 +363,7 @@ impl Table {
     }
 
     /// Where a key is, or the hash of a missing one.
+    #[inline(always)]
     fn find(&self, key: &[u8]) -> Result<Place, u64> {
         // The large value that has changed last often changes again.
         if let Some(place) = self.unhashed
@@ -391,7 +392,9 @@ impl Table {
         }
         let segment = &mut self.directory.segments[at];
         let before = segment.memory();
-        let old_deadlines = segment.deadlines(slot.offset);
+        let may_end = !self.deadlines.iter().all(BTreeSet::is_empty);
+        let old_deadlines =
+            if may_end { segment.deadlines(slot.offset) } else { [Deadline::NEVER; 2] };
         let hash_of = |segment: &Segment, offset| segment.entry_hash(offset, &self.hasher);
         let old_hash = if is_unhashed { 0 } else { hash_of(segment, slot.offset) };
         let offset = change(segment, slot, &mut self.waste);

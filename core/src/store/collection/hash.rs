@@ -63,6 +63,7 @@ impl<'a> Field<'a> {
     }
 
     /// Appends the item of this field to `out`.
+    #[inline(always)]
     pub fn put(&self, out: &mut Vec<u8>) {
         out.reserve(MOST_ADDED + self.name.len() + self.value.len());
         let mut number = (self.name.len() as u64) << 1 | u64::from(self.expires_at.is_some());

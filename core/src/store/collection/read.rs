@@ -162,6 +162,7 @@ impl<'a> Items<'a> {
     }
 
     /// When the first field of a hash ends, if any does.
+    #[inline(always)]
     pub(in crate::store) fn first_deadline(self) -> Option<WallTime> {
         match self.form {
             _ if self.kind != Kind::Hash => None,
@@ -171,6 +172,7 @@ impl<'a> Items<'a> {
     }
 
     /// When the last field of a hash ends, if all do.
+    #[inline(always)]
     pub(in crate::store) fn last_deadline(self) -> Option<WallTime> {
         match self.form {
             _ if self.kind != Kind::Hash => None,

@@ -100,26 +100,30 @@ impl Sorted for Keyed {
     const EVEN: bool = false;
 }
 
-/// The slot of a tree that is sorted by hashes: a key of 32 bits, its upper half first, and the
-/// start. Equal hashes are rare even among millions of items, and a shorter slot saves memory.
+/// The slot of a tree that is sorted by hashes. Equal keys of 32 bits are rare even among millions
+/// of items, and a shorter slot saves memory.
 #[derive(Clone, Copy, Debug)]
-pub(in crate::store) struct Hashed([u16; 3]);
+#[repr(C, packed(2))]
+pub(in crate::store) struct Hashed {
+    key: u32,
+    start: u16,
+}
 
 impl Slot for Hashed {
     fn new(key: u64, start: usize) -> Self {
-        Self([(key >> 16) as u16, key as u16, start as u16])
+        Self { key: key as u32, start: start as u16 }
     }
 
     fn key(self) -> u64 {
-        u64::from(self.0[0]) << 16 | u64::from(self.0[1])
+        self.key.into()
     }
 
     fn start(self) -> usize {
-        self.0[2].into()
+        self.start.into()
     }
 
     fn set_start(&mut self, start: usize) {
-        self.0[2] = start as u16;
+        self.start = start as u16;
     }
 
     fn pages(bin: &mut Bin) -> &mut Vec<Arc<Page<Self>>> {
@@ -133,10 +137,21 @@ impl Sorted for Hashed {
 }
 
 /// The items of one page.
-#[derive(Clone, Debug)]
+#[derive(Debug)]
 pub(in crate::store) struct Leaf<S> {
     slots: Vec<S>,
     bytes: Vec<u8>,
+}
+
+/// A leaf is cloned in order to be changed, so the clone keeps the spare room.
+impl<S: Clone> Clone for Leaf<S> {
+    fn clone(&self) -> Self {
+        let mut slots = Vec::with_capacity(self.slots.capacity());
+        let mut bytes = Vec::with_capacity(self.bytes.capacity());
+        slots.extend_from_slice(&self.slots);
+        bytes.extend_from_slice(&self.bytes);
+        Self { slots, bytes }
+    }
 }
 
 impl<S: Slot> Leaf<S> {
@@ -186,6 +201,10 @@ impl<S: Slot> Leaf<S> {
         self.shares(len, room) && self.weight() + weight::<S>(len) <= room
     }
 
+    pub(super) fn slots(&self) -> &[S] {
+        &self.slots
+    }
+
     pub(super) fn key(&self, at: usize) -> u64 {
         self.slots[at].key()
     }
@@ -202,9 +221,10 @@ impl<S: Slot> Leaf<S> {
     /// Loads the bytes around an offset into the processor's cache. A search then waits for its
     /// slot and its item at the same time, instead of one after the other.
     pub(super) fn prefetch(&self, offset: usize) {
-        let Some(last) = self.bytes.len().checked_sub(1) else { return };
-        let first = offset.saturating_sub(PREFETCHED / 2 * CACHE_LINE);
-        let lines = (0..PREFETCHED).map(|line| self.bytes[last.min(first + line * CACHE_LINE)]);
+        let Some(last) = self.bytes.len().checked_sub(PREFETCHED * CACHE_LINE) else { return };
+        let first = offset.saturating_sub(PREFETCHED / 2 * CACHE_LINE).min(last);
+        let around = &self.bytes[first..][..PREFETCHED * CACHE_LINE];
+        let lines = (0..PREFETCHED).map(|line| around[line * CACHE_LINE]);
         core::hint::black_box(lines.fold(0, u8::wrapping_add));
     }
 

@@ -57,11 +57,11 @@ impl<S: Sorted> Branch<S> {
         compare: &mut impl FnMut(&[u8]) -> Ordering,
     ) -> usize {
         let children = &self.children;
-        let after = partition_keys::<S>(
-            children.len(),
+        let after = partition_keys::<S, _>(
+            children,
             key,
             keys,
-            |at| children[at].key,
+            |child| child.key,
             |at| compare(children[at].page.first_item()) != Ordering::Greater,
         );
         keys.end = children.get(after).map_or(keys.end, |child| child.key);
@@ -83,11 +83,11 @@ impl<S: Sorted> Leaf<S> {
             self.prefetch(expected(key, keys, self.bytes()));
         }
         let mut exists = false;
-        let at = partition_keys::<S>(
-            self.len(),
+        let at = partition_keys::<S, _>(
+            self.slots(),
             key,
             keys,
-            |at| self.key(at),
+            |slot| slot.key(),
             |at| {
                 let order = compare(self.item(at));
                 exists |= order == Ordering::Equal;
@@ -98,16 +98,17 @@ impl<S: Sorted> Leaf<S> {
     }
 }
 
-/// The first of `len` places that does not come before an item with this key. Places are sorted by
+/// The first place that does not come before an item with this key. Places are sorted by
 /// their keys. `before` decides for those with the same key. If keys are spread evenly, the search
 /// begins where the key is expected.
-fn partition_keys<S: Sorted>(
-    len: usize,
+fn partition_keys<S: Sorted, P>(
+    places: &[P],
     key: u64,
     keys: &Range<u64>,
-    key_at: impl Fn(usize) -> u64,
+    key_of: impl Fn(&P) -> u64,
     mut before: impl FnMut(usize) -> bool,
 ) -> usize {
+    let (len, key_at) = (places.len(), |at: usize| key_of(&places[at]));
     if !S::EVEN {
         return partition(0..len, |at| match key_at(at).cmp(&key) {
             Ordering::Less => true,
@@ -115,7 +116,7 @@ fn partition_keys<S: Sorted>(
             Ordering::Greater => false,
         });
     }
-    let mut at = partition_near(expected(key, keys, len), len, |at| key_at(at) < key);
+    let mut at = partition_near(expected(key, keys, len), places, |place| key_of(place) < key);
     while at < len && key_at(at) == key && before(at) {
         at += 1;
     }
@@ -128,15 +129,17 @@ fn expected(key: u64, keys: &Range<u64>, len: usize) -> usize {
     (below * len as u64 / all.max(1)) as usize
 }
 
-/// The first of `len` places that is not `before`. Those that are come first. The places near the
+/// The first place that is not `before`. Those that are come first. The places near the
 /// guess are counted, which needs no branch that a processor could mispredict.
-fn partition_near(guess: usize, len: usize, before: impl Fn(usize) -> bool) -> usize {
+fn partition_near<P>(guess: usize, places: &[P], before: impl Fn(&P) -> bool) -> usize {
     const NEAR: usize = 12;
-    let start = guess.saturating_sub(NEAR / 2).min(len.saturating_sub(NEAR));
-    let end = len.min(start + NEAR);
-    match start + (start..end).filter(|&at| before(at)).count() {
-        at if at == start => partition(0..start, before),
-        at if at == end => partition(end..len, before),
+    let count = |places: &[P]| places.iter().map(|place| usize::from(before(place))).sum();
+    let Some(last) = places.len().checked_sub(NEAR) else { return count(places) };
+    let start = guess.saturating_sub(NEAR / 2).min(last);
+    let end = start + NEAR;
+    match start + count(&places[start..][..NEAR]) {
+        at if at == start => places[..start].iter().rposition(before).map_or(0, |at| at + 1),
+        at if at == end => end + places[end..].iter().take_while(|place| before(place)).count(),
         at => at,
     }
 }
