@@ -1,6 +1,7 @@
 //! Little-endian encoding into reused buffers, and checked decoding.
 
 use alloc::vec::Vec;
+use core::ops::RangeInclusive;
 
 /// The error for bytes that do not decode. The sender or the disk is at fault, so it must not cause
 /// a panic.
@@ -145,4 +146,47 @@ impl<'a> Reader<'a> {
 /// CRC-32C of `bytes`, continued from `seed`.
 pub fn checksum(seed: u32, bytes: &[u8]) -> u32 {
     crc32c::crc32c_append(seed, bytes)
+}
+
+/// A few large buffers, kept for reuse. To fill a megabyte of new memory takes a turn milliseconds,
+/// for its page faults.
+#[derive(Debug, Default)]
+pub(crate) struct BufferPool(Vec<Vec<u8>>);
+
+impl BufferPool {
+    /// The number of buffers that are kept, at most.
+    const MOST: usize = 2;
+    /// The capacities of these buffers.
+    const SIZES: RangeInclusive<usize> = 256 << 10..=2 << 20;
+
+    /// An empty buffer with room for `bytes`, and for at most twice as many.
+    pub(crate) fn take(&mut self, bytes: usize) -> Vec<u8> {
+        let fit = self.0.iter().position(|kept| (bytes..=2 * bytes).contains(&kept.capacity()));
+        fit.map_or_else(|| Vec::with_capacity(bytes), |at| self.0.remove(at))
+    }
+
+    /// Takes the memory of a buffer, if its size is worth keeping.
+    pub(crate) fn offer(&mut self, buffer: &mut Vec<u8>) {
+        if Self::SIZES.contains(&buffer.capacity()) {
+            buffer.clear();
+            self.0.insert(0, core::mem::take(buffer));
+            self.0.truncate(Self::MOST);
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_pool_keeps_the_latest_large_buffers_and_returns_them_empty() {
+        let mut pool = BufferPool::default();
+        for size in [1_000_001, 1_000_002, 1_000_003, 10, 3_000_000] {
+            pool.offer(&mut alloc::vec![7; size]);
+        }
+        let taken = [5, 1_000_000, 1_000_000, 1_000_000].map(|bytes| pool.take(bytes));
+        assert_eq!(taken.each_ref().map(Vec::capacity), [5, 1_000_003, 1_000_002, 1_000_000]);
+        assert!(taken.iter().all(Vec::is_empty));
+    }
 }

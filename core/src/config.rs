@@ -204,15 +204,15 @@ pub struct Limits {
 impl Default for Limits {
     fn default() -> Self {
         Self {
-            append_bytes: 256 << 10,
+            append_bytes: 128 << 10,
             in_flight_bytes: 4 << 20,
             uncommitted_bytes: 64 << 20,
             log_bytes: 8 << 20,
             segment_bytes: 16 << 20,
             wal_bytes: 64 << 20,
             volume_bytes: u64::MAX,
-            entry_bytes: 256 << 10,
-            chunk_bytes: 128 << 10,
+            entry_bytes: 128 << 10,
+            chunk_bytes: 64 << 10,
             snapshot_bytes: 1 << 20,
             client_pending: 4096,
             client_reads: 128,
@@ -386,6 +386,10 @@ pub enum Bug {
     RepairedTwice,
     /// A follower does not answer if a repair is older than its own snapshot.
     OldKeysRefusedSilently,
+    /// A node gives `PUBLISH` up once it knows a new leader, although the old one still answers.
+    OldLeaderNotAwaited,
+    /// A command that was overtaken on its way is sent again together with those behind it.
+    OvertakenAgain,
     /// A voter grants votes to several candidates in one term.
     VotesTwice,
     /// A follower accepts entries without checking the term of the previous one.

@@ -97,6 +97,7 @@ pub(crate) fn restamp(buffer: &mut [u8], stamp: Stamp) {
 }
 
 /// Begins an operation; its bytes follow, then [`finish_operation`].
+#[inline(always)]
 pub(crate) fn begin_operation(buffer: &mut Vec<u8>, forwarded: Option<Forwarded>) -> usize {
     put_u8(buffer, u8::from(forwarded.is_some()));
     if let Some(forwarded) = forwarded {

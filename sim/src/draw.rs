@@ -113,7 +113,7 @@ pub fn draw(seed: u64) -> Options {
         lost_nodes: false,
         broken_links: options.nodes >= 3 && faults.chance(1, 3),
         restarts: faults.chance(1, 8),
-        datagram_loss: options.nodes >= 3 && members.chance(1, 4),
+        datagram_loss: options.nodes >= 3 && draw_datagram_loss(members, &options.gossip),
     };
     draw_large(&mut Chance::new(root, stream::LARGE), &mut options);
     draw_lease_ends(&mut Chance::new(root, stream::LEASE_ENDS), &mut options);
@@ -247,6 +247,13 @@ fn draw_gossip(chance: &mut Chance, timing: &mut GossipTiming) {
         timing.digest_every = Span::millis(pick(chance, &[1_000, 3_000]));
         timing.join_every = Span::millis(300);
     }
+}
+
+/// A quarter of the configurations lose datagrams at the end. That phase lasts many probes, so most
+/// of them are those with frequent probes.
+fn draw_datagram_loss(chance: &mut Chance, timing: &GossipTiming) -> bool {
+    let frequent = timing.probe_every < GossipTiming::default().probe_every;
+    chance.chance(if frequent { 7 } else { 1 }, 16)
 }
 
 fn draw_network(chance: &mut Chance) -> NetworkSettings {

@@ -7,8 +7,10 @@
 
 use alloc::vec::Vec;
 use core::cell::Cell;
+use core::ops::Range;
 
 use crate::command::keys::target_keyspace;
+use crate::command::operation::{Command, command_of};
 use crate::command::run::{Apply, Applying, Found, Keys, Outcome, Reading, Refusal, Run, read};
 use crate::command::scope::Scope;
 use crate::command::spec::Spec;
@@ -25,12 +27,34 @@ pub struct LongCommand {
     spec: &'static Spec,
     keyspace: Keyspace,
     proto: Proto,
-    /// [`Args::put`].
-    args: Vec<u8>,
+    args: OwnedArgs,
     /// Its keys alone.
     store: Store,
     state: State,
 }
+
+/// The arguments of a command.
+#[derive(Debug)]
+enum OwnedArgs {
+    /// [`Args::put`].
+    Read(Vec<u8>),
+    /// A write may be too large to copy within a turn, so it takes its whole batch along.
+    Write { batch: Vec<u8>, operation: Range<usize> },
+}
+
+impl OwnedArgs {
+    fn decode<'a>(&'a self, buffer: &'a mut ArgsBuffer) -> Args<'a> {
+        match self {
+            Self::Read(bytes) => buffer.decode(bytes).expect("it was encoded here"),
+            Self::Write { batch, operation } => {
+                let command = command_of(&batch[operation.clone()]).expect(STOPPED);
+                command.args(buffer).expect(STOPPED)
+            }
+        }
+    }
+}
+
+const STOPPED: &str = "the write was read before it stopped";
 
 /// The state of the partition that the command sees, besides its keys.
 #[derive(Clone, Copy, Debug)]
@@ -44,7 +68,7 @@ enum State {
 pub struct LongResult {
     spec: &'static Spec,
     keyspace: Keyspace,
-    args: Vec<u8>,
+    args: OwnedArgs,
     /// The keys after a write, and its version.
     written: Option<(Store, Version)>,
     /// The reply. A read has none if it met a key that has ended by the clock, but not yet by the
@@ -55,12 +79,15 @@ pub struct LongResult {
 }
 
 impl LongResult {
-    /// Takes the keys after a write over into the store of the partition.
-    pub fn rejoin(&mut self, store: &mut Store) {
-        let Some((part, version)) = &mut self.written else { return };
+    /// Takes the keys after a write over into the store of the partition. Returns the reply, and
+    /// the batch of the write.
+    pub fn rejoin(self, store: &mut Store) -> (Vec<u8>, Vec<u8>) {
+        let (mut part, version) = self.written.expect("only a write rejoins");
         let mut buffer = ArgsBuffer::default();
-        let args = buffer.decode(&self.args).expect("it was encoded here");
-        store.rejoin(part, *version, needed_by(self.spec, &args, self.keyspace).into_iter());
+        let args = self.args.decode(&mut buffer);
+        store.rejoin(&mut part, version, needed_by(self.spec, &args, self.keyspace).into_iter());
+        let OwnedArgs::Write { batch, .. } = self.args else { unreachable!("it is a write") };
+        (self.reply.expect("a write always has a reply"), batch)
     }
 }
 
@@ -76,41 +103,42 @@ impl LongCommand {
     ) -> Self {
         let Reading { log, clock, chance, bug, .. } = reading;
         let state = State::Read { log, clock, chance, bug };
-        Self::new(spec, keyspace, proto, args, state, store)
+        let mut bytes = Vec::new();
+        args.put(&mut bytes);
+        Self::new(spec, keyspace, proto, OwnedArgs::Read(bytes), state, store)
     }
 
-    /// A write that has stopped.
-    pub(super) fn write(
-        spec: &'static Spec,
-        keyspace: Keyspace,
+    /// A write that has stopped: an operation in a batch.
+    pub fn write(
+        batch: Vec<u8>,
+        operation: Range<usize>,
         proto: Proto,
-        args: &Args<'_>,
         Applying { now, version, bug, .. }: Applying<'_>,
         store: &Store,
     ) -> Self {
+        let Command { spec, keyspace, .. } = command_of(&batch[operation.clone()]).expect(STOPPED);
         let state = State::Write { now, version, bug };
-        Self::new(spec, keyspace, proto, args, state, store)
+        Self::new(spec, keyspace, proto, OwnedArgs::Write { batch, operation }, state, store)
     }
 
     fn new(
         spec: &'static Spec,
         keyspace: Keyspace,
         proto: Proto,
-        args: &Args<'_>,
+        args: OwnedArgs,
         state: State,
         store: &Store,
     ) -> Self {
-        let mut bytes = Vec::new();
-        args.put(&mut bytes);
-        let store = store.part(needed_by(spec, args, keyspace).into_iter());
-        Self { spec, keyspace, proto, args: bytes, store, state }
+        let mut buffer = ArgsBuffer::default();
+        let store = store.part(needed_by(spec, &args.decode(&mut buffer), keyspace).into_iter());
+        Self { spec, keyspace, proto, args, store, state }
     }
 
     /// Runs the command.
     pub fn run(self) -> LongResult {
         let Self { spec, keyspace, proto, args, mut store, state } = self;
         let (mut buffer, mut bytes) = (ArgsBuffer::default(), Vec::new());
-        let words = buffer.decode(&args).expect("it was encoded here");
+        let words = args.decode(&mut buffer);
         let found = Cell::new(Found::default());
         let reply = &mut Reply::new(&mut bytes, proto);
         let outcome = match state {

@@ -9,11 +9,9 @@
 //! (see [`table`]). The function of a command depends on the store, the arguments, the stamp of the
 //! entry and the version alone, so all replicas do the same. `EX 10` counts from the stamp.
 
-use alloc::boxed::Box;
 use alloc::vec::Vec;
 
 use crate::bytes::{Malformed, Reader, put_short, put_u8, put_u32};
-use crate::command::long::LongCommand;
 use crate::command::run::{Apply, Applying, Keys, Refusal, Run, Stop};
 use crate::command::scope::Scope;
 use crate::command::sort::patterns;
@@ -69,8 +67,7 @@ pub fn check<'a>(spec: &'static Spec, args: &Args<'a>) -> Result<(), Refusal<'a>
 #[inline]
 pub fn encode(spec: &Spec, keyspace: Keyspace, args: &Args<'_>, op: &mut Vec<u8>) {
     let users = spec.scope == Scope::WriteUsers;
-    put_u8(op, COMMAND);
-    put_u8(op, if users { Keyspace::USERS.0 } else { keyspace.0 });
+    op.extend_from_slice(&[COMMAND, if users { Keyspace::USERS.0 } else { keyspace.0 }]);
     put_u32(op, spec.code);
     for at in 1..args.len() {
         put_short(op, args.at(at));
@@ -133,8 +130,8 @@ pub enum Applied {
     Whole(u32),
     /// Nothing yet: the rest of this turn is too short for the command.
     Later,
-    /// Nothing yet: the command takes longer than a turn may. Its result belongs to these keys.
-    Long(Box<LongCommand>),
+    /// Nothing yet: the command takes longer than a turn may: see [`super::LongCommand`].
+    Long,
 }
 
 /// The items that take as long as it takes to copy this many bytes.
@@ -177,12 +174,7 @@ pub fn apply(
         Ok(()) => {}
         Err(Stop::Long) => {
             applying.visited.set(before);
-            if before > 0 {
-                return Ok(Applied::Later);
-            }
-            let proto = reply.proto();
-            let long = LongCommand::write(spec, keyspace, proto, &args, applying, store);
-            return Ok(Applied::Long(Box::new(long)));
+            return Ok(if before > 0 { Applied::Later } else { Applied::Long });
         }
         Err(stop) => Refusal { spec, stop }.put(reply),
     }
@@ -223,7 +215,7 @@ impl<'a> Command<'a> {
     }
 
     /// The arguments, the first of them empty.
-    #[inline]
+    #[inline(always)]
     pub(super) fn args<'b>(&self, buffer: &'b mut ArgsBuffer) -> Result<Args<'b>, Malformed>
     where
         'a: 'b,
@@ -249,8 +241,7 @@ impl<'a> Command<'a> {
     }
 }
 
-/// Reads a command out of the log, for planted bugs.
-#[cfg(feature = "planted")]
+/// Reads a command out of the log.
 pub(super) fn command_of(op: &[u8]) -> Option<Command<'_>> {
     match Operation::take(op) {
         Ok(Operation::Command(command)) => Some(command),

@@ -368,7 +368,7 @@ pub enum Unresolved {
 
 /// The row of a command: of its subcommand, if it is a container. The number of arguments fits the
 /// row. `args` must not be empty.
-#[inline]
+#[inline(always)]
 pub fn resolve(args: &Args<'_>) -> Result<&'static Spec, Unresolved> {
     let spec = args.get(0).and_then(lookup).ok_or(Unresolved::Unknown)?;
     let spec = match args.get(1) {

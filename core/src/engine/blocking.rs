@@ -64,6 +64,15 @@ struct Wait {
     timer: Option<Instant>,
 }
 
+impl Wait {
+    /// Whether its element goes into another list. Then it is safe, whatever happens to the client.
+    fn moves(&self) -> bool {
+        let mut buffer = ArgsBuffer::default();
+        let name = buffer.decode(&self.args).expect("it was encoded here").at(0);
+        name.eq_ignore_ascii_case(b"blmove") || name.eq_ignore_ascii_case(b"brpoplpush")
+    }
+}
+
 /// The progress of a command.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum State {
@@ -320,7 +329,7 @@ impl Clients {
         match decoded {
             None => {
                 // The outcome is lost.
-                if gone {
+                if gone && !wait.moves() {
                     context.out.events.push(Event::ElementLost { partition: wait.partition });
                 }
                 self.blocked.remove(number);

@@ -34,6 +34,7 @@ use alloc::sync::Arc;
 use alloc::vec::Vec;
 use core::cell::Cell;
 
+use crate::bytes::BufferPool;
 use crate::config::EngineConfig;
 use crate::event::Event;
 use crate::ids::{ClientId, Index, Life, PartitionId};
@@ -93,6 +94,7 @@ struct Shared {
     chance: Chance,
     counts: Counts,
     scratch: Vec<u8>,
+    pool: BufferPool,
     /// Bytes that this turn has copied for snapshots.
     copied: usize,
     /// Items that the writes of this turn have visited.
@@ -119,6 +121,7 @@ impl Shared {
             counts: &mut self.counts,
             outlived: &mut self.outlived,
             scratch: &mut self.scratch,
+            pool: &mut self.pool,
             copied: &mut self.copied,
             visited: &self.visited,
             lines: &mut self.lines,

@@ -28,13 +28,16 @@ pub(super) struct Partition {
     known: Option<(NodeId, Term)>,
     /// Whether it will finish at the end of this turn.
     touched: bool,
-    wake: Option<Instant>,
+    /// When it needs a turn even if nothing arrives.
+    deadline: Option<Instant>,
+    /// Its timer, which may be earlier: most deadlines move many times before they are near.
+    timer: Option<Instant>,
 }
 
 impl Partition {
     pub(super) fn new(id: PartitionId, replica: Option<Replica>) -> Self {
         let (outbox, home) = (Outbox::default(), Home::default());
-        Self { id, replica, outbox, home, known: None, touched: false, wake: None }
+        Self { id, replica, outbox, home, known: None, touched: false, deadline: None, timer: None }
     }
 
     /// Its leader, as far as this engine knows.
@@ -227,7 +230,7 @@ impl Partitions {
         {
             self.timers.pop_first();
             if let Some(partition) = self.get_mut(id) {
-                partition.wake = None;
+                partition.timer = None;
             }
             self.with_replica(id, context, Replica::tick);
             self.touch(id);
@@ -259,6 +262,7 @@ impl Partitions {
             self.touched.rotate_left(1);
         }
         self.finished = touched;
+        self.correct_timers(context.now.mono.plus(context.config.timing.heartbeat_every));
     }
 
     /// Ends a turn after the disk has failed: touched partitions stay as they are.
@@ -268,16 +272,29 @@ impl Partitions {
         self.list.iter_mut().for_each(|partition| partition.touched = false);
     }
 
-    /// Ensures that a partition gets a turn at `at` or earlier. A turn too early does no harm.
+    /// Sets the deadline of a partition.
     fn arm(&mut self, id: PartitionId, at: Option<Instant>) {
         let Some(partition) = self.get_mut(id) else { return };
-        let Some(at) = at.filter(|at| partition.wake.is_none_or(|wake| *at < wake)) else {
+        partition.deadline = at;
+        let Some(at) = at.filter(|at| partition.timer.is_none_or(|timer| *at < timer)) else {
             return;
         };
-        if let Some(wake) = partition.wake.replace(at) {
-            self.timers.remove(&(wake, id));
+        if let Some(timer) = partition.timer.replace(at) {
+            self.timers.remove(&(timer, id));
         }
         self.timers.insert((at, id));
+    }
+
+    /// Moves timers to their deadlines, so that none causes a needless turn before `until`.
+    fn correct_timers(&mut self, until: Instant) {
+        while let Some(&(at, id)) = self.timers.first().filter(|(at, _)| *at <= until)
+            && let Some(partition) = self.get_mut(id).filter(|it| it.deadline != Some(at))
+        {
+            let deadline = partition.deadline;
+            partition.timer = deadline;
+            self.timers.pop_first();
+            self.timers.extend(deadline.map(|at| (at, id)));
+        }
     }
 
     /// When the next partition needs a turn.

@@ -6,6 +6,7 @@ use alloc::sync::Arc;
 use alloc::vec::Vec;
 use core::cell::Cell;
 
+use crate::bytes::BufferPool;
 use crate::command::connection::Settings;
 use crate::config::EngineConfig;
 use crate::engine::disk::Disk;
@@ -171,6 +172,7 @@ fn assemble(
             chance,
             counts: Counts::default(),
             scratch: Vec::new(),
+            pool: BufferPool::default(),
             copied: 0,
             visited: Cell::new(0),
             lines: Lines::default(),

@@ -163,8 +163,8 @@ impl Clients {
         let paused = self.pause.is_some_and(|pause| pause.holds(spec, now.mono));
         let home = router::home_of_only_key(spec, args, keyspace, context.placement);
         let place = (keyspace, home.or(watched));
-        let full = || router::is_busy(spec, args, place, partitions, context);
-        if bar.is_none() && !queues && (paused || full()) {
+        let runs = bar.is_none() && !queues;
+        if runs && (paused || router::is_busy(spec, args, place, partitions, context)) {
             return Admission::Busy;
         }
         context.counts.commands += 1;
@@ -179,6 +179,7 @@ impl Clients {
     }
 
     /// Runs a command that fits into all queues.
+    #[inline(always)]
     fn run(
         &mut self,
         client: ClientId,
@@ -222,7 +223,7 @@ impl Clients {
     }
 
     /// Carries out a command that has its place in the order of answers.
-    #[inline]
+    #[inline(always)]
     pub(super) fn start(
         &mut self,
         asked: &Asked<'_>,
@@ -231,8 +232,19 @@ impl Clients {
     ) {
         // Commands that wait or watch may have several keys, so they have no home yet.
         if let (Some(home), Scope::Read | Scope::Write) = (asked.home, asked.spec.scope) {
-            return self.router.ask(home, asked, 0, &asked.args, partitions, context);
+            self.router.ask(home, asked, 0, &asked.args, partitions, context);
+        } else {
+            self.start_by_scope(asked, partitions, context);
         }
+    }
+
+    /// Carries out any command but a read or write of one key.
+    fn start_by_scope(
+        &mut self,
+        asked: &Asked<'_>,
+        partitions: &mut Partitions,
+        context: &mut Context<'_>,
+    ) {
         match asked.spec.scope {
             Scope::Connection if names_shared_setting(asked) => {
                 self.ask_for_shared_setting(asked, partitions, context);

@@ -226,7 +226,7 @@ impl Router {
 
     /// Passes a command to a partition of this engine, unless its client has agreed to an answer
     /// without the leader.
-    #[inline]
+    #[inline(always)]
     pub(super) fn dispatch(
         &self,
         id: PartitionId,
@@ -248,7 +248,7 @@ impl Router {
 }
 
 /// Passes a command to a partition of this engine.
-#[inline]
+#[inline(always)]
 pub(super) fn pass(
     id: PartitionId,
     request: &Request<'_>,
@@ -263,7 +263,7 @@ pub(super) fn pass(
 }
 
 /// The partition of the key, if the command has exactly one, always in the same place.
-#[inline]
+#[inline(always)]
 pub(super) fn home_of_only_key(
     spec: &Spec,
     args: &Args<'_>,
@@ -298,6 +298,7 @@ pub(super) fn partition_of(
 
 /// Whether a queue that the command would join is full. `home` is the partition of its only key, or
 /// else that of the client's transaction.
+#[inline(always)]
 pub(super) fn is_busy(
     spec: &Spec,
     args: &Args<'_>,

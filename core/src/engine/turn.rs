@@ -1,5 +1,7 @@
 //! A turn takes all inputs. Then each touched partition finishes once, and the log is flushed once.
 
+use alloc::vec::Vec;
+
 use crate::bytes::Malformed;
 use crate::command;
 use crate::command::connection::{Measured, NodeAddress};
@@ -179,7 +181,7 @@ impl Turn<'_> {
                 Some(frame) if message::is_answer(&frame) => {
                     replica::open_apart(from, frame, context);
                 }
-                Some(frame) => return self.on_long_message(from, &frame),
+                Some(frame) => return self.on_long_message(from, frame),
                 None => {}
             },
             Message::Forward(forward) => partitions.on_forward(from, &forward, context)?,
@@ -207,17 +209,19 @@ impl Turn<'_> {
     }
 
     /// All pieces of a long message are here.
-    fn on_long_message(&mut self, from: NodeId, frame: &[u8]) -> Result<(), Malformed> {
-        match message::decode(frame)? {
+    fn on_long_message(&mut self, from: NodeId, mut frame: Vec<u8>) -> Result<(), Malformed> {
+        match message::decode(&frame)? {
             Some((
                 message @ (Message::Forward(_)
                 | Message::QueryReply(_)
                 | Message::Subscribers(_)
                 | Message::Published(_)),
                 length,
-            )) if length == frame.len() => self.on_message(from, &message),
-            _ => Err(Malformed),
+            )) if length == frame.len() => self.on_message(from, &message)?,
+            _ => return Err(Malformed),
         }
+        self.engine.shared.lines.pool.offer(&mut frame);
+        Ok(())
     }
 }
 
@@ -489,7 +493,7 @@ impl Engine {
             (shared.wal.flush_due(), "log"),
             (clients.idle.wake(), "silence"),
             (clients.users.wake(now, partitions), "users"),
-            (shared.lines.is_busy().then(|| now.plus(Span::millis(1))), "long message"),
+            (shared.lines.wake(now), "long message"),
             (clients.waits.wake(), "wait"),
             (clients.blocked.wake(), "element"),
             (shared.sessions.urgent.then_some(now), "transaction"),

@@ -5,8 +5,10 @@ use alloc::collections::{BTreeMap, VecDeque};
 use alloc::vec::Vec;
 
 use super::{Message, Piece, decode::length_of, encode::put, send};
+use crate::bytes::BufferPool;
 use crate::ids::NodeId;
 use crate::outputs::Buffers;
+use crate::time::{Instant, Span};
 
 /// The long messages to and from one node.
 #[derive(Debug, Default)]
@@ -55,7 +57,7 @@ fn long_part(message: &Message<'_>) -> usize {
 
 impl Arriving {
     /// Takes a piece. Returns whether the frame is complete.
-    fn take(&mut self, piece: &Piece<'_>) -> bool {
+    fn take(&mut self, piece: &Piece<'_>, pool: &mut BufferPool) -> bool {
         if piece.last {
             self.length = Some(piece.from + piece.bytes.len() as u64);
         }
@@ -64,7 +66,7 @@ impl Arriving {
         } else if piece.from == self.bytes.len() as u64 {
             if piece.from == 0 {
                 // A buffer that grows would be copied again and again.
-                self.bytes.reserve_exact(length_of(piece.bytes));
+                self.bytes = pool.take(length_of(piece.bytes));
             }
             self.bytes.extend_from_slice(piece.bytes);
             while let Some(next) = self.ahead.remove(&(self.bytes.len() as u64)) {
@@ -86,29 +88,32 @@ impl Line {
 /// The long messages to and from all nodes.
 #[derive(Debug, Default)]
 pub(crate) struct Lines {
-    /// By node number.
-    lines: Vec<Line>,
+    by_node: Vec<Line>,
     /// The number of frames that wait to be sent, to all nodes together.
     waiting: usize,
+    /// Memory for frames.
+    pub(crate) pool: BufferPool,
+    /// Whether a link could have taken more in the last turn.
+    pub(crate) has_room: bool,
 }
 
 impl Lines {
     fn line(&mut self, node: NodeId) -> &mut Line {
         let at = node.0 as usize;
-        if at >= self.lines.len() {
-            self.lines.resize_with(at + 1, Line::default);
+        if at >= self.by_node.len() {
+            self.by_node.resize_with(at + 1, Line::default);
         }
-        &mut self.lines[at]
+        &mut self.by_node[at]
     }
 
     /// Bytes that wait to be sent to a node in pieces.
     pub(crate) fn unsent(&self, node: NodeId) -> usize {
-        self.lines.get(node.0 as usize).map_or(0, |line| line.unsent)
+        self.by_node.get(node.0 as usize).map_or(0, |line| line.unsent)
     }
 
     /// Unsent bytes to a node, without those of commands of this node.
     pub(crate) fn unsent_answers(&self, node: NodeId) -> usize {
-        let line = self.lines.get(node.0 as usize);
+        let line = self.by_node.get(node.0 as usize);
         line.map_or(0, |line| line.unsent - line.commands)
     }
 
@@ -117,10 +122,15 @@ impl Lines {
         self.waiting > 0
     }
 
+    /// When to send more pieces.
+    pub(crate) fn wake(&self, now: Instant) -> Option<Instant> {
+        self.is_busy().then(|| if self.has_room { now } else { now.plus(Span::millis(1)) })
+    }
+
     /// Takes a message to send in pieces.
     pub(crate) fn push(&mut self, to: NodeId, message: &Message<'_>) {
         // Otherwise the frame would be copied while it grows.
-        let mut frame = Vec::with_capacity(BESIDE + long_part(message));
+        let mut frame = self.pool.take(BESIDE + long_part(message));
         put(&mut frame, message);
         self.line(to).push(frame, matches!(message, Message::Forward(_)));
         self.waiting += 1;
@@ -164,11 +174,15 @@ impl Lines {
             }
         }
         self.waiting -= done.len();
+        for frame in &mut done {
+            self.pool.offer(frame);
+        }
         done
     }
 
     /// Takes a piece that has arrived. Returns the frame once it is complete.
     pub(crate) fn arrive(&mut self, from: NodeId, piece: &Piece<'_>) -> Option<Vec<u8>> {
+        let mut pool = core::mem::take(&mut self.pool);
         let arriving = &mut self.line(from).arriving;
         let known = arriving.iter().position(|frame| frame.number == piece.number);
         let at = known.unwrap_or_else(|| {
@@ -178,8 +192,10 @@ impl Lines {
             arriving.push_back(Arriving { number: piece.number, ..Arriving::default() });
             arriving.len() - 1
         });
-        let whole = arriving[at].take(piece);
-        if whole { arriving.remove(at).map(|frame| frame.bytes) } else { None }
+        let whole = arriving[at].take(piece, &mut pool);
+        let frame = if whole { arriving.remove(at).map(|frame| frame.bytes) } else { None };
+        self.pool = pool;
+        frame
     }
 
     /// Forgets all frames to and from a node, because their connection is gone.

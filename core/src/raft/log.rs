@@ -66,6 +66,11 @@ impl Log {
         self.slot(index).map_or(self.dropped, |entry| entry.end)
     }
 
+    /// Bytes of the entries after `index`.
+    pub(crate) fn bytes_after(&self, index: Index) -> u64 {
+        if index == self.last() { 0 } else { self.position(self.last()) - self.position(index) }
+    }
+
     /// The term of the entry at `index`; `None` if the log does not contain that index.
     pub(crate) fn term(&self, index: Index) -> Option<Term> {
         if index == self.before {

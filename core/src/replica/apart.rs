@@ -101,16 +101,15 @@ impl Replica {
     pub(crate) fn on_done(
         &mut self,
         number: u64,
-        mut result: Box<LongResult>,
+        result: Box<LongResult>,
         outbox: &mut Outbox,
         context: &mut Context<'_>,
     ) {
         let Some(running) = self.running.take_if(|running| running.number == number) else {
             return self.on_read_done(number, *result, context);
         };
-        result.rejoin(&mut self.store);
-        self.place = Some(running.next);
-        let answer = result.reply.expect("a write always has a reply");
+        let (answer, batch) = result.rejoin(&mut self.store);
+        (self.parts, self.place) = (batch, Some(running.next));
         self.answer_write(running.waiter, running.forwarded, &answer, outbox, context);
     }
 

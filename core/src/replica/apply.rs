@@ -1,11 +1,12 @@
 //! Applies committed entries. Nothing else changes keys, and the result depends on the entries
 //! alone.
 
+use alloc::boxed::Box;
 use alloc::vec::Vec;
 use core::cell::Cell;
 
-use crate::bytes::Reader;
-use crate::command::{self, Applied, Applying};
+use crate::bytes::{BufferPool, Reader};
+use crate::command::{self, Applied, Applying, LongCommand};
 use crate::config::planted;
 use crate::entry::{self, Entry, Forwarded, Kind, Operation};
 use crate::ids::{Index, Term};
@@ -43,7 +44,7 @@ impl Replica {
                     self.before = (self.applied, self.applied_stamp);
                 }
                 if matches!(kind, Kind::Batch | Kind::Part | Kind::Rest) {
-                    add_operations(&mut self.parts, kind, body);
+                    add_operations(&mut self.parts, kind, body, context.pool);
                 }
                 if matches!(kind, Kind::Part | Kind::Rest) {
                     let copied = command::items_for(body.len());
@@ -71,7 +72,7 @@ impl Replica {
             if kind != Kind::Part {
                 self.parts.clear();
                 if self.parts.capacity() > PARTS_KEPT {
-                    self.parts = Vec::new();
+                    context.pool.offer(&mut core::mem::take(&mut self.parts));
                 }
             }
             self.applied = index;
@@ -112,10 +113,12 @@ impl Replica {
         outbox: &mut Outbox,
         context: &mut Context<'_>,
     ) {
-        let body = core::mem::take(&mut self.parts);
+        let mut body = core::mem::take(&mut self.parts);
         let (bug, steps) = (context.config.bug, context.config.limits.write_steps);
         let now = planted!(stamp.wall(), bug, ExpireByOwnClock => context.now.wall);
         let by_index = planted!(WaiterByIndex, bug);
+        // A write takes longer if it has to copy pages that it shares with a snapshot.
+        let weight = if self.store.snapshot_in_progress() { 2 } else { 1 };
         let mut answer = core::mem::take(context.scratch);
         while self.running.is_none() {
             let position = Position { index, place: place.number };
@@ -143,15 +146,12 @@ impl Replica {
                     continue;
                 }
             }
-            answer.clear();
-            let mut reply = match forwarded {
-                Some(forwarded) => Reply::new(&mut answer, forwarded.proto),
-                None if matches!(waiter.origin, Origin::None) => Reply::nowhere(),
-                None => Reply::new(&mut answer, waiter.proto),
-            };
+            let mut reply = reply_for(&waiter, forwarded, &mut answer);
             let applying = Applying { now, version, steps, visited: context.visited, bug };
+            let before = context.visited.get();
             match command::apply(bytes, applying, store, arguments, &mut reply).expect(READABLE) {
                 Applied::Whole(expired) => {
+                    context.visited.update(|visited| before + (visited - before) * weight);
                     // Only the leader counts.
                     context.counts.expired += u64::from(expired) * u64::from(raft.leads());
                     self.answer_write(waiter, forwarded, &answer, outbox, context);
@@ -163,8 +163,11 @@ impl Replica {
                     self.place = Some(planted!(place, bug, PutOffWriteSkipped => next));
                     break;
                 }
-                Applied::Long(command) => {
-                    self.write_apart(command, waiter, forwarded, next, context);
+                Applied::Long => {
+                    let (operation, proto) = (next.start - bytes.len()..next.start, reply.proto());
+                    let batch = core::mem::take(&mut body);
+                    let command = LongCommand::write(batch, operation, proto, applying, store);
+                    self.write_apart(Box::new(command), waiter, forwarded, next, context);
                 }
             }
             place = next;
@@ -190,7 +193,7 @@ impl Replica {
     }
 
     /// Answers a write that was applied. Other nodes may send it again, so its answer is kept.
-    #[inline]
+    #[inline(always)]
     pub(super) fn answer_write(
         &mut self,
         waiter: Waiter,
@@ -208,7 +211,7 @@ impl Replica {
     }
 
     /// Sends the answer to the node that forwarded the write, which may be this one.
-    #[inline]
+    #[inline(always)]
     fn tell_answer(
         &mut self,
         waiter: Waiter,
@@ -301,11 +304,28 @@ impl Replica {
     }
 }
 
+/// Where the reply to a write goes: into `answer`, unless nobody will ever ask for it.
+#[inline]
+fn reply_for<'a>(
+    waiter: &Waiter,
+    forwarded: Option<Forwarded>,
+    answer: &'a mut Vec<u8>,
+) -> Reply<'a> {
+    answer.clear();
+    match forwarded {
+        Some(forwarded) => Reply::new(answer, forwarded.proto),
+        None if matches!(waiter.origin, Origin::None) => Reply::nowhere(),
+        None => Reply::new(answer, waiter.proto),
+    }
+}
+
 /// Appends the operations of an entry to those of the parts before it.
-fn add_operations(parts: &mut Vec<u8>, kind: Kind, body: &[u8]) {
+fn add_operations(parts: &mut Vec<u8>, kind: Kind, body: &[u8], pool: &mut BufferPool) {
     let needed = parts.len() + body.len();
     if kind == Kind::Part && needed > parts.capacity() {
-        parts.reserve_exact(PARTS_GROWTH * needed - parts.len());
+        let mut smaller = core::mem::replace(parts, pool.take(PARTS_GROWTH * needed));
+        parts.append(&mut smaller);
+        pool.offer(&mut smaller);
     }
     parts.extend_from_slice(body);
 }

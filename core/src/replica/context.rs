@@ -3,6 +3,7 @@
 use alloc::vec::Vec;
 use core::cell::Cell;
 
+use crate::bytes::BufferPool;
 use crate::config::{EngineConfig, planted};
 use crate::ids::{ClientId, EngineId, Life, NodeId, PartitionId, Term};
 use crate::message::{
@@ -37,6 +38,8 @@ pub(crate) struct Context<'a> {
     pub(crate) outlived: &'a mut Life,
     /// Reused memory for an answer or an entry.
     pub(crate) scratch: &'a mut Vec<u8>,
+    /// Reused memory for large commands.
+    pub(crate) pool: &'a mut BufferPool,
     /// Bytes that this turn has copied for snapshots.
     pub(crate) copied: &'a mut usize,
     /// Items that the writes of this turn have visited.
@@ -164,18 +167,20 @@ impl Context<'_> {
         self.peers.unsent(node) + waiting > self.config.limits.peer_bytes
     }
 
-    /// Sends pieces of long messages to each node that few bytes wait for. Short messages pass
+    /// Sends two pieces of long messages to each node that few bytes wait for. Short messages pass
     /// between the pieces.
     pub(crate) fn send_long_messages(&mut self) {
         if !self.lines.is_busy() {
             return;
         }
         let limits = &self.config.limits;
+        self.lines.has_room = false;
         for peer in self.peers.peers() {
             let waits = self.peers.unsent(peer.node) + self.out.sends.len(peer.node.0);
             let room = limits.snapshot_bytes.saturating_sub(waits);
-            let sends = &mut self.out.sends;
-            let done = self.lines.send(peer.node, limits.chunk_bytes, room, sends);
+            let (piece, sends) = (limits.chunk_bytes, &mut self.out.sends);
+            let done = self.lines.send(peer.node, piece, room.min(2 * piece), sends);
+            self.lines.has_room |= room > 2 * piece && self.lines.unsent(peer.node) > 0;
             free_apart(done, &mut self.out.work);
         }
     }

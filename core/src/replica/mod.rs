@@ -220,8 +220,7 @@ impl Replica {
 
     /// Whether its limits are reached. It takes no writes while it proposes a large batch.
     pub(crate) fn busy(&self, config: &EngineConfig, writes: bool) -> bool {
-        let log = &self.raft.log;
-        let open = log.position(log.last()) - log.position(self.raft.commit());
+        let open = self.raft.log.bytes_after(self.raft.commit());
         (writes && self.batch.is_cut())
             || open as usize + self.batch.bytes() > config.limits.uncommitted_bytes
             || self.reads.len() + self.channels.len() >= config.limits.waiting_reads

@@ -258,8 +258,7 @@ impl Replica {
     /// others. If a damaged replica waits for an entry, commits may depend on it, so the part does
     /// not wait.
     fn may_propose_part(&self, config: &EngineConfig) -> bool {
-        let log = &self.raft.log;
-        let open = log.position(log.last()) - log.position(self.raft.commit());
+        let open = self.raft.log.bytes_after(self.raft.commit());
         open as usize <= config.limits.in_flight_bytes || self.raft.owes_entry()
     }
 

@@ -73,6 +73,11 @@ impl<'a> Args<'a> {
         self.ranges.iter().map(|&(start, end)| (end - start) as usize).sum()
     }
 
+    /// The number of bytes that [`Args::put`] writes.
+    pub fn encoded_len(&self) -> usize {
+        size_of::<u32>() * (1 + self.len()) + self.bytes_len()
+    }
+
     /// Encodes the arguments for forwarding to another node: their number, then each with its
     /// length.
     pub fn put(&self, buffer: &mut Vec<u8>) {

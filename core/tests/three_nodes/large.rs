@@ -247,7 +247,7 @@ fn a_large_write_may_take_longer_than_a_small_one() {
     let mut three = Three::new(1);
     three.run(15_000 * MS);
     let leader = leader(&three);
-    three.sync_takes = 1_020 * MS;
+    three.sync_takes = 1_010 * MS;
     let stalled = |event: &Event| matches!(event, Event::DiskStalled { stalled: true });
     for (bytes, stalls) in [(900_000, false), (9, true)] {
         three.nodes[leader].events.clear();

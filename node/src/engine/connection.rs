@@ -16,7 +16,7 @@ use crate::net;
 /// Bytes to read from one connection in one turn, while commands are small.
 pub(super) const READ_BYTES: usize = 16 << 10;
 /// Bytes to read from one connection in one turn, while a large command arrives.
-const LARGE_READ_BYTES: usize = 128 << 10;
+const LARGE_READ_BYTES: usize = 64 << 10;
 /// Bytes that a connection sends at once, so that others are served too.
 const SENT_AT_ONCE: usize = 1 << 20;
 /// Bytes that may move or be freed within a turn: about a millisecond.

@@ -91,46 +91,28 @@ const fn planted(bug: Bug, finders: &'static [&'static str], helped_by: &'static
     Planted { bug, finders, helped_by, scenario: None }
 }
 
-const fn told(bug: Bug, scenario: &'static str) -> Planted {
-    Planted { bug, finders: &[], helped_by: "", scenario: Some(scenario) }
+/// A bug, and the name of the scenario that fails with it.
+macro_rules! in_scenario {
+    ($bug:ident, $name:literal) => {{
+        let scenario = Some(include_str!(concat!("../../../scenarios/", $name, ".scn")));
+        Planted { bug: Bug::$bug, finders: &[], helped_by: "", scenario }
+    }};
 }
 
 const IN_SCENARIOS: &[Planted] = &[
-    told(
-        Bug::TimeoutsIgnoreBytes,
-        include_str!("../../../scenarios/large_entries_on_a_slow_link.scn"),
-    ),
-    told(
-        Bug::ViewsComparedAtRandom,
-        include_str!("../../../scenarios/a_restart_behind_a_single_node.scn"),
-    ),
-    told(
-        Bug::CommandsClog,
-        include_str!("../../../scenarios/two_leaders_send_each_other_long_commands.scn"),
-    ),
-    told(
-        Bug::HeldUpEventsLost,
-        include_str!("../../../scenarios/events_held_up_by_a_long_write.scn"),
-    ),
-    told(
-        Bug::HelperForgotten,
-        include_str!("../../../scenarios/all_links_but_those_of_one_node.scn"),
-    ),
-    told(
-        Bug::OverruledVotes,
-        include_str!("../../../scenarios/an_overruled_replica_keeps_its_promise.scn"),
-    ),
-    told(Bug::DeafSubscriberWaits, include_str!("../../../scenarios/a_deaf_node_subscribes.scn")),
-    told(Bug::DeafNodeAsked, include_str!("../../../scenarios/a_deaf_replica_is_not_asked.scn")),
-    told(
-        Bug::UsersReadWithinEntry,
-        include_str!("../../../scenarios/users_are_read_between_entries.scn"),
-    ),
-    told(Bug::RepairedTwice, include_str!("../../../scenarios/one_repair_is_enough.scn")),
-    told(
-        Bug::OldKeysRefusedSilently,
-        include_str!("../../../scenarios/the_answer_to_a_repair_is_lost.scn"),
-    ),
+    in_scenario!(TimeoutsIgnoreBytes, "large_entries_on_a_slow_link"),
+    in_scenario!(ViewsComparedAtRandom, "a_restart_behind_a_single_node"),
+    in_scenario!(CommandsClog, "two_leaders_send_each_other_long_commands"),
+    in_scenario!(HeldUpEventsLost, "events_held_up_by_a_long_write"),
+    in_scenario!(HelperForgotten, "all_links_but_those_of_one_node"),
+    in_scenario!(OverruledVotes, "an_overruled_replica_keeps_its_promise"),
+    in_scenario!(DeafSubscriberWaits, "a_deaf_node_subscribes"),
+    in_scenario!(DeafNodeAsked, "a_deaf_replica_is_not_asked"),
+    in_scenario!(UsersReadWithinEntry, "users_are_read_between_entries"),
+    in_scenario!(RepairedTwice, "one_repair_is_enough"),
+    in_scenario!(OldKeysRefusedSilently, "the_answer_to_a_repair_is_lost"),
+    in_scenario!(OldLeaderNotAwaited, "publish_during_a_transfer"),
+    in_scenario!(OvertakenAgain, "short_commands_overtake_a_long_one"),
 ];
 
 const ELECTIONS: &[Planted] = &[

@@ -384,6 +384,7 @@ fn setting(options: &mut Options, name: &str, value: &str) -> Parsed<()> {
             limits.write_steps = limits.steps;
         }
         "latency" => options.network.latency = span(value)?,
+        "jitter" => options.network.spread = span(value)?,
         "link_bytes" => options.network.bytes = number(value)?,
         "slow_bytes" => timing.slow_bytes = number(value)?,
         "fsync" => options.fsync = fsync(value)?,

@@ -317,6 +317,8 @@ impl World {
 
     /// Plays all events before `until`, or up to the first violation.
     pub fn run_until(&mut self, until: Time) {
+        // The caller may have given engines some input.
+        self.play_ready();
         while self.queue.next_at().is_some_and(|at| at < until) && self.violation().is_none() {
             self.step();
         }

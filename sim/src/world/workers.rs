@@ -141,13 +141,9 @@ impl World {
             return;
         }
         // Elements that were taken for disconnected clients may still return to their lists.
-        self.run_until(self.now + 5 * SECOND);
-        let left = self.elements_left();
-        let runs = |node: usize, run| {
-            let machine = &self.nodes[node];
-            machine.boot == run && machine.up && !machine.abandoned
-        };
-        if let Some(what) = self.popped.missing(&left, runs) {
+        self.run_until(self.now + SECOND / 2);
+        self.run_while(self.now + 5 * SECOND, |world| world.missing_element().is_none());
+        if let Some(what) = self.missing_element() {
             return self.report_violation(popped::NAME, what);
         }
         let core: Vec<usize> = self.core().collect();
@@ -173,6 +169,14 @@ impl World {
             let what = "a client waits for an element that is there".to_string();
             self.report_violation(liveness::LIVENESS, what);
         }
+    }
+
+    /// Describes an element that is neither in its list nor with a client.
+    fn missing_element(&self) -> Option<String> {
+        self.popped.missing(&self.elements_left(), |node, run| {
+            let machine = &self.nodes[node];
+            machine.boot == run && machine.up && !machine.abandoned
+        })
     }
 
     /// The elements in the lists, at a replica with all writes.

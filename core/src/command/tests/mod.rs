@@ -57,11 +57,10 @@ fn carry_out(op: &[u8], applying: Applying<'_>, store: &mut Store) -> Vec<u8> {
     match apply(op, applying, store, &mut places, &mut reply).expect("well formed") {
         Applied::Whole(_) => out,
         Applied::Later => unreachable!("it is the first of its turn"),
-        Applied::Long(command) => {
+        Applied::Long => {
             assert!(out.is_empty(), "a command that stops has written nothing");
-            let mut result = command.run();
-            result.rejoin(store);
-            result.reply.expect("a write always has a reply")
+            let command = LongCommand::write(op.into(), 0..op.len(), Proto::Resp2, applying, store);
+            command.run().rejoin(store).0
         }
     }
 }

@@ -4,7 +4,7 @@ use alloc::vec::Vec;
 
 use crate::answer_budget::AnswerBudget;
 use crate::command;
-use crate::config::{EngineConfig, planted};
+use crate::config::{EngineConfig, Timing, planted};
 use crate::entry::Forwarded;
 use crate::ids::{Life, NodeId, PartitionId, Term};
 use crate::message::{Answer, Fate, Forward, Sequence};
@@ -42,6 +42,11 @@ pub(crate) struct Outbox {
     target: Option<(NodeId, Term)>,
     attempt: u64,
     place: u64,
+    /// The node that got the last command, unless its answers may be lost.
+    sent_to: Option<NodeId>,
+    /// The first command of an attempt was lost or overtaken, so it travels alone now. Otherwise
+    /// short commands might overtake a long one again and again.
+    alone: bool,
     /// When the oldest command on its way began to wait, and how often in a row it waited too long.
     quiet_since: Instant,
     quiet_rounds: u32,
@@ -61,6 +66,8 @@ impl Default for Outbox {
             target: None,
             attempt: 1,
             place: 0,
+            sent_to: None,
+            alone: false,
             quiet_since: Instant::default(),
             quiet_rounds: 0,
             answer_budget: AnswerBudget::new(FIRST_ANSWERS, 1),
@@ -102,7 +109,8 @@ impl Outbox {
     /// Takes a command, to send at the end of the turn.
     pub(crate) fn push(&mut self, request: &Request<'_>, context: &mut Context<'_>) {
         context.counts.forwarded += 1;
-        self.queue.push(request, context.now.mono.plus(context.config.timing.patience));
+        let deadline = context.now.mono.plus(context.config.timing.patience);
+        self.queue.push(request, deadline, context.pool);
     }
 
     /// The keys that the commands here will write, by client.
@@ -122,7 +130,9 @@ impl Outbox {
         }
         let (node, life) = (context.config.node, context.life);
         self.aim((node, replica.raft.term()));
-        self.refuse_unrepeatable(replica.id, context);
+        if !self.resolve_unrepeatable(replica.id, context) {
+            return;
+        }
         let settled = self.queue.settled();
         let mut buffer = ArgsBuffer::default();
         while let Some((id, item)) = self.queue.send_next(self.attempt) {
@@ -151,6 +161,7 @@ impl Outbox {
         context: &mut Context<'_>,
     ) {
         self.give_up_overdue(id, replica, context);
+        context.pool.offer(&mut core::mem::take(&mut self.queue.freed));
         if self.queue.is_empty() {
             return;
         }
@@ -170,9 +181,11 @@ impl Outbox {
         };
         self.aim(target);
         // A node that may not lead gets one command; its refusal names the leader.
-        let most = if target.1 == Term(0) { 1 } else { usize::MAX };
+        let most = if target.1 == Term(0) || self.alone { 1 } else { usize::MAX };
         let budget = context.config.limits.forwarded_bytes;
-        self.refuse_unrepeatable(id, context);
+        if !self.resolve_unrepeatable(id, context) {
+            return;
+        }
         let settled = self.queue.settled();
         while self.queue.flying() < most && self.answer_budget.fits(self.queue.flying(), 0, budget)
         {
@@ -195,17 +208,28 @@ impl Outbox {
                 args: &item.args,
             };
             context.forward(target.0, forward);
+            self.sent_to = Some(target.0);
             self.place += 1;
         }
     }
 
-    /// Refuses commands that were sent and cannot be repeated.
-    fn refuse_unrepeatable(&mut self, id: PartitionId, context: &mut Context<'_>) {
-        for (refused, proto, text) in self.queue.unrepeatable() {
+    /// Refuses commands that were sent and cannot be repeated. Returns false instead while their
+    /// receiver may still answer: a node may hear of a new leader before the last answers of the
+    /// old one arrive.
+    fn resolve_unrepeatable(&mut self, id: PartitionId, context: &mut Context<'_>) -> bool {
+        let EngineConfig { timing, bug, .. } = context.config;
+        let may_answer = || {
+            let recent = context.now.mono.since(self.quiet_since) < usual_silence(timing);
+            let connected = self.sent_to.is_some_and(|node| context.peers.connected(node));
+            planted!(recent && connected, *bug, OldLeaderNotAwaited => false)
+        };
+        let Some(unrepeatable) = self.queue.unrepeatable(may_answer) else { return false };
+        for (refused, proto, text) in unrepeatable {
             if let Some(origin) = self.queue.finish(refused) {
                 context.answer(id, origin, proto, |reply| reply.error(text));
             }
         }
+        true
     }
 
     /// Sends all commands to `target` from now on.
@@ -229,7 +253,7 @@ impl Outbox {
     /// time.
     fn restart_if_quiet(&mut self, context: &Context<'_>) {
         let timing = &context.config.timing;
-        let most = Span((timing.resend_every.0 * 4) << self.quiet_rounds).min(timing.patience);
+        let most = Span(usual_silence(timing).0 << self.quiet_rounds).min(timing.patience);
         // Large commands take longer, to the leader and from there to its followers.
         let unsent = self.target.map_or(0, |(node, _)| context.peers.unsent(node));
         let way = context.config.way_of(2 * (self.queue.bytes() + unsent) as u64);
@@ -342,6 +366,8 @@ impl Outbox {
                 }
                 if current && fate != Fate::Gap {
                     self.pause_or_follow(answer, context);
+                } else if current && self.queue.flying() == 0 {
+                    self.alone = planted!(true, context.config.bug, OvertakenAgain => false);
                 }
             }
         }
@@ -393,6 +419,7 @@ impl Outbox {
     fn complete(&mut self, id: u64, length: usize, context: &mut Context<'_>) -> Option<Origin> {
         let oldest = self.queue.first();
         let origin = self.queue.finish(id)?;
+        self.alone = false;
         if self.queue.first() != oldest {
             self.heard(context);
         }
@@ -431,6 +458,7 @@ impl Outbox {
 
     /// Sends the commands to a node again, because they may be lost.
     pub(crate) fn peer_reset(&mut self, node: NodeId) {
+        self.sent_to.take_if(|sent_to| *sent_to == node);
         if self.target.is_some_and(|(target, _)| target == node) {
             self.quiet_rounds = 0;
             self.queue.rewind();
@@ -474,6 +502,11 @@ impl Outbox {
         let others = [self.queue.deadline(), self.pause_until];
         Some(others.into_iter().flatten().filter(|at| *at > now).fold(regular, Instant::min))
     }
+}
+
+/// How long a leader may take to answer, before its commands count as lost.
+fn usual_silence(timing: &Timing) -> Span {
+    Span(timing.resend_every.0 * 4)
 }
 
 /// Whether to follow a refusal that names this leader. A node that cannot reach the leader would

@@ -4,6 +4,7 @@
 use alloc::collections::{BTreeSet, VecDeque};
 use alloc::vec::Vec;
 
+use crate::bytes::BufferPool;
 use crate::command::{Scope, Spec, written};
 use crate::ids::{ClientId, EngineId, Keyspace};
 use crate::replica::{Origin, Request, writes};
@@ -72,6 +73,8 @@ pub(super) struct Queue {
     /// Some items will be sent again.
     rewound: bool,
     spare: Vec<Vec<u8>>,
+    /// The last buffer that was too large to keep here.
+    pub(super) freed: Vec<u8>,
 }
 
 impl Queue {
@@ -102,8 +105,10 @@ impl Queue {
         self.flying
     }
 
-    pub(super) fn push(&mut self, request: &Request<'_>, deadline: Instant) {
-        let mut args = self.spare.pop().unwrap_or_default();
+    pub(super) fn push(&mut self, request: &Request<'_>, deadline: Instant, pool: &mut BufferPool) {
+        let bytes = request.args.encoded_len();
+        let spare = self.spare.pop_if(|_| bytes <= SPARE_BYTES);
+        let mut args = spare.unwrap_or_else(|| pool.take(bytes));
         args.clear();
         request.args.put(&mut args);
         self.bytes += args.len();
@@ -182,7 +187,9 @@ impl Queue {
         while let Some(Item { args, .. }) = self.items.pop_front_if(|item| item.done) {
             self.first += 1;
             self.bytes -= args.len();
-            if self.spare.len() < SPARE && args.capacity() <= SPARE_BYTES {
+            if args.capacity() > SPARE_BYTES {
+                self.freed = args;
+            } else if self.spare.len() < SPARE {
                 self.spare.push(args);
             }
         }
@@ -269,10 +276,15 @@ impl Queue {
     /// Commands that cannot be sent again, each with the error to answer. These are messages that a
     /// leader may have published, and reads whose client has written the same key after them. That
     /// write may be applied already, and the read must not find it.
-    pub(super) fn unrepeatable(&mut self) -> Vec<(u64, Proto, &'static str)> {
+    ///
+    /// `None` if one of them is unanswered, and its receiver `may_answer`.
+    pub(super) fn unrepeatable(
+        &mut self,
+        may_answer: impl FnOnce() -> bool,
+    ) -> Option<Vec<(u64, Proto, &'static str)>> {
         let (mut written, mut refused) = (Written::default(), Vec::new());
-        if !core::mem::take(&mut self.rewound) {
-            return refused;
+        if !self.rewound {
+            return Some(refused);
         }
         let mut buffer = ArgsBuffer::default();
         for id in (self.next..self.reached).rev() {
@@ -289,7 +301,9 @@ impl Queue {
                 }
             }
         }
-        refused
+        let unanswered = |id| self.item(id).is_some_and(|item| item.attempt != 0);
+        self.rewound = refused.iter().any(|(id, ..)| unanswered(*id)) && may_answer();
+        (!self.rewound).then_some(refused)
     }
 
     /// The keys that the commands here will write, by client.
@@ -371,7 +385,7 @@ mod tests {
         let ticket = Ticket { client: ClientId(1), generation: 1, sequence: 0, part: 0 };
         let (origin, keyspace, proto) = (Origin::Client(ticket), Keyspace(0), Proto::Resp2);
         let request = Request { origin, spec, keyspace, proto, args, forwarded: None };
-        queue.push(&request, Instant(9));
+        queue.push(&request, Instant(9), &mut BufferPool::default());
     }
 
     /// Reads and writes as `r` and `w`.
@@ -412,7 +426,7 @@ mod tests {
     fn a_read_is_not_sent_again_behind_a_write_of_its_key() {
         let mut queue = queue("rwr");
         let overtaken = |queue: &mut Queue| -> Vec<u64> {
-            queue.unrepeatable().into_iter().map(|(id, ..)| id).collect()
+            queue.unrepeatable(|| false).unwrap().into_iter().map(|(id, ..)| id).collect()
         };
         send(&mut queue, 1, 9);
         assert_eq!(overtaken(&mut queue), [], "nothing is sent again");
@@ -432,8 +446,8 @@ mod tests {
         assert_eq!(send(&mut queue, 1, 2).len(), 2);
         // The leader gives the first one back, and is lost before it answers the second one.
         assert!(queue.rewind_to(0, 1));
-        let refused: Vec<u64> = queue.unrepeatable().into_iter().map(|(id, ..)| id).collect();
-        assert_eq!(refused, [1]);
+        assert_eq!(queue.unrepeatable(|| true), None, "the answer may still come");
+        assert_eq!(queue.unrepeatable(|| false).unwrap(), [(1, Proto::Resp2, PERHAPS_PUBLISHED)]);
         assert_eq!(queue.next_overdue(Instant(9)).map(|(id, _)| id), Some(0));
     }
 
