@@ -1,5 +1,8 @@
 //! `measure queue`: lists and sorted sets as queues, while leaders are killed. Every element is
 //! taken once.
+//!
+//! In odd tries the leader has no workers, so no element may be missing. In even tries, each of its
+//! workers may lose the element that was on its way.
 
 use std::io::{Read as _, Write as _};
 use std::net::{Shutdown, SocketAddr, TcpStream};
@@ -40,6 +43,8 @@ pub(crate) struct Queue {
 struct Round {
     urls: Vec<String>,
     addresses: Vec<SocketAddr>,
+    /// The nodes at which clients take elements.
+    with_workers: Vec<usize>,
     /// How often each element was taken.
     taken: Vec<AtomicUsize>,
     /// Elements whose push was not answered.
@@ -55,14 +60,23 @@ pub(crate) fn run(arguments: &Queue) -> Result<(), Failure> {
          while they wait",
         arguments.workers
     );
-    let headings =
-        ["try", "killed leader", "elements", "in doubt", "twice", "missing", "may be missing"];
+    let headings = [
+        "try",
+        "killed leader",
+        "elements",
+        "in doubt",
+        "twice",
+        "missing",
+        "may be missing",
+        "which",
+    ];
     let table = Table::new(&headings, arguments.tries as u64);
     let mut cluster = Cluster::start(NODES, &[]);
     for number in 1..=arguments.tries {
         table.doing("pushing and taking");
         let leader = until("there is a leader", || leader(&cluster));
-        let round = Round::new(&cluster, each);
+        let with_workers = (0..NODES).filter(|at| number % 2 == 0 || *at != leader).collect();
+        let round = Round::new(&cluster, with_workers, each);
         round.play(&mut cluster, leader, arguments.workers);
         cluster.restart(leader);
         round.count_moved(&cluster.url((leader + 1) % NODES), arguments.workers);
@@ -71,8 +85,7 @@ pub(crate) fn run(arguments: &Queue) -> Result<(), Failure> {
         let twice = (0..each).filter(|&element| count(element) > 1).count();
         let missing: Vec<usize> =
             (0..each).filter(|&at| count(at) == 0 && !unsure.contains(&at)).collect();
-        // Each worker of the killed node may have had one element in hand.
-        let most = (0..arguments.workers).filter(|worker| worker % NODES == leader).count();
+        let most = (0..arguments.workers).filter(|worker| round.node_of(*worker) == leader).count();
         table.row(&[
             number.to_string(),
             format!("node {}", leader + 1),
@@ -81,12 +94,10 @@ pub(crate) fn run(arguments: &Queue) -> Result<(), Failure> {
             twice.to_string(),
             missing.len().to_string(),
             most.to_string(),
+            format!("{missing:?}"),
         ]);
         if twice > 0 || missing.len() > most {
             return Err(format!("elements taken twice: {twice}; missing: {missing:?}").into());
-        }
-        if !missing.is_empty() {
-            table.doing(&format!("clients of the killed node had {missing:?} in hand"));
         }
         table.step();
     }
@@ -108,10 +119,11 @@ fn leader(cluster: &Cluster) -> Option<usize> {
 }
 
 impl Round {
-    fn new(cluster: &Cluster, elements: usize) -> Self {
+    fn new(cluster: &Cluster, with_workers: Vec<usize>, elements: usize) -> Self {
         Self {
             urls: (0..NODES).map(|at| cluster.url(at)).collect(),
             addresses: (0..NODES).map(|at| cluster.address(at)).collect(),
+            with_workers,
             taken: (0..elements).map(|_| AtomicUsize::new(0)).collect(),
             unsure: Mutex::default(),
             pushed: AtomicUsize::new(0),
@@ -155,6 +167,11 @@ impl Round {
                 self.take(element);
             }
         }
+    }
+
+    /// The node to which a worker connects first.
+    fn node_of(&self, worker: usize) -> usize {
+        self.with_workers[worker % self.with_workers.len()]
     }
 
     fn take(&self, element: usize) {
@@ -203,7 +220,7 @@ impl Round {
 
     /// Takes elements until the end of the round.
     fn work(&self, worker: usize) {
-        let mut client = self.connect(worker);
+        let mut client = self.connect(self.node_of(worker));
         while !self.stopped() {
             let taken: RedisResult<Option<usize>> = match worker % 4 {
                 0 | 1 => {
@@ -234,7 +251,7 @@ impl Round {
             if self.stopped() {
                 return;
             }
-            let Ok(mut stream) = TcpStream::connect(self.addresses[number % NODES]) else {
+            let Ok(mut stream) = TcpStream::connect(self.addresses[self.node_of(number)]) else {
                 pause(Duration::from_millis(50));
                 continue;
             };
