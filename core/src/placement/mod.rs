@@ -1,8 +1,11 @@
 //! The slot of a key, the partition of a slot, and the replicas of a partition.
 
+mod balance;
+mod change;
 mod leaders;
 mod quota;
 mod ring;
+mod share;
 mod slot;
 #[cfg(test)]
 mod tests;
@@ -12,6 +15,7 @@ use alloc::vec::Vec;
 
 use crate::ids::{EngineId, Key, Keyspace, NodeId, PartitionId};
 
+pub use change::next;
 pub use slot::{SLOTS, slot_of, tag_of};
 
 /// The largest weight of a site. It limits the size of the hash ring.
@@ -63,17 +67,9 @@ impl Placement {
     /// either is 0. Also panics for weights outside of 1 to [`WEIGHT_MAX`], and if a node occurs
     /// twice.
     pub fn first(sites: &[Site], partitions: u32, factor: usize) -> Self {
-        assert!(factor >= 1, "a partition needs a replica");
-        assert!(factor <= sites.len(), "a node holds at most one replica of a partition");
         assert!(partitions >= 1, "there is at least one partition");
         assert!(partitions <= u32::from(SLOTS), "each partition has at least one slot");
-        let in_range = |site: &Site| (1..=WEIGHT_MAX).contains(&site.weight);
-        assert!(sites.iter().all(in_range), "weights are between 1 and WEIGHT_MAX");
-        let nodes: BTreeSet<NodeId> = sites.iter().map(|site| site.node).collect();
-        assert!(nodes.len() == sites.len(), "each node occurs once");
-
-        let mut sorted = sites.to_vec();
-        sorted.sort_by_key(|site| site.node);
+        let sorted = sorted_sites(sites, factor);
         let quota = quota::quotas(&sorted, partitions, factor);
         let mut held = ring::assign(&sorted, &quota, partitions, factor);
         leaders::even_out(&mut held, &quota.sites, factor);
@@ -164,4 +160,18 @@ impl Placement {
     pub fn engine_of(&self, partition: PartitionId, engines: u8) -> EngineId {
         EngineId((partition.0 % u32::from(engines)) as u8)
     }
+}
+
+/// Checks the sites and the factor, and returns the sites in the order of their nodes.
+fn sorted_sites(sites: &[Site], factor: usize) -> Vec<Site> {
+    assert!(factor >= 1, "a partition needs a replica");
+    assert!(factor <= sites.len(), "a node holds at most one replica of a partition");
+    let in_range = |site: &Site| (1..=WEIGHT_MAX).contains(&site.weight);
+    assert!(sites.iter().all(in_range), "weights are between 1 and WEIGHT_MAX");
+    let nodes: BTreeSet<NodeId> = sites.iter().map(|site| site.node).collect();
+    assert!(nodes.len() == sites.len(), "each node occurs once");
+
+    let mut sorted = sites.to_vec();
+    sorted.sort_by_key(|site| site.node);
+    sorted
 }

@@ -21,14 +21,7 @@ pub(super) struct Quota {
 /// Distributes `partitions * factor` replicas by weight. Spreading over zones has priority. Sites
 /// of a zone may get less than their fair share for it, and sites of other zones more.
 pub(super) fn quotas(sites: &[Site], partitions: u32, factor: usize) -> Quota {
-    let mut places: BTreeMap<u32, usize> = BTreeMap::new();
-    for site in sites {
-        let next = places.len();
-        places.entry(site.zone).or_insert(next);
-    }
-    let zone: Vec<usize> = sites.iter().map(|site| places[&site.zone]).collect();
-    let zone_limit = zone_limits(&zone, places.len(), factor);
-
+    let (zone, zone_limit) = zones(sites, factor);
     let mut shares = vec![0; sites.len()];
     let mut left = partitions * factor as u32;
     let mut open: Vec<usize> = (0..sites.len()).collect();
@@ -50,6 +43,18 @@ pub(super) fn quotas(sites: &[Site], partitions: u32, factor: usize) -> Quota {
     let sum: u32 = shares.iter().sum();
     assert!(sum == partitions * factor as u32, "every replica has a site");
     Quota { sites: shares, zone, zone_limit }
+}
+
+/// The zone of each site as an index, and the limit of each zone.
+pub(super) fn zones(sites: &[Site], factor: usize) -> (Vec<usize>, Vec<u32>) {
+    let mut places: BTreeMap<u32, usize> = BTreeMap::new();
+    for site in sites {
+        let next = places.len();
+        places.entry(site.zone).or_insert(next);
+    }
+    let zone: Vec<usize> = sites.iter().map(|site| places[&site.zone]).collect();
+    let zone_limit = zone_limits(&zone, places.len(), factor);
+    (zone, zone_limit)
 }
 
 /// The most replicas of one partition in each zone: the smallest common limit that allows `factor`
