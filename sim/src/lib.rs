@@ -12,6 +12,7 @@ pub mod clock;
 pub mod coverage;
 pub mod disk;
 pub mod draw;
+pub mod experiment;
 pub mod fault;
 pub mod hash;
 pub mod network;

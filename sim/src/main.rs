@@ -20,7 +20,7 @@ use driftless_sim::options::Options;
 use driftless_sim::queue::SECOND;
 use driftless_sim::run::{Outcome, run};
 use driftless_sim::swarm::{Summary, swarm, usage};
-use driftless_sim::{draw, planted, scenario};
+use driftless_sim::{draw, experiment, planted, scenario};
 use indicatif::{ProgressBar, ProgressDrawTarget, ProgressStyle};
 
 /// The most operations, in percent, for which the search for a linearization may run out of steps.
@@ -77,6 +77,19 @@ enum Command {
         /// Threads; by default one for each processor.
         #[arg(long)]
         jobs: Option<usize>,
+    },
+    /// Measures one part of the core at a large scale. Fails if the part misses its goals.
+    #[command(subcommand)]
+    Experiment(Experiment),
+}
+
+#[derive(Subcommand, Debug)]
+enum Experiment {
+    /// Adds nodes one by one, and compares the replicas moved with a lower bound.
+    Placement {
+        /// The number of nodes at the end.
+        #[arg(long, default_value_t = 1000, value_parser = clap::value_parser!(u32).range(4..=10_000))]
+        nodes: u32,
     },
 }
 
@@ -141,6 +154,7 @@ fn main() -> ExitCode {
         Command::Swarm { seeds, jobs, changes } => Ok(many(seeds, jobs, &changes)),
         Command::Replay { file } => replay(&file),
         Command::Planted { only, seeds, jobs } => bugs(only.as_deref(), seeds, jobs),
+        Command::Experiment(Experiment::Placement { nodes }) => Ok(placement(nodes)),
     };
     match result {
         Ok(code) => code,
@@ -194,6 +208,21 @@ fn print_counts(seed: u64, outcome: &Outcome) {
         counts.damage,
         counts.repairs,
     );
+}
+
+fn placement(nodes: u32) -> ExitCode {
+    let mut code = ExitCode::SUCCESS;
+    for zones in experiment::ZONES {
+        let bar = progress(u64::from(nodes), "nodes");
+        let growth = experiment::grow(zones, nodes, &|nodes| bar.set_position(u64::from(nodes)));
+        bar.finish_and_clear();
+        println!("{growth}");
+        if let Some(failure) = growth.failure() {
+            println!("FAILED: {failure}");
+            code = ExitCode::FAILURE;
+        }
+    }
+    code
 }
 
 fn threads(jobs: Option<usize>) -> usize {
