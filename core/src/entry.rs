@@ -2,8 +2,8 @@
 //!
 //! The body of a batch is its operations back to back: `forwarded u8 | (node u32 | life u64 |
 //! number u64 | settled u64 | proto u8)? | length u32 | operation`. [`crate::command::encode`]
-//! writes an operation. The body of a configuration is its three lists of nodes. Other entries have
-//! no body.
+//! writes an operation. The body of a configuration is its three lists of nodes, its lease and its
+//! epoch. Other entries have no body.
 //!
 //! A batch that is too large for one entry is cut. Its parts are entries of their own, directly one
 //! behind the other. If another entry comes between them, the rest never follows.
@@ -129,6 +129,11 @@ pub(crate) fn decode(bytes: &[u8]) -> Result<Entry<'_>, Malformed> {
         _ => return Err(Malformed),
     };
     Ok(Entry { kind, stamp: Stamp(reader.u64()?), body: reader.rest() })
+}
+
+/// Whether an entry is a configuration.
+pub(crate) fn is_config(entry: &[u8]) -> bool {
+    entry.first() == Some(&CONFIG)
 }
 
 /// The stamp of an entry in the log.

@@ -3,7 +3,7 @@
 
 use core::net::SocketAddr;
 
-use crate::ids::{ClientId, Index, Life, NodeId, PartitionId, Term};
+use crate::ids::{ClientId, Epoch, Index, Life, NodeId, PartitionId, Term};
 use crate::outputs::FileId;
 use crate::time::WallTime;
 
@@ -40,6 +40,14 @@ pub enum Event {
     Born { partition: PartitionId },
     /// A replica whose disk was damaged is repaired and votes again.
     Repaired { partition: PartitionId, index: Index },
+    /// This engine follows a newer ring.
+    RingChanged { epoch: Epoch },
+    /// The ring has given this node a replica, which is still empty.
+    ReplicaCreated { partition: PartitionId },
+    /// The partition has moved to other nodes, and its replica here is gone.
+    ReplicaDeleted { partition: PartitionId },
+    /// This leader has appended a configuration, as a step of a move.
+    Reconfigured { partition: PartitionId, step: MoveStep },
     /// A snapshot up to an index is on disk.
     SnapshotMade { partition: PartitionId, index: Index },
     /// A snapshot from the leader has replaced the state here.
@@ -98,6 +106,17 @@ pub enum Event {
     DatagramMalformed { from: SocketAddr },
     /// Another live process has this node's id and a higher incarnation, so this one stays silent.
     DuplicateNode { node: NodeId },
+}
+
+/// The configurations of a move, in order.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum MoveStep {
+    /// The new nodes, if any, get the log and do not vote.
+    Learners,
+    /// Majorities of both the old and the new voters decide.
+    Joint,
+    /// Only the new voters are left.
+    Final,
 }
 
 /// Why a leader stopped leading.

@@ -13,12 +13,28 @@ pub struct EngineId(pub u8);
 impl NodeId {
     /// The highest id.
     pub const MOST: Self = Self(1_000);
+
+    /// Whether a node can have this id.
+    pub fn is_possible(self) -> bool {
+        (1..=Self::MOST.0).contains(&self.0)
+    }
 }
 
 /// The id of a partition: the keys of a range of slots, and one replicated log. Ids of partitions
 /// with keys begin with 1.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct PartitionId(pub u32);
+
+impl PartitionId {
+    /// The partition that keeps the [`crate::ring::Ring`]. It has no slots.
+    pub const RING: Self = Self(0);
+    /// No partition. An engine stores its copy of the ring as a snapshot with this id.
+    pub const RING_COPY: Self = Self(u32::MAX);
+}
+
+/// The version of the ring. It grows with each change.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]
+pub struct Epoch(pub u64);
 
 /// The number of a client connection, chosen by the driver. Numbers are small, and reused after
 /// [`crate::Turn::client_gone`].

@@ -21,6 +21,7 @@ mod quorum;
 mod raft;
 mod replica;
 pub mod resp;
+pub mod ring;
 pub mod rng;
 mod session;
 pub mod store;
@@ -32,7 +33,7 @@ pub use config::VERSION;
 pub use engine::{Admission, Engine, Recovery, ReplicaView, Role, Turn};
 pub use event::{Event, Liveness};
 pub use ids::{
-    ClientId, ClusterId, EngineId, Index, Key, Keyspace, Life, NodeId, PartitionId, Term,
+    ClientId, ClusterId, EngineId, Epoch, Index, Key, Keyspace, Life, NodeId, PartitionId, Term,
 };
 pub use outputs::{
     Buffers, DiskBatch, DiskOp, FileId, Given, Outputs, Secret, SecretOutcome, SecretWork,

@@ -4,11 +4,10 @@
 //! If the link between two nodes is broken, a third node that both reach is their relay. For
 //! partitions, a node heard through a relay is heard.
 
-use alloc::vec;
 use alloc::vec::Vec;
 
 use crate::bytes::put_u32;
-use crate::ids::{Life, NodeId};
+use crate::ids::{Epoch, Life, NodeId};
 use crate::time::{Instant, Now, Span, WallTime};
 
 /// One other node.
@@ -17,6 +16,8 @@ pub(crate) struct Peer {
     pub(crate) node: NodeId,
     /// The latest life of the node that was heard.
     pub(crate) life: Life,
+    /// The epoch of its ring.
+    pub(crate) epoch: Epoch,
     /// When a message from it last arrived.
     pub(crate) heard: Option<Instant>,
     /// Heard within an election timeout.
@@ -72,11 +73,11 @@ pub(crate) struct Heard {
     pub(crate) rerouted: bool,
 }
 
-/// All other nodes, by id.
+/// All other nodes.
 #[derive(Debug, Default)]
 pub(crate) struct Peers {
     nodes: Vec<Peer>,
-    /// By node: its place in the list, or one beyond the end.
+    /// By node: its place in the list, or a place beyond the end.
     places: Vec<u32>,
     /// The known clocks of all nodes, sorted.
     clocks: Vec<i64>,
@@ -94,8 +95,16 @@ pub(crate) struct Peers {
 
 impl Peers {
     pub(crate) fn new(nodes: impl Iterator<Item = NodeId>, now: Instant) -> Self {
-        let silent = |node| Peer {
+        let mut peers = Self::default();
+        nodes.for_each(|node| peers.add(node, now));
+        peers
+    }
+
+    /// Adds a node that was not heard yet.
+    pub(crate) fn add(&mut self, node: NodeId, now: Instant) {
+        let silent = Peer {
             node,
+            epoch: Epoch(0),
             life: Life(0),
             heard: None,
             alive: false,
@@ -116,14 +125,10 @@ impl Peers {
             relay: None,
             heard_through: None,
         };
-        let mut peers: Vec<Peer> = nodes.map(silent).collect();
-        peers.sort_by_key(|peer| peer.node);
-        let last = peers.last().map_or(0, |peer| peer.node.0);
-        let mut places = vec![peers.len() as u32; last as usize + 1];
-        for (place, peer) in (0..).zip(&peers) {
-            places[peer.node.0 as usize] = place;
-        }
-        Self { nodes: peers, places, ..Self::default() }
+        let at = node.0 as usize;
+        self.places.resize(self.places.len().max(at + 1), u32::MAX);
+        self.places[at] = self.nodes.len() as u32;
+        self.nodes.push(silent);
     }
 
     pub(crate) fn peers(&self) -> &[Peer] {

@@ -5,7 +5,7 @@ use alloc::vec::Vec;
 
 use crate::bytes::{Malformed, Reader, put_u8, put_u32, put_u64};
 use crate::config::{Bug, planted};
-use crate::ids::{Index, NodeId};
+use crate::ids::{Epoch, Index, NodeId};
 use crate::time::Span;
 
 /// The most voters that a partition can have.
@@ -13,17 +13,19 @@ pub(crate) const MOST_VOTERS: usize = 16;
 
 /// The members of a partition.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub(crate) struct Config {
+pub struct Config {
     /// Members that vote and count for majorities.
-    pub(crate) voters: Vec<NodeId>,
+    pub voters: Vec<NodeId>,
     /// During a change, the voters before it: a majority of both sets must agree.
-    pub(crate) outgoing: Vec<NodeId>,
+    pub outgoing: Vec<NodeId>,
     /// Members that get the log, and count for no majority.
-    pub(crate) learners: Vec<NodeId>,
+    pub learners: Vec<NodeId>,
     /// The longest that a lease may last, by the clock of any node. Each leader has its own
     /// setting, and writes it into the log before it commits anything. The next leader waits for as
     /// long.
-    pub(crate) lease: Span,
+    pub lease: Span,
+    /// The epoch of the target that this configuration leads to.
+    pub epoch: Epoch,
 }
 
 impl Config {
@@ -35,11 +37,34 @@ impl Config {
 
     /// Whether exactly these nodes are members, and all of them vote.
     pub(crate) fn is_of(&self, nodes: &[NodeId]) -> bool {
-        self.voters == nodes && self.outgoing.is_empty() && self.learners.is_empty()
+        same_nodes(&self.voters, nodes) && self.outgoing.is_empty() && self.learners.is_empty()
     }
 
-    pub(crate) fn is_voter(&self, node: NodeId) -> bool {
+    /// Whether the voters are changing.
+    pub fn is_joint(&self) -> bool {
+        !self.outgoing.is_empty()
+    }
+
+    /// Whether a node counts for any majority.
+    pub fn is_voter(&self, node: NodeId) -> bool {
         self.voters.contains(&node) || self.outgoing.contains(&node)
+    }
+
+    /// Whether a node is one of exactly two voters; during a change, in either set.
+    pub(crate) fn is_in_pair(&self, node: NodeId) -> bool {
+        [&self.voters, &self.outgoing].iter().any(|set| set.len() == 2 && set.contains(&node))
+    }
+
+    /// Whether votes elect a candidate. Those of `damaged` replicas count only in a set of two,
+    /// beside the vote of an intact one.
+    pub(crate) fn elects(&self, bug: Bug, intact: &[NodeId], damaged: &[NodeId]) -> bool {
+        let majority = |set: &[NodeId]| {
+            let count = |votes: &[NodeId]| set.iter().filter(|node| votes.contains(node)).count();
+            let all = || set.iter().all(|node| intact.contains(node) || damaged.contains(node));
+            count(intact) >= majority_of(set, bug)
+                || (set.len() == 2 && count(intact) == 1 && all())
+        };
+        majority(&self.voters) && (self.outgoing.is_empty() || majority(&self.outgoing))
     }
 
     /// Whether there is only one member.
@@ -89,7 +114,11 @@ impl Config {
             indices[majority_of(nodes, bug) - 1]
         };
         let agreed = median(&self.voters);
-        if self.outgoing.is_empty() { agreed } else { agreed.min(median(&self.outgoing)) }
+        if planted!(LearnersCount, bug) {
+            return median(&self.members());
+        }
+        let joint = planted!(self.is_joint(), bug, JointNeedsOnlyNew => false);
+        if joint { agreed.min(median(&self.outgoing)) } else { agreed }
     }
 
     pub(crate) fn put(&self, buffer: &mut Vec<u8>) {
@@ -100,6 +129,7 @@ impl Config {
             }
         }
         put_u64(buffer, self.lease.0);
+        put_u64(buffer, self.epoch.0);
     }
 
     pub(crate) fn take(reader: &mut Reader<'_>) -> Result<Self, Malformed> {
@@ -110,15 +140,21 @@ impl Config {
             }
             // Numbers of nodes index buffers, so each must be in range.
             let node = |number| match NodeId(number) {
-                node if (NodeId(1)..=NodeId::MOST).contains(&node) => Ok(node),
+                node if node.is_possible() => Ok(node),
                 _ => Err(Malformed),
             };
             (0..count).map(|_| reader.u32().and_then(node)).collect()
         };
         let (voters, outgoing, learners) = (list()?, list()?, list()?);
-        let config = Self { voters, outgoing, learners, lease: Span(reader.u64()?) };
+        let (lease, epoch) = (Span(reader.u64()?), Epoch(reader.u64()?));
+        let config = Self { voters, outgoing, learners, lease, epoch };
         if config.voters.is_empty() { Err(Malformed) } else { Ok(config) }
     }
+}
+
+/// Whether two lists without repeats have the same nodes, in any order.
+pub(crate) fn same_nodes(one: &[NodeId], other: &[NodeId]) -> bool {
+    one.len() == other.len() && one.iter().all(|node| other.contains(node))
 }
 
 /// How many of these nodes are a majority.
@@ -140,6 +176,11 @@ impl Configs {
     /// The configuration in force, which is the last one appended.
     pub(crate) fn current(&self) -> &Config {
         &self.history.last().expect("there is always one").1
+    }
+
+    /// The index of its entry, or of the snapshot that holds it.
+    pub(crate) fn last(&self) -> Index {
+        self.history.last().expect("there is always one").0
     }
 
     /// The configuration in force at `index`.

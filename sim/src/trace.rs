@@ -81,6 +81,10 @@ pub fn describe(event: &Event) -> String {
         }
         Event::TornTail { file, offset } => format!("torn tail: {file:?} at {offset}"),
         Event::Damaged { file, offset } => format!("damage: {file:?} at {offset}"),
+        Event::RingChanged { epoch } => format!("has the ring of epoch {}", epoch.0),
+        Event::ReplicaCreated { partition } => format!("p{} is created", partition.0),
+        Event::ReplicaDeleted { partition } => format!("p{} is deleted", partition.0),
+        Event::Reconfigured { partition, step } => format!("p{} moves: {step:?}", partition.0),
         Event::Born { partition } => format!("p{} is new", partition.0),
         Event::Forgot { told_by, life, known } => describe_forgotten(life, known, told_by),
         Event::Outlived { life, later } => {

@@ -18,7 +18,7 @@ const LAYERS: [(&str, &[&str]); 5] = [
         "leaf",
         &["answer_budget", "bytes", "config", "event", "ids", "latency", "outputs", "rng", "time"],
     ),
-    ("data", &["entry", "message", "peers", "placement", "quorum", "resp"]),
+    ("data", &["entry", "message", "peers", "placement", "quorum", "resp", "ring"]),
     ("machine", &["command", "raft", "store", "swim", "wal"]),
     ("composition", &["cluster", "replica", "session"]),
     ("boundary", &["engine"]),

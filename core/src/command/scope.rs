@@ -39,6 +39,8 @@ pub enum Scope {
     ReadUsers,
     /// Changes the users.
     WriteUsers,
+    /// Changes the ring, which partition 0 keeps.
+    WriteRing,
 }
 
 /// How the answers of several partitions or engines become one answer.

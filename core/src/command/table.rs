@@ -10,8 +10,8 @@ use crate::command::run::Run;
 use crate::command::sorted_sets::{combine, members, pop, range};
 use crate::command::spec::Spec;
 use crate::command::{
-    blocking, changes, channels, expiry, field_expiry, hashes, inspect, keys, lists, numbers, scan,
-    set_operations, sets, shared_settings, sort, strings, substrings, transaction, users,
+    blocking, changes, channels, expiry, field_expiry, hashes, inspect, keys, lists, numbers, ring,
+    scan, set_operations, sets, shared_settings, sort, strings, substrings, transaction, users,
 };
 use crate::resp::{Args, Reply};
 
@@ -35,6 +35,7 @@ const FAMILIES: &[&[Spec]] = &[
     lists::ROWS,
     multi::ROWS,
     numbers::ROWS,
+    ring::ROWS,
     scan::ROWS,
     server::ROWS,
     set_operations::ROWS,

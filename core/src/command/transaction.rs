@@ -251,7 +251,8 @@ pub fn may_join(spec: &Spec) -> bool {
         | Scope::Wait
         | Scope::Exec
         | Scope::ReadUsers
-        | Scope::WriteUsers => false,
+        | Scope::WriteUsers
+        | Scope::WriteRing => false,
     }
 }
 

@@ -27,7 +27,7 @@ const SEVERAL_SLOTS: &str = "CROSSSLOT Keys in request don't hash to the same sl
 impl Router {
     /// Stores the present leader of a partition. Returns whether it is new.
     pub(super) fn note(&mut self, partition: PartitionId, leader: Option<NodeId>) -> bool {
-        let Some(known) = self.leaders.get_mut(partition.0 as usize - 1) else { return false };
+        let Some(known) = self.leaders.get_mut(partition.0 as usize) else { return false };
         let changes = core::mem::replace(known, leader) != leader;
         self.changed |= changes;
         changes
@@ -52,7 +52,7 @@ impl Router {
 
     /// The leader of a partition, as far as this node knows.
     pub(super) fn leader(&self, partition: PartitionId) -> Option<NodeId> {
-        self.leaders[partition.0 as usize - 1]
+        self.leaders[partition.0 as usize]
     }
 
     /// Whether this node leads a partition, as far as it knows.
@@ -160,12 +160,12 @@ impl Router {
         let mut slots: Vec<(u16, u16, NodeId)> = Vec::new();
         let mut whole = true;
         for partition in context.placement.each_partition() {
-            let replicas = context.placement.replicas(partition);
+            let replicas = context.ring.row(partition).voters();
             let known = self.leader(partition);
             // Without a replica here, this node learns the leader only when it forwards a command.
             let here = replicas.contains(&own);
             whole &= known.is_some() || !here;
-            let likely = known.or(Some(replicas[0]).filter(|_| !here));
+            let likely = known.or(replicas.first().copied().filter(|_| !here));
             let leader = likely.filter(named).unwrap_or(own);
             let (first, last) = context.placement.slots_of(partition);
             match slots.last_mut() {

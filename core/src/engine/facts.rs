@@ -37,7 +37,7 @@ impl Clients {
             misses: context.counts.misses,
             expired: context.counts.expired,
             logins_failed: context.counts.logins_failed,
-            nodes: context.peers.peers().len() as u32 + 1,
+            nodes: context.ring.nodes().count() as u32,
             messages: context.counts.messages,
             max_staleness: config.timing.max_staleness,
             log_bytes: context.wal.bytes(),
@@ -69,7 +69,7 @@ impl Clients {
         let clients = context.sessions.iter();
         let subscribed = clients.filter(|(_, client)| client.connection.is_subscriber());
         facts.subscribed_clients = subscribed.count() as u64;
-        for replica in partitions.replicas() {
+        for replica in partitions.with_keys() {
             facts.partitions += 1;
             facts.memory += replica.store.memory() as u64;
             facts.term = facts.term.max(replica.raft.term().0);

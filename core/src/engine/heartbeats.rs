@@ -25,12 +25,12 @@ pub(super) struct Heartbeats {
 }
 
 impl Heartbeats {
-    pub(super) fn new(nodes: &[NodeId], wall: WallTime) -> Self {
-        let (leads, zero) = (LeadSums::new(nodes), Instant(0));
+    pub(super) fn new(wall: WallTime) -> Self {
+        let (leads, zero) = (LeadSums::default(), Instant(0));
         Self { leads, next: zero, silence: zero, reads_until: None, wall }
     }
 
-    /// The first turn of a process: a heartbeat is due at once.
+    /// Makes a heartbeat due at once, for a new process or a new ring.
     pub(super) fn begin(&mut self, now: Instant) {
         self.next = now;
     }
@@ -94,6 +94,7 @@ impl Heartbeats {
             direct: peer.near,
             users: peers.has_users,
             leads: self.leads.ours(peer.node),
+            epoch: context.ring.epoch(),
             wall: self.wall,
             published: peer.published_told,
             unlinked: peers.unlinked(),
@@ -210,6 +211,7 @@ impl Heartbeats {
         peer.hears = heartbeat.hears;
         peer.users = heartbeat.users;
         peer.doubted = false;
+        let has_new_ring = core::mem::replace(&mut peer.epoch, heartbeat.epoch) < heartbeat.epoch;
         // Messages from before this process began are no loss.
         if lost && (known != Life(0) || context.sessions.channels.has_subscribers()) {
             context.on_lost_messages(from);
@@ -233,6 +235,9 @@ impl Heartbeats {
                 replica.raft.check_quorum(&mut context.raft());
                 led && !replica.raft.leads()
             });
+        }
+        if has_new_ring {
+            partitions.probe_learner(from, context);
         }
         if cured {
             partitions.each_replica(context, |replica, _| replica.raft.leads());

@@ -10,15 +10,15 @@ use crate::bytes::{Malformed, Reader, put_u32, put_u64};
 use crate::engine::partitions::Partitions;
 use crate::ids::{Life, NodeId, PartitionId, Term};
 use crate::message::{self, Message};
+use crate::raft::Raft;
 use crate::replica::Context;
 
 /// Heartbeats with different sums in a row after which a node counts as deaf.
 const MOST_DIFFERENT: u8 = 8;
 
 /// The sums shared with one other node.
-#[derive(Clone, Copy, Debug)]
+#[derive(Clone, Copy, Debug, Default)]
 struct Sums {
-    node: NodeId,
     /// Sum over the partitions that this node leads and the other one holds.
     ours: u64,
     /// Sum over the partitions held here that the other node is believed to lead.
@@ -27,8 +27,32 @@ struct Sums {
     differs: u8,
 }
 
-/// The sums shared with all other nodes.
-#[derive(Debug)]
+/// The leader of a partition, as a replica knows it.
+#[derive(Clone, Debug)]
+pub(super) struct Leadership {
+    leader: NodeId,
+    term: Term,
+    /// Only the leader knows them.
+    followers: Vec<NodeId>,
+}
+
+impl Leadership {
+    pub(super) fn of(raft: &Raft) -> Option<Self> {
+        Some(Self {
+            leader: raft.leader()?,
+            term: raft.term(),
+            followers: raft.followers().collect(),
+        })
+    }
+
+    pub(super) fn is_of(&self, raft: &Raft) -> bool {
+        (Some(self.leader), self.term) == (raft.leader(), raft.term())
+            && raft.followers().eq(self.followers.iter().copied())
+    }
+}
+
+/// The sums shared with all other nodes, by node.
+#[derive(Debug, Default)]
 pub(super) struct LeadSums(Vec<Sums>);
 
 /// A number that stands for one leadership in the sums.
@@ -38,39 +62,31 @@ fn mix(partition: PartitionId, term: Term) -> u64 {
 }
 
 impl LeadSums {
-    pub(super) fn new(nodes: &[NodeId]) -> Self {
-        let sums = |&node| Sums { node, ours: 0, theirs: 0, differs: 0 };
-        Self(nodes.iter().map(sums).collect())
-    }
-
-    /// Sum over the partitions that this node leads and `node` holds.
+    /// Sum over the partitions that this node leads and `node` is a member of.
     pub(super) fn ours(&self, node: NodeId) -> u64 {
-        self.0.iter().find(|sums| sums.node == node).map_or(0, |sums| sums.ours)
+        self.0.get(node.0 as usize).map_or(0, |sums| sums.ours)
     }
 
-    /// A partition has another leader than before, as far as its replica here knows.
-    pub(super) fn note(
-        &mut self,
-        id: PartitionId,
-        [before, after]: [Option<(NodeId, Term)>; 2],
-        context: &Context<'_>,
-    ) {
-        let (me, replicas) = (context.config.node, context.placement.replicas(id));
-        for sums in &mut self.0 {
-            let shares = replicas.contains(&sums.node);
-            for (known, added) in [(before, false), (after, true)] {
-                let Some((node, term)) = known else { continue };
-                let sum = if node == me && shares {
-                    &mut sums.ours
-                } else if node == sums.node {
-                    &mut sums.theirs
-                } else {
-                    continue;
-                };
-                let value = mix(id, term);
-                *sum = if added { sum.wrapping_add(value) } else { sum.wrapping_sub(value) };
+    fn of(&mut self, node: NodeId) -> &mut Sums {
+        let at = node.0 as usize;
+        self.0.resize(self.0.len().max(at + 1), Sums::default());
+        &mut self.0[at]
+    }
+
+    /// A partition has another leadership than before, as far as its replica here knows.
+    pub(super) fn note(&mut self, id: PartitionId, before_and_after: [Option<Leadership>; 2]) {
+        for Leadership { leader, term, followers } in before_and_after.into_iter().flatten() {
+            // The sums are exclusive ors, so the same step adds and removes a leadership.
+            self.of(leader).theirs ^= mix(id, term);
+            for node in followers {
+                self.of(node).ours ^= mix(id, term);
             }
         }
+    }
+
+    /// A node has sent its list, so it hears this one. The sums may differ because of a move.
+    pub(super) fn answered(&mut self, node: NodeId) {
+        self.of(node).differs = 0;
     }
 
     /// Compares the sum in a heartbeat, and asks for the list if the two differ for too long.
@@ -81,7 +97,7 @@ impl LeadSums {
         partitions: &mut Partitions,
         context: &mut Context<'_>,
     ) {
-        let Some(sums) = self.0.iter_mut().find(|sums| sums.node == from) else { return };
+        let sums = self.of(from);
         if sums.theirs == leads {
             sums.differs = 0;
             return;
@@ -103,7 +119,7 @@ pub(super) fn list(to: NodeId, partitions: &mut Partitions, context: &mut Contex
     let mut pairs = Vec::new();
     partitions.each_replica(context, |replica, context| {
         let Some(term) = replica.raft.leading_term() else { return false };
-        if !context.placement.replicas(replica.id).contains(&to) {
+        if !replica.raft.followers().any(|node| node == to) {
             return false;
         }
         put_u32(&mut pairs, replica.id.0);

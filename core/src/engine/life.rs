@@ -26,9 +26,10 @@ impl Engine {
     /// not.
     fn forget(&mut self, from: NodeId, known: Life, out: &mut Outputs) {
         out.events.push(Event::Forgot { told_by: from, life: self.shared.life, known });
-        let others = self.shared.placement.factor() > 1;
+        let others = self.shared.ring.factor() > 1;
         self.rise(known, others, out);
         self.partitions.each_replica(&mut self.shared.context(out), |replica, context| {
+            let others = !context.ring.holds_alone(context.config.node, replica.id);
             if others && replica.raft.forget(&mut context.raft()) {
                 context.wal.mark_damaged(replica.id);
             }

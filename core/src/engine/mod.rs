@@ -15,12 +15,14 @@ mod life;
 mod login;
 mod node_wide;
 mod partitions;
+mod planner;
 mod queries;
 mod questions;
 mod rebalance;
 mod recovery;
 mod relay;
 mod request;
+mod ring;
 mod router;
 mod shared_settings;
 mod transaction;
@@ -43,6 +45,7 @@ use crate::outputs::Outputs;
 use crate::peers::Peers;
 use crate::placement::Placement;
 use crate::replica::Context;
+use crate::ring::Ring;
 use crate::rng::Chance;
 use crate::session::Sessions;
 use crate::time::{Instant, Now};
@@ -50,6 +53,7 @@ use crate::wal::Wal;
 
 use partitions::Partitions;
 
+pub use crate::quorum::Config;
 pub use crate::raft::Role;
 pub use crate::replica::Counts;
 pub use crate::session::Kind;
@@ -63,6 +67,8 @@ pub struct Engine {
     shared: Shared,
     partitions: Partitions,
     heartbeats: heartbeats::Heartbeats,
+    ring: ring::RingFollower,
+    planner: planner::Planner,
     strays: rebalance::Strays,
     verifying: verify::Verifying,
     disk: disk::Disk,
@@ -81,6 +87,7 @@ pub struct Engine {
 struct Shared {
     config: EngineConfig,
     placement: Arc<Placement>,
+    ring: Arc<Ring>,
     life: Life,
     /// Whether the number of this life is on disk. Before that, no message may bear it.
     begun: bool,
@@ -97,6 +104,8 @@ struct Shared {
     pool: BufferPool,
     /// Bytes that this turn has copied for snapshots.
     copied: usize,
+    /// When the speed of moves allows the next chunk for a learner.
+    next_chunk: Instant,
     /// Items that the writes of this turn have visited.
     visited: Cell<usize>,
     /// Long messages to and from other nodes.
@@ -113,6 +122,7 @@ impl Shared {
             begun: self.begun,
             config: &self.config,
             placement: &self.placement,
+            ring: &self.ring,
             peers: &mut self.peers,
             chance: &mut self.chance,
             wal: &mut self.wal,
@@ -123,6 +133,7 @@ impl Shared {
             scratch: &mut self.scratch,
             pool: &mut self.pool,
             copied: &mut self.copied,
+            next_chunk: &mut self.next_chunk,
             visited: &self.visited,
             lines: &mut self.lines,
             inbox: &mut self.inbox,
@@ -155,7 +166,12 @@ impl Engine {
         self.shared.life
     }
 
-    /// The partitions this engine holds a replica of, in order.
+    /// The ring that this engine follows.
+    pub fn ring(&self) -> &Arc<Ring> {
+        &self.shared.ring
+    }
+
+    /// The partitions this engine holds a replica of, in order. Partition 0 may be among them.
     pub fn partitions(&self) -> impl Iterator<Item = PartitionId> {
         self.partitions.replicas().map(|replica| replica.id)
     }

@@ -17,8 +17,8 @@ use crate::resp::{Proto, Reply};
 use crate::session::Client;
 use crate::time::Instant;
 
-/// Stands for an engine itself instead of a partition. Partitions are numbered from 1.
-pub(super) const NO_PARTITION: PartitionId = PartitionId(0);
+/// Stands for an engine itself instead of a partition.
+pub(super) const NO_PARTITION: PartitionId = PartitionId(u32::MAX);
 
 /// The commands that CLIENT PAUSE holds back.
 #[derive(Clone, Copy, Debug)]
@@ -114,6 +114,9 @@ impl Clients {
         facts.in_cluster_mode = connection.in_cluster_mode;
         if connection.in_cluster_mode && spec.name.starts_with("cluster|") {
             facts.cluster = Some(self.router.cluster_facts(connection, partitions, context));
+        }
+        if spec.name.starts_with("ring|") {
+            facts.ring = Some((context.ring, super::planner::silent(context.ring, context)));
         }
         // This visits every partition, which is too slow for each PING.
         if matches!(spec.name, "info" | "memory|stats" | "role") {

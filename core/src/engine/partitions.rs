@@ -6,9 +6,10 @@ use alloc::vec::Vec;
 
 use crate::bytes::Malformed;
 use crate::config::planted;
+use crate::engine::leads::Leadership;
 use crate::engine::rebalance::Home;
 use crate::event::StepDown;
-use crate::ids::{NodeId, PartitionId, Term};
+use crate::ids::{Epoch, Index, NodeId, PartitionId};
 use crate::message::{Answer, Forward};
 use crate::replica::{Context, Outbox, Replica, forwarding};
 use crate::time::Instant;
@@ -25,7 +26,11 @@ pub(super) struct Partition {
     pub(super) outbox: Outbox,
     pub(super) home: Home,
     /// Its leader when the sums in heartbeats were last updated.
-    known: Option<(NodeId, Term)>,
+    known: Option<Leadership>,
+    /// The epoch of the target that was reported as reached, since the last heartbeat.
+    pub(super) reported: Option<Epoch>,
+    /// The epoch at which this process has deleted its replica.
+    pub(super) deleted_at: Option<Epoch>,
     /// Whether it will finish at the end of this turn.
     touched: bool,
     /// When it needs a turn even if nothing arrives.
@@ -37,7 +42,18 @@ pub(super) struct Partition {
 impl Partition {
     pub(super) fn new(id: PartitionId, replica: Option<Replica>) -> Self {
         let (outbox, home) = (Outbox::default(), Home::default());
-        Self { id, replica, outbox, home, known: None, touched: false, deadline: None, timer: None }
+        Self {
+            id,
+            replica,
+            outbox,
+            home,
+            known: None,
+            reported: None,
+            deleted_at: None,
+            touched: false,
+            deadline: None,
+            timer: None,
+        }
     }
 
     /// Its leader, as far as this engine knows.
@@ -50,11 +66,16 @@ impl Partition {
 
     /// Compares the leader that its replica knows now with the one at the last call. Returns both
     /// if they differ.
-    pub(super) fn new_leader(&mut self) -> Option<[Option<(NodeId, Term)>; 2]> {
-        let raft = &self.replica.as_ref()?.raft;
-        let leader = raft.leader().map(|leader| (leader, raft.term()));
-        let before = core::mem::replace(&mut self.known, leader);
-        (before != leader).then_some([before, leader])
+    pub(super) fn new_leader(&mut self) -> Option<[Option<Leadership>; 2]> {
+        let raft = self.replica.as_ref().map(|replica| &replica.raft);
+        let same = match (&self.known, raft) {
+            (Some(known), Some(raft)) => known.is_of(raft),
+            (known, raft) => known.is_none() && raft.is_none_or(|raft| raft.leader().is_none()),
+        };
+        (!same).then(|| {
+            let before = core::mem::replace(&mut self.known, raft.and_then(Leadership::of));
+            [before, self.known.clone()]
+        })
     }
 
     /// Finishes its turn. Returns when it needs the next one.
@@ -126,6 +147,11 @@ impl Partitions {
     /// All replicas that this engine holds.
     pub(super) fn replicas(&self) -> impl Iterator<Item = &Replica> {
         self.list.iter().filter_map(|partition| partition.replica.as_ref())
+    }
+
+    /// Those with keys.
+    pub(super) fn with_keys(&self) -> impl Iterator<Item = &Replica> {
+        self.replicas().filter(|replica| replica.id != PartitionId::RING)
     }
 
     /// The partitions that finished in the last turn.
@@ -348,6 +374,19 @@ impl Partitions {
             let Some(replica) = &mut partition.replica else { return waiting };
             replica.raft.peer_reset(node, context.now.mono);
             waiting || replica.raft.leads()
+        });
+    }
+
+    /// Probes a node that may just have made its replicas. It has dropped earlier messages to them.
+    pub(super) fn probe_learner(&mut self, node: NodeId, context: &mut Context<'_>) {
+        self.each_replica(context, |replica, context| {
+            let raft = &mut replica.raft;
+            let empty = raft.leading().is_some_and(|it| it.matched.contains(&(node, Index(0))));
+            let probes = empty && !raft.config().is_voter(node);
+            if probes {
+                raft.peer_reset(node, context.now.mono);
+            }
+            probes
         });
     }
 

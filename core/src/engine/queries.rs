@@ -23,8 +23,8 @@ impl Partitions {
             Some(replica) if replica.raft.leads() || !query.question.needs_leader() => {
                 return self.on_query(me, query, context);
             }
-            Some(replica) => replica.raft.leader(),
-            None => partition.outbox.whom_to_ask(id, context).map(|(node, _)| node),
+            Some(replica) if replica.learns_leader(context) => replica.raft.leader(),
+            _ => partition.outbox.whom_to_ask(id, context).map(|(node, _)| node),
         };
         if let Some(leader) = leader.filter(|leader| *leader != me) {
             let query = Query { life: context.life, ..*query };
@@ -62,7 +62,9 @@ impl Partitions {
         };
         let leader = leader.map(|leader| (leader, term));
         // A replica here learns of new leaders by itself.
-        let partition = self.get_mut(id).filter(|partition| partition.replica.is_none());
+        let partition = self
+            .get_mut(id)
+            .filter(|it| it.replica.as_ref().is_none_or(|replica| !replica.learns_leader(context)));
         if partition.is_some_and(|partition| partition.outbox.redirect(from, leader, context)) {
             self.ask(&Query { partition: id, engine, life, question }, context);
             // The other engines of this node learn of the leader.

@@ -62,14 +62,18 @@ impl Home {
 impl Strays {
     /// A partition has a new leader, as far as its replica here knows.
     pub(super) fn note(&mut self, partition: &mut Partition, context: &Context<'_>) {
-        let (me, id) = (context.config.node, partition.id);
-        if partition.leader() != Some(me) {
-            self.partitions.remove(&id);
-            return;
+        if partition.leader() == Some(context.config.node) {
+            partition.home.arrive(context.now.mono, context.config.timing.rebalance_after);
         }
-        partition.home.arrive(context.now.mono, context.config.timing.rebalance_after);
-        let elsewhere = context.placement.replicas(id)[0] != me;
-        if planted!(elsewhere, context.config.bug, HandsOnward => true) {
+        self.note_target(partition, context);
+    }
+
+    /// A partition may have another preferred leader.
+    pub(super) fn note_target(&mut self, partition: &Partition, context: &Context<'_>) {
+        let (me, id) = (context.config.node, partition.id);
+        let elsewhere = context.ring.row(id).target[0] != me;
+        let leads = partition.leader() == Some(me);
+        if leads && planted!(elsewhere, context.config.bug, HandsOnward => true) {
             self.partitions.insert(id);
         } else {
             self.partitions.remove(&id);
@@ -114,7 +118,7 @@ impl Strays {
 fn hand_back(partition: &mut Partition, context: &mut Context<'_>) -> bool {
     let Some(replica) = &mut partition.replica else { return false };
     let (now, calm) = (context.now.mono, context.config.timing.rebalance_after);
-    let (me, replicas) = (context.config.node, context.placement.replicas(partition.id));
+    let (me, replicas) = (context.config.node, &context.ring.row(partition.id).target);
     let steady = |node| node == me || context.peers.steady(node, now, calm);
     if now < partition.home.not_before || !replicas.iter().all(|node| steady(*node)) {
         return false;

@@ -12,8 +12,10 @@ use crate::config::EngineConfig;
 use crate::engine::disk::Disk;
 use crate::engine::heartbeats::Heartbeats;
 use crate::engine::partitions::{Partition, Partitions};
+use crate::engine::planner::Planner;
 use crate::engine::rebalance::Strays;
 use crate::engine::request::Clients;
+use crate::engine::ring::RingFollower;
 use crate::engine::verify::Verifying;
 use crate::engine::{Engine, Shared};
 use crate::event::Event;
@@ -23,11 +25,12 @@ use crate::outputs::{FileId, Outputs};
 use crate::peers::Peers;
 use crate::placement::Placement;
 use crate::replica::{Counts, Loss, Replica};
+use crate::ring::{Member, Ring};
 use crate::rng::{Chance, Seed};
 use crate::session::Sessions;
 use crate::time::Now;
 use crate::wal::{
-    Beginning, FileContent, Identity, Outline, RecoveredPartition, Scans, Wal, WalError,
+    Beginning, FileContent, Identity, Outline, Recovered, RecoveredPartition, Scans, Wal, WalError,
     WalRecovery,
 };
 
@@ -36,6 +39,7 @@ use crate::wal::{
 pub struct Recovery {
     config: EngineConfig,
     placement: Arc<Placement>,
+    ring: Option<(Ring, Member)>,
     seed: Seed,
     wal: WalRecovery,
 }
@@ -56,7 +60,14 @@ impl Recovery {
         };
         let wal = WalRecovery::new(identity, config.limits.segment_bytes, listing, config.bug);
         let wal = if config.accept_loss { wal.salvaging() } else { wal };
-        Self { config, placement: Arc::clone(placement), seed, wal }
+        Self { config, placement: Arc::clone(placement), ring: None, seed, wal }
+    }
+
+    /// Lets nodes join and leave. The engine follows the ring on its disk, or else `first`, and asks
+    /// to be a member as `me`. Without this call, the placement is fixed.
+    #[must_use]
+    pub fn with_ring(self, first: Ring, me: Member) -> Self {
+        Self { ring: Some((first, me)), ..self }
     }
 
     /// Reads only terms and votes, for [`Recovery::hard_states`]. `earlier`: the result of an
@@ -98,7 +109,9 @@ impl Recovery {
     /// Makes the engine. `out` gets its first writes and events. The driver takes the first turn at
     /// once.
     pub fn finish(self, now: Now, out: &mut Outputs) -> Result<Engine, WalError> {
-        let Self { config, placement, seed, wal } = self;
+        let Self { config, placement, ring, seed, wal } = self;
+        let (first, me) =
+            ring.unwrap_or_else(|| (Ring::fixed(&placement), Member::new(config.node)));
         let mut chance = Chance::new(seed, 1);
         let begin = Beginning {
             salt: chance.bits() as u32,
@@ -109,50 +122,79 @@ impl Recovery {
         let (mut found, mut wal) = wal.finish(begin);
         wal.flush(now.mono, &mut out.disk);
         out.events.append(&mut found.events);
+        let ring = newest_ring(first, &found);
         let mut partitions = Vec::new();
-        for number in 1..=placement.partitions() {
-            let id = PartitionId(number);
-            if placement.engine_of(id, config.engines) != config.engine {
+        for (id, row) in ring.rows() {
+            if placement.engine_of(id, config.engines) != config.engine || row.target.is_empty() {
                 continue;
             }
-            let holds = placement.replicas(id).contains(&config.node);
-            let replica = holds.then(|| {
-                // A partition without any data may have lost all of it.
-                let lost = || RecoveredPartition { damaged: found.damaged, ..<_>::default() };
-                let own = found.partitions.remove(&id).unwrap_or_else(lost);
-                Replica::recover(id, &config, &placement, own, now)
-            });
+            let own = own_replica(id, config.node, &ring, &mut found);
+            let replica = own.map(|own| Replica::recover(id, &config, &ring, own, now));
             if let Some(replica) = &replica {
-                if replica.is_lost() {
+                if replica.is_lost(config.node, &ring) {
                     return Err(WalError::Lost(id));
                 }
                 if let Some(Loss { entries, chunks, .. }) = replica.loss() {
                     out.events.push(Event::LossAccepted { partition: id, entries, chunks });
                 }
-                if !replica.is_held_by(placement.replicas(id)) {
+                if ring.is_fixed() && !replica.is_held_by(&row.target) {
                     out.events.push(Event::OtherVoters { partition: id });
                 }
             }
             partitions.push(Partition::new(id, replica));
         }
-        Ok(assemble(config, placement, chance, partitions, wal, now))
+        Ok(assemble(config, placement, (ring, me), chance, partitions, wal, now))
     }
+}
+
+/// The ring on the disk. If damage has destroyed it, the first ring is known to be outdated.
+fn newest_ring(first: Ring, found: &Recovered) -> Ring {
+    let copy = found.partitions.get(&PartitionId::RING_COPY);
+    let Some(copy) = copy.filter(|copy| copy.snapshot.is_some() || copy.voided) else {
+        return first;
+    };
+    let ring = copy.snapshot.as_ref().and_then(|(.., chunks)| Ring::decode(chunks.first()?).ok());
+    ring.filter(|ring| ring.rows().len() == first.rows().len())
+        .unwrap_or_else(|| first.for_newcomer())
+}
+
+/// What the disk has of a replica; `None` if the engine starts without it.
+fn own_replica(
+    id: PartitionId,
+    me: NodeId,
+    ring: &Ring,
+    found: &mut Recovered,
+) -> Option<RecoveredPartition> {
+    let holds = ring.holds(me, id);
+    if let Some(own) = found.partitions.remove(&id) {
+        // The ring here may be older than the replica.
+        let has_data = own.snapshot.is_some() || !own.entries.is_empty();
+        return (holds || has_data).then_some(own);
+    }
+    // A partition without any data may have lost all of it. If the log would not record that, the
+    // engine creates the replica later.
+    let new = ring.row(id).is_new() && ring.holds_alone(me, id);
+    let unmarked = !found.damaged && !new && !ring.is_fixed();
+    (holds && !unmarked).then(|| RecoveredPartition { damaged: found.damaged, ..<_>::default() })
 }
 
 fn assemble(
     config: EngineConfig,
     placement: Arc<Placement>,
+    (ring, me): (Ring, Member),
     chance: Chance,
     partitions: Vec<Partition>,
     wal: Wal,
     now: Now,
 ) -> Engine {
-    let all = placement.nodes().iter().copied();
+    let all = ring.nodes();
     let settings = settings(&config);
     let others: Vec<NodeId> = all.filter(|node| *node != config.node).collect();
     Engine {
         partitions: Partitions::new(partitions),
-        heartbeats: Heartbeats::new(&others, now.wall),
+        heartbeats: Heartbeats::new(now.wall),
+        ring: RingFollower::new(me),
+        planner: Planner::default(),
         strays: Strays::default(),
         verifying: Verifying::default(),
         disk: Disk::default(),
@@ -174,6 +216,8 @@ fn assemble(
             scratch: Vec::new(),
             pool: BufferPool::default(),
             copied: 0,
+            next_chunk: now.mono,
+            ring: Arc::new(ring),
             visited: Cell::new(0),
             lines: Lines::default(),
             inbox: Vec::new(),

@@ -251,6 +251,7 @@ impl Clients {
             }
             Scope::Connection => self.on_connection(asked, &Looked::NotYet, partitions, context),
             Scope::Wait => self.waits.begin(asked, context),
+            Scope::WriteRing => self.change_ring(asked, partitions, context),
             Scope::Exec => self.exec(asked, partitions, context),
             Scope::Subscribe(_) | Scope::Unsubscribe(_) => {
                 self.change_subscriptions(asked, partitions, context);

@@ -24,7 +24,7 @@ pub(super) const CROSS_SLOT: &str = "CROSSSLOT Keys in request don't hash to the
 /// The leaders of all partitions, and the addresses of their nodes.
 #[derive(Debug)]
 pub(super) struct Router {
-    /// By partition, less one: its leader, as far as any engine of this node knows.
+    /// By partition: its leader, as far as any engine of this node knows.
     pub(super) leaders: Vec<Option<NodeId>>,
     /// Whether one of them is new. Waiting commands have to ask again.
     pub(super) changed: bool,
@@ -34,7 +34,7 @@ pub(super) struct Router {
 
 impl Router {
     pub(super) fn new(placement: &Placement) -> Self {
-        let leaders = vec![None; placement.partitions() as usize];
+        let leaders = vec![None; placement.partitions() as usize + 1];
         Self { leaders, changed: false, addresses: Vec::new() }
     }
 
@@ -70,6 +70,7 @@ impl Router {
             Scope::Connection
             | Scope::Wait
             | Scope::Exec
+            | Scope::WriteRing
             | Scope::Subscribe(_)
             | Scope::Unsubscribe(_) => unreachable!("the engine carries it out"),
         }
@@ -206,6 +207,7 @@ impl Router {
         let Asked { spec, keyspace, proto, agreed, .. } = *asked;
         let ticket = Ticket { part, ..asked.ticket };
         if writes(spec)
+            && id != PartitionId::RING
             && let Some(client) = context.sessions.client_mut(ticket.client)
         {
             client.wrote(id);
@@ -316,6 +318,7 @@ pub(super) fn is_busy(
     match spec.scope {
         Scope::Connection | Scope::Wait => false,
         Scope::Publish => full(placement.partition_of(args.at(1))),
+        Scope::WriteRing => full(PartitionId::RING),
         Scope::Exec => home.is_some_and(full),
         Scope::Changes => watched(args, placement).is_some_and(full),
         Scope::EveryRead(_)

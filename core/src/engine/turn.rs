@@ -7,16 +7,17 @@ use crate::command;
 use crate::command::connection::{Measured, NodeAddress};
 use crate::engine::node_wide::NO_PARTITION;
 use crate::engine::request::{self, Asked};
-use crate::engine::{Engine, leads, relay};
+use crate::engine::{Engine, leads, relay, ring};
 use crate::event::{Event, Liveness};
-use crate::ids::{ClientId, EngineId, Life, NodeId};
+use crate::ids::{ClientId, EngineId, Life, NodeId, PartitionId};
 use crate::message::{
-    self, AppendEntries, AppendRefused, AppendReply, Handback, Handoff, InstallSnapshot,
+    self, AppendEntries, AppendRefused, AppendReply, Handback, Handoff, Heartbeat, InstallSnapshot,
     InstallSnapshotReply, Message, RequestVote, RequestVoteReply,
 };
 use crate::outputs::{Outputs, SecretOutcome, SyncToken, WorkDone};
 use crate::replica::{self, Origin, Request};
 use crate::resp::{Args, ArgsBuffer};
+use crate::ring::Change;
 use crate::time::{Instant, Span};
 use crate::wal::Durable;
 
@@ -48,11 +49,16 @@ impl Turn<'_> {
         let mut durable = core::mem::take(&mut disk.durable);
         shared.wal.synced(token, &mut self.out.disk, &mut |news| durable.push(news));
         disk.stalls_at = None;
+        let mut has_ring = false;
         for news in durable.drain(..) {
+            has_ring |= matches!(news, Durable::Snapshot { partition: PartitionId::RING_COPY, .. });
             shared.begun |= matches!(news, Durable::Begun);
             partitions.note_durable(&news, &mut shared.context(self.out));
         }
         disk.durable = durable;
+        if has_ring {
+            self.engine.adopt_ring(self.out);
+        }
     }
 
     /// A write or sync failed. The engine stops; nothing it wrote since the last sync is trusted
@@ -84,6 +90,7 @@ impl Turn<'_> {
 
     /// A connection to a node was made or lost; its bytes in flight are lost.
     pub fn peer_reset(&mut self, node: NodeId) {
+        self.engine.meet(node);
         let Engine { shared, partitions, heartbeats, .. } = &mut *self.engine;
         let context = &mut shared.context(self.out);
         heartbeats.doubt(node, context);
@@ -94,6 +101,7 @@ impl Turn<'_> {
     /// were used; the start of an incomplete frame is left. Bytes for an earlier run of this
     /// process must not get here. After [`Event::PeerMalformed`] the connection should be closed.
     pub fn receive(&mut self, from: NodeId, bytes: &[u8]) -> usize {
+        self.engine.meet(from);
         let mut used = 0;
         while used < bytes.len() && !self.engine.failed {
             let known = self.engine.shared.peers.peer(from).is_some();
@@ -129,6 +137,7 @@ impl Turn<'_> {
     fn on_frame(&mut self, from: NodeId, message: &Message<'_>) -> Result<(), Malformed> {
         self.hear(from, None);
         let Message::Relay(relay) = *message else { return self.on_message(from, message) };
+        self.engine.meet(relay.from);
         let context = &mut self.engine.shared.context(self.out);
         if let Some((sender, message)) = relay::open(from, relay, context)? {
             self.hear(sender, Some(from));
@@ -138,7 +147,8 @@ impl Turn<'_> {
     }
 
     fn on_message(&mut self, from: NodeId, message: &Message<'_>) -> Result<(), Malformed> {
-        let Engine { shared, partitions, clients, .. } = &mut *self.engine;
+        let Engine { shared, partitions, clients, heartbeats, ring, planner, .. } =
+            &mut *self.engine;
         // Until this life is on disk, the recovered log may still be lost, so the engine makes no
         // promises. And before the first heartbeat of `from`, that node may know of a later life
         // here.
@@ -163,17 +173,15 @@ impl Turn<'_> {
                     replica.receive(from, message, context)
                 })?;
             }
-            Message::Heartbeat(heartbeat) => {
-                if self.engine.check_life(from, heartbeat.knows, self.out) {
-                    let Engine { shared, partitions, heartbeats, .. } = &mut *self.engine;
-                    let context = &mut shared.context(self.out);
-                    heartbeats.on_heartbeat(from, heartbeat, partitions, context);
-                }
-            }
+            Message::Heartbeat(heartbeat) => self.on_heartbeat(from, heartbeat),
             Message::AskLeads => leads::list(from, partitions, context),
             Message::Leads { life, pairs } => {
+                heartbeats.leads.answered(from);
                 leads::take_list(from, life, pairs, partitions, context)?;
             }
+            Message::AskRing => ring::tell(from, context),
+            Message::Ring(bytes) => ring.receive(bytes, context)?,
+            Message::RingChanges(bytes) => planner.take(Change::decode(bytes)?),
             Message::AskUsers => clients.users.answer(from, context),
             Message::Query(query) => partitions.on_query(from, &query, context),
             Message::QueryReply(reply) => partitions.on_query_reply(from, &reply, context),
@@ -208,6 +216,15 @@ impl Turn<'_> {
         Ok(())
     }
 
+    fn on_heartbeat(&mut self, from: NodeId, heartbeat: Heartbeat<'_>) {
+        if self.engine.check_life(from, heartbeat.knows, self.out) {
+            let Engine { shared, partitions, heartbeats, ring, .. } = &mut *self.engine;
+            let context = &mut shared.context(self.out);
+            heartbeats.on_heartbeat(from, heartbeat, partitions, context);
+            ring.hear(from, heartbeat.epoch, context);
+        }
+    }
+
     /// All pieces of a long message are here.
     fn on_long_message(&mut self, from: NodeId, mut frame: Vec<u8>) -> Result<(), Malformed> {
         match message::decode(&frame)? {
@@ -229,7 +246,9 @@ impl Turn<'_> {
 impl Turn<'_> {
     /// A piece of [`Outputs::work`] is done.
     pub fn work_done(&mut self, done: WorkDone) {
-        let Engine { shared, partitions, failed: false, .. } = &mut *self.engine else { return };
+        let Engine { shared, partitions, planner, failed: false, .. } = &mut *self.engine else {
+            return;
+        };
         let context = &mut shared.context(self.out);
         match done.result() {
             replica::Done::Command { partition: id, number, result } => {
@@ -249,6 +268,7 @@ impl Turn<'_> {
                     partitions.touch(answer.partition);
                 }
             }
+            replica::Done::Plan(plan) => planner.take_plan(plan),
             replica::Done::Freed => {}
             replica::Done::Opened { from, answer: Err(Malformed) } => {
                 context.out.events.push(Event::PeerMalformed { from });
@@ -266,8 +286,15 @@ impl Turn<'_> {
             let frame = message::decode(&bytes[used..]).expect("engines of one node agree");
             let (message, length) = frame.expect("hand-offs arrive whole");
             used += length;
-            let Engine { shared, partitions, clients, .. } = &mut *self.engine;
+            let Engine { shared, partitions, clients, ring, .. } = &mut *self.engine;
             match message {
+                Message::Ring(bytes) => {
+                    ring.receive(bytes, &mut shared.context(self.out))
+                        .expect("engines of one node agree");
+                }
+                Message::RingChanges(bytes) => {
+                    ring.reports.extend(Change::decode(bytes).expect("engines of one node agree"));
+                }
                 Message::Query(query) => {
                     clients.on_query(&query, partitions, &mut shared.context(self.out));
                 }
@@ -401,8 +428,10 @@ impl Turn<'_> {
 impl<'t> Turn<'t> {
     pub(super) fn begin(engine: &'t mut Engine, out: &'t mut Outputs, first: bool) -> Self {
         if first {
+            engine.compare_with_ring(None, out);
             let Engine { shared, partitions, heartbeats, clients, .. } = engine;
             let context = &mut shared.context(out);
+            ring::pass_on(context.ring, context);
             clients.users.begin(partitions, context);
             heartbeats.begin(context.now.mono);
             // Every replica waits a little for a leader, then campaigns.
@@ -448,8 +477,11 @@ impl Engine {
         if heartbeats.tick(partitions, context) {
             strays.hand_back(partitions, context);
             verifying.go_on(partitions, context);
+            self.ring.tick(partitions, context);
+            self.planner.due = true;
         }
         partitions.tick(context);
+        self.planner.run(partitions, context);
         clients.take_caught(partitions, context);
         clients.serve_blocked(partitions, context);
         clients.waits.go_on(partitions, context);
@@ -462,12 +494,18 @@ impl Engine {
         let Self { shared, partitions, heartbeats, strays, clients, .. } = self;
         let context = &mut shared.context(out);
         partitions.finish(context, |partition, context| {
+            self.ring.settle(partition, context);
             if let Some(leaders) = partition.new_leader() {
                 strays.note(partition, context);
-                heartbeats.leads.note(partition.id, leaders, context);
+                heartbeats.leads.note(partition.id, leaders);
             }
             clients.router.note_own(partition.id, partition.leader(), context);
         });
+        if let Some(ring) = self.planner.read(partitions) {
+            self.ring.learn(ring, context);
+        }
+        self.ring.save(context);
+        self.planner.take(self.ring.send_reports(context));
         clients.take_answers(partitions, context);
         clients.hear_of_users(partitions, context);
     }
@@ -495,6 +533,7 @@ impl Engine {
             (clients.users.wake(now, partitions), "users"),
             (shared.lines.wake(now), "long message"),
             (clients.waits.wake(), "wait"),
+            (self.planner.due.then_some(now), "planner"),
             (clients.blocked.wake(), "element"),
             (shared.sessions.urgent.then_some(now), "transaction"),
             // The next turn takes the commands that were held back.

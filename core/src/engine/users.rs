@@ -215,7 +215,7 @@ impl Users {
     ) {
         let now = context.now.mono;
         let read_here = self.known && partitions.replica(KEEPER).is_some();
-        let leader = partitions.get(KEEPER).map_or(router.leaders[0], Partition::leader);
+        let leader = partitions.get(KEEPER).map_or(router.leader(KEEPER), Partition::leader);
         let due = match self.asked_at {
             Some(_) => self.ask_at <= now || (leader.is_some() && leader != self.asked_of),
             None => awaited || (self.ask_at <= now && !read_here),

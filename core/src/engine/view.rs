@@ -9,6 +9,7 @@ use crate::entry;
 use crate::ids::{Index, KEYSPACES, Key, Keyspace, NodeId, PartitionId, Term};
 use crate::latency::Histogram;
 use crate::message;
+use crate::quorum::Config;
 use crate::raft::{Leading, Role};
 use crate::replica::Replica;
 use crate::session::Kind;
@@ -54,6 +55,8 @@ pub struct ReplicaView<'e> {
     pub stamp_ms: u64,
     /// Leader: the last entry that each other member has on disk, as far as it knows.
     pub matched: &'e [(NodeId, Index)],
+    /// The last configuration in its log.
+    pub config: &'e Config,
     engine: &'e Engine,
     replica: &'e Replica,
 }
@@ -84,6 +87,11 @@ impl<'e> ReplicaView<'e> {
     /// The node that gets a snapshot from here.
     pub fn sends_snapshot_to(&self) -> Option<NodeId> {
         self.replica.snapshot.receiver()
+    }
+
+    /// The configuration in force at an index that is in memory.
+    pub fn config_at(&self, index: Index) -> &'e Config {
+        self.replica.raft.config_at(index)
     }
 
     /// The store of the replica.
@@ -117,6 +125,7 @@ impl Engine {
             digest: replica.store.digest(),
             stamp_ms: replica.applied_at().0,
             matched: raft.leading().map_or(&[], |leading| &leading.matched),
+            config: raft.config(),
             engine: self,
             replica,
         })
@@ -124,16 +133,16 @@ impl Engine {
 }
 
 impl Engine {
-    /// All partitions of this engine, in order, whether or not a replica of them is held here.
+    /// All partitions with keys of this engine, in order, whether or not it holds a replica.
     pub fn known_partitions(&self) -> impl Iterator<Item = PartitionId> {
-        self.partitions.iter().map(|partition| partition.id)
+        self.partitions.iter().map(|partition| partition.id).filter(|id| *id != PartitionId::RING)
     }
 
     /// Keys in all replicas that are held here.
     pub fn keys(&self) -> u64 {
         let keyspaces = || (0..KEYSPACES).map(Keyspace);
         self.partitions
-            .replicas()
+            .with_keys()
             .flat_map(|replica| keyspaces().map(|it| replica.store.len(it)))
             .sum()
     }
@@ -141,7 +150,7 @@ impl Engine {
     /// Entries of their logs that are not applied to them yet.
     pub fn unapplied(&self) -> u64 {
         self.partitions
-            .replicas()
+            .with_keys()
             .map(|replica| replica.raft.log.last().0 - replica.applied().0)
             .sum()
     }

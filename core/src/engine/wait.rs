@@ -62,25 +62,25 @@ impl Waits {
         self.waits.retain(|wait| wait.ticket.client != client);
     }
 
-    /// WAIT numreplicas timeout; WAITAOF numlocal numreplicas timeout. Answers leave in order, so
-    /// every earlier write is on the disks of a majority. That many replicas count at once.
+    /// WAIT numreplicas timeout; WAITAOF numlocal numreplicas timeout. Only leaders know how many
+    /// replicas there are now.
     pub(super) fn begin(&mut self, asked: &Asked<'_>, context: &mut Context<'_>) {
         let Asked { spec, ticket, proto, .. } = *asked;
         let (wanted, timeout) = match parse(asked) {
             Ok(parsed) => parsed,
             Err(text) => return context.reply(ticket, proto, |reply| reply.error(text)),
         };
-        let (now, surely) = (context.now.mono, surely_reached(context));
+        let now = context.now.mono;
         let state = context.sessions.client(ticket.client).expect("it has just asked");
-        let part = |partition| Written { partition, reached: surely, ask_at: now };
+        let part = |partition| Written { partition, reached: 0, ask_at: now };
         let written: Vec<Written> = state.written().map(part).collect();
         let until = (timeout > 0).then(|| now.plus(Span::millis(timeout)));
         let aof = spec.name == "waitaof";
         let wait = Wait { ticket, aof, proto, wanted, written, until };
         if wait.written.is_empty() {
-            wait.end(replicas(context) - 1, context);
-        } else if wanted <= surely {
-            wait.end(surely, context);
+            wait.end(i64::from(context.ring.factor().saturating_sub(1) as u32), context);
+        } else if wanted <= 0 {
+            wait.end(0, context);
         } else {
             self.waits.push(wait);
             self.due = Some(now);
@@ -139,16 +139,6 @@ fn parse(asked: &Asked<'_>) -> Result<(i64, u64), &'static str> {
     let timeout = number(last).ok_or("ERR timeout is not an integer or out of range")?;
     let timeout = u64::try_from(timeout).map_err(|_| "ERR timeout is negative")?;
     Ok((counts[last - 2], timeout))
-}
-
-/// The replicas of each partition.
-fn replicas(context: &Context<'_>) -> i64 {
-    i64::from(context.placement.factor() as u32)
-}
-
-/// The number of other replicas in a majority.
-fn surely_reached(context: &Context<'_>) -> i64 {
-    replicas(context) / 2
 }
 
 impl Wait {

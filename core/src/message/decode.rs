@@ -3,16 +3,17 @@
 use alloc::vec::Vec;
 
 use super::{
-    ANSWER, APPEND_ENTRIES, APPEND_REFUSED, APPEND_REPLY, ASK_LEADS, ASK_SUBSCRIBERS, ASK_USERS,
-    Agreed, Answer, AppendEntries, AppendRefused, AppendReply, BLANK, DIGEST, EventPlace, FORWARD,
-    Fate, Forward, HANDBACK, HANDOFF, HEADER, HEARTBEAT, Handback, Handoff, Heartbeat,
-    INSTALL_SNAPSHOT, INSTALL_SNAPSHOT_REPLY, InstallSnapshot, InstallSnapshotReply, LEADS, LED,
-    MESSAGES_LOST, MOST, Message, PIECE, PUBLISHED, Piece, Published, QUERY, QUERY_REPLY, RELAY,
-    REQUEST_VOTE, REQUEST_VOTE_REPLY, RESIGNED, Relay, RequestVote, RequestVoteReply, SUBSCRIBERS,
-    Sequence, SubscriberList, TIMEOUT_NOW, Ticket, check, query,
+    ANSWER, APPEND_ENTRIES, APPEND_REFUSED, APPEND_REPLY, ASK_LEADS, ASK_RING, ASK_SUBSCRIBERS,
+    ASK_USERS, Agreed, Answer, AppendEntries, AppendRefused, AppendReply, BLANK, DIGEST,
+    EventPlace, FORWARD, Fate, Forward, HANDBACK, HANDOFF, HEADER, HEARTBEAT, Handback, Handoff,
+    Heartbeat, INSTALL_SNAPSHOT, INSTALL_SNAPSHOT_REPLY, InstallSnapshot, InstallSnapshotReply,
+    LEADS, LED, MESSAGES_LOST, MOST, Message, PIECE, PUBLISHED, Piece, Published, QUERY,
+    QUERY_REPLY, RELAY, REQUEST_VOTE, REQUEST_VOTE_REPLY, RESIGNED, RING, RING_CHANGES, Relay,
+    RequestVote, RequestVoteReply, SUBSCRIBERS, Sequence, SubscriberList, TIMEOUT_NOW, Ticket,
+    check, query,
 };
 use crate::bytes::{Malformed, Reader};
-use crate::ids::{ClientId, Index, KEYSPACES, Keyspace, Life, NodeId, PartitionId, Term};
+use crate::ids::{ClientId, Epoch, Index, KEYSPACES, Keyspace, Life, NodeId, PartitionId, Term};
 use crate::resp::Proto;
 use crate::time::{Span, WallTime};
 
@@ -74,6 +75,9 @@ fn decode_body(kind: u8, reader: Reader<'_>) -> Result<Message<'_>, Malformed> {
         RELAY => Message::Relay(take_relay(&mut reader)?),
         ASK_LEADS => Message::AskLeads,
         ASK_USERS => Message::AskUsers,
+        ASK_RING => Message::AskRing,
+        RING => Message::Ring(reader.bytes()?),
+        RING_CHANGES => Message::RingChanges(reader.bytes()?),
         QUERY => Message::Query(query::take_query(&mut reader)?),
         QUERY_REPLY => Message::QueryReply(query::take_query_reply(&mut reader)?),
         LEADS => Message::Leads { life: Life(reader.u64()?), pairs: reader.bytes()? },
@@ -204,6 +208,7 @@ fn take_request_vote(reader: &mut Reader<'_>) -> Result<RequestVote, Malformed> 
         last_term: Term(reader.u64()?),
         pre: flag(reader.u8()?)?,
         transfer: flag(reader.u8()?)?,
+        pair: flag(reader.u8()?)?,
     })
 }
 
@@ -213,6 +218,7 @@ fn take_request_vote_reply(reader: &mut Reader<'_>) -> Result<RequestVoteReply, 
         term: Term(reader.u64()?),
         pre: flag(reader.u8()?)?,
         granted: flag(reader.u8()?)?,
+        damaged: flag(reader.u8()?)?,
     })
 }
 
@@ -255,6 +261,7 @@ fn take_heartbeat<'a>(reader: &mut Reader<'a>) -> Result<Heartbeat<'a>, Malforme
         direct: flag(reader.u8()?)?,
         users: flag(reader.u8()?)?,
         leads: reader.u64()?,
+        epoch: Epoch(reader.u64()?),
         wall: WallTime(reader.u64()?),
         published: reader.u64()?,
         unlinked: reader.bytes()?,

@@ -3,13 +3,13 @@
 use alloc::vec::Vec;
 
 use super::{
-    ANSWER, APPEND_ENTRIES, APPEND_REFUSED, APPEND_REPLY, ASK_LEADS, ASK_SUBSCRIBERS, ASK_USERS,
-    Answer, AppendEntries, AppendRefused, AppendReply, BLANK, DIGEST, FORWARD, Fate, Forward,
-    HANDBACK, HANDOFF, HEADER, HEARTBEAT, Handoff, Heartbeat, INSTALL_SNAPSHOT,
+    ANSWER, APPEND_ENTRIES, APPEND_REFUSED, APPEND_REPLY, ASK_LEADS, ASK_RING, ASK_SUBSCRIBERS,
+    ASK_USERS, Answer, AppendEntries, AppendRefused, AppendReply, BLANK, DIGEST, FORWARD, Fate,
+    Forward, HANDBACK, HANDOFF, HEADER, HEARTBEAT, Handoff, Heartbeat, INSTALL_SNAPSHOT,
     INSTALL_SNAPSHOT_REPLY, InstallSnapshot, InstallSnapshotReply, LEADS, LED, MESSAGES_LOST,
     Message, PIECE, PUBLISHED, Piece, Published, RELAY, REQUEST_VOTE, REQUEST_VOTE_REPLY, RESIGNED,
-    Relay, RequestVote, RequestVoteReply, SUBSCRIBERS, Sequence, SubscriberList, TIMEOUT_NOW,
-    Ticket, check, query,
+    RING, RING_CHANGES, Relay, RequestVote, RequestVoteReply, SUBSCRIBERS, Sequence,
+    SubscriberList, TIMEOUT_NOW, Ticket, check, query,
 };
 use crate::bytes::{patch_u32, put_bytes, put_u8, put_u16, put_u32, put_u64, put_u128};
 use crate::ids::{Index, NodeId, PartitionId, Term};
@@ -94,14 +94,10 @@ pub(crate) fn send(buffers: &mut Buffers, to: u32, message: &Message<'_>) {
 pub(crate) fn put(buffer: &mut Vec<u8>, message: &Message<'_>) {
     let start = match message {
         Message::Heartbeat(heartbeat) => put_heartbeat(buffer, heartbeat),
-        Message::Relay(Relay { from, to, life, frame }) => {
-            let start = begin(buffer, RELAY);
-            put_u32(buffer, from.0);
-            put_u32(buffer, to.0);
-            put_u64(buffer, life.0);
-            put_bytes(buffer, frame);
-            start
-        }
+        Message::Relay(relay) => put_relay(buffer, relay),
+        Message::AskRing => begin(buffer, ASK_RING),
+        Message::Ring(bytes) => put_opaque(buffer, RING, bytes),
+        Message::RingChanges(bytes) => put_opaque(buffer, RING_CHANGES, bytes),
         Message::AskLeads => begin(buffer, ASK_LEADS),
         Message::AskUsers => begin(buffer, ASK_USERS),
         Message::Query(question) => query::put_query(buffer, question),
@@ -159,6 +155,21 @@ pub(crate) fn put(buffer: &mut Vec<u8>, message: &Message<'_>) {
     finish(buffer, start);
 }
 
+fn put_relay(buffer: &mut Vec<u8>, relay: &Relay<'_>) -> usize {
+    let start = begin(buffer, RELAY);
+    put_u32(buffer, relay.from.0);
+    put_u32(buffer, relay.to.0);
+    put_u64(buffer, relay.life.0);
+    put_bytes(buffer, relay.frame);
+    start
+}
+
+fn put_opaque(buffer: &mut Vec<u8>, kind: u8, bytes: &[u8]) -> usize {
+    let start = begin(buffer, kind);
+    put_bytes(buffer, bytes);
+    start
+}
+
 fn put_heartbeat(buffer: &mut Vec<u8>, heartbeat: &Heartbeat<'_>) -> usize {
     let start = begin(buffer, HEARTBEAT);
     put_u64(buffer, heartbeat.life.0);
@@ -168,6 +179,7 @@ fn put_heartbeat(buffer: &mut Vec<u8>, heartbeat: &Heartbeat<'_>) -> usize {
     put_u8(buffer, u8::from(heartbeat.direct));
     put_u8(buffer, u8::from(heartbeat.users));
     put_u64(buffer, heartbeat.leads);
+    put_u64(buffer, heartbeat.epoch.0);
     put_u64(buffer, heartbeat.wall.0);
     put_u64(buffer, heartbeat.published);
     put_bytes(buffer, heartbeat.unlinked);
@@ -238,6 +250,7 @@ fn put_request_vote(buffer: &mut Vec<u8>, request: &RequestVote) -> usize {
     put_u64(buffer, request.last_term.0);
     put_u8(buffer, u8::from(request.pre));
     put_u8(buffer, u8::from(request.transfer));
+    put_u8(buffer, u8::from(request.pair));
     start
 }
 
@@ -245,6 +258,7 @@ fn put_request_vote_reply(buffer: &mut Vec<u8>, vote: &RequestVoteReply) -> usiz
     let start = put_short(buffer, REQUEST_VOTE_REPLY, vote.partition, vote.term);
     put_u8(buffer, u8::from(vote.pre));
     put_u8(buffer, u8::from(vote.granted));
+    put_u8(buffer, u8::from(vote.damaged));
     start
 }
 

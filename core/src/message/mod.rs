@@ -18,7 +18,7 @@ use alloc::vec::Vec;
 use xxhash_rust::xxh3::xxh3_64;
 
 use crate::bytes::Reader;
-use crate::ids::{ClientId, Index, Keyspace, Life, NodeId, PartitionId, Term};
+use crate::ids::{ClientId, Epoch, Index, Keyspace, Life, NodeId, PartitionId, Term};
 use crate::resp::Proto;
 use crate::time::{Span, WallTime};
 
@@ -46,6 +46,12 @@ pub(crate) enum Message<'a> {
     AskLeads,
     /// Asks for the receiver's copy of the users, because the sender reaches no leader.
     AskUsers,
+    /// Asks for [`Message::Ring`]: the receiver has a later epoch.
+    AskRing,
+    /// [`crate::ring::Ring::encode`].
+    Ring(&'a [u8]),
+    /// For the leader of partition 0: [`crate::ring::Change::encode`].
+    RingChanges(&'a [u8]),
     /// All partitions the sender leads and the receiver holds, as (partition u32, term u64) pairs.
     Leads {
         life: Life,
@@ -123,6 +129,8 @@ pub(crate) struct Heartbeat<'a> {
     pub(crate) users: bool,
     /// Sum over the partitions it leads and the receiver holds of a hash of (partition, term).
     pub(crate) leads: u64,
+    /// The epoch of its ring.
+    pub(crate) epoch: Epoch,
     /// The time of its wall clock.
     pub(crate) wall: WallTime,
     /// The number of messages in channels for subscribers of the receiver, sent or not.
@@ -206,6 +214,8 @@ pub(crate) struct RequestVote {
     pub(crate) pre: bool,
     /// The leader transfers its leadership, so a live leader is no reason to refuse.
     pub(crate) transfer: bool,
+    /// The receiver is one of two voters, so it should answer even if it is damaged.
+    pub(crate) pair: bool,
 }
 
 /// The answer to a [`RequestVote`].
@@ -215,6 +225,8 @@ pub(crate) struct RequestVoteReply {
     pub(crate) term: Term,
     pub(crate) pre: bool,
     pub(crate) granted: bool,
+    /// The sender may have forgotten entries and votes.
+    pub(crate) damaged: bool,
 }
 
 /// A piece of a snapshot, from a leader. Piece 0 is the header, which the partition makes.
@@ -427,6 +439,9 @@ const ASK_SUBSCRIBERS: u8 = 25;
 const SUBSCRIBERS: u8 = 26;
 const PUBLISHED: u8 = 27;
 const MESSAGES_LOST: u8 = 28;
+const ASK_RING: u8 = 29;
+const RING: u8 = 30;
+const RING_CHANGES: u8 = 31;
 
 /// Bytes of the longest of some frames.
 pub(crate) fn longest(bytes: &[u8]) -> usize {

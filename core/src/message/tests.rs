@@ -34,7 +34,11 @@ fn check(message: &Message<'_>) {
 
 #[test]
 fn messages_between_engines_come_back() {
+    check(&Message::AskRing);
+    check(&Message::Ring(b"ring"));
+    check(&Message::RingChanges(b"changes"));
     check(&Message::Heartbeat(Heartbeat {
+        epoch: crate::ids::Epoch(5),
         life: Life(1),
         knows: Life(4),
         stalled: true,
@@ -160,6 +164,7 @@ fn messages_about_the_log_come_back() {
 #[test]
 fn messages_about_elections_come_back() {
     check(&Message::RequestVote(RequestVote {
+        pair: true,
         partition: PARTITION,
         term: TERM,
         last: Index(6),
@@ -168,6 +173,7 @@ fn messages_about_elections_come_back() {
         transfer: false,
     }));
     check(&Message::RequestVoteReply(RequestVoteReply {
+        damaged: true,
         partition: PARTITION,
         term: TERM,
         pre: false,

@@ -35,7 +35,7 @@ impl Raft {
 
     /// Whether this replica does not know yet if the partition is new.
     pub(crate) fn is_unborn(&self) -> bool {
-        self.damaged && self.is_blank() && !self.following.repair_asked
+        self.may_be_new && self.damaged && self.is_blank() && !self.following.repair_asked
     }
 
     /// When to ask the others again.
@@ -61,6 +61,7 @@ impl Raft {
                 message::send(context.sends, node.0, &Message::Blank { partition, ask: true });
             }
         }
+        self.begin_if_all_blank(context);
     }
 
     /// Another replica reports that it is blank.
@@ -70,7 +71,7 @@ impl Raft {
         ask: bool,
         context: &mut Context<'_, J>,
     ) {
-        if !self.is_blank() {
+        if !self.is_blank() || !self.may_be_new {
             // A leader will repair it.
             return;
         }
@@ -84,6 +85,10 @@ impl Raft {
         if !self.bootstrap.blank.contains(&from) {
             self.bootstrap.blank.push(from);
         }
+        self.begin_if_all_blank(context);
+    }
+
+    fn begin_if_all_blank<J: Journal>(&mut self, context: &mut Context<'_, J>) {
         let members = self.config().members();
         let blank = |node: &NodeId| *node == self.me || self.bootstrap.blank.contains(node);
         if members.iter().all(blank) {

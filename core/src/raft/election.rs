@@ -15,6 +15,8 @@ use crate::time::Span;
 pub(crate) struct Electing {
     /// Voters that granted the current request.
     pub(crate) votes: Vec<NodeId>,
+    /// Damaged voters that granted it.
+    damaged_votes: Vec<NodeId>,
     /// The candidate whose vote is not on disk yet.
     vote_due: Option<NodeId>,
     /// The old leader has sent `TimeoutNow` for this campaign: its lease is over.
@@ -87,6 +89,7 @@ impl Raft {
         self.role = Role::PreCandidate;
         self.leader = None;
         self.electing.votes.clear();
+        self.electing.damaged_votes.clear();
         self.electing.votes.push(self.me);
         if self.won(context) {
             self.stand(false, context);
@@ -103,6 +106,7 @@ impl Raft {
         self.role = Role::Candidate;
         self.leader = None;
         self.electing.votes.clear();
+        self.electing.damaged_votes.clear();
         self.electing.transferred = transferred;
         self.electing.lost += 1;
         self.following.restart();
@@ -137,9 +141,11 @@ impl Raft {
             last_term: self.log.last_term(),
             pre,
             transfer: !pre && self.electing.transferred,
+            pair: false,
         };
         for node in self.config().members() {
             if node != self.me && self.config().is_voter(node) {
+                let request = RequestVote { pair: self.config().is_in_pair(node), ..request };
                 message::send(context.sends, node.0, &Message::RequestVote(request));
             }
         }
@@ -153,7 +159,7 @@ impl Raft {
         context: &mut Context<'_, J>,
     ) {
         let bug = context.config.bug;
-        let consents = self.damaged && self.has_one_peer();
+        let consents = self.damaged && request.pair;
         if !planted!(!self.damaged || consents, bug, DamagedVotes => true) {
             return;
         }
@@ -213,7 +219,8 @@ impl Raft {
         granted: bool,
         context: &mut Context<'_, J>,
     ) {
-        let vote = RequestVoteReply { partition: self.partition, term, pre, granted };
+        let damaged = planted!(self.damaged, context.config.bug, DamagedVotes => false);
+        let vote = RequestVoteReply { partition: self.partition, term, pre, granted, damaged };
         message::send(context.sends, to.0, &Message::RequestVoteReply(vote));
     }
 
@@ -242,8 +249,10 @@ impl Raft {
         if !counts {
             return;
         }
-        if !self.electing.votes.contains(&from) {
-            self.electing.votes.push(from);
+        let Electing { votes, damaged_votes, .. } = &mut self.electing;
+        let votes = if vote.damaged { damaged_votes } else { votes };
+        if !votes.contains(&from) {
+            votes.push(from);
         }
         if self.won(context) {
             if vote.pre { self.stand(false, context) } else { self.lead(context) }
@@ -256,7 +265,7 @@ impl Raft {
             // From the first term on, a majority decides. So all replicas must take part by then.
             return self.config().members().iter().all(|node| self.electing.votes.contains(node));
         }
-        self.config().quorum(context.config.bug, |node| self.electing.votes.contains(&node))
+        self.config().elects(context.config.bug, &self.electing.votes, &self.electing.damaged_votes)
     }
 
     /// The leader transfers leadership to this replica.

@@ -5,6 +5,7 @@ use crate::config::{Bug, Fsync, planted};
 use crate::event::{Event, StepDown};
 use crate::ids::{Index, NodeId, Term};
 use crate::message::{self, AppendEntries, AppendRefused, AppendReply, Message, take_entry};
+use crate::quorum::{Config, Configs};
 use crate::raft::{Context, Journal, Log, Raft, Role};
 use crate::time::Instant;
 
@@ -141,8 +142,12 @@ impl Raft {
     /// The term that candidates need for a vote once a snapshot from a leader has replaced the log:
     /// that of the last entry committed here. The first entry of this term is on the disks of a
     /// majority. This disk may be one of them, and an overruled replica drops the entry.
-    pub(crate) fn next_vote_floor(&self, bug: Bug) -> Term {
+    /// If the snapshot has other members, it may also drop a committed configuration. Then
+    /// candidates need an entry of the present leader, which has that configuration.
+    pub(crate) fn next_vote_floor(&self, members: &Config, bug: Bug) -> Term {
+        let others = Config { lease: members.lease, ..self.config().clone() } != *members;
         let committed = self.log.term(self.commit).unwrap_or_default();
+        let committed = self.overruled_in.filter(|_| others).unwrap_or(committed).max(committed);
         planted!(self.vote_floor.max(committed), bug, OverruledVotes => Term(0))
     }
 
@@ -291,17 +296,17 @@ impl Raft {
         &mut self,
         index: Index,
         term: Term,
-        config: crate::quorum::Config,
+        config: Config,
         context: &Context<'_, J>,
     ) {
         let bug = context.config.bug;
-        self.vote_floor = self.next_vote_floor(bug);
+        self.vote_floor = self.next_vote_floor(&config, bug);
         let overruled = self.overruled_in.take().is_some();
         let may_lose = planted!(overruled, bug, SnapshotDropsNewer => true);
         assert!(index > self.commit || may_lose, "a snapshot may not take committed entries back");
         assert!(self.role != Role::Leader, "no snapshot replaces a leader's log");
         self.log = Log::after(index, term);
-        self.configs = crate::quorum::Configs::new(index, config);
+        self.configs = Configs::new(index, config);
         self.durable = index;
         self.commit = index;
         // The lease of a leader may rest on the newest entry in the snapshot.

@@ -5,7 +5,7 @@ use alloc::vec::Vec;
 
 use crate::config::{Bug, EngineConfig, planted};
 use crate::event::{Event, StepDown};
-use crate::ids::{Index, Life, NodeId, Term};
+use crate::ids::{Index, NodeId, Term};
 use crate::message::{self, AppendEntries, AppendRefused, AppendReply, Message};
 use crate::peers::Peers;
 use crate::raft::progress::{Progress, State};
@@ -48,24 +48,7 @@ pub(super) struct Transfer {
 impl Leading {
     pub(super) fn new(raft: &Raft, hold_until: Instant, now: Instant) -> Self {
         let last = raft.log.last();
-        let follower = |node| Progress {
-            node,
-            state: State::Probe,
-            matched: Index(0),
-            next: last.next(),
-            commit: Index(0),
-            commit_sent: Index(0),
-            round: 0,
-            round_sent: 0,
-            waiting: false,
-            moved_at: now,
-            life: Life(0),
-            damaged: false,
-            heal: Index(0),
-            heals: false,
-            contradicts: false,
-            barred: false,
-        };
+        let follower = |node| Progress::new(node, last.next(), now);
         let others = raft.config().members().into_iter().filter(|node| *node != raft.me);
         let progress: Vec<Progress> = others.map(follower).collect();
         Self {
@@ -137,7 +120,9 @@ impl Raft {
         let index = self.log.last().next();
         let record = context.journal.entry(self.partition, self.term, index, bytes);
         self.log.append(self.term, record, bytes);
-        self.note_config(index, bytes);
+        if self.note_config(index, bytes) {
+            self.update_followers(context);
+        }
         let leading = self.leading.as_mut().expect("a leader knows its followers");
         leading.opening = false;
         leading.created.push_back((index, context.now));
@@ -165,13 +150,14 @@ impl Raft {
             return;
         };
         let follower = &mut leading.progress[at];
-        if !follower.hears(reply.life, reply.damaged, last, context.config.bug) {
+        let damaged = reply.damaged || follower.awaits_repair(reply.matched);
+        if !follower.hears(reply.life, damaged, last, context.config.bug) {
             return;
         }
         let before = (follower.matched, follower.commit, follower.round);
         follower.matched = follower.matched.max(reply.matched);
         follower.commit = follower.commit.max(reply.commit);
-        if !reply.damaged {
+        if !damaged {
             follower.round = follower.round.max(reply.round);
         }
         follower.next = follower.next.max(follower.matched.next());
@@ -205,7 +191,8 @@ impl Raft {
             return;
         };
         let follower = &mut leading.progress[at];
-        if !follower.hears(refusal.life, refusal.damaged, last, context.config.bug) {
+        let damaged = refusal.damaged || follower.awaits_repair(Index(0));
+        if !follower.hears(refusal.life, damaged, last, context.config.bug) {
             return;
         }
         if refusal.overruled {
@@ -471,7 +458,9 @@ impl Raft {
     pub(crate) fn has_no_successor(&self, peers: &Peers) -> bool {
         let Some(leading) = self.leading.as_ref() else { return false };
         let heard = |node: NodeId| node == self.me || peers.alive(node);
-        let may = |other: &Progress| heard(other.node) && !other.barred;
+        let may = |other: &Progress| {
+            heard(other.node) && !other.barred && self.config().is_voter(other.node)
+        };
         self.config().quorum(Bug::None, heard) && !leading.progress.iter().any(may)
     }
 
@@ -562,14 +551,6 @@ impl Raft {
             return self.commit;
         };
         leading.progress.iter().map(|follower| follower.matched).min().unwrap_or(self.commit)
-    }
-
-    /// Takes over the configuration that an appended entry holds, if any.
-    pub(super) fn note_config(&mut self, index: Index, bytes: &[u8]) {
-        if let Some(config) = crate::entry::config_of(bytes) {
-            self.configs.append(index, config);
-            self.configs.release(self.log.before());
-        }
     }
 
     /// Whether the leader commits entries, as far as this replica knows. It has committed one of

@@ -11,6 +11,7 @@ mod follow;
 mod lead;
 mod lease;
 mod log;
+mod membership;
 mod progress;
 mod repair;
 mod resend;
@@ -22,7 +23,7 @@ use alloc::vec::Vec;
 
 use crate::config::{EngineConfig, planted};
 use crate::event::{Event, StepDown};
-use crate::ids::{Index, Life, NodeId, PartitionId, Term};
+use crate::ids::{Epoch, Index, Life, NodeId, PartitionId, Term};
 use crate::outputs::Buffers;
 use crate::peers::Peers;
 use crate::rng::Chance;
@@ -92,6 +93,10 @@ pub(crate) struct Raft {
     damaged: bool,
     /// Whether a leader has repaired it since this process began.
     healed: bool,
+    /// Whether the partition may never have had a leader. Otherwise blank replicas wait for one.
+    pub(crate) may_be_new: bool,
+    /// The epoch at which this process has deleted an earlier replica of the partition.
+    pub(crate) deleted_at: Option<Epoch>,
     /// The term whose leader lacks entries that are committed here.
     overruled_in: Option<Term>,
     /// This replica has dropped its log, which may have held the last copy of a committed entry.
@@ -145,6 +150,8 @@ impl Raft {
             configs,
             damaged,
             healed: false,
+            may_be_new: true,
+            deleted_at: None,
             overruled_in: None,
             vote_floor,
             installing: false,

@@ -49,6 +49,34 @@ pub(crate) struct Progress {
 }
 
 impl Progress {
+    /// A follower of which nothing is known. The first probe sends the entry at `next`.
+    pub(super) fn new(node: NodeId, next: Index, now: Instant) -> Self {
+        Self {
+            node,
+            state: State::Probe,
+            matched: Index(0),
+            next,
+            commit: Index(0),
+            commit_sent: Index(0),
+            round: 0,
+            round_sent: 0,
+            waiting: false,
+            moved_at: now,
+            life: Life(0),
+            damaged: false,
+            heal: Index(0),
+            heals: false,
+            contradicts: false,
+            barred: false,
+        }
+    }
+
+    /// Whether it is still damaged if it has the entries up to `matched`. A reply that says
+    /// otherwise is late: it may come from a replica that the node has deleted since.
+    pub(super) fn awaits_repair(&self, matched: Index) -> bool {
+        self.damaged && matched < self.heal
+    }
+
     /// Whether the leader waits for a reply of this follower.
     pub(super) fn owes(&self, last: Index, commit: Index) -> bool {
         // A lost probe is repeated even if the follower has the whole log. Without a reply, it

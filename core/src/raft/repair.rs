@@ -30,7 +30,7 @@
 //!
 //! **In a partition of two** each quorum has both voters. So the voter with an intact disk knows of
 //! every promise. The other one votes for it at once, whatever its own log holds. Its repair needs
-//! no third replica.
+//! no third replica. The candidate says whether they are two: a damaged log may be outdated.
 
 use crate::config::{Bug, EngineConfig};
 use crate::event::{Event, StepDown};
@@ -39,12 +39,6 @@ use crate::raft::{Context, Journal, Raft, Role};
 use crate::time::Instant;
 
 impl Raft {
-    /// Whether there is exactly one other voter.
-    pub(super) fn has_one_peer(&self) -> bool {
-        let config = self.config();
-        config.voters.len() == 2 && config.outgoing.is_empty() && config.is_voter(self.me)
-    }
-
     /// Whether a damaged follower needs an entry that has not been made yet.
     pub(crate) fn owes_entry(&self) -> bool {
         let last = self.log.last();
@@ -78,7 +72,9 @@ impl Raft {
         if !self.damaged || following.heal == Index(0) || following.repair_asked {
             return;
         }
-        if self.durable.min(following.agreed) >= following.heal {
+        // Late messages to a deleted replica must not repair its successor.
+        let member = Some(self.configs.at(following.heal).epoch) > self.deleted_at;
+        if member && self.durable.min(following.agreed) >= following.heal {
             following.repair_asked = true;
             context.journal.repaired(self.partition);
         }

@@ -19,6 +19,7 @@ use crate::message::{Answer, Fate, Ticket, open_answer};
 use crate::outputs::Work;
 use crate::replica::apply::Place;
 use crate::replica::{Context, Origin, Outbox, Replica, Waiter};
+use crate::ring::Change;
 
 /// A turn frees buffers up to this size by itself.
 const FREED_AT_ONCE: usize = 4 << 20;
@@ -32,6 +33,8 @@ pub(crate) enum Done {
     Answer { ticket: Ticket, bytes: Vec<u8> },
     /// The long answer of another node is decoded.
     Opened { from: NodeId, answer: Result<(Answer<'static>, Vec<u8>), Malformed> },
+    /// The planner has a plan, or nothing to do.
+    Plan(Option<Change>),
     /// Memory is freed.
     Freed,
 }

@@ -1,5 +1,6 @@
 //! The surroundings of a partition during a turn: clocks, log, other nodes, and clients.
 
+use alloc::sync::Arc;
 use alloc::vec::Vec;
 use core::cell::Cell;
 
@@ -15,9 +16,10 @@ use crate::placement::Placement;
 use crate::raft::{self, Journal};
 use crate::replica::apart::{Done, free_apart};
 use crate::resp::{Proto, Reply};
+use crate::ring::Ring;
 use crate::rng::Chance;
 use crate::session::Sessions;
-use crate::time::Now;
+use crate::time::{Instant, Now};
 use crate::wal::Wal;
 
 /// The surroundings of a partition during a turn.
@@ -28,6 +30,7 @@ pub(crate) struct Context<'a> {
     pub(crate) begun: bool,
     pub(crate) config: &'a EngineConfig,
     pub(crate) placement: &'a Placement,
+    pub(crate) ring: &'a Arc<Ring>,
     pub(crate) peers: &'a mut Peers,
     pub(crate) chance: &'a mut Chance,
     pub(crate) wal: &'a mut Wal,
@@ -42,6 +45,8 @@ pub(crate) struct Context<'a> {
     pub(crate) pool: &'a mut BufferPool,
     /// Bytes that this turn has copied for snapshots.
     pub(crate) copied: &'a mut usize,
+    /// When the speed of moves allows the next chunk for a learner.
+    pub(crate) next_chunk: &'a mut Instant,
     /// Items that the writes of this turn have visited.
     pub(crate) visited: &'a Cell<usize>,
     /// Long messages to other nodes.
@@ -124,7 +129,12 @@ impl Journal for Wal {
         index: crate::ids::Index,
         bytes: &[u8],
     ) -> u64 {
-        Wal::entry(self, partition, term, index, bytes)
+        let record = Wal::entry(self, partition, term, index, bytes);
+        // Nodes delete replicas because of these entries, so no loss of power may take them.
+        if partition == PartitionId::RING || crate::entry::is_config(bytes) {
+            self.sync_last_entry();
+        }
+        record
     }
 
     fn hard_state(&mut self, partition: PartitionId, term: Term, vote: Option<NodeId>) {

@@ -10,6 +10,7 @@ mod context;
 mod events;
 pub(crate) mod forwarding;
 mod freshness;
+mod moves;
 mod propose;
 mod queries;
 mod reads;
@@ -301,6 +302,7 @@ impl Replica {
         self.serve_blocked(context);
         self.report_running(context);
         self.serve_queries(context);
+        self.follow_ring(context);
         self.raft.acknowledge(&mut context.raft());
         self.raft.send_appends(&mut context.raft());
         self.work_on_snapshot(context);

@@ -8,6 +8,7 @@ use alloc::vec::Vec;
 use crate::command::{self, Scope, Spec};
 use crate::config::{Bug, EngineConfig, planted};
 use crate::entry::{self, Forwarded, Kind};
+use crate::event::{Event, MoveStep};
 use crate::ids::{Index, Keyspace};
 use crate::message::Fate;
 use crate::quorum::Config;
@@ -89,6 +90,7 @@ pub(crate) fn writes(spec: &Spec) -> bool {
             | Scope::SplitWrite(_)
             | Scope::EveryWrite(_)
             | Scope::WriteUsers
+            | Scope::WriteRing
             | Scope::Exec
     )
 }
@@ -183,7 +185,13 @@ impl Replica {
             // the settings. It also holds the length of leases.
             let first = self.raft.log.last() == Index(0);
             let known = self.raft.config().lease == Raft::lease_bound(context.config);
-            self.propose_plain(if first || !known { Kind::Config } else { Kind::Open }, context);
+            if first || !known {
+                let lease = Raft::lease_bound(context.config);
+                let config = Config { lease, ..self.raft.config().clone() };
+                self.propose_entry(Kind::Config, |entry| config.put(entry), context);
+            } else {
+                self.propose_plain(Kind::Open, context);
+            }
         }
     }
 
@@ -208,14 +216,31 @@ impl Replica {
 
     /// Proposes an entry without operations.
     pub(super) fn propose_plain(&mut self, kind: Kind, context: &mut Context<'_>) -> Index {
+        self.propose_entry(kind, |_| (), context)
+    }
+
+    /// Proposes the next configuration of a move.
+    pub(super) fn propose_config(&mut self, config: &Config, context: &mut Context<'_>) {
+        let step = match (self.raft.config().is_joint(), config.is_joint()) {
+            (_, true) => MoveStep::Joint,
+            (true, false) => MoveStep::Final,
+            (false, false) => MoveStep::Learners,
+        };
+        context.out.events.push(Event::Reconfigured { partition: self.id, step });
+        self.propose_entry(Kind::Config, |entry| config.put(entry), context);
+    }
+
+    fn propose_entry(
+        &mut self,
+        kind: Kind,
+        put_body: impl FnOnce(&mut Vec<u8>),
+        context: &mut Context<'_>,
+    ) -> Index {
         assert!(!self.batch.is_cut(), "nothing comes between the parts of a batch");
         let stamp = self.next_stamp(context);
         let mut entry = core::mem::take(context.scratch);
         entry::begin(&mut entry, kind, stamp);
-        if kind == Kind::Config {
-            let lease = Raft::lease_bound(context.config);
-            Config { lease, ..self.raft.config().clone() }.put(&mut entry);
-        }
+        put_body(&mut entry);
         let index = self.raft.propose(&entry, &mut context.raft());
         *context.scratch = entry;
         index

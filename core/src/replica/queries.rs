@@ -112,13 +112,14 @@ impl Replica {
         true
     }
 
-    /// The number of other replicas that have the log up to `index` on disk.
+    /// The number of other voters that have the log up to `index` on disk.
     fn replicas_with(&self, index: Index, context: &Context<'_>) -> i64 {
         let Some(leading) = self.raft.leading() else { return 0 };
         let has = |&&(node, matched): &&_| {
             let has = matched >= index;
             let bug = context.config.bug;
-            planted!(has, bug, WaitCountsConnected => has || context.peers.connected(node))
+            self.raft.config().is_voter(node)
+                && planted!(has, bug, WaitCountsConnected => has || context.peers.connected(node))
         };
         leading.matched.iter().filter(has).fold(0, |count, _| count + 1)
     }

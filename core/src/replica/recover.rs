@@ -7,10 +7,10 @@ use super::{Replica, state::Snapshot, verify};
 use crate::bytes::Malformed;
 use crate::config::{EngineConfig, planted};
 use crate::entry::{self, Kind};
-use crate::ids::{Index, PartitionId, Term};
-use crate::placement::Placement;
+use crate::ids::{Index, NodeId, PartitionId, Term};
 use crate::quorum::{Config, Configs};
 use crate::raft::{Log, Raft, Start};
+use crate::ring::Ring;
 use crate::time::{Now, Stamp};
 use crate::wal::{Entries, RecoveredPartition};
 
@@ -67,12 +67,12 @@ impl Replica {
     pub(crate) fn recover(
         id: PartitionId,
         config: &EngineConfig,
-        placement: &Placement,
+        ring: &Ring,
         found: RecoveredPartition,
         now: Now,
     ) -> Self {
         let mut damaged = found.damaged;
-        let settings = Config::of(placement.replicas(id));
+        let settings = Config::of(&ring.row(id).target);
         let mut snapshot = Snapshot::empty(config, settings.clone());
         let (mut index, mut term, mut corrupt) = (Index(0), Term(0), false);
         let mut loss = Loss::default();
@@ -102,7 +102,8 @@ impl Replica {
             }
         }
         // If other nodes can repair the partition, they have to.
-        let given_up = damaged && config.accept_loss && reading.configs.current().is_alone();
+        let alone = ring.holds_alone(config.node, id) && reading.configs.current().is_alone();
+        let given_up = damaged && config.accept_loss && alone;
         if given_up {
             loss.entries = reading.add_with_gaps(&found.beyond);
             loss.last = reading.log.last();
@@ -112,9 +113,10 @@ impl Replica {
         let (me, now) = (config.node, now.mono);
         let (hard_state, vote_floor) = (found.hard_state, found.vote_floor);
         let start = Start { partition: id, me, hard_state, vote_floor, log, configs, damaged, now };
-        let raft = Raft::new(start);
+        let mut raft = Raft::new(start);
+        raft.may_be_new = ring.row(id).is_new();
         let engines = usize::from(config.engines.max(1));
-        let beside = (placement.partitions() as usize).div_ceil(engines);
+        let beside = (ring.rows().len() - 1).div_ceil(engines);
         let mut replica = Self::with(id, raft, snapshot, now);
         replica.log_clock.replace(replica.last_stamp(), now);
         replica.changes_bytes = config.limits.changes_bytes / beside;
@@ -131,8 +133,8 @@ impl Replica {
     }
 
     /// Whether data is damaged that no other node has.
-    pub(crate) fn is_lost(&self) -> bool {
-        self.raft.damaged() && self.raft.config().is_alone()
+    pub(crate) fn is_lost(&self, node: NodeId, ring: &Ring) -> bool {
+        ring.holds_alone(node, self.id) && self.raft.damaged() && self.raft.config().is_alone()
     }
 
     /// The lost data, if this replica goes on without it.

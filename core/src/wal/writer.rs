@@ -105,6 +105,8 @@ pub(super) enum Completion {
     Notify(Durable),
     /// The record was that of a snapshot: remove what the snapshot replaces.
     Snapshot { partition: PartitionId, snapshot: SnapshotFile, installed: bool },
+    /// The record has deleted a replica: remove its snapshot.
+    Cleared { partition: PartitionId, snapshot: Option<SnapshotFile> },
     /// Remove the segments below this number.
     Trim(u64),
 }
@@ -188,6 +190,12 @@ impl Wal {
         let what = Completion::Notify(Durable::Entry { partition, term, index, record });
         self.pending.push_back(Pending { end, synced, what });
         record
+    }
+
+    /// Lets the entry that was just written wait for a sync, with every setting of [`Fsync`].
+    pub fn sync_last_entry(&mut self) {
+        let pending = self.pending.back_mut().expect("an entry was just written");
+        pending.synced |= planted!(true, self.bug, ConfigNotSynced => false);
     }
 
     /// Writes a term and vote.
@@ -472,6 +480,11 @@ impl Wal {
                     term: snapshot.term,
                 });
                 self.release_held(partition, durable);
+            }
+            Completion::Cleared { partition, snapshot } => {
+                disk.ops.extend(snapshot.map(|it| DiskOp::Remove { file: it.file_id(partition) }));
+                self.trim_due = true;
+                self.sum_snapshots();
             }
             Completion::Trim(oldest) => self.remove_before(oldest, disk),
         }

@@ -9,6 +9,7 @@ use crate::command::connection::cluster::ClusterFacts;
 use crate::command::connection::config::Settings;
 use crate::ids::{KEYSPACES, NodeId};
 use crate::latency::Times;
+use crate::ring::{Ring, Silent};
 use crate::time::Span;
 
 /// Measurements of the driver of an engine. All numbers only grow, except those of memory.
@@ -110,6 +111,8 @@ pub struct Facts<'a> {
     pub in_cluster_mode: bool,
     /// The cluster, for a client in cluster mode. Only CLUSTER needs it.
     pub cluster: Option<ClusterFacts>,
+    /// The ring, and the members that this node does not hear. Only RING needs them.
+    pub ring: Option<(&'a Ring, Silent)>,
     /// The greatest age of data that a READONLY client reads.
     pub max_staleness: Span,
     /// Nodes of the cluster.
@@ -197,6 +200,7 @@ impl<'a> Facts<'a> {
             keyspaces: [KeyspaceFacts::default(); KEYSPACES as usize],
             in_cluster_mode: false,
             cluster: None,
+            ring: None,
             max_staleness: Span(0),
             nodes: 1,
             partitions: 0,

@@ -91,7 +91,8 @@ fn every_row_makes_sense() {
         let writes =
             matches!(spec.scope, Scope::Write | Scope::SplitWrite(_) | Scope::EveryWrite(_));
         assert_eq!(writes, spec.has(flag::WRITE), "{name}");
-        let changes = writes || matches!(spec.scope, Scope::WriteUsers | Scope::Exec);
+        let changes =
+            writes || matches!(spec.scope, Scope::WriteUsers | Scope::WriteRing | Scope::Exec);
         assert_eq!(changes, matches!(spec.run, Run::Write(_)), "{name}");
         let keyed = matches!(
             spec.scope,

@@ -167,7 +167,7 @@ impl Outbox {
         }
         self.restart_if_quiet(context);
         let paused = self.pause_until.is_some_and(|until| context.now.mono < until);
-        let target = match replica {
+        let target = match replica.filter(|replica| replica.learns_leader(context)) {
             Some(replica) => replica
                 .raft
                 .leader()
@@ -288,7 +288,7 @@ impl Outbox {
         id: PartitionId,
         context: &Context<'_>,
     ) -> Option<(NodeId, Term)> {
-        let replicas = context.placement.replicas(id);
+        let replicas = context.ring.row(id).nodes();
         let (peers, bug) = (&*context.peers, context.config.bug);
         let answers =
             |node: NodeId| planted!(peers.connected(node), bug, DeafNodeAsked => peers.alive(node));
@@ -299,8 +299,8 @@ impl Outbox {
             self.hint = None;
             self.ask += 1;
         }
-        for _ in replicas {
-            let asked = replicas[self.ask % replicas.len()];
+        let count = replicas.clone().count();
+        for asked in replicas.cycle().skip(self.ask % count).take(count) {
             if answers(asked) {
                 return Some((asked, Term(0)));
             }

@@ -11,6 +11,10 @@ use crate::ids::{Index, NodeId};
 use crate::message::{self, InstallSnapshot, InstallSnapshotReply, Message};
 use crate::replica::changes::version_of;
 use crate::replica::{Context, Replica};
+use crate::time::{Instant, Span};
+
+/// How far the chunks of moves may fall behind their schedule and catch up. Timers are not exact.
+const PACE_SLACK: Span = Span::millis(20);
 
 impl Replica {
     /// Requests a snapshot for the disk, so that the old part of the log can be deleted. Returns
@@ -149,13 +153,17 @@ impl Replica {
     /// Keeps the window to a follower full. Sends it again if the follower is silent.
     fn send_snapshot(&mut self, to: NodeId, making: &mut Making, context: &mut Context<'_>) {
         making.waits = making.window_bytes >= context.config.limits.snapshot_bytes;
-        if !making.done && !making.waits && context.may_copy() {
+        let due = making.paced_until <= context.now.mono;
+        if !making.done && !making.waits && due && context.may_copy() {
             if making.window.is_empty() {
                 // The follower had nothing to acknowledge until now.
                 (making.moved_at, making.taken_at) = (context.now.mono, context.now.mono);
             }
             let mut chunk = Vec::new();
             self.make_chunk(making, context, &mut chunk);
+            if !self.raft.config().is_voter(to) {
+                making.paced_until = pace(chunk.len(), context);
+            }
             self.send_chunk(making, chunk, context);
         }
         let resend = making.resend_after(to, context.config, context.peers);
@@ -244,4 +252,13 @@ impl Replica {
             (making.moved_at, making.taken_at) = (context.now.mono, context.now.mono);
         }
     }
+}
+
+/// Counts a chunk against this engine's share of the speed of moves. Returns when the next is due.
+fn pace(bytes: usize, context: &mut Context<'_>) -> Instant {
+    let nanoseconds = bytes as u64 * 1_000 * u64::from(context.config.engines);
+    let takes = Span(nanoseconds / u64::from(context.ring.settings().move_mb));
+    let earliest = Instant(context.now.mono.0.saturating_sub(PACE_SLACK.0));
+    *context.next_chunk = earliest.max(*context.next_chunk).plus(takes);
+    *context.next_chunk
 }

@@ -57,6 +57,8 @@ struct Making {
     acked: u32,
     /// The next chunk has to wait, because the window is full or the disk is busy.
     waits: bool,
+    /// The next chunk for a learner waits until then.
+    paced_until: Instant,
     moved_at: Instant,
     /// When the follower last took a chunk.
     taken_at: Instant,
@@ -159,7 +161,7 @@ impl Snapshots {
         let making = self.making.as_ref()?;
         let soonest = Instant(now.0 + 1);
         if !making.waits && !making.done {
-            return Some(soonest);
+            return Some(soonest.max(making.paced_until));
         }
         let to = making.to?;
         // With no chunk left to send again, only the silence of the follower ends the wait.
@@ -200,6 +202,7 @@ impl Making {
             window_bytes: 0,
             acked: 0,
             waits: false,
+            paced_until: now,
             moved_at: now,
             taken_at: now,
         }

@@ -1,0 +1,299 @@
+//! Planted bugs.
+
+/// A deliberate bug, to prove that the simulation would find it. It is chosen at run time if the
+/// feature `planted` is enabled. Otherwise, [`Bug::active`] is `false` at compile time.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
+pub enum Bug {
+    /// No bug.
+    #[default]
+    None,
+    /// The answer to `RequestVote` is sent before the vote is on disk.
+    VoteBeforeDurable,
+    /// Term and vote are never written to disk.
+    TermNotDurable,
+    /// Voters accept candidates whose log is behind.
+    NoUpToDateCheck,
+    /// A leader commits entries of earlier terms by counting replicas, without an entry of its own
+    /// term.
+    OldTermCommit,
+    /// A follower acknowledges entries before they are on its disk.
+    AckBeforeDurable,
+    /// A leader counts itself before the entry is on its disk.
+    LeaderCountsUndurable,
+    /// A follower truncates its log at the end of every overlapping `AppendEntries` message.
+    TruncateOnOverlap,
+    /// A follower adopts the leader's commit index even beyond the entries it received.
+    CommitUnbounded,
+    /// A candidate counts votes of an earlier term.
+    StaleVoteCounted,
+    /// Acknowledgements of an earlier term advance the match index.
+    StaleAckCounted,
+    /// A follower acknowledges its own last index instead of that of the message.
+    AckOwnLast,
+    /// A node that steps down within a term forgets its vote.
+    StepDownClearsVote,
+    /// Half of the voters count as a majority.
+    QuorumIsHalf,
+    /// The commit index is computed from unsorted match indexes.
+    UnsortedQuorum,
+    /// A leader answers reads without a lease.
+    ReadWithoutLease,
+    /// A new leader answers reads before an entry of its own term is committed.
+    ReadBeforeCommit,
+    /// A new leader commits without waiting for the end of the old lease.
+    NoCommitWait,
+    /// A new leader's reads ignore the end of the log that may not be committed.
+    DoubtfulTailIgnored,
+    /// A waiting client is answered by the index of its entry alone, without a check of the term.
+    WaiterByIndex,
+    /// A forwarded write that is sent again is also applied again.
+    RetryNotDeduplicated,
+    /// Installing a snapshot drops newer entries, though the log contains the snapshot's last
+    /// entry.
+    SnapshotDropsNewer,
+    /// A snapshot is sent with a wrong last term.
+    SnapshotWrongTerm,
+    /// The log refers to a snapshot before its file is durable.
+    SnapshotBeforeDurable,
+    /// Recovery treats damage as a torn tail.
+    DamageIsTorn,
+    /// A finished sync counts for the entry that now has the index, even if it replaced the synced
+    /// one (ABA).
+    SyncCreditedByIndex,
+    /// Checksums are not chained, so old records are accepted as new ones.
+    ChecksumNotChained,
+    /// Keys expire by the replica's own clock.
+    ExpireByOwnClock,
+    /// Stamps may decrease if the clock goes back.
+    StampGoesBack,
+    /// A suspicion is refuted without a higher incarnation.
+    RefuteWithoutIncarnation,
+    /// A lower incarnation wins over a higher one.
+    LowerIncarnationWins,
+    /// Datagrams of other clusters are accepted.
+    ClustersMerge,
+    /// Writes are answered once they are appended, not once they are committed.
+    ReplyBeforeCommit,
+    /// A damaged replica votes and acknowledges before it is repaired.
+    DamagedVotes,
+    /// A restarted node reuses the number of its last life.
+    LifeReused,
+    /// No ping-reqs are sent if a member does not answer.
+    NoIndirectProbe,
+    /// A suspect is never declared dead.
+    SuspicionForever,
+    /// An old update revives a dead member of the same incarnation.
+    DeadRevivedByRumour,
+    /// After it refused a forwarded command, a leader accepts later ones of the same attempt.
+    RefusalForgotten,
+    /// An installed snapshot voids newer entries in the log on disk.
+    SnapshotVoidsNewer,
+    /// A replica asks for right keys while they are on the way to its disk.
+    RepairedTwice,
+    /// A follower does not answer if a repair is older than its own snapshot.
+    OldKeysRefusedSilently,
+    /// A node gives `PUBLISH` up once it knows a new leader, although the old one still answers.
+    OldLeaderNotAwaited,
+    /// A command that was overtaken on its way is sent again together with those behind it.
+    OvertakenAgain,
+    /// A voter grants votes to several candidates in one term.
+    VotesTwice,
+    /// A follower accepts entries without checking the term of the previous one.
+    PreviousTermIgnored,
+    /// A leader transfers leadership to the next replica instead of the preferred one.
+    HandsOnward,
+    /// An empty disk is always treated as new.
+    LostDiskIsNew,
+    /// A restarted replica omits the last chunk of its snapshot.
+    LastChunkLeftOut,
+    /// After a snapshot was installed, the skipped changes count as remembered.
+    ChangesJumped,
+    /// A node that has just started assumes that there are no users.
+    UsersGuessed,
+    /// A replica answers READONLY clients however stale it is.
+    StaleUnbounded,
+    /// A replica counts its staleness from the arrival of the leader's answer instead of from its
+    /// own question.
+    FreshWhenTold,
+    /// A command is forwarded though its client was also redirected with MOVED.
+    MovedThoughTaken,
+    /// A replica that lost its disk counts as repaired by an entry that existed before.
+    OldEntryHeals,
+    /// A restarted node takes the voters from its settings instead of its log.
+    MajorityBySettings,
+    /// A time to live counts from the leader's wall clock instead of the stamp of the entry.
+    SpanFromWallClock,
+    /// The clock of the log stands still while the leader's wall clock is behind it.
+    LogClockStandsStill,
+    /// A key that is set without a time to live keeps its old expiry.
+    OldDeadlineStays,
+    /// A leader with corrupted keys transfers leadership and then forgets the corruption.
+    CorruptionForgotten,
+    /// A replica with corrupted keys is repaired only if a majority has intact ones.
+    RepairNeedsMajority,
+    /// Recovery reads through the page cache, which may show writes that a failed sync lost.
+    CacheTrusted,
+    /// Recovery takes an unreadable end of the log for a torn tail.
+    UnreadableIsTorn,
+    /// After an accepted loss, the first snapshot counts as complete. It may lack entries that are
+    /// not applied yet.
+    SnapshotEndsLoss,
+    /// With [`Fsync::Interval`] and [`Fsync::Never`], writes are reported before the operating
+    /// system has them.
+    ReportedUnwritten,
+    /// With these two settings, a snapshot replaces the previous one without a sync.
+    SnapshotNotSynced,
+    /// With these two settings, a vote is sent without a sync.
+    VoteNotSynced,
+    /// With these two settings, the first entry of a term is committed without a sync.
+    TermBeginsUnsynced,
+    /// Nodes with a broken link do not use a relay.
+    NoRelay,
+    /// Timeouts are not extended for large transfers, so these begin again and again.
+    TimeoutsIgnoreBytes,
+    /// A large batch becomes one entry, which blocks everything else while it is sent.
+    EntryUncut,
+    /// A snapshot is a single chunk of any size.
+    SnapshotUncut,
+    /// With [`Fsync::Interval`] and [`Fsync::Never`], a replica keeps committed entries that a
+    /// majority has lost, and cannot rejoin.
+    OverruledStays,
+    /// With these two settings, a replica that has dropped its log for that of its leader votes for
+    /// candidates that lack entries it had.
+    OverruledVotes,
+    /// A new leader waits for the old lease without an allowance for clock drift.
+    LeaseForgetsDrift,
+    /// A lease begins when an entry is committed instead of when it was created.
+    LeaseFromAnswer,
+    /// A leader transfers leadership before it committed an entry, though an earlier lease may
+    /// still be valid.
+    TransfersUnsettled,
+    /// A new leader waits for a lease of its own settings instead of those of the old leader.
+    LeaseBySettings,
+    /// A leader answers reads by its lease after it told another replica to take over.
+    ReadsAfterOrder,
+    /// A read of several keys waits only for writes to the first one.
+    FirstKeyDecides,
+    /// If one of several partitions fails, it counts as empty.
+    MissingPartIsEmpty,
+    /// The monotonic clock stops while the machine is suspended.
+    SleepLeftOut,
+    /// WAIT counts connected replicas, even if they do not have the write on disk.
+    WaitCountsConnected,
+    /// A watcher misses some of the changes of one write.
+    WriteToldInPart,
+    /// A connection keeps the permissions that its user had at login.
+    RightsOfLogin,
+    /// A leader keeps its log for the slowest replica, however long that one is down.
+    LogKeptForAll,
+    /// After a repair, a replica counts as having the whole log instead of only the repaired part.
+    RepairedCountsWhole,
+    /// COPY and RENAME drop the expiry of a key.
+    CopyForgetsDeadline,
+    /// MSETNX sets the missing keys though another one exists.
+    MSetNxSetsSome,
+    /// FLUSHALL clears only the first keyspace.
+    FlushMissesKeyspace,
+    /// A new leader treats nodes that have not answered yet as nodes without subscribers.
+    UnansweredHasNoSubscribers,
+    /// Subscribers stay connected although messages to their node were lost.
+    LostMessageUnnoticed,
+    /// The versions of watched keys are compared when EXEC arrives instead of when it is applied.
+    WatchedComparedOnArrival,
+    /// A read sees the keys while a transaction is half done.
+    TransactionSeenHalfDone,
+    /// A waiting client gets a timeout while its command takes an element.
+    TimeOverWhileTaking,
+    /// An element that was taken for a client is dropped if that client has disconnected.
+    TakenForNobody,
+    /// A snapshot is begun while a long write runs, between two operations of an entry.
+    SnapshotWithinEntry,
+    /// A leader that lacks questions of waiting clients is not asked again.
+    LostQuestionUnnoticed,
+    /// A question for an element counts again if it comes twice.
+    RepeatedQuestionCounts,
+    /// Nodes pass on the events of keys that a new leader repeats.
+    EventsRepeated,
+    /// SPOP chooses by the number of pages instead of the version of the write.
+    PopsByPages,
+    /// HSET keeps the old deadline of a field.
+    FieldDeadlineStays,
+    /// RENAME wakes no client that waits for an element.
+    RenameWakesNobody,
+    /// A read of any length is carried out within a turn.
+    TurnUnbounded,
+    /// A write that has to wait for the next turn is left out.
+    PutOffWriteSkipped,
+    /// A node without a replica asks nodes that do not hear it.
+    DeafNodeAsked,
+    /// A node without a replica asks again at once if a refusal names an unreachable leader.
+    UnreachableLeaderFollowed,
+    /// A node refuses the commands of another one while its own long commands wait for that node.
+    CommandsClog,
+    /// The users are read while only a part of an entry is applied.
+    UsersReadWithinEntry,
+    /// Subscribers silently miss events of entries that a long write held up at a former leader.
+    HeldUpEventsLost,
+    /// A node does not remember which member has relayed a ping for it.
+    HelperForgotten,
+    /// A subscription waits at the leader, though its node does not hear the leader.
+    DeafSubscriberWaits,
+    /// The clock of a leader's log jumps to the wall clock, however little it is behind.
+    LogClockJumps,
+    /// A node compares its view of the members with random others, instead of each in turn.
+    ViewsComparedAtRandom,
+    /// In a joint configuration, a majority of the new voters commits an entry.
+    JointNeedsOnlyNew,
+    /// Acknowledgements of learners count for a commit.
+    LearnersCount,
+    /// All voters change in one step.
+    NoJointConfig,
+    /// A configuration is appended before the one before it is committed.
+    ConfigsPileUp,
+    /// A learner becomes a voter before it has the log.
+    EmptyLearnerPromoted,
+    /// A leader follows its ring even if its configuration comes from a later one.
+    OldTargetFollowed,
+    /// A replica that is made again votes before it is repaired.
+    NewReplicaVotes,
+    /// A replica is deleted as soon as the target leaves it out.
+    DeletedByTarget,
+    /// The ring forgets the nodes of a target that was replaced before it was reached.
+    AbandonedTargetForgotten,
+    /// The report of an earlier target counts for the present one.
+    LateReportCounts,
+    /// Configurations and changes of the ring are synced no sooner than other entries.
+    ConfigNotSynced,
+    /// The planner replaces a node as soon as it is silent.
+    NoGracePeriod,
+    /// The planner takes all nodes for one zone.
+    ZonesIgnored,
+    /// The planner ignores where replicas are.
+    TableFromNothing,
+}
+
+impl Bug {
+    /// Whether `self` is the chosen bug.
+    #[inline]
+    #[must_use]
+    pub fn active(self, chosen: Self) -> bool {
+        let active = cfg!(feature = "planted") && self as u8 == chosen as u8;
+        if active {
+            core::hint::cold_path();
+        }
+        active
+    }
+}
+
+/// The protocol's own expression comes first. If the bug is active, the expression after `=>`
+/// replaces it: `planted!(self.durable, config.bug, AckBeforeDurable => last)`. Where a bug does
+/// something else, `planted!(NoRelay, config.bug)` is true if it is active.
+macro_rules! planted {
+    ($bug:ident, $chosen:expr) => {
+        $crate::config::Bug::$bug.active($chosen)
+    };
+    ($right:expr, $chosen:expr, $bug:ident => $wrong:expr) => {
+        if $crate::config::Bug::$bug.active($chosen) { $wrong } else { $right }
+    };
+}
+pub(crate) use planted;

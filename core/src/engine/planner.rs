@@ -1,0 +1,150 @@
+//! The leader of partition 0 changes the ring: as other nodes ask, and by plans of its own.
+//!
+//! It proposes one batch of changes at a time, and plans on another thread. Nothing here has to
+//! survive: nodes repeat their requests, and the next leader makes the same plans.
+
+use alloc::sync::Arc;
+use alloc::vec::Vec;
+
+use crate::command::{self, CommandId, named_node, stored_ring};
+use crate::engine::partitions::Partitions;
+use crate::engine::request::{Asked, Clients};
+use crate::ids::{Epoch, Index, Keyspace, PartitionId};
+use crate::outputs::Work;
+use crate::replica::{Context, Done, Origin, Replica, Request};
+use crate::resp::{ArgsBuffer, Proto};
+use crate::ring::{Change, Ring, Silent};
+use crate::time::Span;
+
+const APPLY: CommandId = CommandId::named("ring|apply");
+const REMOVE: CommandId = CommandId::named("ring|remove");
+/// Changes that wait to be proposed, at most. Senders repeat the others.
+const MOST_CHANGES: usize = 4096;
+
+/// The state beside the replica of partition 0.
+#[derive(Debug, Default)]
+pub(super) struct Planner {
+    /// The ring in that replica, and the digest of its store.
+    stored: Option<Arc<Ring>>,
+    digest: u128,
+    /// Requests of nodes, and the last plan.
+    changes: Vec<Change>,
+    /// What the last plan was made from.
+    planned: Option<(Epoch, Silent)>,
+    /// Whether another thread makes a plan.
+    planning: bool,
+    /// The last entry applied when the planner last ran.
+    applied: Index,
+    /// Whether there may be something to do.
+    pub(super) due: bool,
+}
+
+impl Planner {
+    /// Takes requests of a node.
+    pub(super) fn take(&mut self, changes: Vec<Change>) {
+        self.due |= !changes.is_empty();
+        let room = MOST_CHANGES.saturating_sub(self.changes.len());
+        self.changes.extend(changes.into_iter().take(room));
+    }
+
+    /// Takes a plan. It comes first, since any other change would make it void.
+    pub(super) fn take_plan(&mut self, plan: Option<Change>) {
+        self.changes.splice(..0, plan);
+        (self.planning, self.due) = (false, true);
+    }
+
+    /// Returns the ring in the replica here, if that has changed.
+    pub(super) fn read(&mut self, partitions: &Partitions) -> Option<Arc<Ring>> {
+        let replica = partitions.replica(PartitionId::RING)?;
+        if core::mem::replace(&mut self.applied, replica.applied()) == replica.applied() {
+            return None;
+        }
+        self.due |= replica.raft.leads();
+        let digest = replica.store.digest();
+        if core::mem::replace(&mut self.digest, digest) == digest {
+            return None;
+        }
+        self.stored = stored_ring(&replica.store).map(Arc::new);
+        self.stored.clone()
+    }
+
+    /// Proposes the waiting changes, or else begins a plan.
+    pub(super) fn run(&mut self, partitions: &mut Partitions, context: &mut Context<'_>) {
+        if !core::mem::take(&mut self.due) {
+            return;
+        }
+        let Some(replica) = partitions.replica(PartitionId::RING).filter(|it| it.accepts()) else {
+            self.changes.clear();
+            self.planned = None;
+            return;
+        };
+        if self.planning || replica.applied() < replica.raft.log.last() || replica.is_proposing() {
+            return;
+        }
+        let stored = self.stored.clone().filter(|ring| ring.epoch() >= context.ring.epoch());
+        let ring = stored.as_ref().unwrap_or(context.ring);
+        let mut changes = core::mem::take(&mut self.changes);
+        changes.retain(|change| ring.is_changed_by(change));
+        if stored.is_none() || !changes.is_empty() {
+            let first = if stored.is_none() { ring.encode() } else { Vec::new() };
+            self.planned = None;
+            return partitions.with_replica(PartitionId::RING, context, |replica, context| {
+                propose(&first, &changes, replica, context);
+            });
+        }
+        let (ring, bug) = (Arc::clone(ring), context.config.bug);
+        let silent = silent(&ring, context);
+        let inputs = Some((ring.epoch(), silent.clone()));
+        if self.planned != inputs {
+            (self.planned, self.planning) = (inputs, true);
+            context.out.work.push(Work::new(move || Done::Plan(ring.plan(&silent, bug))));
+        }
+    }
+}
+
+fn propose(ring: &[u8], changes: &[Change], replica: &mut Replica, context: &mut Context<'_>) {
+    let (mut buffer, mut bytes) = (ArgsBuffer::default(), Vec::new());
+    let args = buffer.compose(&mut bytes, &[b"ring", b"apply", ring, &Change::encode(changes)]);
+    let spec = command::resolve(&args).expect("it is in the table");
+    let (origin, keyspace, proto) = (Origin::None, Keyspace(0), Proto::Resp2);
+    replica
+        .accept_write(&Request { origin, spec, keyspace, proto, args, forwarded: None }, context);
+}
+
+/// The members that this engine does not hear.
+pub(super) fn silent(ring: &Ring, context: &Context<'_>) -> Silent {
+    let grace = Span::millis(u64::from(ring.settings().grace_s) * 1_000);
+    let mut silent = Silent::default();
+    for node in ring.members().iter().map(|(member, _)| member.node) {
+        if node != context.config.node && !context.peers.alive(node) {
+            silent.nodes.push(node);
+            let since = context.peers.peer(node).map(|peer| peer.heard.unwrap_or(peer.linked_at));
+            if since.is_some_and(|since| context.now.mono.since(since) >= grace) {
+                silent.overdue.push(node);
+            }
+        }
+    }
+    silent
+}
+
+impl Clients {
+    /// Passes an operator's change of the ring to partition 0.
+    pub(super) fn change_ring(
+        &self,
+        asked: &Asked<'_>,
+        partitions: &mut Partitions,
+        context: &mut Context<'_>,
+    ) {
+        let Asked { spec, ref args, ticket, proto, .. } = *asked;
+        let runs = |node: &_| *node == context.config.node || context.peers.alive(*node);
+        let refusal = match named_node(args).filter(runs) {
+            _ if context.ring.is_fixed() => "ERR the nodes of this cluster are fixed".into(),
+            _ if spec.id == APPLY => "ERR only nodes use RING APPLY".into(),
+            Some(node) if spec.id == REMOVE => {
+                alloc::format!("ERR node {} runs: drain it, then stop it", node.0)
+            }
+            _ => return self.router.ask(PartitionId::RING, asked, 0, args, partitions, context),
+        };
+        context.reply(ticket, proto, |reply| reply.error(&refusal));
+    }
+}

@@ -1,0 +1,111 @@
+//! Changes of membership, by joint consensus (Ongaro's thesis, sections 4.2 and 4.3).
+//!
+//! The leader compares its configuration with a target, and takes one step at a time:
+//!
+//! 1. It adds the new nodes as learners.
+//! 2. Once they have nearly the whole log, it appends the joint configuration.
+//! 3. It appends the final one. A leader that leaves first hands over to a node that stays.
+//!
+//! **Invariant: the quorums of two consecutive configurations overlap, and a configuration is
+//! appended only after the one before it is committed.**
+//!
+//! Each configuration bears the epoch of its target. So a leader with an old ring undoes no move.
+
+use alloc::vec::Vec;
+
+use crate::config::{Bug, planted};
+use crate::ids::{Epoch, Index, NodeId};
+use crate::message::{self, Message};
+use crate::quorum::{Config, same_nodes};
+use crate::raft::progress::{Progress, State};
+use crate::raft::{Context, Journal, Raft};
+
+impl Raft {
+    /// Takes the next step towards the target of an epoch. Returns a configuration to propose.
+    pub(crate) fn step_towards<J: Journal>(
+        &mut self,
+        (target, epoch): (&[NodeId], Epoch),
+        context: &mut Context<'_, J>,
+    ) -> Option<Config> {
+        let (config, bug) = (self.config(), context.config.bug);
+        if !self.may_reconfigure(bug) {
+            return None;
+        }
+        if config.is_joint() {
+            if config.voters.contains(&self.me) {
+                return Some(Config { outgoing: Vec::new(), ..config.clone() });
+            }
+            config.voters.clone().into_iter().any(|node| self.hand_back(node, context));
+            return None;
+        }
+        if planted!(epoch > config.epoch, bug, OldTargetFollowed => epoch != config.epoch) {
+            let learners = target.iter().copied().filter(|node| !config.is_voter(*node)).collect();
+            return Some(Config { learners, epoch, ..config.clone() });
+        }
+        // The founders come from settings, which may be wrong. They move nothing.
+        if epoch < config.epoch || epoch == Epoch(0) || same_nodes(&config.voters, target) {
+            return None;
+        }
+        let next = Config { voters: target.to_vec(), learners: Vec::new(), ..config.clone() };
+        let ready = |node| node == self.me || self.is_up_to_date(node, context);
+        let ready =
+            config.learners.iter().all(|node| ready(*node)) && next.quorum(Bug::None, ready);
+        let direct = planted!(NoJointConfig, bug) && next.is_voter(self.me);
+        let outgoing = if direct { Vec::new() } else { config.voters.clone() };
+        planted!(ready, bug, EmptyLearnerPromoted => true).then_some(Config { outgoing, ..next })
+    }
+
+    /// Whether this leader has committed the final configuration for the target of an epoch.
+    pub(crate) fn has_reached(&self, (target, epoch): (&[NodeId], Epoch)) -> bool {
+        self.may_reconfigure(Bug::None)
+            && self.config().epoch == epoch
+            && self.config().is_of(target)
+    }
+
+    /// Without a commit in this term, the configuration of another leader might still win.
+    fn may_reconfigure(&self, bug: Bug) -> bool {
+        let committed = planted!(self.configs.last() <= self.commit, bug, ConfigsPileUp => true);
+        committed && self.leading().is_some_and(|it| it.lease_from.is_some() && !it.transferring())
+    }
+
+    /// Whether a follower has the present configuration, and would not hold up commits.
+    fn is_up_to_date<J>(&self, node: NodeId, context: &Context<'_, J>) -> bool {
+        let mut followers = self.leading().into_iter().flat_map(|leading| &leading.progress);
+        followers.find(|follower| follower.node == node).is_some_and(|follower| {
+            let lacks =
+                self.log.position(self.commit).saturating_sub(self.log.position(follower.matched));
+            follower.state == State::Pipeline
+                && follower.counted() >= self.configs.last()
+                && lacks <= context.config.limits.in_flight_bytes as u64
+                && context.peers.connected(node)
+        })
+    }
+
+    /// The other members, if this replica leads.
+    pub(crate) fn followers(&self) -> impl Iterator<Item = NodeId> {
+        self.leading().map_or(&[][..], |leading| &leading.matched).iter().map(|(node, _)| *node)
+    }
+
+    /// Makes the followers those of a configuration that this leader has just appended.
+    pub(super) fn update_followers<J>(&mut self, context: &mut Context<'_, J>) {
+        let (partition, term, members) = (self.partition, self.term, self.config().members());
+        let leading = self.leading.as_mut().expect("only a leader appends configurations");
+        for gone in leading.progress.extract_if(.., |it| !members.contains(&it.node)) {
+            message::send(context.sends, gone.node.0, &Message::Resigned { partition, term });
+        }
+        for node in members {
+            if node != self.me && leading.of(node).is_none() {
+                leading.progress.push(Progress::new(node, self.log.last(), context.now));
+            }
+        }
+        leading.matched = leading.progress.iter().map(|it| (it.node, it.counted())).collect();
+    }
+
+    /// Takes over the configuration that an appended entry holds. Returns whether it holds one.
+    pub(super) fn note_config(&mut self, index: Index, bytes: &[u8]) -> bool {
+        let Some(config) = crate::entry::config_of(bytes) else { return false };
+        self.configs.append(index, config);
+        self.configs.release(self.log.before());
+        true
+    }
+}

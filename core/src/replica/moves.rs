@@ -1,0 +1,75 @@
+//! A replica's part in a move: a leader follows the ring, and a replica that it left out ends.
+
+use crate::config::planted;
+use crate::ids::{Epoch, Index, PartitionId};
+use crate::outputs::Work;
+use crate::replica::{Context, Done, Replica};
+use crate::wal::RecoveredPartition;
+
+impl Replica {
+    /// Makes an empty replica. It counts as damaged, since an earlier one here may have voted.
+    /// `deleted_at`: the epoch at which this process has deleted that one.
+    pub(crate) fn create(
+        id: PartitionId,
+        deleted_at: Option<Epoch>,
+        context: &mut Context<'_>,
+    ) -> Self {
+        context.wal.clear(id, &mut context.out.disk);
+        let damaged = planted!(true, context.config.bug, NewReplicaVotes => false);
+        let empty = RecoveredPartition { damaged, ..RecoveredPartition::default() };
+        let mut replica = Self::recover(id, context.config, context.ring, empty, context.now);
+        replica.raft.deleted_at = deleted_at;
+        // Long commands of the earlier replica may still run. They have lower numbers.
+        replica.apart = context.now.mono.0;
+        replica.raft.ask_if_blank(None, &mut context.raft());
+        replica
+    }
+
+    /// Takes the next step towards the target in the ring, if this replica leads.
+    pub(super) fn follow_ring(&mut self, context: &mut Context<'_>) {
+        let (row, config) = (context.ring.row(self.id), self.raft.config());
+        if !row.is_moving() && row.epoch == config.epoch && !config.is_joint() {
+            return;
+        }
+        if self.batch.is_empty()
+            && let Some(next) =
+                self.raft.step_towards((&row.target, row.epoch), &mut context.raft())
+        {
+            self.propose_config(&next, context);
+        }
+    }
+
+    /// Whether this replica knows the leader, or will hear of the next one. A replica that comes or
+    /// goes may not.
+    pub(crate) fn learns_leader(&self, context: &Context<'_>) -> bool {
+        self.raft.leader().is_some() || !context.ring.row(self.id).is_moving()
+    }
+
+    /// Whether the ring leaves this replica out, and is not older than its configuration.
+    ///
+    /// Its own log is never a reason: a learner reads old configurations that do not name it.
+    pub(crate) fn is_left_out(&self, context: &Context<'_>) -> bool {
+        let (ring, me, bug) = (context.ring, context.config.node, context.config.bug);
+        let named = planted!(ring.holds(me, self.id), bug, DeletedByTarget => {
+            ring.row(self.id).target.contains(&me)
+        });
+        !named && ring.epoch() > Epoch(0) && ring.epoch() >= self.raft.config().epoch
+    }
+
+    /// Whether nothing that a client or the disk waits for is left to do.
+    pub(crate) fn is_idle(&self, context: &Context<'_>) -> bool {
+        let answered = self.reads.is_empty() && self.channels.len() == 0 && self.batch.is_empty();
+        let applied = self.applied == self.raft.commit();
+        !self.raft.leads() && answered && applied && context.wal.is_idle(self.id)
+    }
+
+    /// Deletes this replica from disk and memory.
+    pub(crate) fn delete(mut self, context: &mut Context<'_>) {
+        self.lose_waiters(Index(u64::MAX), context);
+        context.wal.clear(self.id, &mut context.out.disk);
+        context.out.work.push(Work::new(move || {
+            drop(self);
+            Done::Freed
+        }));
+    }
+}

@@ -1,0 +1,183 @@
+//! The changes of the ring. Each is checked against the very ring that it applies to.
+
+use alloc::format;
+use alloc::string::String;
+use alloc::vec::Vec;
+
+use super::{MOST_COPIES, Member, Ring, State};
+use crate::config::{Bug, planted};
+use crate::ids::{Epoch, NodeId, PartitionId};
+use crate::quorum::same_nodes;
+
+/// A change that a node asks for. It has no effect if it comes late or twice.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum Change {
+    /// From a node that is new, returns, or has other settings.
+    Join(Member),
+    /// From the leader of a partition: its voters are the target of this epoch.
+    Reached(PartitionId, Epoch),
+    /// From the planner. An empty plan says that the ring is settled.
+    Plan {
+        /// The plan is void at any other epoch.
+        epoch: Epoch,
+        /// Nodes that were silent for too long.
+        away: Vec<NodeId>,
+        /// New targets.
+        targets: Vec<(PartitionId, Vec<NodeId>)>,
+    },
+}
+
+/// A new value for one of the [`super::Settings`].
+#[derive(Clone, Debug, PartialEq, Eq)]
+#[expect(missing_docs, reason = "the settings have the same names")]
+pub enum Setting {
+    Factor(Option<usize>),
+    GraceS(u32),
+    LeadersZone(Option<String>),
+    MoveMb(u32),
+}
+
+impl Setting {
+    /// Reads a setting as operators write it. `Err` says what is wrong.
+    pub fn parse(name: &str, value: &str) -> Result<Self, String> {
+        let number = |most: u32| {
+            let number = value.parse().ok().filter(|number| (1..=most).contains(number));
+            number.ok_or_else(|| format!("{name} must be a number from 1 to {most}"))
+        };
+        Ok(match name {
+            "factor" if value == "auto" => Self::Factor(None),
+            "factor" => Self::Factor(Some(number(MOST_COPIES as u32)? as usize)),
+            "grace-s" => Self::GraceS(number(1_000_000_000)?),
+            "leaders-zone" => Self::LeadersZone((value != "any").then(|| value.into())),
+            "move-mb" => Self::MoveMb(number(1_000_000)?),
+            "partitions" => return Err("partitions is fixed when a cluster is founded".into()),
+            _ => {
+                let known = "factor, grace-s, leaders-zone or move-mb";
+                return Err(format!("unknown setting {name:?}: use {known}"));
+            }
+        })
+    }
+}
+
+/// Changes that operators ask for. `Err` says why the ring stays as it is.
+impl Ring {
+    /// Moves all replicas away from a node, or with [`State::In`] gives it its share again.
+    pub fn set_state(&mut self, node: NodeId, state: State) -> Result<(), String> {
+        let place = self.place_of(node).map_err(|_| format!("there is no node {}", node.0))?;
+        let before = self.members[place].1;
+        let possible = match state {
+            State::In => matches!(before, State::In | State::Draining),
+            State::Draining | State::Away => before != State::Out,
+            State::Out => true,
+        };
+        if !possible {
+            return Err(format!("node {} is {}: start it again", node.0, before.name()));
+        }
+        let left = self.stores().filter(|member| member.node != node).count();
+        let needed = self.settings.factor.unwrap_or(1);
+        let last = self.members_in().all(|member| member.node == node);
+        if state != State::In && left < needed && (last || left < self.stores().count()) {
+            return Err(format!(
+                "without node {}, {left} nodes would hold keys, and the factor needs {needed}",
+                node.0
+            ));
+        }
+        self.members[place].1 = state;
+        self.epoch.0 += 1;
+        Ok(())
+    }
+
+    /// Changes a setting.
+    pub fn set(&mut self, setting: Setting) -> Result<(), String> {
+        let stores = self.stores().count();
+        match setting {
+            Setting::Factor(Some(factor)) if factor > stores => {
+                return Err(format!("factor {factor} exceeds the {stores} nodes that hold keys"));
+            }
+            Setting::LeadersZone(Some(zone)) if self.stores().all(|it| it.zone != zone) => {
+                return Err(format!("no node that holds keys is in the zone {zone:?}"));
+            }
+            Setting::Factor(factor) => self.settings.factor = factor,
+            Setting::GraceS(seconds) => self.settings.grace_s = seconds,
+            Setting::LeadersZone(zone) => self.settings.leaders_zone = zone,
+            Setting::MoveMb(megabytes) => self.settings.move_mb = megabytes,
+        }
+        self.epoch.0 += 1;
+        Ok(())
+    }
+}
+
+/// Changes that nodes ask for.
+impl Ring {
+    /// Whether a change would have an effect.
+    pub fn is_changed_by(&self, change: &Change) -> bool {
+        match change {
+            Change::Join(member) => self.member(member.node).is_none_or(|(known, state)| {
+                known != member || matches!(state, State::Away | State::Out)
+            }),
+            Change::Reached(id, epoch) => {
+                self.rows.get(id.0 as usize).is_some_and(|row| !row.reached && row.epoch == *epoch)
+            }
+            Change::Plan { epoch, away, targets } => {
+                let mut nodes = targets.iter().flat_map(|(_, target)| target).chain(away);
+                *epoch == self.epoch
+                    && targets.iter().all(|(id, _)| (id.0 as usize) < self.rows.len())
+                    && nodes.all(|node| self.member(*node).is_some())
+            }
+        }
+    }
+
+    /// Applies a change.
+    pub fn apply(&mut self, change: &Change, bug: Bug) {
+        let late = matches!(change, Change::Reached(..)) && planted!(LateReportCounts, bug);
+        if !self.is_changed_by(change) && !late {
+            return;
+        }
+        self.epoch.0 += 1;
+        match change {
+            Change::Join(member) => self.join(member.clone()),
+            Change::Reached(id, _) => {
+                let row = &mut self.rows[id.0 as usize];
+                (row.reached, row.source, row.abandoned) = (true, Vec::new(), Vec::new());
+            }
+            Change::Plan { away, targets, .. } => {
+                if away.is_empty() && targets.is_empty() {
+                    self.settled = self.epoch;
+                }
+                for (_, state) in self.members.iter_mut().filter(|it| away.contains(&it.0.node)) {
+                    *state = State::Away;
+                }
+                for (id, target) in targets {
+                    self.aim(*id, target.clone(), bug);
+                }
+            }
+        }
+    }
+
+    fn join(&mut self, member: Member) {
+        match self.place_of(member.node) {
+            Ok(place) if self.members[place].1 == State::Draining => self.members[place].0 = member,
+            Ok(place) => self.members[place] = (member, State::In),
+            Err(place) => self.members.insert(place, (member, State::In)),
+        }
+    }
+
+    /// Gives a partition a new target. Another order of the same nodes moves nothing.
+    fn aim(&mut self, id: PartitionId, target: Vec<NodeId>, bug: Bug) {
+        let row = &mut self.rows[id.0 as usize];
+        let before = core::mem::replace(&mut row.target, target);
+        if same_nodes(&before, &row.target) {
+            return;
+        }
+        if id != PartitionId::RING {
+            self.moved += row.target.iter().filter(|node| !before.contains(node)).count() as u64;
+        }
+        if !row.is_moving() {
+            row.source = before;
+        } else if planted!(true, bug, AbandonedTargetForgotten => false) {
+            row.abandoned.extend(before);
+        }
+        row.abandoned.retain(|node| !row.target.contains(node) && !row.source.contains(node));
+        (row.epoch, row.reached) = (self.epoch, false);
+    }
+}

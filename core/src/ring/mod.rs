@@ -1,0 +1,283 @@
+//! The ring: the members of the cluster, and the nodes that should hold each partition.
+//!
+//! Partition 0 keeps the ring, and every engine has a copy. The ring decides no majority: only the
+//! log of a partition says who votes in it. So an old ring costs a detour, never a wrong answer.
+//!
+//! **Invariant: the row of a partition names every node that this or an earlier ring has made a
+//! member, until a committed configuration has removed that node.**
+
+mod change;
+mod codec;
+mod plan;
+#[cfg(test)]
+mod tests;
+
+use alloc::string::String;
+use alloc::vec::Vec;
+
+use crate::ids::{Epoch, NodeId, PartitionId};
+use crate::placement::Placement;
+
+pub use change::{Change, Setting};
+pub use plan::Silent;
+
+/// The highest replication factor.
+pub const MOST_COPIES: usize = 15;
+/// The longest name of a zone, in bytes.
+pub const ZONE_BYTES: usize = 64;
+/// The replication factor of a cluster that has set none.
+const USUAL_COPIES: usize = 3;
+
+/// The ring at one epoch.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Ring {
+    epoch: Epoch,
+    settings: Settings,
+    /// In the order of their numbers.
+    members: Vec<(Member, State)>,
+    /// By partition, from 0 on.
+    rows: Vec<Row>,
+    moved: u64,
+    /// The last epoch at which the planner had nothing left to do.
+    settled: Epoch,
+    /// See [`Ring::for_newcomer`].
+    outdated: bool,
+}
+
+/// A node, as it describes itself.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Member {
+    /// Its number.
+    pub node: NodeId,
+    /// The replicas of a partition are spread over zones. The name may be empty.
+    pub zone: String,
+    /// See [`crate::placement::Site::weight`].
+    pub weight: u32,
+    /// What it holds.
+    pub role: NodeRole,
+}
+
+/// What a node holds. Nodes of all roles serve clients. Earlier roles are preferred as voters of
+/// partition 0.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub enum NodeRole {
+    /// The ring, and no keys.
+    Gateway,
+    /// Keys and the ring.
+    Both,
+    /// Keys. It votes for the ring only if there are too few other nodes.
+    Store,
+}
+
+/// Whether a member gets replicas.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum State {
+    /// It gets its share.
+    In,
+    /// An operator moves its replicas away. It still serves clients.
+    Draining,
+    /// It was silent for longer than the grace period. It is in again once it is heard.
+    Away,
+    /// An operator has removed it. If it returns, it joins like a new node.
+    Out,
+}
+
+/// The settings that can change while the cluster runs.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Settings {
+    /// Replicas of each partition. `None`: three, or as many as there are nodes.
+    pub factor: Option<usize>,
+    /// Seconds of silence after which the replicas of a node are made elsewhere.
+    pub grace_s: u32,
+    /// The zone that should lead all partitions.
+    pub leaders_zone: Option<String>,
+    /// Megabytes of snapshots that a node sends to learners in a second.
+    pub move_mb: u32,
+}
+
+/// The nodes of one partition.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Row {
+    /// The voters that it should have, the preferred leader first.
+    pub target: Vec<NodeId>,
+    /// The epoch at which these nodes became its target.
+    pub epoch: Epoch,
+    /// Whether its leader has reported that they are the voters.
+    pub reached: bool,
+    /// Until then, the last target that was reached.
+    pub source: Vec<NodeId>,
+    /// Other nodes of the targets in between. They may have become members.
+    abandoned: Vec<NodeId>,
+}
+
+impl Ring {
+    /// The first ring of a cluster. All its founders compute the same one from their settings.
+    pub fn found(placement: &Placement, mut founders: Vec<Member>, settings: Settings) -> Self {
+        founders.sort_by_key(|member| member.node);
+        let members = founders.into_iter().map(|member| (member, State::In)).collect();
+        let mut ring = Self { settings, members, ..Self::fixed(placement) };
+        ring.rows[0].target = ring.choose_voters(&Silent::default());
+        ring
+    }
+
+    /// A ring that never changes, because partition 0 has no replicas.
+    pub fn fixed(placement: &Placement) -> Self {
+        let targets = placement.each_partition().map(|id| placement.replicas(id).to_vec());
+        let row = |target| Row {
+            target,
+            epoch: Epoch(0),
+            reached: false,
+            source: Vec::new(),
+            abandoned: Vec::new(),
+        };
+        Self {
+            epoch: Epoch(0),
+            settings: Settings { factor: Some(placement.factor()), ..Settings::default() },
+            members: placement.nodes().iter().map(|&node| (Member::new(node), State::In)).collect(),
+            rows: [Vec::new()].into_iter().chain(targets).map(row).collect(),
+            moved: 0,
+            settled: Epoch(0),
+            outdated: false,
+        }
+    }
+
+    /// The first ring, for a node that knows of later ones. It creates no replica there.
+    #[must_use]
+    pub fn for_newcomer(self) -> Self {
+        Self { outdated: true, ..self }
+    }
+
+    /// Whether this is [`Ring::fixed`].
+    pub fn is_fixed(&self) -> bool {
+        self.rows[0].target.is_empty()
+    }
+
+    /// Grows with each change.
+    pub fn epoch(&self) -> Epoch {
+        self.epoch
+    }
+
+    /// Whether all partitions are where they should be.
+    pub fn is_settled(&self) -> bool {
+        self.settled == self.epoch && self.epoch > Epoch(0)
+    }
+
+    /// The settings.
+    pub fn settings(&self) -> &Settings {
+        &self.settings
+    }
+
+    /// The number of replicas that were ever assigned to a new node, without those of partition 0.
+    pub fn moved(&self) -> u64 {
+        self.moved
+    }
+
+    /// All nodes that have ever joined, in order.
+    pub fn members(&self) -> &[(Member, State)] {
+        &self.members
+    }
+
+    /// One of them.
+    pub fn member(&self, node: NodeId) -> Option<&(Member, State)> {
+        self.place_of(node).ok().map(|place| &self.members[place])
+    }
+
+    /// The members that were not removed.
+    pub fn nodes(&self) -> impl Iterator<Item = NodeId> {
+        let present = self.members.iter().filter(|(_, state)| *state != State::Out);
+        present.map(|(member, _)| member.node)
+    }
+
+    /// The row of a partition.
+    pub fn row(&self, partition: PartitionId) -> &Row {
+        &self.rows[partition.0 as usize]
+    }
+
+    /// All rows, from that of partition 0 on.
+    pub fn rows(&self) -> impl ExactSizeIterator<Item = (PartitionId, &Row)> {
+        self.rows.iter().enumerate().map(|(id, row)| (PartitionId(id as u32), row))
+    }
+
+    /// Whether a node should have a replica of a partition, or may have one that counts.
+    pub fn holds(&self, node: NodeId, partition: PartitionId) -> bool {
+        !self.outdated && self.row(partition).nodes().any(|other| other == node)
+    }
+
+    /// Whether no other node can have a copy of a partition.
+    pub fn holds_alone(&self, node: NodeId, partition: PartitionId) -> bool {
+        !self.outdated && self.row(partition).nodes().eq([node])
+    }
+
+    /// The number of replicas that each partition should have now.
+    pub fn factor(&self) -> usize {
+        self.settings.factor.unwrap_or(USUAL_COPIES).min(self.stores().count())
+    }
+
+    /// The members that get keys.
+    fn stores(&self) -> impl Iterator<Item = &Member> {
+        self.members_in().filter(|member| member.role != NodeRole::Gateway)
+    }
+
+    fn members_in(&self) -> impl Iterator<Item = &Member> {
+        self.members.iter().filter(|(_, state)| *state == State::In).map(|(member, _)| member)
+    }
+
+    fn place_of(&self, node: NodeId) -> Result<usize, usize> {
+        self.members.binary_search_by_key(&node, |(member, _)| member.node)
+    }
+}
+
+impl Row {
+    /// All nodes that may have a replica, each once. The likeliest leader comes first.
+    pub fn nodes(&self) -> impl Iterator<Item = NodeId> + Clone {
+        let others = self.target.iter().filter(|node| !self.source.contains(node));
+        self.source.iter().chain(others).chain(&self.abandoned).copied()
+    }
+
+    /// Whether the partition may never have had a leader. It does not move until it had one.
+    pub fn is_new(&self) -> bool {
+        !self.reached && self.epoch == Epoch(0)
+    }
+
+    /// Whether the partition is on its way from `source` to `target`.
+    pub fn is_moving(&self) -> bool {
+        !self.reached && self.epoch > Epoch(0)
+    }
+
+    /// The last known voters.
+    pub fn voters(&self) -> &[NodeId] {
+        if self.is_moving() { &self.source } else { &self.target }
+    }
+}
+
+impl Member {
+    /// A node with the default zone, weight and role.
+    pub fn new(node: NodeId) -> Self {
+        Self { node, zone: String::new(), weight: 100, role: NodeRole::Both }
+    }
+}
+
+impl NodeRole {
+    /// All roles, in order.
+    pub const ALL: [Self; 3] = [Self::Gateway, Self::Both, Self::Store];
+
+    /// The name for people.
+    pub fn name(self) -> &'static str {
+        ["gateway", "both", "store"][self as usize]
+    }
+}
+
+impl State {
+    const ALL: [Self; 4] = [Self::In, Self::Draining, Self::Away, Self::Out];
+
+    /// The name for people.
+    pub fn name(self) -> &'static str {
+        ["in", "draining", "away", "out"][self as usize]
+    }
+}
+
+impl Default for Settings {
+    fn default() -> Self {
+        Self { factor: None, grace_s: 300, leaders_zone: None, move_mb: 64 }
+    }
+}

@@ -1,0 +1,202 @@
+//! The planner's one rule: compute the table that should be, and start a few moves towards it.
+//!
+//! Joins, drains, deaths, returns and new settings all follow from it. A plan depends only on the
+//! ring and on which nodes are silent, so a crash of the planner loses nothing.
+
+use alloc::collections::BTreeMap;
+use alloc::format;
+use alloc::string::String;
+use alloc::vec::Vec;
+
+use super::{Change, Member, Ring, Row, State};
+use crate::config::{Bug, planted};
+use crate::ids::{NodeId, PartitionId};
+use crate::placement::{self, Site};
+use crate::quorum::same_nodes;
+
+/// Replicas that a node receives at a time, and that it sends at a time.
+const MOVES_AT_ONCE: usize = 2;
+/// From this number of nodes on, partition 0 has five voters instead of three.
+const LARGE_CLUSTER: usize = 10;
+
+/// The members that a node does not hear.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct Silent {
+    /// All of them.
+    pub nodes: Vec<NodeId>,
+    /// Those that were silent for the whole grace period.
+    pub overdue: Vec<NodeId>,
+}
+
+impl Silent {
+    fn heard(&self, nodes: &[NodeId]) -> usize {
+        nodes.iter().filter(|node| !self.nodes.contains(node)).count()
+    }
+
+    /// Whether a partition could reach a target now.
+    fn allows(&self, row: &Row, target: &[NodeId]) -> bool {
+        let majority = |nodes: &[NodeId]| self.heard(nodes) > nodes.len() / 2;
+        let copies = newcomers(row, target).all(|node| !self.nodes.contains(&node));
+        copies && majority(row.voters()) && majority(target)
+    }
+}
+
+impl Ring {
+    /// The next change towards the table that should be, if one is possible. This may take a tenth
+    /// of a second in the largest clusters.
+    pub fn plan(&self, silent: &Silent, bug: Bug) -> Option<Change> {
+        let dead = planted!(&silent.overdue, bug, NoGracePeriod => &silent.nodes);
+        let away = self.replaceable(dead, silent);
+        if !away.is_empty() {
+            return Some(Change::Plan { epoch: self.epoch, away, targets: Vec::new() });
+        }
+        let mut table = self.fair_table(bug);
+        table.insert(0, self.choose_voters(silent));
+        let done = self.rows.iter().zip(&table).all(|(row, it)| row.reached && row.target == *it);
+        let targets = self.next_targets(table, silent);
+        let news = !targets.is_empty() || (done && !self.is_settled());
+        news.then_some(Change::Plan { epoch: self.epoch, away, targets })
+    }
+
+    /// What an operator should know, one sentence each.
+    pub fn notes(&self, silent: &Silent) -> Vec<String> {
+        let mut notes = Vec::new();
+        let (factor, stores) = (self.factor(), self.stores().count());
+        if self.has_too_many_missing(silent) {
+            notes.push("more than a third of the nodes is silent, so none is replaced".into());
+        } else if stores == factor && self.stores().any(|it| silent.nodes.contains(&it.node)) {
+            notes.push("no other node can take the replicas of a silent one".into());
+        }
+        let voters = self.rows[0].voters();
+        if silent.heard(voters) <= voters.len() / 2 {
+            notes.push("the ring cannot change without a majority of its voters".into());
+        }
+        match factor {
+            0 => notes.push("all nodes are gateways: keys stay where they are".into()),
+            2 => notes.push("with two copies, writes need both nodes".into()),
+            _ => {}
+        }
+        let spare = stores.saturating_sub(factor * (self.rows.len() - 1));
+        if spare > 0 {
+            notes.push(format!("there are too few partitions: {spare} of the nodes hold no keys"));
+        }
+        notes
+    }
+
+    /// So many deaths at once are more likely a broken network.
+    fn has_too_many_missing(&self, silent: &Silent) -> bool {
+        let away = self.members.iter().filter(|(_, state)| *state == State::Away).count();
+        let quiet = self.members_in().filter(|it| silent.nodes.contains(&it.node)).count();
+        quiet > 0 && away + quiet > ((self.members_in().count() + away) / 3).max(1)
+    }
+
+    /// The dead nodes whose replicas other nodes can take.
+    fn replaceable(&self, dead: &[NodeId], silent: &Silent) -> Vec<NodeId> {
+        let left = self.stores().filter(|member| !dead.contains(&member.node)).count();
+        if left < self.factor().max(1) || self.has_too_many_missing(silent) {
+            return Vec::new();
+        }
+        self.members_in().map(|member| member.node).filter(|node| dead.contains(node)).collect()
+    }
+
+    /// The rows of a table that can become targets now.
+    fn next_targets(
+        &self,
+        table: Vec<Vec<NodeId>>,
+        silent: &Silent,
+    ) -> Vec<(PartitionId, Vec<NodeId>)> {
+        let (reordered, mut moves): (Vec<_>, Vec<_>) = self
+            .rows()
+            .zip(table)
+            .filter(|((_, row), target)| row.target != *target)
+            .partition(|((_, row), target)| same_nodes(&row.target, target));
+        let mut traffic = Traffic::default();
+        let moving = self.rows.iter().filter(|row| row.is_moving());
+        // A move that waits for a dead node holds up no other.
+        for row in moving.filter(|row| silent.allows(row, &row.target)) {
+            traffic.add(row, &row.target);
+        }
+        moves.sort_by_key(|((_, row), _)| (silent.heard(row.voters()), self.are_in(&row.target)));
+        moves.retain(|((_, row), target)| {
+            // A move gets another target only if its present one is of no use.
+            let useless = !self.are_in(&row.target) || row.target.len() != target.len();
+            let free = row.reached && silent.allows(row, target) && traffic.fits(row, target);
+            let starts = free || (row.is_moving() && useless);
+            if starts {
+                traffic.add(row, target);
+            }
+            starts
+        });
+        // Leaders are evened out last, so that each changes once.
+        let at_rest = moves.is_empty() && traffic.0.is_empty();
+        let chosen = if at_rest { reordered } else { moves };
+        chosen.into_iter().map(|((id, _), target)| (id, target)).collect()
+    }
+
+    fn are_in(&self, nodes: &[NodeId]) -> bool {
+        nodes.iter().all(|node| self.member(*node).is_some_and(|(_, state)| *state == State::In))
+    }
+
+    /// The targets that the partitions with keys should have.
+    fn fair_table(&self, bug: Bug) -> Vec<Vec<NodeId>> {
+        let mut zones: BTreeMap<&str, u32> = BTreeMap::new();
+        let mut sites = Vec::new();
+        for Member { node, zone, weight, .. } in self.stores() {
+            let next = planted!(zones.len() as u32, bug, ZonesIgnored => 0);
+            let zone = *zones.entry(zone).or_insert(next);
+            sites.push(Site { node: *node, weight: *weight, zone });
+        }
+        let target = |row: &Row| planted!(row.target.clone(), bug, TableFromNothing => Vec::new());
+        let table: Vec<Vec<NodeId>> = self.rows[1..].iter().map(target).collect();
+        if sites.is_empty() {
+            return table;
+        }
+        let leaders = self.settings.leaders_zone.as_deref().and_then(|zone| zones.get(zone));
+        placement::next(&table, &sites, self.factor(), leaders.copied())
+    }
+
+    /// The voters that partition 0 should have: by role, spread over zones, else the present ones.
+    pub(super) fn choose_voters(&self, silent: &Silent) -> Vec<NodeId> {
+        let present = &self.rows[0].target;
+        let count = if self.members_in().count() >= LARGE_CLUSTER { 5 } else { 3 };
+        let mut chosen: Vec<&Member> = Vec::new();
+        for _ in 0..count {
+            let rank = |member: &&Member| {
+                let new = !present.contains(&member.node);
+                let beside = chosen.iter().filter(|other| other.zone == member.zone).count();
+                (new && silent.nodes.contains(&member.node), member.role, beside, new)
+            };
+            let best = self.members_in().filter(|it| !chosen.contains(it)).min_by_key(rank);
+            chosen.extend(best);
+        }
+        let chosen: Vec<NodeId> = chosen.iter().map(|member| member.node).collect();
+        if chosen.is_empty() || same_nodes(&chosen, present) { present.clone() } else { chosen }
+    }
+}
+
+/// The number of moves of each node, by whether it sends them.
+#[derive(Default)]
+struct Traffic(BTreeMap<(NodeId, bool), usize>);
+
+impl Traffic {
+    fn fits(&self, row: &Row, target: &[NodeId]) -> bool {
+        Self::ends(row, target).all(|end| self.0.get(&end).is_none_or(|it| *it < MOVES_AT_ONCE))
+    }
+
+    fn add(&mut self, row: &Row, target: &[NodeId]) {
+        for end in Self::ends(row, target) {
+            *self.0.entry(end).or_default() += 1;
+        }
+    }
+
+    /// The preferred leader, which most likely sends the partition, and the receivers.
+    fn ends(row: &Row, target: &[NodeId]) -> impl Iterator<Item = (NodeId, bool)> {
+        let sender = row.voters().first().map(|node| (*node, true));
+        newcomers(row, target).map(|node| (node, false)).chain(sender)
+    }
+}
+
+/// The nodes of a target that have to receive the partition.
+fn newcomers(row: &Row, target: &[NodeId]) -> impl Iterator<Item = NodeId> {
+    target.iter().copied().filter(|node| !row.voters().contains(node))
+}

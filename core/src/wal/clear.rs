@@ -1,0 +1,52 @@
+//! Deletes a replica from the log.
+
+use super::Durable;
+use super::partition::PartitionLog;
+use super::record::Record;
+use super::writer::{Completion, Wal};
+use crate::ids::PartitionId;
+use crate::outputs::DiskBatch;
+
+impl Wal {
+    /// Whether no record of a partition is on its way to the disk.
+    pub fn is_idle(&self, id: PartitionId) -> bool {
+        let copies = self.copies.iter().map(|(_, what)| what);
+        let mut waiting = self.pending.iter().map(|pending| &pending.what).chain(copies);
+        self.begun
+            && self.finished.iter().all(|finished| finished.partition != id)
+            && waiting.all(|what| what.partition() != Some(id))
+    }
+
+    /// Voids the entries, the snapshot and the vote of an idle partition. It counts as damaged from
+    /// now on, because its promises are gone.
+    pub fn clear(&mut self, partition: PartitionId, disk: &mut DiskBatch) {
+        assert!(self.is_idle(partition), "the next replica must not get reports of this one");
+        if self.open.contains_key(&partition) {
+            self.abort_snapshot(partition, disk);
+        }
+        self.prepare_segment();
+        let mut empty = PartitionLog::new(true);
+        empty.valid_from = self.end();
+        let record = Record::Partition(empty.state(partition));
+        let before = self.partitions.insert(partition, empty);
+        let snapshot = before.and_then(|log| log.durable);
+        self.put_twice(record, Completion::Cleared { partition, snapshot });
+    }
+}
+
+impl Completion {
+    fn partition(&self) -> Option<PartitionId> {
+        match *self {
+            Self::Notify(
+                Durable::Entry { partition, .. }
+                | Durable::HardState { partition, .. }
+                | Durable::Snapshot { partition, .. }
+                | Durable::Chunks { partition }
+                | Durable::Repaired { partition },
+            )
+            | Self::Snapshot { partition, .. }
+            | Self::Cleared { partition, .. } => Some(partition),
+            Self::Notify(Durable::Begun) | Self::Trim(_) => None,
+        }
+    }
+}
