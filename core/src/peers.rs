@@ -112,7 +112,7 @@ impl Peers {
             hears: true,
             users: false,
             doubted: false,
-            changed_at: Instant(0),
+            changed_at: now,
             clock: None,
             published: 0,
             published_told: 0,

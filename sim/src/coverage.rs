@@ -48,11 +48,23 @@ pub enum Situation {
     PageSplit,
     /// Pages of a collection have become one.
     PageJoined,
+    /// A node joins the ring, or returns to it.
+    NodeJoined,
+    /// An operator drains a node.
+    NodeDrained,
+    /// The replicas of a silent node are made elsewhere.
+    DeadNodeReplaced,
+    /// The replication factor changes.
+    FactorChanged,
+    /// A leader appends the final configuration of a move.
+    PartitionMoved,
+    /// A node deletes a replica.
+    ReplicaDeleted,
 }
 
 impl Situation {
     /// All situations, in the order of their declaration.
-    pub const ALL: [Self; 22] = [
+    pub const ALL: [Self; 28] = [
         Self::LeaseNearlyOver,
         Self::ReadBeforeFirstCommit,
         Self::TransferOrdered,
@@ -75,6 +87,12 @@ impl Situation {
         Self::CommandRanLong,
         Self::PageSplit,
         Self::PageJoined,
+        Self::NodeJoined,
+        Self::NodeDrained,
+        Self::DeadNodeReplaced,
+        Self::FactorChanged,
+        Self::PartitionMoved,
+        Self::ReplicaDeleted,
     ];
 }
 

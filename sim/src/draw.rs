@@ -9,7 +9,9 @@ use driftless_core::time::Span;
 
 use crate::fault::Fault;
 use crate::network::NetworkSettings;
-use crate::options::{ClockSettings, DiskSettings, FaultSettings, Options, Phases, Workload};
+use crate::options::{
+    ClockSettings, DiskSettings, Elastic, FaultSettings, Options, Phases, Workload,
+};
 use crate::queue::{MS, SECOND, Time};
 
 /// Streams of random numbers, one for each concern.
@@ -60,6 +62,10 @@ pub mod stream {
     pub const QUEUE_CHOICES: u64 = 25;
     /// The random choices of clients that use collections.
     pub const COLLECTION_CHOICES: u64 = 26;
+    /// Whether and how nodes come and go.
+    pub const ELASTIC: u64 = 27;
+    /// When nodes join, and what the operator does.
+    pub const OPERATOR: u64 = 28;
     /// Settings of each run of a node, from this number on.
     pub const SETTINGS: u64 = 1 << 32;
 }
@@ -132,6 +138,7 @@ pub fn draw(seed: u64) -> Options {
     draw_subscribers(&mut Chance::new(root, stream::CHANNELS), &mut options.workload);
     draw_workers(&mut Chance::new(root, stream::QUEUES), &mut options);
     draw_collections(&mut Chance::new(root, stream::COLLECTIONS), &mut options);
+    draw_elastic(&mut Chance::new(root, stream::ELASTIC), &mut options);
     options.recover_every = draw_recover_every(&mut Chance::new(root, stream::CHECKS));
     options
 }
@@ -177,6 +184,36 @@ fn draw_limits(chance: &mut Chance, limits: &mut Limits) {
     limits.peer_bytes = pick(chance, &[4 << 10, 32 << 20]).max(2 * limits.snapshot_bytes);
     limits.waiting_bytes = pick(chance, &[256, 16 << 20]);
     limits.entry_bytes = pick(chance, &[200, 4 << 10, 1 << 20]);
+}
+
+/// In half of the configurations, nodes come and go.
+fn draw_elastic(chance: &mut Chance, options: &mut Options) {
+    // The replay of mixed commands knows only one log. That leaves six configurations of seven.
+    if options.workload.mixed_commands || !chance.chance(7, 12) {
+        return;
+    }
+    let (only_joins, least_factor) = (chance.chance(1, 6), pick(chance, &[1, 2, 3]));
+    let elastic = Elastic {
+        founders: pick(chance, &[1, 2, 3, 3, 5, 7]).min(options.nodes),
+        zones: pick(chance, &[1, 1, 2, 3]),
+        unequal: chance.chance(1, 4),
+        factor: (least_factor > 1).then(|| pick(chance, &[2, 3, 3, 3])),
+        least_factor,
+        grace_s: if only_joins { 300 } else { pick(chance, &[1, 1, 3, 300]) },
+        only_joins,
+        gap: pick(chance, &[100, 500, 1_500]) * MS,
+        calm: chance.chance(1, 12) && options.workload.large_bytes == 0,
+    };
+    options.factor = elastic.factor.unwrap_or(3).min(elastic.founders);
+    // A data directory refuses other founders than its own.
+    options.faults.weights[Fault::StartAlone as usize] = 0;
+    options.faults.weights[Fault::BreakMove as usize] = sometimes(chance, &[1]) as u32;
+    if elastic.calm {
+        let quiet = Options::quiet(options.seed, options.nodes);
+        (options.network, options.disk.hiccups, options.faults) = (quiet.network, 0, quiet.faults);
+        (options.phases, options.timing.patience) = (quiet.phases, quiet.timing.patience);
+    }
+    options.elastic = Some(elastic);
 }
 
 fn draw_subscribers(chance: &mut Chance, workload: &mut Workload) {
@@ -300,7 +337,7 @@ fn draw_clocks(chance: &mut Chance, reads: Reads, timing: &Timing) -> ClockSetti
 
 fn draw_faults(chance: &mut Chance, nodes: usize) -> FaultSettings {
     let mut settings = FaultSettings::none();
-    for fault in Fault::ALL.into_iter().filter(|fault| !fault.drawn_apart()) {
+    for fault in Fault::ALL.into_iter().filter(|it| !it.drawn_apart() && *it != Fault::BreakMove) {
         let weight = pick(chance, &[1, 2, 4, 10]);
         let there = chance.chance(1, 2);
         // Damage is fair only where other replicas hold good copies.

@@ -146,6 +146,8 @@ faults! {
     /// Triggered: a leader that ordered another replica to take over is cut off before it learns
     /// the result. Clients ask it.
     CutOffOldLeader = "cut-off-old-leader",
+    /// Triggered: a node that just took a step of a move loses power, or its messages are held.
+    BreakMove = "break-move",
 }
 
 /// Number of faults.

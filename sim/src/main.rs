@@ -117,6 +117,10 @@ impl Changes {
         if let Some(nodes) = self.nodes {
             options.nodes = nodes as usize;
             options.factor = options.factor.clamp(options.nodes.min(3), options.nodes);
+            if let Some(elastic) = &mut options.elastic {
+                elastic.founders = elastic.founders.min(options.nodes);
+                options.factor = options.factor.min(elastic.founders);
+            }
             options.phases.core_only &= options.nodes >= 3;
             options.phases.datagram_loss &= options.nodes >= 3;
         }

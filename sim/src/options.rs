@@ -1,7 +1,9 @@
 //! The configuration of a simulated cluster.
 
+use driftless_core::NodeId;
 use driftless_core::cluster::GossipTiming;
 use driftless_core::config::{Bug, Fsync, Limits, Reads, Timing};
+use driftless_core::ring::{Member, NodeRole};
 
 use crate::fault::{FAULTS, Fault};
 use crate::network::NetworkSettings;
@@ -14,7 +16,9 @@ pub struct Options {
     pub seed: u64,
     /// Number of nodes.
     pub nodes: usize,
-    /// Replicas of each partition.
+    /// Whether and how nodes come and go.
+    pub elastic: Option<Elastic>,
+    /// Replicas of each partition, at first.
     pub factor: usize,
     /// Number of partitions.
     pub partitions: u32,
@@ -56,6 +60,57 @@ pub struct Options {
     pub recover_every: u32,
     /// Whether to keep a trace.
     pub trace: bool,
+}
+
+/// How nodes come and go.
+#[derive(Clone, Debug)]
+pub struct Elastic {
+    /// Number of nodes at the start. The others join.
+    pub founders: usize,
+    /// Number of zones. Nodes are assigned to them in turn.
+    pub zones: u32,
+    /// Whether weights and roles differ.
+    pub unequal: bool,
+    /// The replication factor of the first ring.
+    pub factor: Option<usize>,
+    /// The lowest one that the operator sets.
+    pub least_factor: u64,
+    /// Seconds of silence after which a node is replaced.
+    pub grace_s: u32,
+    /// Whether there is no operator, and no node is replaced.
+    pub only_joins: bool,
+    /// The mean time between two commands of the operator.
+    pub gap: Time,
+    /// Whether there are no faults, so that clients may get no errors.
+    pub calm: bool,
+}
+
+impl Elastic {
+    /// Equal nodes with the default settings.
+    pub fn new(founders: usize) -> Self {
+        Self {
+            founders,
+            zones: 1,
+            unequal: false,
+            factor: None,
+            least_factor: 1,
+            grace_s: 300,
+            only_joins: false,
+            gap: SECOND,
+            calm: false,
+        }
+    }
+
+    /// A node as it describes itself.
+    pub fn member(&self, node: NodeId) -> Member {
+        let (weight, role) = match node.0 {
+            2 if self.unequal => (200, NodeRole::Store),
+            3 if self.unequal => (50, NodeRole::Both),
+            5 if self.unequal => (100, NodeRole::Gateway),
+            _ => (100, NodeRole::Both),
+        };
+        Member { node, zone: format!("z{}", node.0 % self.zones), weight, role }
+    }
 }
 
 /// How disks behave all the time.
@@ -187,6 +242,7 @@ impl Options {
         Self {
             seed,
             nodes,
+            elastic: None,
             factor: nodes.min(3),
             partitions: 1,
             engines: 1,
@@ -231,6 +287,11 @@ impl Options {
             recover_every: 64,
             trace: false,
         }
+    }
+
+    /// Number of nodes at the start.
+    pub fn founders(&self) -> usize {
+        self.elastic.as_ref().map_or(self.nodes, |elastic| elastic.founders)
     }
 
     /// Whether power cuts may lose acknowledged writes.

@@ -147,3 +147,8 @@ fn describe_relay(node: NodeId, relay: Option<NodeId>) -> String {
         None => format!("hears n{} directly again", node.0),
     }
 }
+
+/// The same, but nothing for what every engine does at each change of the ring.
+pub fn describe_unless_routine(event: &Event) -> Option<String> {
+    (!matches!(event, Event::RingChanged { .. })).then(|| describe(event))
+}

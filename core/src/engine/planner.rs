@@ -111,14 +111,14 @@ fn propose(ring: &[u8], changes: &[Change], replica: &mut Replica, context: &mut
         .accept_write(&Request { origin, spec, keyspace, proto, args, forwarded: None }, context);
 }
 
-/// The members that this engine does not hear.
+/// The members that this engine does not hear, or that do not hear it.
 pub(super) fn silent(ring: &Ring, context: &Context<'_>) -> Silent {
     let grace = Span::millis(u64::from(ring.settings().grace_s) * 1_000);
     let mut silent = Silent::default();
     for node in ring.members().iter().map(|(member, _)| member.node) {
-        if node != context.config.node && !context.peers.alive(node) {
+        if node != context.config.node && !context.peers.connected(node) {
             silent.nodes.push(node);
-            let since = context.peers.peer(node).map(|peer| peer.heard.unwrap_or(peer.linked_at));
+            let since = context.peers.peer(node).map(|peer| peer.changed_at);
             if since.is_some_and(|since| context.now.mono.since(since) >= grace) {
                 silent.overdue.push(node);
             }

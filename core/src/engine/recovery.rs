@@ -122,7 +122,8 @@ impl Recovery {
         let (mut found, mut wal) = wal.finish(begin);
         wal.flush(now.mono, &mut out.disk);
         out.events.append(&mut found.events);
-        let ring = newest_ring(first, &found);
+        let ring = ring_on_disk(&found).filter(|ring| ring.rows().len() == first.rows().len());
+        let ring = ring.unwrap_or(first);
         let mut partitions = Vec::new();
         for (id, row) in ring.rows() {
             if placement.engine_of(id, config.engines) != config.engine || row.target.is_empty() {
@@ -147,15 +148,10 @@ impl Recovery {
     }
 }
 
-/// The ring on the disk. If damage has destroyed it, the first ring is known to be outdated.
-fn newest_ring(first: Ring, found: &Recovered) -> Ring {
-    let copy = found.partitions.get(&PartitionId::RING_COPY);
-    let Some(copy) = copy.filter(|copy| copy.snapshot.is_some() || copy.voided) else {
-        return first;
-    };
-    let ring = copy.snapshot.as_ref().and_then(|(.., chunks)| Ring::decode(chunks.first()?).ok());
-    ring.filter(|ring| ring.rows().len() == first.rows().len())
-        .unwrap_or_else(|| first.for_newcomer())
+/// The ring on the disk, unless there is none yet or damage has destroyed it.
+fn ring_on_disk(found: &Recovered) -> Option<Ring> {
+    let (.., chunks) = found.partitions.get(&PartitionId::RING_COPY)?.snapshot.as_ref()?;
+    Ring::decode(chunks.first()?).ok()
 }
 
 /// What the disk has of a replica; `None` if the engine starts without it.

@@ -141,7 +141,8 @@ impl Ring {
         }
     }
 
-    /// The first ring, for a node that knows of later ones. It creates no replica there.
+    /// The first ring, for a node that has seen or heard of a later one with other nodes. It creates
+    /// no replica there. So a founder that has lost its log does not found the cluster again.
     #[must_use]
     pub fn for_newcomer(self) -> Self {
         Self { outdated: true, ..self }

@@ -201,8 +201,7 @@ pub struct RecoveredPartition {
     /// The snapshot that the log names: last index, its term, and the chunks. Without salvage,
     /// `None` if it cannot be read; with salvage, unreadable chunks are empty.
     pub snapshot: Option<(Index, Term, Vec<Vec<u8>>)>,
-    /// Whether the partition once had entries or a snapshot that are void now.
-    pub voided: bool,
+
     /// The entries after the snapshot, without gaps.
     pub entries: Entries,
     /// With salvage, the entries after the first unreadable one, with gaps.

@@ -137,18 +137,7 @@ impl PartitionReplay {
         let snapshot = self.snapshot.zip(self.chunks);
         let snapshot = snapshot.map(|(snapshot, chunks)| (snapshot.index, snapshot.term, chunks));
         let (hard_state, damaged) = (self.hard_state, self.damaged);
-        let voided = self.valid_from != Position::default();
-        (
-            log,
-            RecoveredPartition {
-                hard_state,
-                vote_floor,
-                snapshot,
-                voided,
-                entries,
-                beyond,
-                damaged,
-            },
-        )
+
+        (log, RecoveredPartition { hard_state, vote_floor, snapshot, entries, beyond, damaged })
     }
 }

@@ -8,9 +8,9 @@ use super::observe::Observed;
 use super::replay::Replay;
 use super::reply_matches_commit::ReplyMatchesCommit;
 use super::{
-    Checkers, applied_monotonic, commit_is_final, committed_immutable, durable_quorum,
-    leader_completeness, match_index, promise_is_durable, state_equal, state_machine_safety,
-    term_monotonic, term_start_kept,
+    Checkers, applied_monotonic, commit_is_final, committed_immutable, config_overlap,
+    durable_quorum, leader_completeness, match_index, promise_is_durable, state_equal,
+    state_machine_safety, term_monotonic, term_start_kept,
 };
 
 /// The checkers that read the bytes of entries.
@@ -46,6 +46,7 @@ impl Checkers {
             partition.replicas[place].led_until = found.at;
         }
         term_start_kept::check(&change, partition, found);
+        config_overlap::check(&change, partition, found);
         if change.leads_newly() {
             leader_completeness::check(&change, partition, found);
             let life = partition.replicas[place].life;

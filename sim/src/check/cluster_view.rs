@@ -3,10 +3,10 @@
 
 use driftless_core::{Index, Life, NodeId, PartitionId, Term};
 
-use super::observe::{Moment, Observed, ReplicaState};
+use super::observe::{Moment, NodeSet, Observed, ReplicaState, Voters};
 use super::term_start_kept::TermStart;
 use super::terms::Terms;
-use super::{Violation, hash};
+use super::{Setup, Violation, hash};
 use crate::network::MOST_NODES;
 
 /// The violations found, up to a limit: a broken run violates many invariants.
@@ -110,6 +110,8 @@ pub struct Replica {
     pub led_until: Moment,
     /// The newest term and vote that are known to be on its disk.
     pub proven: (Term, Option<NodeId>),
+    /// When its node has last deleted it, with all its promises.
+    pub deleted_at: Option<Moment>,
 }
 
 impl Replica {
@@ -130,7 +132,17 @@ impl Replica {
             replay_until: Index(0),
             led_until: Moment(0),
             proven: (Term(0), None),
+            deleted_at: None,
         }
+    }
+
+    /// Its node has deleted it. After a crash it may be there again.
+    pub fn delete(&mut self, at: Moment) {
+        let Self { disk_damaged, life, starts, led_until, .. } = *self;
+        let empty = Self::new(self.state.partition, self.node);
+        let state = ReplicaState { damaged: true, ..empty.state };
+        *self =
+            Self { state, disk_damaged, life, starts, led_until, deleted_at: Some(at), ..empty };
     }
 
     /// The last entry on its disk, by its own account.
@@ -163,7 +175,11 @@ impl Replica {
 pub struct Partition {
     /// Its id.
     pub id: PartitionId,
-    /// Its replicas, in the order of placement.
+    /// Whether its voters may change.
+    pub moves: bool,
+    /// Its voters: those of the settings, or else the last ones committed.
+    pub voters: Voters,
+    /// Its replicas. If it moves, every node has one here, which may never run.
     pub replicas: Vec<Replica>,
     /// By node: its position among the replicas.
     places: [Option<u8>; MOST_NODES + 1],
@@ -183,11 +199,14 @@ pub struct Partition {
 
 impl Partition {
     /// A partition before its first entry.
-    pub fn new(id: PartitionId, members: &[NodeId]) -> Self {
+    pub fn new(id: PartitionId, members: &[NodeId], moves: bool) -> Self {
+        let sets = [members.iter().copied().collect(), NodeSet(0)];
         let replicas = members.iter().map(|&node| Replica::new(id, node)).collect();
         Self {
             id,
             replicas,
+            moves,
+            voters: Voters { sets, ..Voters::default() },
             places: std::array::from_fn(|node| {
                 members.iter().position(|member| member.0 as usize == node).map(|at| at as u8)
             }),
@@ -204,9 +223,14 @@ impl Partition {
         self.replicas.iter().map(|replica| replica.starts).sum()
     }
 
-    /// Size of a majority.
-    pub fn majority(&self) -> usize {
-        self.replicas.len() / 2 + 1
+    /// The voters that a replica has to go by.
+    pub fn voters_of(&self, state: &ReplicaState) -> Voters {
+        if self.moves { state.voters } else { self.voters }
+    }
+
+    /// The nodes of the replicas of which something holds.
+    pub fn nodes_where(&self, holds: impl Fn(&Replica) -> bool) -> NodeSet {
+        self.replicas.iter().filter(|replica| holds(replica)).map(|replica| replica.node).collect()
     }
 
     /// The last index known to be committed.
@@ -277,33 +301,36 @@ impl Change<'_> {
     }
 }
 
-/// Partitions by id, from 1 on.
+/// Partitions by id.
 #[derive(Debug, Default)]
 pub struct ClusterView {
     partitions: Vec<Partition>,
 }
 
 impl ClusterView {
-    /// Partitions with ids from 1 on.
-    pub fn new(members: &[Vec<NodeId>]) -> Self {
-        let ids = (1..).map(PartitionId);
-        let partitions = ids.zip(members).map(|(id, nodes)| Partition::new(id, nodes)).collect();
-        Self { partitions }
+    /// The partitions of a cluster that has not started.
+    pub fn new(setup: &Setup) -> Self {
+        let all: Vec<NodeId> = (1..=setup.nodes).map(NodeId).collect();
+        let rows = [&[][..]].into_iter().chain(setup.replicas.iter().map(Vec::as_slice));
+        let partition = |(id, nodes)| {
+            Partition::new(PartitionId(id), if setup.moves { &all } else { nodes }, setup.moves)
+        };
+        Self { partitions: (0..).zip(rows).map(partition).collect() }
     }
 
     /// A partition.
     pub fn partition(&self, id: PartitionId) -> Option<&Partition> {
-        self.partitions.get(id.0.checked_sub(1)? as usize)
+        self.partitions.get(id.0 as usize)
     }
 
     /// A partition, mutable.
     pub fn partition_mut(&mut self, id: PartitionId) -> Option<&mut Partition> {
-        self.partitions.get_mut(id.0.checked_sub(1)? as usize)
+        self.partitions.get_mut(id.0 as usize)
     }
 
     /// All partitions.
     pub fn partitions(&self) -> impl Iterator<Item = &Partition> {
-        self.partitions.iter()
+        self.partitions.iter().filter(|partition| !partition.replicas.is_empty())
     }
 
     /// All partitions, mutable.

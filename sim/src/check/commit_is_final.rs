@@ -34,12 +34,13 @@ pub fn check(change: &Change<'_>, partition: &Partition, found: &mut Violations)
     };
     for candidate in partition.replicas.iter().filter(sound).filter(lacks) {
         let Some(own) = newest(candidate) else { continue };
-        let would = |voter: &&Replica| newest(voter).is_some_and(|held| held <= own);
-        let votes = partition.replicas.iter().filter(sound).filter(would).count();
-        if votes >= partition.majority() {
+        let votes = partition
+            .nodes_where(|voter| sound(&voter) && newest(voter).is_some_and(|held| held <= own));
+        let voters = partition.voters_of(&candidate.state);
+        if voters.has(candidate.node) && voters.is_quorum(votes) {
             found.report(NAME, || {
                 format!(
-                    "{}: considers index {} (term {}) committed; node {} lacks it and could win {votes} votes",
+                    "{}: considers index {} (term {}) committed; node {} lacks it and could win",
                     change.who(),
                     index.0,
                     term.0,

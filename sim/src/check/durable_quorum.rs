@@ -19,20 +19,17 @@ pub const NAME: &str = "DurableQuorum";
 pub fn check(change: &Change<'_>, partition: &Partition, found: &mut Violations) {
     let index = partition.commit();
     let Some(entry) = partition.committed(index) else { return };
-    let holders = partition
-        .replicas
-        .iter()
-        .filter(|replica| replica.disk_damaged || replica.holds(index, entry.term))
-        .count();
-    if holders < partition.majority() {
+    let holders =
+        partition.nodes_where(|replica| replica.disk_damaged || replica.holds(index, entry.term));
+    // A leader commits before it appends the next configuration.
+    let voters = partition.voters_of(if change.fresh { &change.new.state } else { &change.old });
+    if !voters.is_quorum(holders) {
         found.report(NAME, || {
             format!(
-                "{}: considers index {} (term {}) committed; {} of {} replicas have it on disk: {}",
+                "{}: considers index {} (term {}) committed; no quorum of {voters:?} has it on disk: {}",
                 change.who(),
                 index.0,
                 entry.term.0,
-                holders,
-                partition.replicas.len(),
                 disks(partition)
             )
         });

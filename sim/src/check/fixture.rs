@@ -70,6 +70,7 @@ impl Fixture {
     fn with(nodes: u32, may_lose_writes: bool) -> Self {
         let setup = Setup {
             nodes,
+            moves: false,
             replicas: vec![(1..=nodes).map(NodeId).collect()],
             clock_errors: ClockErrors { wall_ms: TTL_BOUND_MS, ppm: 0 },
             election_timeout: Span::millis(450),

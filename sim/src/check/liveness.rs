@@ -65,10 +65,14 @@ impl Heal {
 /// Checks every partition.
 pub fn check(heal: &Heal, cluster: &ClusterView, found: &mut Violations) {
     for (place, partition) in cluster.partitions().enumerate() {
-        let core: Vec<&Replica> =
-            partition.replicas.iter().filter(|replica| heal.core.contains(&replica.node)).collect();
-        let sound = core.iter().filter(|replica| replica.up && !exempt(replica)).count();
-        if sound < partition.majority() {
+        let core: Vec<&Replica> = partition
+            .replicas
+            .iter()
+            .filter(|replica| {
+                heal.core.contains(&replica.node) && partition.voters.has(replica.node)
+            })
+            .collect();
+        if !has_sound_core(partition, heal) {
             continue;
         }
         check_leader(partition, &core, found);
@@ -181,10 +185,8 @@ fn check_equal(partition: &Partition, core: &[&Replica], found: &mut Violations)
 
 fn has_sound_core(partition: &Partition, heal: &Heal) -> bool {
     let sound = partition
-        .replicas
-        .iter()
-        .filter(|replica| replica.up && heal.core.contains(&replica.node) && !exempt(replica));
-    sound.count() >= partition.majority()
+        .nodes_where(|replica| replica.up && heal.core.contains(&replica.node) && !exempt(replica));
+    partition.voters.is_quorum(sound)
 }
 
 /// Whether a replica is exempt, because it knows that a fault has damaged its disk.

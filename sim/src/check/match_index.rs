@@ -27,6 +27,7 @@ pub fn check(change: &Change<'_>, partition: &Partition, found: &mut Violations)
             continue;
         };
         let asked = follower.node != change.node
+            && partition.voters_of(new).has(node)
             && !follower.disk_damaged
             && !follower.state.damaged
             && follower.state.term <= new.term;

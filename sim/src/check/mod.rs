@@ -19,6 +19,7 @@ mod client_hooks;
 pub mod collection_model;
 pub mod commit_is_final;
 pub mod committed_immutable;
+pub mod config_overlap;
 pub mod durable_quorum;
 pub mod election_safety;
 pub mod exactly_once;
@@ -41,7 +42,9 @@ pub mod popped;
 pub mod promise_is_durable;
 pub mod register_model;
 pub mod replay;
+mod replica_events;
 pub mod reply_matches_commit;
+pub mod rings;
 pub mod state_equal;
 pub mod state_machine_safety;
 pub mod term_monotonic;
@@ -61,7 +64,7 @@ use std::fmt;
 use driftless_core::cluster::ClusterOutputs;
 use driftless_core::config::Fsync;
 use driftless_core::{
-    DiskOp, Engine, EngineId, Event, FileId, Index, Keyspace, Life, NodeId, Outline, Outputs,
+    DiskOp, Engine, EngineId, Event, FileId, Index, Keyspace, NodeId, Outline, Outputs,
     PartitionId, Span, Term, WallTime,
 };
 
@@ -112,6 +115,8 @@ impl fmt::Display for Violation {
 pub struct Setup {
     /// Number of nodes; their ids are `1..=nodes`.
     pub nodes: u32,
+    /// Whether partitions may move to other nodes.
+    pub moves: bool,
     /// The replicas of each partition, from partition 1 on.
     pub replicas: Vec<Vec<NodeId>>,
     /// The largest errors of clocks.
@@ -193,7 +198,7 @@ impl Checkers {
     pub fn new(setup: Setup) -> Self {
         Self {
             found: Violations::new(setup.may_lose_writes),
-            cluster: ClusterView::new(&setup.replicas),
+            cluster: ClusterView::new(&setup),
             history: History::default(),
             waiting: BTreeMap::new(),
             answered: Vec::new(),
@@ -235,24 +240,7 @@ impl Checkers {
     ) {
         self.found.at = at;
         for event in &out.events {
-            if let Event::Leading { partition, term } = *event {
-                self.election_safety.leads(partition, term, node, engine.life(), &mut self.found);
-                self.ttl_bounds.leads(at);
-            }
-            if let Event::SnapshotInstalled { partition, index } = *event {
-                self.replaced(partition, node, index);
-            }
-            if let Event::Forgot { .. } | Event::Outlived { .. } = event {
-                self.forgot(node, id, engine);
-            }
-            if let Event::CorruptionKept { partition } = *event
-                && let Some(partition) = self.cluster.partition_mut(partition)
-            {
-                partition.keeps_wrong_keys = true;
-            }
-            if let Event::Truncated { partition, .. } = *event {
-                self.promises.replaced(node, partition);
-            }
+            self.on_event(event, (node, id), engine);
         }
         for partition in partitions {
             if let Some(view) = engine.view(partition) {
@@ -513,52 +501,6 @@ impl Checkers {
     /// The configuration.
     pub fn setup(&self) -> &Setup {
         &self.setup
-    }
-
-    /// A replica was recovered in a new life.
-    fn started(&mut self, node: NodeId, id: EngineId, life: Life, new: &Observed<'_>) {
-        let partition = self.cluster.partition_mut(new.state.partition);
-        if let Some(replica) = partition.and_then(|partition| {
-            let place = partition.place(node)?;
-            partition.replicas.get_mut(place)
-        }) {
-            replica.life = life;
-            replica.starts += 1;
-        }
-        self.look(node, id, new, true);
-    }
-
-    /// A snapshot has replaced a replica's log, whose earlier entries are now unknown.
-    fn replaced(&mut self, partition: PartitionId, node: NodeId, index: Index) {
-        let Some(partition) = self.cluster.partition_mut(partition) else { return };
-        if let Some(place) = partition.place(node) {
-            let replica = &mut partition.replicas[place];
-            replica.terms.restart(index);
-            // The snapshot that repairs a replica may be older than its last entry. While a long
-            // write runs, the replica stays behind.
-            replica.state.applied = replica.state.applied.min(index);
-            replica.state.stamp_ms = 0;
-        }
-    }
-
-    /// An engine has learnt that its disk had lost state, and continues as a new life.
-    fn forgot(&mut self, node: NodeId, id: EngineId, engine: &Engine) {
-        self.lives.started(node, id, engine.life(), true, &mut self.found);
-        for id in engine.partitions() {
-            let Some(partition) = self.cluster.partition_mut(id) else { continue };
-            if let Some(place) = partition.place(node) {
-                partition.replicas[place].life = engine.life();
-            }
-        }
-    }
-
-    /// A node has synced the log that it read at its start. From now on the durable index of its
-    /// replica is certain.
-    fn trust(&mut self, partition: PartitionId, node: NodeId) {
-        let Some(partition) = self.cluster.partition_mut(partition) else { return };
-        if let Some(place) = partition.place(node) {
-            partition.replicas[place].trusted = true;
-        }
     }
 
     /// Searches the history of every key for an order that explains it.

@@ -1,6 +1,7 @@
 //! A replica as a small plain value, so that checkers can be tested without an engine.
 
-use driftless_core::{Index, NodeId, PartitionId, ReplicaView, Role, Term};
+use driftless_core::engine::Config;
+use driftless_core::{Epoch, Index, NodeId, PartitionId, ReplicaView, Role, Term};
 
 /// A moment of virtual time, in nanoseconds since the start of the run.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
@@ -17,6 +18,43 @@ impl Moment {
     #[must_use]
     pub const fn minus_ms(self, ms: u64) -> Self {
         Self(self.0.saturating_sub(ms.saturating_mul(1_000_000)))
+    }
+}
+
+/// Some nodes, one bit each.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct NodeSet(pub u8);
+
+impl FromIterator<NodeId> for NodeSet {
+    fn from_iter<I: IntoIterator<Item = NodeId>>(nodes: I) -> Self {
+        Self(nodes.into_iter().fold(0, |set, node| set | 1 << (node.0 - 1)))
+    }
+}
+
+/// The voters of a configuration.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct Voters {
+    /// A quorum has a majority of each set. The second one is empty unless voters change.
+    pub sets: [NodeSet; 2],
+    /// The epoch of the configuration.
+    pub epoch: Epoch,
+}
+
+impl Voters {
+    fn of(config: &Config) -> Self {
+        let set = |nodes: &[NodeId]| nodes.iter().copied().collect();
+        Self { sets: [set(&config.voters), set(&config.outgoing)], epoch: config.epoch }
+    }
+
+    /// Whether a node is one of them.
+    pub fn has(self, node: NodeId) -> bool {
+        (self.sets[0].0 | self.sets[1].0) >> (node.0 - 1) & 1 == 1
+    }
+
+    /// Whether some nodes are a quorum.
+    pub fn is_quorum(self, nodes: NodeSet) -> bool {
+        let majority = |set: NodeSet| (set.0 & nodes.0).count_ones() > set.0.count_ones() / 2;
+        majority(self.sets[0]) && (self.sets[1].0 == 0 || majority(self.sets[1]))
     }
 }
 
@@ -53,6 +91,10 @@ pub struct ReplicaState {
     pub within_entry: bool,
     /// The stamp of its last applied entry, in milliseconds.
     pub stamp_ms: u64,
+    /// The voters of its last configuration.
+    pub voters: Voters,
+    /// Those of the last one that it knows to be committed.
+    pub committed_voters: Voters,
 }
 
 impl ReplicaState {
@@ -74,6 +116,8 @@ impl ReplicaState {
             within_entry: view.within_entry,
             digest: view.digest,
             stamp_ms: view.stamp_ms,
+            voters: Voters::of(view.config),
+            committed_voters: Voters::of(view.config_at(view.commit)),
         }
     }
 
@@ -95,6 +139,8 @@ impl ReplicaState {
             digest: 0,
             within_entry: false,
             stamp_ms: 0,
+            voters: Voters::default(),
+            committed_voters: Voters::default(),
         }
     }
 }

@@ -1,6 +1,8 @@
 //! For each planted bug, the checkers that can find it and what brings it out.
 //! `driftless-sim planted` compares this with the checker that did find it.
 
+mod moves;
+
 use driftless_core::config::Bug;
 
 use super::{
@@ -81,6 +83,7 @@ pub fn all() -> Vec<Planted> {
         SEVERAL_KEYS,
         COMMANDS,
         IN_SCENARIOS,
+        moves::MOVES,
     ];
     let mut all = tables.concat();
     all.sort_by_key(|planted| planted.bug);

@@ -26,7 +26,7 @@ use driftless_core::{EngineId, Index, NodeId, Outline, PartitionId, Term};
 use std::collections::{BTreeSet, VecDeque};
 
 use super::cluster_view::{Change, Partition, Replica, Violations};
-use super::observe::{Observed, ReplicaState};
+use super::observe::{NodeSet, Observed, ReplicaState, Voters};
 
 /// The name in violations.
 pub const NAME: &str = "PromiseIsDurable";
@@ -58,6 +58,7 @@ struct Election {
     partition: PartitionId,
     term: Term,
     leader: NodeId,
+    voters: Voters,
     /// Number of voters after this one.
     to_come: usize,
 }
@@ -75,7 +76,7 @@ pub struct PromiseIsDurable {
     current: Option<Reason>,
     /// The node whose disk was requested last.
     requested: Option<NodeId>,
-    votes: usize,
+    votes: Vec<NodeId>,
     sends: u32,
     /// Replicas with a truncated log. Their disk is checked when they next report more durable
     /// entries.
@@ -90,11 +91,14 @@ impl PromiseIsDurable {
         let says = |replica: &Replica| {
             replica.state.term == term && replica.state.vote == Some(change.node)
         };
-        let (first, rest): (Vec<_>, Vec<_>) = partition.replicas.iter().partition(|one| says(one));
-        let count = partition.replicas.len();
+        let voters = partition.voters_of(&change.new.state);
+        let replicas = partition.replicas.iter().filter(|replica| voters.has(replica.node));
+        let (first, rest): (Vec<_>, Vec<_>) = replicas.partition(|one| says(one));
+        let count = first.len() + rest.len();
         for (place, replica) in first.into_iter().chain(rest).enumerate() {
             let to_come = count - 1 - place;
-            let election = Election { partition: partition.id, term, leader: change.node, to_come };
+            let election =
+                Election { partition: partition.id, term, leader: change.node, voters, to_come };
             self.waiting.push_back((replica.node, engine, Reason::Election(election)));
         }
     }
@@ -174,13 +178,18 @@ impl PromiseIsDurable {
         let Some(Reason::Election(election)) = self.current.take() else { return };
         let counts = hard_state.is_none_or(|(term, vote)| {
             let granted = term == election.term && vote == Some(election.leader);
-            if granted {
+            // The disk may still hold the vote of a deleted replica.
+            if granted && partition.replicas[place].state.term >= term {
                 partition.replicas[place].prove(term, vote);
             }
-            granted || term > election.term || partition.replicas[place].disk_damaged
+            // A late leader may have the vote of a replica that its successor has removed.
+            let removed = partition.voters != election.voters
+                && partition.replicas[place].deleted_at.is_some();
+            granted || term > election.term || partition.replicas[place].disk_damaged || removed
         });
-        self.votes += usize::from(counts);
-        if self.votes >= partition.majority() {
+        self.votes.extend(counts.then_some(partition.replicas[place].node));
+        let elected = election.voters.is_quorum(self.votes.iter().copied().collect::<NodeSet>());
+        if elected {
             // The remaining voters cannot change the verdict.
             let more =
                 |reason| matches!(reason, Reason::Election(other) if election.is_same(&other));
@@ -188,8 +197,8 @@ impl PromiseIsDurable {
         } else if election.to_come > 0 {
             return;
         }
-        let votes = std::mem::take(&mut self.votes);
-        if votes < partition.majority() {
+        let votes = std::mem::take(&mut self.votes).len();
+        if !elected {
             found.report(NAME, || {
                 format!(
                     "partition {}: node {} leads in term {}, but only {votes} of {} disks hold a vote \

@@ -20,7 +20,8 @@ pub const NAME: &str = "TermStartKept";
 #[derive(Clone, Copy, Debug, Default)]
 pub struct TermStart {
     index: Index,
-    term: Term,
+    /// Its term.
+    pub term: Term,
 }
 
 /// Checks a replica that has just begun to lead, and notes what a leader has committed.

@@ -67,8 +67,12 @@ impl WaitIsTrue {
 /// any replica that has led since `since`.
 fn others(partition: &Partition, index: Index, since: Moment) -> i64 {
     let Some(entry) = partition.committed(index) else { return i64::MAX };
-    // The promise of a damaged disk was true when it was made.
-    let has = |replica: &&Replica| replica.disk_damaged || replica.holds(index, entry.term);
+    // The promise of a damaged disk or a deleted replica was true when it was made.
+    let has = |replica: &&Replica| {
+        replica.disk_damaged
+            || replica.deleted_at >= Some(since)
+            || replica.holds(index, entry.term)
+    };
     let all = partition.replicas.iter().filter(has).count() as i64;
     let led = |replica: &&Replica| replica.state.role == Role::Leader || replica.led_until >= since;
     let without = |replica| all - i64::from(has(&replica));

@@ -8,7 +8,7 @@ use super::Error;
 use super::syntax::{Action, Expectation, Line, Side, Target};
 use crate::disk::Damage;
 use crate::network::MOST_NODES;
-use crate::options::Options;
+use crate::options::{Elastic, Options};
 use crate::planted;
 use crate::queue::{MS, SECOND, Time};
 
@@ -101,7 +101,7 @@ impl Parser<'_> {
             "reordering" => Action::Reordering(on_off(&self.word()?)?),
             "crash" => Action::Crash(self.targets()?),
             "power-cut" => Action::PowerCut(self.targets()?),
-            "restart" => Action::Start(self.targets()?),
+            "start" | "restart" => Action::Start(self.targets()?),
             "start-alone" => Action::StartAlone(self.target()?),
             "pause" => Action::Pause(self.target()?),
             "resume" => Action::Resume(self.target()?),
@@ -131,7 +131,13 @@ impl Parser<'_> {
                 word.split_once('=').ok_or_else(|| format!("`{word}` is not name=value"))?;
             setting(&mut options, name, value)?;
         }
-        options.factor = options.factor.min(options.nodes);
+        if options.founders() > options.nodes {
+            return Err("a cluster has no more founders than nodes".into());
+        }
+        if options.elastic.is_some() {
+            options.factor = options.factor.min(3);
+        }
+        options.factor = options.factor.min(options.founders());
         Ok(options)
     }
 
@@ -347,6 +353,11 @@ fn setting(options: &mut Options, name: &str, value: &str) -> Parsed<()> {
             if !(1..=MOST_NODES).contains(&options.nodes) {
                 return Err(format!("a cluster has 1 to {MOST_NODES} nodes"));
             }
+        }
+        "founders" => options.elastic = Some(Elastic::new(number(value)?.max(1) as usize)),
+        "zones" => {
+            let elastic = options.elastic.as_mut().ok_or("`founders` must come before `zones`")?;
+            elastic.zones = number(value)?.clamp(1, 8) as u32;
         }
         "seed" => options.seed = number(value)?,
         "factor" => options.factor = number(value)?.max(1) as usize,

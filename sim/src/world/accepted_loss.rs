@@ -27,6 +27,7 @@ impl World {
         self.options.workload = Workload::none();
         let setup = setup(&self.options, &self.placement);
         self.checkers = Checkers::new(Setup { may_lose_writes: true, ..setup });
+        self.rings = super::ring::first_rings(&self.options, &self.placement);
         self.stop(0, Stop::PowerCut);
         let how = Damage::ALL[self.chances.plan.up_to(Damage::ALL.len() as u64 - 1) as usize];
         self.damage_disk(0, how);

@@ -64,7 +64,7 @@ impl World {
         thread: EngineId,
     ) -> BTreeMap<PartitionId, Outline> {
         for partition in self.partitions() {
-            let replicas = self.placement.replicas(partition);
+            let replicas = self.rings.newest().row(partition).voters();
             if self.engine_of(partition) == thread.0 as usize && replicas.contains(&node) {
                 found.entry(partition).or_default();
             }

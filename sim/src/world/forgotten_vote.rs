@@ -15,7 +15,7 @@ const LULL: Time = 500 * MS;
 impl World {
     /// Silences the clients, so that all logs become equal, and then cuts off the leader.
     pub(super) fn begin_forgotten_vote(&mut self) {
-        if self.options.factor < 5 || !self.may_damage() {
+        if self.rings.newest().factor() < 5 || !self.may_damage() {
             return;
         }
         self.heal_links();
@@ -44,7 +44,7 @@ impl World {
         let Some(leader) = self.leader(partition).filter(|&leader| leader != candidate) else {
             return;
         };
-        let replicas = self.placement.replicas(partition);
+        let replicas = self.rings.newest().row(partition).voters().to_vec();
         let index = |node: &NodeId| node.0 as usize - 1;
         let mut others: Vec<usize> = replicas.iter().map(index).collect();
         others.retain(|&node| node != candidate && node != leader);

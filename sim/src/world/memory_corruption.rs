@@ -43,7 +43,8 @@ impl World {
         let partition =
             PartitionId(1 + self.chances.plan.up_to(u64::from(self.options.partitions) - 1) as u32);
         let pick = self.chances.plan.bits() as usize;
-        if self.options.factor == 1 || self.still_corrupted().is_some() {
+        if self.options.factor == 1 || !self.has_spare_copies() || self.still_corrupted().is_some()
+        {
             return;
         }
         let thread = self.engine_of(partition);

@@ -21,6 +21,7 @@ mod phases;
 mod process;
 mod repairs;
 mod reply;
+mod ring;
 mod scenario_api;
 mod subscribers;
 mod suspend;
@@ -43,6 +44,7 @@ use driftless_core::{NodeId, Outputs, PartitionId, Role, SyncToken};
 
 use crate::check::heard::Heard;
 use crate::check::popped::Popped;
+use crate::check::rings::Rings;
 use crate::check::ttl_bounds::ClockErrors;
 use crate::check::whole_answer::WholeAnswer;
 use crate::check::{Checkers, Moment, Searched, Setup, Violation};
@@ -116,6 +118,7 @@ struct Chances {
     channels: Chance,
     queues: Chance,
     collections: Chance,
+    operator: Chance,
 }
 
 /// Statistics of a run.
@@ -173,6 +176,7 @@ pub struct World {
     epochs: Vec<u32>,
     drop_kind: links::DropKind,
     placement: Arc<Placement>,
+    rings: Rings,
     /// Whether the current turn has no inputs but requests of clients.
     only_requests: bool,
     /// Reused by each turn.
@@ -235,6 +239,7 @@ impl World {
             epochs: vec![0; options.nodes * options.nodes],
             drop_kind: links::DropKind::Off,
             checkers: Checkers::new(setup(&options, &placement)),
+            rings: ring::first_rings(&options, &placement),
             placement,
             only_requests: false,
             out: None,
@@ -268,6 +273,7 @@ impl World {
                 channels: Chance::new(root, stream::CHANNEL_CHOICES),
                 queues: Chance::new(root, stream::QUEUE_CHOICES),
                 collections: Chance::new(root, stream::COLLECTION_CHOICES),
+                operator: Chance::new(root, stream::OPERATOR),
             },
             args: ArgsBuffer::default(),
             hash: TraceHash::new(),
@@ -299,9 +305,9 @@ impl World {
         }
     }
 
-    /// Starts all processes, and the clients.
+    /// Starts the founders, and the clients.
     pub fn start_all(&mut self) {
-        for node in 0..self.nodes.len() {
+        for node in 0..self.options.founders() {
             self.start(node);
         }
         for client in 0..self.clients.len() {
@@ -448,13 +454,14 @@ fn new_node(at: usize, options: &Options, chance: &mut Chance) -> Node {
 }
 
 fn placement(options: &Options) -> Placement {
-    let nodes: Vec<_> = (1..=options.nodes as u32).map(NodeId).collect();
+    let nodes: Vec<_> = (1..=options.founders() as u32).map(NodeId).collect();
     placement_of(&nodes, options, options.factor)
 }
 
 /// The placement that follows from settings with these nodes.
 fn placement_of(nodes: &[NodeId], options: &Options, factor: usize) -> Placement {
-    let site = |&node: &NodeId| Site { node, weight: 100, zone: node.0 };
+    let zones = options.elastic.as_ref().map_or(u32::MAX, |elastic| elastic.zones);
+    let site = |&node: &NodeId| Site { node, weight: 100, zone: node.0 % zones };
     let sites: Vec<_> = nodes.iter().map(site).collect();
     Placement::first(&sites, options.partitions, factor)
 }
@@ -470,6 +477,7 @@ fn setup(options: &Options, placement: &Placement) -> Setup {
     let wall_ms = clocks.offset_ms * 2 + clocks.step_ms * 4 + frozen_ms * 2 + drift_ms + 2_000;
     Setup {
         nodes: options.nodes as u32,
+        moves: options.elastic.is_some(),
         replicas: partitions.map(|partition| placement.replicas(partition).to_vec()).collect(),
         clock_errors: ClockErrors { wall_ms, ppm },
         election_timeout: options.timing.election_timeout,

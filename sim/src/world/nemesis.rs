@@ -105,6 +105,7 @@ impl World {
             | Fault::CrashTruncated
             | Fault::BreakSnapshot
             | Fault::CutRepaired
+            | Fault::BreakMove
             | Fault::CutOffOldLeader => unreachable!("triggered faults are not planned"),
         }
     }
@@ -248,7 +249,7 @@ impl World {
     pub(super) fn may_damage(&mut self) -> bool {
         self.notice_repairs();
         let unfit = |machine: &Node| machine.damaged || machine.abandoned || machine.alone;
-        !self.nodes.iter().any(unfit) && self.all_have_begun()
+        !self.nodes.iter().any(unfit) && self.all_have_begun() && self.has_spare_copies()
     }
 
     /// Damages a disk of a node whose process does not run.
@@ -273,6 +274,8 @@ impl World {
         let disks = self.nodes[node].threads.iter_mut().map(|thread| &mut thread.disk);
         if how == Damage::Wiped {
             disks.for_each(Disk::wipe);
+            // It may reach no other node before it starts. Only a lone founder has to.
+            self.nodes[node].joined &= self.options.founders() == 1;
             self.checkers.disk_damaged(name);
         } else {
             disks.for_each(Disk::put_back);
@@ -292,14 +295,13 @@ impl World {
     }
 
     fn caught_up(&self, node: usize) -> bool {
-        self.partitions().all(|partition| {
-            let view = |node: usize| {
-                self.nodes[node].threads[self.engine_of(partition)].engine.as_ref()?.view(partition)
-            };
-            let holds = self.placement.replicas(partition).contains(&NodeId(node as u32 + 1));
-            let Some(leader) = self.leader(partition).and_then(view) else { return false };
-            !holds || view(node).is_some_and(|own| !own.damaged && own.durable >= leader.commit)
-        })
+        self.knows_ring(node)
+            && self.all_partitions().all(|partition| {
+                let view = |node: usize| self.view(node, partition);
+                let holds = self.rings.newest().holds(NodeId(node as u32 + 1), partition);
+                let Some(leader) = self.leader(partition).and_then(view) else { return false };
+                !holds || view(node).is_some_and(|own| !own.damaged && own.durable >= leader.commit)
+            })
     }
 
     fn inject_clock_fault(&mut self, fault: Fault, node: usize, span: Time) {

@@ -48,6 +48,8 @@ pub(super) struct Node {
     pub(super) retiring: bool,
     /// Whether its settings list no other node.
     pub(super) alone: bool,
+    /// Whether it knows that the ring of the founders is outdated.
+    pub(super) joined: bool,
     /// Whether it starts although its disk has lost data.
     pub(super) accepts_loss: bool,
 }
@@ -171,6 +173,7 @@ impl Node {
             damaged: false,
             retiring: false,
             alone: false,
+            joined: false,
             accepts_loss: false,
         }
     }

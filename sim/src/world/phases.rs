@@ -7,7 +7,7 @@ use super::links::DropKind;
 use super::node::Node;
 use super::process::Stop;
 use super::{SimEvent, World};
-use crate::check::{Moment, liveness, watch_guarantees};
+use crate::check::{Moment, liveness, rings, watch_guarantees};
 use crate::network::Links;
 use crate::queue::{MS, SECOND, Time};
 
@@ -35,6 +35,7 @@ impl World {
         self.faulty = true;
         self.queue.push(self.now + 1, SimEvent::Fault);
         self.schedule_node_loss();
+        self.schedule_changes();
     }
 
     /// Ends all faults: everywhere, or in a core with a majority while the rest stays broken.
@@ -132,7 +133,7 @@ impl World {
     pub(super) fn abandon(&mut self, node: usize) -> bool {
         self.nodes[node].abandoned = true;
         let works = |partition| self.has_core_majority(partition) && self.has_right_copy(partition);
-        if !self.partitions().all(works) {
+        if !self.all_partitions().all(works) {
             self.nodes[node].abandoned = false;
             return false;
         }
@@ -196,14 +197,15 @@ impl World {
             };
             self.nodes.iter().filter_map(commit).any(|commit| commit > Index(0))
         };
-        self.partitions().all(commits)
+        self.all_partitions().all(commits)
     }
 
     fn has_core_majority(&self, partition: PartitionId) -> bool {
-        let replicas = self.placement.replicas(partition);
+        let row = self.rings.newest().row(partition);
+        let replicas = &row.target;
         let there =
             replicas.iter().filter(|node| !self.nodes[node.0 as usize - 1].abandoned).count();
-        there > replicas.len() / 2
+        there > replicas.len() / 2 && !row.is_moving()
     }
 
     pub(super) fn core(&self) -> impl Iterator<Item = usize> {
@@ -230,7 +232,8 @@ impl World {
             return;
         }
         if let Some(what) = self.unsettled() {
-            self.report_violation("Liveness", what);
+            let moves = self.ring_unsettled().as_ref() == Some(&what);
+            self.report_violation(if moves { rings::AT_REST } else { liveness::LIVENESS }, what);
         } else if let Some(what) = self.await_truncation() {
             self.report_violation(liveness::LOG_GROWTH, what);
         } else if self.options.phases.datagram_loss
@@ -295,6 +298,7 @@ impl World {
             if self.options.workload.clients > 0
                 && !client.listens
                 && !client.works
+                && client.name().is_none()
                 && let Some(partition) = self.not_served(client)
             {
                 return Some(format!("client {number} is not served in partition {}", partition.0));
@@ -307,8 +311,9 @@ impl World {
             }
         }
         let corrupted = || self.still_corrupted();
-        self.partitions()
+        self.all_partitions()
             .find_map(|partition| self.unsettled_partition(partition))
+            .or_else(|| self.ring_unsettled())
             .or_else(corrupted)
     }
 
@@ -329,7 +334,14 @@ impl World {
                 best.last.0
             ));
         }
-        for replica in self.placement.replicas(partition) {
+        for replica in self
+            .rings
+            .newest()
+            .row(partition)
+            .voters()
+            .iter()
+            .filter(|node| best.config.is_voter(**node))
+        {
             let node = replica.0 as usize - 1;
             if self.nodes[node].abandoned {
                 continue;
@@ -383,6 +395,10 @@ impl World {
         let term = view(leader)?.term;
         let me = Some(NodeId(leader as u32 + 1));
         let follows = |node| view(node).is_none_or(|view| view.term == term && view.leader == me);
-        self.core().all(follows).then_some(leader)
+        let config = view(leader)?.config;
+        self.core()
+            .filter(|node| config.is_voter(NodeId(*node as u32 + 1)))
+            .all(follows)
+            .then_some(leader)
     }
 }

@@ -94,6 +94,11 @@ impl World {
         let listing = state.disk.listing();
         let seed = Seed::from_number(number);
         let mut recovery = Recovery::new(config, placement, seed, &listing);
+        if let Some(elastic) = &self.options.elastic {
+            let first = self.rings.first().clone();
+            let first = if machine.joined { first.for_newcomer() } else { first };
+            recovery = recovery.with_ring(first, elastic.member(NodeId(node as u32 + 1)));
+        }
         let mut refused = None;
         while let Some(file) = recovery.wants() {
             if let Err(error) = recovery.feed(state.disk.read(file)) {

@@ -52,6 +52,8 @@ pub(super) enum FaultStep {
     CutOff { side: u8, span_ms: u32 },
     /// A minority of the nodes loses power for ever.
     LoseNodes,
+    /// The operator changes the ring.
+    Operate,
 }
 
 impl World {
@@ -99,6 +101,11 @@ impl World {
                     _ => FaultStep::CutLink { from: target, to, both: false },
                 };
                 (Fault::BreakSnapshot, step)
+            }
+            Event::Reconfigured { .. } | Event::ReplicaDeleted { .. } => {
+                let steps =
+                    [FaultStep::PowerCut { node: target }, FaultStep::Hold { node: target }];
+                (Fault::BreakMove, steps[self.chances.triggers.up_to(1) as usize])
             }
             Event::Repaired { .. } => (Fault::CutRepaired, FaultStep::PowerCut { node: target }),
             _ => return,
@@ -198,6 +205,7 @@ impl World {
                 let links = Links::between(side, self.nodes.len());
                 self.begin(Effect::Cut(links), Time::from(span_ms) * MS);
             }
+            FaultStep::Operate => self.operate(),
             FaultStep::LoseNodes => self.lose_nodes(),
             FaultStep::GiveUp { .. } => {}
         }

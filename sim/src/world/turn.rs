@@ -5,6 +5,7 @@ use std::mem;
 
 use driftless_core::command::connection::NodeAddress;
 use driftless_core::engine::longest_frame;
+use driftless_core::event::MoveStep;
 use driftless_core::resp::ArgsBuffer;
 use driftless_core::{Admission, ClientId, Engine, EngineId, Event, NodeId, Outputs, Turn};
 
@@ -278,8 +279,9 @@ impl World {
     fn note_events(&mut self, node: usize, thread: usize, events: &[Event]) -> Option<usize> {
         let mut malformed = None;
         for event in events {
-            if self.trace.enabled() {
-                let what = trace::describe(event);
+            if self.trace.enabled()
+                && let Some(what) = trace::describe_unless_routine(event)
+            {
                 self.trace.note(self.now, format_args!("n{} {what}", node + 1));
             }
             self.note_leadership(node, event);
@@ -302,6 +304,16 @@ impl World {
                     self.report_violation(committed_immutable::NAME, what);
                 }
                 Event::Overruled { .. } => self.counts.coverage.reach(Situation::Overruled),
+                Event::RingChanged { .. } => self.ring_changed(node, thread),
+                Event::Reconfigured { step: MoveStep::Final, .. } => {
+                    self.counts.coverage.reach(Situation::PartitionMoved);
+                }
+                Event::ReplicaDeleted { .. } => {
+                    self.counts.coverage.reach(Situation::ReplicaDeleted)
+                }
+                Event::AnswerLost { client } => {
+                    self.check_unnoticed(client.0 as usize, b"-UNKNOWN")
+                }
                 Event::ElementLost { .. } => self.popped.outcome_lost(),
                 Event::DiskFailed => self.disk_failed(node),
                 Event::Corrupt { partition } => self.corruption_found(node, partition),
@@ -323,7 +335,7 @@ impl World {
             let Some(view) = engine.view(partition) else { continue };
             let leads = view.role == driftless_core::Role::Leader;
             let last = &mut self.last_commits[partition.0 as usize];
-            if leads && view.commit.0 > *last {
+            if leads && partition.0 > 0 && view.commit.0 > *last {
                 *last = view.commit.0;
                 let line = format_args!("n{} p{} commits {}", node + 1, partition.0, *last);
                 self.trace.note(self.now, line);

@@ -42,6 +42,9 @@ impl World {
                 format!("client {client} got an unexpected answer: {shown}"),
             );
         };
+        if failed {
+            self.check_unnoticed(client, bytes);
+        }
         self.check_permanent_keys(client, pending.purpose, &answer);
         if self.options.workload.mixed_commands {
             self.mixed_command_answered(client, &answer);

@@ -1,0 +1,24 @@
+//! The planted bugs of the ring and of moves.
+
+use driftless_core::config::Bug;
+
+use super::{LIVENESS, PROMISE, Planted, QUORUM, planted};
+use crate::check::config_overlap::NAME as OVERLAP;
+use crate::check::rings::{AGREEMENT, AT_REST, FEW_MOVES, ZONES};
+
+pub(super) const MOVES: &[Planted] = &[
+    planted(Bug::JointNeedsOnlyNew, &[QUORUM], "old voters that are slower than the new ones"),
+    planted(Bug::LearnersCount, &[QUORUM, LIVENESS], "learners that are faster than voters"),
+    planted(Bug::NoJointConfig, &[OVERLAP], "any move that replaces a voter"),
+    planted(Bug::ConfigsPileUp, &[OVERLAP], "any move"),
+    planted(Bug::EmptyLearnerPromoted, &[OVERLAP], "any move to a new node"),
+    planted(Bug::OldTargetFollowed, &[OVERLAP], "a new leader that learns the ring late"),
+    planted(Bug::NewReplicaVotes, &[PROMISE], "a restart of a node that has got a replica"),
+    planted(Bug::DeletedByTarget, &[OVERLAP, LIVENESS], "any move away from a node"),
+    planted(Bug::AbandonedTargetForgotten, &[OVERLAP], "a drain of a node that gets a replica"),
+    planted(Bug::LateReportCounts, &[OVERLAP, AT_REST], "a new target while a report is proposed"),
+    planted(Bug::ConfigNotSynced, &[AGREEMENT, LIVENESS, AT_REST], "power cuts that lose writes"),
+    planted(Bug::NoGracePeriod, &[FEW_MOVES], "a restart of one of four or more nodes"),
+    planted(Bug::ZonesIgnored, &[ZONES], "more nodes than zones"),
+    planted(Bug::TableFromNothing, &[FEW_MOVES], "nodes that join a cluster of several partitions"),
+];

@@ -1,0 +1,94 @@
+//! Events that change a replica in ways that its state does not show.
+
+use driftless_core::{Engine, EngineId, Event, Index, Life, NodeId, PartitionId};
+
+use super::{Checkers, Observed, config_overlap};
+
+impl Checkers {
+    /// Takes an event of the turn that has just ended.
+    pub(super) fn on_event(
+        &mut self,
+        event: &Event,
+        (node, id): (NodeId, EngineId),
+        engine: &Engine,
+    ) {
+        match *event {
+            Event::Leading { partition, term } => {
+                self.election_safety.leads(partition, term, node, engine.life(), &mut self.found);
+                self.ttl_bounds.leads(self.found.at);
+            }
+            Event::SnapshotInstalled { partition, index } => self.replaced(partition, node, index),
+            Event::Forgot { .. } | Event::Outlived { .. } => self.forgot(node, id, engine),
+            Event::CorruptionKept { partition } => {
+                if let Some(partition) = self.cluster.partition_mut(partition) {
+                    partition.keeps_wrong_keys = true;
+                }
+            }
+            Event::Truncated { partition, .. } => self.promises.replaced(node, partition),
+            Event::ReplicaCreated { partition } => {
+                let view = engine.view(partition).expect("it was just created");
+                self.deleted(partition, node, false);
+                self.started(node, id, engine.life(), &Observed::of(&view));
+            }
+            Event::ReplicaDeleted { partition } => self.deleted(partition, node, true),
+            _ => {}
+        }
+    }
+
+    /// A node has cleared a partition in its log: to delete a replica that `ran`, or to create one.
+    fn deleted(&mut self, partition: PartitionId, node: NodeId, ran: bool) {
+        let partition = self.cluster.partition_mut(partition).expect("rings keep their partitions");
+        let place = partition.place(node).expect("a partition that moves may be anywhere");
+        let replica = &partition.replicas[place];
+        if ran || (replica.promised() > Index(0) && !replica.disk_damaged) {
+            config_overlap::deleted(partition, replica, &mut self.found);
+        }
+        partition.replicas[place].delete(self.found.at);
+    }
+
+    /// A replica was recovered in a new life.
+    pub(super) fn started(&mut self, node: NodeId, id: EngineId, life: Life, new: &Observed<'_>) {
+        let partition = self.cluster.partition_mut(new.state.partition);
+        if let Some(replica) = partition.and_then(|partition| {
+            let place = partition.place(node)?;
+            partition.replicas.get_mut(place)
+        }) {
+            replica.life = life;
+            replica.starts += 1;
+        }
+        self.look(node, id, new, true);
+    }
+
+    /// A snapshot has replaced a replica's log, whose earlier entries are now unknown.
+    fn replaced(&mut self, partition: PartitionId, node: NodeId, index: Index) {
+        let Some(partition) = self.cluster.partition_mut(partition) else { return };
+        if let Some(place) = partition.place(node) {
+            let replica = &mut partition.replicas[place];
+            replica.terms.restart(index);
+            // The snapshot that repairs a replica may be older than its last entry. While a long
+            // write runs, the replica stays behind.
+            replica.state.applied = replica.state.applied.min(index);
+            replica.state.stamp_ms = 0;
+        }
+    }
+
+    /// An engine has learnt that its disk had lost state, and continues as a new life.
+    fn forgot(&mut self, node: NodeId, id: EngineId, engine: &Engine) {
+        self.lives.started(node, id, engine.life(), true, &mut self.found);
+        for id in engine.partitions() {
+            let Some(partition) = self.cluster.partition_mut(id) else { continue };
+            if let Some(place) = partition.place(node) {
+                partition.replicas[place].life = engine.life();
+            }
+        }
+    }
+
+    /// A node has synced the log that it read at its start. From now on the durable index of its
+    /// replica is certain.
+    pub(super) fn trust(&mut self, partition: PartitionId, node: NodeId) {
+        let Some(partition) = self.cluster.partition_mut(partition) else { return };
+        if let Some(place) = partition.place(node) {
+            partition.replicas[place].trusted = true;
+        }
+    }
+}

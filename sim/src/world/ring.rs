@@ -1,0 +1,165 @@
+//! Clusters that change: nodes join, and an operator drains and removes them and changes settings.
+
+use std::sync::Arc;
+
+use driftless_core::placement::Placement;
+use driftless_core::ring::{Member, Ring, Settings, Silent, State};
+use driftless_core::{NodeId, PartitionId, ReplicaView};
+
+use super::other_commands::OnAnswer;
+use super::triggers::FaultStep;
+use super::{SimEvent, World};
+use crate::check::Moment;
+use crate::check::rings::{self, Rings};
+use crate::coverage::Situation;
+use crate::options::Options;
+
+/// Errors that say that a partition has not served a command.
+const NOT_SERVED: [&[u8]; 5] =
+    [b"-TRYAGAIN", b"-CLUSTERDOWN", b"-UNKNOWN", b"-PARTIAL", b"-LOADING"];
+
+/// The rings of a cluster that has not started.
+pub(super) fn first_rings(options: &Options, placement: &Placement) -> Rings {
+    let Some(elastic) = &options.elastic else { return Rings::new(Ring::fixed(placement), false) };
+    // As in real clusters, founders know each other's zones and nothing else.
+    let founder = |&node| Member { zone: elastic.member(node).zone, ..Member::new(node) };
+    let settings = Settings { factor: elastic.factor, grace_s: elastic.grace_s, ..<_>::default() };
+    let ring = Ring::found(placement, placement.nodes().iter().map(founder).collect(), settings);
+    let alike = elastic.zones == 1 && !elastic.unequal;
+    Rings::new(ring, alike && elastic.only_joins)
+}
+
+impl World {
+    /// The replica of a partition at a node, if the node runs and has one.
+    pub(super) fn view(&self, node: usize, partition: PartitionId) -> Option<ReplicaView<'_>> {
+        self.nodes[node].threads[self.engine_of(partition)].engine.as_ref()?.view(partition)
+    }
+
+    /// All partitions, with partition 0 if there is one.
+    pub(super) fn all_partitions(&self) -> impl Iterator<Item = PartitionId> + use<> {
+        (u32::from(self.options.elastic.is_none())..=self.options.partitions).map(PartitionId)
+    }
+
+    /// Schedules the starts of the nodes that join, and the operator's first command.
+    pub(super) fn schedule_changes(&mut self) {
+        let Some(elastic) = &self.options.elastic else { return };
+        if !elastic.only_joins {
+            self.queue.push(self.now + 1, SimEvent::FaultStep { step: FaultStep::Operate });
+        }
+        for node in elastic.founders..self.nodes.len() {
+            let pause = 1 + self.chances.operator.up_to(self.options.phases.faults / 2);
+            self.start_in(node, pause);
+        }
+    }
+
+    /// The operator sends a command to some node. The ring may refuse it.
+    pub(super) fn operate(&mut self) {
+        let elastic = self.options.elastic.as_ref().expect("only such clusters have an operator");
+        let (chance, nodes) = (&mut self.chances.operator, self.nodes.len() as u64);
+        let next = self.now + 1 + chance.up_to(2 * elastic.gap);
+        self.queue.push(next, SimEvent::FaultStep { step: FaultStep::Operate });
+        let (at, node) = (chance.up_to(nodes - 1) as usize, chance.between(1, nodes));
+        let mut members = self.rings.newest().members().iter();
+        let drained = members.rfind(|(_, state)| *state == State::Draining);
+        let command = match (chance.up_to(9), drained) {
+            (0..=3, Some((member, _))) => format!("RING UNDRAIN {}", member.node.0),
+            (0..=5, _) => format!("RING DRAIN {node}"),
+            (6, _) => format!("RING REMOVE {node}"),
+            (7, _) => format!("RING SET leaders-zone {}", elastic.member(NodeId(node as u32)).zone),
+            _ => format!("RING SET factor {}", chance.between(elastic.least_factor, 5)),
+        };
+        let client = self.named_client("operator");
+        self.clients[client].read_only = false;
+        if !self.nodes[at].abandoned && self.connect(client, at) {
+            let words: Vec<&[u8]> = command.split(' ').map(str::as_bytes).collect();
+            self.send_unrecorded(client, &words, OnAnswer::Nothing);
+        }
+    }
+
+    /// An engine follows a new ring.
+    pub(super) fn ring_changed(&mut self, node: usize, thread: usize) {
+        let machine = &mut self.nodes[node];
+        let ring = Arc::clone(machine.threads[thread].engine.as_ref().expect("it runs").ring());
+        machine.joined |= ring.members().len() > 1;
+        let before = Arc::clone(self.rings.newest());
+        if let Some((checker, what)) = self.rings.followed(Moment(self.now), &ring) {
+            self.report_violation(checker, what);
+        }
+        if ring.epoch() <= before.epoch() {
+            return;
+        }
+        for (member, state) in ring.members() {
+            if before.member(member.node).is_none_or(|(_, known)| known != state) {
+                self.trace
+                    .note(self.now, format_args!("ring: n{} is {}", member.node.0, state.name()));
+                self.counts.coverage.reach(match state {
+                    State::In => Situation::NodeJoined,
+                    State::Draining => Situation::NodeDrained,
+                    State::Away | State::Out => Situation::DeadNodeReplaced,
+                });
+            }
+        }
+        for (id, row) in ring.rows().filter(|(id, row)| row.target != before.row(*id).target) {
+            let nodes: Vec<u32> = row.target.iter().map(|node| node.0).collect();
+            self.trace.note(self.now, format_args!("ring: p{} belongs on {nodes:?}", id.0));
+        }
+        if ring.factor() != before.factor() {
+            self.counts.coverage.reach(Situation::FactorChanged);
+        }
+    }
+
+    /// Checks an error that a client gets.
+    pub(super) fn check_unnoticed(&mut self, client: usize, error: &[u8]) {
+        let calm = self.options.elastic.as_ref().is_some_and(|elastic| elastic.calm);
+        let named = self.clients[client].name().is_some();
+        if calm && !named && NOT_SERVED.iter().any(|start| error.starts_with(start)) {
+            let what = format!("client {client}: {}", String::from_utf8_lossy(error).trim_end());
+            self.report_violation(rings::UNNOTICED, what);
+        }
+    }
+
+    /// Whether every partition has several copies, and keeps them.
+    pub(super) fn has_spare_copies(&self) -> bool {
+        self.options.elastic.as_ref().is_none_or(|elastic| {
+            let mut rows = self.rings.newest().rows();
+            elastic.least_factor > 1 && rows.all(|(_, row)| row.voters().len() > 1)
+        })
+    }
+
+    /// Whether all engines of a node follow the newest ring.
+    pub(super) fn knows_ring(&self, node: usize) -> bool {
+        let epoch = self.rings.newest().epoch();
+        let mut engines = self.nodes[node].threads.iter().map(|thread| thread.engine.as_ref());
+        engines.all(|engine| engine.is_some_and(|engine| engine.ring().epoch() == epoch))
+    }
+
+    /// Why the ring has not come to rest in the healed core.
+    pub(super) fn ring_unsettled(&self) -> Option<String> {
+        // A node that accepts a loss may go back to an earlier ring.
+        self.options.elastic.as_ref().filter(|_| !self.nodes[0].accepts_loss)?;
+        let ring = self.rings.newest();
+        for node in self.core().filter(|node| self.nodes[*node].up) {
+            let id = NodeId(node as u32 + 1);
+            let member = matches!(ring.member(id), Some((_, State::In | State::Draining)));
+            if !member || !self.knows_ring(node) {
+                return Some(format!("node {} has not joined epoch {}", id.0, ring.epoch().0));
+            }
+            let wrong = |it: &_| self.view(node, *it).is_some() != ring.holds(id, *it);
+            if let Some(partition) = self.all_partitions().find(wrong) {
+                return Some(format!("partition {} lacks or keeps node {}", partition.0, id.0));
+            }
+        }
+        let broken = |node: &NodeId| self.nodes[node.0 as usize - 1].abandoned;
+        let mut rows = ring.rows().filter(|(_, row)| !row.target.iter().any(broken));
+        if let Some((id, row)) = rows.find(|(_, row)| !row.reached) {
+            return Some(format!("partition {} has not reached its target: {row:?}", id.0));
+        }
+        let nodes: Vec<NodeId> = ring.nodes().filter(broken).collect();
+        if nodes.is_empty() {
+            return (!ring.is_settled()).then(|| "the ring is not settled".into());
+        }
+        let soon = ring.settings().grace_s < Settings::default().grace_s;
+        let silent = Silent { overdue: if soon { nodes.clone() } else { Vec::new() }, nodes };
+        ring.plan(&silent, self.options.bug).map(|plan| format!("nobody carries out {plan:?}"))
+    }
+}
