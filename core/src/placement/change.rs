@@ -7,6 +7,7 @@ use alloc::vec;
 use alloc::vec::Vec;
 
 use super::balance::Problem;
+use super::mix::mix;
 use super::share::{self, Share};
 use super::{Site, quota, sorted_sites};
 use crate::ids::NodeId;
@@ -46,7 +47,9 @@ pub fn next(
     let shares = &share::fair(&sites, zone, zone_limit, table.len() as u64, factor);
     let problem =
         Problem { present: &present, allowed: None, width: factor, shares, zone, zone_limit };
-    let replicas = problem.solve().expect("a flow in fractions exists, so a whole one does too");
+    let mut replicas =
+        problem.solve().expect("a flow in fractions exists, so a whole one does too");
+    mix(&mut replicas, &problem);
 
     let favoured: Vec<bool> = sites.iter().map(|site| Some(site.zone) == leaders_zone).collect();
     let leaders = table.iter().map(|row| row.first().and_then(site_of));

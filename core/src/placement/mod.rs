@@ -3,6 +3,7 @@
 mod balance;
 mod change;
 mod leaders;
+mod mix;
 mod quota;
 mod ring;
 mod share;

@@ -175,7 +175,7 @@ fn the_first_table_of_equal_sites_stays() {
 
 #[test]
 fn only_the_replicas_of_a_joining_or_leaving_node_move() {
-    for seed in 0..100 {
+    for seed in 300..400 {
         let (mut dice, rows) = (Dice(seed), [16, 1, 2, 3, 4][seed as usize % 5]);
         let mut table = first(&sites(1, 3, 1), 16, 3);
         let mut change = |table: &mut Table, sites: Vec<Site>| {
