@@ -4,6 +4,7 @@
 
 use driftless_core::cluster::GossipTiming;
 use driftless_core::config::{Bug, EngineConfig, Fsync, Limits, Reads, Timing};
+use driftless_core::ring::Ack;
 use driftless_core::rng::{Chance, Seed};
 use driftless_core::time::Span;
 
@@ -64,6 +65,8 @@ pub mod stream {
     pub const COLLECTION_CHOICES: u64 = 26;
     /// Whether and how nodes come and go.
     pub const ELASTIC: u64 = 27;
+    /// Acknowledgement levels.
+    pub const ACK: u64 = 29;
     /// When nodes join, and what the operator does.
     pub const OPERATOR: u64 = 28;
     /// Settings of each run of a node, from this number on.
@@ -139,6 +142,7 @@ pub fn draw(seed: u64) -> Options {
     draw_workers(&mut Chance::new(root, stream::QUEUES), &mut options);
     draw_collections(&mut Chance::new(root, stream::COLLECTIONS), &mut options);
     draw_elastic(&mut Chance::new(root, stream::ELASTIC), &mut options);
+    draw_ack(&mut Chance::new(root, stream::ACK), &mut options);
     options.recover_every = draw_recover_every(&mut Chance::new(root, stream::CHECKS));
     options
 }
@@ -214,6 +218,19 @@ fn draw_elastic(chance: &mut Chance, options: &mut Options) {
         (options.phases, options.timing.patience) = (quiet.phases, quiet.timing.patience);
     }
     options.elastic = Some(elastic);
+}
+
+/// Writes of level `local` may be lost. Those of level `all` wait for nodes that never return.
+fn draw_ack(chance: &mut Chance, options: &mut Options) {
+    let all_return = !options.phases.core_only && !options.phases.lost_nodes;
+    if options.workload.mixed_commands || options.workload.users > 0 {
+        return;
+    }
+    if options.may_lose_writes() && chance.chance(1, 3) {
+        options.workload.ack = Ack::Local;
+    } else if all_return && chance.chance(1, 8) {
+        options.workload.ack = Ack::All;
+    }
 }
 
 fn draw_subscribers(chance: &mut Chance, workload: &mut Workload) {
@@ -376,6 +393,7 @@ fn draw_workload(chance: &mut Chance, options: &Options) -> Workload {
         permanent_keys: 0,
         in_cluster_mode: pick(chance, &[0, 0, 30, 100]),
         read_only: pick(chance, &[0, 0, 50, 100]),
+        ack: Ack::Majority,
         mixed_commands: false,
     }
 }

@@ -3,7 +3,7 @@
 use driftless_core::NodeId;
 use driftless_core::cluster::GossipTiming;
 use driftless_core::config::{Bug, Fsync, Limits, Reads, Timing};
-use driftless_core::ring::{Member, NodeRole};
+use driftless_core::ring::{Ack, Member, NodeRole};
 
 use crate::fault::{FAULTS, Fault};
 use crate::network::NetworkSettings;
@@ -191,6 +191,8 @@ pub struct Workload {
     pub in_cluster_mode: u64,
     /// Clients in 100 that send READONLY, and accept stale reads.
     pub read_only: u64,
+    /// The acknowledgement level of the writes of the first two clients.
+    pub ack: Ack,
     /// Whether clients send all kinds of commands, in several keyspaces. It needs a single
     /// partition.
     pub mixed_commands: bool,
@@ -329,6 +331,7 @@ impl Workload {
             roaming: 0,
             in_cluster_mode: 0,
             read_only: 0,
+            ack: Ack::Majority,
             mixed_commands: false,
             lost_answers: 0,
             patience: 8 * SECOND,

@@ -10,11 +10,12 @@ use alloc::vec::Vec;
 use crate::command::connection::{Caller, OPERATOR, container, help};
 use crate::command::run::{Apply, Done, Keys, Run, Stop};
 use crate::command::scope::Scope;
+use crate::command::spec::category::CONNECTION;
 use crate::command::spec::flag::{ADMIN, NO_MULTI, NOSCRIPT};
 use crate::command::spec::{Argument, Spec};
 use crate::ids::{Key, Keyspace, NodeId, PartitionId};
 use crate::resp::{Args, Reply};
-use crate::ring::{Change, Ring, Setting, State};
+use crate::ring::{Ack, Change, Ring, Setting, State};
 use crate::store::Store;
 
 const KEY: Key<'_> = Key { keyspace: Keyspace(0), name: b"ring" };
@@ -34,6 +35,18 @@ const fn read(name: &'static str, run: Run, summary: &'static str) -> Spec {
 
 /// The rows, by name.
 pub(super) const ROWS: &[Spec] = &[
+    Spec::new("client|ack", 3, Run::Answer(ack), NOSCRIPT | NO_MULTI)
+        .categories(CONNECTION)
+        .docs("connection", "0.1.0", "Sets when the writes of the connection are answered.", "O(1)")
+        .arguments(&[Argument::one_of(
+            "level",
+            &[
+                Argument::word("local", "LOCAL"),
+                Argument::word("majority", "MAJORITY"),
+                Argument::word("all", "ALL"),
+                Argument::word("default", "DEFAULT"),
+            ],
+        )]),
     container("ring").docs(
         "cluster",
         "0.1.0",
@@ -128,6 +141,16 @@ fn store(ring: &Ring, keys: &mut Keys<'_>, reply: &mut Reply<'_>) {
     reply.count(ring.epoch().0);
 }
 
+/// CLIENT ACK level: overrides the setting `ack` of the ring.
+fn ack(args: &Args<'_>, caller: &mut Caller<'_, '_>, reply: &mut Reply<'_>) {
+    let level = Ack::parse(args.at(2));
+    if level.is_none() && !args.at(2).eq_ignore_ascii_case(b"default") {
+        return reply.error("ERR the level must be local, majority, all or default");
+    }
+    caller.connection.ack = level;
+    reply.ok();
+}
+
 /// RING STATUS.
 fn status(_: &Args<'_>, caller: &mut Caller<'_, '_>, reply: &mut Reply<'_>) {
     let Some((ring, silent)) = &caller.facts.ring else { return reply.error(NO_RING) };
@@ -153,7 +176,10 @@ fn status(_: &Args<'_>, caller: &mut Caller<'_, '_>, reply: &mut Reply<'_>) {
         ("state", if ring.is_settled() { "settled" } else { "changing" }),
         ("leaders-zone", settings.leaders_zone.as_deref().unwrap_or("any")),
     ];
-    let lists = [("moves", moves.collect()), ("notes", ring.notes(silent))];
+    let unusual = settings.ack.iter().enumerate().filter(|(_, ack)| **ack != Ack::Majority);
+    let acks = unusual.map(|(keyspace, ack)| format!("ack.{keyspace} {}", ack.name()));
+    let lists =
+        [("moves", moves.collect()), ("ack", acks.collect()), ("notes", ring.notes(silent))];
     reply.map(numbers.len() + texts.len() + lists.len());
     put_fields(&numbers, &texts, reply);
     for (name, lines) in lists {

@@ -270,6 +270,10 @@ pub enum Bug {
     ZonesIgnored,
     /// The planner ignores where replicas are.
     TableFromNothing,
+    /// A node does not answer queries for a partition that has moved away.
+    FormerLeaderSilent,
+    /// A write of the level `all` is answered once a majority has it.
+    AllIsMajority,
 }
 
 impl Bug {

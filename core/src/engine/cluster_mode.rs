@@ -26,11 +26,20 @@ const SEVERAL_SLOTS: &str = "CROSSSLOT Keys in request don't hash to the same sl
 
 impl Router {
     /// Stores the present leader of a partition. Returns whether it is new.
-    pub(super) fn note(&mut self, partition: PartitionId, leader: Option<NodeId>) -> bool {
+    pub(super) fn note(
+        &mut self,
+        partition: PartitionId,
+        leader: Option<NodeId>,
+        me: NodeId,
+    ) -> bool {
         let Some(known) = self.leaders.get_mut(partition.0 as usize) else { return false };
-        let changes = core::mem::replace(known, leader) != leader;
-        self.changed |= changes;
-        changes
+        let before = core::mem::replace(known, leader);
+        if before != leader {
+            self.changed = true;
+            self.leaders_lost += u64::from(before.is_some());
+            self.notices.note(partition, before == Some(me), leader);
+        }
+        before != leader
     }
 
     /// Stores the leader of a partition of this engine, and tells the other engines if it is new.
@@ -40,7 +49,7 @@ impl Router {
         leader: Option<NodeId>,
         context: &mut Context<'_>,
     ) {
-        if !self.note(partition, leader) {
+        if !self.note(partition, leader, context.config.node) {
             return;
         }
         let others = (0..context.config.engines).map(EngineId);
@@ -66,7 +75,7 @@ impl Router {
     }
 
     /// The address of a node that serves clients in cluster mode.
-    fn address(&self, node: NodeId) -> Option<&NodeAddress> {
+    pub(super) fn address(&self, node: NodeId) -> Option<&NodeAddress> {
         self.anywhere(node).filter(|address| address.port > 0)
     }
 
@@ -154,7 +163,7 @@ impl Router {
             .map(|address| NodeFacts { alive: context.peers.alive(address.node), address })
             .collect();
         let named = |node: &NodeId| {
-            let known = nodes.iter().any(|known| known.address.node == *node);
+            let known = nodes.iter().any(|known| known.address.node == *node && known.alive);
             known && context.peers.way_to(*node) == *node
         };
         let mut slots: Vec<(u16, u16, NodeId)> = Vec::new();

@@ -3,6 +3,7 @@
 //! An engine consists of parts, each with fields and methods of its own. A part gets as arguments
 //! the other parts that it needs: mostly the partitions and their `Context`.
 
+mod ack;
 mod blocking;
 mod channels;
 mod cluster_mode;
@@ -14,6 +15,7 @@ mod leads;
 mod life;
 mod login;
 mod node_wide;
+mod notices;
 mod partitions;
 mod planner;
 mod queries;
@@ -205,6 +207,13 @@ impl Engine {
     /// Whether this engine leads any partition.
     pub fn leads(&self) -> bool {
         self.partitions.replicas().any(|replica| replica.raft.role() == Role::Leader)
+    }
+
+    /// Whether clients that were sent to another node are still connected. See [`Turn::retire`].
+    pub fn has_clients_leaving(&self) -> bool {
+        let mut clients = self.shared.sessions.iter();
+        self.clients.router.notices.moving
+            && clients.any(|(_, it)| notices::is_sent_away(&it.connection))
     }
 
     /// The index in the first partition's log of the users that this engine applies, and their

@@ -107,8 +107,10 @@ fn propose(ring: &[u8], changes: &[Change], replica: &mut Replica, context: &mut
     let args = buffer.compose(&mut bytes, &[b"ring", b"apply", ring, &Change::encode(changes)]);
     let spec = command::resolve(&args).expect("it is in the table");
     let (origin, keyspace, proto) = (Origin::None, Keyspace(0), Proto::Resp2);
-    replica
-        .accept_write(&Request { origin, spec, keyspace, proto, args, forwarded: None }, context);
+    replica.accept_write(
+        &Request { origin, spec, keyspace, proto, args, forwarded: None, local: false },
+        context,
+    );
 }
 
 /// The members that this engine does not hear, or that do not hear it.

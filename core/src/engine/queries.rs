@@ -5,7 +5,7 @@ use crate::config::planted;
 use crate::engine::partitions::Partitions;
 use crate::engine::questions::Place;
 use crate::engine::request::Clients;
-use crate::ids::NodeId;
+use crate::ids::{NodeId, Term};
 use crate::message::{self, Finding, Message, Query, QueryReply, Question};
 use crate::replica::Context;
 
@@ -37,6 +37,12 @@ impl Partitions {
         let id = query.partition;
         let Some(replica) = self.get_mut(id).and_then(|partition| partition.replica.as_mut())
         else {
+            // The partition has moved. Without an answer, the sender would ask here for ever.
+            let finding =
+                Finding::NotLeader { question: query.question, term: Term(0), leader: None };
+            if planted!(true, context.config.bug, FormerLeaderSilent => false) {
+                context.answer_query(from, &query.reply(finding));
+            }
             return;
         };
         replica.on_query(from, query, context);
@@ -90,7 +96,13 @@ impl Clients {
                 }
                 Finding::Users(list) => self.users.take(&list, context),
                 Finding::Replicas { ticket, reached } => {
-                    self.waits.take(ticket, reply.partition, reached, context);
+                    self.waits.take(
+                        ticket,
+                        reply.partition,
+                        reached,
+                        self.router.leaders_lost,
+                        context,
+                    );
                 }
                 Finding::Elements { series, place, number } => {
                     let answer = Place { series, place };

@@ -23,6 +23,7 @@ use crate::outputs::SecretOutcome;
 use crate::placement::Placement;
 use crate::replica::{Context, writes};
 use crate::resp::{Args, ArgsBuffer, Proto, Reply};
+use crate::ring::Ack;
 use crate::session::{Client, Kind};
 use crate::time::{Instant, Span};
 
@@ -196,6 +197,10 @@ impl Clients {
         if agreed.moves && keyspace != Keyspace(0) {
             agreed.moves = context.placement.whole(keyspace).is_none();
         }
+        if agreed.moves && state.connection.wants_notices() {
+            agreed.moves = !self.router.notices.are_recent(context.now.mono);
+        }
+        let ack = state.connection.ack;
         let kind = if queues { Kind::Other } else { kind_of(spec) };
         let barred = state.connection.bars_subscriber(spec);
         let command = bar.is_none().then_some(spec.id);
@@ -218,6 +223,12 @@ impl Clients {
         }
         if spec.name == "reset" {
             self.leave_channels(client, partitions, context);
+        }
+        if kind == Kind::Write {
+            let level = ack.unwrap_or(context.ring.settings().ack[usize::from(keyspace.0)]);
+            if level != Ack::Majority {
+                return self.start_at_level(level, asked, partitions, context);
+            }
         }
         self.start(&asked, partitions, context);
     }
@@ -342,6 +353,7 @@ fn agreed(connection: &Connection, spec: &Spec, max_staleness: Span) -> Agreed {
     let writes = matches!(spec.scope, Scope::Write | Scope::SplitWrite(_));
     let to_shard = spec.scope == Scope::Publish && !spec.keys.is_empty();
     Agreed {
+        local: false,
         moves: connection.in_cluster_mode && (reads || writes || to_shard),
         stale: connection.read_only
             && reads

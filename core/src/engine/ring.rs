@@ -202,6 +202,7 @@ impl Engine {
             if let Some(replica) = &mut partition.replica {
                 replica.raft.may_be_new = row.is_new();
             }
+            partition.outbox.forget_hint();
             strays.note_target(partition, context);
             follower.unsettled.insert(id);
             true

@@ -7,6 +7,7 @@ use crate::command::connection::NodeAddress;
 use crate::command::spec::flag;
 use crate::command::{self, Merge, Scope, Spec, Unresolved};
 use crate::engine::channels;
+use crate::engine::notices::Notices;
 use crate::engine::partitions::Partitions;
 use crate::engine::request::Asked;
 use crate::ids::{Key, Keyspace, NodeId, PartitionId};
@@ -28,6 +29,9 @@ pub(super) struct Router {
     pub(super) leaders: Vec<Option<NodeId>>,
     /// Whether one of them is new. Waiting commands have to ask again.
     pub(super) changed: bool,
+    /// How often a known leader was lost or replaced.
+    pub(super) leaders_lost: u64,
+    pub(super) notices: Notices,
     /// Where clients find the nodes.
     pub(super) addresses: Vec<NodeAddress>,
 }
@@ -35,7 +39,13 @@ pub(super) struct Router {
 impl Router {
     pub(super) fn new(placement: &Placement) -> Self {
         let leaders = vec![None; placement.partitions() as usize + 1];
-        Self { leaders, changed: false, addresses: Vec::new() }
+        Self {
+            leaders,
+            changed: false,
+            leaders_lost: 0,
+            notices: Notices::default(),
+            addresses: Vec::new(),
+        }
     }
 
     /// Brings a command to its partitions.
@@ -215,7 +225,15 @@ impl Router {
         let engine = context.placement.engine_of(id, context.config.engines);
         if engine == context.config.engine {
             let (origin, args) = (Origin::Client(ticket), *args);
-            let request = Request { origin, spec, keyspace, proto, args, forwarded: None };
+            let request = Request {
+                origin,
+                spec,
+                keyspace,
+                proto,
+                args,
+                forwarded: None,
+                local: agreed.local,
+            };
             return self.dispatch(id, &request, agreed, partitions, context);
         }
         let mut bytes = core::mem::take(context.scratch);

@@ -304,7 +304,7 @@ impl Turn<'_> {
                 }
                 Message::Handoff(handoff) => self.on_handoff(from, &handoff),
                 Message::Led { partition, leader } => {
-                    clients.router.note(partition, leader);
+                    clients.router.note(partition, leader, shared.config.node);
                 }
                 Message::Handback(Handback { ticket, bytes: [] }) => {
                     shared.sessions.lose(ticket, self.out);
@@ -338,7 +338,8 @@ impl Turn<'_> {
             return clients.on_part(from, &asked, partitions, context);
         }
         let origin = Origin::Engine(from, ticket);
-        let request = Request { origin, spec, keyspace, proto, args, forwarded: None };
+        let request =
+            Request { origin, spec, keyspace, proto, args, forwarded: None, local: agreed.local };
         clients.router.dispatch(partition, &request, agreed, partitions, context);
     }
 }
@@ -444,10 +445,11 @@ impl<'t> Turn<'t> {
         Self { engine, out }
     }
 
-    /// The node is about to stop: transfers leaderships. Turns go on until [`Engine::leads`] is
-    /// false, or until a timeout of the driver.
+    /// The node is about to stop: transfers leaderships. Turns go on until neither [`Engine::leads`]
+    /// nor [`Engine::has_clients_leaving`], or until a timeout of the driver.
     pub fn retire(&mut self) {
-        let Engine { shared, partitions, strays, .. } = &mut *self.engine;
+        let Engine { shared, partitions, strays, clients, .. } = &mut *self.engine;
+        clients.router.send_clients_away(&mut shared.context(self.out));
         strays.retire();
         partitions.retire(&mut shared.context(self.out));
     }
@@ -508,6 +510,8 @@ impl Engine {
         self.planner.take(self.ring.send_reports(context));
         clients.take_answers(partitions, context);
         clients.hear_of_users(partitions, context);
+        clients.waits.notice_answers(context);
+        clients.router.send_notices(context);
     }
 
     fn send(&mut self, out: &mut Outputs) {

@@ -1,6 +1,7 @@
 //! WAIT and WAITAOF: the client waits until enough replicas have its writes, or until its timeout.
 //! The engine asks the leader of each partition that the client has written, again and again.
 
+use alloc::collections::BTreeSet;
 use alloc::vec::Vec;
 
 use crate::engine::partitions::Partitions;
@@ -29,6 +30,8 @@ struct Wait {
     written: Vec<Written>,
     /// `None`: no timeout.
     until: Option<Instant>,
+    /// The number of leaders lost before a write of level `local`. A later loss may have taken it.
+    unconfirmed_since: Option<u64>,
 }
 
 /// A partition that the client has written.
@@ -44,6 +47,8 @@ struct Written {
 #[derive(Debug, Default)]
 pub(super) struct Waits {
     waits: Vec<Wait>,
+    /// Those for writes of level `all` that have no answer yet.
+    unanswered: Vec<Wait>,
     /// When one of them needs a turn.
     due: Option<Instant>,
 }
@@ -60,6 +65,40 @@ impl Waits {
 
     pub(super) fn client_gone(&mut self, client: ClientId) {
         self.waits.retain(|wait| wait.ticket.client != client);
+        self.unanswered.retain(|wait| wait.ticket.client != client);
+    }
+
+    /// Answers a ticket once all voters of some partitions have the write behind it.
+    pub(super) fn await_all(
+        &mut self,
+        ticket: Ticket,
+        written: &BTreeSet<PartitionId>,
+        context: &Context<'_>,
+    ) {
+        let part = |&partition| Written { partition, reached: 0, ask_at: context.now.mono };
+        self.unanswered.push(Wait {
+            ticket,
+            aof: false,
+            proto: Proto::Resp2,
+            wanted: Question::ALL_VOTERS,
+            written: written.iter().map(part).collect(),
+            until: None,
+            unconfirmed_since: None,
+        });
+    }
+
+    /// Begins to count voters for the writes that were answered in this turn.
+    pub(super) fn notice_answers(&mut self, context: &mut Context<'_>) {
+        for wait in core::mem::take(&mut self.unanswered) {
+            match context.sessions.next_has_run(wait.ticket) {
+                None => self.unanswered.push(wait),
+                Some(true) if !wait.written.is_empty() => {
+                    self.waits.push(wait);
+                    self.due = Some(context.now.mono);
+                }
+                Some(_) => wait.end(0, context),
+            }
+        }
     }
 
     /// WAIT numreplicas timeout; WAITAOF numlocal numreplicas timeout. Only leaders know how many
@@ -71,12 +110,13 @@ impl Waits {
             Err(text) => return context.reply(ticket, proto, |reply| reply.error(text)),
         };
         let now = context.now.mono;
-        let state = context.sessions.client(ticket.client).expect("it has just asked");
+        let state = context.sessions.client_mut(ticket.client).expect("it has just asked");
+        let unconfirmed_since = state.unconfirmed_since.take();
         let part = |partition| Written { partition, reached: 0, ask_at: now };
         let written: Vec<Written> = state.written().map(part).collect();
         let until = (timeout > 0).then(|| now.plus(Span::millis(timeout)));
         let aof = spec.name == "waitaof";
-        let wait = Wait { ticket, aof, proto, wanted, written, until };
+        let wait = Wait { ticket, aof, proto, wanted, written, until, unconfirmed_since };
         if wait.written.is_empty() {
             wait.end(i64::from(context.ring.factor().saturating_sub(1) as u32), context);
         } else if wanted <= 0 {
@@ -93,10 +133,14 @@ impl Waits {
         ticket: Ticket,
         partition: PartitionId,
         reached: i64,
+        leaders_lost: u64,
         context: &mut Context<'_>,
     ) {
         let Some(at) = self.waits.iter().position(|wait| wait.ticket == ticket) else { return };
         let wait = &mut self.waits[at];
+        if wait.unconfirmed_since.is_some_and(|before| before != leaders_lost) {
+            return self.waits.swap_remove(at).end(0, context);
+        }
         for written in wait.written.iter_mut().filter(|written| written.partition == partition) {
             written.reached = written.reached.max(reached);
             written.ask_at = context.now.mono;
@@ -117,7 +161,7 @@ impl Waits {
         for mut wait in core::mem::take(&mut self.waits) {
             let client = context.sessions.client(wait.ticket.client);
             let closing = client.is_none_or(|client| client.closing);
-            if closing || wait.until.is_some_and(|until| until <= now) {
+            if (closing && !wait.is_for_all()) || wait.until.is_some_and(|until| until <= now) {
                 wait.end_with_count(context);
                 continue;
             }
@@ -138,10 +182,15 @@ fn parse(asked: &Asked<'_>) -> Result<(i64, u64), &'static str> {
     let counts = counts.ok_or("ERR value is not an integer or out of range")?;
     let timeout = number(last).ok_or("ERR timeout is not an integer or out of range")?;
     let timeout = u64::try_from(timeout).map_err(|_| "ERR timeout is negative")?;
-    Ok((counts[last - 2], timeout))
+    Ok((counts[last - 2].min(Question::ALL_VOTERS - 1), timeout))
 }
 
 impl Wait {
+    /// Whether it holds back the answer to a write of level `all`.
+    fn is_for_all(&self) -> bool {
+        self.wanted == Question::ALL_VOTERS
+    }
+
     /// The number of other replicas with all writes of the client.
     fn reached(&self) -> i64 {
         self.written.iter().map(|written| written.reached).min().unwrap_or_default()
@@ -151,10 +200,11 @@ impl Wait {
     fn ask(&mut self, partitions: &mut Partitions, context: &mut Context<'_>) -> Option<Instant> {
         let (now, ticket, wanted) = (context.now.mono, self.ticket, self.wanted);
         // Earlier writes of the client may not have reached their leader yet.
-        if !context.sessions.is_first(ticket) {
+        if !self.is_for_all() && !context.sessions.is_first(ticket) {
             return Some(now.plus(CHECK_EVERY));
         }
         let hold = self.until.map_or(HOLD, |until| until.since(now).min(HOLD));
+        let hold = if self.is_for_all() { context.config.timing.patience } else { hold };
         let (engine, life) = (context.config.engine, context.life);
         let missing = self.written.iter_mut().filter(|written| written.reached < wanted);
         let mut next = None;

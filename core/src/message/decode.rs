@@ -242,7 +242,9 @@ pub(super) fn take_leader(reader: &mut Reader<'_>) -> Result<Option<NodeId>, Mal
 
 fn take_agreed(reader: &mut Reader<'_>) -> Result<Agreed, Malformed> {
     match reader.u8()? {
-        bits @ 0..4 => Ok(Agreed { moves: bits & 1 != 0, stale: bits & 2 != 0 }),
+        bits @ 0..8 => {
+            Ok(Agreed { moves: bits & 1 != 0, stale: bits & 2 != 0, local: bits & 4 != 0 })
+        }
         _ => Err(Malformed),
     }
 }
@@ -279,10 +281,11 @@ fn take_forward<'a>(reader: &mut Reader<'a>) -> Result<Forward<'a>, Malformed> {
     let (life, attempt) = (Life(reader.u64()?), reader.u64()?);
     let (place, id) = (reader.u64()?, reader.u64()?);
     let write = if flag(reader.u8()?)? { Some(take_sequence(reader)?) } else { None };
+    let local = flag(reader.u8()?)?;
     let proto = take_proto(reader)?;
     let keyspace = take_keyspace(reader)?;
     let args = reader.bytes()?;
-    Ok(Forward { partition, term, life, attempt, place, id, write, proto, keyspace, args })
+    Ok(Forward { partition, term, life, attempt, place, id, write, local, proto, keyspace, args })
 }
 
 fn take_handoff<'a>(reader: &mut Reader<'a>) -> Result<Handoff<'a>, Malformed> {

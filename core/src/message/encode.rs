@@ -4,8 +4,8 @@ use alloc::vec::Vec;
 
 use super::{
     ANSWER, APPEND_ENTRIES, APPEND_REFUSED, APPEND_REPLY, ASK_LEADS, ASK_RING, ASK_SUBSCRIBERS,
-    ASK_USERS, Answer, AppendEntries, AppendRefused, AppendReply, BLANK, DIGEST, FORWARD, Fate,
-    Forward, HANDBACK, HANDOFF, HEADER, HEARTBEAT, Handoff, Heartbeat, INSTALL_SNAPSHOT,
+    ASK_USERS, Agreed, Answer, AppendEntries, AppendRefused, AppendReply, BLANK, DIGEST, FORWARD,
+    Fate, Forward, HANDBACK, HANDOFF, HEADER, HEARTBEAT, Handoff, Heartbeat, INSTALL_SNAPSHOT,
     INSTALL_SNAPSHOT_REPLY, InstallSnapshot, InstallSnapshotReply, LEADS, LED, MESSAGES_LOST,
     Message, PIECE, PUBLISHED, Piece, Published, RELAY, REQUEST_VOTE, REQUEST_VOTE_REPLY, RESIGNED,
     RING, RING_CHANGES, Relay, RequestVote, RequestVoteReply, SUBSCRIBERS, Sequence,
@@ -292,6 +292,7 @@ fn put_forward(buffer: &mut Vec<u8>, forward: &Forward<'_>) -> usize {
     if let Some(write) = &forward.write {
         put_sequence(buffer, write);
     }
+    put_u8(buffer, u8::from(forward.local));
     put_proto(buffer, forward.proto);
     put_u8(buffer, forward.keyspace.0);
     put_bytes(buffer, forward.args);
@@ -337,7 +338,8 @@ fn put_handoff(buffer: &mut Vec<u8>, handoff: &Handoff<'_>) -> usize {
     put_ticket(buffer, handoff.ticket);
     put_proto(buffer, handoff.proto);
     put_u8(buffer, handoff.keyspace.0);
-    put_u8(buffer, u8::from(handoff.agreed.moves) | u8::from(handoff.agreed.stale) << 1);
+    let Agreed { moves, stale, local } = handoff.agreed;
+    put_u8(buffer, u8::from(moves) | u8::from(stale) << 1 | u8::from(local) << 2);
     put_bytes(buffer, handoff.args);
     start
 }

@@ -283,6 +283,8 @@ pub(crate) struct Forward<'a> {
     /// The number of the command in the sender's outbox.
     pub(crate) id: u64,
     pub(crate) write: Option<Sequence>,
+    /// See [`Agreed::local`].
+    pub(crate) local: bool,
     pub(crate) proto: Proto,
     pub(crate) keyspace: Keyspace,
     /// [`crate::resp::Args::put`].
@@ -353,6 +355,8 @@ pub(crate) struct Agreed {
     pub(crate) moves: bool,
     /// It accepts an answer from the replica here, if that is fresh enough.
     pub(crate) stale: bool,
+    /// It accepts OK once the leader has the write on disk.
+    pub(crate) local: bool,
 }
 
 /// The answer to [`Message::AskSubscribers`].

@@ -74,6 +74,9 @@ pub(crate) enum Question<'a> {
 }
 
 impl Question<'_> {
+    /// Stands for all voters, the leader included, in [`Question::Replicas`] and its answer.
+    pub(crate) const ALL_VOTERS: i64 = i64::MAX;
+
     /// Whether only the leader can answer.
     pub(crate) fn needs_leader(&self) -> bool {
         !matches!(self, Self::Users { known: Some(_) })

@@ -245,6 +245,7 @@ fn a_long_message_comes_back_in_pieces_unless_one_is_lost() {
 fn commands_and_their_answers_come_back() {
     for write in [None, Some(Sequence { life: Life(2), number: 5, settled: 4 })] {
         check(&Message::Forward(Forward {
+            local: true,
             partition: PARTITION,
             term: TERM,
             life: Life(2),
@@ -282,7 +283,7 @@ fn commands_and_their_answers_come_back() {
         ticket: TICKET,
         proto: Proto::Resp2,
         keyspace: Keyspace(15),
-        agreed: Agreed { moves: false, stale: true },
+        agreed: Agreed { local: true, moves: false, stale: true },
         args: b"abc",
     }));
     check(&Message::Led { partition: PARTITION, leader: None });

@@ -81,6 +81,12 @@ impl Raft {
         })
     }
 
+    /// Whether this leader knows that all voters have an entry on disk.
+    pub(crate) fn all_have(&self, index: Index, bug: Bug) -> bool {
+        let mut voters = self.config().voters.iter().chain(&self.config().outgoing);
+        planted!(voters.all(|node| self.reached(*node, bug) >= index), bug, AllIsMajority => true)
+    }
+
     /// The other members, if this replica leads.
     pub(crate) fn followers(&self) -> impl Iterator<Item = NodeId> {
         self.leading().map_or(&[][..], |leading| &leading.matched).iter().map(|(node, _)| *node)

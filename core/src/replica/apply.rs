@@ -134,9 +134,9 @@ impl Replica {
             let next = Place { number: place.number + 1, start: body.len() - reader.len() };
             let mine =
                 |waiter: &mut Waiter| waiter.index == index && (waiter.term == term || by_index);
-            let nobody = Waiter { index, term, origin: Origin::None, proto: Proto::Resp2 };
+
             let known = waiters.pop_front_if(mine);
-            let waiter = known.unwrap_or(nobody);
+            let waiter = known.unwrap_or(Waiter { index, term, ..NOBODY });
             if let Some(forwarded) = forwarded {
                 let verdict = answers.judge(forwarded.node, forwarded.sequence);
                 let repeats = planted!(RetryNotDeduplicated, bug) && verdict == Verdict::Repeated;
@@ -329,6 +329,15 @@ fn add_operations(parts: &mut Vec<u8>, kind: Kind, body: &[u8], pool: &mut Buffe
     }
     parts.extend_from_slice(body);
 }
+
+/// Stands for a write that nobody here waits for.
+const NOBODY: Waiter = Waiter {
+    index: Index(0),
+    term: Term(0),
+    origin: Origin::None,
+    proto: Proto::Resp2,
+    local: false,
+};
 
 /// Bytes that the buffer for operations may keep.
 const PARTS_KEPT: usize = 64 << 10;

@@ -93,6 +93,8 @@ pub(crate) struct Replica {
     arguments: ArgsBuffer,
     /// The commands to answer when their entries are applied, in log order.
     waiters: VecDeque<Waiter>,
+    /// Whether some of them wait only for the disk here.
+    has_local_writes: bool,
     reads: Vec<WaitingRead>,
     /// Bytes in the answers of waiting reads.
     found_bytes: usize,
@@ -126,6 +128,8 @@ struct Waiter {
     term: Term,
     origin: Origin,
     proto: Proto,
+    /// See [`Request::local`].
+    local: bool,
 }
 
 impl Replica {
@@ -149,6 +153,7 @@ impl Replica {
             before: (Index(0), Stamp(0)),
             arguments: ArgsBuffer::default(),
             waiters: VecDeque::new(),
+            has_local_writes: false,
             reads: Vec::new(),
             found_bytes: 0,
             finds: AnswerBudget::new(FIRST_FIND, 1),
@@ -297,6 +302,7 @@ impl Replica {
         self.mark_damage(context);
         self.raft.advance_commit(&mut context.raft());
         self.apply(outbox, context);
+        self.answer_local_writes(context);
         self.serve_reads(outbox, context);
         self.serve_channels(outbox, context);
         self.serve_blocked(context);

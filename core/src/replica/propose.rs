@@ -27,7 +27,8 @@ const KEPT: usize = 1 << 20;
 #[derive(Debug, Default)]
 pub(crate) struct Batch {
     entry: Vec<u8>,
-    waiters: Vec<(Origin, Proto)>,
+    /// See [`Waiter`].
+    waiters: Vec<(Origin, Proto, bool)>,
     /// The progress, if it is proposed in parts.
     cut: Option<Cut>,
     /// A read waits until all of the batch is applied, so no later write may join it.
@@ -80,6 +81,8 @@ pub(crate) struct Request<'a> {
     pub(crate) args: Args<'a>,
     /// Its permanent name, if it is a forwarded write.
     pub(crate) forwarded: Option<Forwarded>,
+    /// Whether it is answered with OK once the leader has it on disk.
+    pub(crate) local: bool,
 }
 
 /// Whether a command changes anything.
@@ -120,7 +123,7 @@ impl Replica {
         command::spoil(entry, start + 4, context.config.bug, context.now.wall, &self.store);
         entry::finish_operation(entry, start);
         self.note_touched(spec, args, context.config.bug);
-        self.batch.waiters.push((request.origin, request.proto));
+        self.batch.waiters.push((request.origin, request.proto, request.local));
     }
 
     /// Remembers that the next entry may change the keys of a write.
@@ -163,7 +166,7 @@ impl Replica {
         let start = entry::begin_operation(entry, None);
         command::encode_expire(context.config.limits.expire_batch, entry);
         entry::finish_operation(entry, start);
-        self.batch.waiters.push((Origin::None, Proto::Resp2));
+        self.batch.waiters.push((Origin::None, Proto::Resp2, false));
         self.expiry = index;
         index
     }
@@ -334,11 +337,30 @@ impl Replica {
         *context.scratch = part;
     }
 
+    /// Answers the writes of level `local` that are on the disk here.
+    pub(super) fn answer_local_writes(&mut self, context: &mut Context<'_>) {
+        if !core::mem::take(&mut self.has_local_writes) {
+            return;
+        }
+        let term = self.raft.leading_term();
+        for waiter in self.waiters.iter_mut().filter(|it| it.local && Some(it.term) == term) {
+            if waiter.index > self.raft.durable() {
+                self.has_local_writes = true;
+                return;
+            }
+            context.answer_bytes(
+                self.id,
+                core::mem::replace(&mut waiter.origin, Origin::None),
+                b"+OK\r\n",
+            );
+        }
+    }
+
     /// Proposes the rest of the batch as one entry.
     fn propose_rest(&mut self, context: &mut Context<'_>) {
         if !self.raft.leads() {
             let (term, leader) = (self.raft.term(), self.raft.leader());
-            for (origin, _) in core::mem::take(&mut self.batch.waiters) {
+            for (origin, ..) in core::mem::take(&mut self.batch.waiters) {
                 context.not_taken(self.id, origin, Fate::Overwritten, term, leader);
             }
             self.batch.clear();
@@ -348,13 +370,14 @@ impl Replica {
         entry::restamp(&mut self.batch.entry, stamp);
         let index = self.raft.propose(&self.batch.entry, &mut context.raft());
         let term = self.raft.term();
-        for (origin, proto) in self.batch.waiters.drain(..) {
+        for (origin, proto, local) in self.batch.waiters.drain(..) {
             let mut origin = origin;
             if planted!(ReplyBeforeCommit, context.config.bug) {
                 context.answer(self.id, origin, proto, |reply| reply.simple("OK"));
                 origin = Origin::None;
             }
-            self.waiters.push_back(Waiter { index, term, origin, proto });
+            self.waiters.push_back(Waiter { index, term, origin, proto, local });
+            self.has_local_writes |= local;
         }
         self.batch.clear();
     }

@@ -84,7 +84,9 @@ impl Replica {
         let applied = self.applied >= waiting.index;
         let finding = match question {
             Question::Replicas { ticket, wanted, .. } => {
-                let reached = self.replicas_with(waiting.index, context);
+                let all = wanted == Question::ALL_VOTERS
+                    && self.raft.all_have(waiting.index, context.config.bug);
+                let reached = if all { wanted } else { self.replicas_with(waiting.index, context) };
                 if reached < wanted && !over {
                     return false;
                 }

@@ -258,7 +258,8 @@ impl Replica {
         while let Some(read) = waiting.next().filter(|read| read.position <= position) {
             let args = buffer.decode(&read.args).expect("it was encoded here");
             let WaitingRead { origin, spec, keyspace, proto, .. } = *read;
-            let request = Request { origin, spec, keyspace, proto, args, forwarded: None };
+            let request =
+                Request { origin, spec, keyspace, proto, args, forwarded: None, local: false };
             read.state = match self.look(&request, context) {
                 Found::Answer(bytes) => {
                     self.found_bytes += bytes.len();
@@ -365,7 +366,15 @@ impl Replica {
                         continue;
                     }
                     outbox.push(
-                        &Request { origin, spec, keyspace, proto, args, forwarded: None },
+                        &Request {
+                            origin,
+                            spec,
+                            keyspace,
+                            proto,
+                            args,
+                            forwarded: None,
+                            local: false,
+                        },
                         context,
                     );
                 }

@@ -4,9 +4,9 @@ use alloc::format;
 use alloc::string::String;
 use alloc::vec::Vec;
 
-use super::{MOST_COPIES, Member, Ring, State};
+use super::{Ack, MOST_COPIES, Member, Ring, State};
 use crate::config::{Bug, planted};
-use crate::ids::{Epoch, NodeId, PartitionId};
+use crate::ids::{Epoch, KEYSPACES, Keyspace, NodeId, PartitionId};
 use crate::quorum::same_nodes;
 
 /// A change that a node asks for. It has no effect if it comes late or twice.
@@ -35,6 +35,7 @@ pub enum Setting {
     GraceS(u32),
     LeadersZone(Option<String>),
     MoveMb(u32),
+    Ack(Keyspace, Ack),
 }
 
 impl Setting {
@@ -44,6 +45,12 @@ impl Setting {
             let number = value.parse().ok().filter(|number| (1..=most).contains(number));
             number.ok_or_else(|| format!("{name} must be a number from 1 to {most}"))
         };
+        let keyspace = name.strip_prefix("ack.").and_then(|number| number.parse().ok());
+        if let Some(keyspace) = keyspace.filter(|number| *number < KEYSPACES) {
+            let level = Ack::parse(value.as_bytes())
+                .ok_or_else(|| format!("{name} must be local, majority or all"))?;
+            return Ok(Self::Ack(Keyspace(keyspace), level));
+        }
         Ok(match name {
             "factor" if value == "auto" => Self::Factor(None),
             "factor" => Self::Factor(Some(number(MOST_COPIES as u32)? as usize)),
@@ -52,7 +59,7 @@ impl Setting {
             "move-mb" => Self::MoveMb(number(1_000_000)?),
             "partitions" => return Err("partitions is fixed when a cluster is founded".into()),
             _ => {
-                let known = "factor, grace-s, leaders-zone or move-mb";
+                let known = "ack.0 to ack.15, factor, grace-s, leaders-zone or move-mb";
                 return Err(format!("unknown setting {name:?}: use {known}"));
             }
         })
@@ -100,6 +107,7 @@ impl Ring {
             Setting::Factor(factor) => self.settings.factor = factor,
             Setting::GraceS(seconds) => self.settings.grace_s = seconds,
             Setting::LeadersZone(zone) => self.settings.leaders_zone = zone,
+            Setting::Ack(keyspace, level) => self.settings.ack[usize::from(keyspace.0)] = level,
             Setting::MoveMb(megabytes) => self.settings.move_mb = megabytes,
         }
         self.epoch.0 += 1;

@@ -1,14 +1,14 @@
 //! The bytes of a ring and of its changes. Lists and texts begin with their length, a u32.
 //!
 //! * ring: `epoch u64 | settled u64 | moved u64 | settings | list of (member | state u8) | rows`
-//! * settings: `factor u8, or 0 | grace u32 | megabytes u32 | list of at most one zone`
+//! * settings: `factor u8, or 0 | grace u32 | megabytes u32 | list of at most one zone | 16 acks`
 //! * member: `node u32 | zone | weight u32 | role u8`
 //! * row: `epoch u64 | reached u8 | target | source | abandoned`, the last three lists of nodes
 
 use alloc::string::String;
 use alloc::vec::Vec;
 
-use super::{Change, MOST_COPIES, Member, NodeRole, Ring, Row, Settings, State, ZONE_BYTES};
+use super::{Ack, Change, MOST_COPIES, Member, NodeRole, Ring, Row, Settings, State, ZONE_BYTES};
 use crate::bytes::{Malformed, Reader, put_bytes, put_u8, put_u32, put_u64};
 use crate::ids::{Epoch, NodeId, PartitionId};
 use crate::placement::WEIGHT_MAX;
@@ -21,7 +21,7 @@ impl Ring {
     /// Encodes the ring.
     pub fn encode(&self) -> Vec<u8> {
         let mut bytes = Vec::new();
-        let Settings { factor, grace_s, leaders_zone, move_mb } = &self.settings;
+        let Settings { factor, grace_s, leaders_zone, move_mb, ack } = &self.settings;
         put_u64(&mut bytes, self.epoch.0);
         put_u64(&mut bytes, self.settled.0);
         put_u64(&mut bytes, self.moved);
@@ -29,6 +29,7 @@ impl Ring {
         put_u32(&mut bytes, *grace_s);
         put_u32(&mut bytes, *move_mb);
         put_list(&mut bytes, leaders_zone.as_slice(), |to, zone| put_bytes(to, zone.as_bytes()));
+        bytes.extend(ack.map(|level| level as u8));
         put_list(&mut bytes, &self.members, |bytes, (member, state)| {
             put_member(bytes, member);
             put_u8(bytes, *state as u8);
@@ -140,7 +141,11 @@ fn take_settings(reader: &mut Reader<'_>) -> Result<Settings, Malformed> {
     let mut zones = take_list(reader, take_zone)?;
     require(factor <= MOST_COPIES && move_mb > 0 && zones.len() <= 1)?;
     let factor = (factor > 0).then_some(factor);
-    Ok(Settings { factor, grace_s, leaders_zone: zones.pop(), move_mb })
+    let mut ack = [Ack::Majority; _];
+    for level in &mut ack {
+        *level = take_one_of(reader, &Ack::ALL)?;
+    }
+    Ok(Settings { factor, grace_s, leaders_zone: zones.pop(), move_mb, ack })
 }
 
 fn take_member(reader: &mut Reader<'_>) -> Result<Member, Malformed> {

@@ -15,7 +15,7 @@ mod tests;
 use alloc::string::String;
 use alloc::vec::Vec;
 
-use crate::ids::{Epoch, NodeId, PartitionId};
+use crate::ids::{Epoch, KEYSPACES, NodeId, PartitionId};
 use crate::placement::Placement;
 
 pub use change::{Change, Setting};
@@ -93,6 +93,21 @@ pub struct Settings {
     pub leaders_zone: Option<String>,
     /// Megabytes of snapshots that a node sends to learners in a second.
     pub move_mb: u32,
+    /// The acknowledgement level of each keyspace.
+    pub ack: [Ack; KEYSPACES as usize],
+}
+
+/// When a write is answered.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Ack {
+    /// Once the leader has it on disk, if its answer is always OK. It may be lost with the leader.
+    /// Other writes wait for a majority.
+    Local,
+    /// Once a majority has it on disk.
+    Majority,
+    /// Once all voters have it on disk. It is refused while one of them is not heard. Commands that
+    /// wait for an element need only a majority.
+    All,
 }
 
 /// The nodes of one partition.
@@ -277,8 +292,28 @@ impl State {
     }
 }
 
+impl Ack {
+    const ALL: [Self; 3] = [Self::Local, Self::Majority, Self::All];
+
+    /// The name for people.
+    pub fn name(self) -> &'static str {
+        ["local", "majority", "all"][self as usize]
+    }
+
+    /// The level of this name, in any case.
+    pub fn parse(name: &[u8]) -> Option<Self> {
+        Self::ALL.into_iter().find(|level| name.eq_ignore_ascii_case(level.name().as_bytes()))
+    }
+}
+
 impl Default for Settings {
     fn default() -> Self {
-        Self { factor: None, grace_s: 300, leaders_zone: None, move_mb: 64 }
+        Self {
+            factor: None,
+            grace_s: 300,
+            leaders_zone: None,
+            move_mb: 64,
+            ack: [Ack::Majority; _],
+        }
     }
 }

@@ -6,11 +6,12 @@
 use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::vec::Vec;
 
+use crate::command::connection::Connection;
 use crate::command::{ByChannel, ChannelKind, Subscribers, encode_message, is_of_events};
 use crate::ids::{ClientId, EngineId, PartitionId, Term};
 use crate::message::{EventPlace, Published, Ticket};
 use crate::outputs::Buffers;
-use crate::resp::Proto;
+use crate::resp::{Proto, Reply};
 use crate::session::Sessions;
 
 /// The subscriptions that an engine knows of.
@@ -89,6 +90,20 @@ impl Sessions {
             }
         }
         ended
+    }
+
+    /// Sends a push message to some clients, between two of their answers.
+    pub(crate) fn push(
+        &mut self,
+        buffers: &mut Buffers,
+        wants: impl Fn(&Connection) -> bool,
+        write: impl Fn(&Connection, &mut Reply<'_>),
+    ) {
+        for (id, client) in self.iter_mut().filter(|(_, client)| wants(&client.connection)) {
+            let bytes =
+                if client.is_within_answer() { &mut client.messages } else { buffers.buffer(id.0) };
+            write(&client.connection, &mut Reply::new(bytes, Proto::Resp3));
+        }
     }
 
     /// Sends a message to the subscribed clients of this engine. A client gets it only after the

@@ -92,6 +92,8 @@ pub(crate) struct Client {
     answer_budget: AnswerBudget,
     /// The partitions that it has written, one bit each.
     written: Vec<u64>,
+    /// The number of leaders lost before its first write of level `local` since its last WAIT.
+    pub(crate) unconfirmed_since: Option<u64>,
     /// Further commands of the client wait while one of its passwords is checked, or an answer is
     /// caught.
     pub(crate) held: bool,
@@ -151,6 +153,7 @@ impl Sessions {
             gathered: 0,
             answer_budget: AnswerBudget::new(budget, FIRST_OPEN),
             written: Vec::new(),
+            unconfirmed_since: None,
             held: false,
             closing: false,
         });
@@ -221,6 +224,25 @@ impl Sessions {
         let ticket = self.begin(ticket.client, mute, kind, command);
         self.slot(ticket).expect("it was just opened").continues = true;
         ticket
+    }
+
+    /// Moves the newest command one place back. Its answer waits until its old ticket is answered,
+    /// which the client does not see.
+    pub(crate) fn step_back(&mut self, ticket: Ticket) -> Ticket {
+        let slot = self.slot(ticket).expect("it was just opened");
+        let (mute, kind, command) = (slot.mute, slot.kind, slot.command.take());
+        (slot.mute, slot.kind) = (true, Kind::Other);
+        self.begin(ticket.client, mute, kind, command)
+    }
+
+    /// Whether the command behind an open one was carried out; `None` while it has no answer.
+    pub(crate) fn next_has_run(&self, ticket: Ticket) -> Option<bool> {
+        let client = self.client(ticket.client)?;
+        match client.slots.get((ticket.sequence + 1 - client.first) as usize)?.state {
+            State::Ready(start, end) => Some(!client.stash[start..end].starts_with(b"-")),
+            State::Long(_) => Some(true),
+            State::Waiting | State::Caught | State::Split(_) => None,
+        }
     }
 
     /// The engine gets the answer to a command. Further commands of the client wait until then.

@@ -7,6 +7,11 @@ use super::replay::SentCommand;
 use super::{Checkers, Moment, reply_matches_commit};
 
 impl Checkers {
+    /// A client with the acknowledgement level `all` has got an answer.
+    pub fn all_have_writes(&mut self, client: u32) {
+        self.waits.all_have(client, &self.cluster, &mut self.found);
+    }
+
     /// A client sends a request.
     pub fn invoked(&mut self, at: Moment, client: u32, call: &Call<'_>) -> OperationId {
         self.found.at = at;

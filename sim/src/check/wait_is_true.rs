@@ -4,7 +4,7 @@
 //! Redis's documentation of WAIT: the command returns the number of replicas that acknowledged the
 //! writes of the connection. Ongaro's thesis, section 3.8, says what an acknowledgement means.
 //!
-//! Finds: `WaitCountsConnected`.
+//! Finds: `WaitCountsConnected`, `AllIsMajority`.
 
 use std::collections::BTreeMap;
 
@@ -34,6 +34,20 @@ impl WaitIsTrue {
     /// A connection has ended.
     pub fn gone(&mut self, client: u32) {
         self.written.remove(&client);
+    }
+
+    /// Checks the writes of a client with the level `all`. A voter that was added later may lag.
+    pub fn all_have(&self, client: u32, cluster: &ClusterView, found: &mut Violations) {
+        for (&id, &index) in self.written.get(&client).into_iter().flatten() {
+            let Some(partition) = cluster.partition(id).filter(|it| !it.moves) else { continue };
+            let Some(entry) = partition.committed(index) else { continue };
+            let lacks = |it: &&Replica| !it.disk_damaged && !it.holds(index, entry.term);
+            if let Some(replica) = partition.replicas.iter().find(lacks) {
+                found.report(NAME, || {
+                    format!("node {} lacks index {} of client {client}", replica.node.0, index.0)
+                });
+            }
+        }
     }
 
     /// Checks the answer to a WAIT that was sent at `since`. Returns whether the client had written

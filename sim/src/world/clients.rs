@@ -172,6 +172,7 @@ impl World {
         if self.clients[client].read_only {
             self.send_command(client, &[b"READONLY"], (OperationId(0), 0), String::new());
         }
+        self.choose_ack(client);
         if self.clients[client].watch.is_some() {
             self.select_watched_keyspace(client);
         }

@@ -2,6 +2,7 @@
 //! their answers.
 
 use driftless_core::resp::{Value, decode};
+use driftless_core::ring::Ack;
 
 use super::World;
 use crate::check::watch_guarantees::ChangesRequest;
@@ -79,6 +80,27 @@ impl World {
             self.send_transaction(client);
         }
         transacts
+    }
+
+    /// The acknowledgement level of a client.
+    pub(super) fn ack_of(&self, client: usize) -> Ack {
+        if client < self.options.workload.clients.min(2) {
+            self.options.workload.ack
+        } else {
+            Ack::Majority
+        }
+    }
+
+    /// Sets it for a new connection.
+    pub(super) fn choose_ack(&mut self, client: usize) {
+        let level = self.ack_of(client);
+        if level != Ack::Majority {
+            self.send_unrecorded(
+                client,
+                &[b"CLIENT", b"ACK", level.name().as_bytes()],
+                OnAnswer::Nothing,
+            );
+        }
     }
 
     /// Sends WAIT or WAITAOF. The timeout is shorter than the client's patience.

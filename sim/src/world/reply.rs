@@ -26,7 +26,7 @@ impl Answer {
 /// Parses the reply at the start of `bytes`. Returns it, whether it was an error, and its length.
 /// Servers send whole replies.
 pub(super) fn take(bytes: &[u8]) -> Result<(Answer, bool, usize), String> {
-    if bytes.first() != Some(&b'*') {
+    if !matches!(bytes.first(), Some(b'*' | b'>')) {
         let (reply, used) = one(bytes)?;
         return Ok((Answer::One(reply), bytes[0] == b'-', used));
     }
@@ -56,8 +56,8 @@ fn one(bytes: &[u8]) -> Result<(Reply, usize), String> {
         b'+' => Ok((if line == b"OK" { Reply::Ok } else { Reply::Value(line.to_vec()) }, end)),
         b'-' => Ok((error(line), end)),
         b':' => Ok((Reply::Integer(number(bytes)?.0), end)),
-        // A null reply. The history does not record commands that are answered with a nested array.
-        b'_' | b'*' => match decode(bytes) {
+        // A null reply. The history records no command that answers with a map or a nested array.
+        b'_' | b'*' | b'%' => match decode(bytes) {
             Ok(Some((_, end))) => Ok((Reply::Nil, end)),
             _ => Err("an array ends too early".into()),
         },
@@ -74,9 +74,10 @@ fn one(bytes: &[u8]) -> Result<(Reply, usize), String> {
 /// Classifies errors: most promise that nothing was written, `UNKNOWN` promises nothing, and others
 /// come from the command itself.
 fn error(line: &[u8]) -> Reply {
-    const REFUSALS: [&[u8]; 8] = [
+    const REFUSALS: [&[u8]; 9] = [
         b"TRYAGAIN",
         b"CLUSTERDOWN",
+        b"NOREPLICAS",
         b"CROSSSLOT",
         b"EXECABORT",
         b"LOADING",

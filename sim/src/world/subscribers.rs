@@ -101,6 +101,10 @@ impl World {
 
     /// Handles an answer that is a message in a channel. Returns whether it is one.
     pub(super) fn take_message(&mut self, client: usize, answer: &[u8]) -> bool {
+        if let (Some(name), [b'>', ..]) = (self.clients[client].name(), answer) {
+            self.trace.note(self.now, format_args!("{name} hears {}", super::reply::show(answer)));
+            return true;
+        }
         if !self.clients[client].listens {
             return false;
         }

@@ -326,13 +326,17 @@ fn tracking(args: &Args<'_>, _: &mut Caller<'_, '_>, reply: &mut Reply<'_>) {
 }
 
 /// CLIENT `MAINT_NOTIFICATIONS` ON|OFF [MOVING-ENDPOINT-TYPE type].
-fn maintenance(args: &Args<'_>, _: &mut Caller<'_, '_>, reply: &mut Reply<'_>) {
+fn maintenance(args: &Args<'_>, caller: &mut Caller<'_, '_>, reply: &mut Reply<'_>) {
     let well_formed = match (args.len(), args.get(3)) {
         (3, _) => true,
         (5, Some(option)) => option.eq_ignore_ascii_case(b"moving-endpoint-type"),
         _ => false,
     };
-    if well_formed && on_or_off(args.at(2)).is_some() { reply.ok() } else { reply.error(SYNTAX) }
+    if well_formed {
+        switch(args, &mut caller.connection.notices, reply);
+    } else {
+        reply.error(SYNTAX);
+    }
 }
 
 /// CLIENT PAUSE milliseconds [WRITE|ALL].

@@ -38,6 +38,7 @@ use crate::command::spec::{Spec, flag};
 use crate::command::table::CommandId;
 use crate::ids::Keyspace;
 use crate::resp::{Args, Proto, Reply};
+use crate::ring::Ack;
 use crate::time::{Instant, Now, Span};
 
 /// The version of Redis that the commands follow.
@@ -75,6 +76,10 @@ pub struct Connection {
     pub no_touch: bool,
     /// Whether it asked for reads from replicas (READONLY).
     pub read_only: bool,
+    /// Whether it has asked for notices of planned changes.
+    pub notices: bool,
+    /// The acknowledgement level of its writes; `None`: that of the keyspace.
+    pub ack: Option<Ack>,
     /// Whether it waits for an element (BLPOP).
     pub blocked: bool,
     /// Whether it sends commands to leaders, and follows `MOVED`.
@@ -156,6 +161,11 @@ pub enum Effect {
 }
 
 impl Connection {
+    /// Whether it gets notices of planned changes. They are push messages of RESP3.
+    pub fn wants_notices(&self) -> bool {
+        self.notices && self.proto == Proto::Resp3
+    }
+
     /// A client that has just connected.
     pub fn new(id: u64, now: Now) -> Self {
         Self {
@@ -172,6 +182,8 @@ impl Connection {
             no_evict: false,
             no_touch: false,
             read_only: false,
+            notices: false,
+            ack: None,
             blocked: false,
             in_cluster_mode: false,
             within: false,
@@ -270,6 +282,7 @@ impl Connection {
         self.no_evict = false;
         self.no_touch = false;
         self.read_only = false;
+        (self.notices, self.ack) = (false, None);
         self.transaction = None;
         self.replies = Replies::On;
     }

@@ -107,8 +107,9 @@ pub(crate) fn receive(
         }
         Arrival::Late => return Ok(false),
     }
+    let local = forward.write.is_some_and(|write| receiver.is_unbroken(write)) && forward.local;
     let forwarded = forward.write.map(|sequence| Forwarded { node: from, sequence, proto });
-    let request = Request { origin, spec, keyspace, proto, args, forwarded };
+    let request = Request { origin, spec, keyspace, proto, args, forwarded, local };
     if anyone_tells(&request) {
         replica.tell_changes(&request, context);
     } else if forwarded.is_some() {

@@ -142,11 +142,13 @@ impl Outbox {
                 let sequence = Sequence { life, number, settled };
                 let forwarded = Some(Forwarded { node, sequence, proto });
                 let origin = Origin::None;
-                let request = Request { origin, spec, keyspace, proto, args, forwarded };
+                let request =
+                    Request { origin, spec, keyspace, proto, args, forwarded, local: false };
                 replica.accept_write(&request, context);
             } else {
                 let origin = item.origin;
-                let request = Request { origin, spec, keyspace, proto, args, forwarded: None };
+                let request =
+                    Request { origin, spec, keyspace, proto, args, forwarded: None, local: false };
                 replica.accept_read(&request, context);
                 self.queue.finish(id);
             }
@@ -203,6 +205,7 @@ impl Outbox {
                 place: self.place,
                 id: number,
                 write: item.number.map(|number| Sequence { life: context.life, number, settled }),
+                local: item.local,
                 proto: item.proto,
                 keyspace: item.keyspace,
                 args: &item.args,
@@ -279,6 +282,12 @@ impl Outbox {
     /// The leader that other nodes have named, if this node holds no replica.
     pub(crate) fn hint(&self) -> Option<NodeId> {
         self.hint.map(|(leader, _)| leader)
+    }
+
+    /// The ring has other nodes for the partition, so the leader named earlier may be gone.
+    pub(crate) fn forget_hint(&mut self) {
+        self.hint.take_if(|_| self.queue.is_empty());
+        self.ask = 0;
     }
 
     /// The node to ask if this node holds no replica: the leader that other nodes have named, else

@@ -33,6 +33,8 @@ pub(super) struct Item {
     pub(super) args: Vec<u8>,
     /// Its number among the writes, once a leader may have taken it.
     pub(super) number: Option<u64>,
+    /// See [`Request::local`].
+    pub(super) local: bool,
     writes: bool,
     /// The attempt that last sent it; 0 if no present attempt may have been taken.
     attempt: u64,
@@ -119,6 +121,7 @@ impl Queue {
             proto: request.proto,
             args,
             number: None,
+            local: request.local,
             writes: writes(request.spec),
             attempt: 0,
             in_doubt: false,
@@ -384,7 +387,8 @@ mod tests {
         let Ok(spec) = crate::command::resolve(&args) else { panic!("it is a command") };
         let ticket = Ticket { client: ClientId(1), generation: 1, sequence: 0, part: 0 };
         let (origin, keyspace, proto) = (Origin::Client(ticket), Keyspace(0), Proto::Resp2);
-        let request = Request { origin, spec, keyspace, proto, args, forwarded: None };
+        let request =
+            Request { origin, spec, keyspace, proto, args, forwarded: None, local: false };
         queue.push(&request, Instant(9), &mut BufferPool::default());
     }
 

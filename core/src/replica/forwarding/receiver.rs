@@ -2,7 +2,7 @@
 
 use crate::config::{Bug, planted};
 use crate::ids::Life;
-use crate::message::Forward;
+use crate::message::{Forward, Sequence};
 
 /// The progress of the latest attempt of one node.
 #[derive(Debug, Default)]
@@ -14,6 +14,8 @@ pub(crate) struct Receiver {
     /// All commands of the attempt with smaller ids were taken.
     taken: u64,
     refused: bool,
+    /// The last write, if all unsettled ones before it came in this attempt.
+    unbroken: Option<u64>,
 }
 
 /// How a command fits into its attempt.
@@ -55,6 +57,14 @@ impl Receiver {
         self.taken = id + 1;
     }
 
+    /// Takes a write. Returns whether it will be applied if its entry is committed.
+    pub(crate) fn is_unbroken(&mut self, write: Sequence) -> bool {
+        let before = write.number.saturating_sub(1);
+        let follows = before == write.settled || Some(before) == self.unbroken;
+        self.unbroken = follows.then_some(write.number);
+        follows
+    }
+
     pub(crate) fn refuse(&mut self) {
         self.refused = true;
     }
@@ -68,6 +78,7 @@ mod tests {
 
     fn arrive(receiver: &mut Receiver, (life, attempt, place): (u64, u64, u64)) -> Arrival {
         let forward = Forward {
+            local: false,
             partition: PartitionId(1),
             term: Term(1),
             life: Life(life),

@@ -86,3 +86,22 @@ fn a_log_without_syncs_is_trimmed_too() {
     }
     assert!(most < 40_000, "the log grew to {most} bytes");
 }
+
+#[test]
+fn a_cleared_partition_begins_again_and_counts_as_damaged() {
+    let mut bench = Bench::start(Disk::default(), 4_096, Bug::None);
+    for index in 1..=3 {
+        bench.entry(1, 5, index, b"old");
+    }
+    bench.snapshot(1, 1, 5, b"keys", false);
+    assert!(!bench.wal.is_idle(PARTITION));
+    bench.settle();
+    bench.wal.clear(PARTITION, &mut bench.batch);
+    bench.entry(1, 1, 1, b"new");
+    bench.flush();
+    assert_eq!(snapshots(&bench), 1, "a crash may still bring the old replica back");
+    bench.settle();
+    assert_eq!(snapshots(&bench), 0);
+    bench.restart();
+    assert_eq!((bench.indexes(1), bench.is_damaged(1)), (alloc::vec![1], true));
+}

@@ -2,7 +2,7 @@
 
 use driftless_core::config::Bug;
 
-use super::{LIVENESS, PROMISE, Planted, QUORUM, planted};
+use super::{LIVENESS, PROMISE, Planted, QUORUM, WAIT, planted};
 use crate::check::config_overlap::NAME as OVERLAP;
 use crate::check::rings::{AGREEMENT, AT_REST, FEW_MOVES, ZONES};
 
@@ -18,6 +18,12 @@ pub(super) const MOVES: &[Planted] = &[
     planted(Bug::AbandonedTargetForgotten, &[OVERLAP], "a drain of a node that gets a replica"),
     planted(Bug::LateReportCounts, &[OVERLAP, AT_REST], "a new target while a report is proposed"),
     planted(Bug::ConfigNotSynced, &[AGREEMENT, LIVENESS, AT_REST], "power cuts that lose writes"),
+    planted(
+        Bug::FormerLeaderSilent,
+        &[LIVENESS],
+        "a client that waits at a node without a replica",
+    ),
+    planted(Bug::AllIsMajority, &[WAIT], "writes of the level all, and voters of different speed"),
     planted(Bug::NoGracePeriod, &[FEW_MOVES], "a restart of one of four or more nodes"),
     planted(Bug::ZonesIgnored, &[ZONES], "more nodes than zones"),
     planted(Bug::TableFromNothing, &[FEW_MOVES], "nodes that join a cluster of several partitions"),

@@ -1,6 +1,7 @@
 //! Answers to clients, and how clients react.
 
 use driftless_core::command::connection::NodeAddress;
+use driftless_core::ring::Ack;
 
 use super::Pending;
 use crate::check::{Moment, OperationId, Reply};
@@ -75,6 +76,9 @@ impl World {
         let ids = (first.0..first.0 + count).map(OperationId);
         for (id, reply) in ids.clone().zip(&replies) {
             self.checkers.answered(Moment(self.now), id, reply);
+        }
+        if self.ack_of(client) == Ack::All {
+            self.checkers.all_have_writes(client as u32);
         }
         let lost = self.options.workload.lost_answers;
         if self.faulty && lost > 0 && self.chances.workload.chance(lost, 1_000) {

@@ -1,0 +1,138 @@
+//! Tells clients of planned changes, if they have sent `CLIENT MAINT_NOTIFICATIONS ON`.
+//!
+//! Clients in cluster mode get `SMIGRATING` when this node gives slots up, and `SMIGRATED` once it
+//! knows their new leaders. Until they had time to react, their commands are forwarded instead of
+//! redirected. Other clients get `MOVING` with another address, when a drained node stops.
+
+use alloc::collections::{BTreeMap, BTreeSet};
+use alloc::format;
+use alloc::string::String;
+use alloc::vec::Vec;
+
+use crate::command::connection::Connection;
+use crate::engine::router::Router;
+use crate::ids::{NodeId, PartitionId};
+use crate::replica::Context;
+use crate::ring::State;
+use crate::time::{Instant, Span};
+
+/// The least time between two `SMIGRATED`. Clients reconnect after each.
+const PAUSE: Span = Span::millis(1_000);
+/// Seconds for which clients should use the address in `MOVING`.
+const MOVING_SECONDS: u64 = 30;
+
+/// The notices of one engine.
+#[derive(Debug, Default)]
+pub(super) struct Notices {
+    /// Partitions that this node has led until lately, each with its next leader once that is known.
+    given_up: BTreeMap<PartitionId, Option<NodeId>>,
+    /// Whether clients have got `SMIGRATING` for them.
+    announced: bool,
+    quiet_until: Instant,
+    last_number: u64,
+    /// Whether clients have got `MOVING`.
+    pub(super) moving: bool,
+}
+
+impl Notices {
+    /// A partition has another leader. `was_here`: this node has led it.
+    pub(super) fn note(&mut self, id: PartitionId, was_here: bool, leader: Option<NodeId>) {
+        if id != PartitionId::RING && (was_here || self.given_up.contains_key(&id)) {
+            let next = self.given_up.entry(id).or_default();
+            *next = leader.or(*next);
+        }
+    }
+
+    /// Whether a client that wants notices may not have acted on the latest ones yet.
+    pub(super) fn are_recent(&self, now: Instant) -> bool {
+        !self.given_up.is_empty() || now < self.quiet_until
+    }
+
+    /// A number that no other notice has, of any node: clients drop repeated ones.
+    fn next_number(&mut self, context: &Context<'_>) -> u64 {
+        self.last_number = (self.last_number + 1).max(context.now.wall.0 % (1 << 40));
+        u64::from(context.config.node.0) << 40 | self.last_number
+    }
+}
+
+impl Router {
+    /// Tells clients in cluster mode of the slots that this node has given up.
+    pub(super) fn send_notices(&mut self, context: &mut Context<'_>) {
+        let notices = &mut self.notices;
+        if notices.given_up.is_empty() || context.now.mono < notices.quiet_until {
+            return;
+        }
+        let in_cluster_mode = |it: &Connection| it.wants_notices() && it.in_cluster_mode;
+        if !core::mem::replace(&mut notices.announced, true) {
+            let number = notices.next_number(context);
+            let slots = slots_of(notices.given_up.keys().copied(), context);
+            context.sessions.push(&mut context.out.replies, in_cluster_mode, |_, reply| {
+                reply.push(3);
+                reply.bulk(b"SMIGRATING");
+                reply.count(number);
+                reply.bulk(slots.as_bytes());
+            });
+        }
+        let mut by_leader: BTreeMap<NodeId, BTreeSet<PartitionId>> = BTreeMap::new();
+        for (id, leader) in notices.given_up.extract_if(.., |_, leader| leader.is_some()) {
+            by_leader.entry(leader.expect("it is known")).or_default().insert(id);
+        }
+        if by_leader.is_empty() {
+            return;
+        }
+        (notices.announced, notices.quiet_until) = (false, context.now.mono.plus(PAUSE));
+        let number = notices.next_number(context);
+        let name = |node| self.address(node).map(|it| format!("{}:{}", it.host, it.port));
+        let own = name(context.config.node).unwrap_or_default();
+        let moved =
+            |(node, ids): (_, BTreeSet<_>)| Some((name(node)?, slots_of(ids.into_iter(), context)));
+        let moved: Vec<(String, String)> = by_leader.into_iter().filter_map(moved).collect();
+        context.sessions.push(&mut context.out.replies, in_cluster_mode, |connection, reply| {
+            // Clients compare the source with the address that they have dialed.
+            let source = if connection.local.is_empty() { &own } else { &connection.local };
+            reply.push(3);
+            reply.bulk(b"SMIGRATED");
+            reply.count(number);
+            reply.array(moved.len());
+            for (destination, slots) in &moved {
+                reply.array(3);
+                for text in [source, destination, slots] {
+                    reply.bulk(text.as_bytes());
+                }
+            }
+        });
+    }
+
+    /// This node stops. If it is drained, it will not return: sends its clients to other nodes.
+    pub(super) fn send_clients_away(&mut self, context: &mut Context<'_>) {
+        let state = |node| context.ring.member(node).map(|(_, state)| *state);
+        let stays = |node| state(node) == Some(State::In) && context.peers.linked(node);
+        let others: Vec<_> = self.addresses.iter().filter(|it| stays(it.node)).collect();
+        if state(context.config.node) != Some(State::Draining) || others.is_empty() {
+            return;
+        }
+        // All connections of a pool have to get the same address, whichever engine they are at.
+        let other = others[context.config.node.0 as usize % others.len()];
+        let address = format!("{}:{}", other.host, other.clients);
+        let number = self.notices.next_number(context);
+        self.notices.moving = true;
+        context.sessions.push(&mut context.out.replies, is_sent_away, |_, reply| {
+            reply.push(4);
+            reply.bulk(b"MOVING");
+            reply.count(number);
+            reply.count(MOVING_SECONDS);
+            reply.bulk(address.as_bytes());
+        });
+    }
+}
+
+/// Whether a client gets `MOVING`.
+pub(super) fn is_sent_away(connection: &Connection) -> bool {
+    connection.wants_notices() && !connection.in_cluster_mode
+}
+
+/// The slots of some partitions, such as `0-1023,2048-3071`.
+fn slots_of(ids: impl Iterator<Item = PartitionId>, context: &Context<'_>) -> String {
+    let ranges = ids.map(|id| context.placement.slots_of(id));
+    ranges.map(|(first, last)| format!("{first}-{last}")).collect::<Vec<_>>().join(",")
+}
