@@ -208,7 +208,8 @@ fn draw_elastic(chance: &mut Chance, options: &mut Options) {
         gap: pick(chance, &[100, 500, 1_500]) * MS,
         calm: chance.chance(1, 12) && options.workload.large_bytes == 0,
     };
-    options.factor = elastic.factor.unwrap_or(3).min(elastic.founders);
+    let first_factor = if chance.chance(1, 8) && !only_joins { Some(1) } else { elastic.factor };
+    options.factor = first_factor.unwrap_or(3).min(elastic.founders);
     // A data directory refuses other founders than its own.
     options.faults.weights[Fault::StartAlone as usize] = 0;
     options.faults.weights[Fault::BreakMove as usize] = sometimes(chance, &[1]) as u32;
@@ -220,8 +221,9 @@ fn draw_elastic(chance: &mut Chance, options: &mut Options) {
     options.elastic = Some(elastic);
 }
 
-/// Writes of level `local` may be lost. Those of level `all` wait for nodes that never return.
+/// Writes of level `local` may be lost.
 fn draw_ack(chance: &mut Chance, options: &mut Options) {
+    // Writes of level `all` are refused while a node is away, and some checks need writes.
     let all_return = !options.phases.core_only && !options.phases.lost_nodes;
     if options.workload.mixed_commands || options.workload.users > 0 {
         return;

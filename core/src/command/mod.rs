@@ -54,7 +54,7 @@ pub use operation::{
     Applied, apply, check, encode, encode_expire, items_for, verify, writes_users, written,
 };
 pub use planted::{half_of, spoil};
-pub use ring::{named_node, stored_ring};
+pub use ring::{RING_APPLY, named_node, stored_ring};
 pub use run::{Applying, Found, Outcome, Reading, Refusal, read};
 pub use scan::{PLACE_BITS, ScanOptions, Scanned, scan, scan_cursor};
 pub use scope::{Merge, Scope};

@@ -13,10 +13,14 @@ use crate::command::scope::Scope;
 use crate::command::spec::category::CONNECTION;
 use crate::command::spec::flag::{ADMIN, NO_MULTI, NOSCRIPT};
 use crate::command::spec::{Argument, Spec};
+use crate::command::table::CommandId;
 use crate::ids::{Key, Keyspace, NodeId, PartitionId};
 use crate::resp::{Args, Reply};
 use crate::ring::{Ack, Change, Ring, Setting, State};
 use crate::store::Store;
+
+/// The command by which the leader of partition 0 changes the ring. Nobody else may send it.
+pub const RING_APPLY: CommandId = CommandId::named("ring|apply");
 
 const KEY: Key<'_> = Key { keyspace: Keyspace(0), name: b"ring" };
 const NODE: &[Argument] = &[Argument::integer("node")];

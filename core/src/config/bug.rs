@@ -270,10 +270,12 @@ pub enum Bug {
     ZonesIgnored,
     /// The planner ignores where replicas are.
     TableFromNothing,
-    /// A node does not answer queries for a partition that has moved away.
-    FormerLeaderSilent,
+    /// Queries keep going to a leader that has deleted its replica.
+    FormerLeaderAsked,
     /// A write of the level `all` is answered once a majority has it.
     AllIsMajority,
+    /// A leader that steps down drops the long reads that it has begun.
+    LongReadDropped,
 }
 
 impl Bug {

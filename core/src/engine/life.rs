@@ -26,10 +26,10 @@ impl Engine {
     /// not.
     fn forget(&mut self, from: NodeId, known: Life, out: &mut Outputs) {
         out.events.push(Event::Forgot { told_by: from, life: self.shared.life, known });
-        let others = self.shared.ring.factor() > 1;
+        // The ring here is as old as the disk, so it may not know of other copies.
+        let others = self.shared.ring.factor() > 1 || !self.shared.ring.is_fixed();
         self.rise(known, others, out);
         self.partitions.each_replica(&mut self.shared.context(out), |replica, context| {
-            let others = !context.ring.holds_alone(context.config.node, replica.id);
             if others && replica.raft.forget(&mut context.raft()) {
                 context.wal.mark_damaged(replica.id);
             }

@@ -16,7 +16,6 @@ use crate::resp::{ArgsBuffer, Proto};
 use crate::ring::{Change, Ring, Silent};
 use crate::time::Span;
 
-const APPLY: CommandId = CommandId::named("ring|apply");
 const REMOVE: CommandId = CommandId::named("ring|remove");
 /// Changes that wait to be proposed, at most. Senders repeat the others.
 const MOST_CHANGES: usize = 4096;
@@ -44,7 +43,8 @@ impl Planner {
     pub(super) fn take(&mut self, changes: Vec<Change>) {
         self.due |= !changes.is_empty();
         let room = MOST_CHANGES.saturating_sub(self.changes.len());
-        self.changes.extend(changes.into_iter().take(room));
+        let asked = changes.into_iter().filter(|change| !matches!(change, Change::Plan { .. }));
+        self.changes.extend(asked.take(room));
     }
 
     /// Takes a plan. It comes first, since any other change would make it void.
@@ -113,12 +113,14 @@ fn propose(ring: &[u8], changes: &[Change], replica: &mut Replica, context: &mut
     );
 }
 
-/// The members that this engine does not hear, or that do not hear it.
+/// The members that this engine does not hear, that do not hear it, or whose disk hangs.
 pub(super) fn silent(ring: &Ring, context: &Context<'_>) -> Silent {
     let grace = Span::millis(u64::from(ring.settings().grace_s) * 1_000);
     let mut silent = Silent::default();
     for node in ring.members().iter().map(|(member, _)| member.node) {
-        if node != context.config.node && !context.peers.connected(node) {
+        if node != context.config.node
+            && !(context.peers.connected(node) && context.peers.fit(node))
+        {
             silent.nodes.push(node);
             let since = context.peers.peer(node).map(|peer| peer.changed_at);
             if since.is_some_and(|since| context.now.mono.since(since) >= grace) {
@@ -141,7 +143,7 @@ impl Clients {
         let runs = |node: &_| *node == context.config.node || context.peers.alive(*node);
         let refusal = match named_node(args).filter(runs) {
             _ if context.ring.is_fixed() => "ERR the nodes of this cluster are fixed".into(),
-            _ if spec.id == APPLY => "ERR only nodes use RING APPLY".into(),
+            _ if spec.id == command::RING_APPLY => "ERR only nodes use RING APPLY".into(),
             Some(node) if spec.id == REMOVE => {
                 alloc::format!("ERR node {} runs: drain it, then stop it", node.0)
             }

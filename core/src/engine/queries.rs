@@ -40,7 +40,7 @@ impl Partitions {
             // The partition has moved. Without an answer, the sender would ask here for ever.
             let finding =
                 Finding::NotLeader { question: query.question, term: Term(0), leader: None };
-            if planted!(true, context.config.bug, FormerLeaderSilent => false) {
+            if planted!(true, context.config.bug, FormerLeaderAsked => false) {
                 context.answer_query(from, &query.reply(finding));
             }
             return;

@@ -11,6 +11,7 @@ use alloc::sync::Arc;
 use alloc::vec::Vec;
 
 use crate::bytes::Malformed;
+use crate::config::planted;
 use crate::engine::Engine;
 use crate::engine::partitions::{Partition, Partitions};
 use crate::event::{Event, StepDown};
@@ -67,17 +68,14 @@ impl RingFollower {
         bytes: &[u8],
         context: &mut Context<'_>,
     ) -> Result<(), Malformed> {
-        let ring = Ring::decode(bytes)?;
-        if ring.rows().len() != context.ring.rows().len() {
-            return Err(Malformed);
-        }
-        self.learn(Arc::new(ring), context);
+        self.learn(Arc::new(Ring::decode(bytes)?), context);
         Ok(())
     }
 
     /// Takes a ring, if it is newer.
     pub(super) fn learn(&mut self, ring: Arc<Ring>, context: &mut Context<'_>) {
-        if ring.epoch() > self.newest(context) && !context.ring.is_fixed() {
+        let fits = ring.rows().len() == context.ring.rows().len() && !context.ring.is_fixed();
+        if fits && ring.epoch() > self.newest(context) {
             pass_on(&ring, context);
             (self.next, self.ask_at) = (Some(ring), Instant(0));
         }
@@ -202,7 +200,9 @@ impl Engine {
             if let Some(replica) = &mut partition.replica {
                 replica.raft.may_be_new = row.is_new();
             }
-            partition.outbox.forget_hint();
+            if planted!(true, context.config.bug, FormerLeaderAsked => false) {
+                partition.outbox.forget_hint();
+            }
             strays.note_target(partition, context);
             follower.unsettled.insert(id);
             true

@@ -93,7 +93,8 @@ impl Waits {
             match context.sessions.next_has_run(wait.ticket) {
                 None => self.unanswered.push(wait),
                 Some(true) if !wait.written.is_empty() => {
-                    self.waits.push(wait);
+                    let until = Some(context.now.mono.plus(context.config.timing.patience));
+                    self.waits.push(Wait { until, ..wait });
                     self.due = Some(context.now.mono);
                 }
                 Some(_) => wait.end(0, context),
@@ -110,8 +111,8 @@ impl Waits {
             Err(text) => return context.reply(ticket, proto, |reply| reply.error(text)),
         };
         let now = context.now.mono;
-        let state = context.sessions.client_mut(ticket.client).expect("it has just asked");
-        let unconfirmed_since = state.unconfirmed_since.take();
+        let state = context.sessions.client(ticket.client).expect("it has just asked");
+        let unconfirmed_since = state.unconfirmed_since;
         let part = |partition| Written { partition, reached: 0, ask_at: now };
         let written: Vec<Written> = state.written().map(part).collect();
         let until = (timeout > 0).then(|| now.plus(Span::millis(timeout)));
@@ -221,6 +222,10 @@ impl Wait {
     }
 
     fn end_with_count(&self, context: &mut Context<'_>) {
+        if self.is_for_all() && self.reached() < self.wanted {
+            // The write is applied, so neither its answer nor an error would be true.
+            return context.sessions.lose(self.ticket, context.out);
+        }
         self.end(self.reached(), context);
     }
 

@@ -38,11 +38,17 @@ pub(crate) struct Leading {
 /// A leadership transfer.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Transfer {
-    to: NodeId,
+    pub(super) to: NodeId,
     /// When the leader gives it up.
     pub(super) until: Instant,
     /// `TimeoutNow` has been sent.
-    ordered: bool,
+    pub(super) ordered: bool,
+}
+
+impl Transfer {
+    pub(super) fn new<J>(to: NodeId, context: &Context<'_, J>) -> Self {
+        Self { to, until: context.now.plus(context.config.timing.election_timeout), ordered: false }
+    }
 }
 
 impl Leading {
@@ -466,7 +472,6 @@ impl Raft {
 
     /// Transfers leadership to the fit follower with the longest log; false if there is none.
     pub(crate) fn transfer<J: Journal>(&mut self, context: &mut Context<'_, J>) -> bool {
-        let until = context.now.plus(context.config.timing.election_timeout);
         let config = self.configs.current();
         let Some(leading) = self.leading.as_mut() else {
             return false;
@@ -486,7 +491,7 @@ impl Raft {
         let Some(to) = best.map(|follower| follower.node) else {
             return false;
         };
-        leading.transfer = Some(Transfer { to, until, ordered: false });
+        leading.transfer = Some(Transfer::new(to, context));
         true
     }
 
@@ -525,7 +530,8 @@ impl Raft {
     fn transfer_if_ready<J: Journal>(&self, leading: &mut Leading, context: &mut Context<'_, J>) {
         // Once this leader has committed an entry of its term, earlier leases are over.
         let settled = leading.lease_from.is_some() && self.commit == self.log.last();
-        let settled = planted!(settled, context.config.bug, TransfersUnsettled => true);
+        let settled =
+            planted!(settled, context.config.bug, TransfersUnsettled => true) && !self.has_readers;
         let Some(transfer) = leading.transfer.filter(|transfer| settled && !transfer.ordered)
         else {
             return;

@@ -16,7 +16,9 @@ use alloc::vec::Vec;
 use crate::config::{Bug, planted};
 use crate::ids::{Epoch, Index, NodeId};
 use crate::message::{self, Message};
+use crate::peers::Peers;
 use crate::quorum::{Config, same_nodes};
+use crate::raft::lead::Transfer;
 use crate::raft::progress::{Progress, State};
 use crate::raft::{Context, Journal, Raft};
 
@@ -35,7 +37,13 @@ impl Raft {
             if config.voters.contains(&self.me) {
                 return Some(Config { outgoing: Vec::new(), ..config.clone() });
             }
-            config.voters.clone().into_iter().any(|node| self.hand_back(node, context));
+            let fit = |node: &NodeId| {
+                self.is_up_to_date(*node, context)
+                    && context.peers.fit(*node)
+                    && !self.is_barred(*node)
+            };
+            let to = config.voters.iter().copied().find(fit)?;
+            self.leading.as_mut()?.transfer = Some(Transfer::new(to, context));
             return None;
         }
         if planted!(epoch > config.epoch, bug, OldTargetFollowed => epoch != config.epoch) {
@@ -60,6 +68,15 @@ impl Raft {
         self.may_reconfigure(Bug::None)
             && self.config().epoch == epoch
             && self.config().is_of(target)
+    }
+
+    /// Whether a leader that has to leave should go on waiting for its successor. If it took writes
+    /// again, a slow successor would never catch up.
+    pub(super) fn awaits_successor(&self, peers: &Peers) -> bool {
+        let transfer = self.leading().and_then(|leading| leading.transfer);
+        let fit =
+            transfer.is_some_and(|it| !it.ordered && peers.fit(it.to) && peers.connected(it.to));
+        fit && !self.config().voters.contains(&self.me) && !self.owes_entry()
     }
 
     /// Without a commit in this term, the configuration of another leader might still win.

@@ -107,6 +107,8 @@ pub(crate) struct Raft {
     pub(crate) installing: bool,
     /// The keys of this replica are wrong: it should not lead while another one can.
     pub(crate) barred: bool,
+    /// Reads wait for this leader, so a transfer of its leadership waits for them.
+    pub(crate) has_readers: bool,
     /// When the election timeout ends; `None` while a leader is heard.
     campaign_at: Option<Instant>,
     /// When the newest entry of another leader arrived here, or this process began.
@@ -156,6 +158,7 @@ impl Raft {
             vote_floor,
             installing: false,
             barred: false,
+            has_readers: false,
             campaign_at: None,
             foreign_at: now,
             following: follow::Following::default(),

@@ -3,6 +3,7 @@
 use crate::config::EngineConfig;
 use crate::ids::NodeId;
 use crate::peers::Peers;
+use crate::raft::lead::Transfer;
 use crate::raft::progress::{Progress, State};
 use crate::raft::{Context, Journal, Raft};
 use crate::time::Instant;
@@ -10,11 +11,13 @@ use crate::time::Instant;
 impl Raft {
     /// Probes followers that have not replied in time, and gives up transfers that take too long.
     pub(super) fn resend<J: Journal>(&mut self, context: &mut Context<'_, J>) {
+        let goes_on = self.awaits_successor(context.peers);
         let Some(mut leading) = self.leading.take() else {
             return;
         };
         if leading.transfer.is_some_and(|transfer| transfer.until <= context.now) {
-            leading.transfer = None;
+            leading.transfer =
+                leading.transfer.filter(|_| goes_on).map(|it| Transfer::new(it.to, context));
         }
         let last = self.log.last();
         for follower in &mut leading.progress {

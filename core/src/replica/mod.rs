@@ -310,6 +310,7 @@ impl Replica {
         self.serve_queries(context);
         self.follow_ring(context);
         self.raft.acknowledge(&mut context.raft());
+        self.raft.has_readers = self.reads.iter().any(WaitingRead::needs_leader);
         self.raft.send_appends(&mut context.raft());
         self.work_on_snapshot(context);
         self.release_log(context.config);

@@ -43,7 +43,7 @@ pub(crate) struct WaitingRead {
     /// The position at which it reads the store. It never falls from one waiting read to the next.
     position: Position,
     state: State,
-    /// The round to confirm before it is answered; 0 if the lease held.
+    /// The round to confirm before it is answered; 0 if the lease held, or once it is confirmed.
     pub(super) round: u64,
 }
 
@@ -71,6 +71,11 @@ pub(super) enum Found {
 }
 
 impl WaitingRead {
+    /// Whether it has yet to see the store, or its round.
+    pub(super) fn needs_leader(&self) -> bool {
+        self.round > 0 || matches!(self.state, State::Waits)
+    }
+
     fn new(request: &Request<'_>, position: Position, state: State, round: u64) -> Self {
         let mut args = Vec::new();
         request.args.put(&mut args);
@@ -182,7 +187,8 @@ impl Replica {
     /// Moves the log's time past this leader's clock. Returns the position after which that is
     /// done.
     fn catch_up(&mut self, context: &mut Context<'_>) -> Position {
-        let entry = if self.accepts() { self.push_expiry(context) } else { self.raft.log.last() };
+        let may = self.raft.leading().is_some_and(|it| !it.has_ordered()) && !self.is_corrupt();
+        let entry = if may { self.push_expiry(context) } else { self.raft.log.last() };
         Position::after(entry)
     }
 
@@ -272,20 +278,23 @@ impl Replica {
         self.reads = reads;
     }
 
-    /// Answers the reads that are ready. Returns all of them to the outbox if this replica no
-    /// longer leads.
+    /// Answers the reads that are ready. Returns those that need a leader to the outbox, if this
+    /// replica no longer is one.
     pub(super) fn serve_reads(&mut self, outbox: &mut Outbox, context: &mut Context<'_>) {
         if self.reads.is_empty() {
             return;
         }
-        let waiting = core::mem::take(&mut self.reads);
         if !self.raft.leads() || self.is_corrupt() {
-            self.give_back(waiting, outbox, context);
-            return;
+            let unfinished = self.take_unfinished_reads(context);
+            self.give_back(unfinished, outbox, context);
         }
+        let waiting = core::mem::take(&mut self.reads);
         let confirmed = self.raft.confirmed_round();
         let mut late = Vec::new();
         for mut read in waiting {
+            if read.round <= confirmed {
+                read.round = 0;
+            }
             match &mut read.state {
                 State::Found(found) if read.round <= confirmed => {
                     self.found_bytes -= found.len();
@@ -316,10 +325,25 @@ impl Replica {
     pub(crate) fn return_reads(&mut self, outbox: &mut Outbox, context: &mut Context<'_>) {
         let none = self.reads.is_empty() && self.channels.len() == 0;
         if !none && (!self.raft.leads() || self.is_corrupt()) {
-            let mut waiting = core::mem::take(&mut self.reads);
+            let mut waiting = self.take_unfinished_reads(context);
             waiting.append(&mut self.channels.take_waiting());
             self.give_back(waiting, outbox, context);
         }
+    }
+
+    /// Takes out the reads that only a leader can finish. The others have seen the store under a
+    /// confirmed leadership, so their answers stay true.
+    fn take_unfinished_reads(&mut self, context: &Context<'_>) -> Vec<WaitingRead> {
+        let all = planted!(self.is_corrupt(), context.config.bug, LongReadDropped => true);
+        let open =
+            |read: &mut WaitingRead| all || read.round > 0 || matches!(read.state, State::Waits);
+        let taken: Vec<WaitingRead> = self.reads.extract_if(.., open).collect();
+        for read in &taken {
+            if let State::Found(bytes) | State::Ran(bytes) = &read.state {
+                self.found_bytes -= bytes.len();
+            }
+        }
+        taken
     }
 
     /// Whether the client of a waiting read may have written one of its keys after it.
@@ -346,7 +370,7 @@ impl Replica {
     ) {
         let (term, leader) = (self.raft.term(), self.raft.leader());
         let mut buffer = ArgsBuffer::default();
-        self.found_bytes = 0;
+
         // The commands in the outbox came after these reads.
         let written = outbox.written();
         for read in waiting {

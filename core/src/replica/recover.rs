@@ -7,7 +7,7 @@ use super::{Replica, state::Snapshot, verify};
 use crate::bytes::Malformed;
 use crate::config::{EngineConfig, planted};
 use crate::entry::{self, Kind};
-use crate::ids::{Index, NodeId, PartitionId, Term};
+use crate::ids::{Epoch, Index, NodeId, PartitionId, Term};
 use crate::quorum::{Config, Configs};
 use crate::raft::{Log, Raft, Start};
 use crate::ring::Ring;
@@ -134,7 +134,11 @@ impl Replica {
 
     /// Whether data is damaged that no other node has.
     pub(crate) fn is_lost(&self, node: NodeId, ring: &Ring) -> bool {
-        ring.holds_alone(node, self.id) && self.raft.damaged() && self.raft.config().is_alone()
+        // A replica that the ring has created counts as damaged until its bootstrap is on disk.
+        let new = self.raft.is_unborn() && ring.epoch() > Epoch(0);
+        !new && ring.holds_alone(node, self.id)
+            && self.raft.damaged()
+            && self.raft.config().is_alone()
     }
 
     /// The lost data, if this replica goes on without it.

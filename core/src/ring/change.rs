@@ -4,7 +4,7 @@ use alloc::format;
 use alloc::string::String;
 use alloc::vec::Vec;
 
-use super::{Ack, MOST_COPIES, Member, Ring, State};
+use super::{Ack, MOST_COPIES, Member, NodeRole, Ring, State};
 use crate::config::{Bug, planted};
 use crate::ids::{Epoch, KEYSPACES, Keyspace, NodeId, PartitionId};
 use crate::quorum::same_nodes;
@@ -121,7 +121,12 @@ impl Ring {
     pub fn is_changed_by(&self, change: &Change) -> bool {
         match change {
             Change::Join(member) => self.member(member.node).is_none_or(|(known, state)| {
-                known != member || matches!(state, State::Away | State::Out)
+                // A node keeps its role while the factor needs it.
+                let needed = self.stores().count() <= self.settings.factor.unwrap_or(1);
+                let leaves =
+                    member.role == NodeRole::Gateway && self.stores().any(|it| it == known);
+                (known != member && !(needed && leaves))
+                    || matches!(state, State::Away | State::Out)
             }),
             Change::Reached(id, epoch) => {
                 self.rows.get(id.0 as usize).is_some_and(|row| !row.reached && row.epoch == *epoch)

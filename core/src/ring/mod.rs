@@ -91,7 +91,8 @@ pub struct Settings {
     pub grace_s: u32,
     /// The zone that should lead all partitions.
     pub leaders_zone: Option<String>,
-    /// Megabytes of snapshots that a node sends to learners in a second.
+    /// Megabytes of snapshots that a node sends to learners in a second. It sends more if writes
+    /// would outrun the snapshot.
     pub move_mb: u32,
     /// The acknowledgement level of each keyspace.
     pub ack: [Ack; KEYSPACES as usize],
@@ -101,12 +102,13 @@ pub struct Settings {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Ack {
     /// Once the leader has it on disk, if its answer is always OK. It may be lost with the leader.
-    /// Other writes wait for a majority.
+    /// So WAIT answers 0 on such a connection once any leader has changed. Other writes wait for a
+    /// majority.
     Local,
     /// Once a majority has it on disk.
     Majority,
-    /// Once all voters have it on disk. It is refused while one of them is not heard. Commands that
-    /// wait for an element need only a majority.
+    /// Once all voters have it on disk. It is refused while one of them is not heard. If one fails
+    /// just then, the connection is closed. Commands that wait for an element need only a majority.
     All,
 }
 
@@ -216,17 +218,25 @@ impl Ring {
 
     /// Whether a node should have a replica of a partition, or may have one that counts.
     pub fn holds(&self, node: NodeId, partition: PartitionId) -> bool {
-        !self.outdated && self.row(partition).nodes().any(|other| other == node)
+        self.is_sure_of(partition) && self.row(partition).nodes().any(|other| other == node)
     }
 
     /// Whether no other node can have a copy of a partition.
     pub fn holds_alone(&self, node: NodeId, partition: PartitionId) -> bool {
-        !self.outdated && self.row(partition).nodes().eq([node])
+        self.is_sure_of(partition) && self.row(partition).nodes().eq([node])
     }
 
     /// The number of replicas that each partition should have now.
     pub fn factor(&self) -> usize {
         self.settings.factor.unwrap_or(USUAL_COPIES).min(self.stores().count())
+    }
+
+    /// Whether nodes may act on a row. Founders with empty disks have the first ring again, and would
+    /// begin their partitions a second time. So a partition waits for a ring from partition 0,
+    /// unless its bootstrap asks all voters of partition 0 anyway.
+    fn is_sure_of(&self, partition: PartitionId) -> bool {
+        let asks = |node| self.row(partition).target.contains(node);
+        self.epoch > Epoch(0) || (!self.outdated && self.rows[0].target.iter().all(asks))
     }
 
     /// The members that get keys.

@@ -117,6 +117,8 @@ fn impossible_wishes_change_nothing() {
     for (outcome, expected) in refusals {
         assert!(outcome.as_ref().is_err_and(|why| why.contains(expected)), "{outcome:?}");
     }
+    let gateway = Member { role: NodeRole::Gateway, ..Member::new(NodeId(2)) };
+    ring.apply(&Change::Join(gateway), Bug::None);
     assert_eq!(ring, before);
 }
 

@@ -92,7 +92,7 @@ pub(crate) struct Client {
     answer_budget: AnswerBudget,
     /// The partitions that it has written, one bit each.
     written: Vec<u64>,
-    /// The number of leaders lost before its first write of level `local` since its last WAIT.
+    /// The number of leaders lost before its first write of level `local`.
     pub(crate) unconfirmed_since: Option<u64>,
     /// Further commands of the client wait while one of its passwords is checked, or an answer is
     /// caught.

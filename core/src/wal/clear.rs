@@ -31,6 +31,8 @@ impl Wal {
         let before = self.partitions.insert(partition, empty);
         let snapshot = before.and_then(|log| log.durable);
         self.put_twice(record, Completion::Cleared { partition, snapshot });
+        // At the end of the turn, the second copy would undo the records of a new replica.
+        self.copy();
     }
 }
 

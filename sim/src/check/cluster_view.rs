@@ -21,7 +21,8 @@ pub struct Violations {
 
 /// Checkers whose invariants hold even if power cuts lose acknowledged writes: see
 /// [`driftless_core::config::Fsync`].
-const KEPT: [&str; 10] = [
+const KEPT: [&str; 11] = [
+    super::config_overlap::NAME,
     super::election_safety::NAME,
     super::term_start_kept::NAME,
     super::promise_is_durable::NAME,

@@ -6,7 +6,7 @@
 //! of joint consensus.
 //!
 //! Finds: `NoJointConfig`, `ConfigsPileUp`, `EmptyLearnerPromoted`, `OldTargetFollowed`,
-//! `DeletedByTarget`, `AbandonedTargetForgotten`.
+//! `DeletedByTarget`, `AbandonedTargetForgotten`, `ConfigNotSynced`.
 
 use driftless_core::{NodeId, Role};
 
@@ -21,6 +21,12 @@ pub fn check(change: &Change<'_>, partition: &mut Partition, found: &mut Violati
     let (old, new) = (&change.old, &change.new.state);
     if !partition.moves || new.role != Role::Leader {
         return;
+    }
+    if change.leads_newly()
+        && new.term > partition.term_start.term
+        && new.voters.epoch < partition.voters.epoch
+    {
+        found.report(NAME, || format!("{}: leads without a committed configuration", change.who()));
     }
     if new.commit > old.commit && new.term >= partition.term_start.term {
         partition.voters = new.committed_voters;

@@ -115,6 +115,8 @@ const IN_SCENARIOS: &[Planted] = &[
     in_scenario!(RepairedTwice, "one_repair_is_enough"),
     in_scenario!(OldKeysRefusedSilently, "the_answer_to_a_repair_is_lost"),
     in_scenario!(OldLeaderNotAwaited, "publish_during_a_transfer"),
+    in_scenario!(FormerLeaderAsked, "a_client_waits_while_its_partition_moves"),
+    in_scenario!(LongReadDropped, "a_long_read_during_a_handover"),
     in_scenario!(OvertakenAgain, "short_commands_overtake_a_long_one"),
 ];
 

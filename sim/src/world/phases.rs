@@ -205,7 +205,7 @@ impl World {
         let replicas = &row.target;
         let there =
             replicas.iter().filter(|node| !self.nodes[node.0 as usize - 1].abandoned).count();
-        there > replicas.len() / 2 && !row.is_moving()
+        there > replicas.len() / 2 && (!row.is_moving() || self.survives_move(partition))
     }
 
     pub(super) fn core(&self) -> impl Iterator<Item = usize> {
@@ -378,10 +378,10 @@ impl World {
         if self.checkers.keeps_wrong_keys(partition) {
             return None;
         }
-        let thread = self.engine_of(partition);
+        let voters = self.checkers.cluster().partition(partition)?.voters;
         let replica = |node: usize| {
-            let view = self.nodes[node].threads[thread].engine.as_ref()?.view(partition)?;
-            Some((NodeId(node as u32 + 1), view.store()))
+            let (id, view) = (NodeId(node as u32 + 1), self.view(node, partition)?);
+            voters.has(id).then(|| (id, view.store()))
         };
         let replicas: Vec<_> = self.core().filter_map(replica).collect();
         watch_guarantees::check(partition, &replicas)

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use driftless_core::placement::Placement;
-use driftless_core::ring::{Member, Ring, Settings, Silent, State};
+use driftless_core::ring::{Member, NodeRole, Ring, Settings, Silent, State};
 use driftless_core::{NodeId, PartitionId, ReplicaView};
 
 use super::other_commands::OnAnswer;
@@ -126,6 +126,13 @@ impl World {
         })
     }
 
+    /// Whether a partition is on the way to its newest target, and has a quorum in the core.
+    pub(super) fn survives_move(&self, id: PartitionId) -> bool {
+        let voters = self.checkers.cluster().partition(id).expect("it exists").voters;
+        let core = self.core().map(|node| NodeId(node as u32 + 1)).collect();
+        voters.epoch == self.rings.newest().row(id).epoch && voters.is_quorum(core)
+    }
+
     /// Whether all engines of a node follow the newest ring.
     pub(super) fn knows_ring(&self, node: usize) -> bool {
         let epoch = self.rings.newest().epoch();
@@ -159,6 +166,16 @@ impl World {
             return (!ring.is_settled()).then(|| "the ring is not settled".into());
         }
         let soon = ring.settings().grace_s < Settings::default().grace_s;
+        let stores = ring.members().iter().filter(|(it, state)| {
+            *state == State::In && it.role != NodeRole::Gateway && !broken(&it.node)
+        });
+        if let [dead] = nodes[..]
+            && soon
+            && stores.count() >= ring.factor().max(1)
+            && self.all_partitions().any(|id| ring.holds(dead, id))
+        {
+            return Some(format!("node {} is not replaced", dead.0));
+        }
         let silent = Silent { overdue: if soon { nodes.clone() } else { Vec::new() }, nodes };
         ring.plan(&silent, self.options.bug).map(|plan| format!("nobody carries out {plan:?}"))
     }

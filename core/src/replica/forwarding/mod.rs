@@ -75,7 +75,7 @@ pub(crate) fn receive(
     let mut buffer = ArgsBuffer::default();
     let args: Args<'_> = buffer.decode(forward.args)?;
     let spec = command::resolve(&args).map_err(|_| Malformed)?;
-    if writes(spec) != forward.write.is_some() {
+    if writes(spec) != forward.write.is_some() || spec.id == command::RING_APPLY {
         return Err(Malformed);
     }
     let Forward { partition, life, attempt, id, proto, keyspace, .. } = *forward;

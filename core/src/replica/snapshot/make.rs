@@ -161,7 +161,10 @@ impl Replica {
             }
             let mut chunk = Vec::new();
             self.make_chunk(making, context, &mut chunk);
-            if !self.raft.config().is_voter(to) {
+            // The snapshot must outrun the writes, or the log behind it would be dropped.
+            let hurries = self.raft.log.bytes_after(making.index)
+                > making.made.max(context.config.limits.log_bytes as u64) / 2;
+            if !self.raft.config().is_voter(to) && !hurries {
                 making.paced_until = pace(chunk.len(), context);
             }
             self.send_chunk(making, chunk, context);
