@@ -113,10 +113,8 @@ impl Config {
             }
             indices[majority_of(nodes, bug) - 1]
         };
-        let agreed = median(&self.voters);
-        if planted!(LearnersCount, bug) {
-            return median(&self.members());
-        }
+        let agreed = planted!(median(&self.voters), bug, LearnersCount => median(&self.members()));
+
         let joint = planted!(self.is_joint(), bug, JointNeedsOnlyNew => false);
         if joint { agreed.min(median(&self.outgoing)) } else { agreed }
     }

@@ -510,6 +510,8 @@ mod tests {
         let worlds: Vec<_> = (0..400).map(draw).collect();
         for fault in Fault::ALL {
             let there = worlds.iter().filter(|world| world.may(fault)).count();
+            // These two belong to one kind of cluster each.
+            let there = there << u8::from(matches!(fault, Fault::StartAlone | Fault::BreakMove));
             assert!((130..270).contains(&there), "{}: in {there} of 400", fault.name());
         }
     }

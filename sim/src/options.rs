@@ -301,6 +301,11 @@ impl Options {
         self.fsync != Fsync::Always && !self.disk.keeps_unsynced
     }
 
+    /// See [`Elastic::calm`].
+    pub fn is_calm(&self) -> bool {
+        self.elastic.as_ref().is_some_and(|elastic| elastic.calm)
+    }
+
     /// Whether a fault may happen at all.
     pub fn may(&self, fault: Fault) -> bool {
         self.faults.weights[fault as usize] > 0

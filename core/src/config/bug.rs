@@ -276,6 +276,8 @@ pub enum Bug {
     AllIsMajority,
     /// A leader that steps down drops the long reads that it has begun.
     LongReadDropped,
+    /// A node that has lost its disk follows each old ring in the log of partition 0.
+    OldRingsReplayed,
 }
 
 impl Bug {

@@ -103,7 +103,7 @@ impl LeadSums {
             return;
         }
         sums.differs = sums.differs.saturating_add(1);
-        if sums.differs % 2 == 0 {
+        if sums.differs.is_multiple_of(2) {
             message::send(&mut context.out.sends, from.0, &Message::AskLeads);
         }
         if sums.differs >= MOST_DIFFERENT {

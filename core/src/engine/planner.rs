@@ -7,6 +7,7 @@ use alloc::sync::Arc;
 use alloc::vec::Vec;
 
 use crate::command::{self, CommandId, named_node, stored_ring};
+use crate::config::{Bug, planted};
 use crate::engine::partitions::Partitions;
 use crate::engine::request::{Asked, Clients};
 use crate::ids::{Epoch, Index, Keyspace, PartitionId};
@@ -54,8 +55,13 @@ impl Planner {
     }
 
     /// Returns the ring in the replica here, if that has changed.
-    pub(super) fn read(&mut self, partitions: &Partitions) -> Option<Arc<Ring>> {
+    pub(super) fn read(&mut self, partitions: &Partitions, bug: Bug) -> Option<Arc<Ring>> {
         let replica = partitions.replica(PartitionId::RING)?;
+        // After the loss of its disk, a node applies old rings again. In them, old partitions are new.
+        let replays = replica.raft.damaged() || replica.applied() < replica.raft.commit();
+        if planted!(replays, bug, OldRingsReplayed => false) || replica.is_corrupt() {
+            return None;
+        }
         if core::mem::replace(&mut self.applied, replica.applied()) == replica.applied() {
             return None;
         }

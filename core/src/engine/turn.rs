@@ -503,7 +503,7 @@ impl Engine {
             }
             clients.router.note_own(partition.id, partition.leader(), context);
         });
-        if let Some(ring) = self.planner.read(partitions) {
+        if let Some(ring) = self.planner.read(partitions, context.config.bug) {
             self.ring.learn(ring, context);
         }
         self.ring.save(context);

@@ -46,7 +46,7 @@ struct Written {
 /// Clients that wait for replicas.
 #[derive(Debug, Default)]
 pub(super) struct Waits {
-    waits: Vec<Wait>,
+    counting: Vec<Wait>,
     /// Those for writes of level `all` that have no answer yet.
     unanswered: Vec<Wait>,
     /// When one of them needs a turn.
@@ -55,7 +55,7 @@ pub(super) struct Waits {
 
 impl Waits {
     pub(super) fn len(&self) -> usize {
-        self.waits.len()
+        self.counting.len()
     }
 
     /// When a turn is needed even if nothing arrives.
@@ -64,7 +64,7 @@ impl Waits {
     }
 
     pub(super) fn client_gone(&mut self, client: ClientId) {
-        self.waits.retain(|wait| wait.ticket.client != client);
+        self.counting.retain(|wait| wait.ticket.client != client);
         self.unanswered.retain(|wait| wait.ticket.client != client);
     }
 
@@ -94,7 +94,7 @@ impl Waits {
                 None => self.unanswered.push(wait),
                 Some(true) if !wait.written.is_empty() => {
                     let until = Some(context.now.mono.plus(context.config.timing.patience));
-                    self.waits.push(Wait { until, ..wait });
+                    self.counting.push(Wait { until, ..wait });
                     self.due = Some(context.now.mono);
                 }
                 Some(_) => wait.end(0, context),
@@ -123,7 +123,7 @@ impl Waits {
         } else if wanted <= 0 {
             wait.end(0, context);
         } else {
-            self.waits.push(wait);
+            self.counting.push(wait);
             self.due = Some(now);
         }
     }
@@ -137,10 +137,10 @@ impl Waits {
         leaders_lost: u64,
         context: &mut Context<'_>,
     ) {
-        let Some(at) = self.waits.iter().position(|wait| wait.ticket == ticket) else { return };
-        let wait = &mut self.waits[at];
+        let Some(at) = self.counting.iter().position(|wait| wait.ticket == ticket) else { return };
+        let wait = &mut self.counting[at];
         if wait.unconfirmed_since.is_some_and(|before| before != leaders_lost) {
-            return self.waits.swap_remove(at).end(0, context);
+            return self.counting.swap_remove(at).end(0, context);
         }
         for written in wait.written.iter_mut().filter(|written| written.partition == partition) {
             written.reached = written.reached.max(reached);
@@ -148,7 +148,7 @@ impl Waits {
         }
         self.due = Some(context.now.mono);
         if wait.reached() >= wait.wanted {
-            self.waits.swap_remove(at).end_with_count(context);
+            self.counting.swap_remove(at).end_with_count(context);
         }
     }
 
@@ -159,7 +159,7 @@ impl Waits {
             return;
         }
         self.due = None;
-        for mut wait in core::mem::take(&mut self.waits) {
+        for mut wait in core::mem::take(&mut self.counting) {
             let client = context.sessions.client(wait.ticket.client);
             let closing = client.is_none_or(|client| client.closing);
             if (closing && !wait.is_for_all()) || wait.until.is_some_and(|until| until <= now) {
@@ -168,7 +168,7 @@ impl Waits {
             }
             let next = wait.ask(partitions, context);
             self.due = self.due.into_iter().chain(next).chain(wait.until).min();
-            self.waits.push(wait);
+            self.counting.push(wait);
         }
     }
 }

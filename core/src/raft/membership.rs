@@ -58,7 +58,7 @@ impl Raft {
         let ready = |node| node == self.me || self.is_up_to_date(node, context);
         let ready =
             config.learners.iter().all(|node| ready(*node)) && next.quorum(Bug::None, ready);
-        let direct = planted!(NoJointConfig, bug) && next.is_voter(self.me);
+        let direct = planted!(false, bug, NoJointConfig => next.is_voter(self.me));
         let outgoing = if direct { Vec::new() } else { config.voters.clone() };
         planted!(ready, bug, EmptyLearnerPromoted => true).then_some(Config { outgoing, ..next })
     }
@@ -99,9 +99,9 @@ impl Raft {
     }
 
     /// Whether this leader knows that all voters have an entry on disk.
-    pub(crate) fn all_have(&self, index: Index, bug: Bug) -> bool {
+    pub(crate) fn all_have(&self, index: Index) -> bool {
         let mut voters = self.config().voters.iter().chain(&self.config().outgoing);
-        planted!(voters.all(|node| self.reached(*node, bug) >= index), bug, AllIsMajority => true)
+        voters.all(|node| self.reached(*node, Bug::None) >= index)
     }
 
     /// The other members, if this replica leads.

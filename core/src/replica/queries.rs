@@ -84,8 +84,9 @@ impl Replica {
         let applied = self.applied >= waiting.index;
         let finding = match question {
             Question::Replicas { ticket, wanted, .. } => {
+                let bug = context.config.bug;
                 let all = wanted == Question::ALL_VOTERS
-                    && self.raft.all_have(waiting.index, context.config.bug);
+                    && planted!(self.raft.all_have(waiting.index), bug, AllIsMajority => true);
                 let reached = if all { wanted } else { self.replicas_with(waiting.index, context) };
                 if reached < wanted && !over {
                     return false;

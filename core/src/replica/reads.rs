@@ -335,8 +335,7 @@ impl Replica {
     /// confirmed leadership, so their answers stay true.
     fn take_unfinished_reads(&mut self, context: &Context<'_>) -> Vec<WaitingRead> {
         let all = planted!(self.is_corrupt(), context.config.bug, LongReadDropped => true);
-        let open =
-            |read: &mut WaitingRead| all || read.round > 0 || matches!(read.state, State::Waits);
+        let open = |read: &mut WaitingRead| all || read.needs_leader();
         let taken: Vec<WaitingRead> = self.reads.extract_if(.., open).collect();
         for read in &taken {
             if let State::Found(bytes) | State::Ran(bytes) = &read.state {

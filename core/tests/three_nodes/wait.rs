@@ -40,12 +40,12 @@ fn all_replicas_have_a_write_soon_after_a_majority() {
 }
 
 #[test]
-fn wait_for_a_majority_returns_at_once() {
+fn wait_for_a_majority_takes_one_question_to_the_leader() {
     let mut three = written(0);
     three.stop(2);
     assert_eq!(three.ask(0, &["SET", "key1", "w"]), "+OK\r\n");
-    assert_eq!(after(&mut three, 0, &["WAIT", "1", "0"], 10), (":1\r\n".into(), 0));
-    assert_eq!(after(&mut three, 0, &["WAITAOF", "1", "1", "0"], 10).1, 0);
+    assert_eq!(after(&mut three, 0, &["WAIT", "1", "0"], 10), (":1\r\n".into(), 1));
+    assert_eq!(after(&mut three, 0, &["WAITAOF", "1", "1", "0"], 10).1, 1);
     assert!(three.ask(0, &["WAIT", "x", "0"]).starts_with("-ERR value is not an integer"));
 }
 

@@ -117,6 +117,7 @@ const IN_SCENARIOS: &[Planted] = &[
     in_scenario!(OldLeaderNotAwaited, "publish_during_a_transfer"),
     in_scenario!(FormerLeaderAsked, "a_client_waits_while_its_partition_moves"),
     in_scenario!(LongReadDropped, "a_long_read_during_a_handover"),
+    in_scenario!(OldRingsReplayed, "a_wiped_founder_replays_old_rings"),
     in_scenario!(OvertakenAgain, "short_commands_overtake_a_long_one"),
 ];
 

@@ -110,7 +110,7 @@ impl World {
 
     /// Checks an error that a client gets.
     pub(super) fn check_unnoticed(&mut self, client: usize, error: &[u8]) {
-        let calm = self.options.elastic.as_ref().is_some_and(|elastic| elastic.calm);
+        let calm = self.options.is_calm();
         let named = self.clients[client].name().is_some();
         if calm && !named && NOT_SERVED.iter().any(|start| error.starts_with(start)) {
             let what = format!("client {client}: {}", String::from_utf8_lossy(error).trim_end());

@@ -309,10 +309,10 @@ impl World {
                     self.counts.coverage.reach(Situation::PartitionMoved);
                 }
                 Event::ReplicaDeleted { .. } => {
-                    self.counts.coverage.reach(Situation::ReplicaDeleted)
+                    self.counts.coverage.reach(Situation::ReplicaDeleted);
                 }
                 Event::AnswerLost { client } => {
-                    self.check_unnoticed(client.0 as usize, b"-UNKNOWN")
+                    self.check_unnoticed(client.0 as usize, b"-UNKNOWN");
                 }
                 Event::ElementLost { .. } => self.popped.outcome_lost(),
                 Event::DiskFailed => self.disk_failed(node),

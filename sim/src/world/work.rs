@@ -13,11 +13,14 @@ const SLOW: u64 = 100;
 impl World {
     /// Another thread begins to run a command.
     pub(super) fn begin_work(&mut self, node: usize, thread: usize, work: Work) {
-        self.counts.coverage.reach(Situation::CommandRanLong);
+        // Plans of the ring run there too, and must not pass for commands.
+        if self.options.elastic.is_none() {
+            self.counts.coverage.reach(Situation::CommandRanLong);
+        }
         let machine = &mut self.nodes[node];
         machine.threads[thread].work.push_back(work);
         let chance = &mut self.chances.workload;
-        let slow = if chance.chance(1, SLOW) { 250 } else { 1 };
+        let slow = if chance.chance(1, SLOW) && !self.options.is_calm() { 250 } else { 1 };
         let at = self.now + chance.up_to(self.options.work_takes) * slow;
         let (node, thread, boot) = (node as u8, thread as u8, machine.boot);
         self.queue.push(at, SimEvent::Worked { node, thread, boot });

@@ -7,7 +7,7 @@ use crate::bytes::Reader;
 use crate::config::EngineConfig;
 use crate::entry::{self, Kind};
 use crate::event::Event;
-use crate::ids::{Index, Life, NodeId, Term};
+use crate::ids::{Epoch, Index, Life, NodeId, Term};
 use crate::message::{self, InstallSnapshot, Message};
 use crate::outputs::Buffers;
 use crate::peers::Peers;
@@ -197,6 +197,18 @@ impl Node {
             bytes: &bytes,
         };
         message::send(&mut self.sends, to.0, &Message::InstallSnapshot(snapshot));
+    }
+
+    /// Takes one step of a move, if one is possible.
+    pub(super) fn step_towards(&mut self, target: &[NodeId], epoch: Epoch) -> Sent {
+        self.turn(|raft, context| {
+            if let Some(config) = raft.step_towards((target, epoch), context) {
+                let mut bytes = Vec::new();
+                entry::begin(&mut bytes, Kind::Config, Stamp(0));
+                config.put(&mut bytes);
+                raft.propose(&bytes, context);
+            }
+        })
     }
 }
 

@@ -2,7 +2,7 @@
 
 use super::*;
 
-const CAUGHT_BY: [(Bug, &str); 29] = [
+const CAUGHT_BY: [(Bug, &str); 35] = [
     (Bug::VoteBeforeDurable, "a_vote_is_on_disk_before_it_is_given"),
     (Bug::VotesTwice, "one_vote_a_term"),
     (Bug::StepDownClearsVote, "stepping_down_keeps_the_vote"),
@@ -32,6 +32,12 @@ const CAUGHT_BY: [(Bug, &str); 29] = [
     (Bug::ReadWithoutLease, "a_read_without_a_lease_asks_a_majority"),
     (Bug::ReadsAfterOrder, "no_lease_after_timeout_now"),
     (Bug::TransfersUnsettled, "a_transfer_waits_for_the_first_commit"),
+    (Bug::NoJointConfig, "a_joint_configuration_needs_both_majorities"),
+    (Bug::JointNeedsOnlyNew, "a_joint_configuration_needs_both_majorities"),
+    (Bug::ConfigsPileUp, "a_joint_configuration_needs_both_majorities"),
+    (Bug::OldTargetFollowed, "a_learner_counts_once_it_has_the_log"),
+    (Bug::LearnersCount, "a_learner_counts_once_it_has_the_log"),
+    (Bug::EmptyLearnerPromoted, "a_learner_counts_once_it_has_the_log"),
 ];
 
 #[test]

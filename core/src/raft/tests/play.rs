@@ -9,7 +9,7 @@ use super::node::{Node, Sent};
 use super::safety::Safety;
 use super::show;
 use crate::config::{Bug, EngineConfig, Fsync};
-use crate::ids::{ClusterId, Index, NodeId};
+use crate::ids::{ClusterId, Epoch, Index, NodeId};
 use crate::raft::Raft;
 use crate::time::{Instant, Span};
 
@@ -130,6 +130,11 @@ impl Cluster {
                         raft.hand_back(other, context);
                     })
                 })
+            }
+            ("move", ["to", nodes, "at", epoch]) => {
+                let target: Vec<NodeId> = nodes.split(',').map(id).collect::<Result<_, _>>()?;
+                let epoch = Epoch(number(epoch)?);
+                self.turn(node, |it| it.step_towards(&target, epoch))
             }
             ("compact", []) => {
                 self.node(node)?.compact();
