@@ -38,7 +38,9 @@ pub fn check(change: &Change<'_>, partition: &mut Partition, found: &mut Violati
     let is_empty = |replica: &Replica| {
         let promoted = new.voters.has(replica.node) && !old.voters.has(replica.node);
         let has_log = !replica.state.damaged && replica.state.voters.epoch >= new.voters.epoch;
-        promoted && !has_log && !replica.disk_damaged
+        // A later leader may have removed it again.
+        let removed = new.term < partition.term_start.term && replica.deleted_at.is_some();
+        promoted && !has_log && !removed && !replica.disk_damaged
     };
     let mistake = if new.committed_voters != old.voters {
         "before the last change is committed"

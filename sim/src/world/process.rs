@@ -117,7 +117,13 @@ impl World {
             Ok(engine) => {
                 let (at, id) = (Moment(self.now), NodeId(node as u32 + 1));
                 self.checkers.recovered(at, id, EngineId(thread as u8), &engine);
+                // The last process may have written a ring, and ended before it followed it.
+                let unseen =
+                    engine.ring().epoch() > self.rings.newest().epoch() && !machine.accepts_loss;
                 state.engine = Some(engine);
+                if unseen {
+                    self.ring_changed(node, thread);
+                }
                 self.carry_out(node, thread, &mut out);
             }
             Err(error) => {
