@@ -118,6 +118,15 @@ pub enum NodeError {
         /// Address of the other node.
         address: SocketAddr,
     },
+    /// This node has founded a cluster alone, but an older one counts it as a member.
+    #[error(
+        "setting peers: this node has founded a new cluster, but it is node 1 of an older one: delete its data \
+         directory, and start it with --node-num 1 --peers {peer}"
+    )]
+    FoundedAgain {
+        /// Address of a node of the older cluster.
+        peer: SocketAddr,
+    },
     /// A call to the operating system failed.
     #[error("{what}: {problem}")]
     System {

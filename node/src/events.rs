@@ -4,7 +4,8 @@
 use std::fmt::Display;
 use std::net::SocketAddr;
 
-use driftless_core::event::StepDown;
+use driftless_core::event::{MoveStep, StepDown};
+use driftless_core::ids::Epoch;
 use driftless_core::{
     ClientId, EngineId, Event, FileId, Index, Instant, Life, Liveness, NodeId, PartitionId, Span,
     Term,
@@ -45,6 +46,12 @@ events! {
     Event::SnapshotInstalled { partition, index } =>
         DEBUG "installed the leader's snapshot" partition index;
     Event::Repaired { partition, index } => DEBUG "repaired the replica" partition index;
+    Event::ReplicaCreated { partition } => DEBUG "created a replica" partition;
+    Event::ReplicaDeleted { partition } => DEBUG "deleted a replica" partition;
+
+    // Moves.
+    Event::RingChanged { epoch } => DEBUG "follows a newer ring" epoch;
+    Event::Reconfigured { partition, step } => DEBUG "takes a step of a move" partition step;
 
     // Start.
     Event::TornTail { file, offset } =>
@@ -149,7 +156,7 @@ macro_rules! numbers {
         })*
     };
 }
-numbers!(ClientId Index Life NodeId PartitionId Term);
+numbers!(ClientId Epoch Index Life NodeId PartitionId Term);
 
 impl Field for u32 {
     fn shown(self) -> impl tracing::Value + Display {
@@ -175,6 +182,16 @@ impl Field for SocketAddr {
     }
 }
 
+impl Field for MoveStep {
+    fn shown(self) -> impl tracing::Value + Display {
+        match self {
+            Self::Learners => "learners",
+            Self::Joint => "joint",
+            Self::Final => "final",
+        }
+    }
+}
+
 impl Field for StepDown {
     fn shown(self) -> impl tracing::Value + Display {
         match self {
@@ -197,6 +214,8 @@ enum Change {
     Lost(StepDown),
     Installed,
     Repaired,
+    Created,
+    Deleted,
 }
 
 /// Changes that many partitions undergo at once, such as elections at a start. One line reports all
@@ -216,8 +235,14 @@ impl PartitionChanges {
             Event::SteppedDown { partition, why, .. } => (partition, Change::Lost(why)),
             Event::SnapshotInstalled { partition, .. } => (partition, Change::Installed),
             Event::Repaired { partition, .. } => (partition, Change::Repaired),
+            Event::ReplicaCreated { partition } => (partition, Change::Created),
+            Event::ReplicaDeleted { partition } => (partition, Change::Deleted),
             _ => return,
         };
+        // Operators know only the partitions with keys.
+        if partition == PartitionId::RING {
+            return;
+        }
         if self.gathered.iter().any(|(_, partitions)| partitions.contains(&partition)) {
             self.report(engine, status);
         }
@@ -247,6 +272,8 @@ impl PartitionChanges {
                 Change::Lost(why) => ("this node no longer leads", Some(why.shown())),
                 Change::Installed => ("this node has installed snapshots of leaders", None),
                 Change::Repaired => ("this node has repaired its replicas", None),
+                Change::Created => ("this node gets new replicas", None),
+                Change::Deleted => ("this node has deleted replicas that moved away", None),
             };
             let reason = why.as_ref().map(|why| format!(": {why}")).unwrap_or_default();
             status.record_event(format!("{text}, partitions {partitions}{reason}"));
@@ -290,7 +317,8 @@ mod tests {
     /// All lines that are logged, and all recent events.
     fn reported(report: impl FnOnce(&NodeStatus)) -> (Vec<String>, Vec<String>) {
         let shared = Settings::check(&Flags::default()).unwrap().shared;
-        let status = NodeStatus::new(NodeId(1), placement(&shared), 1);
+        let ring = driftless_core::ring::Ring::fixed(&placement(&shared));
+        let status = NodeStatus::new(NodeId(1), placement(&shared), ring, 1);
         let log = Buffer::default();
         let writer = log.clone();
         let subscriber = tracing_subscriber::fmt()

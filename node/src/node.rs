@@ -4,6 +4,7 @@ mod config;
 mod engines;
 mod ports;
 
+use std::convert::Infallible;
 use std::future::Future;
 use std::io;
 use std::net::SocketAddr;
@@ -47,12 +48,12 @@ pub async fn run(
     let ports = Ports::bind(&settings).await?;
     let (publish, addresses) = watch::channel(Addresses::default());
     let (fatal, mut failed) = mpsc::channel(4);
-    let node = Node::new(settings, found, tls, addresses, fatal);
+    let node = Node::new(settings, found, tls, addresses.clone(), fatal);
 
     // Nodes compare their settings before they serve. A node that does not fit into the cluster
     // ends here and leaves the data directory as it was.
     node.accept_nodes(ports.nodes)?;
-    let (cluster, silent) = node.discover_peers().await;
+    let (cluster, silent) = node.discover_peers(disks.addresses().into_values()).await;
     check(&mut failed)?;
 
     disks.claim()?;
@@ -65,7 +66,7 @@ pub async fn run(
 
     let cluster = Cluster::new(cluster, seed);
     let gossip = node.start_gossip(cluster, ports.gossip, publish, silent);
-    let _open = node.open_doors(ports.doors)?;
+    let _open = node.open_doors(ports.doors, gossip.seeds.clone())?;
     ready(&node.settings, &recovered);
 
     let now = tokio::select! {
@@ -73,6 +74,7 @@ pub async fn run(
         signal = stop => signal.map(|()| false).map_err(NodeError::system("waiting for a signal")),
         Some(now) = requested.recv() => Ok(now),
         Some(error) = failed.recv() => Err(error),
+        never = node.keep_addresses(&mut disks, addresses) => match never {},
     }?;
     node.stop_engines(engines, now).await;
     gossip.leave().await;
@@ -107,10 +109,18 @@ impl Node {
     ) -> Self {
         let engines = settings.shared.engines;
         let inboxes: Vec<_> = (0..engines).map(|_| Inbox::new()).collect();
-        let links =
-            Links::new(&settings, found, inboxes.clone(), addresses, fatal.clone(), tls.clone());
         let placement = placement(&settings.shared);
-        let status = Arc::new(NodeStatus::new(settings.node, placement, engines));
+        let ring = config::first_ring(&settings, &placement);
+        let status = Arc::new(NodeStatus::new(settings.node, placement, ring, engines));
+        let links = Links::new(
+            &settings,
+            found,
+            inboxes.clone(),
+            addresses,
+            fatal.clone(),
+            tls.clone(),
+            status.clone(),
+        );
         let runtime_settings = Arc::new(RuntimeSettings::new(&settings));
         Self { settings, inboxes, links, tls, status, runtime_settings, fatal }
     }
@@ -123,12 +133,39 @@ impl Node {
 
     /// Asks all peers for their settings. Returns the configuration of gossip, and the peers that
     /// did not answer.
-    async fn discover_peers(&self) -> (ClusterConfig, Vec<SocketAddr>) {
+    async fn discover_peers(
+        &self,
+        kept: impl Iterator<Item = SocketAddr>,
+    ) -> (ClusterConfig, Vec<SocketAddr>) {
         let mut cluster = config::cluster(&self.settings).await;
+        cluster.seeds.extend(kept);
         let (silent, found) = self.links.discover(&cluster.seeds).await;
         // A peer may be given by the address of any of its doors. Its answer names the right one.
         cluster.seeds = silent.iter().copied().chain(found).collect();
         (cluster, silent)
+    }
+
+    /// Stores the addresses of the other nodes once the cluster has grown. The settings may name
+    /// only founders, and those may be gone at the next start.
+    async fn keep_addresses(
+        &self,
+        disks: &mut impl Disks,
+        mut addresses: watch::Receiver<Addresses>,
+    ) -> Infallible {
+        let mut kept = disks.addresses();
+        while addresses.changed().await.is_ok() {
+            let mut known = kept.clone();
+            known.extend(addresses.borrow_and_update().iter());
+            known.retain(|node, _| !self.status.is_gone(*node));
+            let last = known.keys().copied().fold(self.settings.node, Ord::max);
+            if known != kept && last.0 > self.settings.shared.total_nodes {
+                match disks.keep_addresses(&known) {
+                    Ok(()) => kept = known,
+                    Err(error) => tracing::warn!(%error, "cannot store the addresses of nodes"),
+                }
+            }
+        }
+        std::future::pending().await
     }
 
     /// Writes the first line of the log.
@@ -137,7 +174,7 @@ impl Node {
         tracing::info!(
             version = driftless_core::VERSION,
             node = settings.node.0,
-            of = settings.shared.total_nodes,
+            of = recovered.ring.last_node.max(settings.node.0),
             clients = %settings.clients_at,
             nodes = %settings.nodes_at,
             data = %settings.own.data_dir.display(),
@@ -171,12 +208,16 @@ impl Node {
         let task = net::spawn(gossip.run(left));
         self.links.serve();
         self.links.keep_probing(silent, tell.clone());
-        self.links.keep_looking_up(&self.settings.own.peers, tell);
-        RunningGossip { task, leave }
+        self.links.keep_looking_up(&self.settings.own.peers, tell.clone());
+        RunningGossip { task, leave, seeds: tell }
     }
 
     /// Opens the doors on a thread of their own. They close when the returned sender is dropped.
-    fn open_doors(&self, mut doors: Doors) -> Result<oneshot::Sender<()>, NodeError> {
+    fn open_doors(
+        &self,
+        mut doors: Doors,
+        seeds: mpsc::Sender<SocketAddr>,
+    ) -> Result<oneshot::Sender<()>, NodeError> {
         if self.settings.http_with_nodes {
             doors.passed = Some(self.links.http_connections());
         }
@@ -188,6 +229,7 @@ impl Node {
             tls: self.tls.clone(),
             settings: self.settings.clone(),
             runtime_settings: self.runtime_settings.clone(),
+            seeds: tokio::sync::Mutex::new(seeds),
             history: Mutex::default(),
         });
         let engines = self.inboxes.clone();
@@ -219,6 +261,8 @@ impl Node {
 struct RunningGossip {
     task: JoinHandle<()>,
     leave: oneshot::Sender<()>,
+    /// Takes addresses at which a member may be.
+    seeds: mpsc::Sender<SocketAddr>,
 }
 
 impl RunningGossip {

@@ -4,7 +4,7 @@
 use std::collections::{BTreeMap, VecDeque};
 use std::net::SocketAddr;
 use std::sync::atomic::{AtomicU64, Ordering};
-use std::sync::{Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use driftless_core::cluster::Cluster;
 use driftless_core::command::CommandId;
@@ -12,6 +12,7 @@ use driftless_core::engine::{Counts, Kind};
 use driftless_core::ids::KEYSPACES;
 use driftless_core::latency::Histogram;
 use driftless_core::placement::Placement;
+use driftless_core::ring::{Ring, State};
 use driftless_core::{
     Engine, EngineId, Keyspace, Liveness, NodeId, PartitionId, Role, Span, store,
 };
@@ -30,8 +31,9 @@ const MOST_EVENTS: usize = 200;
 pub struct NodeStatus {
     /// This node.
     pub node: NodeId,
-    /// The placement of all partitions.
+    /// Maps keys to partitions. Its replicas are those of the founding: see [`NodeStatus::ring`].
     pub placement: Placement,
+    ring: Mutex<Arc<Ring>>,
     engines: Vec<Mutex<EngineFacts>>,
     members: Mutex<BTreeMap<NodeId, MemberFacts>>,
     events: Mutex<VecDeque<RecentEvent>>,
@@ -171,12 +173,13 @@ impl DoorPorts {
 
 impl NodeStatus {
     /// The status at the start of a node.
-    pub fn new(node: NodeId, placement: Placement, engines: u8) -> Self {
+    pub fn new(node: NodeId, placement: Placement, ring: Ring, engines: u8) -> Self {
         let engines = (0..engines).map(|_| Mutex::default()).collect();
         let changed = placement.each_partition().map(|_| AtomicU64::default()).collect();
         Self {
             node,
             placement,
+            ring: Mutex::new(Arc::new(ring)),
             engines,
             members: Mutex::default(),
             events: Mutex::default(),
@@ -185,10 +188,41 @@ impl NodeStatus {
         }
     }
 
+    /// The newest ring that an engine of this node follows.
+    pub fn ring(&self) -> Arc<Ring> {
+        lock(&self.ring).clone()
+    }
+
+    /// Takes the ring of an engine, if it is newer.
+    pub fn update_ring(&self, ring: &Arc<Ring>) {
+        let mut known = lock(&self.ring);
+        if ring.epoch() > known.epoch() {
+            *known = ring.clone();
+            self.changes.send_replace(());
+        }
+    }
+
+    /// Whether this node has a whole replica of a partition, and keeps it.
+    pub fn keeps(&self, partition: PartitionId) -> bool {
+        let ring = lock(&self.ring);
+        let row = ring.row(partition);
+        ring.holds(self.node, partition)
+            && row.voters().contains(&self.node)
+            && row.target.contains(&self.node)
+    }
+
+    /// Whether a node was removed and has not returned.
+    pub fn is_gone(&self, node: NodeId) -> bool {
+        let removed = matches!(self.ring().member(node), Some((_, State::Out)));
+        removed && lock(&self.members).get(&node).is_none_or(|it| it.liveness != Liveness::Alive)
+    }
+
     /// Copies the facts about an engine.
     pub fn update_engine(&self, id: EngineId, engine: &Engine, syncs: Histogram) {
-        let partitions =
-            engine.known_partitions().map(|partition| facts_of(engine, partition)).collect();
+        let partitions = engine
+            .known_partitions()
+            .map(|partition| facts_of(engine, partition, self.node))
+            .collect();
         *lock(&self.engines[usize::from(id.0)]) = EngineFacts {
             partitions,
             behind: behind(engine),
@@ -209,7 +243,7 @@ impl NodeStatus {
             return;
         }
         let mut changed = false;
-        for partition in engine.finished() {
+        for partition in engine.finished().iter().filter(|id| **id != PartitionId::RING) {
             let Some(view) = engine.view(*partition) else { continue };
             let last = view.store().changes().last().0;
             let known = &self.changed[partition.0 as usize - 1];
@@ -245,9 +279,11 @@ impl NodeStatus {
         }
     }
 
-    /// All known nodes, this one included.
+    /// All known nodes, this one included, without the removed ones.
     pub fn members(&self) -> BTreeMap<NodeId, MemberFacts> {
-        lock(&self.members).clone()
+        let mut members = lock(&self.members).clone();
+        members.retain(|node, _| !self.is_gone(*node));
+        members
     }
 
     /// Records an event that an operator should see.
@@ -278,11 +314,11 @@ impl NodeStatus {
         Some(facts.partitions[at])
     }
 
-    /// The leader of a key's partition. If it is unknown, the node that placement prefers.
+    /// The leader of a key's partition. If it is unknown, the node that the ring prefers.
     pub fn server_of(&self, key: &[u8]) -> NodeId {
         let partition = self.placement.partition_of(key);
         let leader = self.partition(partition).and_then(|facts| facts.leader);
-        leader.unwrap_or_else(|| self.placement.replicas(partition)[0])
+        leader.unwrap_or_else(|| self.ring().row(partition).voters()[0])
     }
 }
 
@@ -341,7 +377,9 @@ fn behind(engine: &Engine) -> BTreeMap<NodeId, u64> {
     behind
 }
 
-fn facts_of(engine: &Engine, partition: PartitionId) -> PartitionFacts {
+fn facts_of(engine: &Engine, partition: PartitionId, node: NodeId) -> PartitionFacts {
+    // A new replica begins like a damaged one, but it has lost nothing.
+    let votes = engine.ring().row(partition).voters().contains(&node);
     let replica = engine.view(partition).map(|view| ReplicaFacts {
         role: view.role,
         term: view.term.0,
@@ -353,7 +391,7 @@ fn facts_of(engine: &Engine, partition: PartitionId) -> PartitionFacts {
         keys_by_type: store::Kind::ALL.map(|kind| view.store().len_of(kind)),
         expiring: keyspaces().map(|keyspace| view.store().len_expiring(keyspace)).sum(),
         memory: view.store().memory() as u64,
-        damaged: view.damaged,
+        damaged: view.damaged && votes,
     });
     PartitionFacts { partition, leader: engine.leader_of(partition), replica }
 }

@@ -32,6 +32,7 @@ use std::process::ExitCode;
 
 use clap::{Parser, Subcommand};
 use driftless::disk::{self, Claim};
+use driftless::link::Newcomer;
 use driftless::node::Recovered;
 use driftless::settings::{Flags, Settings};
 use driftless::tls::Tls;
@@ -48,7 +49,7 @@ struct App {
 
 #[derive(Debug, Subcommand)]
 enum Command {
-    /// Run one node
+    /// Run one node; with --peers, a new node joins their cluster
     Serve {
         #[command(flatten)]
         flags: Box<Flags>,
@@ -159,28 +160,52 @@ fn serve(flags: Flags, check: bool, interactive: bool, accept_loss: bool) -> Res
             .map_err(NodeError::system("asking"))?;
     }
     refuse_beside_cluster(&flags)?;
-    let settings = Settings { accept_loss, ..Settings::check(&disk::recall(flags)?)? };
+    let unnamed = flags.asks_for_number() && flags.data_dir.is_none();
+    let (number, lock) = unnamed.then(|| disk::vacant_directory(&flags)).flatten().unzip();
+    flags.node_num = flags.node_num.or(number);
+    let kept = if unnamed && number.is_none() { None } else { disk::recall(&flags)? };
     if check {
+        let settings = Settings::check(kept.as_ref().map_or(&flags, |(flags, _)| flags))?;
         Tls::new(&settings)?;
         say!("{}", settings.describe());
         return Ok(());
     }
-    log::start(settings.own.log, &settings.own.log_level)?;
-    allow_files(settings.own.max_clients);
-    memory::set_up()?;
-    let claim = Claim::new(&settings);
     let runtime = tokio::runtime::Builder::new_current_thread()
         .enable_all()
         .build()
         .map_err(NodeError::system("starting"))?;
-    runtime.block_on(node::run(settings, claim, net::stop_signal(), announce))
+    let settings = if let Some((flags, membership)) = kept {
+        let settings = Settings { membership, accept_loss, ..Settings::check(&flags)? };
+        set_up(&settings)?;
+        settings
+    } else {
+        let newcomer = Newcomer::new(&flags)?;
+        set_up(&newcomer.settings)?;
+        runtime.block_on(newcomer.settle())?
+    };
+    let claim = Claim::new(&settings).holding(lock);
+    runtime.block_on(node::run(settings, claim, net::stop_signal(), |settings, recovered| {
+        if recovered.ring.epoch > 0 {
+            for (setting, given, now) in recovered.ring.differences(&flags) {
+                tracing::warn!(setting, given, now, "ignores an outdated setting");
+            }
+        }
+        announce(settings, recovered);
+    }))
+}
+
+/// Prepares the process for a node.
+fn set_up(settings: &Settings) -> Result<(), NodeError> {
+    log::start(settings.own.log, &settings.own.log_level)?;
+    allow_files(settings.own.max_clients);
+    memory::set_up()
 }
 
 /// A new node in the usual place would be empty. If a cluster was started here before, the user
 /// probably wants its keys.
 fn refuse_beside_cluster(flags: &Flags) -> Result<(), NodeError> {
     let Some(cluster) = local::cluster_beside(&flags.data_dir()) else { return Ok(()) };
-    if flags.data_dir.is_some() {
+    if flags.data_dir.is_some() || flags.asks_for_number() {
         return Ok(());
     }
     let problem = format!(
@@ -223,7 +248,7 @@ fn announce(settings: &Settings, recovered: &Recovered) {
     say!(
         "driftless node {} of {} is ready: version {}, clients on {}, nodes on {}{}, data in {}, {} read in {:.1} s",
         settings.node.0,
-        settings.shared.total_nodes,
+        recovered.ring.last_node.max(settings.node.0),
         driftless_core::VERSION,
         settings.clients_at,
         settings.advertised,

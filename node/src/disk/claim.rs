@@ -4,22 +4,32 @@
 //! It stores the settings that decide which node holds which keys. With other settings, a node
 //! could take itself for a majority over partitions of several nodes.
 
+use std::collections::BTreeMap;
 use std::fs::{self, File, OpenOptions, TryLockError};
 use std::io::{self, Write as _};
+use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
 
-use driftless_core::EngineId;
+use driftless_core::{EngineId, NodeId};
 use serde::{Deserialize, Serialize};
 
 use super::CLUSTER_FILE;
 use super::{Directory, Disk, Disks, Found};
 use crate::error::NodeError;
-use crate::settings::{Flags, Settings, Shared};
+use crate::settings::{Flags, MOST_NODES, Membership, Settings, Shared, node_dir};
 
 /// Version of the directory's layout.
-const FORMAT: u32 = 2;
+const FORMAT: u32 = 3;
 const LOCK: &str = "lock";
 const IDENTITY: &str = "node.toml";
+/// The number and address of other nodes, one a line.
+const ADDRESSES: &str = "addresses";
+
+/// The part of an [`Identity`] that all versions have.
+#[derive(Deserialize)]
+struct Layout {
+    format: u32,
+}
 
 /// The owner of a directory.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -28,6 +38,8 @@ struct Identity {
     node: u32,
     /// A random number that identifies the directory.
     instance: u64,
+    #[serde(flatten)]
+    membership: Membership,
     #[serde(flatten)]
     shared: Shared,
 }
@@ -41,10 +53,17 @@ impl Identity {
             Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(None),
             Err(error) => return Err(problem(format!("cannot read {IDENTITY}: {error}"))),
         };
-        match toml::from_str(&text) {
-            Ok(identity) => Ok(Some(identity)),
-            Err(error) => Err(problem(format!("cannot read {IDENTITY}: {}", error.message()))),
+        let unreadable = |error: toml::de::Error| {
+            problem(format!("cannot read {IDENTITY}: {}", error.message()))
+        };
+        let Layout { format } = toml::from_str(&text).map_err(unreadable)?;
+        if format != FORMAT {
+            return Err(problem(format!(
+                "its format is {format}, but this version uses {FORMAT}: copy the keys with \
+                 `driftless cli --save` and `--load`"
+            )));
         }
+        toml::from_str(&text).map(Some).map_err(unreadable)
     }
 
     /// The stored settings by name, as text.
@@ -54,9 +73,11 @@ impl Identity {
 }
 
 /// Completes the flags with the settings in the data directory. Fails if a flag differs from them.
-pub fn recall(flags: Flags) -> Result<Flags, NodeError> {
+/// `None`: the directory is new.
+pub fn recall(flags: &Flags) -> Result<Option<(Flags, Membership)>, NodeError> {
+    let flags = flags.without_ring_settings();
     let path = flags.data_dir();
-    let Some(kept) = Identity::read(&path)? else { return Ok(flags) };
+    let Some(kept) = Identity::read(&path)? else { return Ok(None) };
     for (name, kept) in kept.listed() {
         if let Some(given) = flags.given(name).filter(|given| *given != kept) {
             return Err(NodeError::Kept { name, path, kept, given });
@@ -69,7 +90,34 @@ pub fn recall(flags: Flags) -> Result<Flags, NodeError> {
         let cluster = whole.map(Path::to_owned);
         return Err(NodeError::OneOfSeveral { path, node: kept.node, total, cluster });
     }
-    Ok(flags.or(Flags { node_num: Some(kept.node), ..kept.shared.into() }))
+    // A node that has joined finds the others by the addresses in its directory.
+    let peers = (kept.node > total).then(Vec::new);
+    let flags = flags.or(Flags { node_num: Some(kept.node), peers, ..kept.shared.into() });
+    Ok(Some((flags, kept.membership)))
+}
+
+/// For a node with peers and without a number: a default directory that such a node has left.
+/// Returns the number, and the lock for [`Claim::holding`].
+pub fn vacant_directory(flags: &Flags) -> Option<(u32, File)> {
+    let founders = flags.founders();
+    let ranked = (1..=MOST_NODES).filter_map(|node| {
+        let total = Identity::read(&node_dir(node)).ok()??.shared.total_nodes;
+        let rank = match node {
+            // The only peer is node 1 itself.
+            1 if founders == Some(1) => return None,
+            1 if founders == Some(total) => 0,
+            1 => 2,
+            _ if node > total => 1,
+            _ => return None,
+        };
+        Some((rank, node))
+    });
+    let mut ranked: Vec<_> = ranked.collect();
+    ranked.sort_unstable();
+    ranked.into_iter().find_map(|(_, node)| {
+        let lock = OpenOptions::new().write(true).open(node_dir(node).join(LOCK)).ok()?;
+        lock.try_lock().ok().map(|()| (node, lock))
+    })
 }
 
 /// A claim on a data directory, held until it is dropped.
@@ -87,9 +135,16 @@ impl Claim {
             format: FORMAT,
             node: settings.node.0,
             instance: 0,
+            membership: settings.membership,
             shared: settings.shared.clone(),
         };
         Self { path: settings.own.data_dir.clone(), identity, lock: None }
+    }
+
+    /// The same claim, with the lock that [`vacant_directory`] has taken, if any.
+    #[must_use]
+    pub fn holding(self, lock: Option<File>) -> Self {
+        Self { lock, ..self }
     }
 
     fn problem(&self, problem: impl Into<String>) -> NodeError {
@@ -130,16 +185,14 @@ impl Claim {
     /// Whether the directory belongs to this node already. Fails if it belongs to another one.
     fn check_identity(&mut self) -> Result<bool, NodeError> {
         let Some(theirs) = Identity::read(&self.path)? else { return Ok(false) };
-        if theirs.format != FORMAT {
-            let problem =
-                format!("its format is {}, but this version uses {FORMAT}", theirs.format);
-            return Err(self.problem(problem));
-        }
         let differs = |((_, kept), (_, given)): &((_, String), (_, String))| kept != given;
         if let Some(((name, kept), (_, given))) =
             theirs.listed().zip(self.identity.listed()).find(differs)
         {
             return Err(NodeError::Kept { name, path: self.path.clone(), kept, given });
+        }
+        if theirs.membership != self.identity.membership {
+            return Err(self.problem("it belongs to another cluster: choose another data-dir"));
         }
         self.identity.instance = theirs.instance;
         Ok(true)
@@ -147,10 +200,15 @@ impl Claim {
 
     fn write_identity(&self) -> io::Result<()> {
         let text = toml::to_string(&self.identity).map_err(io::Error::other)?;
-        let draft = self.path.join("node.toml.new");
+        self.replace(IDENTITY, &text)
+    }
+
+    /// Writes a file, so that a crash leaves its old content or the new one.
+    fn replace(&self, name: &str, text: &str) -> io::Result<()> {
+        let draft = self.path.join(format!("{name}.new"));
         let mut file = File::create(&draft)?;
         let written = file.write_all(text.as_bytes()).and_then(|()| file.sync_all());
-        if let Err(error) = written.and_then(|()| fs::rename(&draft, self.path.join(IDENTITY))) {
+        if let Err(error) = written.and_then(|()| fs::rename(&draft, self.path.join(name))) {
             let _ = fs::remove_file(&draft);
             return Err(error);
         }
@@ -190,6 +248,19 @@ impl Disks for Claim {
         let directory = Directory::open(&self.path.join(format!("engine-{}", engine.0)))
             .map_err(self.failed("cannot open it"))?;
         Ok(Box::new(directory))
+    }
+
+    fn addresses(&self) -> BTreeMap<NodeId, SocketAddr> {
+        let text = fs::read_to_string(self.path.join(ADDRESSES)).unwrap_or_default();
+        let pairs = text.lines().filter_map(|line| line.split_once(' '));
+        pairs
+            .filter_map(|(node, at)| Some((NodeId(node.parse().ok()?), at.parse().ok()?)))
+            .collect()
+    }
+
+    fn keep_addresses(&mut self, addresses: &BTreeMap<NodeId, SocketAddr>) -> io::Result<()> {
+        let lines = addresses.iter().map(|(node, at)| format!("{} {at}\n", node.0));
+        self.replace(ADDRESSES, &lines.collect::<Vec<_>>().concat())
     }
 }
 
@@ -272,10 +343,11 @@ mod tests {
         };
         claim(&made).claim().unwrap();
         let peers = Some(vec!["other:1".to_owned()]);
-        let again = recall(Flags { peers, ..flags.clone() }).unwrap();
+        let outdated = Flags { peers, replication_factor: Some(1), ..flags.clone() };
+        let (again, _) = recall(&outdated).unwrap().unwrap();
         assert_eq!(Settings::check(&again).unwrap().shared, Settings::check(&made).unwrap().shared);
-        assert!(matches!(recall(flags.clone()), Err(NodeError::OneOfSeveral { total: 3, .. })));
-        let other = recall(Flags { partitions: Some(3), ..flags });
+        assert!(matches!(recall(&flags), Err(NodeError::OneOfSeveral { total: 3, .. })));
+        let other = recall(&Flags { partitions: Some(3), ..flags });
         assert!(matches!(other, Err(NodeError::Kept { name: "partitions", .. })), "{other:?}");
     }
 }

@@ -5,12 +5,14 @@ mod directory;
 mod names;
 mod worker;
 
+use std::collections::BTreeMap;
 use std::io;
+use std::net::SocketAddr;
 use std::time::Duration;
 
-use driftless_core::{EngineId, FileContent, FileId};
+use driftless_core::{EngineId, FileContent, FileId, NodeId};
 
-pub use claim::{Claim, recall};
+pub use claim::{Claim, recall, vacant_directory};
 pub use directory::Directory;
 pub use names::{file_name, parse_name};
 pub use worker::DiskQueue;
@@ -63,4 +65,12 @@ pub trait Disks: Send {
     fn claim(&mut self) -> Result<(), NodeError>;
     /// Opens the disk of one engine.
     fn open(&mut self, engine: EngineId) -> Result<Box<dyn Disk>, NodeError>;
+    /// The addresses of the last call of [`Disks::keep_addresses`], also from an earlier run.
+    fn addresses(&self) -> BTreeMap<NodeId, SocketAddr> {
+        BTreeMap::new()
+    }
+    /// Stores the addresses of other nodes. A simulated disk need not.
+    fn keep_addresses(&mut self, _: &BTreeMap<NodeId, SocketAddr>) -> io::Result<()> {
+        Ok(())
+    }
 }

@@ -5,7 +5,7 @@ use std::net::SocketAddr;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use driftless_core::NodeId;
-use tokio::sync::OwnedSemaphorePermit;
+use tokio::sync::{OwnedSemaphorePermit, mpsc};
 
 use crate::clock;
 use crate::history::{History, SPAN, Sample};
@@ -34,6 +34,8 @@ pub struct Context {
     pub settings: Settings,
     /// The limits on clients, which may change while the node runs.
     pub runtime_settings: Arc<RuntimeSettings>,
+    /// Passes addresses of members to gossip. Its lock lets one request at a time look for them.
+    pub seeds: tokio::sync::Mutex<mpsc::Sender<SocketAddr>>,
     /// The last hour of the node.
     pub history: Mutex<History>,
 }

@@ -507,6 +507,9 @@ impl Driver {
                 // Doors name the leader in their answers, so the status must change at once.
                 self.status_due = Moment(0);
             }
+            if let Event::RingChanged { .. } = event {
+                self.status.update_ring(self.engine.ring());
+            }
             if let Event::PeerMalformed { from } = event {
                 self.peers.lose(from);
             }

@@ -4,6 +4,7 @@ use std::sync::Arc;
 
 use driftless_core::config::EngineConfig;
 use driftless_core::placement::Placement;
+use driftless_core::ring::{Member, Ring};
 use driftless_core::rng::Seed;
 use driftless_core::wal::WalError;
 use driftless_core::{Engine, FileContent, Outputs, Recovery};
@@ -16,6 +17,7 @@ use crate::disk::Disk;
 pub fn recover(
     mut config: EngineConfig,
     placement: &Arc<Placement>,
+    (first, me): (Ring, Member),
     seed: Seed,
     disk: &mut dyn Disk,
     clock: &mut Clock,
@@ -24,7 +26,7 @@ pub fn recover(
     let room =
         disk.room().map_err(|error| format!("cannot read the size of its volume: {error}"))?;
     config.limits.volume_bytes = room / u64::from(config.engines.max(1));
-    let mut recovery = Recovery::new(config, placement, seed, &listing);
+    let mut recovery = Recovery::new(config, placement, seed, &listing).with_ring(first, me);
     while let Some(file) = recovery.wants() {
         let fed = match disk.read(file) {
             Ok(read) => recovery.feed(read),

@@ -12,7 +12,8 @@ use std::time::Duration;
 use tokio::sync::mpsc;
 use tokio::time::sleep;
 
-use super::{Hello, HelloError, Links};
+use super::admit::NO_NUMBER;
+use super::{Hello, HelloError, Links, exchange};
 use crate::error::NodeError;
 use crate::net;
 use crate::settings::Shared;
@@ -56,6 +57,8 @@ impl Links {
             // All requests are sent before the first answer is awaited.
             for answer in probes.collect::<Vec<_>>() {
                 match answer.await {
+                    // The expected node may return to that address.
+                    Ok((address, Ok(theirs))) if self.is_stranger(&theirs) => silent.push(address),
                     Ok((_, Ok(theirs))) => {
                         next.extend(theirs.heard_at);
                         found.push(theirs.address);
@@ -103,6 +106,16 @@ impl Links {
         });
     }
 
+    /// The node address of a member of this cluster, if one answers at any of its doors. The
+    /// question has no effect on either node.
+    pub async fn identify(&self, address: SocketAddr) -> Option<SocketAddr> {
+        let question = Hello { node: NO_NUMBER, ..self.hello(None, None) };
+        let (_, theirs) =
+            exchange(&self.tls, address, &question, self.connect_timeout).await.ok()?;
+        let fits = theirs.origin == self.origin && theirs.shared == self.shared;
+        fits.then_some(theirs.address)
+    }
+
     async fn probe(&self, address: SocketAddr) -> Result<Hello, HelloError> {
         let (_, theirs) = self.handshake(address, None, None).await?;
         self.check_peer(&theirs);
@@ -113,6 +126,10 @@ impl Links {
     /// end.
     pub(super) fn check_peer(&self, theirs: &Hello) -> bool {
         let peer = theirs.node.0;
+        if self.is_stranger(theirs) {
+            self.refuse_stranger(theirs);
+            return false;
+        }
         let was_first = self.is_newcomer(theirs);
         let known = KnownPeer { shared: theirs.shared.clone(), was_first };
         lock(&self.known_peers).insert(theirs.node, known);
@@ -178,12 +195,12 @@ impl Links {
         uptime < theirs.uptime_ms
     }
 
-    fn fail(&self, error: NodeError) {
+    pub(super) fn fail(&self, error: NodeError) {
         // One is enough: if the channel is full, it holds one already.
         let _ = self.fatal.try_send(error);
     }
 }
 
-fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
+pub(super) fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
     mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }

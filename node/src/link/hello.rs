@@ -14,10 +14,10 @@ use driftless_core::{EngineId, NodeId};
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 
 use crate::net::{MAGIC, Stream};
-use crate::settings::Shared;
+use crate::settings::{RingSummary, Shared};
 
 /// Version of all messages between nodes.
-pub const VERSION: u16 = 5;
+pub const VERSION: u16 = 6;
 const HEAD_BYTES: usize = 8;
 const MOST_BODY_BYTES: usize = 32 << 10;
 /// Stands for no engine: a node has fewer engines.
@@ -26,7 +26,7 @@ const NO_ENGINE: u8 = u8::MAX;
 /// The first message of a node.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Hello {
-    /// The sender.
+    /// The sender. A new node that only asks about the cluster has number 0.
     pub node: NodeId,
     /// The engine that this connection is for. `None` only asks for the other node's `Hello`.
     pub engine: Option<EngineId>,
@@ -40,8 +40,26 @@ pub struct Hello {
     pub uptime_ms: u64,
     /// Whether the sender serves clients. Before that, it only compares settings.
     pub serving: bool,
+    /// See [`crate::settings::Membership::origin`].
+    pub origin: u64,
+    /// The ring of the sender, once it serves.
+    pub ring: RingSummary,
+    /// The request of a new node, or the answer to it.
+    pub admission: Admission,
     /// The settings on which all nodes agree.
     pub shared: Shared,
+}
+
+/// The part of a [`Hello`] that admits a new node.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct Admission {
+    /// From a new node: a hash of its password, or 0.
+    pub proof: u64,
+    /// From a new node: the least number to reserve for it. The answer has the reserved one. 0:
+    /// none.
+    pub number: u32,
+    /// In the answer: the password is wrong.
+    pub refused: bool,
 }
 
 /// Why a handshake failed.
@@ -96,6 +114,15 @@ impl Hello {
         put_bytes(buffer, heard_at.unwrap_or_default().as_bytes());
         put_u64(buffer, self.uptime_ms);
         put_u8(buffer, u8::from(self.serving));
+        put_u64(buffer, self.origin);
+        put_u64(buffer, self.ring.epoch);
+        put_u32(buffer, self.ring.factor);
+        put_u32(buffer, self.ring.grace_s);
+        put_u32(buffer, self.ring.last_node);
+        put_u8(buffer, u8::from(self.ring.has_first));
+        put_u64(buffer, self.admission.proof);
+        put_u32(buffer, self.admission.number);
+        put_u8(buffer, u8::from(self.admission.refused));
         put_bytes(buffer, text_of(&self.shared).as_bytes());
         let length = buffer.len() - HEAD_BYTES;
         assert!(length <= MOST_BODY_BYTES, "the settings have a limited length");
@@ -126,16 +153,29 @@ impl Hello {
                 text => Some(address(text)?),
             },
             uptime_ms: reader.u64()?,
-            serving: match reader.u8()? {
-                0 => false,
-                1 => true,
-                _ => return Err(HelloError::Foreign),
+            serving: take_bool(&mut reader)?,
+            origin: reader.u64()?,
+            ring: RingSummary {
+                epoch: reader.u64()?,
+                factor: reader.u32()?,
+                grace_s: reader.u32()?,
+                last_node: reader.u32()?,
+                has_first: take_bool(&mut reader)?,
+            },
+            admission: Admission {
+                proof: reader.u64()?,
+                number: reader.u32()?,
+                refused: take_bool(&mut reader)?,
             },
             shared: settings(&take_text(&mut reader)?)?,
         };
         reader.end()?;
         Ok(hello)
     }
+}
+
+fn take_bool(reader: &mut Reader<'_>) -> Result<bool, Malformed> {
+    [false, true].get(usize::from(reader.u8()?)).copied().ok_or(Malformed)
 }
 
 fn take_text(reader: &mut Reader<'_>) -> Result<String, Malformed> {
@@ -192,6 +232,9 @@ mod tests {
             heard_at: Some("[::1]:16379".parse().unwrap()),
             uptime_ms: 12_345,
             serving: true,
+            origin: 5,
+            ring: RingSummary { epoch: 9, factor: 2, grace_s: 10, last_node: 4, has_first: true },
+            admission: Admission { proof: 6, number: 7, refused: false },
             shared,
         }
     }

@@ -1,8 +1,10 @@
 //! Connections between nodes: one for each pair of nodes and each engine. The node with the higher
 //! number connects.
 
+mod admit;
 mod discovery;
 mod hello;
+mod join;
 mod lookup;
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -20,14 +22,16 @@ use tokio::time::{sleep, timeout};
 
 use discovery::KnownPeer;
 
-pub use hello::{Hello, HelloError, VERSION};
+pub use hello::{Admission, Hello, HelloError, VERSION};
+pub use join::Newcomer;
 pub use lookup::resolve;
 
 use crate::disk::Found;
 use crate::error::NodeError;
 use crate::inbox::{Inbox, Note};
 use crate::net::{self, Detached, Listener, Stream, TcpStream};
-use crate::settings::{Settings, Shared};
+use crate::settings::{RingSummary, Settings, Shared};
+use crate::status::NodeStatus;
 use crate::tls::{Incoming, Port, Tls};
 
 /// The addresses of all other nodes, as gossip knows them.
@@ -56,6 +60,13 @@ pub struct Links {
     known_peers: Mutex<BTreeMap<NodeId, KnownPeer>>,
     advertised: SocketAddr,
     shared: Shared,
+    origin: u64,
+    joined: bool,
+    /// See [`Admission::proof`].
+    proof: u64,
+    /// The last number that was reserved for a new node, and when.
+    reserved: Mutex<Option<(u32, Instant)>>,
+    status: Arc<NodeStatus>,
     connect_timeout: Duration,
     reconnect: Duration,
     engines: Vec<Arc<Inbox>>,
@@ -78,6 +89,7 @@ impl Links {
         addresses: watch::Receiver<Addresses>,
         fatal: mpsc::Sender<NodeError>,
         tls: Arc<Tls>,
+        status: Arc<NodeStatus>,
     ) -> Arc<Self> {
         Arc::new(Self {
             node: settings.node,
@@ -86,6 +98,11 @@ impl Links {
             known_peers: Mutex::default(),
             advertised: settings.advertised,
             shared: settings.shared.clone(),
+            origin: settings.membership.origin,
+            joined: settings.membership.joined,
+            proof: admit::proof(settings),
+            reserved: Mutex::default(),
+            status,
             connect_timeout: Duration::from_millis(settings.own.connect_timeout_ms),
             reconnect: Duration::from_millis(settings.own.reconnect_ms),
             engines,
@@ -139,7 +156,7 @@ impl Links {
         }
         let http = self.http.get();
         match self.tls.accept(Port::Nodes { http: http.is_some() }, stream).await {
-            Some(Incoming::Node(stream)) => self.accept_node(stream).await,
+            Some(Incoming::Node(stream)) => self.greet(stream, false).await,
             Some(Incoming::Client(stream)) => {
                 if let (Some(http), Ok(stream)) = (http, net::detach(stream)) {
                     // If too many are waiting, the connection is closed.
@@ -153,7 +170,12 @@ impl Links {
     /// Answers the handshake of a node, at whatever port it has connected. So a node learns the
     /// right port from any door.
     pub async fn accept_node(&self, stream: Stream) {
-        if let Err(error) = self.answer_handshake(stream).await {
+        self.greet(stream, true).await;
+    }
+
+    /// Engines connect only at the port for nodes, which a firewall may protect.
+    async fn greet(&self, stream: Stream, at_door: bool) {
+        if let Err(error) = self.answer_handshake(stream, at_door).await {
             tracing::debug!(%error, "refused a connection of a node");
         }
     }
@@ -164,10 +186,10 @@ impl Links {
         let mut dialed = BTreeSet::new();
         loop {
             let known = addresses.borrow_and_update().clone();
-            for &node in known.keys().filter(|&&node| node < self.node) {
+            for (&node, &address) in known.range(..self.node) {
                 if dialed.insert(node) {
                     for engine in 0..self.shared.engines {
-                        tokio::spawn(self.clone().keep_connected(node, EngineId(engine)));
+                        tokio::spawn(self.clone().keep_connected(node, EngineId(engine), address));
                     }
                 }
             }
@@ -177,11 +199,20 @@ impl Links {
         }
     }
 
-    async fn keep_connected(self: Arc<Self>, node: NodeId, engine: EngineId) {
+    async fn keep_connected(
+        self: Arc<Self>,
+        node: NodeId,
+        engine: EngineId,
+        mut address: SocketAddr,
+    ) {
         let mut pause = FIRST_PAUSE;
         let mut logged = String::new();
         loop {
-            let Some(address) = self.heard_at(node) else { return };
+            while self.status.is_gone(node) {
+                sleep(self.reconnect).await;
+            }
+            // Gossip forgets dead nodes after a while, but they may return.
+            address = self.heard_at(node).unwrap_or(address);
             match self.connect(node, engine, address).await {
                 Ok(lost) => {
                     pause = FIRST_PAUSE;
@@ -216,16 +247,16 @@ impl Links {
         self.attach_to_engine(node, engine, stream)
     }
 
-    async fn answer_handshake(&self, mut stream: Stream) -> Result<(), HelloError> {
+    async fn answer_handshake(&self, mut stream: Stream, at_door: bool) -> Result<(), HelloError> {
         let exchanged = timeout(self.connect_timeout, async {
             let theirs = Hello::receive(&mut stream).await?;
-            self.hello(theirs.engine, Some(theirs.node)).send(&mut stream).await?;
+            self.answer_to(&theirs).send(&mut stream).await?;
             Ok::<_, HelloError>(theirs)
         });
         let theirs = exchanged.await.map_err(|_| io::Error::from(io::ErrorKind::TimedOut))??;
-        let expected = theirs.node > self.node && theirs.node.0 <= self.shared.total_nodes;
-        let fits = self.check_peer(&theirs);
+        let fits = theirs.node.is_possible() && self.check_peer(&theirs);
         let Some(engine) = theirs.engine else { return Ok(()) };
+        let expected = theirs.node > self.node && !at_door && self.admits(&theirs);
         if !fits || !expected || engine.0 >= self.shared.engines {
             return Err(HelloError::Foreign);
         }
@@ -242,15 +273,11 @@ impl Links {
         engine: Option<EngineId>,
         node: Option<NodeId>,
     ) -> Result<(Stream, Hello), HelloError> {
-        let exchanged = timeout(self.connect_timeout, async {
-            let stream = reach(address).await?;
-            stream.set_nodelay(true)?;
-            let mut stream = self.tls.connect_to_node(stream, address).await?;
-            self.hello(engine, node).send(&mut stream).await?;
-            let theirs = Hello::receive(&mut stream).await?;
-            Ok::<_, HelloError>((stream, theirs))
-        });
-        exchanged.await.map_err(|_| io::Error::from(io::ErrorKind::TimedOut))?
+        let mut ours = self.hello(engine, node);
+        if node.is_some() && self.status.ring().member(self.node).is_none() {
+            ours.admission.proof = self.proof;
+        }
+        exchange(&self.tls, address, &ours, self.connect_timeout).await
     }
 
     /// The `Hello` of this node to `to`, if that node is known.
@@ -263,6 +290,9 @@ impl Links {
             heard_at: to.and_then(|node| self.heard_at(node)),
             uptime_ms: self.uptime_ms(),
             serving: self.is_serving(),
+            origin: self.origin,
+            ring: RingSummary::of(&self.status.ring()),
+            admission: Admission::default(),
             shared: self.shared.clone(),
         }
     }
@@ -291,6 +321,24 @@ impl Links {
         self.engines[engine.0 as usize].push(Note::Connected { node, stream, held });
         Ok(lost)
     }
+}
+
+/// Connects, sends a `Hello` and receives the answer.
+async fn exchange(
+    tls: &Tls,
+    address: SocketAddr,
+    ours: &Hello,
+    limit: Duration,
+) -> Result<(Stream, Hello), HelloError> {
+    let exchanged = timeout(limit, async {
+        let stream = reach(address).await?;
+        stream.set_nodelay(true)?;
+        let mut stream = tls.connect_to_node(stream, address).await?;
+        ours.send(&mut stream).await?;
+        let theirs = Hello::receive(&mut stream).await?;
+        Ok::<_, HelloError>((stream, theirs))
+    });
+    exchanged.await.map_err(|_| io::Error::from(io::ErrorKind::TimedOut))?
 }
 
 /// Connects. TCP repeats a lost request only after a second. So another attempt starts beside the

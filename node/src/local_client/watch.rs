@@ -7,6 +7,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use driftless_core::PartitionId;
+use driftless_core::ids::Epoch;
 use driftless_core::placement::{Placement, slot_of};
 use tokio::sync::watch;
 
@@ -81,6 +82,8 @@ pub struct Watch {
     /// Changes that are held back until the start position of each partition is known.
     update: Update,
     started: bool,
+    /// The ring with which the partitions were last compared.
+    epoch: Epoch,
 }
 
 /// The state of a watch in one partition.
@@ -119,22 +122,31 @@ impl Watch {
         }
         let watch = |partition| {
             let place = after.iter().find(|(of, _)| *of == partition).map(|(_, place)| *place);
-            let here = placement.replicas(partition).contains(&status.node);
+            let here = status.keeps(partition);
             WatchedPartition { partition, place, here, more: true }
         };
         let partitions = partitions.into_iter().map(watch).collect();
         let (status, changes) = (status.clone(), status.changes());
         let update = Update::default();
-        Ok(Self { status, changes, pattern, partitions, update, started: false })
+        Ok(Self { status, changes, pattern, partitions, update, started: false, epoch: Epoch(0) })
     }
 
     /// Waits until a partition may have new changes.
     pub async fn wait(&mut self) {
-        let Self { status, changes, partitions, .. } = self;
-        let all_here = partitions.iter().all(|one| one.here && one.place.is_some());
+        let Self { status, changes, partitions, epoch, .. } = self;
         changes.mark_unchanged();
-        while !partitions.iter().any(|one| one.may_have_changes(status)) {
-            if all_here {
+        loop {
+            let newest = status.ring().epoch();
+            if std::mem::replace(epoch, newest) != newest {
+                for one in partitions.iter_mut().filter(|it| it.here != status.keeps(it.partition))
+                {
+                    (one.here, one.more) = (!one.here, true);
+                }
+            }
+            if partitions.iter().any(|one| one.may_have_changes(status)) {
+                return;
+            }
+            if partitions.iter().all(|one| one.here && one.place.is_some()) {
                 // The status outlives the doors.
                 let _ = changes.changed().await;
             } else if tokio::time::timeout(POLL_EVERY, changes.changed()).await.is_err() {

@@ -6,6 +6,7 @@ use std::io;
 use driftless_core::cluster::ClusterConfig;
 use driftless_core::config::{Bug, EngineConfig, Limits, Reads, Server};
 use driftless_core::placement::{Placement, Site};
+use driftless_core::ring::{self, Member, Ring};
 use driftless_core::rng::Seed;
 use driftless_core::{EngineId, NodeId};
 
@@ -69,7 +70,7 @@ pub(super) async fn cluster(settings: &Settings) -> ClusterConfig {
         cluster: settings.shared.cluster_id(),
         node: settings.node,
         address: settings.advertised,
-        fingerprint: settings.shared.fingerprint(),
+        fingerprint: settings.shared.fingerprint() ^ settings.membership.origin,
         about: door_ports(settings).to_bytes(),
         seeds,
         incarnation: clock::wall().0,
@@ -93,7 +94,7 @@ fn door_ports(settings: &Settings) -> DoorPorts {
     }
 }
 
-/// The placement of all partitions. Nodes with the same settings compute the same one.
+/// The placement at the founding. Nodes with the same settings compute the same one.
 pub fn placement(shared: &Shared) -> Placement {
     let mut zones: BTreeMap<&str, u32> = BTreeMap::new();
     let sites: Vec<Site> = (1..=shared.total_nodes)
@@ -108,6 +109,26 @@ pub fn placement(shared: &Shared) -> Placement {
         .collect();
     Placement::first(&sites, shared.partitions, shared.replication_factor as usize)
         .with_whole(shared.whole_keyspaces.0)
+}
+
+/// The ring that an engine follows until it has a later one.
+pub(super) fn first_ring(settings: &Settings, placement: &Placement) -> Ring {
+    let Shared { total_nodes, replication_factor, ref zones, grace_s, .. } = settings.shared;
+    let founder = |node: u32| Member {
+        zone: zones.get(node as usize - 1).cloned().unwrap_or_default(),
+        ..Member::new(NodeId(node))
+    };
+    // The default factor grows with the cluster.
+    let factor = (replication_factor != total_nodes.min(3)).then_some(replication_factor as usize);
+    let kept = ring::Settings { factor, grace_s, ..ring::Settings::default() };
+    let first = Ring::found(placement, (1..=total_nodes).map(founder).collect(), kept);
+    if settings.membership.joined { first.for_newcomer() } else { first }
+}
+
+/// This node, as the ring should show it.
+pub(super) fn member(settings: &Settings) -> Member {
+    let own = &settings.own;
+    Member { node: settings.node, zone: own.zone.clone(), weight: own.weight, role: own.role }
 }
 
 /// A random seed for this run.

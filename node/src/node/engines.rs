@@ -19,6 +19,7 @@ use crate::inbox::{Inbox, Note};
 use crate::long_commands::LongCommands;
 use crate::net::{self, BoundPort};
 use crate::passwords::Passwords;
+use crate::settings::RingSummary;
 
 /// The result of reading the disk.
 #[derive(Clone, Copy, Debug)]
@@ -29,6 +30,8 @@ pub struct Recovered {
     pub entries: u64,
     /// Duration of the recovery.
     pub took: Duration,
+    /// The ring on the disk, or else the first one.
+    pub ring: RingSummary,
 }
 
 /// Becomes ready with the outcome of an engine.
@@ -75,7 +78,8 @@ impl Node {
             entries += read.1;
             engines.push(self.watch_engine(running));
         }
-        Ok((engines, Recovered { keys, entries, took: begun.elapsed() }))
+        let ring = RingSummary::of(&self.status.ring());
+        Ok((engines, Recovered { keys, entries, took: begun.elapsed(), ring }))
     }
 
     /// Ends the node if an engine fails. The returned receiver becomes ready when the engine ends.
@@ -125,13 +129,15 @@ impl StartingEngine {
         let id = self.config.engine;
         let inbox = inboxes[usize::from(id.0)].clone();
         let mut clock = Clock::new();
+        let ring = (config::first_ring(&settings, &self.placement), config::member(&settings));
         let (engine, outputs) =
-            recover(self.config, &self.placement, self.seed, self.disk.as_mut(), &mut clock)
+            recover(self.config, &self.placement, ring, self.seed, self.disk.as_mut(), &mut clock)
                 .map_err(|problem| NodeError::Log {
                     path: settings.own.data_dir.clone(),
                     engine: id.0,
                     problem,
                 })?;
+        status.update_ring(engine.ring());
         let disk = DiskQueue::new(self.disk);
         let worker = run_disk(disk.clone(), inbox.clone());
         let running = net::run_on_thread(format!("disk-{}", id.0), worker)

@@ -1,6 +1,7 @@
 //! The settings of a node: given as [`Flags`], checked once, and then known to fit together.
 
 mod file;
+mod membership;
 mod row;
 mod table;
 mod tls;
@@ -11,10 +12,12 @@ use std::path::PathBuf;
 
 use driftless_core::cluster::GossipTiming;
 use driftless_core::config::Timing;
+use driftless_core::ring::ZONE_BYTES;
 use driftless_core::time::Span;
 use driftless_core::{ClusterId, NodeId};
 use xxhash_rust::xxh3::xxh3_64;
 
+pub use membership::{Membership, RingSummary};
 pub use row::Row;
 pub use table::{Flags, MOST_NODES, Own, ROWS, Shared, find};
 pub use tls::{TlsFiles, TlsSettings};
@@ -33,6 +36,8 @@ pub struct Settings {
     pub shared: Shared,
     /// Settings of this node alone.
     pub own: Own,
+    /// How this node belongs to its cluster.
+    pub membership: Membership,
     /// Whether the node starts without data that damage has destroyed.
     pub accept_loss: bool,
     /// Address for Redis clients.
@@ -107,13 +112,25 @@ impl Flags {
     pub fn data_dir(&self) -> PathBuf {
         self.data_dir.clone().unwrap_or_else(|| node_dir(self.node_num.unwrap_or(1)))
     }
+
+    /// Whether the peers choose the number of this node.
+    pub fn asks_for_number(&self) -> bool {
+        let has_peers = self.peers.as_ref().is_some_and(|peers| !peers.is_empty());
+        has_peers && self.node_num.or(self.total_nodes).is_none()
+    }
+
+    /// The number of founders, if these flags were to found a cluster.
+    pub fn founders(&self) -> Option<u32> {
+        self.total_nodes.or_else(|| count_nodes(self).ok())
+    }
 }
 
 impl Settings {
     /// Fills in defaults and checks that all settings fit together. Creates nothing.
     pub fn check(flags: &Flags) -> Result<Self, NodeError> {
         let (shared, mut own) = flags.resolve()?;
-        check_shared(&shared, own.node_num)?;
+        check_shared(&shared)?;
+        check_member(flags, &shared, &own)?;
         let tls = tls::check(&own)?;
         check_reach(flags, &shared, &mut own)?;
         log::filter(&own.log_level)?;
@@ -122,6 +139,7 @@ impl Settings {
         let http_with_nodes = flags.http_port.is_none() && own.http_port == own.gossip_port;
         let settings = Self {
             node: NodeId(own.node_num),
+            membership: Membership::default(),
             // Only a flag of this start sets it: it must not last.
             accept_loss: false,
             clients_at: at(own.port),
@@ -189,7 +207,7 @@ impl Settings {
 }
 
 /// The default directory of a node.
-fn node_dir(node: u32) -> PathBuf {
+pub fn node_dir(node: u32) -> PathBuf {
     format!("data/node{node}").into()
 }
 
@@ -223,8 +241,8 @@ fn count_nodes(flags: &Flags) -> Result<u32, NodeError> {
     Ok(1 + others)
 }
 
-/// Checks the settings that all nodes share, and this node's number among them.
-fn check_shared(shared: &Shared, node: u32) -> Result<(), NodeError> {
+/// Checks the settings that all nodes share.
+fn check_shared(shared: &Shared) -> Result<(), NodeError> {
     let Shared { cluster, total_nodes, replication_factor, partitions, engines, zones, .. } =
         shared;
     let problem = if cluster.is_empty() || cluster.len() > 100 {
@@ -241,12 +259,27 @@ fn check_shared(shared: &Shared, node: u32) -> Result<(), NodeError> {
         ("engines", problem)
     } else if !zones.is_empty() && zones.len() != *total_nodes as usize {
         ("zones", format!("{} zones for {total_nodes} nodes: name one for each node", zones.len()))
-    } else if node > *total_nodes {
-        ("node-num", format!("{node} is more than total-nodes, which is {total_nodes}"))
+    } else if zones.iter().any(|zone| zone.len() > ZONE_BYTES) {
+        ("zones", format!("a name has at most {ZONE_BYTES} bytes"))
     } else {
         return Ok(());
     };
     Err(NodeError::setting(problem.0, problem.1))
+}
+
+/// Checks the number and the zone of this node.
+fn check_member(flags: &Flags, shared: &Shared, own: &Own) -> Result<(), NodeError> {
+    let (node, total) = (own.node_num, shared.total_nodes);
+    if node > total && flags.peers.is_none() {
+        let problem = format!(
+            "{node} is more than total-nodes, which is {total}: set peers to join a cluster"
+        );
+        return Err(NodeError::setting("node-num", problem));
+    }
+    if own.zone.len() > ZONE_BYTES {
+        return Err(NodeError::setting("zone", format!("a name has at most {ZONE_BYTES} bytes")));
+    }
+    Ok(())
 }
 
 /// Checks who can reach this node, and that the nodes can reach each other.
@@ -265,7 +298,7 @@ fn check_reach(flags: &Flags, shared: &Shared, own: &mut Own) -> Result<(), Node
         return Err(NodeError::setting("bind", problem));
     }
     if own.advertise.is_unspecified() {
-        if shared.total_nodes > 1 {
+        if shared.total_nodes > 1 || own.node_num > 1 {
             let problem = format!(
                 "other nodes cannot reach {}: use an address of this machine",
                 own.advertise

@@ -9,7 +9,8 @@ use std::sync::LazyLock;
 use clap::{ArgMatches, Args, Command, FromArgMatches};
 use driftless_core::cluster::GossipTiming;
 use driftless_core::config::{Fsync, Timing};
-use driftless_core::placement::SLOTS;
+use driftless_core::placement::{SLOTS, WEIGHT_MAX};
+use driftless_core::ring::{self, MOST_COPIES, NodeRole};
 use serde::{Deserialize, Serialize};
 
 use super::row::{self, Row, name_of, settings, with_default};
@@ -41,22 +42,23 @@ pub fn find(name: &str) -> &'static Row {
 
 settings! { flags =>
 
-/// Settings on which all nodes of a cluster must agree. Nodes compare them when they connect.
+/// The settings with which a cluster was founded. They never change, and each node computes the
+/// same first ring from them. Nodes compare them when they connect.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 Shared {
     /// Name of the cluster; nodes of other clusters are refused
     cluster: String = "driftless".to_owned(),
         env "DRIFTLESS_CLUSTER", value "NAME";
-    /// Number of nodes in the cluster
+    /// Number of nodes that found the cluster; more can join later
     total_nodes: u32 = count_nodes(flags)? => "1 and the peers",
         env "TOTAL_NODES", value "T", in NODES;
-    /// Number of nodes that hold each key
+    /// Number of nodes that hold each key; `driftless ring set factor` changes it later
     replication_factor: u32 = total_nodes.min(3) => "3, or the number of nodes if that is less",
-        env "REPLICATION_FACTOR", value "R", in NODES;
+        env "REPLICATION_FACTOR", value "R", in 1..=MOST_COPIES as u64;
     // Nodes that hold all keys gain little from several leaders, and commands on several keys need
     // one partition.
-    /// Number of partitions, each with a leader of its own
+    /// Number of partitions, each with a leader of its own; fixed when the cluster is founded
     partitions: u32 = if replication_factor < total_nodes { 16 } else { 1 }
         => "1, or 16 if not every node holds each key",
         env "DRIFTLESS_PARTITIONS", value "P", in 1..=u64::from(SLOTS);
@@ -66,9 +68,13 @@ Shared {
     /// Number of engines (threads) of each node; the same on every node
     engines: u8 = 1,
         env "DRIFTLESS_ENGINES", value "E", in 1..=255;
-    /// Zone of each node in order, comma separated; the replicas of a key are spread over zones
+    /// Zone of each founder in order, comma separated; the replicas of a key are spread over zones
     zones: Vec<String> = Vec::new() => "one zone",
         env "DRIFTLESS_ZONES", value "ZONE,..";
+    /// Seconds of silence after which other nodes replace the replicas of a node; `driftless ring
+    /// set grace-s` changes it later
+    grace_s: u32 = ring::Settings::default().grace_s,
+        env "DRIFTLESS_GRACE_S", value "SECONDS", in 1..=1_000_000_000;
 }
 
 /// Settings of one node.
@@ -77,9 +83,19 @@ Own {
     /// TOML file of settings; its keys are the names of the flags
     config: PathBuf,
         env "DRIFTLESS_CONFIG", value "FILE";
-    /// Number of this node, from 1 to total-nodes
-    node_num: u32 = 1,
+    /// Number of this node; the founders have 1 to total-nodes
+    node_num: u32 = 1 => "1, or the next free number in the cluster of the peers",
         env "NODE_NUM", value "N", in NODES;
+    /// Zone of this node
+    zone: String = zones.get(node_num as usize - 1).cloned().unwrap_or_default()
+        => "its entry in zones, if any",
+        env "DRIFTLESS_ZONE", value "ZONE";
+    /// Share of the replicas that this node gets, relative to the weights of the others
+    weight: u32 = 100,
+        env "DRIFTLESS_WEIGHT", value "W", in 1..=u64::from(WEIGHT_MAX);
+    /// What this node holds: store (keys), gateway (the ring) or both. All roles serve clients
+    role: NodeRole = NodeRole::Both,
+        env "DRIFTLESS_ROLE", value "ROLE";
     /// Directory for the files of this node
     data_dir: PathBuf = node_dir(node_num) => "./data/nodeN",
         env "DATA_DIR", value "DIR";
@@ -94,7 +110,8 @@ Own {
     /// Address at which other nodes reach this one
     advertise: IpAddr = bind => "the value of bind",
         env "DRIFTLESS_ADVERTISE", value "IP";
-    /// Addresses of other nodes, comma separated: their ports for nodes, gRPC, HTTP or lines
+    /// Addresses of other nodes, comma separated: their ports for nodes, gRPC, HTTP or lines. A new
+    /// node joins their cluster
     peers: Vec<String> = other_nodes(node_num, total_nodes, bind)
         => "all other nodes, if bind is a loopback address",
         env "PEERS", value "HOST:PORT,..";

@@ -7,6 +7,7 @@ use clap::builder::ValueParser;
 use driftless_core::config::Fsync;
 use driftless_core::ids::{KEYSPACES, Keyspace};
 use driftless_core::placement::KeyspaceSet;
+use driftless_core::ring::NodeRole;
 use serde::{Deserialize, Serialize};
 
 use super::{ClientCertificates, Followers};
@@ -92,6 +93,7 @@ macro_rules! words {
 words! {
     Fsync { Always "always" Interval "interval" Never "never" }
     Followers { Forward "forward" Reject "reject" }
+    NodeRole { Both "both" Store "store" Gateway "gateway" }
     LogFormat { Text "text" Json "json" }
     ClientCertificates { Off "off" Require "require" }
 }

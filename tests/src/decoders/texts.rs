@@ -2,8 +2,8 @@
 
 use std::path::Path;
 
-use driftless::link::Hello;
-use driftless::settings::{Flags, Settings};
+use driftless::link::{Admission, Hello};
+use driftless::settings::{Flags, RingSummary, Settings};
 use driftless_core::bytes::checksum;
 use driftless_core::resp::{Value, decode};
 use driftless_core::{EngineId, NodeId};
@@ -76,6 +76,9 @@ pub(super) fn greeting_samples() -> Vec<Vec<u8>> {
             heard_at: "127.0.0.1:16381".parse().ok(),
             uptime_ms: 99,
             serving: true,
+            origin: 5,
+            ring: RingSummary::default(),
+            admission: Admission::default(),
             shared,
         };
         let mut bytes = Vec::new();

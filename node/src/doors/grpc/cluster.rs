@@ -22,6 +22,7 @@ impl proto::cluster_server::Cluster for Cluster {
         let Self(context) = self;
         context.local_clients.refresh_status().await;
         let status = &context.status;
+        let ring = status.ring();
         let nodes = status.members().into_iter().map(|(node, member)| Node {
             node: node.0,
             host: member.address.ip().to_string(),
@@ -39,18 +40,13 @@ impl proto::cluster_server::Cluster for Cluster {
             .map(|facts| Partition {
                 partition: facts.partition.0,
                 leader: facts.leader.map_or(0, |leader| leader.0),
-                replicas: status
-                    .placement
-                    .replicas(facts.partition)
-                    .iter()
-                    .map(|node| node.0)
-                    .collect(),
+                replicas: ring.row(facts.partition).voters().iter().map(|node| node.0).collect(),
             })
             .collect();
         partitions.sort_unstable_by_key(|partition| partition.partition);
         Ok(Response::new(StatusResponse {
             node: context.node.0,
-            replication_factor: status.placement.factor() as u32,
+            replication_factor: ring.factor() as u32,
             nodes: nodes.collect(),
             partitions,
         }))

@@ -24,6 +24,10 @@ pub(super) fn name(node: NodeId) -> String {
     format!("node-{}", node.0)
 }
 
+fn names(nodes: &[NodeId]) -> Vec<String> {
+    nodes.iter().copied().map(name).collect()
+}
+
 /// Whether a node may answer requests.
 pub(super) fn is_up(liveness: Liveness) -> bool {
     matches!(liveness, Liveness::Alive | Liveness::Suspect)
@@ -122,7 +126,7 @@ pub(super) async fn node_of_key(
         None => json!({"node_id": name(node)}),
     };
     let replicas: Vec<_> =
-        status.placement.replicas(partition).iter().map(|node| name(*node)).collect();
+        status.ring().row(partition).voters().iter().map(|node| name(*node)).collect();
     Json(json!({
         "key": key::to_json(&key),
         "slot": driftless_core::placement::slot_of(&key),
@@ -138,15 +142,15 @@ pub(super) async fn ring_status(
     _: Authenticated,
 ) -> Json<Value> {
     let status = &context.status;
-    let placement = &status.placement;
+    let ring = status.ring();
     let alive =
         status.members().values().filter(|member| member.liveness == Liveness::Alive).count();
     Json(json!({
-        "total_nodes": placement.nodes().len(),
+        "total_nodes": ring.nodes().count(),
         "nodes_alive": alive,
         "slots": SLOTS,
-        "replication_factor": placement.factor(),
-        "partition_count": placement.partitions(),
+        "replication_factor": ring.factor(),
+        "partition_count": status.placement.partitions(),
         "partitions": partitions(&context),
     }))
 }
@@ -154,12 +158,14 @@ pub(super) async fn ring_status(
 /// Each partition with its leader and its replicas.
 pub(super) fn partitions(context: &Context) -> Vec<Value> {
     let status = &context.status;
+    let ring = status.ring();
     let shown = |facts: &PartitionFacts| {
-        let replicas = status.placement.replicas(facts.partition);
+        let row = ring.row(facts.partition);
         json!({
             "partition": facts.partition.0,
             "leader": facts.leader.map(name),
-            "replicas": replicas.iter().map(|node| name(*node)).collect::<Vec<_>>(),
+            "replicas": names(row.voters()),
+            "moving_to": row.is_moving().then(|| names(&row.target)),
             "term": facts.replica.map(|replica| replica.term),
         })
     };
@@ -257,8 +263,11 @@ pub(super) async fn alive(State(context): State<Arc<Context>>) -> Json<Value> {
 pub(super) async fn health(State(context): State<Arc<Context>>) -> Response {
     context.local_clients.refresh_status().await;
     let facts = partition_facts(&context.status.engines());
-    let leaderless = without_commits(&facts);
-    let ready = leaderless.is_empty();
+    let mut leaderless = without_commits(&facts);
+    // A replica that comes or goes may hear no leader. The node forwards its commands.
+    leaderless.retain(|partition| context.status.keeps(*partition));
+    let has_ring = !context.settings.membership.joined || context.status.ring().epoch().0 > 0;
+    let ready = leaderless.is_empty() && has_ring;
     let body = json!({
         "status": if ready { "ok" } else { "not ready" },
         "node_id": name(context.node),

@@ -51,7 +51,7 @@ pub(super) async fn gather(context: &Context, headers: &HeaderMap) -> Value {
         "at": clock::wall().0,
         "node_id": cluster::name(context.node),
         "version": driftless_core::VERSION,
-        "replication_factor": status.placement.factor(),
+        "replication_factor": status.ring().factor(),
         "bounds_us": bounds_us(),
         "nodes": nodes,
         "partitions": partitions,

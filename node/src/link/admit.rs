@@ -1,0 +1,72 @@
+//! How a member answers new nodes, and nodes of other clusters with the same name.
+
+use std::time::{Duration, Instant};
+
+use driftless_core::{Liveness, NodeId};
+use ring::hmac;
+
+use super::discovery::lock;
+use super::{Hello, Links};
+use crate::error::NodeError;
+use crate::settings::{RingSummary, Settings};
+
+/// The sender of a `Hello` that only asks about the cluster.
+pub(super) const NO_NUMBER: NodeId = NodeId(0);
+/// How long a new node has to show up with its reserved number.
+const RESERVED_FOR: Duration = Duration::from_secs(10);
+
+/// See [`super::Admission::proof`].
+pub(super) fn proof(settings: &Settings) -> u64 {
+    let Some(password) = &settings.own.password else { return 0 };
+    let hash = hmac::sign(&hmac::Key::new(hmac::HMAC_SHA256, password.as_bytes()), b"a node joins");
+    u64::from_le_bytes(*hash.as_ref().first_chunk().expect("it has 32 bytes"))
+}
+
+impl Links {
+    /// The answer to a `Hello`. A new node gets the address of the lowest live node. All new nodes
+    /// ask that one for a number, so no two get the same.
+    pub(super) fn answer_to(&self, theirs: &Hello) -> Hello {
+        if theirs.node != NO_NUMBER {
+            return self.hello(theirs.engine, Some(theirs.node));
+        }
+        let members = self.status.members();
+        let lowest = members.iter().find(|(_, member)| member.liveness == Liveness::Alive);
+        let mut ours = self.hello(None, lowest.map(|(node, _)| *node));
+        ours.admission.refused = !self.admits(theirs);
+        if NodeId(theirs.admission.number).is_possible() && !ours.admission.refused {
+            let heard = members.keys().next_back().map_or(0, |node| node.0);
+            let mut reserved = lock(&self.reserved);
+            let recent = reserved.filter(|(_, at)| at.elapsed() < RESERVED_FOR);
+            let last = recent.map_or(0, |(number, _)| number).max(heard).max(ours.ring.last_node);
+            ours.admission.number = last.saturating_add(1).max(theirs.admission.number);
+            *reserved = Some((ours.admission.number, Instant::now()));
+        }
+        ours
+    }
+
+    /// A lone node has needed no firewall at its port for nodes. So a second node must know its
+    /// password.
+    pub(super) fn admits(&self, theirs: &Hello) -> bool {
+        self.proof == 0 || theirs.admission.proof == self.proof || !self.is_alone()
+    }
+
+    /// Whether both nodes belong to clusters with one founder, but not to the same.
+    pub(super) fn is_stranger(&self, theirs: &Hello) -> bool {
+        self.origin != theirs.origin && self.origin > 0 && theirs.origin > 0
+    }
+
+    /// Ends this node if it is the stranger's founder, which has lost its disk.
+    pub(super) fn refuse_stranger(&self, theirs: &Hello) {
+        let missed = theirs.serving && theirs.ring.has_first && theirs.node != self.node;
+        let older = theirs.origin < self.origin && theirs.shared.cluster == self.shared.cluster;
+        if missed && older && self.is_alone() && (self.is_serving() || !self.used) {
+            self.fail(NodeError::FoundedAgain { peer: theirs.address });
+        }
+        tracing::debug!(address = %theirs.address, "refused a node of another cluster");
+    }
+
+    /// Whether no other node has ever joined this one.
+    fn is_alone(&self) -> bool {
+        !self.joined && RingSummary::of(&self.status.ring()).last_node == 1
+    }
+}

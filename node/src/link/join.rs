@@ -1,0 +1,190 @@
+//! The first start of a node: it joins the cluster of its peers, or else founds one.
+//!
+//! This comes before ports and files, because their defaults follow from the node's number.
+
+use std::io;
+use std::net::SocketAddr;
+use std::sync::Arc;
+use std::time::{Duration, Instant};
+
+use futures_util::future::join_all;
+use tokio::net::lookup_host;
+use tokio::time::{sleep, timeout};
+
+use super::admit::{self, NO_NUMBER};
+use super::{Admission, Hello, exchange};
+use crate::clock;
+use crate::error::NodeError;
+use crate::settings::{Flags, Membership, RingSummary, Settings};
+use crate::tls::Tls;
+
+/// Pause before the peers are asked again.
+const ASK_EVERY: Duration = Duration::from_millis(100);
+/// Time before the first warning that the node still waits. It doubles each time.
+const FIRST_WARNING: Duration = Duration::from_secs(2);
+/// The random bits of an origin. The others are the time in milliseconds.
+const RANDOM_BITS: u32 = 20;
+
+/// A node with an empty data directory.
+#[derive(Debug)]
+pub struct Newcomer {
+    flags: Flags,
+    /// Settings that are good enough to ask the peers and to write the log.
+    pub settings: Settings,
+    tls: Arc<Tls>,
+}
+
+impl Newcomer {
+    /// Checks the flags, as far as they do not depend on the cluster.
+    pub fn new(flags: &Flags) -> Result<Self, NodeError> {
+        let settings = match Settings::check(flags) {
+            Err(_) if flags.peers.as_ref().is_some_and(|peers| !peers.is_empty()) => {
+                let alone = Settings::check(&Flags::default())?.shared;
+                Settings::check(&Flags::from(alone).or(flags.clone()))
+            }
+            checked => checked,
+        }?;
+        Ok(Self { flags: flags.clone(), tls: Tls::new(&settings)?, settings })
+    }
+
+    /// Returns the settings to run with. A node that cannot be a founder waits for its peers.
+    pub async fn settle(&self) -> Result<Settings, NodeError> {
+        let peers = &self.settings.own.peers;
+        let (begun, mut warn_after) = (Instant::now(), FIRST_WARNING);
+        loop {
+            let answers = join_all(peers.iter().map(|peer| self.ask_by_name(peer))).await.concat();
+            let members = answers.iter().filter(|(_, it)| it.serving && it.ring.epoch > 0);
+            if let Some((at, theirs)) = members.max_by_key(|(_, it)| it.ring.epoch) {
+                if let Some(settings) = self.join(*at, theirs).await? {
+                    return Ok(settings);
+                }
+            } else if self.is_founder(&answers) {
+                return self.found();
+            }
+            if begun.elapsed() >= warn_after {
+                warn_after *= 2;
+                tracing::warn!(
+                    peers = peers.join(","),
+                    "waits for a cluster to join: founders need node-num and total-nodes"
+                );
+            }
+            sleep(ASK_EVERY).await;
+        }
+    }
+
+    /// Whether this node takes part in a founding, after no peer has shown a cluster.
+    fn is_founder(&self, answers: &[(SocketAddr, Hello)]) -> bool {
+        let founders = self.flags.founders();
+        // These peers may show a cluster in a moment.
+        if answers.iter().any(|(_, it)| !it.serving || it.shared.total_nodes == 1) {
+            return false;
+        }
+        if self.flags.asks_for_number() {
+            return answers.iter().any(|(_, it)| Some(it.shared.total_nodes) == founders);
+        }
+        founders.is_some_and(|founders| self.settings.node.0 <= founders)
+    }
+
+    fn found(&self) -> Result<Settings, NodeError> {
+        let mut settings = Settings::check(&self.flags)?;
+        if settings.shared.total_nodes == 1 {
+            let random = getrandom::u64().map_err(|error| io::Error::other(error.to_string()));
+            let random = random.map_err(NodeError::system("random numbers"))?;
+            settings.membership.origin =
+                (clock::wall().0 << RANDOM_BITS) | (random >> (u64::BITS - RANDOM_BITS));
+        }
+        Ok(settings)
+    }
+
+    /// Adopts the settings of a member. `None` if no node has reserved a number.
+    async fn join(&self, at: SocketAddr, theirs: &Hello) -> Result<Option<Settings>, NodeError> {
+        self.check_settings(theirs)?;
+        self.check_reach(at, theirs)?;
+        let mut flags = Flags::from(theirs.shared.clone()).or(self.flags.clone());
+        if self.flags.asks_for_number() {
+            let least = theirs.ring.last_node.saturating_add(1);
+            let answer = self.ask(theirs.heard_at.unwrap_or(at), least).await;
+            let Some((_, answer)) = answer else { return Ok(None) };
+            flags.node_num = Some(answer.admission.number);
+        }
+        let membership = Membership { origin: theirs.origin, joined: true };
+        Ok(Some(Settings { membership, ..Settings::check(&flags)? }))
+    }
+
+    /// Refuses flags that contradict the cluster.
+    fn check_settings(&self, theirs: &Hello) -> Result<(), NodeError> {
+        let refusal = |name, given: &str, value: &str| {
+            let value = if value.is_empty() { "none" } else { value };
+            let verb = if name == "total-nodes" { "was founded with" } else { "has" };
+            let problem = format!(
+                "this node has {given}, the cluster at {} {verb} {value}: use {value}, or leave \
+                 the setting out",
+                theirs.address
+            );
+            Err(NodeError::setting(name, problem))
+        };
+        let fixed = self.flags.without_ring_settings();
+        for (name, value) in theirs.shared.listed() {
+            if let Some(given) = fixed.given(name).filter(|given| *given != value) {
+                return refusal(name, &given, &value);
+            }
+        }
+        // A member that has lost its disk may still have the flags of the founding.
+        let known = !self.flags.asks_for_number() && self.settings.node.0 <= theirs.ring.last_node;
+        for (name, given, now) in theirs.ring.differences(&self.flags) {
+            if !known || !theirs.shared.listed().contains(&(name, given.to_string())) {
+                return refusal(name, &given.to_string(), &now.to_string());
+            }
+            tracing::warn!(setting = name, given, now, "ignores an outdated setting");
+        }
+        Ok(())
+    }
+
+    /// Refuses a member with which no connection would come about.
+    fn check_reach(&self, at: SocketAddr, theirs: &Hello) -> Result<(), NodeError> {
+        if theirs.admission.refused {
+            return Err(NodeError::setting("password", format!("use that of the node at {at}")));
+        }
+        let (ours, other) = (self.settings.advertised.ip(), theirs.address.ip());
+        if !at.ip().is_loopback() && (ours.is_loopback() || other.is_loopback()) {
+            let problem = format!(
+                "this node has {ours}, the node at {at} has {other}: both need an address that \
+                 other machines can reach"
+            );
+            return Err(NodeError::setting("advertise", problem));
+        }
+        Ok(())
+    }
+
+    /// The answers from all addresses of a name.
+    async fn ask_by_name(&self, peer: &str) -> Vec<(SocketAddr, Hello)> {
+        let Ok(Ok(found)) = timeout(self.limit(), lookup_host(peer)).await else {
+            return Vec::new();
+        };
+        join_all(found.map(|at| self.ask(at, 0))).await.into_iter().flatten().collect()
+    }
+
+    /// Asks a node about its cluster. See [`Admission::number`].
+    async fn ask(&self, at: SocketAddr, number: u32) -> Option<(SocketAddr, Hello)> {
+        let question = Hello {
+            node: NO_NUMBER,
+            engine: None,
+            instance: 0,
+            address: self.settings.advertised,
+            heard_at: None,
+            uptime_ms: 0,
+            serving: false,
+            origin: 0,
+            ring: RingSummary::default(),
+            admission: Admission { proof: admit::proof(&self.settings), number, refused: false },
+            shared: self.settings.shared.clone(),
+        };
+        let answer = exchange(&self.tls, at, &question, self.limit()).await;
+        let answer = answer.inspect_err(|error| tracing::debug!(%at, %error, "cannot ask a peer"));
+        answer.ok().map(|(_, theirs)| (at, theirs))
+    }
+
+    fn limit(&self) -> Duration {
+        Duration::from_millis(self.settings.own.connect_timeout_ms)
+    }
+}

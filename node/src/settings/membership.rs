@@ -1,0 +1,63 @@
+//! What a node knows of its cluster before it has read the ring.
+
+use driftless_core::NodeId;
+use driftless_core::ring::Ring;
+use serde::{Deserialize, Serialize};
+
+use super::Flags;
+
+/// How a node belongs to its cluster. Its data directory keeps this.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Membership {
+    /// Tells apart clusters that one node has founded alone. A later cluster has a higher number,
+    /// and the low bits are random. Clusters with several founders have 0.
+    pub origin: u64,
+    /// Whether the cluster existed before this data directory.
+    pub joined: bool,
+}
+
+/// The facts of a ring that a node needs before it joins.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct RingSummary {
+    /// 0 until the cluster is founded.
+    pub epoch: u64,
+    /// The present replication factor.
+    pub factor: u32,
+    /// The present grace period.
+    pub grace_s: u32,
+    /// The highest number that a member ever had.
+    pub last_node: u32,
+    /// Whether node 1 is a member.
+    pub has_first: bool,
+}
+
+impl RingSummary {
+    /// The summary of a ring.
+    pub fn of(ring: &Ring) -> Self {
+        Self {
+            epoch: ring.epoch().0,
+            factor: ring.settings().factor.unwrap_or_else(|| ring.factor()) as u32,
+            grace_s: ring.settings().grace_s,
+            last_node: ring.members().last().map_or(0, |(member, _)| member.node.0),
+            has_first: ring.nodes().next() == Some(NodeId(1)),
+        }
+    }
+
+    /// The flags that differ from the ring: the name, the given value, and the present one.
+    pub fn differences(&self, flags: &Flags) -> Vec<(&'static str, u32, u32)> {
+        let all = [
+            ("replication-factor", flags.replication_factor, self.factor),
+            ("grace-s", flags.grace_s, self.grace_s),
+        ];
+        let given = all.into_iter().filter_map(|(name, given, now)| Some((name, given?, now)));
+        given.filter(|(_, given, now)| given != now).collect()
+    }
+}
+
+impl Flags {
+    /// These flags without the settings that the ring can change.
+    #[must_use]
+    pub fn without_ring_settings(&self) -> Self {
+        Self { replication_factor: None, grace_s: None, ..self.clone() }
+    }
+}
