@@ -34,7 +34,9 @@ done
 
 # schemathesis stores its results in the current directory.
 cd "$place"
-schemathesis run "$at/openapi.json" --checks all --max-examples "${EXAMPLES:-200}"
+# No schema can say which nodes exist, so the paths that name one refuse valid requests.
+schemathesis run "$at/openapi.json" --exclude-path-regex '^/(ring/(drain|undrain|remove|set)|heartbeat|gossip)' \
+    --checks all --max-examples "${EXAMPLES:-200}"
 if command -v promtool >/dev/null; then
     curl --silent "$at/metrics" | promtool check metrics
     echo "promtool: no complaint"

@@ -3,6 +3,7 @@
 //! valid input.
 
 mod entries;
+mod ring;
 mod texts;
 
 use std::cell::Cell;
@@ -28,13 +29,14 @@ use driftless_core::{
 use xxhash_rust::xxh3::xxh3_64;
 
 pub use entries::entries;
+pub use ring::{changes, ring};
 pub use texts::{answers, greeting, settings, stories};
 
 /// A decoder: its name, a function that feeds it any bytes, and samples of valid input.
 pub type Decoder = (&'static str, fn(&[u8]), fn() -> Vec<Vec<u8>>);
 
 /// All decoders.
-pub const DECODERS: [Decoder; 14] = [
+pub const DECODERS: [Decoder; 16] = [
     ("resp", resp, resp_samples),
     ("arguments", arguments, arguments_samples),
     ("frames", frames, frames_samples),
@@ -45,6 +47,8 @@ pub const DECODERS: [Decoder; 14] = [
     ("ops", ops, ops_samples),
     ("snapshot", snapshot, snapshot_samples),
     ("entries", entries, entries::samples),
+    ("ring", ring, ring::ring_samples),
+    ("changes", changes, ring::changes_samples),
     ("answers", answers, texts::answers_samples),
     ("greeting", greeting, texts::greeting_samples),
     ("settings", settings, texts::settings_samples),

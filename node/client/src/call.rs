@@ -39,7 +39,7 @@ pub(crate) struct Shared {
 struct Known {
     map: Arc<Map>,
     made: Option<Instant>,
-    /// How many reads of the cluster's state in a row had unknown nodes.
+    /// How many reads of the cluster's state in a row had unknown nodes or moving partitions.
     gaps: u32,
     /// Whether a request has failed since.
     stale: bool,
@@ -328,7 +328,8 @@ impl Shared {
                 Ok((status, _)) => {
                     let mut known = self.known();
                     let map = Map::of(&status, &known.map);
-                    known.gaps = if map.is_whole() { 0 } else { known.gaps.saturating_add(1) };
+                    let lasts = map.is_whole() && status.settled;
+                    known.gaps = if lasts { 0 } else { known.gaps.saturating_add(1) };
                     known.map = Arc::new(map);
                     known.made = Some(Instant::now());
                     known.stale = false;

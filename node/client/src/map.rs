@@ -26,7 +26,7 @@ struct KnownNode {
 }
 
 impl Map {
-    /// The state of the cluster as a node reports it. For nodes that it does not know yet, the
+    /// The state of the cluster as a node reports it. For replicas that it does not know yet, the
     /// addresses of `before` stay.
     pub(crate) fn of(status: &StatusResponse, before: &Self) -> Self {
         let door = |node: &&crate::proto::Node| (1..=u32::from(u16::MAX)).contains(&node.grpc_port);
@@ -35,6 +35,7 @@ impl Map {
             (node.node, KnownNode { address: address(&node.host, node.grpc_port), up })
         });
         let mut nodes = before.nodes.clone();
+        nodes.retain(|node, _| status.partitions.iter().any(|it| it.replicas.contains(node)));
         nodes.extend(told);
         let partitions = status.partitions.iter().map(|partition| {
             let mut order = partition.replicas.clone();
@@ -99,6 +100,8 @@ mod tests {
         let status = StatusResponse {
             node: 1,
             replication_factor: 3,
+            epoch: 1,
+            settled: true,
             nodes: vec![node(1, "alive"), node(2, "dead"), node(3, "suspect"), node(4, "alive")],
             partitions: vec![partition(1, 3), partition(2, 0)],
         };

@@ -163,7 +163,7 @@ impl Value {
 
 impl Status {
     pub(crate) fn of(status: StatusResponse) -> Self {
-        let StatusResponse { node, replication_factor, nodes, partitions } = status;
+        let StatusResponse { node, replication_factor, nodes, partitions, .. } = status;
         let partitions = partitions.into_iter().map(|partition| Partition {
             partition: partition.partition,
             leader: Some(partition.leader).filter(|leader| *leader > 0),

@@ -27,7 +27,7 @@ const LOOK: Duration = Duration::from_millis(200);
 /// The wanted cluster.
 #[derive(Debug, clap::Args)]
 pub(crate) struct Start {
-    /// Number of nodes [default: 3]
+    /// Number of nodes; a higher one adds nodes to an existing cluster [default: 3]
     #[arg(long, value_name = "COUNT")]
     nodes: Option<u32>,
     #[arg(long, value_name = "R", help = find("replication-factor").help())]
@@ -144,15 +144,8 @@ pub(crate) fn stop(dir: &Path) -> Result<(), Failure> {
 }
 
 fn plan(wanted: &Start) -> Result<LocalCluster, Failure> {
-    let most = u32::from(u16::MAX) - 10_000 - u32::from(wanted.first_port.min(55_000));
     let nodes = wanted.nodes.unwrap_or(3);
-    if nodes == 0 || nodes > most || wanted.first_port > 55_000 {
-        let text = format!(
-            "setting nodes: {nodes} nodes do not fit into the ports from {}",
-            wanted.first_port
-        );
-        return Err(text.into());
-    }
+    let planned = plan_nodes(nodes, wanted.first_port, &wanted.at.data_dir)?;
     // Each node checks the same, but only after files were created.
     let settings = Settings::check(&Flags {
         total_nodes: Some(nodes),
@@ -162,10 +155,29 @@ fn plan(wanted: &Start) -> Result<LocalCluster, Failure> {
         fsync: wanted.fsync,
         ..Flags::default()
     })?;
+    Ok(LocalCluster {
+        replication_factor: settings.shared.replication_factor,
+        partitions: settings.shared.partitions,
+        engines: settings.shared.engines,
+        fsync: settings.own.fsync.show(),
+        tls: wanted.tls.absolute()?,
+        founders: nodes,
+        nodes: planned,
+    })
+}
+
+/// The ports and directories of all nodes.
+fn plan_nodes(nodes: u32, first_port: u16, dir: &Path) -> Result<Vec<LocalNode>, Failure> {
+    let most = u32::from(u16::MAX) - 10_000 - u32::from(first_port.min(55_000));
+    if nodes == 0 || nodes > most || first_port > 55_000 {
+        let text =
+            format!("setting nodes: {nodes} nodes do not fit into the ports from {first_port}");
+        return Err(text.into());
+    }
     // Later commands find the nodes from any folder.
-    let dir = std::path::absolute(&wanted.at.data_dir)?;
+    let dir = std::path::absolute(dir)?;
     let nodes = (1..=nodes).map(|node| {
-        let port = wanted.first_port + (node - 1) as u16;
+        let port = first_port + (node - 1) as u16;
         let data_dir = dir.join(format!("node{node}"));
         // The same distances as between the default ports. The port for gRPC may not exist.
         LocalNode {
@@ -180,18 +192,16 @@ fn plan(wanted: &Start) -> Result<LocalCluster, Failure> {
             data_dir,
         }
     });
-    Ok(LocalCluster {
-        replication_factor: settings.shared.replication_factor,
-        partitions: settings.shared.partitions,
-        engines: settings.shared.engines,
-        fsync: settings.own.fsync.show(),
-        tls: wanted.tls.absolute()?,
-        nodes: nodes.collect(),
-    })
+    Ok(nodes.collect())
 }
 
-/// An existing cluster keeps its settings: given ones must be the same.
-fn agree(before: LocalCluster, wanted: &Start) -> Result<LocalCluster, Failure> {
+/// An existing cluster keeps its settings: given ones must be the same. It may get more nodes.
+fn agree(mut before: LocalCluster, wanted: &Start) -> Result<LocalCluster, Failure> {
+    let count = before.nodes.len();
+    if let Some(nodes) = wanted.nodes.filter(|nodes| *nodes as usize > count) {
+        let first_port = before.nodes.first().map_or(wanted.first_port, |node| node.port);
+        before.nodes.extend(plan_nodes(nodes, first_port, &wanted.at.data_dir)?.split_off(count));
+    }
     let differences = [
         ("nodes", before.nodes.len() as u32, wanted.nodes),
         ("replication-factor", before.replication_factor, wanted.replication_factor),

@@ -1,4 +1,5 @@
 //! `driftless demo`: starts a cluster, uses it, kills a node under load, and brings it back.
+//! Then a node joins, and another one leaves.
 
 mod cluster;
 mod load;
@@ -7,11 +8,12 @@ mod map;
 use std::time::{Duration, Instant};
 
 use driftless::settings::{Flags, Settings};
+use serde_json::Value;
 
-use super::Failure;
 use super::output::Output;
 use super::resp::Answer;
-use cluster::{COPIES, DemoCluster, NODES, PARTITIONS, await_true};
+use super::{Failure, ring};
+use cluster::{COPIES, DemoCluster, NEWCOMER, NODES, PARTITIONS, await_true};
 use load::Load;
 use map::Map;
 
@@ -70,6 +72,8 @@ impl Demo<'_> {
         let victim = self.kill_under_load()?;
         output.heading("It comes back");
         self.bring_back(victim)?;
+        output.heading("A sixth node joins and the first one leaves, while four clients write");
+        self.replace_first()?;
         output.heading("The end");
         self.stop_all()
     }
@@ -241,6 +245,47 @@ impl Demo<'_> {
         self.output.good(&format!(
             "and has caught up in all its {held} partitions after {} ms",
             begun.elapsed().as_millis()
+        ));
+        Ok(())
+    }
+
+    fn replace_first(&mut self) -> Result<(), Failure> {
+        let ports: Vec<_> = (2..=NODES).map(|node| self.cluster.port(node)).collect();
+        let load = Load::start(&ports, WRITERS, SHOWN[1]);
+        let begun = Instant::now();
+        self.cluster.start(NEWCOMER)?;
+        self.await_moves(&format!("node {NEWCOMER} has joined"), &Value::Null)?;
+        let epoch = ring::ask(&mut self.cluster.connect(2)?, &["drain", "1"])?;
+        self.await_moves("node 1 is drained", &epoch)?;
+        self.cluster.stop(1)?;
+        let writes = load.stop();
+        let written: Vec<_> = writes.acknowledged().collect();
+        self.output.say(&format!(
+            "{} writes were acknowledged; longest wait: {} ms",
+            written.len(),
+            writes.longest_gap(begun).as_millis()
+        ));
+        let lost = self.count_lost(NEWCOMER, &written)?;
+        if lost > 0 {
+            return Err(format!("{lost} acknowledged writes were lost").into());
+        }
+        self.output.good("lost writes: 0");
+        Ok(())
+    }
+
+    /// Waits until the ring is settled with all nodes, and shows their replicas.
+    fn await_moves(&self, what: &str, epoch: &Value) -> Result<(), Failure> {
+        let (begun, mut connection) = (Instant::now(), self.cluster.connect(2)?);
+        await_true("the partitions do not come to rest", || {
+            let status = ring::ask(&mut connection, &["status"])?;
+            Ok(status["nodes"] == NEWCOMER && ring::is_done(&status, epoch))
+        })?;
+        let nodes = ring::ask(&mut connection, &["nodes"])?;
+        let counts = nodes.as_array().into_iter().flatten().map(|it| it["replicas"].to_string());
+        self.output.say(&format!(
+            "{what} after {} ms; replicas of each node: {}",
+            begun.elapsed().as_millis(),
+            counts.collect::<Vec<_>>().join(", ")
         ));
         Ok(())
     }

@@ -23,7 +23,10 @@ const ANSWER: Duration = Duration::from_secs(2);
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub(crate) struct LocalCluster {
-    /// Number of nodes that hold each key.
+    /// Number of nodes that have founded the cluster. The others have joined it.
+    #[serde(default)]
+    pub(crate) founders: u32,
+    /// Number of nodes that held each key at the founding.
     pub(crate) replication_factor: u32,
     /// Number of partitions.
     pub(crate) partitions: u32,
@@ -121,8 +124,11 @@ impl LocalCluster {
             command.arg(format!("--{name}={value}"));
         };
         flag("node-num", node.to_string());
-        flag("total-nodes", self.nodes.len().to_string());
-        flag("replication-factor", self.replication_factor.to_string());
+        flag("total-nodes", self.founders.to_string());
+        // Later the ring has the factor, and it may change.
+        if node <= self.founders && !this.data_dir.join("node.toml").exists() {
+            flag("replication-factor", self.replication_factor.to_string());
+        }
         flag("partitions", self.partitions.to_string());
         flag("engines", self.engines.to_string());
         flag("fsync", self.fsync.clone());

@@ -21,6 +21,7 @@ mod output;
 mod overview;
 mod prompt;
 mod resp;
+mod ring;
 mod secure;
 mod servers;
 mod show;
@@ -76,10 +77,13 @@ enum Command {
     /// Show the state of a cluster: its nodes and their problems
     #[command(disable_help_flag = true)]
     Status(overview::Status),
+    /// Show and change the members of a cluster, and its replication factor
+    #[command(disable_help_flag = true)]
+    Ring(ring::Ring),
     /// Send commands to a node: one, those of a file, or at a prompt
     #[command(disable_help_flag = true)]
     Cli(Box<cli::Cli>),
-    /// Show a cluster at work: operations, and a node that is killed and comes back
+    /// Show a cluster at work: operations, a node that is killed, one that joins, one that leaves
     Demo,
 }
 
@@ -141,6 +145,7 @@ pub(crate) fn main() -> ExitCode {
             ClusterCommand::Stop(at) => cluster::stop(&at.data_dir),
         },
         Command::Status(status) => overview::print(&status),
+        Command::Ring(ring) => ring::run(&ring),
         Command::Cli(cli) => return cli::run(*cli),
         Command::Demo => demo::run(),
     };

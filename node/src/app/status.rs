@@ -23,7 +23,9 @@ pub(crate) fn print(dir: &Path, login: &Login) -> Result<(), Failure> {
     let secure = cluster.tls.secure();
     let said: Vec<_> = cluster.nodes.iter().map(|node| (node, ask(&secure, node, login))).collect();
     // The numbers of committed entries are comparable only if every node holds all partitions.
-    let everywhere = cluster.replication_factor as usize == cluster.nodes.len();
+    let all = cluster.partitions.to_string();
+    let mut infos = said.iter().filter_map(|(_, said)| said.info());
+    let everywhere = infos.all(|info| info.get("driftless_partitions") == Some(&all));
     let furthest = said.iter().filter_map(|(_, said)| committed(said.info()?)).max();
     let furthest = furthest.filter(|_| everywhere);
     let rows: Vec<_> = said.iter().map(|(node, said)| row(node, said, furthest)).collect();

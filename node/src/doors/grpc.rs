@@ -2,6 +2,7 @@
 
 mod cluster;
 mod kv;
+mod ring;
 mod watch;
 
 use std::future::Future;
@@ -24,6 +25,7 @@ use crate::net;
 use crate::proto::DESCRIPTION;
 use crate::proto::cluster_server::ClusterServer;
 use crate::proto::kv_server::KvServer;
+use crate::proto::ring_server::RingServer;
 
 /// Largest message.
 const MOST_BYTES: usize = 64 << 20;
@@ -45,6 +47,7 @@ pub(super) fn router(context: &Arc<Context>) -> Router {
     net::spawn(async move {
         health.set_serving::<KvServer<kv::Kv>>().await;
         health.set_serving::<ClusterServer<cluster::Cluster>>().await;
+        health.set_serving::<RingServer<ring::Ring>>().await;
     });
     let described = || {
         tonic_reflection::server::Builder::configure()
@@ -53,6 +56,7 @@ pub(super) fn router(context: &Arc<Context>) -> Router {
     };
     let valid = "the build has generated the description";
     Routes::new(KvServer::new(kv::Kv).max_decoding_message_size(MOST_BYTES))
+        .add_service(RingServer::new(ring::Ring))
         .add_service(ClusterServer::new(cluster::Cluster(context.clone())))
         .add_service(serving)
         .add_service(described().build_v1().expect(valid))

@@ -4,12 +4,14 @@
 mod cluster;
 mod command;
 mod data;
+mod gossip;
 mod key;
 mod live;
 mod metrics;
 mod openapi;
 mod peers;
 mod problem;
+mod ring;
 mod status;
 
 use std::sync::Arc;
@@ -48,6 +50,12 @@ pub(super) fn router(context: Arc<Context>) -> Router {
         .route("/nodes", get(cluster::nodes))
         .route("/nodes/{*key}", get(cluster::node_of_key))
         .route("/ring/status", get(cluster::ring_status))
+        .route("/ring/drain/{node}", ring::on_node("drain"))
+        .route("/ring/undrain/{node}", ring::on_node("undrain"))
+        .route("/ring/remove/{node}", ring::on_node("remove"))
+        .route("/ring/set", post(ring::set))
+        .route("/heartbeat", gossip::route())
+        .route("/gossip", gossip::route())
         .route("/stats", get(cluster::stats))
         .route("/history", get(cluster::history))
         .route("/status", get(status::status))

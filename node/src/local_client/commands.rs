@@ -111,6 +111,14 @@ impl Session {
         }
     }
 
+    /// Changes the ring by the words after RING. Returns its new epoch.
+    pub async fn change_ring(&mut self, words: &[&str]) -> Outcome<u64> {
+        match self.run(&[&["RING"], words].concat()).await? {
+            Answer::Integer(epoch) => Ok(epoch.cast_unsigned()),
+            other => Err(unexpected(&other)),
+        }
+    }
+
     /// Runs a command on keys. The answer has the types of RESP3.
     pub async fn run_typed<A: AsRef<[u8]>>(&mut self, command: &[A]) -> Outcome<Answer> {
         self.put(&["HELLO", "3"]);

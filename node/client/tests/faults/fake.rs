@@ -222,6 +222,13 @@ impl Cluster for Fake {
         });
         let (node, replication_factor) = (1, replicas.len() as u32);
         let partitions = partitions.collect();
-        Ok(Response::new(StatusResponse { node, replication_factor, nodes, partitions }))
+        Ok(Response::new(StatusResponse {
+            epoch: 1,
+            settled: true,
+            node,
+            replication_factor,
+            nodes,
+            partitions,
+        }))
     }
 }

@@ -17,8 +17,10 @@ use super::super::resp::Connection;
 use super::super::secure::LocalFiles;
 use super::map::{self, Committed, Leaders};
 
-/// Number of nodes.
+/// Number of founders.
 pub(super) const NODES: u32 = 5;
+/// The node that joins later.
+pub(super) const NEWCOMER: u32 = NODES + 1;
 /// Number of nodes that hold each key.
 pub(super) const COPIES: u32 = 3;
 /// Number of partitions.
@@ -95,6 +97,16 @@ impl DemoCluster {
         Ok(())
     }
 
+    /// Stops a node by SIGTERM.
+    pub(super) fn stop(&self, node: u32) -> Result<(), Failure> {
+        let mut children = self.resources.children();
+        self.cluster.nodes[node as usize - 1].ask_to_stop()?;
+        let child = children.get_mut(&node).ok_or("the node is gone already")?;
+        await_true("a node does not stop", || Ok(child.try_wait()?.is_some()))?;
+        children.remove(&node);
+        Ok(())
+    }
+
     /// Stops all nodes, and returns the exit status of each.
     pub(super) fn stop_all(&self) -> Result<Vec<(u32, std::process::ExitStatus)>, Failure> {
         let mut children = self.resources.children();
@@ -157,7 +169,7 @@ impl DemoCluster {
         while self.resources.interrupted.load(Ordering::Relaxed) {
             std::thread::park();
         }
-        for node in 1..=NODES {
+        for node in 1..=NEWCOMER {
             let path = self.resources.dir.join(format!("node{node}.log"));
             let text = std::fs::read_to_string(path).unwrap_or_default();
             let lines: Vec<_> = text.lines().collect();
@@ -200,7 +212,7 @@ fn clear_when_interrupted(resources: Arc<Resources>) {
 
 fn plan(dir: &Path) -> Result<LocalCluster, Failure> {
     let mut nodes = Vec::new();
-    for node in 1..=NODES {
+    for node in 1..=NEWCOMER {
         nodes.push(LocalNode {
             node,
             port: free_port()?,
@@ -211,6 +223,7 @@ fn plan(dir: &Path) -> Result<LocalCluster, Failure> {
         });
     }
     Ok(LocalCluster {
+        founders: NODES,
         replication_factor: COPIES,
         partitions: PARTITIONS,
         engines: 1,

@@ -49,6 +49,8 @@ impl proto::cluster_server::Cluster for Cluster {
             replication_factor: ring.factor() as u32,
             nodes: nodes.collect(),
             partitions,
+            epoch: ring.epoch().0,
+            settled: ring.is_settled(),
         }))
     }
 }

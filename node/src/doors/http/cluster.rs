@@ -1,6 +1,7 @@
 //! The state of the cluster and of this node, as JSON.
 
 use std::collections::BTreeMap;
+use std::net::SocketAddr;
 use std::sync::Arc;
 
 use axum::Json;
@@ -47,17 +48,26 @@ pub(super) async fn membership(
     State(context): State<Arc<Context>>,
     _: Authenticated,
 ) -> Json<Value> {
+    Json(members(&context))
+}
+
+/// The address of a member in `GET /membership`.
+pub(super) fn address(member: &MemberFacts) -> SocketAddr {
+    let port = if member.ports.grpc > 0 { member.ports.grpc } else { member.ports.clients };
+    SocketAddr::new(member.address.ip(), port)
+}
+
+pub(super) fn members(context: &Context) -> Value {
     let member = |(node, member): (&NodeId, &MemberFacts)| {
-        let port = if member.ports.grpc > 0 { member.ports.grpc } else { member.ports.clients };
         let facts = json!({
-            "addr": format!("{}:{port}", member.address.ip()),
+            "addr": address(member),
             "timestamp": member.seen,
             "status": word(member.liveness),
         });
         (name(*node), facts)
     };
     let members: Map<_, _> = context.status.members().iter().map(member).collect();
-    Json(Value::Object(members))
+    Value::Object(members)
 }
 
 /// `GET /nodes`
@@ -145,7 +155,23 @@ pub(super) async fn ring_status(
     let ring = status.ring();
     let alive =
         status.members().values().filter(|member| member.liveness == Liveness::Alive).count();
+    let members = ring.members().iter().map(|(member, state)| {
+        json!({
+            "node_id": name(member.node),
+            "zone": member.zone,
+            "weight": member.weight,
+            "role": member.role.name(),
+            "state": state.name(),
+        })
+    });
+    let moves = ring.rows().filter(|(_, row)| row.is_moving()).map(
+        |(id, row)| json!({"partition": id.0, "from": names(&row.source), "to": names(&row.target)}),
+    );
     Json(json!({
+        "epoch": ring.epoch().0,
+        "state": if ring.is_settled() { "settled" } else { "changing" },
+        "members": members.collect::<Value>(),
+        "moves": moves.collect::<Value>(),
         "total_nodes": ring.nodes().count(),
         "nodes_alive": alive,
         "slots": SLOTS,

@@ -1,0 +1,67 @@
+//! The ring and its changes: decoded, applied and planned on.
+
+use driftless_core::config::Bug;
+use driftless_core::ids::Epoch;
+use driftless_core::placement::{Placement, Site};
+use driftless_core::ring::{Change, Member, Ring, Settings, Silent};
+use driftless_core::{NodeId, PartitionId};
+
+/// A ring from another node.
+pub fn ring(bytes: &[u8]) {
+    if let Ok(ring) = Ring::decode(bytes) {
+        assert_eq!(ring.encode(), bytes, "the encoding of a ring is unique");
+        plan_on(ring);
+    }
+}
+
+/// Changes that another node asks for.
+pub fn changes(bytes: &[u8]) {
+    if let Ok(changes) = Change::decode(bytes) {
+        assert_eq!(Change::encode(&changes), bytes, "the encoding of changes is unique");
+        plan_on(after(&changes));
+    }
+}
+
+pub(super) fn ring_samples() -> Vec<Vec<u8>> {
+    let story = story();
+    (0..=story.len()).map(|count| after(&story[..count]).encode()).collect()
+}
+
+pub(super) fn changes_samples() -> Vec<Vec<u8>> {
+    let story = story();
+    (1..=story.len()).map(|count| Change::encode(&story[..count])).collect()
+}
+
+/// Plans with and without a dead node. Other nodes must be able to read the results.
+fn plan_on(mut ring: Ring) {
+    let dead = Silent { nodes: vec![NodeId(2)], overdue: vec![NodeId(2)] };
+    for silent in [&Silent::default(), &dead, &dead] {
+        ring.notes(silent);
+        if let Some(plan) = ring.plan(silent, Bug::None) {
+            ring.apply(&plan, Bug::None);
+        }
+        // The decoder refuses counters that no cluster reaches.
+        if ring.epoch().0.max(ring.moved()) < u64::MAX / 2 {
+            assert_eq!(Ring::decode(&ring.encode()).as_ref(), Ok(&ring));
+        }
+    }
+}
+
+/// The ring of three founders and four partitions, after some changes.
+fn after(changes: &[Change]) -> Ring {
+    let nodes = [1, 2, 3].map(NodeId);
+    let placement = Placement::first(&nodes.map(|node| Site { node, weight: 100, zone: 0 }), 4, 3);
+    let mut ring = Ring::found(&placement, nodes.map(Member::new).into(), Settings::default());
+    for change in changes {
+        ring.apply(change, Bug::None);
+    }
+    ring
+}
+
+/// All partitions begin, a node joins, and its first moves start.
+fn story() -> Vec<Change> {
+    let mut story: Vec<_> = (0..=4).map(|id| Change::Reached(PartitionId(id), Epoch(0))).collect();
+    story.push(Change::Join(Member { zone: "east".to_owned(), ..Member::new(NodeId(4)) }));
+    story.extend(after(&story).plan(&Silent::default(), Bug::None));
+    story
+}
