@@ -25,7 +25,6 @@ pub struct Cluster {
     directory: PathBuf,
     /// Directory of the data directories.
     data: PathBuf,
-    arguments: Vec<String>,
 }
 
 #[derive(Debug)]
@@ -37,6 +36,22 @@ struct Node {
     lines_port: u16,
     http_port: u16,
     grpc_port: u16,
+    arguments: Vec<String>,
+}
+
+impl Node {
+    fn new() -> Self {
+        Self {
+            process: None,
+            port: free_port(),
+            gossip_port: free_port(),
+            cluster_port: free_port(),
+            lines_port: free_port(),
+            http_port: free_port(),
+            grpc_port: free_port(),
+            arguments: Vec::new(),
+        }
+    }
 }
 
 impl Cluster {
@@ -52,21 +67,18 @@ impl Cluster {
         let name = format!("driftless-test-{}-{number}", std::process::id());
         let directory = std::env::temp_dir().join(name);
         fs::create_dir_all(&directory).expect("the system has a directory for temporary files");
-        let node = |_| Node {
-            process: None,
-            port: free_port(),
-            gossip_port: free_port(),
-            cluster_port: free_port(),
-            lines_port: free_port(),
-            http_port: free_port(),
-            grpc_port: free_port(),
-        };
         let mut cluster = Self {
-            nodes: (0..nodes).map(node).collect(),
+            nodes: (0..nodes).map(|_| Node::new()).collect(),
             data: data.unwrap_or(&directory).to_owned(),
             directory,
-            arguments: arguments.iter().map(ToString::to_string).collect(),
         };
+        let peers: Vec<_> = (0..nodes).map(|at| cluster.nodes_address(at).to_string()).collect();
+        let (peers, total) = (peers.join(","), nodes.to_string());
+        for (at, node) in cluster.nodes.iter_mut().enumerate() {
+            let number = (at + 1).to_string();
+            let founder = ["--node-num", &number, "--total-nodes", &total, "--peers", &peers];
+            node.arguments = founder.iter().chain(arguments).map(ToString::to_string).collect();
+        }
         for at in 0..nodes {
             cluster.spawn(at);
         }
@@ -74,6 +86,41 @@ impl Cluster {
             cluster.wait_until_listening(at);
         }
         cluster
+    }
+
+    /// Starts one more node, which knows only the first running one. Returns its place.
+    pub fn join(&mut self, arguments: &[&str]) -> usize {
+        let peer = self.nodes_address(self.running()[0]).to_string();
+        let arguments =
+            ["--peers", &peer].iter().chain(arguments).map(ToString::to_string).collect();
+        self.nodes.push(Node { arguments, ..Node::new() });
+        self.restart(self.len() - 1);
+        self.len() - 1
+    }
+
+    /// Starts a node that must end with an error, and returns the last line of its log.
+    pub fn refusal(&mut self, at: usize) -> String {
+        self.spawn(at);
+        let process = self.nodes[at].process.as_mut().expect("the node was spawned");
+        let status = until("the node ends", || process.try_wait().expect("a child can be asked"));
+        assert!(!status.success(), "the node ends with an error");
+        self.nodes[at].process = None;
+        self.log(at).lines().last().unwrap_or_default().to_owned()
+    }
+
+    /// Replaces the arguments of a node for its next start. Its ports and its directory stay.
+    pub fn set_arguments(&mut self, at: usize, arguments: &[&str]) {
+        self.nodes[at].arguments = arguments.iter().map(ToString::to_string).collect();
+    }
+
+    /// The nodes that were started, and not killed or stopped.
+    pub fn running(&self) -> Vec<usize> {
+        (0..self.len()).filter(|at| self.nodes[*at].process.is_some()).collect()
+    }
+
+    /// The data directory of a node.
+    pub fn data_dir(&self, at: usize) -> PathBuf {
+        self.data.join(format!("node{}", at + 1))
     }
 
     /// Number of nodes.
@@ -153,8 +200,7 @@ impl Cluster {
     /// Deletes the data directory of a node that does not run.
     pub fn wipe(&mut self, at: usize) {
         assert!(self.nodes[at].process.is_none(), "a running node needs its data");
-        let data = self.data.join(format!("node{}", at + 1));
-        fs::remove_dir_all(data).expect("a node has a data directory");
+        fs::remove_dir_all(self.data_dir(at)).expect("a node has a data directory");
     }
 
     /// Stops a node by SIGTERM, as a service manager does. Returns its exit code.
@@ -171,13 +217,13 @@ impl Cluster {
         fs::read_to_string(self.log_path(at)).unwrap_or_default()
     }
 
-    fn log_path(&self, at: usize) -> PathBuf {
+    /// The file with the log of a node.
+    pub fn log_path(&self, at: usize) -> PathBuf {
         self.directory.join(format!("node{}.log", at + 1))
     }
 
     fn spawn(&mut self, at: usize) {
-        let peers: Vec<String> =
-            self.nodes.iter().map(|node| format!("127.0.0.1:{}", node.gossip_port)).collect();
+        let data = self.data_dir(at);
         let mut options = fs::OpenOptions::new();
         let log = options.create(true).append(true).open(self.log_path(at));
         let log = log.expect("the directory can be written to");
@@ -186,9 +232,6 @@ impl Cluster {
         let mut command = Command::new(binary());
         command
             .arg("serve")
-            .args(["--node-num", &(at + 1).to_string()])
-            .args(["--total-nodes", &peers.len().to_string()])
-            .args(["--peers", &peers.join(",")])
             .args(["--port", &node.port.to_string()])
             .args(["--gossip-port", &node.gossip_port.to_string()])
             .args(["--cluster-port", &node.cluster_port.to_string()])
@@ -196,8 +239,8 @@ impl Cluster {
             .args(["--http-port", &node.http_port.to_string()])
             .args(["--grpc-port", &node.grpc_port.to_string()])
             .arg("--data-dir")
-            .arg(self.data.join(format!("node{}", at + 1)))
-            .args(&self.arguments)
+            .arg(data)
+            .args(&node.arguments)
             .stdin(Stdio::null())
             .stdout(log.try_clone().expect("a file has more than one handle"))
             .stderr(log);

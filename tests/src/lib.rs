@@ -3,6 +3,7 @@
 
 pub mod cargo;
 pub mod cluster;
+pub mod counting;
 pub mod decoders;
 pub mod examples;
 pub mod http;
@@ -10,4 +11,5 @@ pub mod info;
 pub mod launched;
 pub mod load;
 pub mod process;
+pub mod ring;
 pub mod source;

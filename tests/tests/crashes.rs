@@ -2,9 +2,11 @@
 
 use std::process::Command;
 
-use driftless_tests::cluster::{Cluster, SEVERAL};
+use driftless_tests::cluster::{Cluster, SEVERAL, until};
+use driftless_tests::counting::{Counting, fill, missing};
 use driftless_tests::info::connect;
 use driftless_tests::load::{Ledgers, Load, Wrong};
+use driftless_tests::ring;
 use redis::Commands as _;
 
 const WRITERS: usize = 4;
@@ -90,4 +92,63 @@ fn power_cuts_take_only_what_the_setting_allows() {
     let output = command.args(["power-cuts", "--tries", "1"]).output().expect("it starts");
     let said = [output.stdout, output.stderr].concat();
     assert!(output.status.success(), "{}", String::from_utf8_lossy(&said));
+}
+
+#[test]
+fn one_node_grows_to_three_and_survives_the_loss_of_its_disk() {
+    let mut cluster = Cluster::start(1, &[]);
+    fill(&cluster.url(0), 1_000);
+    let client = Counting::plain("count", cluster.url(0));
+    cluster.join(&[]);
+    cluster.join(&[]);
+    ring::settled(&cluster, 0);
+    let counted = client.stop();
+    assert!(counted.errors.is_empty() && counted.wrong == 0, "{counted:?}");
+    let wrong: [(&[&str], &str); 3] = [
+        (&["remove", "2"], "drain it"),
+        (&["drain", "9"], "there is no node 9"),
+        (&["set", "factor", "4"], "factor 4 exceeds"),
+    ];
+    for (words, why) in wrong {
+        let said = ring::command(&cluster, words).expect_err("it is refused");
+        assert!(said.contains(why), "{said}");
+    }
+
+    // The others know only node 1 from their settings.
+    (0..3).for_each(|at| cluster.kill(at));
+    (1..3).for_each(|at| cluster.restart(at));
+    assert_eq!(missing(&cluster.url(1), 1_000), 0);
+    cluster.wipe(0);
+    let peer = cluster.nodes_address(1).to_string();
+    let wrong =
+        [("cluster", "b"), ("engines", "2"), ("replication-factor", "2"), ("node-num", "2")];
+    for (name, value) in wrong {
+        cluster.set_arguments(0, &["--peers", &peer, &format!("--{name}={value}")]);
+        let said = cluster.refusal(0);
+        assert!(said.starts_with(&format!("driftless: setting {name}: ")), "{said}");
+        assert!(!cluster.data_dir(0).exists(), "{name}: a refused node leaves no files");
+    }
+    cluster.set_arguments(0, &[]);
+    let said = cluster.refusal(0);
+    assert!(said.contains("--node-num 1 --peers 127.0.0.1:"), "{said}");
+    if cluster.data_dir(0).exists() {
+        cluster.wipe(0);
+    }
+    cluster.set_arguments(0, &["--node-num", "1", "--peers", &peer]);
+    cluster.restart(0);
+    assert_eq!(missing(&cluster.url(0), 1_000), 0);
+}
+
+#[test]
+fn the_second_node_needs_the_password_of_the_first() {
+    let mut cluster = Cluster::start(1, &["--password", "secret"]);
+    let mut other = Cluster::start(1, &[]);
+    other.kill(0);
+    other.wipe(0);
+    other.set_arguments(0, &["--peers", &cluster.nodes_address(0).to_string()]);
+    let said = other.refusal(0);
+    assert!(said.starts_with("driftless: setting password: "), "{said}");
+    cluster.join(&["--password", "secret"]);
+    let has_two = |status: &String| status.contains("live-copies  2");
+    until("it joins", || ring::command(&cluster, &["status", "-a", "secret"]).ok().filter(has_two));
 }

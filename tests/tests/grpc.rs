@@ -5,10 +5,12 @@ use driftless::proto::cluster_client::ClusterClient;
 use driftless::proto::kv_client::KvClient;
 use driftless::proto::operation::Operation as Ask;
 use driftless::proto::outcome::Outcome as Reply;
+use driftless::proto::ring_client::RingClient;
 use driftless::proto::value::Value;
 use driftless::proto::{
     self, BatchRequest, CallRequest, Condition, DeleteRequest, ExpireRequest, GetRequest,
-    GetResponse, Operation, ScanRequest, SetRequest, StatusRequest, Values,
+    GetResponse, Operation, RingNodeRequest, RingSetRequest, ScanRequest, SetRequest,
+    StatusRequest, Values,
 };
 use driftless_tests::cluster::{Cluster, PATIENCE, SEVERAL};
 use tonic::metadata::MetadataValue;
@@ -246,5 +248,23 @@ fn invalid_bytes_end_only_their_connection() {
         let mut client = KvClient::new(connect(&cluster, 0).await);
         let done = client.set(set("a", "1")).await;
         assert!(done.expect("other clients are served").into_inner().done);
+    });
+}
+
+#[test]
+fn a_gateway_serves_keys_and_changes_the_ring() {
+    let mut cluster = Cluster::start(1, &[]);
+    let gateway = cluster.join(&["--role", "gateway"]);
+    let before = driftless_tests::ring::settled(&cluster, 0);
+    assert!(before.held(gateway).is_empty());
+    run(async {
+        let channel = connect(&cluster, gateway).await;
+        let arguments = vec![b"INCR".to_vec(), b"k".to_vec()];
+        KvClient::new(channel.clone()).call(CallRequest { arguments }).await.expect("it forwards");
+        let mut ring = RingClient::new(channel);
+        let set = RingSetRequest { name: "grace-s".to_owned(), value: "9".to_owned() };
+        assert!(ring.set(set).await.expect("it is a setting").get_ref().epoch > before.epoch());
+        let refused = ring.drain(RingNodeRequest { node: 1 }).await.expect_err("it has the keys");
+        assert!(refused.message().contains("without node 1"), "{refused}");
     });
 }

@@ -39,6 +39,37 @@ fn the_examples_get_the_documented_answers() {
     metrics_are_well_formed(&cluster);
     the_dashboard_gets_events_about_every_node(&cluster);
     invalid_requests_are_refused(&cluster);
+    gossip_is_not_believed(&cluster);
+    the_ring_changes(&cluster);
+}
+
+fn gossip_is_not_believed(cluster: &Cluster) {
+    let address = cluster.http_address(0);
+    let post =
+        |path, body: &Value| request(address, "POST", path, &[JSON], body.to_string().as_bytes());
+    let silent = |port: u16| (port.to_string(), json!({"addr": format!("127.0.0.1:{port}")}));
+    for (body, status) in
+        [(json!([1]), 400), (silent(1).1, 400), ((1..99).map(silent).collect(), 413)]
+    {
+        assert_eq!(post("/gossip", &body).status, status, "{body}");
+    }
+    let all = get(cluster.http_address(1), "/membership").json();
+    let one = json!({"addr": cluster.http_address(1), "status": "dead"});
+    for answer in [post("/gossip", &all).json(), post("/heartbeat", &one).json()] {
+        assert_eq!(answer["membership"].as_object().map(serde_json::Map::len), Some(3), "{answer}");
+        assert_ne!(answer["membership"]["node-2"]["status"], "dead");
+    }
+}
+
+fn the_ring_changes(cluster: &Cluster) {
+    let post =
+        |path, body: &str| request(cluster.http_address(0), "POST", path, &[JSON], body.as_bytes());
+    assert_eq!(post("/ring/remove/3", "").status, 400, "it runs");
+    assert_eq!(post("/ring/set", r#"{"name": "move-mb", "value": 32}"#).status, 200);
+    for (path, held) in [("/ring/drain/3", 0), ("/ring/undrain/node-3", 16)] {
+        let epoch = post(path, "").json()["epoch"].as_u64().expect("a change has an epoch");
+        assert_eq!(driftless_tests::ring::settled(cluster, epoch).held(2).len(), held);
+    }
 }
 
 #[test]
@@ -133,7 +164,7 @@ fn the_openapi_document_is_correct(cluster: &Cluster) {
     for (path, methods) in paths {
         for (method, operation) in methods.as_object().expect("methods are described") {
             for key in ["known", "unknown"] {
-                let path = path.replace("{key}", key);
+                let path = path.replace("{key}", key).replace("{node}", "9");
                 let body = json!({"key": key, "value": [1, null]}).to_string();
                 let body = if method == "post" { body.as_bytes() } else { b"" };
                 let method = method.to_ascii_uppercase();

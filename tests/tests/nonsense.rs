@@ -8,8 +8,8 @@ use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::thread::JoinHandle;
 use std::time::Duration;
 
-use driftless::link::Hello;
-use driftless::settings::{Flags, Settings};
+use driftless::link::{Admission, Hello};
+use driftless::settings::{Flags, RingSummary, Settings};
 use driftless_core::rng::{Chance, Seed};
 use driftless_core::{EngineId, NodeId};
 use driftless_tests::cluster::{Cluster, until};
@@ -75,6 +75,9 @@ fn hello() -> Vec<u8> {
     let shared = Settings::check(&flags).expect("these settings are right").shared;
     let mut bytes = Vec::new();
     let hello = Hello {
+        origin: 0,
+        ring: RingSummary::default(),
+        admission: Admission::default(),
         node: NodeId(3),
         engine: Some(EngineId(0)),
         instance: 7,

@@ -9,6 +9,7 @@ mod counters;
 mod crashes;
 #[cfg(not(madsim))]
 mod doors;
+mod elastic;
 #[cfg(not(madsim))]
 mod hollow;
 mod idle;
@@ -38,6 +39,8 @@ enum Command {
     Crashes(crashes::Crashes),
     /// Clients add to one key by transactions while its leaders are killed. The sum must be exact.
     Counters(counters::Counters),
+    /// Nodes join, are drained and die while clients count. Planned changes may cause no error.
+    Elastic(elastic::Elastic),
     /// Publishes to many subscribers, also while a leader dies. Each message must arrive once.
     Channels(channels::Channels),
     /// Cuts the power of a volume while nodes write to it, and checks the promise of each `--fsync`
@@ -74,6 +77,7 @@ fn main() -> ExitCode {
     let outcome = match Arguments::parse().command {
         Command::Crashes(arguments) => crashes::run(&arguments),
         Command::Counters(arguments) => counters::run(&arguments),
+        Command::Elastic(arguments) => elastic::run(&arguments),
         Command::Channels(arguments) => channels::run(&arguments),
         Command::PowerCuts(arguments) => power_cuts::run(&arguments),
         Command::BesideRedis(arguments) => beside_redis::run(&arguments),

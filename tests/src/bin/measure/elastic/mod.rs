@@ -1,0 +1,125 @@
+//! Nodes join, are drained and die while clients count.
+
+mod clients;
+mod failures;
+mod kills;
+mod planned;
+
+use std::time::Duration;
+
+use clap::ValueEnum;
+use driftless_tests::cluster::Cluster;
+use driftless_tests::counting::{Counted, fill, missing};
+use driftless_tests::ring;
+
+use crate::Failure;
+
+/// Keys that each cluster holds besides the counters.
+const KEYS: u64 = 10_000;
+/// No command may wait longer during a planned change.
+const LONGEST: Duration = Duration::from_secs(1);
+
+#[derive(clap::Args, Debug)]
+pub(crate) struct Elastic {
+    /// Plays only this story.
+    #[arg(long)]
+    only: Option<Story>,
+    /// Instead of the stories: kills nodes at the steps of moves, in this many rounds.
+    #[arg(long, value_name = "ROUNDS", conflicts_with_all = ["only", "clients"])]
+    kill: Option<usize>,
+    /// Adds redis-py and ioredis in cluster mode. Installs them from their registries in
+    /// target/clients.
+    #[arg(long)]
+    clients: bool,
+}
+
+#[derive(ValueEnum, Clone, Copy, Debug, PartialEq, Eq)]
+enum Story {
+    /// From one node to three.
+    Grow,
+    /// From three nodes to seven, and back to three.
+    Replace,
+    /// A node dies for good.
+    Death,
+    /// The replication factor changes.
+    Factor,
+    /// Nine nodes in three zones.
+    Zones,
+    /// Nodes of different weights.
+    Weights,
+    /// Three gateways and three stores.
+    Gateways,
+}
+
+pub(crate) fn run(wanted: &Elastic) -> Result<(), Failure> {
+    let mut report = Report::default();
+    if let Some(rounds) = wanted.kill {
+        kills::run(rounds, &mut report)?;
+    }
+    let chosen = |it: &&Story| wanted.kill.is_none() && wanted.only.is_none_or(|only| only == **it);
+    for story in Story::value_variants().iter().filter(chosen) {
+        println!("{story:?}");
+        match story {
+            Story::Grow => planned::grow(&mut report),
+            Story::Replace => planned::replace(wanted.clients, &mut report)?,
+            Story::Death => failures::death(&mut report),
+            Story::Factor => planned::factor(&mut report)?,
+            Story::Zones => failures::zones(&mut report)?,
+            Story::Weights => planned::weights(&mut report),
+            Story::Gateways => failures::gateways(&mut report)?,
+        }
+    }
+    if report.broken.is_empty() { Ok(()) } else { Err(report.broken.join("; ").into()) }
+}
+
+/// Prints results, and remembers those that break a limit.
+#[derive(Default)]
+struct Report {
+    broken: Vec<String>,
+}
+
+impl Report {
+    fn check(&mut self, holds: bool, result: String) {
+        println!("  {result}{}", if holds { "" } else { "  <- BROKEN" });
+        self.broken.extend((!holds).then_some(result));
+    }
+
+    /// A client must not notice planned changes.
+    fn undisturbed(&mut self, name: &str, counted: &Counted) {
+        let Counted { answered, errors, wrong, longest } = counted;
+        let first = errors.first().map(|error| format!(" ({error})")).unwrap_or_default();
+        let result = format!(
+            "{name}: {answered} INCRs, {} errors{first}, {wrong} wrong, longest wait {longest:.0?}",
+            errors.len()
+        );
+        self.check(errors.is_empty() && *wrong == 0 && *longest <= LONGEST, result);
+    }
+
+    /// A client may get errors while nodes die, but no wrong number.
+    fn exact(&mut self, counted: &Counted) {
+        let Counted { answered, wrong, .. } = counted;
+        self.check(*wrong == 0, format!("{answered} INCRs, {wrong} lost or done twice"));
+    }
+
+    fn complete(&mut self, cluster: &Cluster, keys: u64) {
+        let running = cluster.running();
+        let lost = missing(&cluster.url(running[0]), keys);
+        let nodes: Vec<_> = running.iter().map(|at| at + 1).collect();
+        self.check(lost == 0, format!("with nodes {nodes:?}: {lost} of {keys} keys lost"));
+    }
+
+    /// Compares the replicas that have moved since `before` with the least possible number.
+    fn moved(&mut self, cluster: &Cluster, what: &str, before: u64, bound: usize) {
+        let moved = ring::number(cluster, "moved") - before;
+        let result = format!("{what}: {moved} replicas moved, lower bound {bound}");
+        self.check(moved == bound as u64, result);
+    }
+}
+
+/// A settled cluster with [`KEYS`] keys.
+fn filled(nodes: usize, arguments: &[&str]) -> Cluster {
+    let cluster = Cluster::start(nodes, arguments);
+    ring::settled(&cluster, 0);
+    fill(&cluster.url(0), KEYS);
+    cluster
+}

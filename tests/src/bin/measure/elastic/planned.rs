@@ -1,0 +1,114 @@
+//! Planned changes: no client may notice them.
+
+use std::time::{Duration, Instant};
+
+use driftless_tests::cluster::{Cluster, SEVERAL, until};
+use driftless_tests::counting::{Counting, fill};
+use driftless_tests::info::connect;
+use driftless_tests::ring;
+use redis::cluster::ClusterClient;
+use redis::cmd;
+
+use super::{KEYS, Report, clients, filled};
+use crate::Failure;
+
+/// Replicas of 16 partitions.
+const REPLICAS: usize = 48;
+
+pub(super) fn grow(report: &mut Report) {
+    const MANY: u64 = 100_000;
+    let mut cluster = Cluster::start(1, &[]);
+    fill(&cluster.url(0), MANY);
+    let client = Counting::plain("plain", cluster.url(0));
+    let through_kills = Counting::plain("kills", cluster.url(0));
+    client.progress();
+    let begun = Instant::now();
+    cluster.join(&[]);
+    cluster.join(&[]);
+    ring::settled(&cluster, 0);
+    let (took, copies) = (begun.elapsed(), ring::number(&cluster, "live-copies"));
+    let holds = copies == 3 && took <= Duration::from_secs(30);
+    report.check(holds, format!("{copies} copies after {took:.1?}"));
+    report.undisturbed("plain client", &client.stop());
+    for at in 0..3 {
+        cluster.kill(at);
+        report.complete(&cluster, MANY);
+        cluster.restart(at);
+    }
+    report.exact(&through_kills.stop());
+}
+
+pub(super) fn replace(with_libraries: bool, report: &mut Report) -> Result<(), Failure> {
+    let mut cluster = filled(3, SEVERAL);
+    let door = cluster.cluster_address(0);
+    let libraries = if with_libraries { clients::start(door.port())? } else { Vec::new() };
+    let client = ClusterClient::new([format!("redis://{door}/")])?;
+    let smart = Counting::start("smart", move || client.get_connection());
+    let early = Counting::plain("early", cluster.url(0));
+    for nodes in 4..=7 {
+        smart.progress();
+        let before = ring::number(&cluster, "moved");
+        cluster.join(&[]);
+        ring::settled(&cluster, 0);
+        report.moved(&cluster, &format!("node {nodes} joins"), before, REPLICAS / nodes);
+    }
+    report.undisturbed("plain client at node 1", &early.stop());
+    let late = Counting::plain("late", cluster.url(6));
+    for at in 0..4 {
+        let (node, before) = ((at + 1).to_string(), ring::number(&cluster, "moved"));
+        let held = ring::settled(&cluster, 0).held(at).len();
+        ring::change(&cluster, &["drain", &node]);
+        report.moved(&cluster, &format!("node {node} is drained"), before, held);
+        // Clients in cluster mode learn of a move when they use the partition.
+        smart.progress();
+        late.progress();
+        cluster.stop(at);
+    }
+    report.undisturbed("plain client at node 7", &late.stop());
+    report.undisturbed("redis crate in cluster mode", &smart.stop());
+    for library in libraries {
+        report.undisturbed(library.name, &library.stop()?);
+    }
+    // The peers in their settings are gone for good.
+    (4..7).for_each(|at| cluster.kill(at));
+    (4..7).rev().for_each(|at| cluster.restart(at));
+    report.complete(&cluster, KEYS);
+    Ok(())
+}
+
+pub(super) fn factor(report: &mut Report) -> Result<(), Failure> {
+    let mut cluster = filled(5, &["--replication-factor", "3"]);
+    let client = Counting::plain("plain", cluster.url(0));
+    let mut connection = connect(&cluster.url(0))?;
+    for factor in [5_u64, 1, 3] {
+        client.progress();
+        ring::change(&cluster, &["set", "factor", &factor.to_string()]);
+        let copies = ring::number(&cluster, "live-copies");
+        cmd("SET").arg("waited").arg(factor).exec(&mut connection)?;
+        let others: u64 = cmd("WAIT").arg(5).arg(500).query(&mut connection)?;
+        let result = format!("factor {factor}: {copies} copies, WAIT counts {others} others");
+        report.check(copies == factor && others + 1 == factor, result);
+        if factor == 5 {
+            cluster.stop(3);
+            cluster.restart(3);
+            until("it warns", || cluster.log(3).contains("an outdated setting").then_some(()));
+            println!("  node 4 restarts with the old factor, and warns");
+        }
+    }
+    report.undisturbed("plain client", &client.stop());
+    report.complete(&cluster, KEYS);
+    Ok(())
+}
+
+pub(super) fn weights(report: &mut Report) {
+    const WEIGHTS: [usize; 7] = [100, 100, 100, 50, 200, 50, 200];
+    let mut cluster = filled(3, SEVERAL);
+    for weight in &WEIGHTS[3..] {
+        cluster.join(&["--weight", &weight.to_string()]);
+    }
+    let layout = ring::settled(&cluster, 0);
+    let held: Vec<_> = (0..WEIGHTS.len()).map(|at| layout.held(at).len()).collect();
+    let fair = WEIGHTS.map(|weight| REPLICAS * weight / WEIGHTS.iter().sum::<usize>());
+    let holds = held.iter().zip(fair).all(|(held, fair)| held.abs_diff(fair) <= 1);
+    report.check(holds, format!("weights {WEIGHTS:?}: replicas {held:?}, fair shares {fair:?}"));
+}
