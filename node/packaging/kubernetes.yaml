@@ -5,9 +5,26 @@
 #   kubectl create secret generic driftless --from-literal=password="$(head -c 24 /dev/urandom | base64)"
 #   kubectl apply -f node/packaging/kubernetes.yaml
 #
-# The first start fixes the number of nodes. For another number, change `replicas`, TOTAL_NODES and
-# PEERS in a new cluster. Nodes trust all connections to their port for nodes. The NetworkPolicy at
-# the end protects it, if the network plugin supports policies.
+# TOTAL_NODES is the number of founders, and never changes. Neither does the number of partitions:
+# for more than three nodes with keys, set DRIFTLESS_PARTITIONS to 16 before the first start.
+#
+# Scale up. The new pods join by themselves:
+#
+#   kubectl scale statefulset driftless --replicas 5
+#
+# Scale down, from the last pod on. Run `driftless` with the password and with -h for the Service:
+#
+#   driftless ring drain 5 --wait
+#   kubectl scale statefulset driftless --replicas 4
+#   kubectl delete pvc data-driftless-5
+#   driftless ring remove 5
+#
+# Replace a pod and its disk. The other nodes fill the new one:
+#
+#   kubectl delete pvc/data-driftless-2 pod/driftless-2
+#
+# Nodes trust all connections to their port for nodes. The NetworkPolicy at the end protects it, if
+# the network plugin supports policies.
 
 # Names of the pods. Nodes need them before they are ready.
 apiVersion: v1
@@ -99,7 +116,6 @@ spec:
             - name: NODE_NUM
               valueFrom: {fieldRef: {fieldPath: "metadata.labels['apps.kubernetes.io/pod-index']"}}
             - {name: TOTAL_NODES, value: "3"}
-            - {name: REPLICATION_FACTOR, value: "3"}
             # Nodes look names up repeatedly, so they find pods whose addresses have changed.
             - name: PEERS
               value: driftless-1.driftless-nodes:16379,driftless-2.driftless-nodes:16379,driftless-3.driftless-nodes:16379
