@@ -318,7 +318,7 @@ impl NodeStatus {
     pub fn server_of(&self, key: &[u8]) -> NodeId {
         let partition = self.placement.partition_of(key);
         let leader = self.partition(partition).and_then(|facts| facts.leader);
-        leader.unwrap_or_else(|| self.ring().row(partition).voters()[0])
+        leader.unwrap_or_else(|| self.ring().row(partition).nodes().next().unwrap_or(self.node))
     }
 }
 

@@ -139,3 +139,13 @@ fn files_of_settings() {
 fn stories_of_the_simulator() {
     check("stories");
 }
+
+#[test]
+fn rings_of_other_nodes() {
+    check("ring");
+}
+
+#[test]
+fn changes_of_the_ring() {
+    check("changes");
+}

@@ -10,6 +10,7 @@ use driftless::proto::kv_client::KvClient;
 use driftless::proto::watch_request::Keys;
 use driftless::proto::{Change, Place, WatchRequest, WatchResponse};
 use driftless_tests::cluster::{Cluster, PATIENCE, SEVERAL};
+use driftless_tests::ring;
 use redis::Connection;
 use tonic::transport::Channel;
 use tonic::{Code, Status, Streaming};
@@ -267,4 +268,22 @@ async fn follow(
         }
     }
     watching.places
+}
+
+#[test]
+fn a_watch_goes_on_while_its_partition_leaves_the_node_and_returns() {
+    let cluster = Cluster::start(3, &[]);
+    ring::settled(&cluster, 0);
+    let mut redis = connection(&cluster, 1);
+    run(async {
+        let key = Keys::Key(b"k".to_vec());
+        let mut watching =
+            Watching::begin(&cluster, 0, key, &Places::new()).await.expect("the watch starts");
+        for verb in ["drain", "undrain"] {
+            ring::change(&cluster, &[verb, "1"]);
+            send(&mut redis, &format!("SET k {verb}"));
+            let changes: Vec<_> = watching.next().await.iter().map(describe).collect();
+            assert_eq!(changes, [format!("k Set {verb}")]);
+        }
+    });
 }
