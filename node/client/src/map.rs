@@ -26,16 +26,17 @@ struct KnownNode {
 }
 
 impl Map {
-    /// The state of the cluster as a node reports it. For replicas that it does not know yet, the
-    /// addresses of `before` stay.
+    /// The state of the cluster as a node reports it. While it does not know all replicas, the
+    /// addresses of `before` stay. After that, missing nodes have left the cluster.
     pub(crate) fn of(status: &StatusResponse, before: &Self) -> Self {
         let door = |node: &&crate::proto::Node| (1..=u32::from(u16::MAX)).contains(&node.grpc_port);
         let told = status.nodes.iter().filter(door).map(|node| {
             let up = node.state == "alive" || node.state == "suspect";
             (node.node, KnownNode { address: address(&node.host, node.grpc_port), up })
         });
-        let mut nodes = before.nodes.clone();
-        nodes.retain(|node, _| status.partitions.iter().any(|it| it.replicas.contains(node)));
+        let mut replicas = status.partitions.iter().flat_map(|partition| &partition.replicas);
+        let knows_all = replicas.all(|replica| status.nodes.iter().any(|it| it.node == *replica));
+        let mut nodes = if knows_all { BTreeMap::new() } else { before.nodes.clone() };
         nodes.extend(told);
         let partitions = status.partitions.iter().map(|partition| {
             let mut order = partition.replicas.clone();
