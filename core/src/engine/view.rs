@@ -166,6 +166,11 @@ impl Engine {
         self.shared.sessions.tally.latency()
     }
 
+    /// Whether a client waits for the answer to a command that the engine has taken.
+    pub fn owes_answers(&self) -> bool {
+        self.shared.sessions.iter().any(|(_, client)| client.pending() > 0)
+    }
+
     /// How often each command was run, by its id.
     pub fn calls(&self) -> &[u64] {
         &self.clients.calls
