@@ -152,3 +152,21 @@ fn the_second_node_needs_the_password_of_the_first() {
     let has_two = |status: &String| status.contains("live-copies  2");
     until("it joins", || ring::command(&cluster, &["status", "-a", "secret"]).ok().filter(has_two));
 }
+
+#[test]
+fn a_node_that_stops_answers_the_writes_that_it_has_forwarded() {
+    let mut cluster = Cluster::start(1, &["--fsync", "never"]);
+    let gateway = cluster.join(&["--role", "gateway", "--fsync", "never"]);
+    ring::settled(&cluster, 0);
+    let writers = [(); 8].map(|()| {
+        let mut through = connect(&cluster.url(gateway)).expect("the node takes connections");
+        let answers = std::iter::from_fn(move || through.incr::<_, _, u64>("n", 1).ok());
+        std::thread::spawn(|| answers.count())
+    });
+    let mut direct = connect(&cluster.url(0)).expect("the node takes connections");
+    let mut applied = || direct.incr::<_, _, usize>("n", 0).expect("the leader runs");
+    until("clients write", || (applied() > 100).then_some(()));
+    cluster.stop(gateway);
+    let answered = writers.map(|writer| writer.join().expect("no writer panics"));
+    assert_eq!(applied(), answered.iter().sum::<usize>());
+}

@@ -47,6 +47,8 @@ pub(super) struct Clients {
     resume: bool,
     /// Bytes of commands that the engine has taken in this turn.
     taken: usize,
+    /// The node is about to end, and the engine gets no more commands.
+    pub(super) stopped: bool,
     /// Bytes received and sent, and clients refused, since the start of the process.
     pub(super) received: u64,
     pub(super) sent: u64,
@@ -133,6 +135,7 @@ impl Clients {
             halted: Vec::new(),
             resume: false,
             taken: 0,
+            stopped: false,
             received: 0,
             sent: 0,
             refused: 0,
@@ -294,7 +297,7 @@ impl Clients {
             }
             source => source,
         };
-        if client.halted {
+        if client.halted || self.stopped {
             return;
         }
         let halt = match source {

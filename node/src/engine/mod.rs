@@ -42,6 +42,8 @@ use peers::Peers;
 
 /// Longest time for the transfer of leaderships before the node stops.
 const RETIRE: Span = Span::millis(3_000);
+/// Longest time after that for the answers to forwarded commands.
+const LAST_ANSWERS: Span = Span::millis(500);
 /// Turns in a row before the engine looks at its sockets again.
 const TURNS_IN_A_ROW: u32 = 4;
 /// A turn with more processor time than this is logged, at the level `debug`.
@@ -540,9 +542,17 @@ impl Driver {
         }
     }
 
-    fn has_retired(&self, now: Now) -> bool {
+    /// Without leaderships, the engine takes no more commands and answers those that it has. A
+    /// client would send an unanswered write again, and so apply it twice.
+    fn has_retired(&mut self, now: Now) -> bool {
         let Some(by) = self.retire_by else { return false };
-        by <= now.mono || !self.engine.leads()
+        if !self.clients.stopped && !self.engine.leads() {
+            self.clients.stopped = true;
+            self.retire_by = Some(by.min(now.mono.plus(LAST_ANSWERS)));
+        }
+        // Clients of other engines may wait for this one.
+        let idle = || self.engines.len() == 1 && !self.engine.owes_answers();
+        by <= now.mono || (self.clients.stopped && idle())
     }
 
     /// Waits until all written data is durable.
