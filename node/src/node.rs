@@ -37,7 +37,7 @@ const LEAVE_TIMEOUT: Duration = Duration::from_millis(500);
 
 /// Runs a node until `stop` is ready or an error ends it. Calls `ready` once the node serves.
 pub async fn run(
-    settings: Settings,
+    mut settings: Settings,
     mut disks: impl Disks,
     stop: impl Future<Output = io::Result<()>>,
     ready: impl FnOnce(&Settings, &Recovered),
@@ -45,6 +45,8 @@ pub async fn run(
     let tls = Tls::new(&settings)?;
     net::spawn(tls.clone().reload_on_change());
     let found = disks.peek()?;
+    // A founder of a cluster that has grown must not found it again, even if its log is lost.
+    settings.membership.joined |= !disks.addresses().is_empty();
     let ports = Ports::bind(&settings).await?;
     let (publish, addresses) = watch::channel(Addresses::default());
     let (fatal, mut failed) = mpsc::channel(4);

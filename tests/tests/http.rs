@@ -39,8 +39,17 @@ fn the_examples_get_the_documented_answers() {
     metrics_are_well_formed(&cluster);
     the_dashboard_gets_events_about_every_node(&cluster);
     invalid_requests_are_refused(&cluster);
+    a_write_names_its_acknowledgement_level(&cluster);
     gossip_is_not_believed(&cluster);
     the_ring_changes(&cluster);
+}
+
+fn a_write_names_its_acknowledgement_level(cluster: &Cluster) {
+    for (level, status) in [("all", 200), ("local", 200), ("some", 400)] {
+        let (path, body) = (format!("/put?ack={level}"), br#"{"key": "level", "value": 1}"#);
+        let response = request(cluster.http_address(0), "POST", &path, &[JSON], body);
+        assert_eq!(response.status, status, "{response:?}");
+    }
 }
 
 fn gossip_is_not_believed(cluster: &Cluster) {

@@ -209,11 +209,13 @@ impl Engine {
         self.partitions.replicas().any(|replica| replica.raft.role() == Role::Leader)
     }
 
-    /// Whether clients that were sent to another node are still connected. See [`Turn::retire`].
+    /// Whether clients that were sent to another node may still be connected, to this or another
+    /// engine. See [`Turn::retire`].
     pub fn has_clients_leaving(&self) -> bool {
         let mut clients = self.shared.sessions.iter();
         self.clients.router.notices.moving
-            && clients.any(|(_, it)| notices::is_sent_away(&it.connection))
+            && (self.shared.config.engines > 1
+                || clients.any(|(_, it)| notices::is_sent_away(&it.connection)))
     }
 
     /// The index in the first partition's log of the users that this engine applies, and their

@@ -4,7 +4,7 @@ use std::net::SocketAddr;
 use std::ops::{Deref, DerefMut};
 use std::sync::{Arc, Mutex, PoisonError};
 
-use axum::http::{HeaderMap, header};
+use axum::http::{HeaderMap, HeaderValue, Uri, header};
 use base64::Engine as _;
 use base64::prelude::BASE64_STANDARD;
 
@@ -12,6 +12,8 @@ use super::context::Context;
 use crate::local_client::{CommandError, Login, Session};
 use crate::status::NodeStatus;
 
+/// The header, or metadata of gRPC, with the acknowledgement level of a request.
+const ACK: &str = "ack";
 /// Idle sessions of one connection.
 const MOST_IDLE: usize = 16;
 
@@ -43,17 +45,18 @@ impl Sessions {
         &self.context.status
     }
 
-    /// Returns a session with the login in the headers of a request.
+    /// Returns a session with the login and the acknowledgement level in the headers of a request.
     pub(super) async fn session(
         &self,
         headers: &HeaderMap,
     ) -> Result<SessionGuard<'_>, CommandError> {
         let login = login(headers)?;
         let known = self.take(login.as_ref());
-        let session = match known {
+        let mut session = match known {
             Some(session) => session,
             None => self.open(login.as_ref()).await?,
         };
+        session.set_ack(headers.get(ACK).map(HeaderValue::as_bytes)).await?;
         Ok(SessionGuard { sessions: self, login, session: Some(session) })
     }
 
@@ -106,6 +109,16 @@ impl Drop for SessionGuard<'_> {
             idle.push((self.login.take(), session));
         }
     }
+}
+
+/// Adds the parameter `ack` of a request to its headers.
+pub(super) fn with_ack(mut headers: HeaderMap, uri: &Uri) -> HeaderMap {
+    let level =
+        uri.query().and_then(|query| query.split('&').find_map(|it| it.strip_prefix("ack=")));
+    if let Some(level) = level.and_then(|level| HeaderValue::from_str(level).ok()) {
+        headers.insert(ACK, level);
+    }
+    headers
 }
 
 /// The login in a header, by Basic or Bearer authentication.

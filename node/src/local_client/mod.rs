@@ -46,6 +46,8 @@ pub struct Session {
     arrived: Vec<u8>,
     /// Answers that have not arrived yet.
     pending: usize,
+    /// Its acknowledgement level, as CLIENT ACK has taken it.
+    ack: Option<Vec<u8>>,
 }
 
 impl LocalClients {
@@ -59,7 +61,7 @@ impl LocalClients {
         let at = self.next.fetch_add(1, Ordering::Relaxed) % self.engines.len();
         let (pipe, theirs) = tokio::io::duplex(PIPE_BYTES);
         self.engines[at].push(Note::LocalClient { pipe: theirs, addresses: (peer, local) });
-        Session { pipe, commands: Vec::new(), arrived: Vec::new(), pending: 0 }
+        Session { pipe, commands: Vec::new(), arrived: Vec::new(), pending: 0, ack: None }
     }
 
     /// Updates the status of all engines.
@@ -82,6 +84,15 @@ impl Session {
         self.put(command);
         self.send().await?;
         self.answer().await
+    }
+
+    /// Sets the acknowledgement level of later writes; `None`: that of the keyspace.
+    pub async fn set_ack(&mut self, level: Option<&[u8]>) -> Result<(), CommandError> {
+        if self.ack.as_deref() != level {
+            self.run(&[b"CLIENT", &b"ACK"[..], level.unwrap_or(b"default")]).await?;
+            self.ack = level.map(<[u8]>::to_vec);
+        }
+        Ok(())
     }
 
     /// Adds a command to the next batch.

@@ -334,13 +334,8 @@ impl World {
                 best.last.0
             ));
         }
-        for replica in self
-            .rings
-            .newest()
-            .row(partition)
-            .voters()
-            .iter()
-            .filter(|node| best.config.is_voter(**node))
+        for replica in
+            self.rings.newest().row(partition).nodes().filter(|node| best.config.is_voter(*node))
         {
             let node = replica.0 as usize - 1;
             if self.nodes[node].abandoned {

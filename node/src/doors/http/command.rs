@@ -10,7 +10,7 @@ use serde_json::{Number, Value, json};
 
 use super::data;
 use super::problem::Problem;
-use crate::doors::session::Sessions;
+use crate::doors::session::{Sessions, with_ack};
 use crate::local_client::check_fits;
 
 /// A word of a command.
@@ -27,6 +27,7 @@ pub(super) async fn run(
     headers: HeaderMap,
     request: Request,
 ) -> Result<Json<Value>, Problem> {
+    let headers = with_ack(headers, request.uri());
     let words: Vec<Word> = data::body(request).await?;
     let words = words.into_iter().map(|word| match word {
         Word::Text(text) => text,

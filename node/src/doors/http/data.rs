@@ -17,7 +17,7 @@ use tokio::time::timeout;
 use super::key;
 use super::problem::Problem;
 use crate::doors::context::Context;
-use crate::doors::session::Sessions;
+use crate::doors::session::{Sessions, with_ack};
 use crate::doors::text;
 use crate::doors::value::{self, Found};
 use crate::local_client::{Expiry, starts_with};
@@ -66,6 +66,7 @@ pub(super) async fn put(
     headers: HeaderMap,
     request: Request,
 ) -> Result<Response, Problem> {
+    let headers = with_ack(headers, request.uri());
     let Put { key, value, ttl } = body(request).await?;
     let expiry = match ttl {
         None => Expiry::Never,
@@ -124,7 +125,7 @@ pub(super) async fn delete(
     headers: HeaderMap,
 ) -> Result<Json<Value>, Problem> {
     let key = key::from_path(&uri, "/delete/");
-    let mut session = sessions.session(&headers).await?;
+    let mut session = sessions.session(&with_ack(headers, &uri)).await?;
     if !session.delete(&key).await? {
         return Err(no_such_key(&key));
     }
