@@ -127,17 +127,7 @@ pub fn draw(seed: u64) -> Options {
     draw_large(&mut Chance::new(root, stream::LARGE), &mut options);
     draw_lease_ends(&mut Chance::new(root, stream::LEASE_ENDS), &mut options);
     draw_extras(&mut Chance::new(root, stream::EXTRAS), &mut options);
-    if options.partitions == 1
-        && !options.may_lose_writes()
-        && Chance::new(root, stream::MIXED_COMMANDS).chance(1, 4)
-    {
-        let workload = &mut options.workload;
-        workload.mixed_commands = true;
-        // The replay has to know the selected keyspace, which a refused command would leave in
-        // doubt.
-        (workload.users, workload.waits, workload.watchers, workload.permanent_keys) = (0, 0, 0, 0);
-        workload.transactions = 0;
-    }
+    draw_mixed_commands(&mut Chance::new(root, stream::MIXED_COMMANDS), &mut options);
     draw_subscribers(&mut Chance::new(root, stream::CHANNELS), &mut options.workload);
     draw_workers(&mut Chance::new(root, stream::QUEUES), &mut options);
     draw_collections(&mut Chance::new(root, stream::COLLECTIONS), &mut options);
@@ -232,6 +222,17 @@ fn draw_ack(chance: &mut Chance, options: &mut Options) {
         options.workload.ack = Ack::Local;
     } else if all_return && chance.chance(1, 8) {
         options.workload.ack = Ack::All;
+    }
+}
+
+fn draw_mixed_commands(chance: &mut Chance, options: &mut Options) {
+    if options.partitions == 1 && !options.may_lose_writes() && chance.chance(1, 4) {
+        let workload = &mut options.workload;
+        workload.mixed_commands = true;
+        // The replay has to know the selected keyspace, which a refused command would leave in
+        // doubt.
+        (workload.users, workload.waits, workload.watchers, workload.permanent_keys) = (0, 0, 0, 0);
+        workload.transactions = 0;
     }
 }
 

@@ -87,9 +87,7 @@ pub fn describe(event: &Event) -> String {
         Event::Reconfigured { partition, step } => format!("p{} moves: {step:?}", partition.0),
         Event::Born { partition } => format!("p{} is new", partition.0),
         Event::Forgot { told_by, life, known } => describe_forgotten(life, known, told_by),
-        Event::Outlived { life, later } => {
-            format!("life {} finds writes of life {}", life.number(), later.number())
-        }
+        Event::Outlived { life, later } => describe_outlived(life, later),
         Event::Repaired { partition: p, index } => format!("p{} repaired up to {}", p.0, index.0),
         Event::SnapshotMade { partition: p, index } => {
             format!("p{} snapshot up to {}", p.0, index.0)
@@ -109,9 +107,7 @@ pub fn describe(event: &Event) -> String {
         Event::Contradicted { partition, node, index } => {
             format!("p{}: n{} has committed other entries from {} on", partition.0, node.0, index.0)
         }
-        Event::OtherVoters { partition: p } => {
-            format!("p{} has other voters than the settings", p.0)
-        }
+        Event::OtherVoters { partition: p } => format!("p{} has unexpected voters", p.0),
         Event::Corrupt { partition } => format!("p{} finds wrong keys", partition.0),
         Event::CorruptionKept { partition } => format!("p{} keeps wrong keys", partition.0),
         Event::ClockAhead { ahead: true, .. } => "uses the clocks of other nodes".into(),
@@ -139,6 +135,10 @@ pub fn describe(event: &Event) -> String {
 fn describe_forgotten(life: Life, known: Life, told_by: NodeId) -> String {
     let (life, known, node) = (life.number(), known.number(), told_by.0);
     format!("life {life} has forgotten life {known} that n{node} knows")
+}
+
+fn describe_outlived(life: Life, later: Life) -> String {
+    format!("life {} finds writes of life {}", life.number(), later.number())
 }
 
 fn describe_relay(node: NodeId, relay: Option<NodeId>) -> String {

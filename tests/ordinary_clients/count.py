@@ -1,20 +1,22 @@
-"""Counts in cluster mode until the input ends: a part of the measurement `elastic`."""
+"""Counts until the input ends: a part of the measurement `elastic`."""
 
 import json
 import select
 import sys
 import time
 
+from redis import Redis
 from redis.cluster import RedisCluster
 
 KEYS = 64
-client = RedisCluster(host="127.0.0.1", port=int(sys.argv[1]))
+port, mode = int(sys.argv[1]), sys.argv[2]
+client = (Redis if mode == "plain" else RedisCluster)(host="127.0.0.1", port=port)
 print("connected", flush=True)
 answered, errors, wrong, longest = 0, [], 0, 0
 while not select.select([sys.stdin], [], [], 0)[0]:
     begun = time.monotonic()
     try:
-        wrong += client.incr(f"python:{answered % KEYS}") != answered // KEYS + 1
+        wrong += client.incr(f"python:{mode}:{answered % KEYS}") != answered // KEYS + 1
         answered += 1
     except Exception as error:
         errors.append(repr(error))

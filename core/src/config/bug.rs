@@ -138,7 +138,7 @@ pub enum Bug {
     /// After an accepted loss, the first snapshot counts as complete. It may lack entries that are
     /// not applied yet.
     SnapshotEndsLoss,
-    /// With [`Fsync::Interval`] and [`Fsync::Never`], writes are reported before the operating
+    /// With `Fsync::Interval` and `Fsync::Never`, writes are reported before the operating
     /// system has them.
     ReportedUnwritten,
     /// With these two settings, a snapshot replaces the previous one without a sync.
@@ -155,7 +155,7 @@ pub enum Bug {
     EntryUncut,
     /// A snapshot is a single chunk of any size.
     SnapshotUncut,
-    /// With [`Fsync::Interval`] and [`Fsync::Never`], a replica keeps committed entries that a
+    /// With `Fsync::Interval` and `Fsync::Never`, a replica keeps committed entries that a
     /// majority has lost, and cannot rejoin.
     OverruledStays,
     /// With these two settings, a replica that has dropped its log for that of its leader votes for

@@ -24,7 +24,7 @@ const MOVING_SECONDS: u64 = 30;
 /// The notices of one engine.
 #[derive(Debug, Default)]
 pub(super) struct Notices {
-    /// Partitions that this node has led until lately, each with its next leader once that is known.
+    /// Partitions that this node has led until lately, each with its next leader if known.
     given_up: BTreeMap<PartitionId, Option<NodeId>>,
     /// Whether clients have got `SMIGRATING` for them.
     announced: bool,

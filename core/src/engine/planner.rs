@@ -57,7 +57,7 @@ impl Planner {
     /// Returns the ring in the replica here, if that has changed.
     pub(super) fn read(&mut self, partitions: &Partitions, bug: Bug) -> Option<Arc<Ring>> {
         let replica = partitions.replica(PartitionId::RING)?;
-        // After the loss of its disk, a node applies old rings again. In them, old partitions are new.
+        // A node that lost its disk applies old rings again. In them, old partitions are new.
         let replays = replica.raft.damaged() || replica.applied() < replica.raft.commit();
         if planted!(replays, bug, OldRingsReplayed => false) || replica.is_corrupt() {
             return None;

@@ -63,8 +63,8 @@ impl Recovery {
         Self { config, placement: Arc::clone(placement), ring: None, seed, wal }
     }
 
-    /// Lets nodes join and leave. The engine follows the ring on its disk, or else `first`, and asks
-    /// to be a member as `me`. Without this call, the placement is fixed.
+    /// Lets nodes join and leave. The engine follows the ring on its disk, or else `first`. It
+    /// asks to be a member as `me`. Without this call, the placement is fixed.
     #[must_use]
     pub fn with_ring(self, first: Ring, me: Member) -> Self {
         Self { ring: Some((first, me)), ..self }

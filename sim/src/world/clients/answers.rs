@@ -55,16 +55,7 @@ impl World {
             OnAnswer::Executed(sum) => self.outcome_of_exec(sum, answer),
             _ => answer,
         };
-        let replies = match answer {
-            _ if count == 0 => Vec::new(),
-            Answer::One(reply) if count == 1 => vec![reply],
-            // An error of one partition says nothing about the writes of the other partitions.
-            Answer::One(Reply::Refused | Reply::Error) => vec![Reply::Unknown; count as usize],
-            Answer::One(reply) => vec![reply; count as usize],
-            // EXEC has done nothing, since a watched key has changed.
-            Answer::Many(replies) if replies.is_empty() => vec![Reply::Refused; count as usize],
-            Answer::Many(replies) => replies,
-        };
+        let replies = replies_of(answer, count);
         let named = self.clients[client].name.clone();
         if named.is_none() && replies.len() != count as usize {
             let shown = reply::show(bytes);
@@ -152,5 +143,19 @@ impl World {
         }
         self.disconnect_client(client);
         self.clients[client].node = node;
+    }
+}
+
+/// The replies to the `count` operations of a command.
+fn replies_of(answer: Answer, count: u32) -> Vec<Reply> {
+    match answer {
+        _ if count == 0 => Vec::new(),
+        Answer::One(reply) if count == 1 => vec![reply],
+        // An error of one partition says nothing about the writes of the other partitions.
+        Answer::One(Reply::Refused | Reply::Error) => vec![Reply::Unknown; count as usize],
+        Answer::One(reply) => vec![reply; count as usize],
+        // EXEC has done nothing, since a watched key has changed.
+        Answer::Many(replies) if replies.is_empty() => vec![Reply::Refused; count as usize],
+        Answer::Many(replies) => replies,
     }
 }

@@ -1,4 +1,4 @@
-//! Libraries of other languages in cluster mode. Each counts until its input ends.
+//! Libraries of other languages. Each counts until its input ends.
 
 use std::io::{BufRead as _, BufReader, Lines};
 use std::process::{Child, ChildStdout, Command, Stdio};
@@ -17,7 +17,7 @@ pub(super) struct Library {
 }
 
 /// Installs the libraries, starts them, and waits until they are connected.
-pub(super) fn start(port: u16) -> Result<Vec<Library>, Failure> {
+pub(super) fn start(cluster_port: u16, plain_port: u16) -> Result<Vec<Library>, Failure> {
     let installed = root().join("target/clients");
     let (python, modules) = (installed.join("python/bin/python"), installed.join("node_modules"));
     if !python.exists() || !modules.join("ioredis").exists() {
@@ -27,18 +27,25 @@ pub(super) fn start(port: u16) -> Result<Vec<Library>, Failure> {
             .args(["install", "--silent", "ioredis", "--prefix"])
             .arg(&installed))?;
     }
-    let start = |(name, mut command, script): (_, Command, _)| {
-        command.arg(root().join("tests/ordinary_clients").join(script)).arg(port.to_string());
+    let start = |(name, mut command, script, mode): (_, Command, _, _)| {
+        let port = if mode == "plain" { plain_port } else { cluster_port };
+        command
+            .arg(root().join("tests/ordinary_clients").join(script))
+            .args([&port.to_string(), mode]);
         command.env("NODE_PATH", &modules).stdin(Stdio::piped()).stdout(Stdio::piped());
         let mut process = command.spawn()?;
         let mut lines = BufReader::new(process.stdout.take().expect("it is piped")).lines();
         lines.next().ok_or_else(|| format!("{name} does not connect"))??;
         Ok(Library { name, process, lines })
     };
-    [("redis-py", Command::new(python), "count.py"), ("ioredis", Command::new("node"), "count.cjs")]
-        .into_iter()
-        .map(start)
-        .collect()
+    [
+        ("redis-py", Command::new(&python), "count.py", "cluster"),
+        ("plain redis-py at a node that stops", Command::new(&python), "count.py", "plain"),
+        ("ioredis", Command::new("node"), "count.cjs", "cluster"),
+    ]
+    .into_iter()
+    .map(start)
+    .collect()
 }
 
 impl Library {

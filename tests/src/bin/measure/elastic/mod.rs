@@ -27,8 +27,7 @@ pub(crate) struct Elastic {
     /// Instead of the stories: kills nodes at the steps of moves, in this many rounds.
     #[arg(long, value_name = "ROUNDS", conflicts_with_all = ["only", "clients"])]
     kill: Option<usize>,
-    /// Adds redis-py and ioredis in cluster mode. Installs them from their registries in
-    /// target/clients.
+    /// Adds redis-py and ioredis. Installs them from their registries in target/clients.
     #[arg(long)]
     clients: bool,
 }

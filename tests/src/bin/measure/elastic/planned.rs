@@ -41,7 +41,11 @@ pub(super) fn grow(report: &mut Report) {
 pub(super) fn replace(with_libraries: bool, report: &mut Report) -> Result<(), Failure> {
     let mut cluster = filled(3, SEVERAL);
     let door = cluster.cluster_address(0);
-    let libraries = if with_libraries { clients::start(door.port())? } else { Vec::new() };
+    let libraries = if with_libraries {
+        clients::start(door.port(), cluster.address(3).port())?
+    } else {
+        Vec::new()
+    };
     let client = ClusterClient::new([format!("redis://{door}/")])?;
     let smart = Counting::start("smart", move || client.get_connection());
     let early = Counting::plain("early", cluster.url(0));
