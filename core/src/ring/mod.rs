@@ -158,8 +158,9 @@ impl Ring {
         }
     }
 
-    /// The first ring, for a node that has seen or heard of a later one with other nodes. It creates
-    /// no replica there. So a founder that has lost its log does not found the cluster again.
+    /// The first ring, for a node that has seen or heard of a later one with other nodes. It
+    /// creates no replica there. So a founder that has lost its log does not found the cluster
+    /// again.
     #[must_use]
     pub fn for_newcomer(self) -> Self {
         Self { outdated: true, ..self }
@@ -231,9 +232,9 @@ impl Ring {
         self.settings.factor.unwrap_or(USUAL_COPIES).min(self.stores().count())
     }
 
-    /// Whether nodes may act on a row. Founders with empty disks have the first ring again, and would
-    /// begin their partitions a second time. So a partition waits for a ring from partition 0,
-    /// unless its bootstrap asks all voters of partition 0 anyway.
+    /// Whether nodes may act on a row. Founders with empty disks have the first ring again, and
+    /// would begin their partitions a second time. So a partition waits for a ring from partition
+    /// 0, unless its bootstrap asks all voters of partition 0 anyway.
     fn is_sure_of(&self, partition: PartitionId) -> bool {
         let asks = |node| self.row(partition).target.contains(node);
         self.epoch > Epoch(0) || (!self.outdated && self.rows[0].target.iter().all(asks))

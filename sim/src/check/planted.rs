@@ -118,6 +118,7 @@ const IN_SCENARIOS: &[Planted] = &[
     in_scenario!(FormerLeaderAsked, "a_client_waits_while_its_partition_moves"),
     in_scenario!(LongReadDropped, "a_long_read_during_a_handover"),
     in_scenario!(OldRingsReplayed, "a_wiped_founder_replays_old_rings"),
+    in_scenario!(RepeatedQuestionCounts, "a_repeated_question_hides_no_lost_one"),
     in_scenario!(OvertakenAgain, "short_commands_overtake_a_long_one"),
 ];
 
@@ -561,7 +562,6 @@ const COMMANDS: &[Planted] = &[
     planted(Bug::TakenForNobody, &[POPPED], "clients that hang up while they wait for elements"),
     planted(Bug::SnapshotWithinEntry, &[STATE, RECOVERY], "long writes, while snapshots are made"),
     planted(Bug::LostQuestionUnnoticed, &[LIVENESS], "clients that wait, and broken links"),
-    planted(Bug::RepeatedQuestionCounts, &[LIVENESS], "as many repeated messages as lost ones"),
     planted(Bug::WatchedComparedOnArrival, &[LINEARIZABLE, ONCE], "clients that count with WATCH"),
     planted(
         Bug::TransactionSeenHalfDone,

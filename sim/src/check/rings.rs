@@ -4,8 +4,8 @@
 //!
 //! **`ZonesKept`**: in a settled ring, no zone has more replicas of a partition than it must.
 //!
-//! **`FewMoves`**: no node is replaced within its grace period. If equal nodes only join, each takes
-//! its share and nothing else moves.
+//! **`FewMoves`**: no node is replaced within its grace period. If equal nodes only join, each
+//! takes its share and nothing else moves.
 //!
 //! Find: `ConfigNotSynced`, `ZonesIgnored`, `NoGracePeriod`, `TableFromNothing`.
 

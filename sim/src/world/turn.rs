@@ -182,7 +182,10 @@ impl World {
         *chain = chain.after(out);
         if *chain > Chain::MOST {
             *chain = Chain::default();
-            if self.receiver_of_snapshot().is_none() {
+            // A learner reads a whole log, and refuses many appends if they overtake each other.
+            let moves = self.rings.newest().rows().any(|(_, row)| row.is_moving());
+            if self.receiver_of_snapshot().is_none() && !(moves && self.options.network.reordering)
+            {
                 let what = format!("node {} and others answer each other without end", node + 1);
                 self.report_violation(message_loop::NAME, what);
             }

@@ -519,8 +519,8 @@ fn usual_silence(timing: &Timing) -> Span {
 }
 
 /// Whether to follow a refusal that names this leader. A node that cannot reach the leader would
-/// ask another replica instead, and get the same refusal again without a pause.
+/// ask another replica instead, and get the same refusal again without a pause. So would a former
+/// leader that is named itself.
 fn is_reachable(leader: NodeId, context: &Context<'_>) -> bool {
-    let reachable = leader == context.config.node || context.peers.connected(leader);
-    planted!(reachable, context.config.bug, UnreachableLeaderFollowed => true)
+    planted!(context.peers.connected(leader), context.config.bug, UnreachableLeaderFollowed => true)
 }

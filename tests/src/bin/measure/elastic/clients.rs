@@ -27,7 +27,7 @@ pub(super) fn start(cluster_port: u16, plain_port: u16) -> Result<Vec<Library>, 
             .args(["install", "--silent", "ioredis", "--prefix"])
             .arg(&installed))?;
     }
-    let start = |(name, mut command, script, mode): (_, Command, _, _)| {
+    let start = |(name, mut command, script, mode): (_, Command, _, &str)| {
         let port = if mode == "plain" { plain_port } else { cluster_port };
         command
             .arg(root().join("tests/ordinary_clients").join(script))
