@@ -80,7 +80,9 @@ impl Newcomer {
             return false;
         }
         if self.flags.asks_for_number() {
-            return answers.iter().any(|(_, it)| Some(it.shared.total_nodes) == founders);
+            // It would take the default number, so no peer may have that one.
+            return answers.iter().all(|(_, it)| it.node != self.settings.node)
+                && answers.iter().any(|(_, it)| Some(it.shared.total_nodes) == founders);
         }
         founders.is_some_and(|founders| self.settings.node.0 <= founders)
     }
