@@ -21,4 +21,4 @@ while not select.select([sys.stdin], [], [], 0)[0]:
     except Exception as error:
         errors.append(repr(error))
     longest = max(longest, time.monotonic() - begun)
-print(json.dumps([answered, errors, wrong, round(longest * 1000)]))
+print(json.dumps([answered, errors, wrong, round(longest * 1000)]), flush=True)

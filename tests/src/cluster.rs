@@ -30,6 +30,7 @@ pub struct Cluster {
 #[derive(Debug)]
 struct Node {
     process: Option<Child>,
+    host: Ipv4Addr,
     port: u16,
     gossip_port: u16,
     cluster_port: u16,
@@ -43,6 +44,7 @@ impl Node {
     fn new() -> Self {
         Self {
             process: None,
+            host: Ipv4Addr::LOCALHOST,
             port: free_port(),
             gossip_port: free_port(),
             cluster_port: free_port(),
@@ -90,10 +92,22 @@ impl Cluster {
 
     /// Starts one more node, which knows only the first running one. Returns its place.
     pub fn join(&mut self, arguments: &[&str]) -> usize {
+        self.add(Node::new(), arguments)
+    }
+
+    /// Like [`Cluster::join`], but as if on another machine: the node has a loopback address of its
+    /// own, and the first node's port for Redis clients.
+    pub fn join_from_another_host(&mut self) -> usize {
+        let host = Ipv4Addr::from_bits(Ipv4Addr::LOCALHOST.to_bits() + self.len() as u32);
+        let node = Node { host, port: self.nodes[0].port, ..Node::new() };
+        self.add(node, &["--bind", &host.to_string()])
+    }
+
+    fn add(&mut self, node: Node, arguments: &[&str]) -> usize {
         let peer = self.nodes_address(self.running()[0]).to_string();
         let arguments =
             ["--peers", &peer].iter().chain(arguments).map(ToString::to_string).collect();
-        self.nodes.push(Node { arguments, ..Node::new() });
+        self.nodes.push(Node { arguments, ..node });
         self.restart(self.len() - 1);
         self.len() - 1
     }
@@ -135,32 +149,32 @@ impl Cluster {
 
     /// The address of a node for Redis clients. Nodes count from 0.
     pub fn address(&self, at: usize) -> SocketAddr {
-        SocketAddr::from((Ipv4Addr::LOCALHOST, self.nodes[at].port))
+        SocketAddr::from((self.nodes[at].host, self.nodes[at].port))
     }
 
     /// The address of a node for other nodes, TCP and UDP.
     pub fn nodes_address(&self, at: usize) -> SocketAddr {
-        SocketAddr::from((Ipv4Addr::LOCALHOST, self.nodes[at].gossip_port))
+        SocketAddr::from((self.nodes[at].host, self.nodes[at].gossip_port))
     }
 
     /// The address of a node for Redis clients in cluster mode.
     pub fn cluster_address(&self, at: usize) -> SocketAddr {
-        SocketAddr::from((Ipv4Addr::LOCALHOST, self.nodes[at].cluster_port))
+        SocketAddr::from((self.nodes[at].host, self.nodes[at].cluster_port))
     }
 
     /// The address of a node for lines of JSON or text.
     pub fn lines_address(&self, at: usize) -> SocketAddr {
-        SocketAddr::from((Ipv4Addr::LOCALHOST, self.nodes[at].lines_port))
+        SocketAddr::from((self.nodes[at].host, self.nodes[at].lines_port))
     }
 
     /// The address of a node for HTTP.
     pub fn http_address(&self, at: usize) -> SocketAddr {
-        SocketAddr::from((Ipv4Addr::LOCALHOST, self.nodes[at].http_port))
+        SocketAddr::from((self.nodes[at].host, self.nodes[at].http_port))
     }
 
     /// The address of a node for gRPC.
     pub fn grpc_address(&self, at: usize) -> SocketAddr {
-        SocketAddr::from((Ipv4Addr::LOCALHOST, self.nodes[at].grpc_port))
+        SocketAddr::from((self.nodes[at].host, self.nodes[at].grpc_port))
     }
 
     /// The address of a node as a URL for the `redis` crate.

@@ -170,3 +170,19 @@ fn a_node_that_stops_answers_the_writes_that_it_has_forwarded() {
     let answered = writers.map(|writer| writer.join().expect("no writer panics"));
     assert_eq!(applied(), answered.iter().sum::<usize>());
 }
+
+#[test]
+fn a_node_without_replicas_names_no_former_leader_in_its_slots() {
+    let mut cluster = Cluster::start(2, &["--partitions", "16", "--zones", "east,west"]);
+    // The founders have no ring yet. The gateway must wait for it, and not take the number 1.
+    let gateway = cluster.join(&["--role", "gateway", "--zone", "east"]);
+    ring::settled(&cluster, 0);
+    // It learns the present leaders by forwarding.
+    fill(&cluster.url(gateway), 200);
+    ring::change(&cluster, &["set", "leaders-zone", "west"]);
+    let url = format!("redis://{}/", cluster.cluster_address(gateway));
+    let mut connection = connect(&url).expect("the node takes connections");
+    let nodes: String = redis::cmd("CLUSTER").arg("NODES").query(&mut connection).expect("text");
+    let west = cluster.cluster_address(1).to_string();
+    assert!(nodes.lines().any(|it| it.contains(&west) && it.ends_with(" 0-16383")), "{nodes}");
+}

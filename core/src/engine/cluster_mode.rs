@@ -169,13 +169,14 @@ impl Router {
         let mut slots: Vec<(u16, u16, NodeId)> = Vec::new();
         let mut whole = true;
         for partition in context.placement.each_partition() {
-            let replicas = context.ring.row(partition).voters();
+            let row = context.ring.row(partition);
             let known = self.leader(partition);
             // Without a replica here, this node learns the leader only when it forwards a command.
-            let here = replicas.contains(&own);
+            // So the one that it knows may be long out of date.
+            let here = row.voters().contains(&own);
             whole &= known.is_some() || !here;
-            let likely = known.or(replicas.first().copied().filter(|_| !here));
-            let leader = likely.filter(named).unwrap_or(own);
+            let preferred = Some(row.target[0]).filter(|node| !here && row.voters().contains(node));
+            let leader = preferred.filter(named).or(known).filter(named).unwrap_or(own);
             let (first, last) = context.placement.slots_of(partition);
             match slots.last_mut() {
                 Some((_, end, before)) if *before == leader => *end = last,

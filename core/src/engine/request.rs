@@ -198,7 +198,10 @@ impl Clients {
             agreed.moves = context.placement.whole(keyspace).is_none();
         }
         if agreed.moves && state.connection.wants_notices() {
-            agreed.moves = !self.router.notices.are_recent(context.now.mono);
+            // The preferred leader will lead soon, and `CLUSTER SLOTS` may name it already.
+            let preferred = |id| context.ring.row(id).target[0] == context.config.node;
+            agreed.moves =
+                !self.router.notices.are_recent(context.now.mono) && !home.is_some_and(preferred);
         }
         let ack = state.connection.ack;
         let kind = if queues { Kind::Other } else { kind_of(spec) };

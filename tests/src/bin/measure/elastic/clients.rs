@@ -1,6 +1,8 @@
-//! Libraries of other languages. Each counts until its input ends.
+//! Libraries of other languages. Each is installed if it is missing, and counts until its input
+//! ends.
 
 use std::io::{BufRead as _, BufReader, Lines};
+use std::net::SocketAddr;
 use std::process::{Child, ChildStdout, Command, Stdio};
 use std::time::Duration;
 
@@ -16,42 +18,45 @@ pub(super) struct Library {
     lines: Lines<BufReader<ChildStdout>>,
 }
 
-/// Installs the libraries, starts them, and waits until they are connected.
-pub(super) fn start(cluster_port: u16, plain_port: u16) -> Result<Vec<Library>, Failure> {
-    let installed = root().join("target/clients");
-    let (python, modules) = (installed.join("python/bin/python"), installed.join("node_modules"));
-    if !python.exists() || !modules.join("ioredis").exists() {
-        run(Command::new("python3").args(["-m", "venv"]).arg(installed.join("python")))?;
-        run(Command::new(&python).args(["-m", "pip", "install", "--quiet", "redis"]))?;
-        run(Command::new("npm")
-            .args(["install", "--silent", "ioredis", "--prefix"])
-            .arg(&installed))?;
+impl Library {
+    /// `mode` is `plain` or `cluster`.
+    pub(super) fn redis_py(mode: &str, door: SocketAddr) -> Result<Self, Failure> {
+        let home = root().join("target/clients/python");
+        let python = || Command::new(home.join("bin/python"));
+        if !python().args(["-c", "import redis"]).output().is_ok_and(|it| it.status.success()) {
+            run(Command::new("python3").args(["-m", "venv"]).arg(&home))?;
+            run(python().args(["-m", "pip", "install", "--quiet", "redis"]))?;
+        }
+        Self::start("redis-py", python().args(["count.py", &door.port().to_string(), mode]))
     }
-    let start = |(name, mut command, script, mode): (_, Command, _, &str)| {
-        let port = if mode == "plain" { plain_port } else { cluster_port };
-        command
-            .arg(root().join("tests/ordinary_clients").join(script))
-            .args([&port.to_string(), mode]);
-        command.env("NODE_PATH", &modules).stdin(Stdio::piped()).stdout(Stdio::piped());
-        let mut process = command.spawn()?;
+
+    /// Always in cluster mode.
+    pub(super) fn ioredis(door: SocketAddr) -> Result<Self, Failure> {
+        let home = root().join("target/clients");
+        if !home.join("node_modules/ioredis").exists() {
+            run(Command::new("npm")
+                .args(["install", "--silent", "ioredis", "--prefix"])
+                .arg(&home))?;
+        }
+        let mut node = Command::new("node");
+        node.env("NODE_PATH", home.join("node_modules"));
+        Self::start("ioredis", node.args(["count.cjs", &door.port().to_string()]))
+    }
+
+    /// Starts a script, and waits until it is connected.
+    fn start(name: &'static str, command: &mut Command) -> Result<Self, Failure> {
+        command.current_dir(root().join("tests/ordinary_clients"));
+        let mut process = command.stdin(Stdio::piped()).stdout(Stdio::piped()).spawn()?;
         let mut lines = BufReader::new(process.stdout.take().expect("it is piped")).lines();
         lines.next().ok_or_else(|| format!("{name} does not connect"))??;
-        Ok(Library { name, process, lines })
-    };
-    [
-        ("redis-py", Command::new(&python), "count.py", "cluster"),
-        ("plain redis-py at a node that stops", Command::new(&python), "count.py", "plain"),
-        ("ioredis", Command::new("node"), "count.cjs", "cluster"),
-    ]
-    .into_iter()
-    .map(start)
-    .collect()
-}
+        Ok(Self { name, process, lines })
+    }
 
-impl Library {
     pub(super) fn stop(mut self) -> Result<Counted, Failure> {
         drop(self.process.stdin.take());
         let line = self.lines.next().ok_or_else(|| format!("{} has failed", self.name))??;
+        // After `MOVING`, a timer keeps redis-py alive for half a minute.
+        self.process.kill()?;
         self.process.wait()?;
         let (answered, errors, wrong, longest_ms) = serde_json::from_str(&line)?;
         Ok(Counted { answered, errors, wrong, longest: Duration::from_millis(longest_ms) })

@@ -38,6 +38,8 @@ enum Story {
     Grow,
     /// From three nodes to seven, and back to three.
     Replace,
+    /// redis-py follows `SMIGRATED` and `MOVING`. Needs --clients.
+    Notices,
     /// A node dies for good.
     Death,
     /// The replication factor changes.
@@ -61,6 +63,8 @@ pub(crate) fn run(wanted: &Elastic) -> Result<(), Failure> {
         match story {
             Story::Grow => planned::grow(&mut report),
             Story::Replace => planned::replace(wanted.clients, &mut report)?,
+            Story::Notices if wanted.clients => planned::notices(&mut report)?,
+            Story::Notices => println!("  skipped without --clients"),
             Story::Death => failures::death(&mut report),
             Story::Factor => planned::factor(&mut report)?,
             Story::Zones => failures::zones(&mut report)?,

@@ -9,7 +9,8 @@ use driftless_tests::ring;
 use redis::cluster::ClusterClient;
 use redis::cmd;
 
-use super::{KEYS, Report, clients, filled};
+use super::clients::Library;
+use super::{KEYS, Report, filled};
 use crate::Failure;
 
 /// Replicas of 16 partitions.
@@ -42,7 +43,7 @@ pub(super) fn replace(with_libraries: bool, report: &mut Report) -> Result<(), F
     let mut cluster = filled(3, SEVERAL);
     let door = cluster.cluster_address(0);
     let libraries = if with_libraries {
-        clients::start(door.port(), cluster.address(3).port())?
+        vec![Library::redis_py("cluster", door)?, Library::ioredis(door)?]
     } else {
         Vec::new()
     };
@@ -77,6 +78,41 @@ pub(super) fn replace(with_libraries: bool, report: &mut Report) -> Result<(), F
     (4..7).for_each(|at| cluster.kill(at));
     (4..7).rev().for_each(|at| cluster.restart(at));
     report.complete(&cluster, KEYS);
+    Ok(())
+}
+
+pub(super) fn notices(report: &mut Report) -> Result<(), Failure> {
+    let mut cluster = filled(1, SEVERAL);
+    // redis-py takes only the host from `MOVING`, and keeps its port.
+    for _ in 0..3 {
+        cluster.join_from_another_host();
+    }
+    ring::settled(&cluster, 0);
+    let smart = Library::redis_py("cluster", cluster.cluster_address(0))?;
+    let plain = Library::redis_py("plain", cluster.address(0))?;
+    let mut observer = connect(&cluster.url(1))?;
+    // Waits until both clients have used all their keys again.
+    let mut progress = || {
+        for key in ["python:cluster:0", "python:plain:0"] {
+            let mut read = || cmd("GET").arg(key).query::<u64>(&mut observer).ok();
+            let before = until("redis-py counts", &mut read);
+            until("redis-py goes on", || read().filter(|now| *now > before + 1));
+        }
+    };
+    progress();
+    ring::change(&cluster, &["drain", "1"]);
+    progress();
+    for at in cluster.running() {
+        let errors: String =
+            cmd("INFO").arg("errorstats").query(&mut connect(&cluster.url(at))?)?;
+        let moved = errors.lines().find_map(|line| line.strip_prefix("errorstat_MOVED:count="));
+        let result = format!("node {} has answered MOVED {} times", at + 1, moved.unwrap_or("0"));
+        report.check(moved.is_none(), result);
+    }
+    cluster.stop(0);
+    progress();
+    report.undisturbed("redis-py in cluster mode", &smart.stop()?);
+    report.undisturbed("plain redis-py at the node that stops", &plain.stop()?);
     Ok(())
 }
 
