@@ -15,8 +15,10 @@ if missing; then
     echo "NOT CHECKED: there is no chromedriver here, and none could be installed" >&2
     exit 0
 fi
+# This reuses what `cargo test --workspace` has compiled; see `build` in src/cargo.rs.
+cargo build --quiet --workspace --bin page --test tidy
 status=0
-cargo run --quiet -p driftless-tests --bin page -- "$@" || status=$?
+"${CARGO_TARGET_DIR:-target}/debug/page" "$@" || status=$?
 # Exit code 3: the browser does not run on this machine.
 if [ "$status" = 3 ]; then
     echo "NOT CHECKED: the browser does not run here" >&2

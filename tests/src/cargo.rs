@@ -10,7 +10,7 @@ pub fn root() -> PathBuf {
 }
 
 /// The cargo that runs this test.
-pub fn cargo() -> Command {
+fn cargo() -> Command {
     let mut command = Command::new(std::env::var_os("CARGO").unwrap_or_else(|| "cargo".into()));
     command.current_dir(root());
     // Removes variables that cargo sets for the crate under test. Build scripts that read them,
@@ -22,6 +22,27 @@ pub fn cargo() -> Command {
         }
     }
     command
+}
+
+/// Builds the program of a package in the profile of this one, and returns its path.
+pub fn build(name: &str) -> PathBuf {
+    let this = std::env::current_exe().expect("a program knows where it is");
+    // Tests are in PROFILE/deps, programs in PROFILE.
+    let profile = this.ancestors().skip(1).find(|path| !path.ends_with("deps"));
+    let profile = profile.expect("a profile has a directory");
+    let target = profile.parent().expect("a profile's directory stands in the target directory");
+    let mut build = cargo();
+    build.args(["build", "--quiet", "--bin", name, "--target-dir"]).arg(target);
+    if profile.ends_with("release") {
+        // Measurements get the program as users build it, without the features of other packages.
+        build.args(["--release", "-p", name]);
+    } else {
+        // With any test, the features are those of `cargo test --workspace`. Other features would
+        // compile most dependencies a second time.
+        build.args(["--workspace", "--test", "tidy"]);
+    }
+    assert!(build.status().expect("cargo starts").success(), "{name} builds");
+    profile.join(name)
 }
 
 /// The output of `cargo tree`: one line for each dependency, without the paths of this checkout.

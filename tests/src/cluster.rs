@@ -9,7 +9,7 @@ use std::sync::OnceLock;
 use std::sync::atomic::{AtomicU32, Ordering};
 use std::time::{Duration, Instant};
 
-use crate::cargo::cargo;
+use crate::cargo::build;
 
 /// The time limit of every wait. It is generous, because test machines are busy.
 pub const PATIENCE: Duration = Duration::from_mins(1);
@@ -307,27 +307,10 @@ pub fn until<T>(what: &str, mut attempt: impl FnMut() -> Option<T>) -> T {
     }
 }
 
-/// The node's binary, built as users build it: on its own, without the features that the simulator
-/// enables in the core.
+/// The node's binary.
 pub fn binary() -> &'static Path {
     static BINARY: OnceLock<PathBuf> = OnceLock::new();
-    BINARY.get_or_init(|| {
-        let this = std::env::current_exe().expect("a program knows where it is");
-        let directory = this.parent().expect("a program stands in a directory");
-        // Tests are in PROFILE/deps, programs in PROFILE.
-        let profile = directory.ancestors().find(|path| !path.ends_with("deps"));
-        let profile = profile.expect("a profile has a directory");
-        let target =
-            profile.parent().expect("a profile's directory stands in the target directory");
-        let mut build = cargo();
-        build.args(["build", "--quiet", "-p", "driftless", "--bin", "driftless", "--target-dir"]);
-        build.arg(target);
-        if profile.ends_with("release") {
-            build.arg("--release");
-        }
-        assert!(build.status().expect("cargo starts").success(), "the node builds");
-        profile.join("driftless")
-    })
+    BINARY.get_or_init(|| build("driftless"))
 }
 
 /// A port that is free for TCP and UDP, and a different one each time.

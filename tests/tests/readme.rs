@@ -5,7 +5,7 @@ use std::fs;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
-use driftless_tests::cargo::{cargo, root};
+use driftless_tests::cargo::{build, root};
 use driftless_tests::cluster::binary;
 
 /// Folders without documents of this project.
@@ -114,11 +114,8 @@ fn commands_of_the_node_exist() {
 fn commands_of_the_simulator_exist() {
     let commands = commands(&SIMULATOR);
     assert!(commands.len() >= 3, "the documents show the simulator");
-    check_help(&commands, || {
-        let mut program = cargo();
-        program.args(["run", "--quiet", "-p", "driftless-sim", "--"]);
-        program
-    });
+    let simulator = build("driftless-sim");
+    check_help(&commands, || Command::new(&simulator));
 }
 
 #[test]
