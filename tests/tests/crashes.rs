@@ -172,7 +172,7 @@ fn a_node_that_stops_answers_the_writes_that_it_has_forwarded() {
 }
 
 #[test]
-fn a_node_without_replicas_names_no_former_leader_in_its_slots() {
+fn a_gateway_joins_during_the_founding_and_names_the_preferred_leaders() {
     let mut cluster = Cluster::start(2, &["--partitions", "16", "--zones", "east,west"]);
     // The founders have no ring yet. The gateway must wait for it, and not take the number 1.
     let gateway = cluster.join(&["--role", "gateway", "--zone", "east"]);
