@@ -445,8 +445,8 @@ impl<'t> Turn<'t> {
         Self { engine, out }
     }
 
-    /// The node is about to stop: transfers leaderships. Turns go on until neither
-    /// [`Engine::leads`] nor [`Engine::has_clients_leaving`], or until a timeout of the driver.
+    /// The node is about to stop: transfers leaderships. The driver runs turns until
+    /// [`Engine::leads`] and [`Engine::has_clients_leaving`] are false, or until its timeout.
     pub fn retire(&mut self) {
         let Engine { shared, partitions, strays, clients, .. } = &mut *self.engine;
         clients.router.send_clients_away(&mut shared.context(self.out));

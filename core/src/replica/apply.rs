@@ -134,7 +134,6 @@ impl Replica {
             let next = Place { number: place.number + 1, start: body.len() - reader.len() };
             let mine =
                 |waiter: &mut Waiter| waiter.index == index && (waiter.term == term || by_index);
-
             let known = waiters.pop_front_if(mine);
             let waiter = known.unwrap_or(Waiter { index, term, ..NOBODY });
             if let Some(forwarded) = forwarded {

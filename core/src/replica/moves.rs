@@ -1,4 +1,4 @@
-//! A replica's part in a move: a leader follows the ring, and a replica that it left out ends.
+//! A replica's part in a move: its creation, its steps as a leader, and its deletion.
 
 use crate::config::planted;
 use crate::ids::{Epoch, Index, PartitionId};
@@ -56,7 +56,7 @@ impl Replica {
         !named && ring.epoch() > Epoch(0) && ring.epoch() >= self.raft.config().epoch
     }
 
-    /// Whether nothing that a client or the disk waits for is left to do.
+    /// Whether this replica can be deleted: it does not lead, and has no work left.
     pub(crate) fn is_idle(&self, context: &Context<'_>) -> bool {
         let answered = self.reads.is_empty() && self.channels.len() == 0 && self.batch.is_empty();
         let applied = self.applied == self.raft.commit();

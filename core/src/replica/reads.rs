@@ -71,7 +71,7 @@ pub(super) enum Found {
 }
 
 impl WaitingRead {
-    /// Whether it has yet to see the store, or its round.
+    /// Whether it has not read the store yet, or its round is not confirmed.
     pub(super) fn needs_leader(&self) -> bool {
         self.round > 0 || matches!(self.state, State::Waits)
     }
@@ -369,7 +369,6 @@ impl Replica {
     ) {
         let (term, leader) = (self.raft.term(), self.raft.leader());
         let mut buffer = ArgsBuffer::default();
-
         // The commands in the outbox came after these reads.
         let written = outbox.written();
         for read in waiting {
