@@ -313,7 +313,7 @@ pub fn binary() -> &'static Path {
     BINARY.get_or_init(|| build("driftless"))
 }
 
-/// A port that is free for TCP and UDP, and a different one each time.
+/// A free port, and a different one each time.
 pub fn free_port() -> u16 {
     driftless::ports::free_port().expect("the machine has free ports")
 }

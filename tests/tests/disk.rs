@@ -129,8 +129,8 @@ fn the_log_of_a_node_fits_on_a_small_disk() {
     });
     let stop = async { written.await.map_err(io::Error::other) };
     let ended = run(settings, Memory::default(), stop);
-    writer.join().expect("every write succeeds");
     assert!(ended.is_ok(), "{ended:?}");
+    writer.join().expect("every write succeeds");
 }
 
 #[test]
