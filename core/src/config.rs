@@ -204,6 +204,8 @@ pub struct Limits {
     /// Bytes for the latest changes of all partitions of an engine, for watchers. With 0, clients
     /// cannot watch changes, and leaders answer READONLY clients.
     pub changes_bytes: usize,
+    /// Up to this number of nodes, all exchange heartbeats. Beyond, only those that need each other.
+    pub mesh_nodes: usize,
 }
 
 impl Default for Limits {
@@ -236,6 +238,7 @@ impl Default for Limits {
             steps: 20_000,
             write_steps: 256,
             changes_bytes: 32 << 20,
+            mesh_nodes: 16,
         }
     }
 }
@@ -243,7 +246,7 @@ impl Default for Limits {
 /// The timeouts.
 #[derive(Clone, Debug)]
 pub struct Timing {
-    /// How often an engine sends a heartbeat to the same engine of each other node.
+    /// How often an engine sends a heartbeat to the same engine of another node.
     pub heartbeat_every: Span,
     /// The shortest time without heartbeats of the leader before a follower starts an election.
     pub election_timeout: Span,

@@ -12,7 +12,7 @@ pub struct EngineId(pub u8);
 
 impl NodeId {
     /// The highest id.
-    pub const MOST: Self = Self(1_000);
+    pub const MOST: Self = Self(10_000);
 
     /// Whether a node can have this id.
     pub fn is_possible(self) -> bool {

@@ -208,6 +208,10 @@ fn draw_elastic(chance: &mut Chance, options: &mut Options) {
         (options.network, options.disk.hiccups, options.faults) = (quiet.network, 0, quiet.faults);
         (options.phases, options.timing.patience) = (quiet.phases, quiet.timing.patience);
     }
+    // In a large cluster, the only possible relay may be no neighbour.
+    if chance.chance(1, 3) && !options.phases.broken_links {
+        options.limits.mesh_nodes = pick(chance, &[1, 3]);
+    }
     options.elastic = Some(elastic);
 }
 

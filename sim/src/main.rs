@@ -91,6 +91,12 @@ enum Experiment {
         #[arg(long, default_value_t = 1000, value_parser = clap::value_parser!(u32).range(4..=10_000))]
         nodes: u32,
     },
+    /// Runs large clusters: counts idle messages, changes the ring, and kills a zone.
+    Scale {
+        /// The sizes of the clusters. One of 3,000 nodes needs about 10 GB of memory.
+        #[arg(long, default_value = "100,1000", value_delimiter = ',', value_parser = clap::value_parser!(u32).range(18..=10_000))]
+        nodes: Vec<u32>,
+    },
 }
 
 /// Changes to the configuration of a seed from the command line.
@@ -159,6 +165,7 @@ fn main() -> ExitCode {
         Command::Replay { file } => replay(&file),
         Command::Planted { only, seeds, jobs } => bugs(only.as_deref(), seeds, jobs),
         Command::Experiment(Experiment::Placement { nodes }) => Ok(placement(nodes)),
+        Command::Experiment(Experiment::Scale { nodes }) => Ok(scale(&nodes)),
     };
     match result {
         Ok(code) => code,
@@ -216,13 +223,30 @@ fn print_counts(seed: u64, outcome: &Outcome) {
 
 fn placement(nodes: u32) -> ExitCode {
     let mut code = ExitCode::SUCCESS;
-    for zones in experiment::ZONES {
+    for zones in experiment::placement::ZONES {
         let bar = progress(u64::from(nodes), "nodes");
-        let growth = experiment::grow(zones, nodes, &|nodes| bar.set_position(u64::from(nodes)));
+        let growth =
+            experiment::placement::grow(zones, nodes, &|nodes| bar.set_position(u64::from(nodes)));
         bar.finish_and_clear();
         println!("{growth}");
         if let Some(failure) = growth.failure() {
             println!("FAILED: {failure}");
+            code = ExitCode::FAILURE;
+        }
+    }
+    code
+}
+
+fn scale(sizes: &[u32]) -> ExitCode {
+    use experiment::scale::{PARTITIONS, STEPS, measure};
+    let mut code = ExitCode::SUCCESS;
+    for &nodes in sizes {
+        let bar = progress(STEPS, "steps");
+        let result = measure(nodes, PARTITIONS, &|| bar.inc(1));
+        bar.finish_and_clear();
+        let result = result.inspect(|figures| println!("{figures}"));
+        if let Err(failure) = result.and_then(|figures| figures.check()) {
+            println!("FAILED with {nodes} nodes: {failure}");
             code = ExitCode::FAILURE;
         }
     }

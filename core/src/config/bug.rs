@@ -278,6 +278,10 @@ pub enum Bug {
     LongReadDropped,
     /// A node that has lost its disk follows each old ring in the log of partition 0.
     OldRingsReplayed,
+    /// In a large cluster, nodes that share nothing exchange heartbeats.
+    AllAreNeighbours,
+    /// In a large cluster, a new ring spreads only between nodes that are in contact anyway.
+    RingOnlyToNeighbours,
 }
 
 impl Bug {

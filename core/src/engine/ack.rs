@@ -9,6 +9,7 @@ use crate::command::{self, Scope, Spec};
 use crate::engine::partitions::Partitions;
 use crate::engine::request::{Asked, Clients};
 use crate::ids::PartitionId;
+use crate::peers::Peers;
 use crate::replica::Context;
 use crate::resp::Args;
 use crate::ring::Ack;
@@ -31,7 +32,8 @@ impl Clients {
             let written = written_by(&asked, context);
             let mut voters = written.iter().flat_map(|id| context.ring.row(*id).voters());
             let me = context.config.node;
-            if let Some(node) = voters.find(|it| **it != me && !context.peers.connected(**it)) {
+            let heard = |node| context.peers.seems(node, context.now.mono, Peers::connected);
+            if let Some(node) = voters.find(|it| **it != me && !heard(**it)) {
                 return refuse(&asked, node.0, context);
             }
             let before = asked.ticket;

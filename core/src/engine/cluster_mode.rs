@@ -6,6 +6,7 @@
 //! is not redirected while earlier commands for the partition wait here, so commands keep their
 //! order.
 
+use alloc::collections::BTreeSet;
 use alloc::string::String;
 use alloc::vec::Vec;
 
@@ -160,12 +161,11 @@ impl Router {
         let others = others.filter(|found| found.node != own && found.port > 0);
         let nodes: Vec<NodeFacts> = core::iter::once(self.own_address(connection, context))
             .chain(others.cloned())
-            .map(|address| NodeFacts { alive: context.peers.alive(address.node), address })
+            .map(|address| NodeFacts { alive: context.seems_alive(address.node), address })
             .collect();
-        let named = |node: &NodeId| {
-            let known = nodes.iter().any(|known| known.address.node == *node && known.alive);
-            known && context.peers.way_to(*node) == *node
-        };
+        let alive: BTreeSet<NodeId> =
+            nodes.iter().filter(|it| it.alive).map(|it| it.address.node).collect();
+        let named = |node: &NodeId| alive.contains(node) && context.peers.way_to(*node) == *node;
         let mut slots: Vec<(u16, u16, NodeId)> = Vec::new();
         let mut whole = true;
         for partition in context.placement.each_partition() {

@@ -1,5 +1,5 @@
-//! Heartbeats: one stream for each pair of nodes, however many partitions they share. An idle
-//! partition sends nothing.
+//! Heartbeats: one stream for each pair of nodes in contact, however many partitions they share.
+//! An idle partition sends nothing.
 
 use crate::engine::leads::LeadSums;
 use crate::engine::partitions::Partitions;
@@ -14,6 +14,8 @@ use crate::time::{Instant, Span, WallTime};
 #[derive(Debug)]
 pub(super) struct Heartbeats {
     pub(super) leads: LeadSums,
+    /// Whether a node has answered that is no neighbour. Queries for it were dropped until now.
+    pub(super) has_new_contact: bool,
     next: Instant,
     /// No node can be silent for too long before this time.
     silence: Instant,
@@ -27,7 +29,7 @@ pub(super) struct Heartbeats {
 impl Heartbeats {
     pub(super) fn new(wall: WallTime) -> Self {
         let (leads, zero) = (LeadSums::default(), Instant(0));
-        Self { leads, next: zero, silence: zero, reads_until: None, wall }
+        Self { leads, has_new_contact: false, next: zero, silence: zero, reads_until: None, wall }
     }
 
     /// Makes a heartbeat due at once, for a new process or a new ring.
@@ -59,15 +61,29 @@ impl Heartbeats {
             }
         }
         self.find_relays(partitions, context);
+        self.send_urgent(context);
         if now < self.next || !context.begun {
             return false;
         }
         self.next = now.plus(context.config.timing.heartbeat_every);
         for at in 0..context.peers.peers().len() {
-            self.send(at, context);
+            let peer = &context.peers.peers()[at];
+            if peer.contact.is_open() {
+                self.send(peer.node, context);
+            }
         }
+        context.peers.end_contacts(now);
         self.expect_silence(context);
         true
+    }
+
+    /// Sends the heartbeats that begin a contact.
+    pub(super) fn send_urgent(&self, context: &mut Context<'_>) {
+        while context.begun
+            && let Some(node) = context.peers.next_urgent()
+        {
+            self.send(node, context);
+        }
     }
 
     /// When the next heartbeat is due or the next silence too long.
@@ -77,21 +93,21 @@ impl Heartbeats {
         if silence < next { (silence, "silence") } else { (next, "heartbeat") }
     }
 
-    /// Sends a heartbeat to one of [`crate::peers::Peers::peers`].
-    fn send(&self, at: usize, context: &mut Context<'_>) {
+    fn send(&self, node: NodeId, context: &mut Context<'_>) {
+        let Some(peer) = context.peers.peer_mut(node) else { return };
         // Messages on their way in pieces come behind this heartbeat.
-        let peer = &mut context.peers.peers_mut()[at];
         if context.lines.unsent(peer.node) == 0 {
             peer.published_told = peer.published;
         }
         let peers = &*context.peers;
-        let peer = &peers.peers()[at];
+        let peer = peers.peer(node).expect("it was just looked at");
         let heartbeat = Heartbeat {
             life: context.life,
             knows: peer.life,
             stalled: peers.stalled,
             hears: peer.alive,
             direct: peer.near,
+            needs: peer.contact.is_needed(context.now.mono),
             users: peers.has_users,
             leads: self.leads.ours(peer.node),
             epoch: context.ring.epoch(),
@@ -136,9 +152,11 @@ impl Heartbeats {
                 continue;
             }
             let node = peer.node;
+            if peer.contact.neighbour {
+                context.out.events.push(Event::PeerSilent { node, silent: true });
+            }
             context.peers.lose(node, now);
             context.lines.reset(node);
-            context.out.events.push(Event::PeerSilent { node, silent: true });
             partitions.each_replica(context, |replica, context| {
                 let (lost, led) = (replica.raft.leader() == Some(node), replica.raft.leads());
                 if lost {
@@ -171,7 +189,12 @@ impl Heartbeats {
             return;
         }
         self.expect_silence(context);
-        context.out.events.push(Event::PeerSilent { node: from, silent: false });
+        context.peers.hasten(from);
+        if context.peers.peer(from).is_some_and(|peer| peer.contact.neighbour) {
+            context.out.events.push(Event::PeerSilent { node: from, silent: false });
+        } else {
+            self.has_new_contact = true;
+        }
         // Commands on their way to the node may have been lost meanwhile, or their answers.
         partitions.each(context, |partition, context| {
             partition.outbox.peer_reset(from);
@@ -190,7 +213,8 @@ impl Heartbeats {
         context: &mut Context<'_>,
     ) {
         let now = context.now.mono;
-        let peer = context.peers.peer_mut(from).expect("only nodes of the placement are heard");
+        context.peers.set_asked(from, heartbeat.needs, now);
+        let peer = context.peers.peer_mut(from).expect("a node is met before it is heard");
         let known = peer.life;
         if heartbeat.life != known && heartbeat.life.number() <= known.number() {
             // The heartbeat is from an earlier life of the node, or the node has forgotten later
@@ -240,7 +264,10 @@ impl Heartbeats {
             partitions.probe_learner(from, context);
         }
         if cured {
-            partitions.each_replica(context, |replica, _| replica.raft.leads());
+            partitions.each(context, |partition, _| {
+                let leads = partition.replica.as_ref().is_some_and(|it| it.raft.leads());
+                leads || !partition.outbox.is_empty()
+            });
         }
         self.leads.compare(from, heartbeat.leads, partitions, context);
     }
@@ -256,9 +283,7 @@ impl Heartbeats {
         if !context.begun {
             return;
         }
-        if let Some(at) = context.peers.peers().iter().position(|peer| peer.node == node) {
-            self.send(at, context);
-        }
+        self.send(node, context);
         partitions.ask_if_blank(Some(node), context);
     }
 }

@@ -14,6 +14,7 @@ mod idle;
 mod leads;
 mod life;
 mod login;
+mod neighbours;
 mod node_wide;
 mod notices;
 mod partitions;

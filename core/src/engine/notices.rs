@@ -12,6 +12,7 @@ use alloc::vec::Vec;
 use crate::command::connection::Connection;
 use crate::engine::router::Router;
 use crate::ids::{NodeId, PartitionId};
+use crate::peers::Peers;
 use crate::replica::Context;
 use crate::ring::State;
 use crate::time::{Instant, Span};
@@ -106,7 +107,8 @@ impl Router {
     /// This node stops. If it is drained, it will not return: sends its clients to other nodes.
     pub(super) fn send_clients_away(&mut self, context: &mut Context<'_>) {
         let state = |node| context.ring.member(node).map(|(_, state)| *state);
-        let stays = |node| state(node) == Some(State::In) && context.peers.linked(node);
+        let linked = |node| context.peers.seems(node, context.now.mono, Peers::linked);
+        let stays = |node| state(node) == Some(State::In) && linked(node);
         let others: Vec<_> = self.addresses.iter().filter(|it| stays(it.node)).collect();
         if state(context.config.node) != Some(State::Draining) || others.is_empty() {
             return;

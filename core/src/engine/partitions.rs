@@ -1,7 +1,6 @@
 //! The partitions of one engine, and the work that each has to finish at the end of a turn.
 
 use alloc::collections::BTreeSet;
-use alloc::vec;
 use alloc::vec::Vec;
 
 use crate::bytes::Malformed;
@@ -15,7 +14,7 @@ use crate::replica::{Context, Outbox, Replica, forwarding};
 use crate::time::Instant;
 use crate::wal::Durable;
 
-/// Stands for a partition of another engine.
+/// Stands for a partition that is not in the list.
 const NONE: u32 = u32::MAX;
 
 /// A partition of this engine, whether or not this node holds a replica of it.
@@ -92,8 +91,8 @@ impl Partition {
     }
 }
 
-/// The partitions of one engine, in order.
-#[derive(Debug)]
+/// The partitions of one engine, in order. Those that it has neither held nor used are missing.
+#[derive(Debug, Default)]
 pub(super) struct Partitions {
     list: Vec<Partition>,
     /// By partition: its place in the list. Lookups are frequent, and a division by the number of
@@ -109,13 +108,38 @@ pub(super) struct Partitions {
 
 impl Partitions {
     pub(super) fn new(list: Vec<Partition>) -> Self {
-        let last = list.last().map_or(0, |last| last.id.0);
-        let mut places = vec![NONE; last as usize + 1];
-        for (place, partition) in (0..).zip(&list) {
-            places[partition.id.0 as usize] = place;
+        let mut partitions = Self { list, ..Self::default() };
+        partitions.note_places(0);
+        partitions
+    }
+
+    /// A partition of this engine. Adds it to the list if it is missing.
+    #[inline]
+    pub(super) fn open(
+        &mut self,
+        id: PartitionId,
+        context: &Context<'_>,
+    ) -> Option<&mut Partition> {
+        if self.get(id).is_none() {
+            self.add(id, context);
         }
-        let (touched, finished, timers) = (Vec::new(), Vec::new(), BTreeSet::new());
-        Self { list, places, touched, finished, timers }
+        self.get_mut(id)
+    }
+
+    #[cold]
+    fn add(&mut self, id: PartitionId, context: &Context<'_>) {
+        if context.has_partition(id) {
+            let place = self.list.partition_point(|other| other.id < id);
+            self.list.insert(place, Partition::new(id, None));
+            self.note_places(place);
+        }
+    }
+
+    fn note_places(&mut self, from: usize) {
+        self.places.resize(self.list.last().map_or(0, |last| last.id.0 as usize + 1), NONE);
+        for (place, partition) in self.list.iter().enumerate().skip(from) {
+            self.places[partition.id.0 as usize] = place as u32;
+        }
     }
 
     #[inline]
@@ -233,8 +257,8 @@ impl Partitions {
         forward: &Forward<'_>,
         context: &mut Context<'_>,
     ) -> Result<(), Malformed> {
-        let partition = self.get_mut(forward.partition).ok_or(Malformed)?;
-        if forwarding::receive(from, forward, partition.replica.as_mut(), context)? {
+        let replica = self.get_mut(forward.partition).and_then(|it| it.replica.as_mut());
+        if forwarding::receive(from, forward, replica, context)? {
             self.touch(forward.partition);
         }
         Ok(())

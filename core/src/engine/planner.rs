@@ -100,6 +100,12 @@ impl Planner {
         }
         let (ring, bug) = (Arc::clone(ring), context.config.bug);
         let silent = silent(&ring, context);
+        // The gossip alone gets no node replaced.
+        for node in ring.nodes() {
+            if !context.peers.is_up_by_gossip(node) || silent.nodes.contains(&node) {
+                context.need(node);
+            }
+        }
         let inputs = Some((ring.epoch(), silent.clone()));
         if self.planned != inputs {
             (self.planned, self.planning) = (inputs, true);
@@ -124,12 +130,10 @@ pub(super) fn silent(ring: &Ring, context: &Context<'_>) -> Silent {
     let grace = Span::millis(u64::from(ring.settings().grace_s) * 1_000);
     let mut silent = Silent::default();
     for node in ring.members().iter().map(|(member, _)| member.node) {
-        if node != context.config.node
-            && !(context.peers.connected(node) && context.peers.fit(node))
-        {
+        if node != context.config.node && !context.seems_fit(node) {
             silent.nodes.push(node);
-            let since = context.peers.peer(node).map(|peer| peer.changed_at);
-            if since.is_some_and(|since| context.now.mono.since(since) >= grace) {
+            let peer = context.peers.peer(node).filter(|it| it.contact.is_open());
+            if peer.is_some_and(|peer| context.now.mono.since(peer.changed_at) >= grace) {
                 silent.overdue.push(node);
             }
         }
@@ -146,7 +150,7 @@ impl Clients {
         context: &mut Context<'_>,
     ) {
         let Asked { spec, ref args, ticket, proto, .. } = *asked;
-        let runs = |node: &_| *node == context.config.node || context.peers.alive(*node);
+        let runs = |node: &_| *node == context.config.node || context.seems_alive(*node);
         let refusal = match named_node(args).filter(runs) {
             _ if context.ring.is_fixed() => "ERR the nodes of this cluster are fixed".into(),
             _ if spec.id == command::RING_APPLY => "ERR only nodes use RING APPLY".into(),

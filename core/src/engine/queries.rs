@@ -18,7 +18,7 @@ impl Partitions {
             let handoffs = &mut context.out.handoffs;
             return message::send(handoffs, engine.0.into(), &Message::Query(*query));
         }
-        let Some(partition) = self.get_mut(id) else { return };
+        let Some(partition) = self.open(id, context) else { return };
         let leader = match &mut partition.replica {
             Some(replica) if replica.raft.leads() || !query.question.needs_leader() => {
                 return self.on_query(me, query, context);

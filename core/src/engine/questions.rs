@@ -124,6 +124,11 @@ impl Questions {
         open
     }
 
+    /// Makes a comparison due, because questions may be lost.
+    pub(super) fn compare_now(&mut self) {
+        self.compare_at = Instant(0);
+    }
+
     /// Asks the leaders for their numbers, if a comparison is due.
     pub(super) fn compare(&mut self, partitions: &mut Partitions, context: &mut Context<'_>) {
         let now = context.now.mono;

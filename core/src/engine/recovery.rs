@@ -142,7 +142,7 @@ impl Recovery {
                     out.events.push(Event::OtherVoters { partition: id });
                 }
             }
-            partitions.push(Partition::new(id, replica));
+            partitions.extend(replica.map(|replica| Partition::new(id, Some(replica))));
         }
         Ok(assemble(config, placement, (ring, me), chance, partitions, wal, now))
     }
@@ -183,9 +183,10 @@ fn assemble(
     wal: Wal,
     now: Now,
 ) -> Engine {
-    let all = ring.nodes();
     let settings = settings(&config);
-    let others: Vec<NodeId> = all.filter(|node| *node != config.node).collect();
+    // Other rings choose the neighbours in the first turn.
+    let peers =
+        Peers::new(ring.nodes().filter(|node| ring.is_fixed() && *node != config.node), now.mono);
     Engine {
         partitions: Partitions::new(partitions),
         heartbeats: Heartbeats::new(now.wall),
@@ -204,7 +205,7 @@ fn assemble(
             begun: false,
             outlived: Life(0),
             now,
-            peers: Peers::new(others.iter().copied(), now.mono),
+            peers,
             wal,
             sessions: Sessions::new(config.bug),
             chance,

@@ -56,6 +56,7 @@ pub(super) fn open<'m>(
 ) -> Result<Option<(NodeId, Message<'m>)>, Malformed> {
     let Relay { from, to, life, frame } = relay;
     if to != context.config.node {
+        context.need(to);
         if from == by && context.peers.linked(to) {
             message::send(&mut context.out.sends, to.0, &Message::Relay(relay));
         }

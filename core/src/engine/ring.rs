@@ -12,8 +12,8 @@ use alloc::vec::Vec;
 
 use crate::bytes::Malformed;
 use crate::config::planted;
-use crate::engine::Engine;
 use crate::engine::partitions::{Partition, Partitions};
+use crate::engine::{Engine, neighbours};
 use crate::event::{Event, StepDown};
 use crate::ids::{EngineId, Epoch, Index, NodeId, PartitionId, Term};
 use crate::message::{self, Message};
@@ -149,6 +149,7 @@ impl RingFollower {
             return Vec::new();
         }
         let voters = context.ring.row(PartitionId::RING).nodes();
+        voters.clone().for_each(|node| context.need(node));
         for node in voters.filter(|node| context.begun && context.peers.alive(*node)) {
             message::send(&mut context.out.sends, node.0, &message);
         }
@@ -189,9 +190,13 @@ impl Engine {
         if ring.is_fixed() {
             return;
         }
-        ring.nodes().for_each(|node| self.meet(node));
         let Self { shared, partitions, strays, ring: follower, .. } = self;
-        partitions.each(&mut shared.context(out), |partition, context| {
+        let context = &mut shared.context(out);
+        neighbours::choose(context);
+        for (id, _) in ring.rows().filter(|(id, _)| ring.holds(context.config.node, *id)) {
+            partitions.open(id, context);
+        }
+        partitions.each(context, |partition, context| {
             let (id, row) = (partition.id, ring.row(partition.id));
             let same = before.is_some_and(|before| before.row(id) == row);
             if same && ring.holds(context.config.node, id) == partition.replica.is_some() {
@@ -207,14 +212,5 @@ impl Engine {
             follower.unsettled.insert(id);
             true
         });
-    }
-
-    /// Exchanges heartbeats with a node from now on. It may not have joined the ring yet.
-    pub(super) fn meet(&mut self, node: NodeId) {
-        let shared = &mut self.shared;
-        let new = shared.peers.peer(node).is_none() && node != shared.config.node;
-        if new && node.is_possible() && !shared.ring.is_fixed() {
-            shared.peers.add(node, shared.now.mono);
-        }
     }
 }

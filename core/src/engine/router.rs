@@ -275,7 +275,7 @@ pub(super) fn pass(
     partitions: &mut Partitions,
     context: &mut Context<'_>,
 ) {
-    if let Some(partition) = partitions.get_mut(id) {
+    if let Some(partition) = partitions.open(id, context) {
         let replica = partition.replica.as_mut();
         forwarding::dispatch(id, request, replica, &mut partition.outbox, context);
         partitions.touch(id);

@@ -7,7 +7,7 @@ use crate::command;
 use crate::command::connection::{Measured, NodeAddress};
 use crate::engine::node_wide::NO_PARTITION;
 use crate::engine::request::{self, Asked};
-use crate::engine::{Engine, leads, relay, ring};
+use crate::engine::{Engine, leads, neighbours, relay, ring, users};
 use crate::event::{Event, Liveness};
 use crate::ids::{ClientId, EngineId, Life, NodeId, PartitionId};
 use crate::message::{
@@ -75,8 +75,15 @@ impl Turn<'_> {
     /// sooner, never a decision.
     pub fn liveness(&mut self, node: NodeId, liveness: Liveness) {
         let Engine { shared, heartbeats, .. } = &mut *self.engine;
-        if matches!(liveness, Liveness::Dead | Liveness::Left) {
+        if !node.is_possible() {
+            return;
+        }
+        let gone = matches!(liveness, Liveness::Dead | Liveness::Left);
+        shared.peers.set_gossip(node, !gone);
+        if gone {
             heartbeats.doubt(node, &mut shared.context(self.out));
+        } else if !shared.peers.large {
+            self.engine.meet(node);
         }
     }
 
@@ -94,6 +101,7 @@ impl Turn<'_> {
         let Engine { shared, partitions, heartbeats, .. } = &mut *self.engine;
         let context = &mut shared.context(self.out);
         heartbeats.doubt(node, context);
+        context.peers.hasten(node);
         partitions.lose_sent(node, context);
     }
 
@@ -480,7 +488,12 @@ impl Engine {
             strays.hand_back(partitions, context);
             verifying.go_on(partitions, context);
             self.ring.tick(partitions, context);
+            neighbours::spread_ring(context);
+            self.ring.reports.extend(users::news(partitions, context));
             self.planner.due = true;
+        }
+        if core::mem::take(&mut heartbeats.has_new_contact) {
+            clients.blocked.questions.compare_now();
         }
         partitions.tick(context);
         self.planner.run(partitions, context);
@@ -518,6 +531,7 @@ impl Engine {
         let Self { shared, partitions, disk, .. } = self;
         let context = &mut shared.context(out);
         partitions.shorten_log(context);
+        self.heartbeats.send_urgent(context);
         context.send_long_messages();
         relay::send_to_relays(context);
         disk.flush(context);
@@ -534,7 +548,7 @@ impl Engine {
             (stalls_at.map(|at| heartbeats.judges_at(at)), "disk"),
             (shared.wal.flush_due(), "log"),
             (clients.idle.wake(), "silence"),
-            (clients.users.wake(now, partitions), "users"),
+            (clients.users.wake(now), "users"),
             (shared.lines.wake(now), "long message"),
             (clients.waits.wake(), "wait"),
             (self.planner.due.then_some(now), "planner"),

@@ -20,6 +20,7 @@ use crate::ids::{Index, Keyspace, NodeId, PartitionId};
 use crate::message::{self, Finding, Message, Query, Question, UserList};
 use crate::replica::{Context, Replica, put_users};
 use crate::resp::{Args, Reply};
+use crate::ring::Change;
 use crate::session::Client;
 use crate::time::{Instant, Span};
 
@@ -75,6 +76,10 @@ pub(super) struct Users {
     hearsay: bool,
     /// When to ask another node for its copy.
     hearsay_at: Instant,
+    /// Whether this engine does that.
+    asks_others: bool,
+    /// Whether it has to ask for changes.
+    polls: bool,
     /// The disk here knew of users when the engine began.
     on_disk: bool,
     /// When the open question was first asked.
@@ -105,6 +110,8 @@ impl Users {
             known: planted!(false, config.bug, UsersGuessed => true),
             hearsay: false,
             hearsay_at: now,
+            asks_others: false,
+            polls: true,
             on_disk: false,
             asked_at: None,
             asked_of: None,
@@ -190,15 +197,14 @@ impl Users {
     }
 
     /// When to ask again, or to give up waiting.
-    pub(super) fn wake(&self, now: Instant, partitions: &Partitions) -> Option<Instant> {
+    pub(super) fn wake(&self, now: Instant) -> Option<Instant> {
         if self.urgent {
             return Some(now);
         }
-        let read_here = self.known && partitions.replica(KEEPER).is_some();
-        let ask = (self.asked_at.is_some() || !read_here).then_some(self.ask_at);
+        let ask = (self.asked_at.is_some() || self.polls).then_some(self.ask_at);
         let given_up = (!self.ready()).then(|| self.given_up_at());
         let loaded = given_up.filter(|at| *at > now);
-        let guesses = !self.ready() && partitions.get(KEEPER).is_some();
+        let guesses = !self.ready() && self.asks_others;
         let hearsay = guesses.then(|| self.hearsay_at.max(self.loaded_by));
         ask.into_iter().chain(loaded).chain(hearsay).min()
     }
@@ -214,11 +220,10 @@ impl Users {
         context: &mut Context<'_>,
     ) {
         let now = context.now.mono;
-        let read_here = self.known && partitions.replica(KEEPER).is_some();
         let leader = partitions.get(KEEPER).map_or(router.leader(KEEPER), Partition::leader);
         let due = match self.asked_at {
             Some(_) => self.ask_at <= now || (leader.is_some() && leader != self.asked_of),
-            None => awaited || (self.ask_at <= now && !read_here),
+            None => awaited || (self.ask_at <= now && self.polls),
         };
         if !due {
             return;
@@ -257,9 +262,12 @@ impl Users {
             }
         }
         // Only the engine with the first partition asks other nodes; it tells the engines here.
-        if !self.known && partitions.get(KEEPER).is_some() {
+        self.asks_others = !self.known && context.has_partition(KEEPER);
+        if self.asks_others {
             self.ask_others(context);
         }
+        let as_in_ring = context.peers.large && context.ring.users() == self.digest;
+        self.polls = !self.known || !(as_in_ring || partitions.replica(KEEPER).is_some());
         // After an answer, held clients go on.
         self.urgent |= self.heard.is_some();
         context.peers.has_users = self.exist();
@@ -376,6 +384,14 @@ impl Users {
         channels::close_unentitled(context, &self.accounts);
         context.out.events.push(Event::UsersChanged { as_of: self.as_of });
     }
+}
+
+/// The nodes of a large cluster would overrun the first partition. So they ask it only while the
+/// ring has another digest of the users than they have. This keeps that digest up to date.
+pub(super) fn news(partitions: &Partitions, context: &Context<'_>) -> Option<Change> {
+    let replica = partitions.replica(KEEPER).filter(|it| context.peers.large && it.accepts())?;
+    let change = Change::Users(replica.store.digest_of(Keyspace::USERS));
+    context.ring.is_changed_by(&change).then_some(change)
 }
 
 /// Reads the names and rules in a [`UserList`].

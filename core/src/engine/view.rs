@@ -135,7 +135,10 @@ impl Engine {
 impl Engine {
     /// All partitions with keys of this engine, in order, whether or not it holds a replica.
     pub fn known_partitions(&self) -> impl Iterator<Item = PartitionId> {
-        self.partitions.iter().map(|partition| partition.id).filter(|id| *id != PartitionId::RING)
+        let Shared { placement, config, .. } = &self.shared;
+        placement
+            .each_partition()
+            .filter(|id| placement.engine_of(*id, config.engines) == config.engine)
     }
 
     /// Keys in all replicas that are held here.

@@ -261,6 +261,7 @@ fn take_heartbeat<'a>(reader: &mut Reader<'a>) -> Result<Heartbeat<'a>, Malforme
         stalled: flag(reader.u8()?)?,
         hears: flag(reader.u8()?)?,
         direct: flag(reader.u8()?)?,
+        needs: flag(reader.u8()?)?,
         users: flag(reader.u8()?)?,
         leads: reader.u64()?,
         epoch: Epoch(reader.u64()?),

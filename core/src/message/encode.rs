@@ -177,6 +177,7 @@ fn put_heartbeat(buffer: &mut Vec<u8>, heartbeat: &Heartbeat<'_>) -> usize {
     put_u8(buffer, u8::from(heartbeat.stalled));
     put_u8(buffer, u8::from(heartbeat.hears));
     put_u8(buffer, u8::from(heartbeat.direct));
+    put_u8(buffer, u8::from(heartbeat.needs));
     put_u8(buffer, u8::from(heartbeat.users));
     put_u64(buffer, heartbeat.leads);
     put_u64(buffer, heartbeat.epoch.0);

@@ -125,6 +125,8 @@ pub(crate) struct Heartbeat<'a> {
     pub(crate) hears: bool,
     /// It hears the receiver without a relay.
     pub(crate) direct: bool,
+    /// It needs heartbeats of the receiver.
+    pub(crate) needs: bool,
     /// It knows of users of the cluster, so clients need a login.
     pub(crate) users: bool,
     /// Sum over the partitions it leads and the receiver holds of a hash of (partition, term).

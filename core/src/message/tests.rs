@@ -45,6 +45,7 @@ fn messages_between_engines_come_back() {
         users: true,
         hears: false,
         direct: true,
+        needs: false,
         leads: 99,
         wall: WallTime(7),
         published: 5,

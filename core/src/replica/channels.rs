@@ -210,13 +210,15 @@ impl Replica {
     fn ask_for_subscribers(&mut self, context: &mut Context<'_>) {
         let (partition, now, channels) = (self.id, context.now.mono, &mut self.channels);
         let term = channels.term;
+        context.need_all();
         for peer in context.peers.peers() {
+            let may_answer = peer.alive || peer.is_being_contacted(now);
             let known = channels.nodes.get(&peer.node);
-            if known.is_some_and(|known| !peer.alive || known.life != peer.life) {
+            if known.is_some_and(|known| !may_answer || known.life != peer.life) {
                 channels.nodes.remove(&peer.node);
                 channels.subscribers.remove(peer.node);
             }
-            if !peer.alive {
+            if !may_answer {
                 continue;
             }
             let listed = planted!(false, context.config.bug, UnansweredHasNoSubscribers => true);

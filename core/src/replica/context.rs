@@ -161,6 +161,39 @@ impl Context<'_> {
         }
     }
 
+    /// Whether a partition exists, and belongs to this engine.
+    pub(crate) fn has_partition(&self, id: PartitionId) -> bool {
+        let EngineConfig { engine, engines, .. } = *self.config;
+        self.ring.has(id) && self.placement.engine_of(id, engines) == engine
+    }
+
+    /// Stays in contact with a node for a while.
+    pub(crate) fn need(&mut self, node: NodeId) {
+        if self.peers.large && node != self.config.node && node.is_possible() {
+            self.peers.need(node, self.now.mono);
+        }
+    }
+
+    /// Stays in contact with all nodes from now on. Any of them may have subscribers.
+    pub(crate) fn need_all(&mut self) {
+        if !core::mem::replace(&mut self.peers.needs_all, true) {
+            for node in self.ring.nodes().filter(|node| *node != self.config.node) {
+                self.peers.need_for_ever(node, self.now.mono);
+            }
+        }
+    }
+
+    /// Whether another node runs, as far as heartbeats or else the gossip show.
+    pub(crate) fn seems_alive(&self, node: NodeId) -> bool {
+        self.peers.seems(node, self.now.mono, Peers::alive)
+    }
+
+    /// Whether it also hears this node, and its disk answers.
+    pub(crate) fn seems_fit(&self, node: NodeId) -> bool {
+        self.peers
+            .seems(node, self.now.mono, |peers, node| peers.connected(node) && peers.fit(node))
+    }
+
     /// Whether this turn may copy more bytes for snapshots.
     pub(crate) fn may_copy(&self) -> bool {
         *self.copied < self.config.limits.chunk_bytes

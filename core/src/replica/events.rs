@@ -88,6 +88,7 @@ fn lose_events(context: &mut Context<'_>) {
     if planted!(HeldUpEventsLost, context.config.bug) {
         return;
     }
+    context.need_all();
     for peer in context.peers.peers_mut() {
         peer.published += 1;
     }

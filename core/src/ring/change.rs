@@ -16,6 +16,8 @@ pub enum Change {
     Join(Member),
     /// From the leader of a partition: its voters are the target of this epoch.
     Reached(PartitionId, Epoch),
+    /// From the leader of the first partition: see [`Ring::users`].
+    Users(u128),
     /// From the planner. An empty plan says that the ring is settled.
     Plan {
         /// The plan is void at any other epoch.
@@ -131,6 +133,7 @@ impl Ring {
             Change::Reached(id, epoch) => {
                 self.rows.get(id.0 as usize).is_some_and(|row| !row.reached && row.epoch == *epoch)
             }
+            Change::Users(digest) => *digest != self.users,
             Change::Plan { epoch, away, targets } => {
                 let mut nodes = targets.iter().flat_map(|(_, target)| target).chain(away);
                 *epoch == self.epoch
@@ -149,6 +152,7 @@ impl Ring {
         self.epoch.0 += 1;
         match change {
             Change::Join(member) => self.join(member.clone()),
+            Change::Users(digest) => self.users = *digest,
             Change::Reached(id, _) => {
                 let row = &mut self.rows[id.0 as usize];
                 (row.reached, row.source, row.abandoned) = (true, Vec::new(), Vec::new());

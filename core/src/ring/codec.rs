@@ -1,6 +1,7 @@
 //! The bytes of a ring and of its changes. Lists and texts begin with their length, a u32.
 //!
-//! * ring: `epoch u64 | settled u64 | moved u64 | settings | list of (member | state u8) | rows`
+//! * ring: `epoch u64 | settled u64 | moved u64 | users u128 | settings | members | rows`
+//! * members: `list of (member | state u8)`
 //! * settings: `factor u8, or 0 | grace u32 | megabytes u32 | list of at most one zone | 16 acks`
 //! * member: `node u32 | zone | weight u32 | role u8`
 //! * row: `epoch u64 | reached u8 | target | source | abandoned`, the last three lists of nodes
@@ -9,13 +10,14 @@ use alloc::string::String;
 use alloc::vec::Vec;
 
 use super::{Ack, Change, MOST_COPIES, Member, NodeRole, Ring, Row, Settings, State, ZONE_BYTES};
-use crate::bytes::{Malformed, Reader, put_bytes, put_u8, put_u32, put_u64};
+use crate::bytes::{Malformed, Reader, put_bytes, put_u8, put_u32, put_u64, put_u128};
 use crate::ids::{Epoch, NodeId, PartitionId};
 use crate::placement::WEIGHT_MAX;
 
 const JOIN: u8 = 1;
 const REACHED: u8 = 2;
 const PLAN: u8 = 3;
+const USERS: u8 = 4;
 
 impl Ring {
     /// Encodes the ring.
@@ -25,6 +27,7 @@ impl Ring {
         put_u64(&mut bytes, self.epoch.0);
         put_u64(&mut bytes, self.settled.0);
         put_u64(&mut bytes, self.moved);
+        put_u128(&mut bytes, self.users);
         put_u8(&mut bytes, factor.unwrap_or(0) as u8);
         put_u32(&mut bytes, *grace_s);
         put_u32(&mut bytes, *move_mb);
@@ -51,6 +54,7 @@ impl Ring {
             epoch: Epoch(reader.u64()?),
             settled: Epoch(reader.u64()?),
             moved: reader.u64()?,
+            users: reader.u128()?,
             settings: take_settings(reader)?,
             members: take_list(reader, |it| Ok((take_member(it)?, take_one_of(it, &State::ALL)?)))?,
             rows: take_list(reader, take_row)?,
@@ -80,6 +84,10 @@ impl Change {
                 put_u32(bytes, partition.0);
                 put_u64(bytes, epoch.0);
             }
+            Self::Users(digest) => {
+                put_u8(bytes, USERS);
+                put_u128(bytes, *digest);
+            }
             Self::Plan { epoch, away, targets } => {
                 put_u8(bytes, PLAN);
                 put_u64(bytes, epoch.0);
@@ -99,6 +107,7 @@ impl Change {
         let changes = take_list(&mut reader, |reader| match reader.u8()? {
             JOIN => Ok(Self::Join(take_member(reader)?)),
             REACHED => Ok(Self::Reached(PartitionId(reader.u32()?), Epoch(reader.u64()?))),
+            USERS => Ok(Self::Users(reader.u128()?)),
             PLAN => Ok(Self::Plan {
                 epoch: Epoch(reader.u64()?),
                 away: take_list(reader, take_node)?,

@@ -38,6 +38,7 @@ pub struct Ring {
     /// By partition, from 0 on.
     rows: Vec<Row>,
     moved: u64,
+    users: u128,
     /// The last epoch at which the planner had nothing left to do.
     settled: Epoch,
     /// See [`Ring::for_newcomer`].
@@ -153,6 +154,7 @@ impl Ring {
             members: placement.nodes().iter().map(|&node| (Member::new(node), State::In)).collect(),
             rows: [Vec::new()].into_iter().chain(targets).map(row).collect(),
             moved: 0,
+            users: 0,
             settled: Epoch(0),
             outdated: false,
         }
@@ -191,6 +193,11 @@ impl Ring {
         self.moved
     }
 
+    /// In a large cluster, the digest of its users.
+    pub fn users(&self) -> u128 {
+        self.users
+    }
+
     /// All nodes that have ever joined, in order.
     pub fn members(&self) -> &[(Member, State)] {
         &self.members
@@ -205,6 +212,11 @@ impl Ring {
     pub fn nodes(&self) -> impl Iterator<Item = NodeId> {
         let present = self.members.iter().filter(|(_, state)| *state != State::Out);
         present.map(|(member, _)| member.node)
+    }
+
+    /// Whether a partition exists.
+    pub fn has(&self, partition: PartitionId) -> bool {
+        self.rows.get(partition.0 as usize).is_some_and(|row| !row.target.is_empty())
     }
 
     /// The row of a partition.

@@ -218,7 +218,7 @@ impl View {
         first: NodeId,
         last: NodeId,
     ) -> impl Iterator<Item = (NodeId, Precedence)> {
-        let entries = self.entries.iter().skip_while(move |&(&node, _)| node < first);
+        let entries = self.entries.range(first..);
         entries
             .take_while(move |&(&node, _)| node <= last)
             .map(|(&node, entry)| (node, entry.precedence))

@@ -29,6 +29,7 @@ use crate::disk::DiskQueue;
 use crate::error::NodeError;
 use crate::events::{self, PartitionChanges};
 use crate::inbox::{Inbox, Note, ReadyWaker, Token};
+use crate::link::Links;
 use crate::long_commands::LongCommands;
 use crate::net::{self, Listener};
 use crate::passwords::Passwords;
@@ -83,6 +84,8 @@ pub struct EngineParts {
     pub status: Arc<NodeStatus>,
     /// Takes a SHUTDOWN command of a client: whether to stop without a transfer of leaderships.
     pub shutdown: mpsc::Sender<bool>,
+    /// Connects to other nodes.
+    pub links: Arc<Links>,
     /// A connection to a node counts as lost after this time without a byte.
     pub peer_silence: Span,
 }
@@ -150,6 +153,7 @@ struct Driver {
     clients: Clients,
     runtime_settings: Arc<RuntimeSettings>,
     peers: Peers,
+    links: Arc<Links>,
     peer_silence: Span,
     /// When to look for silent connections next.
     silence_due: Moment,
@@ -204,6 +208,7 @@ impl Driver {
             clients: Clients::new(parts.runtime_settings.client_limits()),
             runtime_settings: parts.runtime_settings,
             peers: Peers::default(),
+            links: parts.links,
             peer_silence: parts.peer_silence,
             silence_due: Moment(0),
             arena: Arena::new(),
@@ -472,7 +477,9 @@ impl Driver {
         if let Err(error) = self.disk.submit(&mut self.out.disk, &mut self.inputs.synced) {
             self.disk_error = Some(error);
         }
-        self.out.sends.drain(|node, bytes| self.peers.send(node, bytes));
+        self.out.sends.drain(|node, bytes| {
+            self.peers.send(node, bytes, |node| self.links.want(node, self.id))
+        });
         self.out.handoffs.drain(|engine, bytes| {
             if let Some(inbox) = self.engines.get(engine as usize) {
                 inbox.push(Note::Handoff(self.id, std::mem::take(bytes)));

@@ -1,5 +1,6 @@
 //! Connections of one engine to the same engine of other nodes.
 
+use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use driftless_core::{NodeId, Turn};
@@ -19,7 +20,7 @@ const KEEP_BYTES: usize = 1 << 20;
 /// Connections to other nodes, by node.
 #[derive(Debug, Default)]
 pub(super) struct Peers {
-    by_node: Vec<Option<Peer>>,
+    by_node: BTreeMap<u32, Peer>,
     arrived: Vec<(u32, Source)>,
     resets: Vec<NodeId>,
 }
@@ -53,14 +54,10 @@ impl Peers {
         held: oneshot::Sender<()>,
         ready_queue: &Arc<ReadyQueue>,
     ) {
-        let at = node.0 as usize;
-        if at >= self.by_node.len() {
-            self.by_node.resize_with(at + 1, || None);
-        }
         let waker = ready_queue.waker(Token::Peer(node.0));
         let mut connection = Connection::new(Stream::Socket(stream), waker.clone());
         connection.keeps = KEEP_BYTES;
-        self.by_node[at] = Some(Peer { connection, heard: true, _held: held });
+        self.by_node.insert(node.0, Peer { connection, heard: true, _held: held });
         self.arrived.retain(|&(from, _)| from != node.0);
         self.resets.push(node);
         waker.notify();
@@ -69,7 +66,7 @@ impl Peers {
     /// Sends waiting bytes to a node and reads its messages. Returns whether to call this again
     /// without waiting for readiness.
     pub(super) fn gather(&mut self, node: u32, arena: &mut Arena) -> bool {
-        let Some(Some(peer)) = self.by_node.get_mut(node as usize) else { return false };
+        let Some(peer) = self.by_node.get_mut(&node) else { return false };
         peer.connection.ready().reset();
         if peer.connection.unsent_len() > 0 && peer.connection.flush().is_err() {
             self.lose(NodeId(node));
@@ -96,13 +93,11 @@ impl Peers {
         for node in self.resets.drain(..) {
             turn.peer_reset(node);
         }
-        for (node, peer) in (0..).zip(&self.by_node) {
-            if let Some(peer) = peer {
-                turn.peer_unsent(NodeId(node), peer.connection.unsent_len());
-            }
+        for (&node, peer) in &self.by_node {
+            turn.peer_unsent(NodeId(node), peer.connection.unsent_len());
         }
         for (node, source) in self.arrived.drain(..) {
-            let Some(Some(peer)) = self.by_node.get_mut(node as usize) else { continue };
+            let Some(peer) = self.by_node.get_mut(&node) else { continue };
             match source {
                 Source::Arena(start, end) => {
                     let bytes = &arena.bytes()[start..end];
@@ -117,9 +112,9 @@ impl Peers {
         }
     }
 
-    /// Sends frames. Without a connection they are dropped, as a network may do.
-    pub(super) fn send(&mut self, node: u32, bytes: &mut Vec<u8>) {
-        let Some(Some(peer)) = self.by_node.get_mut(node as usize) else { return };
+    /// Sends frames. Without a connection it drops them, as a network may do, and calls `connect`.
+    pub(super) fn send(&mut self, node: u32, bytes: &mut Vec<u8>, connect: impl FnOnce(NodeId)) {
+        let Some(peer) = self.by_node.get_mut(&node) else { return connect(NodeId(node)) };
         let sent = peer.connection.send(bytes);
         if bytes.capacity() > KEEP_BYTES {
             *bytes = Vec::new();
@@ -132,23 +127,18 @@ impl Peers {
         }
     }
 
-    /// Closes all connections that were silent since the last call. A live node sends heartbeats.
-    /// After a long network failure, TCP repeats lost segments very late. A new connection works at
-    /// once.
+    /// Closes all connections that were silent since the last call. Either nobody needs them, or
+    /// the network has failed. Then TCP repeats lost segments very late, and a new connection works
+    /// at once.
     pub(super) fn give_up_silent(&mut self) {
-        for node in 0..self.by_node.len() {
-            let silent = |peer: &mut Peer| !std::mem::take(&mut peer.heard);
-            if self.by_node[node].as_mut().is_some_and(silent) {
-                self.lose(NodeId(node as u32));
-            }
+        for (node, _) in self.by_node.extract_if(.., |_, peer| !std::mem::take(&mut peer.heard)) {
+            self.resets.push(NodeId(node));
         }
     }
 
     /// Closes the connection to a node.
     pub(super) fn lose(&mut self, node: NodeId) {
-        if let Some(peer) = self.by_node.get_mut(node.0 as usize)
-            && peer.take().is_some()
-        {
+        if self.by_node.remove(&node.0).is_some() {
             self.arrived.retain(|&(from, _)| from != node.0);
             self.resets.push(node);
         }

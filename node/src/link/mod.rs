@@ -1,13 +1,13 @@
-//! Connections between nodes: one for each pair of nodes and each engine. The node with the higher
-//! number connects.
+//! Connections between nodes: at most one for each pair of nodes and each engine.
 
 mod admit;
+mod dial;
 mod discovery;
 mod hello;
 mod join;
 mod lookup;
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 use std::future::{Future as _, poll_fn};
 use std::io;
 use std::net::SocketAddr;
@@ -37,8 +37,6 @@ use crate::tls::{Incoming, Port, Tls};
 /// The addresses of all other nodes, as gossip knows them.
 pub type Addresses = Arc<BTreeMap<NodeId, SocketAddr>>;
 
-/// First pause between two attempts to connect.
-const FIRST_PAUSE: Duration = Duration::from_millis(20);
 /// Pause after the system has refused to accept a connection.
 const ACCEPT_PAUSE: Duration = Duration::from_millis(100);
 
@@ -78,6 +76,7 @@ pub struct Links {
     /// Takes HTTP connections from the port for nodes, if that port serves HTTP too.
     http: OnceLock<mpsc::Sender<Detached>>,
     tls: Arc<Tls>,
+    wanted: dial::Wanted,
 }
 
 impl Links {
@@ -112,6 +111,7 @@ impl Links {
             fatal,
             http: OnceLock::new(),
             tls,
+            wanted: dial::Wanted::default(),
         })
     }
 
@@ -180,73 +180,6 @@ impl Links {
         }
     }
 
-    /// Connects to every known node with a lower number.
-    async fn dial(self: Arc<Self>) {
-        let mut addresses = self.addresses.clone();
-        let mut dialed = BTreeSet::new();
-        loop {
-            let known = addresses.borrow_and_update().clone();
-            for (&node, &address) in known.range(..self.node) {
-                if dialed.insert(node) {
-                    for engine in 0..self.shared.engines {
-                        tokio::spawn(self.clone().keep_connected(node, EngineId(engine), address));
-                    }
-                }
-            }
-            if addresses.changed().await.is_err() {
-                return;
-            }
-        }
-    }
-
-    async fn keep_connected(
-        self: Arc<Self>,
-        node: NodeId,
-        engine: EngineId,
-        mut address: SocketAddr,
-    ) {
-        let mut pause = FIRST_PAUSE;
-        let mut logged = String::new();
-        loop {
-            while self.status.is_gone(node) {
-                sleep(self.reconnect).await;
-            }
-            // Gossip forgets dead nodes after a while, but they may return.
-            address = self.heard_at(node).unwrap_or(address);
-            match self.connect(node, engine, address).await {
-                Ok(lost) => {
-                    pause = FIRST_PAUSE;
-                    logged.clear();
-                    let _ = lost.await;
-                }
-                Err(error) => {
-                    let text = error.to_string();
-                    if text != logged {
-                        tracing::info!(node = node.0, %address, error = %text, "cannot connect to a node yet");
-                        logged = text;
-                    }
-                }
-            }
-            sleep(pause).await;
-            pause = (pause * 2).min(self.reconnect);
-        }
-    }
-
-    /// Connects an engine to the same engine of another node. The receiver becomes ready when the
-    /// connection is lost.
-    async fn connect(
-        &self,
-        node: NodeId,
-        engine: EngineId,
-        address: SocketAddr,
-    ) -> Result<oneshot::Receiver<()>, HelloError> {
-        let (stream, theirs) = self.handshake(address, Some(engine), Some(node)).await?;
-        if theirs.node != node || theirs.engine != Some(engine) || !self.check_peer(&theirs) {
-            return Err(HelloError::Foreign);
-        }
-        self.attach_to_engine(node, engine, stream)
-    }
-
     async fn answer_handshake(&self, mut stream: Stream, at_door: bool) -> Result<(), HelloError> {
         let exchanged = timeout(self.connect_timeout, async {
             let theirs = Hello::receive(&mut stream).await?;
@@ -256,12 +189,16 @@ impl Links {
         let theirs = exchanged.await.map_err(|_| io::Error::from(io::ErrorKind::TimedOut))??;
         let fits = theirs.node.is_possible() && self.check_peer(&theirs);
         let Some(engine) = theirs.engine else { return Ok(()) };
-        let expected = theirs.node > self.node && !at_door && self.admits(&theirs);
+        let expected = theirs.node != self.node && !at_door && self.admits(&theirs);
         if !fits || !expected || engine.0 >= self.shared.engines {
             return Err(HelloError::Foreign);
         }
         if !self.is_serving() {
             return Err(io::Error::from(io::ErrorKind::NotConnected).into());
+        }
+        if theirs.node < self.node {
+            self.want(theirs.node, engine);
+            return Ok(());
         }
         self.attach_to_engine(theirs.node, engine, stream).map(|_| ())
     }
@@ -274,7 +211,9 @@ impl Links {
         node: Option<NodeId>,
     ) -> Result<(Stream, Hello), HelloError> {
         let mut ours = self.hello(engine, node);
-        if node.is_some() && self.status.ring().member(self.node).is_none() {
+        if node.is_some_and(|node| node < self.node)
+            && self.status.ring().member(self.node).is_none()
+        {
             ours.admission.proof = self.proof;
         }
         exchange(&self.tls, address, &ours, self.connect_timeout).await

@@ -125,7 +125,7 @@ impl StartingEngine {
     /// Recovers the engine, reports the keys and entries that were read, and drives the engine to
     /// its end.
     async fn run(mut self, recovered: oneshot::Sender<(u64, u64)>) -> Result<(), NodeError> {
-        let Node { settings, inboxes, status, runtime_settings, .. } = self.node;
+        let Node { settings, inboxes, status, runtime_settings, links, .. } = self.node;
         let id = self.config.engine;
         let inbox = inboxes[usize::from(id.0)].clone();
         let mut clock = Clock::new();
@@ -160,6 +160,7 @@ impl StartingEngine {
             long_commands: self.long_commands,
             status,
             shutdown: self.shutdown,
+            links,
             peer_silence: Span(2 * settings.timing.election_timeout.0),
         })
         .await

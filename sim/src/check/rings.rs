@@ -30,6 +30,9 @@ pub const AT_REST: &str = "CameToRest";
 /// Name of a check that `world` makes itself: without faults, no change of the ring costs a client
 /// an error or its connection.
 pub const UNNOTICED: &str = "MovesUnnoticed";
+/// Name of a check that `world` makes itself: in a large cluster without clients, only nodes that
+/// share a partition exchange heartbeats.
+pub const SILENT: &str = "SilentWhenIdle";
 
 /// All rings that engines have followed.
 #[derive(Debug)]

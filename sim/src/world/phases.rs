@@ -236,6 +236,8 @@ impl World {
             self.report_violation(if moves { rings::AT_REST } else { liveness::LIVENESS }, what);
         } else if let Some(what) = self.await_truncation() {
             self.report_violation(liveness::LOG_GROWTH, what);
+        } else if let Some(what) = self.await_silence() {
+            self.report_violation(rings::SILENT, what);
         } else if self.options.phases.datagram_loss
             && self.core().count() == self.nodes.len()
             && self.network.cut.is_empty()

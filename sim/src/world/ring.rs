@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use driftless_core::placement::Placement;
 use driftless_core::ring::{Member, NodeRole, Ring, Settings, Silent, State};
-use driftless_core::{NodeId, PartitionId, ReplicaView};
+use driftless_core::{Engine, NodeId, PartitionId, ReplicaView};
 
 use super::other_commands::OnAnswer;
 use super::triggers::FaultStep;
@@ -138,6 +138,32 @@ impl World {
         let epoch = self.rings.newest().epoch();
         let mut engines = self.nodes[node].threads.iter().map(|thread| thread.engine.as_ref());
         engines.all(|engine| engine.is_some_and(|engine| engine.ring().epoch() == epoch))
+    }
+
+    /// Waits until the nodes of a large cluster need only their neighbours. Returns one that does
+    /// not.
+    pub(super) fn await_silence(&mut self) -> Option<String> {
+        let Options { workload, limits, .. } = &self.options;
+        let idle = workload.subscribers + workload.workers == 0;
+        let whole = self.core().count() == self.nodes.len() && self.network.cut.is_empty();
+        if !idle || !whole || self.nodes.len() <= limits.mesh_nodes {
+            return None;
+        }
+        self.run_while(self.now + self.options.phases.settle, |world| {
+            world.needless_contact().is_none() && world.unsettled().is_none()
+        });
+        let (from, to) = self.needless_contact()?;
+        Some(format!("node {} sends heartbeats to node {}", from.0, to.0))
+    }
+
+    fn needless_contact(&self) -> Option<(NodeId, NodeId)> {
+        let ring = self.rings.newest();
+        let share =
+            |one, other| ring.rows().any(|(id, _)| ring.holds(one, id) && ring.holds(other, id));
+        (1..).map(NodeId).zip(&self.nodes).find_map(|(from, node)| {
+            let engines = node.threads.iter().filter_map(|thread| thread.engine.as_ref());
+            Some((from, engines.flat_map(Engine::contacts).find(|to| !share(from, *to))?))
+        })
     }
 
     /// Why the ring has not come to rest in the healed core.

@@ -295,9 +295,12 @@ impl Outbox {
     pub(crate) fn whom_to_ask(
         &mut self,
         id: PartitionId,
-        context: &Context<'_>,
+        context: &mut Context<'_>,
     ) -> Option<(NodeId, Term)> {
         let replicas = context.ring.row(id).nodes();
+        if context.peers.large {
+            replicas.clone().chain(self.hint()).for_each(|node| context.need(node));
+        }
         let (peers, bug) = (&*context.peers, context.config.bug);
         let answers =
             |node: NodeId| planted!(peers.connected(node), bug, DeafNodeAsked => peers.alive(node));

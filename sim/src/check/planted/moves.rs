@@ -4,7 +4,7 @@ use driftless_core::config::Bug;
 
 use super::{LIVENESS, PROMISE, Planted, QUORUM, WAIT, planted};
 use crate::check::config_overlap::NAME as OVERLAP;
-use crate::check::rings::{AGREEMENT, AT_REST, FEW_MOVES, ZONES};
+use crate::check::rings::{AGREEMENT, AT_REST, FEW_MOVES, SILENT, ZONES};
 
 pub(super) const MOVES: &[Planted] = &[
     planted(Bug::JointNeedsOnlyNew, &[QUORUM], "old voters that are slower than the new ones"),
@@ -26,4 +26,6 @@ pub(super) const MOVES: &[Planted] = &[
     planted(Bug::NoGracePeriod, &[FEW_MOVES], "a restart of one of four or more nodes"),
     planted(Bug::ZonesIgnored, &[ZONES], "more nodes than zones"),
     planted(Bug::TableFromNothing, &[FEW_MOVES], "nodes that join a cluster of several partitions"),
+    planted(Bug::AllAreNeighbours, &[SILENT], "a large cluster with few copies"),
+    planted(Bug::RingOnlyToNeighbours, &[AT_REST], "a large cluster with an idle node"),
 ];

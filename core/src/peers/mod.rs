@@ -4,16 +4,21 @@
 //! If the link between two nodes is broken, a third node that both reach is their relay. For
 //! partitions, a node heard through a relay is heard.
 
+mod contact;
+
 use alloc::vec::Vec;
 
 use crate::bytes::put_u32;
 use crate::ids::{Epoch, Life, NodeId};
 use crate::time::{Instant, Now, Span, WallTime};
 
+use contact::Contact;
+
 /// One other node.
 #[derive(Clone, Debug)]
 pub(crate) struct Peer {
     pub(crate) node: NodeId,
+    pub(crate) contact: Contact,
     /// The latest life of the node that was heard.
     pub(crate) life: Life,
     /// The epoch of its ring.
@@ -73,7 +78,7 @@ pub(crate) struct Heard {
     pub(crate) rerouted: bool,
 }
 
-/// All other nodes.
+/// The other nodes that this engine was ever in contact with.
 #[derive(Debug, Default)]
 pub(crate) struct Peers {
     nodes: Vec<Peer>,
@@ -91,19 +96,29 @@ pub(crate) struct Peers {
     relayed: bool,
     /// The nodes without a working link, each a u32, as heartbeats report them.
     unlinked: Vec<u8>,
+    /// Whether the cluster is too large for heartbeats between all nodes.
+    pub(crate) large: bool,
+    /// Whether this engine needs all nodes nevertheless.
+    pub(crate) needs_all: bool,
+    /// By node.
+    up_by_gossip: Vec<bool>,
+    /// See [`Peers::hasten`].
+    urgent: Vec<NodeId>,
 }
 
 impl Peers {
+    /// Begins with these neighbours.
     pub(crate) fn new(nodes: impl Iterator<Item = NodeId>, now: Instant) -> Self {
         let mut peers = Self::default();
-        nodes.for_each(|node| peers.add(node, now));
+        nodes.for_each(|node| peers.add(node, Contact::of_neighbour(now), now));
         peers
     }
 
     /// Adds a node that was not heard yet.
-    pub(crate) fn add(&mut self, node: NodeId, now: Instant) {
+    fn add(&mut self, node: NodeId, contact: Contact, now: Instant) {
         let silent = Peer {
             node,
+            contact,
             epoch: Epoch(0),
             life: Life(0),
             heard: None,
@@ -159,17 +174,19 @@ impl Peers {
 
     /// A node was silent for too long.
     pub(crate) fn lose(&mut self, node: NodeId, now: Instant) {
-        let peer = self.peer_mut(node).expect("only nodes of the placement are heard");
+        let peer = self.peer_mut(node).expect("a node is met before it is heard");
         (peer.alive, peer.changed_at) = (false, now);
+        self.set_asked(node, false, now);
     }
 
     /// Takes the time of another node's wall clock.
     pub(crate) fn clock(&mut self, node: NodeId, wall: WallTime, now: Instant) {
         if let Some(peer) = self.peer_mut(node) {
-            peer.clock = Some(ahead(wall, now));
-            self.clocks.clear();
-            self.clocks.extend(self.nodes.iter().filter_map(|peer| peer.clock));
-            self.clocks.sort_unstable();
+            let clock = ahead(wall, now);
+            if let Some(before) = peer.clock.replace(clock) {
+                self.clocks.remove(self.clocks.partition_point(|other| *other < before));
+            }
+            self.clocks.insert(self.clocks.partition_point(|other| *other < clock), clock);
         }
     }
 
@@ -203,7 +220,7 @@ impl Peers {
 
     /// A message has arrived from a node, perhaps through a relay.
     pub(crate) fn hear(&mut self, node: NodeId, relay: Option<NodeId>, now: Instant) -> Heard {
-        let peer = self.peer_mut(node).expect("only nodes of the placement are heard");
+        let peer = self.peer_mut(node).expect("a node is met before it is heard");
         peer.heard = Some(now);
         let again = !core::mem::replace(&mut peer.alive, true);
         if again {
@@ -256,8 +273,9 @@ impl Peers {
         self.unlinked.clear();
         for at in 0..self.nodes.len() {
             let peer = &self.nodes[at];
-            let relay = if peer.linked() { None } else { self.relay_to(peer) };
-            if !peer.linked() {
+            let broken = peer.contact.is_open() && !peer.linked();
+            let relay = if broken { self.relay_to(peer) } else { None };
+            if broken {
                 put_u32(&mut self.unlinked, peer.node.0);
             }
             if relay != peer.relay {
@@ -274,7 +292,7 @@ impl Peers {
         let target = to.node.0.to_le_bytes();
         let fit = |peer: &&Peer| {
             let reaches = !peer.unlinked.chunks(4).any(|node| node == target);
-            self.linked(peer.node) && peer.node != to.node && reaches
+            peer.contact.is_open() && self.linked(peer.node) && peer.node != to.node && reaches
         };
         let fit = || self.nodes.iter().filter(fit).map(|peer| peer.node);
         fit().find(|node| Some(*node) == to.relay).or_else(|| fit().next())

@@ -1,0 +1,141 @@
+//! Which nodes exchange heartbeats. In a small cluster, all do. In a large one, an engine is in
+//! contact with its *neighbours*, which share a partition with it. It contacts any other node
+//! only while one of the two needs the other. Of all remaining nodes, it believes the gossip.
+
+use super::{Peer, Peers};
+use crate::ids::NodeId;
+use crate::time::{Instant, Span};
+
+/// How long a contact lasts after it was last needed.
+const LINGER: Span = Span::millis(5_000);
+/// How long a live node may take to answer a new contact.
+const ANSWER_WITHIN: Span = Span::millis(1_000);
+
+/// The reasons for heartbeats between this node and another one.
+#[derive(Clone, Debug, Default)]
+pub(crate) struct Contact {
+    pub(crate) neighbour: bool,
+    needed_until: Instant,
+    /// The other node has a reason.
+    asked: bool,
+    /// Since when there is any reason.
+    since: Option<Instant>,
+    /// Whether the next heartbeat should not wait for its time.
+    urgent: bool,
+}
+
+impl Contact {
+    /// The contact to a node that is a neighbour from the start.
+    pub(super) fn of_neighbour(now: Instant) -> Self {
+        Self { neighbour: true, since: Some(now), ..Self::default() }
+    }
+
+    pub(crate) fn is_open(&self) -> bool {
+        self.since.is_some()
+    }
+
+    /// Whether this node has a reason for it.
+    pub(crate) fn is_needed(&self, now: Instant) -> bool {
+        self.neighbour || now < self.needed_until
+    }
+}
+
+impl Peer {
+    /// Whether its silence means nothing yet.
+    pub(crate) fn is_being_contacted(&self, now: Instant) -> bool {
+        let recent = self.contact.since.is_some_and(|since| now.since(since) < ANSWER_WITHIN);
+        recent && !self.contact.neighbour
+    }
+}
+
+impl Peers {
+    /// Stays in contact with a node for a while.
+    pub(crate) fn need(&mut self, node: NodeId, now: Instant) {
+        self.edit_contact(node, now, |it| it.needed_until = it.needed_until.max(now.plus(LINGER)));
+    }
+
+    /// Stays in contact with a node until [`Peers::set_neighbour`] is called again.
+    pub(crate) fn need_for_ever(&mut self, node: NodeId, now: Instant) {
+        self.edit_contact(node, now, |contact| contact.needed_until = Instant(u64::MAX));
+    }
+
+    /// Takes the verdict of a new ring.
+    pub(crate) fn set_neighbour(&mut self, node: NodeId, neighbour: bool, now: Instant) {
+        self.edit_contact(node, now, |contact| {
+            // Answers may still be on their way between former neighbours.
+            let for_ever = contact.needed_until == Instant(u64::MAX);
+            if core::mem::replace(&mut contact.neighbour, neighbour) || for_ever {
+                contact.needed_until = now.plus(LINGER);
+            }
+        });
+    }
+
+    /// Takes a node's word on whether it needs this one.
+    pub(crate) fn set_asked(&mut self, node: NodeId, asked: bool, now: Instant) {
+        self.edit_contact(node, now, |contact| contact.asked = asked);
+    }
+
+    /// Ends the contacts that have no reason any more. Call it after the heartbeats that say so.
+    pub(crate) fn end_contacts(&mut self, now: Instant) {
+        for Peer { contact, .. } in &mut self.nodes {
+            if !contact.is_needed(now) && !contact.asked {
+                self.links_changed |= contact.since.take().is_some();
+            }
+        }
+    }
+
+    /// Makes the next heartbeat to a node urgent, if commands may wait for it.
+    pub(crate) fn hasten(&mut self, node: NodeId) {
+        if let Some(Peer { contact, .. }) = self.peer_mut(node)
+            && contact.is_open()
+            && !contact.neighbour
+            && !core::mem::replace(&mut contact.urgent, true)
+        {
+            self.urgent.push(node);
+        }
+    }
+
+    /// A node that should get a heartbeat now.
+    pub(crate) fn next_urgent(&mut self) -> Option<NodeId> {
+        let node = self.urgent.pop()?;
+        self.peer_mut(node)?.contact.urgent = false;
+        Some(node)
+    }
+
+    /// Takes a verdict of the gossip.
+    pub(crate) fn set_gossip(&mut self, node: NodeId, up: bool) {
+        let at = node.0 as usize;
+        self.up_by_gossip.resize(self.up_by_gossip.len().max(at + 1), false);
+        self.up_by_gossip[at] = up;
+    }
+
+    /// Whether the gossip knows a node, and has not declared it dead.
+    pub(crate) fn is_up_by_gossip(&self, node: NodeId) -> bool {
+        self.up_by_gossip.get(node.0 as usize).is_some_and(|up| *up)
+    }
+
+    /// Judges a node by its heartbeats if this node should get any, else by the gossip.
+    pub(crate) fn seems(
+        &self,
+        node: NodeId,
+        now: Instant,
+        test: fn(&Self, NodeId) -> bool,
+    ) -> bool {
+        let sure = |peer: &Peer| peer.contact.is_open() && !peer.is_being_contacted(now);
+        test(self, node) || (!self.peer(node).is_some_and(sure) && self.is_up_by_gossip(node))
+    }
+
+    fn edit_contact(&mut self, node: NodeId, now: Instant, edit: impl FnOnce(&mut Contact)) {
+        if self.peer(node).is_none() {
+            self.add(node, Contact::default(), now);
+        }
+        let peer = self.peer_mut(node).expect("it was added");
+        edit(&mut peer.contact);
+        if !peer.contact.is_open() && (peer.contact.is_needed(now) || peer.contact.asked) {
+            // Its silence until now says nothing about the node or the link.
+            (peer.contact.since, peer.changed_at) = (Some(now), now);
+            (peer.near, peer.hears_directly, peer.linked_at) = (true, true, now);
+            self.hasten(node);
+        }
+    }
+}

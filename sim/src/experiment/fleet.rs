@@ -1,0 +1,219 @@
+//! A driver for thousands of nodes. Unlike [`crate::world`], it has no checkers and only one fault:
+//! a node stops without a word. Each message, sync and piece of background work takes one tick.
+
+use core::net::{Ipv4Addr, SocketAddr};
+use std::sync::Arc;
+
+use driftless_core::cluster::{Cluster, ClusterConfig, ClusterOutputs, GossipTiming};
+use driftless_core::config::{Bug, EngineConfig};
+use driftless_core::placement::{Placement, Site};
+use driftless_core::resp::ArgsBuffer;
+use driftless_core::ring::{Member, Ring, Settings};
+use driftless_core::rng::Seed;
+use driftless_core::{
+    Admission, ClientId, ClusterId, DiskOp, Engine, Instant, Liveness, NodeId, Now, Outputs,
+    Recovery, SyncToken, WallTime, WorkDone,
+};
+
+use crate::queue::{MS, Time};
+
+/// The number of zones, and of replicas of each partition.
+pub(super) const ZONES: u32 = 3;
+
+const TICK: Time = 2 * MS;
+const CLUSTER: ClusterId = ClusterId(1);
+
+/// A cluster with the default settings, and one engine and one client at each node.
+pub(super) struct Fleet {
+    pub(super) now: Time,
+    pub(super) nodes: Vec<Node>,
+    /// The inputs of the next tick.
+    next: Vec<(NodeId, Input)>,
+    out: Outputs,
+    gossip_out: ClusterOutputs,
+}
+
+pub(super) struct Node {
+    pub(super) id: NodeId,
+    pub(super) up: bool,
+    pub(super) engine: Engine,
+    pub(super) gossip: Cluster,
+    /// The answers to its client.
+    pub(super) replies: Vec<u8>,
+    datagrams: u64,
+    inputs: Vec<Input>,
+    engine_due: Time,
+    gossip_due: Time,
+}
+
+enum Input {
+    Client,
+    Command(String),
+    Frames(NodeId, Vec<u8>),
+    Datagram(NodeId, Vec<u8>),
+    Liveness(NodeId, Liveness),
+    Synced(SyncToken),
+    Worked(WorkDone),
+}
+
+impl Node {
+    /// The messages and datagrams that it has received.
+    pub(super) fn messages(&self) -> u64 {
+        self.engine.counts().messages + self.datagrams
+    }
+}
+
+impl Fleet {
+    /// Founds a cluster.
+    pub(super) fn new(nodes: u32, partitions: u32) -> (Self, Arc<Placement>) {
+        let ids = || (1..=nodes).map(NodeId);
+        let sites: Vec<Site> =
+            ids().map(|node| Site { node, weight: 100, zone: node.0 % ZONES }).collect();
+        let placement = Arc::new(Placement::first(&sites, partitions, ZONES as usize));
+        let member =
+            |node: NodeId| Member { zone: (node.0 % ZONES).to_string(), ..Member::new(node) };
+        let ring = Ring::found(&placement, ids().map(member).collect(), Settings::default());
+        let (out, gossip_out) = <_>::default();
+        let mut fleet = Self { now: 0, nodes: Vec::new(), next: Vec::new(), out, gossip_out };
+        for id in ids() {
+            let seed = Seed::from_number(id.0.into());
+            let recovery = Recovery::new(EngineConfig::new(CLUSTER, id), &placement, seed, &[]);
+            let recovery = recovery.with_ring(ring.clone(), member(id));
+            fleet.nodes.push(Node {
+                id,
+                up: true,
+                engine: recovery.finish(fleet.clocks(), &mut fleet.out).expect("the disk is empty"),
+                gossip: Cluster::new(gossip_config(id), seed),
+                replies: Vec::new(),
+                datagrams: 0,
+                inputs: vec![Input::Client],
+                engine_due: 0,
+                gossip_due: 0,
+            });
+            fleet.carry_out(fleet.nodes.len() - 1);
+        }
+        (fleet, placement)
+    }
+
+    /// Lets the client of a node send a command.
+    pub(super) fn command(&mut self, node: NodeId, words: String) {
+        self.next.push((node, Input::Command(words)));
+    }
+
+    /// Runs until a condition holds, or for `most` time. Returns how long the condition took.
+    pub(super) fn run(&mut self, most: Time, done: impl Fn(&[Node]) -> bool) -> Option<Time> {
+        let begun = self.now;
+        while self.now - begun < most {
+            self.tick();
+            if done(&self.nodes) {
+                return Some(self.now - begun);
+            }
+        }
+        None
+    }
+
+    fn clocks(&self) -> Now {
+        Now { mono: Instant(self.now), wall: WallTime(self.now / MS) }
+    }
+
+    fn tick(&mut self) {
+        self.now += TICK;
+        for (to, input) in self.next.drain(..) {
+            let node = &mut self.nodes[to.0 as usize - 1];
+            match input {
+                _ if !node.up => continue,
+                Input::Datagram(..) => node.gossip_due = 0,
+                _ => node.engine_due = 0,
+            }
+            node.inputs.push(input);
+        }
+        for at in 0..self.nodes.len() {
+            let Node { up, gossip_due, engine_due, .. } = self.nodes[at];
+            if up && gossip_due <= self.now {
+                self.gossip_turn(at);
+            }
+            if up && engine_due <= self.now {
+                self.engine_turn(at);
+                self.carry_out(at);
+            }
+        }
+    }
+
+    fn gossip_turn(&mut self, at: usize) {
+        let (now, node, out) = (self.clocks(), &mut self.nodes[at], &mut self.gossip_out);
+        out.clear();
+        let mut turn = node.gossip.turn(now, out);
+        node.inputs.retain(|input| {
+            let Input::Datagram(from, bytes) = input else { return true };
+            node.datagrams += 1;
+            turn.receive(address(*from), bytes);
+            false
+        });
+        turn.finish();
+        node.gossip_due = out.wake_at.map_or(Time::MAX, |(at, _)| at.0);
+        for (to, range) in &out.datagrams {
+            let bytes = out.bytes[range.start as usize..range.end as usize].to_vec();
+            self.next.push((NodeId(to.port().into()), Input::Datagram(node.id, bytes)));
+        }
+        self.next.extend(out.liveness.iter().map(|it| (node.id, Input::Liveness(it.0, it.1))));
+    }
+
+    fn engine_turn(&mut self, at: usize) {
+        let (now, node) = (self.clocks(), &mut self.nodes[at]);
+        let mut turn = node.engine.turn(now, &mut self.out);
+        for input in std::mem::take(&mut node.inputs) {
+            match input {
+                Input::Client => turn.client_opened(ClientId(0)),
+                Input::Command(text) => {
+                    let words: Vec<&[u8]> = text.split(' ').map(str::as_bytes).collect();
+                    let (mut buffer, mut bytes) = (ArgsBuffer::default(), Vec::new());
+                    let args = buffer.compose(&mut bytes, &words);
+                    if turn.request(ClientId(0), &args) == Admission::Busy {
+                        node.inputs.push(Input::Command(text));
+                    }
+                }
+                Input::Frames(from, bytes) => _ = turn.receive(from, &bytes),
+                Input::Datagram(..) => unreachable!("the gossip has taken it"),
+                Input::Liveness(other, liveness) => turn.liveness(other, liveness),
+                Input::Synced(token) => turn.disk_synced(token),
+                Input::Worked(done) => turn.work_done(done),
+            }
+        }
+        turn.finish();
+    }
+
+    /// No node starts again, so the disk keeps nothing.
+    fn carry_out(&mut self, at: usize) {
+        let (node, out, next) = (&mut self.nodes[at], &mut self.out, &mut self.next);
+        node.engine_due = out.wake_at.map_or(0, |(at, _)| at.0);
+        out.sends.drain(|to, bytes| {
+            next.push((NodeId(to), Input::Frames(node.id, std::mem::take(bytes))))
+        });
+        out.replies.drain(|_, bytes| node.replies.append(bytes));
+        next.extend(out.work.drain(..).map(|work| (node.id, Input::Worked(work.run()))));
+        for operation in &out.disk.ops {
+            if let DiskOp::Sync { token, .. } | DiskOp::Report { token } = operation {
+                next.push((node.id, Input::Synced(*token)));
+            }
+        }
+        out.clear();
+    }
+}
+
+fn gossip_config(node: NodeId) -> ClusterConfig {
+    ClusterConfig {
+        cluster: CLUSTER,
+        node,
+        address: address(node),
+        fingerprint: 0,
+        about: Vec::new(),
+        seeds: vec![address(NodeId(1))],
+        incarnation: 1,
+        timing: GossipTiming::default(),
+        bug: Bug::None,
+    }
+}
+
+fn address(node: NodeId) -> SocketAddr {
+    (Ipv4Addr::LOCALHOST, node.0 as u16).into()
+}

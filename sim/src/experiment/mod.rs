@@ -1,0 +1,5 @@
+//! Measurements of the core at a large scale.
+
+mod fleet;
+pub mod placement;
+pub mod scale;

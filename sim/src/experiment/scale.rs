@@ -1,0 +1,147 @@
+//! The scale experiment: a large cluster idles, changes its ring, and loses one of three zones.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::fmt;
+
+use driftless_core::NodeId;
+use driftless_core::placement::Placement;
+
+use super::fleet::{Fleet, Node, ZONES};
+use crate::queue::{MS, SECOND, Time};
+
+/// The number of partitions in the experiment.
+pub const PARTITIONS: u32 = 8_192;
+/// How often [`measure`] reports progress.
+pub const STEPS: u64 = 4;
+
+/// Messages that an idle node may get in a second: from each neighbour, and besides.
+const FROM_NEIGHBOUR: f64 = 7.0;
+const BESIDES: f64 = 5.0;
+const RING_WITHIN: Time = 5 * SECOND;
+const SERVED_WITHIN: Time = 3 * SECOND;
+/// How long messages are counted.
+const IDLE_SECONDS: u64 = 10;
+/// The limit of every wait.
+const PATIENCE: Time = 120 * SECOND;
+
+/// The measurements of one cluster.
+#[derive(Debug)]
+pub struct Figures {
+    /// By node: its neighbours, and the messages that it gets in a second.
+    idle: Vec<(f64, f64)>,
+    ring_known: Time,
+    served: Time,
+}
+
+/// Runs the experiment. `Err` says what has never happened.
+pub fn measure(nodes: u32, partitions: u32, progress: &dyn Fn()) -> Result<Figures, &'static str> {
+    let (mut fleet, placement) = Fleet::new(nodes, partitions);
+    let founded = |node: &Node| node.engine.ring().is_settled();
+    let knows_all = |node: &Node| node.gossip.members().size_hint().0 == nodes as usize;
+    fleet
+        .run(PATIENCE, |all| all.iter().all(founded) && all.iter().all(knows_all))
+        .ok_or("the cluster is not founded")?;
+    // Leaderships go to the preferred nodes, and the contacts of the founding end.
+    fleet.run(15 * SECOND, |_| false);
+    progress();
+
+    let idle = count_idle_messages(&mut fleet);
+    progress();
+
+    fleet.command(NodeId(nodes), "RING SET grace-s 301".into());
+    let knows = |node: &Node| node.engine.ring().settings().grace_s == 301;
+    let ring_known =
+        fleet.run(PATIENCE, |all| all.iter().all(knows)).ok_or("the ring does not spread")?;
+    fleet.run(SECOND, |_| false);
+    progress();
+
+    let served = kill_zone(&mut fleet, &placement).ok_or("a partition is not served again")?;
+    progress();
+    Ok(Figures { idle, ring_known, served })
+}
+
+fn count_idle_messages(fleet: &mut Fleet) -> Vec<(f64, f64)> {
+    let mut neighbours = vec![BTreeSet::new(); fleet.nodes.len()];
+    for (_, row) in fleet.nodes[0].engine.ring().rows() {
+        for node in row.nodes() {
+            neighbours[node.0 as usize - 1].extend(row.nodes().filter(|other| *other != node));
+        }
+    }
+    let before: Vec<u64> = fleet.nodes.iter().map(Node::messages).collect();
+    fleet.run(IDLE_SECONDS * SECOND, |_| false);
+    let rate = |at: usize| (fleet.nodes[at].messages() - before[at]) as f64 / IDLE_SECONDS as f64;
+    neighbours.iter().enumerate().map(|(at, nodes)| (nodes.len() as f64, rate(at))).collect()
+}
+
+/// Kills a zone. At that moment, the clients of the other nodes write one key of each partition.
+/// Returns when all have their OK.
+fn kill_zone(fleet: &mut Fleet, placement: &Placement) -> Option<Time> {
+    for node in &mut fleet.nodes {
+        node.up = node.id.0 % ZONES != 1;
+        node.replies.clear();
+    }
+    let (mut keys, mut key) = (BTreeMap::new(), 0_u32);
+    while keys.len() < placement.partitions() as usize {
+        key += 1;
+        keys.insert(placement.partition_of(key.to_string().as_bytes()), key);
+    }
+    let left: Vec<NodeId> = fleet.nodes.iter().filter(|it| it.up).map(|it| it.id).collect();
+    for (key, node) in keys.values().zip(left.iter().cycle()) {
+        fleet.command(*node, format!("SET {key} 1"));
+    }
+    let oks = |node: &Node| node.replies.chunks(5).filter(|it| *it == b"+OK\r\n").count();
+    fleet.run(PATIENCE, |all| all.iter().map(oks).sum::<usize>() == keys.len())
+}
+
+impl Figures {
+    /// `Err` is the first goal that the cluster has missed.
+    pub fn check(&self) -> Result<(), &'static str> {
+        if self.most_besides() > BESIDES {
+            Err("an idle node gets too many messages")
+        } else if self.ring_known > RING_WITHIN {
+            Err("the ring spreads too slowly")
+        } else if self.served > SERVED_WITHIN {
+            Err("partitions are served too late")
+        } else {
+            Ok(())
+        }
+    }
+
+    fn most_besides(&self) -> f64 {
+        let besides = self.idle.iter().map(|(neighbours, rate)| rate - FROM_NEIGHBOUR * neighbours);
+        besides.fold(f64::MIN, f64::max)
+    }
+}
+
+impl fmt::Display for Figures {
+    fn fmt(&self, out: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let nodes = self.idle.len();
+        writeln!(out, "{nodes} nodes in {ZONES} zones")?;
+        let (neighbours, rates): (Vec<f64>, Vec<f64>) = self.idle.iter().copied().unzip();
+        for (name, all) in [("neighbours", neighbours), ("idle messages a second", rates)] {
+            let mean = all.iter().sum::<f64>() / nodes as f64;
+            let most = all.into_iter().fold(0.0, f64::max);
+            writeln!(out, "  {name}: {mean:.1} for the mean node, at most {most:.1}")?;
+        }
+        let most = self.most_besides();
+        writeln!(
+            out,
+            "  beyond {FROM_NEIGHBOUR} for each neighbour: at most {most:.1}; limit {BESIDES}"
+        )?;
+        for (what, took, limit) in [
+            ("all nodes follow a new ring", self.ring_known, RING_WITHIN),
+            ("a zone dies, and all partitions take writes", self.served, SERVED_WITHIN),
+        ] {
+            writeln!(out, "  {what} after {} ms; limit {}", took / MS, limit / MS)?;
+        }
+        Ok(())
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    #[test]
+    fn sixty_nodes_meet_the_goals() {
+        assert_eq!(super::measure(60, 64, &|| ()).and_then(|figures| figures.check()), Ok(()));
+    }
+}
