@@ -23,6 +23,8 @@ const CONFIG: u8 = 3;
 const CHECK: u8 = 4;
 const PART: u8 = 5;
 const REST: u8 = 6;
+/// Added to the kind: see [`demand_sync`].
+const SYNCED: u8 = 128;
 
 /// Where the body of a batch begins.
 pub(crate) const HEADER: usize = 9;
@@ -91,6 +93,16 @@ pub(crate) fn rename(buffer: &mut [u8], kind: Kind) {
     buffer[0] = number_of(kind);
 }
 
+/// Makes every replica sync an entry before it acknowledges it, whatever its settings are.
+pub(crate) fn demand_sync(buffer: &mut [u8]) {
+    buffer[0] |= SYNCED;
+}
+
+/// Whether an entry must be synced. Nodes delete replicas because of such entries.
+pub(crate) fn needs_sync(entry: &[u8]) -> bool {
+    entry.first().is_some_and(|kind| *kind == CONFIG || kind & SYNCED != 0)
+}
+
 /// Changes the stamp of an entry.
 pub(crate) fn restamp(buffer: &mut [u8], stamp: Stamp) {
     buffer[1..HEADER].copy_from_slice(&stamp.0.to_le_bytes());
@@ -119,7 +131,7 @@ pub(crate) fn finish_operation(buffer: &mut [u8], start: usize) {
 /// Reads an entry.
 pub(crate) fn decode(bytes: &[u8]) -> Result<Entry<'_>, Malformed> {
     let mut reader = Reader::new(bytes);
-    let kind = match reader.u8()? {
+    let kind = match reader.u8()? & !SYNCED {
         OPEN => Kind::Open,
         BATCH => Kind::Batch,
         CONFIG => Kind::Config,
@@ -129,11 +141,6 @@ pub(crate) fn decode(bytes: &[u8]) -> Result<Entry<'_>, Malformed> {
         _ => return Err(Malformed),
     };
     Ok(Entry { kind, stamp: Stamp(reader.u64()?), body: reader.rest() })
-}
-
-/// Whether an entry is a configuration.
-pub(crate) fn is_config(entry: &[u8]) -> bool {
-    entry.first() == Some(&CONFIG)
 }
 
 /// The stamp of an entry in the log.

@@ -21,7 +21,7 @@ impl NodeId {
 }
 
 /// The id of a partition: the keys of a range of slots, and one replicated log. Ids of partitions
-/// with keys begin with 1.
+/// with keys begin with 1, and are never used again.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct PartitionId(pub u32);
 
@@ -30,6 +30,14 @@ impl PartitionId {
     pub const RING: Self = Self(0);
     /// No partition. An engine stores its copy of the ring as a snapshot with this id.
     pub const RING_COPY: Self = Self(u32::MAX);
+    /// The highest id of a partition. A cursor of SCAN has 16 bits for it.
+    pub const MOST: Self = Self(u16::MAX as u32);
+
+    /// The engine that has the partition on every node, of `engines` engines.
+    #[inline]
+    pub fn engine(self, engines: u8) -> EngineId {
+        EngineId((self.0 % u32::from(engines)) as u8)
+    }
 }
 
 /// The version of the ring. It grows with each change.
@@ -57,6 +65,10 @@ impl Keyspace {
     /// The keyspace in which each partition stores the settings of the cluster. Clients cannot
     /// select it.
     pub const SETTINGS: Self = Self(KEYSPACES + 1);
+    /// The hidden keyspace in which a new partition notes what it has got from the old ones.
+    pub const IMPORTS: Self = Self(KEYSPACES + 2);
+    /// The hidden keyspace in which an old partition notes its seal. It is the last one.
+    pub const SEAL: Self = Self(KEYSPACES + 3);
 }
 
 /// The number of keyspaces that clients can select.

@@ -138,6 +138,13 @@ impl LogClock {
         }
     }
 
+    /// Shows at least this time from now on.
+    pub fn catch_up(&mut self, time: Stamp, now: Instant) {
+        if time > self.slowest(now) {
+            (self.base, self.since) = (time, now);
+        }
+    }
+
     /// Goes on with another log, which ends with the stamp `last`.
     pub fn replace(&mut self, last: Stamp, now: Instant) {
         *self = Self { last, base: last.max(self.slowest(now)), since: now, ..*self };

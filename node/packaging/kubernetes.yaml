@@ -5,8 +5,8 @@
 #   kubectl create secret generic driftless --from-literal=password="$(head -c 24 /dev/urandom | base64)"
 #   kubectl apply -f node/packaging/kubernetes.yaml
 #
-# TOTAL_NODES is the number of founders, and never changes. Neither does the number of partitions:
-# for more than three nodes with keys, set DRIFTLESS_PARTITIONS to 16 before the first start.
+# TOTAL_NODES is the number of founders, and never changes. For more than three nodes with keys, run
+# `driftless ring set partitions auto` once.
 #
 # Scale up. The new pods join by themselves:
 #

@@ -318,7 +318,7 @@ mod tests {
     fn reported(report: impl FnOnce(&NodeStatus)) -> (Vec<String>, Vec<String>) {
         let shared = Settings::check(&Flags::default()).unwrap().shared;
         let ring = driftless_core::ring::Ring::fixed(&placement(&shared));
-        let status = NodeStatus::new(NodeId(1), placement(&shared), ring, 1);
+        let status = NodeStatus::new(NodeId(1), ring, 1);
         let log = Buffer::default();
         let writer = log.clone();
         let subscriber = tracing_subscriber::fmt()

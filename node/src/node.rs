@@ -113,7 +113,7 @@ impl Node {
         let inboxes: Vec<_> = (0..engines).map(|_| Inbox::new()).collect();
         let placement = placement(&settings.shared);
         let ring = config::first_ring(&settings, &placement);
-        let status = Arc::new(NodeStatus::new(settings.node, placement, ring, engines));
+        let status = Arc::new(NodeStatus::new(settings.node, ring, engines));
         let links = Links::new(
             &settings,
             found,

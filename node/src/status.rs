@@ -3,7 +3,6 @@
 
 use std::collections::{BTreeMap, VecDeque};
 use std::net::SocketAddr;
-use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use driftless_core::cluster::Cluster;
@@ -11,7 +10,7 @@ use driftless_core::command::CommandId;
 use driftless_core::engine::{Counts, Kind};
 use driftless_core::ids::KEYSPACES;
 use driftless_core::latency::Histogram;
-use driftless_core::placement::Placement;
+use driftless_core::placement::Partitioning;
 use driftless_core::ring::{Ring, State};
 use driftless_core::{
     Engine, EngineId, Keyspace, Liveness, NodeId, PartitionId, Role, Span, store,
@@ -31,15 +30,13 @@ const MOST_EVENTS: usize = 200;
 pub struct NodeStatus {
     /// This node.
     pub node: NodeId,
-    /// Maps keys to partitions. Its replicas are those of the founding: see [`NodeStatus::ring`].
-    pub placement: Placement,
     ring: Mutex<Arc<Ring>>,
     engines: Vec<Mutex<EngineFacts>>,
     members: Mutex<BTreeMap<NodeId, MemberFacts>>,
     events: Mutex<VecDeque<RecentEvent>>,
     changes: watch::Sender<()>,
     /// The last change of each partition, recorded only while there are watchers.
-    changed: Vec<AtomicU64>,
+    changed: Mutex<BTreeMap<PartitionId, u64>>,
 }
 
 /// An event of this node.
@@ -173,24 +170,27 @@ impl DoorPorts {
 
 impl NodeStatus {
     /// The status at the start of a node.
-    pub fn new(node: NodeId, placement: Placement, ring: Ring, engines: u8) -> Self {
+    pub fn new(node: NodeId, ring: Ring, engines: u8) -> Self {
         let engines = (0..engines).map(|_| Mutex::default()).collect();
-        let changed = placement.each_partition().map(|_| AtomicU64::default()).collect();
         Self {
             node,
-            placement,
             ring: Mutex::new(Arc::new(ring)),
             engines,
             members: Mutex::default(),
             events: Mutex::default(),
             changes: watch::Sender::new(()),
-            changed,
+            changed: Mutex::default(),
         }
     }
 
     /// The newest ring that an engine of this node follows.
     pub fn ring(&self) -> Arc<Ring> {
         lock(&self.ring).clone()
+    }
+
+    /// The partitions that serve the keys, by that ring.
+    pub fn partitioning(&self) -> Partitioning {
+        *lock(&self.ring).partitioning()
     }
 
     /// Takes the ring of an engine, if it is newer.
@@ -246,8 +246,7 @@ impl NodeStatus {
         for partition in engine.finished().iter().filter(|id| **id != PartitionId::RING) {
             let Some(view) = engine.view(*partition) else { continue };
             let last = view.store().changes().last().0;
-            let known = &self.changed[partition.0 as usize - 1];
-            changed |= known.swap(last, Ordering::Relaxed) != last;
+            changed |= lock(&self.changed).insert(*partition, last) != Some(last);
         }
         if changed {
             self.changes.send_replace(());
@@ -261,7 +260,7 @@ impl NodeStatus {
 
     /// The last known change of a partition of this node, recorded only while there are watchers.
     pub fn last_change(&self, partition: PartitionId) -> u64 {
-        self.changed[partition.0 as usize - 1].load(Ordering::Relaxed)
+        lock(&self.changed).get(&partition).copied().unwrap_or(0)
     }
 
     /// Copies the verdicts of gossip on all nodes, this one included.
@@ -308,7 +307,7 @@ impl NodeStatus {
 
     /// The facts about a partition.
     pub fn partition(&self, partition: PartitionId) -> Option<PartitionFacts> {
-        let engine = self.placement.engine_of(partition, self.engines.len() as u8);
+        let engine = partition.engine(self.engines.len() as u8);
         let facts = lock(&self.engines[usize::from(engine.0)]);
         let at = facts.partitions.binary_search_by_key(&partition, |facts| facts.partition).ok()?;
         Some(facts.partitions[at])
@@ -316,7 +315,7 @@ impl NodeStatus {
 
     /// The leader of a key's partition. If it is unknown, the node that the ring prefers.
     pub fn server_of(&self, key: &[u8]) -> NodeId {
-        let partition = self.placement.partition_of(key);
+        let partition = self.partitioning().partition_of(key);
         let leader = self.partition(partition).and_then(|facts| facts.leader);
         leader.unwrap_or_else(|| self.ring().row(partition).nodes().next().unwrap_or(self.node))
     }

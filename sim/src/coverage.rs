@@ -60,11 +60,15 @@ pub enum Situation {
     PartitionMoved,
     /// A node deletes a replica.
     ReplicaDeleted,
+    /// New partitions replace the old ones.
+    Resharded,
+    /// The pause before that takes too long, and the old partitions serve again.
+    SwitchPutOff,
 }
 
 impl Situation {
     /// All situations, in the order of their declaration.
-    pub const ALL: [Self; 28] = [
+    pub const ALL: [Self; 30] = [
         Self::LeaseNearlyOver,
         Self::ReadBeforeFirstCommit,
         Self::TransferOrdered,
@@ -93,6 +97,8 @@ impl Situation {
         Self::FactorChanged,
         Self::PartitionMoved,
         Self::ReplicaDeleted,
+        Self::Resharded,
+        Self::SwitchPutOff,
     ];
 }
 

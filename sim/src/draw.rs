@@ -187,7 +187,7 @@ fn draw_elastic(chance: &mut Chance, options: &mut Options) {
         return;
     }
     let (only_joins, least_factor) = (chance.chance(1, 6), pick(chance, &[1, 2, 3]));
-    let elastic = Elastic {
+    let mut elastic = Elastic {
         founders: pick(chance, &[1, 2, 3, 3, 5, 7]).min(options.nodes),
         zones: pick(chance, &[1, 1, 2, 3]),
         unequal: chance.chance(1, 4),
@@ -197,6 +197,7 @@ fn draw_elastic(chance: &mut Chance, options: &mut Options) {
         only_joins,
         gap: pick(chance, &[100, 500, 1_500]) * MS,
         calm: chance.chance(1, 12) && options.workload.large_bytes == 0,
+        reshards: false,
     };
     let first_factor = if chance.chance(1, 8) && !only_joins { Some(1) } else { elastic.factor };
     options.factor = first_factor.unwrap_or(3).min(elastic.founders);
@@ -211,6 +212,11 @@ fn draw_elastic(chance: &mut Chance, options: &mut Options) {
     // In a large cluster, the only possible relay may be no neighbour.
     if chance.chance(1, 3) && !options.phases.broken_links {
         options.limits.mesh_nodes = pick(chance, &[1, 3]);
+    }
+    // A watch ends with its partition, and a copy does not notice corrupted memory.
+    elastic.reshards = chance.chance(1, 3) && options.workload.watchers == 0 && !only_joins;
+    if elastic.reshards {
+        options.faults.weights[Fault::MemoryCorruption as usize] = 0;
     }
     options.elastic = Some(elastic);
 }

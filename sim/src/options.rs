@@ -83,6 +83,8 @@ pub struct Elastic {
     pub gap: Time,
     /// Whether there are no faults, so that clients may get no errors.
     pub calm: bool,
+    /// Whether the operator changes the number of partitions.
+    pub reshards: bool,
 }
 
 impl Elastic {
@@ -98,6 +100,7 @@ impl Elastic {
             only_joins: false,
             gap: SECOND,
             calm: false,
+            reshards: false,
         }
     }
 

@@ -17,13 +17,14 @@ use driftless_core::command::{self, Applying};
 use driftless_core::config::{Bug, EngineConfig};
 use driftless_core::engine::describe_frames;
 use driftless_core::outputs::DiskBatch;
+use driftless_core::placement::{KeyspaceSet, Partitioning};
 use driftless_core::placement::{Placement, Site};
 use driftless_core::resp::{ArgsBuffer, Parsed, Reply, parse};
 use driftless_core::rng::Seed;
-use driftless_core::store::{Store, Version};
+use driftless_core::store::{Kind, Store, Version};
 use driftless_core::wal::{Beginning, Identity, Wal, WalRecovery};
 use driftless_core::{
-    ClusterId, DiskOp, Engine, EngineId, FileId, Index, Instant, Key, Keyspace, NodeId, Now,
+    ClusterId, DiskOp, Engine, EngineId, Epoch, FileId, Index, Instant, Key, Keyspace, NodeId, Now,
     Outputs, PartitionId, Recovery, Span, Term, WallTime,
 };
 use xxhash_rust::xxh3::xxh3_64;
@@ -442,15 +443,35 @@ fn ops_samples() -> Vec<Vec<u8>> {
     let mut samples: Vec<Vec<u8>> = lines.iter().map(|line| encode(line)).collect();
     let mut expire = Vec::new();
     command::encode_expire(16, &mut expire);
-    samples.push(expire);
+    let mut seal = Vec::new();
+    command::encode_seal(Epoch(3), true, &mut seal);
+    samples.extend([expire, seal, import_sample()]);
     samples
 }
 
+/// The import of a string in two records, a list, and a removal.
+fn import_sample() -> Vec<u8> {
+    let (mut store, mut records) = (Store::new(11), Vec::new());
+    let key = |name| Key { keyspace: Keyspace(0), name };
+    store.set(key(b"k"), b"value", Some(WALL), Version(1));
+    store.edit(key(b"l"), Kind::List, None, Version(2), &mut |list| list.push(b"\x02an element"));
+    for (name, from) in [(b"k", 0), (b"k", 3), (b"l", 0), (b"a", 0)] {
+        store.export(key(name), from, 3, &mut records);
+    }
+    let (source, since, attempt) = (PartitionId(1), Epoch(1), (Term(1), 1));
+    let from = Partitioning::new(source, 2, KeyspaceSet(2)).expect("two partitions are possible");
+    let import = command::Import { from, source, since, attempt, number: 0, sealed_at: None };
+    encode_words(&[b"ring", b"import", &import.encode(), &records])
+}
+
 fn encode(line: &str) -> Vec<u8> {
-    let parts: Vec<&[u8]> = line.split(' ').map(str::as_bytes).collect();
+    encode_words(&line.split(' ').map(str::as_bytes).collect::<Vec<_>>())
+}
+
+fn encode_words(parts: &[&[u8]]) -> Vec<u8> {
     let (mut buffer, mut text, mut op) = (ArgsBuffer::default(), Vec::new(), Vec::new());
-    let args = buffer.compose(&mut text, &parts);
-    let spec = command::lookup(parts[0]).expect("the command exists");
+    let args = buffer.compose(&mut text, parts);
+    let spec = command::resolve(&args).expect("the command exists");
     assert!(command::check(spec, &args).is_ok(), "the command is well formed");
     command::encode(spec, Keyspace(0), &args, &mut op);
     op

@@ -64,6 +64,11 @@ impl Layout {
         self.0["epoch"].as_u64().expect("a ring has an epoch")
     }
 
+    /// Whether the ring has not settled with this many members yet.
+    pub fn is_changing(&self, members: usize) -> bool {
+        self.0["state"] != "settled" || self.member(members - 1, "state").is_empty()
+    }
+
     /// A text about a member; empty if the node is none.
     pub fn member(&self, at: usize, field: &str) -> &str {
         self.0["members"][at][field].as_str().unwrap_or_default()

@@ -186,3 +186,21 @@ fn a_gateway_joins_during_the_founding_and_names_the_preferred_leaders() {
     let west = cluster.cluster_address(1).to_string();
     assert!(nodes.lines().any(|it| it.contains(&west) && it.ends_with(" 0-16383")), "{nodes}");
 }
+
+#[test]
+fn new_partitions_keep_all_keys_through_kills() {
+    const KEYS: u64 = 5_000;
+    let mut cluster = Cluster::start(3, &["--partitions", "2", "--engines", "2"]);
+    ring::settled(&cluster, 0);
+    fill(&cluster.url(0), KEYS);
+    let client = Counting::plain("plain", cluster.url(0));
+    let epoch = ring::begin(&cluster, &["set", "partitions", "5"]);
+    cluster.kill(1);
+    cluster.restart(1);
+    ring::settled(&cluster, epoch);
+    (0..3).for_each(|at| cluster.kill(at));
+    (0..3).for_each(|at| cluster.restart(at));
+    assert_eq!((client.stop().wrong, missing(&cluster.url(1), KEYS)), (0, 0));
+    assert_eq!(ring::number(&cluster, "partitions"), 5);
+    until("it warns", || cluster.log(0).contains("an outdated setting").then_some(()));
+}

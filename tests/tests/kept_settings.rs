@@ -42,7 +42,6 @@ fn a_node_of_three_does_not_start_alone() {
     let wrong = [
         ("total-nodes", "1", "made with 3, not 1: use 3"),
         ("total-nodes", "5", "made with 3, not 5: use 3"),
-        ("partitions", "4", "made with 16, not 4: use 16"),
         ("zones", "a,b,c", "made with none, not a,b,c: use none"),
     ];
     for (name, value, remedy) in wrong {

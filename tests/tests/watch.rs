@@ -287,3 +287,28 @@ fn a_watch_goes_on_while_its_partition_leaves_the_node_and_returns() {
         }
     });
 }
+
+#[test]
+fn a_watch_ends_with_its_partition_and_begins_again() {
+    let cluster = Cluster::start(1, &[]);
+    let mut redis = connection(&cluster, 0);
+    run(async {
+        let begin = async |after: &Places| {
+            Watching::begin(&cluster, 0, Keys::Key(b"a".to_vec()), after).await
+        };
+        let mut old = begin(&Places::new()).await.expect("the node serves");
+        ring::settled(&cluster, 0);
+        ring::change(&cluster, &["set", "partitions", "3"]);
+        let ended = loop {
+            let next = tokio::time::timeout(PATIENCE, old.stream.message()).await;
+            if let Err(status) = next.expect("the watch ends in time") {
+                break status;
+            }
+        };
+        assert_eq!(ended.code(), Code::OutOfRange);
+        assert_eq!(begin(&old.places).await.err().map(|it| it.code()), Some(Code::OutOfRange));
+        let mut new = begin(&Places::new()).await.expect("the node serves");
+        send(&mut redis, "SET a 1");
+        assert_eq!(describe(&new.next().await[0]), "a Set 1");
+    });
+}

@@ -74,7 +74,7 @@ impl World {
 
     /// The partition of a key, from 0.
     pub(crate) fn partition_of(&self, name: &[u8]) -> usize {
-        self.placement.partition_of(name).0 as usize - 1
+        self.placement.partitioning().partition_of(name).0 as usize - 1
     }
 
     /// Takes one turn of each node. `command` returns the commands by node and position within the

@@ -16,6 +16,7 @@ mod field_expiry;
 mod first_of;
 pub mod glob;
 mod hashes;
+mod import;
 mod inspect;
 mod keys;
 mod lists;
@@ -48,10 +49,12 @@ pub use changes::ChangesOptions;
 pub use channels::{
     ByChannel, ChannelKind, Subscribers, encode_message, is_of_events, put_subscription,
 };
+pub use import::{Import, Imported, RING_IMPORT};
 pub use long::{LongCommand, LongResult, keys_of};
 pub use merge::merge;
 pub use operation::{
-    Applied, apply, check, encode, encode_expire, items_for, verify, writes_users, written,
+    Applied, SEALED, apply, check, encode, encode_expire, encode_seal, is_import, items_for,
+    verify, writes_users, written,
 };
 pub use planted::{half_of, spoil};
 pub use ring::{RING_APPLY, named_node, stored_ring};

@@ -4,6 +4,7 @@
 //! |---|---|
 //! | `1`, keyspace u8, code u32, then each argument as [`put_short`] writes it | a command |
 //! | `2`, most u32 | remove at most `most` keys and fields that have ended |
+//! | `3`, epoch u64, sealed u8 | [`Store::set_seal`] |
 //!
 //! The log holds the arguments as the client sent them, without the name: the code stands for it
 //! (see [`table`]). The function of a command depends on the store, the arguments, the stamp of the
@@ -11,7 +12,8 @@
 
 use alloc::vec::Vec;
 
-use crate::bytes::{Malformed, Reader, put_short, put_u8, put_u32};
+use crate::bytes::{Malformed, Reader, put_short, put_u8, put_u32, put_u64};
+use crate::command::RING_IMPORT;
 use crate::command::run::{Apply, Applying, Keys, Refusal, Run, Stop};
 use crate::command::scope::Scope;
 use crate::command::sort::patterns;
@@ -19,7 +21,8 @@ use crate::command::spec::Spec;
 use crate::command::spec::access::RO;
 use crate::command::table;
 use crate::command::transaction::Transaction;
-use crate::ids::{KEYSPACES, Keyspace};
+use crate::config::planted;
+use crate::ids::{Epoch, KEYSPACES, Keyspace};
 use crate::resp::{Args, ArgsBuffer, Reply};
 use crate::store::Store;
 
@@ -28,6 +31,10 @@ const SHORT: usize = 4;
 
 const COMMAND: u8 = 1;
 const EXPIRE: u8 = 2;
+const SEAL: u8 = 3;
+
+/// The answer to a command whose partition is sealed or gone.
+pub const SEALED: &str = "TRYAGAIN The keys move to other partitions; nothing was done";
 
 /// A buffer for the places of more arguments is freed after use.
 const PLACES_KEPT: usize = 4096;
@@ -36,6 +43,7 @@ const PLACES_KEPT: usize = 4096;
 enum Operation<'a> {
     Command(Command<'a>),
     Expire { most: u32 },
+    Seal { epoch: Epoch, sealed: bool },
 }
 
 /// A command of a client, borrowed from the log.
@@ -81,6 +89,13 @@ pub fn encode_expire(most: u32, op: &mut Vec<u8>) {
     put_u32(op, most);
 }
 
+/// Appends the operation that seals a store, or ends the seal, to `op`.
+pub fn encode_seal(epoch: Epoch, sealed: bool, op: &mut Vec<u8>) {
+    put_u8(op, SEAL);
+    put_u64(op, epoch.0);
+    put_u8(op, sealed.into());
+}
+
 /// Visits the names of the keys that a write may change. `None` stands for every key.
 #[inline]
 pub fn written(spec: &Spec, args: &Args<'_>, mut visit: impl FnMut(Option<&[u8]>)) {
@@ -112,14 +127,18 @@ pub fn verify(op: &[u8]) -> Result<(), Malformed> {
             Transaction::parse(&command.args(&mut places)?).map(drop)
         }
         Operation::Command(command) => command.walk(|_, _| ()),
-        Operation::Expire { .. } => Ok(()),
+        Operation::Expire { .. } | Operation::Seal { .. } => Ok(()),
     }
 }
 
 /// Whether an operation may change the users of the cluster.
 pub fn writes_users(op: &[u8]) -> bool {
-    let command = Operation::take(op);
-    matches!(command, Ok(Operation::Command(command)) if command.keyspace == Keyspace::USERS)
+    is_import(op) || command_of(op).is_some_and(|command| command.keyspace == Keyspace::USERS)
+}
+
+/// Whether an operation copies keys from another partition.
+pub fn is_import(op: &[u8]) -> bool {
+    command_of(op).is_some_and(|command| command.spec.id == RING_IMPORT)
 }
 
 /// The result of applying an operation.
@@ -162,7 +181,15 @@ pub fn apply(
             reply.integer(removed.into());
             return Ok(Applied::Whole(removed));
         }
+        Operation::Seal { epoch, sealed } => {
+            store.set_seal(epoch, sealed, applying.version);
+            return Ok(Applied::Whole(0));
+        }
     };
+    if store.is_sealed() && planted!(true, applying.bug, WritesAfterSeal => false) {
+        reply.error(SEALED);
+        return Ok(Applied::Whole(0));
+    }
     let args = command.args(buffer)?;
     let Command { spec, keyspace, .. } = command;
     let Run::Write(run) = spec.run else { unreachable!("only writes have a code") };
@@ -194,6 +221,11 @@ impl<'a> Operation<'a> {
                 let most = reader.u32()?;
                 reader.end()?;
                 Ok(Self::Expire { most })
+            }
+            SEAL => {
+                let (epoch, sealed) = (Epoch(reader.u64()?), reader.u8()? != 0);
+                reader.end()?;
+                Ok(Self::Seal { epoch, sealed })
             }
             _ => Err(Malformed),
         }

@@ -8,6 +8,7 @@ use alloc::string::{String, ToString as _};
 use alloc::vec::Vec;
 
 use crate::command::connection::{Caller, OPERATOR, container, help};
+use crate::command::import::import;
 use crate::command::run::{Apply, Done, Keys, Run, Stop};
 use crate::command::scope::Scope;
 use crate::command::spec::category::CONNECTION;
@@ -67,6 +68,8 @@ pub(super) const ROWS: &[Spec] = &[
     )
     .arguments(NODE),
     help("ring|help", "cluster", "0.1.0"),
+    write("ring|import", 4, Run::Write(import), "An internal command that fills a new partition.")
+        .arguments(&[Argument::string("import"), Argument::string("records")]),
     read("ring|nodes", Run::Answer(nodes), "Lists the members of the cluster."),
     write(
         "ring|remove",
@@ -158,7 +161,8 @@ fn ack(args: &Args<'_>, caller: &mut Caller<'_, '_>, reply: &mut Reply<'_>) {
 /// RING STATUS.
 fn status(_: &Args<'_>, caller: &mut Caller<'_, '_>, reply: &mut Reply<'_>) {
     let Some((ring, silent)) = &caller.facts.ring else { return reply.error(NO_RING) };
-    let (settings, rows) = (ring.settings(), || ring.rows().skip(1).map(|(_, row)| row));
+    let (settings, rows) =
+        (ring.settings(), || ring.partitioning().each_partition().map(|id| ring.row(id)));
     let heard = |nodes: &[NodeId]| nodes.iter().filter(|it| !silent.nodes.contains(it)).count();
     let numbers = [
         ("epoch", ring.epoch().0),

@@ -39,7 +39,7 @@ pub enum Scope {
     ReadUsers,
     /// Changes the users.
     WriteUsers,
-    /// Changes the ring, which partition 0 keeps.
+    /// Changes the ring, which partition 0 keeps. Some of these commands are internal.
     WriteRing,
 }
 

@@ -13,7 +13,7 @@ use crate::command::spec::{Argument, KEY, KeySpec, Places, Spec};
 use crate::command::table::CommandId;
 use crate::command::texts;
 use crate::ids::PartitionId;
-use crate::placement::{Placement, tag_of};
+use crate::placement::{Partitioning, tag_of};
 use crate::resp::{Args, Reply};
 use crate::store::{Content, Field, Kind, Score, Text, Value, score_of};
 
@@ -344,15 +344,15 @@ pub fn strays(
     spec: &Spec,
     args: &Args<'_>,
     home: PartitionId,
-    placement: &Placement,
+    partitioning: &Partitioning,
 ) -> Option<&'static str> {
-    if placement.partitions() == 1 {
+    if partitioning.partitions() == 1 {
         return None;
     }
     let stays = |pattern: &[u8]| {
         // Only a hash tag before the star is the same for all elements.
         let fixed = pattern.split(|&byte| byte == b'*').next().unwrap_or_default();
-        tag_of(fixed) != fixed && placement.partition_of(fixed) == home
+        tag_of(fixed) != fixed && partitioning.partition_of(fixed) == home
     };
     let mut patterns = patterns(spec, args).into_iter();
     let (option, _) = patterns.find(|(_, pattern)| !stays(pattern))?;

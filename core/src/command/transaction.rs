@@ -27,7 +27,7 @@ use crate::command::spec::flag::{
 use crate::command::spec::{KEY, KeySpec, Spec};
 use crate::command::table::resolve;
 use crate::ids::{KEYSPACES, Key, Keyspace};
-use crate::resp::{Args, Reply};
+use crate::resp::{Args, ArgsBuffer, Reply};
 use crate::store::{Content, Store, Version};
 use crate::time::WallTime;
 
@@ -110,6 +110,15 @@ impl Collected {
         let [a, b, c, d] = (args.len() as u32).to_le_bytes();
         self.push(&[keyspace.0, a, b, c, d]);
         args.iter().for_each(|argument| self.push(argument));
+    }
+
+    /// Visits the commands.
+    pub fn each(&self, mut visit: impl FnMut(&'static Spec, Keyspace, &Args<'_>)) {
+        let (bytes, mut buffer) = (self.clone().finish(), ArgsBuffer::default());
+        let parsed = buffer.decode(&bytes).and_then(|args| Transaction::parse(&args));
+        for Queued { spec, keyspace, args } in parsed.expect("it was encoded here").commands {
+            visit(spec, keyspace, &args);
+        }
     }
 
     fn push(&mut self, argument: &[u8]) {

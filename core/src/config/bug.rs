@@ -282,6 +282,40 @@ pub enum Bug {
     AllAreNeighbours,
     /// In a large cluster, a new ring spreads only between nodes that are in contact anyway.
     RingOnlyToNeighbours,
+    /// A sealed partition applies writes.
+    WritesAfterSeal,
+    /// The changes just before a seal are not copied.
+    LastPassSkipped,
+    /// The ring switches to new partitions once any old one is copied.
+    FirstSourceSwitches,
+    /// A new leader of a sealed partition copies it again, though the copy was complete.
+    LateImportApplied,
+    /// A new attempt to copy a partition leaves the keys of earlier attempts.
+    EarlierImportsStay,
+    /// The log of a new partition keeps its time, even if that of an old one is ahead.
+    NewLogTimeBehind,
+    /// Engines take commands while the old partitions are sealed.
+    SealWithoutPause,
+    /// A configuration counts for commits only once it is committed itself.
+    ConfigCountsLate,
+    /// A learner becomes a voter before it has the entry that made it a learner.
+    LearnerPromotedEarly,
+    /// An acknowledgement of a deleted replica counts for its successor.
+    DeletedReplicaAcks,
+    /// A replica is deleted by a ring that is older than its configuration.
+    DeletedByOldRing,
+    /// A replica is deleted when its own log leaves it out.
+    DeletedByOwnLog,
+    /// A replica that a ring has left out is deleted, though a later ring names it again.
+    DeletionNotReconsidered,
+    /// Empty replicas take a partition for a new one, though it has had a leader.
+    PartitionBeginsTwice,
+    /// A leader that has to leave never hands over.
+    DrainedLeaderStays,
+    /// Clients in cluster mode are sent to the new node of a move.
+    MovedToLearner,
+    /// A removed replica stays until the last of several moves has ended.
+    VotersNotReported,
 }
 
 impl Bug {

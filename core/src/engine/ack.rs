@@ -68,9 +68,9 @@ fn always_answers_ok(spec: &Spec, args: &Args<'_>) -> bool {
 
 /// The partitions that a command writes.
 fn written_by(asked: &Asked<'_>, context: &Context<'_>) -> BTreeSet<PartitionId> {
-    let placement = context.placement;
+    let partitioning = context.partitioning;
     match asked.spec.scope {
-        Scope::EveryWrite(_) => placement.each_partition().collect(),
+        Scope::EveryWrite(_) => partitioning.each_partition().collect(),
         Scope::Exec => {
             let client = context.sessions.client(asked.ticket.client);
             client
@@ -80,7 +80,7 @@ fn written_by(asked: &Asked<'_>, context: &Context<'_>) -> BTreeSet<PartitionId>
         }
         _ => {
             let keys = command::keys_of(asked.spec, &asked.args, asked.keyspace);
-            keys.map(|key| placement.home_of(key)).collect()
+            keys.map(|key| partitioning.home_of(key)).collect()
         }
     }
 }

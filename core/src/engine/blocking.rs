@@ -91,6 +91,11 @@ impl Blocked {
         self.clients.len()
     }
 
+    /// Whether a command is on its way to take an element, or to put it back.
+    pub(super) fn is_taking(&self) -> bool {
+        self.waits.values().any(|wait| wait.state == State::Running)
+    }
+
     /// When a turn is needed even if nothing arrives.
     pub(super) fn wake(&self) -> Option<Instant> {
         let timer = self.timers.first().map(|(at, _)| *at);
@@ -170,7 +175,7 @@ impl Clients {
         if let Err(refusal) = command::check(spec, args) {
             return context.reply(ticket, proto, |reply| refusal.put(reply));
         }
-        let home = partition_of(spec, args, keyspace, context.placement);
+        let home = partition_of(spec, args, keyspace, context.partitioning);
         let (partition, span) = match (home, timeout(spec, args)) {
             (Ok(Some(partition)), Ok(span)) => (partition, span),
             (Ok(None), _) => unreachable!("the command names a key"),
@@ -231,6 +236,16 @@ impl Clients {
         }
     }
 
+    /// Lets all commands wait at the new partitions.
+    pub(super) fn switch_blocked(&mut self, context: &Context<'_>) {
+        let blocked = &mut self.blocked;
+        blocked.questions.clear();
+        let asked = blocked.waits.iter().filter(|(_, wait)| wait.state == State::Asked);
+        for number in asked.map(|(number, _)| *number).collect::<Vec<_>>() {
+            blocked.set(number, State::Behind, Some(context.now.mono));
+        }
+    }
+
     /// Handles the waiting commands whose timers are due.
     pub(super) fn serve_blocked(&mut self, partitions: &mut Partitions, context: &mut Context<'_>) {
         let now = context.now.mono;
@@ -254,7 +269,19 @@ impl Clients {
         let now = context.now.mono;
         let wait = self.blocked.waits.get_mut(&number).expect("its timer was set");
         context.sessions.begin_now(wait.ticket, now);
+        if !context.partitioning.has(wait.partition) && wait.state != State::Running {
+            let mut buffer = ArgsBuffer::default();
+            let args = buffer.decode(&wait.args).expect("it was encoded here");
+            let Ok(spec) = command::resolve(&args) else { unreachable!("it was resolved") };
+            match partition_of(spec, &args, wait.keyspace, context.partitioning) {
+                Ok(home) => wait.partition = home.expect("the command names a key"),
+                Err(text) => return self.end_blocked(number, |reply| reply.error(text), context),
+            }
+        }
         match wait.state {
+            State::Ready if self.resharding.is_paused(now) => {
+                self.blocked.set(number, State::Ready, Some(now.plus(RETRY_AFTER)));
+            }
             State::Behind if !context.sessions.is_first(wait.ticket) => {
                 self.blocked.set(number, State::Behind, Some(now.plus(CHECK_EVERY)));
             }
@@ -354,7 +381,7 @@ impl Clients {
 }
 
 /// The answer after a timeout.
-fn put_nothing(reply: &mut Reply<'_>) {
+pub(super) fn put_nothing(reply: &mut Reply<'_>) {
     reply.null_array();
 }
 

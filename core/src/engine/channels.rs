@@ -12,6 +12,7 @@ use crate::engine::request::{Asked, Clients};
 use crate::engine::router;
 use crate::ids::{ClientId, Keyspace, PartitionId};
 use crate::message::{Agreed, Ticket};
+use crate::placement::Partitioning;
 use crate::replica::{Context, Origin, Request};
 use crate::resp::{ArgsBuffer, Proto, Reply};
 
@@ -60,7 +61,8 @@ impl Clients {
             let left = subscriptions(ticket.client, kind, context);
             put_subscription(spec.name, None, left, &mut reply);
         }
-        let counts = count(kind, &changed, context);
+        self.tell_new_partitions(kind, &changed, partitions, context);
+        let counts = count(kind, &changed, context.partitioning, context);
         if counts.is_empty() {
             return context.reply_bytes(ticket, &bytes);
         }
@@ -81,7 +83,39 @@ impl Clients {
             for name in &names {
                 context.sessions.unsubscribe(client, kind, name);
             }
-            let counts = count(kind, &names, context);
+            self.tell_new_partitions(kind, &names, partitions, context);
+            let counts = count(kind, &names, context.partitioning, context);
+            self.tell_partitions(NOBODY, kind, counts, partitions, context);
+        }
+    }
+
+    /// Reports all subscribers of this engine to new partitions. Returns how many answers come.
+    pub(super) fn count_all_subscribers(
+        &self,
+        ticket: Ticket,
+        to: &Partitioning,
+        partitions: &mut Partitions,
+        context: &mut Context<'_>,
+    ) -> usize {
+        let mut answers = 0;
+        for kind in ChannelKind::ALL {
+            let counts = count(kind, &context.sessions.channels.subscribed(kind), to, context);
+            answers += counts.len();
+            self.tell_partitions(ticket, kind, counts, partitions, context);
+        }
+        answers
+    }
+
+    /// Keeps those numbers up to date during a resharding.
+    fn tell_new_partitions(
+        &self,
+        kind: ChannelKind,
+        names: &[Vec<u8>],
+        partitions: &mut Partitions,
+        context: &mut Context<'_>,
+    ) {
+        if let Some(reshard) = context.ring.reshard() {
+            let counts = count(kind, names, &reshard.to, context);
             self.tell_partitions(NOBODY, kind, counts, partitions, context);
         }
     }
@@ -175,15 +209,16 @@ fn subscriptions(client: ClientId, kind: ChannelKind, context: &Context<'_>) -> 
 fn count(
     kind: ChannelKind,
     names: &[Vec<u8>],
+    partitioning: &Partitioning,
     context: &Context<'_>,
 ) -> BTreeMap<PartitionId, Counts> {
     let mut counts: BTreeMap<PartitionId, Counts> = BTreeMap::new();
     for name in names {
         let count = context.sessions.channels.count(kind, name);
-        let of = context.placement.partition_of(name);
+        let of = partitioning.partition_of(name);
         let everywhere = kind == ChannelKind::Pattern || is_of_events(name);
         let concerned = |id: &PartitionId| everywhere || *id == of;
-        for id in context.placement.each_partition().filter(concerned) {
+        for id in partitioning.each_partition().filter(concerned) {
             counts.entry(id).or_default().push((count, name.clone()));
         }
     }

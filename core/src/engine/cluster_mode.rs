@@ -33,8 +33,11 @@ impl Router {
         leader: Option<NodeId>,
         me: NodeId,
     ) -> bool {
-        let Some(known) = self.leaders.get_mut(partition.0 as usize) else { return false };
-        let before = core::mem::replace(known, leader);
+        let at = partition.0 as usize;
+        if at >= self.leaders.len() {
+            self.leaders.resize(at + 1, None);
+        }
+        let before = core::mem::replace(&mut self.leaders[at], leader);
         if before != leader {
             self.changed = true;
             self.leaders_lost += u64::from(before.is_some());
@@ -62,7 +65,7 @@ impl Router {
 
     /// The leader of a partition, as far as this node knows.
     pub(super) fn leader(&self, partition: PartitionId) -> Option<NodeId> {
-        self.leaders[partition.0 as usize]
+        *self.leaders.get(partition.0 as usize)?
     }
 
     /// Whether this node leads a partition, as far as it knows.
@@ -92,6 +95,10 @@ impl Router {
         let first = if request.spec.scope == Scope::Publish { Some(1) } else { key };
         let (Some(first), Some(partition)) = (first, partitions.get_mut(id)) else { return false };
         let leader = partition.leader().filter(|_| partition.outbox.is_empty());
+        let leader = planted!(leader, context.config.bug, MovedToLearner => {
+        let row = context.ring.row(id);
+        row.target.iter().copied().find(|node| !row.voters().contains(node)).or(leader)
+        });
         let Some(address) = self.elsewhere(leader, context) else { return false };
         let key = request.args.at(first);
         context.counts.moved += 1;
@@ -116,7 +123,7 @@ impl Router {
             context.reply(asked.ticket, asked.proto, |reply| reply.error(SEVERAL_SLOTS));
             return true;
         }
-        let leader = self.leader(context.placement.partition_of(asked.args.at(1)));
+        let leader = self.leader(context.partitioning.partition_of(asked.args.at(1)));
         let Some(address) = self.elsewhere(leader, context) else { return false };
         let channel = asked.args.at(1);
         context.counts.moved += 1;
@@ -168,7 +175,7 @@ impl Router {
         let named = |node: &NodeId| alive.contains(node) && context.peers.way_to(*node) == *node;
         let mut slots: Vec<(u16, u16, NodeId)> = Vec::new();
         let mut whole = true;
-        for partition in context.placement.each_partition() {
+        for partition in context.partitioning.each_partition() {
             let row = context.ring.row(partition);
             let known = self.leader(partition);
             // Without a replica here, this node learns the leader only when it forwards a command.
@@ -177,7 +184,7 @@ impl Router {
             whole &= known.is_some() || !here;
             let preferred = Some(row.target[0]).filter(|node| !here && row.voters().contains(node));
             let leader = preferred.filter(named).or(known).filter(named).unwrap_or(own);
-            let (first, last) = context.placement.slots_of(partition);
+            let (first, last) = context.partitioning.slots_of(partition);
             match slots.last_mut() {
                 Some((_, end, before)) if *before == leader => *end = last,
                 _ => slots.push((first, last, leader)),
@@ -218,7 +225,11 @@ impl Partitions {
     ) -> bool {
         let Some(partition) = self.get_mut(id) else { return false };
         let Some(replica) = &mut partition.replica else { return false };
-        if replica.raft.leads() || replica.raft.damaged() || replica.is_corrupt() {
+        if replica.raft.leads()
+            || replica.raft.damaged()
+            || replica.is_corrupt()
+            || replica.store.is_sealed()
+        {
             return false;
         }
         let (now, timing) = (context.now.mono, &context.config.timing);

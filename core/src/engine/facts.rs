@@ -24,7 +24,8 @@ impl Clients {
             clients: context.sessions.count() as u64,
             most_clients: self.settings.number("maxclients"),
             blocked_clients: (self.waits.len() + self.blocked.len()) as u64,
-            subscriptions: ChannelKind::ALL.map(|kind| context.sessions.channels.names(kind)),
+            subscriptions: ChannelKind::ALL
+                .map(|kind| context.sessions.channels.names(kind, context.partitioning)),
             measured: self.measured_since_reset(),
             loading: self.users.refuse_all(context.now.mono),
             connections: self.connections,
@@ -69,7 +70,7 @@ impl Clients {
         let clients = context.sessions.iter();
         let subscribed = clients.filter(|(_, client)| client.connection.is_subscriber());
         facts.subscribed_clients = subscribed.count() as u64;
-        for replica in partitions.with_keys() {
+        for replica in partitions.with_keys(context.partitioning) {
             facts.partitions += 1;
             facts.memory += replica.store.memory() as u64;
             facts.term = facts.term.max(replica.raft.term().0);

@@ -25,6 +25,7 @@ mod rebalance;
 mod recovery;
 mod relay;
 mod request;
+mod reshard;
 mod ring;
 mod router;
 mod shared_settings;
@@ -46,7 +47,6 @@ use crate::ids::{ClientId, Index, Life, PartitionId};
 use crate::message::Lines;
 use crate::outputs::Outputs;
 use crate::peers::Peers;
-use crate::placement::Placement;
 use crate::replica::Context;
 use crate::ring::Ring;
 use crate::rng::Chance;
@@ -56,6 +56,7 @@ use crate::wal::Wal;
 
 use partitions::Partitions;
 
+pub use crate::message::{frames, kind_of_frame};
 pub use crate::quorum::Config;
 pub use crate::raft::Role;
 pub use crate::replica::Counts;
@@ -89,7 +90,6 @@ pub struct Engine {
 #[derive(Debug)]
 struct Shared {
     config: EngineConfig,
-    placement: Arc<Placement>,
     ring: Arc<Ring>,
     life: Life,
     /// Whether the number of this life is on disk. Before that, no message may bear it.
@@ -124,7 +124,7 @@ impl Shared {
             life: self.life,
             begun: self.begun,
             config: &self.config,
-            placement: &self.placement,
+            partitioning: self.ring.partitioning(),
             ring: &self.ring,
             peers: &mut self.peers,
             chance: &mut self.chance,
@@ -219,9 +219,9 @@ impl Engine {
                 || clients.any(|(_, it)| notices::is_sent_away(&it.connection)))
     }
 
-    /// The index in the first partition's log of the users that this engine applies, and their
+    /// The partition and log index of the users that this engine applies, and their
     /// digest. `None`: it does not know them yet, and runs no command that needs rights.
-    pub fn users_known(&self) -> Option<(Index, u128)> {
+    pub fn users_known(&self) -> Option<((PartitionId, Index), u128)> {
         self.clients.users.known()
     }
 

@@ -63,6 +63,10 @@ impl Router {
         if notices.given_up.is_empty() || context.now.mono < notices.quiet_until {
             return;
         }
+        notices.given_up.retain(|id, _| context.partitioning.has(*id));
+        if notices.given_up.is_empty() {
+            return;
+        }
         let in_cluster_mode = |it: &Connection| it.wants_notices() && it.in_cluster_mode;
         if !core::mem::replace(&mut notices.announced, true) {
             let number = notices.next_number(context);
@@ -135,6 +139,6 @@ pub(super) fn is_sent_away(connection: &Connection) -> bool {
 
 /// The slots of some partitions, such as `0-1023,2048-3071`.
 fn slots_of(ids: impl Iterator<Item = PartitionId>, context: &Context<'_>) -> String {
-    let ranges = ids.map(|id| context.placement.slots_of(id));
+    let ranges = ids.map(|id| context.partitioning.slots_of(id));
     ranges.map(|(first, last)| format!("{first}-{last}")).collect::<Vec<_>>().join(",")
 }

@@ -10,6 +10,7 @@ use crate::engine::rebalance::Home;
 use crate::event::StepDown;
 use crate::ids::{Epoch, Index, NodeId, PartitionId};
 use crate::message::{Answer, Forward};
+use crate::placement::Partitioning;
 use crate::replica::{Context, Outbox, Replica, forwarding};
 use crate::time::Instant;
 use crate::wal::Durable;
@@ -30,6 +31,8 @@ pub(super) struct Partition {
     pub(super) reported: Option<Epoch>,
     /// The epoch at which this process has deleted its replica.
     pub(super) deleted_at: Option<Epoch>,
+    /// For a planted bug: whether any ring has left its present replica out.
+    pub(super) condemned: bool,
     /// Whether it will finish at the end of this turn.
     touched: bool,
     /// When it needs a turn even if nothing arrives.
@@ -49,6 +52,7 @@ impl Partition {
             known: None,
             reported: None,
             deleted_at: None,
+            condemned: false,
             touched: false,
             deadline: None,
             timer: None,
@@ -159,6 +163,18 @@ impl Partitions {
         self.list.get(place).map(|partition| partition.id)
     }
 
+    /// Takes out the partitions that the ring no longer has.
+    pub(super) fn take_dropped(&mut self, context: &Context<'_>) -> Vec<Partition> {
+        let dropped: Vec<_> = self.list.extract_if(.., |it| !context.ring.has(it.id)).collect();
+        if !dropped.is_empty() {
+            self.timers.retain(|(_, id)| context.ring.has(*id));
+            self.touched.retain(|id| context.ring.has(*id));
+            self.places.clear();
+            self.note_places(0);
+        }
+        dropped
+    }
+
     pub(super) fn iter(&self) -> impl Iterator<Item = &Partition> {
         self.list.iter()
     }
@@ -168,14 +184,18 @@ impl Partitions {
         self.get(id)?.replica.as_ref()
     }
 
+    pub(super) fn replica_mut(&mut self, id: PartitionId) -> Option<&mut Replica> {
+        self.get_mut(id)?.replica.as_mut()
+    }
+
     /// All replicas that this engine holds.
     pub(super) fn replicas(&self) -> impl Iterator<Item = &Replica> {
         self.list.iter().filter_map(|partition| partition.replica.as_ref())
     }
 
-    /// Those with keys.
-    pub(super) fn with_keys(&self) -> impl Iterator<Item = &Replica> {
-        self.replicas().filter(|replica| replica.id != PartitionId::RING)
+    /// Those that serve keys.
+    pub(super) fn with_keys(&self, partitioning: &Partitioning) -> impl Iterator<Item = &Replica> {
+        self.replicas().filter(|replica| partitioning.has(replica.id))
     }
 
     /// The partitions that finished in the last turn.
@@ -213,8 +233,7 @@ impl Partitions {
         context: &mut Context<'_>,
         act: impl FnOnce(&mut Replica, &mut Context<'_>) -> Result<(), Malformed>,
     ) -> Result<(), Malformed> {
-        let partition = self.get_mut(id);
-        let Some(replica) = partition.and_then(|partition| partition.replica.as_mut()) else {
+        let Some(replica) = self.replica_mut(id) else {
             return Ok(());
         };
         act(replica, context)?;
@@ -257,7 +276,7 @@ impl Partitions {
         forward: &Forward<'_>,
         context: &mut Context<'_>,
     ) -> Result<(), Malformed> {
-        let replica = self.get_mut(forward.partition).and_then(|it| it.replica.as_mut());
+        let replica = self.replica_mut(forward.partition);
         if forwarding::receive(from, forward, replica, context)? {
             self.touch(forward.partition);
         }
@@ -456,7 +475,7 @@ impl Partitions {
         let usual = limits.wal_bytes.max(context.wal.snapshot_bytes());
         let most = usual.min(limits.volume_bytes / 3);
         let Some(id) = context.wal.wants_snapshot(most) else { return };
-        if let Some(replica) = self.get_mut(id).and_then(|partition| partition.replica.as_mut())
+        if let Some(replica) = self.replica_mut(id)
             && replica.want_snapshot()
         {
             replica.continue_snapshot(context);

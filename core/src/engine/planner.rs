@@ -10,6 +10,7 @@ use crate::command::{self, CommandId, named_node, stored_ring};
 use crate::config::{Bug, planted};
 use crate::engine::partitions::Partitions;
 use crate::engine::request::{Asked, Clients};
+use crate::engine::reshard::Coordinator;
 use crate::ids::{Epoch, Index, Keyspace, PartitionId};
 use crate::outputs::Work;
 use crate::replica::{Context, Done, Origin, Replica, Request};
@@ -19,7 +20,7 @@ use crate::time::Span;
 
 const REMOVE: CommandId = CommandId::named("ring|remove");
 /// Changes that wait to be proposed, at most. Senders repeat the others.
-const MOST_CHANGES: usize = 4096;
+const MOST_CHANGES: usize = 65_536;
 
 /// The state beside the replica of partition 0.
 #[derive(Debug, Default)]
@@ -29,6 +30,7 @@ pub(super) struct Planner {
     digest: u128,
     /// Requests of nodes, and the last plan.
     changes: Vec<Change>,
+    coordinator: Coordinator,
     /// What the last plan was made from.
     planned: Option<(Epoch, Silent)>,
     /// Whether another thread makes a plan.
@@ -44,7 +46,9 @@ impl Planner {
     pub(super) fn take(&mut self, changes: Vec<Change>) {
         self.due |= !changes.is_empty();
         let room = MOST_CHANGES.saturating_sub(self.changes.len());
-        let asked = changes.into_iter().filter(|change| !matches!(change, Change::Plan { .. }));
+        let asked = changes
+            .into_iter()
+            .filter(|change| !matches!(change, Change::Plan { .. } | Change::Reshard(..)));
         self.changes.extend(asked.take(room));
     }
 
@@ -81,6 +85,7 @@ impl Planner {
         }
         let Some(replica) = partitions.replica(PartitionId::RING).filter(|it| it.accepts()) else {
             self.changes.clear();
+            self.coordinator = Coordinator::default();
             self.planned = None;
             return;
         };
@@ -90,6 +95,13 @@ impl Planner {
         let stored = self.stored.clone().filter(|ring| ring.epoch() >= context.ring.epoch());
         let ring = stored.as_ref().unwrap_or(context.ring);
         let mut changes = core::mem::take(&mut self.changes);
+        for change in &changes {
+            if let Change::Ready(since, participant) = *change {
+                self.coordinator.take(ring, since, participant);
+            }
+        }
+        let step = self.coordinator.next_step(ring, context);
+        changes.splice(..0, step.map(|step| Change::Reshard(ring.epoch(), step)));
         changes.retain(|change| ring.is_changed_by(change));
         if stored.is_none() || !changes.is_empty() {
             let first = if stored.is_none() { ring.encode() } else { Vec::new() };
@@ -107,7 +119,7 @@ impl Planner {
             }
         }
         let inputs = Some((ring.epoch(), silent.clone()));
-        if self.planned != inputs {
+        if self.planned != inputs && ring.pause().is_none() {
             (self.planned, self.planning) = (inputs, true);
             context.out.work.push(Work::new(move || Done::Plan(ring.plan(&silent, bug))));
         }
@@ -154,6 +166,7 @@ impl Clients {
         let refusal = match named_node(args).filter(runs) {
             _ if context.ring.is_fixed() => "ERR the nodes of this cluster are fixed".into(),
             _ if spec.id == command::RING_APPLY => "ERR only nodes use RING APPLY".into(),
+            _ if spec.id == command::RING_IMPORT => "ERR only nodes use RING IMPORT".into(),
             Some(node) if spec.id == REMOVE => {
                 alloc::format!("ERR node {} runs: drain it, then stop it", node.0)
             }

@@ -13,7 +13,7 @@ impl Partitions {
     /// Sends a query to the leader of its partition. It may get lost: the sender asks again.
     pub(super) fn ask(&mut self, query: &Query<'_>, context: &mut Context<'_>) {
         let (id, me) = (query.partition, context.config.node);
-        let engine = context.placement.engine_of(id, context.config.engines);
+        let engine = id.engine(context.config.engines);
         if engine != context.config.engine {
             let handoffs = &mut context.out.handoffs;
             return message::send(handoffs, engine.0.into(), &Message::Query(*query));
@@ -35,8 +35,7 @@ impl Partitions {
     /// Takes a query from a node, perhaps this one.
     pub(super) fn on_query(&mut self, from: NodeId, query: &Query<'_>, context: &mut Context<'_>) {
         let id = query.partition;
-        let Some(replica) = self.get_mut(id).and_then(|partition| partition.replica.as_mut())
-        else {
+        let Some(replica) = self.replica_mut(id) else {
             // The partition has moved. Without an answer, the sender would ask here for ever.
             let finding =
                 Finding::NotLeader { question: query.question, term: Term(0), leader: None };
@@ -94,7 +93,7 @@ impl Clients {
                         replica.freshness.take(planted!(asked, bug, FreshWhenTold => now), index);
                     }
                 }
-                Finding::Users(list) => self.users.take(&list, context),
+                Finding::Users(list) => self.users.take(reply.partition, &list, context),
                 Finding::Replicas { ticket, reached } => {
                     self.waits.take(
                         ticket,

@@ -124,6 +124,11 @@ impl Questions {
         open
     }
 
+    /// Forgets all questions, because their partitions are gone.
+    pub(super) fn clear(&mut self) {
+        *self = Self { last: self.last, ..Self::default() };
+    }
+
     /// Makes a comparison due, because questions may be lost.
     pub(super) fn compare_now(&mut self) {
         self.compare_at = Instant(0);

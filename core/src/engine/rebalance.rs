@@ -71,7 +71,7 @@ impl Strays {
     /// A partition may have another preferred leader.
     pub(super) fn note_target(&mut self, partition: &Partition, context: &Context<'_>) {
         let (me, id) = (context.config.node, partition.id);
-        let elsewhere = context.ring.row(id).target[0] != me;
+        let elsewhere = context.ring.row(id).target.first().is_some_and(|node| *node != me);
         let leads = partition.leader() == Some(me);
         if leads && planted!(elsewhere, context.config.bug, HandsOnward => true) {
             self.partitions.insert(id);

@@ -122,11 +122,10 @@ impl Recovery {
         let (mut found, mut wal) = wal.finish(begin);
         wal.flush(now.mono, &mut out.disk);
         out.events.append(&mut found.events);
-        let ring = ring_on_disk(&found).filter(|ring| ring.rows().len() == first.rows().len());
-        let ring = ring.unwrap_or(first);
+        let ring = ring_on_disk(&found).unwrap_or(first);
         let mut partitions = Vec::new();
         for (id, row) in ring.rows() {
-            if placement.engine_of(id, config.engines) != config.engine || row.target.is_empty() {
+            if id.engine(config.engines) != config.engine || row.target.is_empty() {
                 continue;
             }
             let own = own_replica(id, config.node, &ring, &mut found);
@@ -144,7 +143,9 @@ impl Recovery {
             }
             partitions.extend(replica.map(|replica| Partition::new(id, Some(replica))));
         }
-        Ok(assemble(config, placement, (ring, me), chance, partitions, wal, now))
+        found.partitions.retain(|id, own| *id != PartitionId::RING_COPY && has_data(own));
+        let follower = RingFollower::new(me, found.partitions);
+        Ok(assemble(config, (ring, follower), chance, partitions, wal, now))
     }
 }
 
@@ -164,8 +165,7 @@ fn own_replica(
     let holds = ring.holds(me, id);
     if let Some(own) = found.partitions.remove(&id) {
         // The ring here may be older than the replica.
-        let has_data = own.snapshot.is_some() || !own.entries.is_empty();
-        return (holds || has_data).then_some(own);
+        return (holds || has_data(&own)).then_some(own);
     }
     // A partition without any data may have lost all of it. If the log would not record that, the
     // engine creates the replica later.
@@ -174,10 +174,13 @@ fn own_replica(
     (holds && !unmarked).then(|| RecoveredPartition { damaged: found.damaged, ..<_>::default() })
 }
 
+fn has_data(own: &RecoveredPartition) -> bool {
+    own.snapshot.is_some() || !own.entries.is_empty()
+}
+
 fn assemble(
     config: EngineConfig,
-    placement: Arc<Placement>,
-    (ring, me): (Ring, Member),
+    (ring, follower): (Ring, RingFollower),
     chance: Chance,
     partitions: Vec<Partition>,
     wal: Wal,
@@ -190,12 +193,12 @@ fn assemble(
     Engine {
         partitions: Partitions::new(partitions),
         heartbeats: Heartbeats::new(now.wall),
-        ring: RingFollower::new(me),
+        ring: follower,
         planner: Planner::default(),
         strays: Strays::default(),
         verifying: Verifying::default(),
         disk: Disk::default(),
-        clients: Clients::new(&config, &placement, settings, now.mono),
+        clients: Clients::new(&config, settings, now.mono),
         clock_ahead: false,
         started: false,
         wake: now.mono,
@@ -219,7 +222,6 @@ fn assemble(
             lines: Lines::default(),
             inbox: Vec::new(),
             config,
-            placement,
         },
     }
 }

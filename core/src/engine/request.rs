@@ -13,6 +13,7 @@ use crate::engine::idle::Idle;
 use crate::engine::login::{Logins, Looked, Next};
 use crate::engine::node_wide::Pause;
 use crate::engine::partitions::Partitions;
+use crate::engine::reshard::Resharding;
 use crate::engine::router::{self, Router};
 use crate::engine::shared_settings::names_shared_setting;
 use crate::engine::users::{Bar, Users};
@@ -20,7 +21,6 @@ use crate::engine::wait::Waits;
 use crate::ids::{ClientId, Keyspace, PartitionId};
 use crate::message::{Agreed, Ticket};
 use crate::outputs::SecretOutcome;
-use crate::placement::Placement;
 use crate::replica::{Context, writes};
 use crate::resp::{Args, ArgsBuffer, Proto, Reply};
 use crate::ring::Ack;
@@ -62,6 +62,7 @@ pub(super) struct Clients {
     pub(super) blocked: Blocked,
     pub(super) idle: Idle,
     pub(super) router: Router,
+    pub(super) resharding: Resharding,
     pub(super) refusals: Refusals,
     /// The settings, with the changes by CONFIG SET.
     pub(super) settings: Settings,
@@ -78,19 +79,15 @@ pub(super) struct Clients {
 }
 
 impl Clients {
-    pub(super) fn new(
-        config: &EngineConfig,
-        placement: &Placement,
-        settings: Settings,
-        now: Instant,
-    ) -> Self {
+    pub(super) fn new(config: &EngineConfig, settings: Settings, now: Instant) -> Self {
         Self {
             users: Users::new(now, config),
             logins: Logins::default(),
             waits: Waits::default(),
             blocked: Blocked::default(),
             idle: Idle::new(&settings, now),
-            router: Router::new(placement),
+            router: Router::default(),
+            resharding: Resharding::default(),
             refusals: Refusals::default(),
             settings,
             pause: None,
@@ -161,8 +158,9 @@ impl Clients {
         if !state.connection.authenticated && bar.is_none() {
             self.users.keep_in(state, context.config);
         }
-        let paused = self.pause.is_some_and(|pause| pause.holds(spec, now.mono));
-        let home = router::home_of_only_key(spec, args, keyspace, context.placement);
+        let paused = self.pause.is_some_and(|pause| pause.holds(spec, now.mono))
+            || self.resharding.holds(spec, args, now.mono);
+        let home = router::home_of_only_key(spec, args, keyspace, context.partitioning);
         let place = (keyspace, home.or(watched));
         let runs = bar.is_none() && !queues;
         if runs && (paused || router::is_busy(spec, args, place, partitions, context)) {
@@ -195,7 +193,7 @@ impl Clients {
         let mut agreed = agreed(&state.connection, spec, context.config.timing.max_staleness);
         // The slots of such keys say nothing about their partition.
         if agreed.moves && keyspace != Keyspace(0) {
-            agreed.moves = context.placement.whole(keyspace).is_none();
+            agreed.moves = context.partitioning.whole(keyspace).is_none();
         }
         if agreed.moves && state.connection.wants_notices() {
             // The preferred leader will lead soon, and `CLUSTER SLOTS` may name it already.
@@ -260,7 +258,7 @@ impl Clients {
         context: &mut Context<'_>,
     ) {
         match asked.spec.scope {
-            Scope::Connection if names_shared_setting(asked) => {
+            Scope::Connection if names_shared_setting(asked.spec, &asked.args) => {
                 self.ask_for_shared_setting(asked, partitions, context);
             }
             Scope::Connection => self.on_connection(asked, &Looked::NotYet, partitions, context),

@@ -6,7 +6,7 @@
 //! **Invariant: an engine follows a ring only once that is on its disk.** So no restart takes it
 //! back to a ring that knows nothing of its replicas, or that takes old partitions for new ones.
 
-use alloc::collections::BTreeSet;
+use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::sync::Arc;
 use alloc::vec::Vec;
 
@@ -21,6 +21,7 @@ use crate::outputs::Outputs;
 use crate::replica::{Context, Replica};
 use crate::ring::{Change, Member, Ring};
 use crate::time::Instant;
+use crate::wal::RecoveredPartition;
 
 /// The engine that has partition 0.
 pub(super) const FIRST: EngineId = EngineId(0);
@@ -37,14 +38,17 @@ pub(super) struct RingFollower {
     ask_at: Instant,
     /// The partitions that may not be as the ring wants them here.
     unsettled: BTreeSet<PartitionId>,
+    /// Partitions that the log has, and the ring lacks. Either the ring has dropped them, or damage
+    /// has left an older ring.
+    leftovers: BTreeMap<PartitionId, RecoveredPartition>,
     /// Changes to ask for at the end of the turn.
     pub(super) reports: Vec<Change>,
 }
 
 impl RingFollower {
-    pub(super) fn new(me: Member) -> Self {
+    pub(super) fn new(me: Member, leftovers: BTreeMap<PartitionId, RecoveredPartition>) -> Self {
         let (unsettled, reports) = (BTreeSet::new(), Vec::new());
-        Self { me, saving: None, next: None, ask_at: Instant(0), unsettled, reports }
+        Self { me, saving: None, next: None, ask_at: Instant(0), unsettled, leftovers, reports }
     }
 
     fn newest(&self, context: &Context<'_>) -> Epoch {
@@ -74,8 +78,7 @@ impl RingFollower {
 
     /// Takes a ring, if it is newer.
     pub(super) fn learn(&mut self, ring: Arc<Ring>, context: &mut Context<'_>) {
-        let fits = ring.rows().len() == context.ring.rows().len() && !context.ring.is_fixed();
-        if fits && ring.epoch() > self.newest(context) {
+        if !context.ring.is_fixed() && ring.epoch() > self.newest(context) {
             pass_on(&ring, context);
             (self.next, self.ask_at) = (Some(ring), Instant(0));
         }
@@ -92,7 +95,13 @@ impl RingFollower {
     }
 
     /// At each heartbeat: repeats what may have been lost, and tries again what had to wait.
-    pub(super) fn tick(&mut self, partitions: &mut Partitions, context: &Context<'_>) {
+    pub(super) fn tick(&mut self, partitions: &mut Partitions, context: &mut Context<'_>) {
+        let (ring, me) = (context.ring, context.config.node);
+        let useless = |id| (ring.has_dropped(id) || ring.has(id)) && !ring.holds(me, id);
+        let idle = self.leftovers.extract_if(.., |id, _| useless(*id) && context.wal.is_idle(*id));
+        for (id, _) in idle.collect::<Vec<_>>() {
+            context.wal.clear(id, &mut context.out.disk);
+        }
         for &id in &self.unsettled {
             partitions.get_mut(id).expect("it is of this engine").reported = None;
             partitions.touch(id);
@@ -113,24 +122,38 @@ impl RingFollower {
         match &mut partition.replica {
             None if context.ring.holds(context.config.node, id) => {
                 if context.begun && context.wal.is_idle(id) {
-                    partition.replica = Some(Replica::create(id, partition.deleted_at, context));
+                    let alone = context.ring.holds_alone(context.config.node, id);
+                    partition.replica = Some(match self.leftovers.remove(&id).filter(|_| alone) {
+                        Some(only_copy) => Replica::revive(id, only_copy, context),
+                        None => Replica::create(id, partition.deleted_at, context),
+                    });
                     context.out.events.push(Event::ReplicaCreated { partition: id });
                 }
             }
-            Some(replica) if replica.is_left_out(context) => {
+            Some(replica) if replica.is_left_out(context) || partition.condemned => {
+                partition.condemned = planted!(DeletionNotReconsidered, context.config.bug);
                 if replica.raft.leads() {
                     replica.raft.resign(StepDown::Transferred, &mut context.raft());
                 } else if let Some(idle) = partition.replica.take_if(|it| it.is_idle(context)) {
                     idle.delete(context);
-                    partition.deleted_at = Some(context.ring.epoch());
-                    context.out.events.push(Event::ReplicaDeleted { partition: id });
+                    context.wal.clear(id, &mut context.out.disk);
+                    (partition.deleted_at, partition.condemned) =
+                        (Some(context.ring.epoch()), false);
                 }
             }
             Some(replica) if !row.reached => {
-                if replica.raft.has_reached((&row.target, row.epoch))
+                let Some(config) = replica.raft.stable_config(row.epoch) else { return };
+                let report = if config.is_of(&row.target) {
+                    Change::Reached(id, row.epoch)
+                } else if planted!(VotersNotReported, context.config.bug) {
+                    return;
+                } else {
+                    Change::Voters(id, row.epoch, config.voters.clone())
+                };
+                if context.ring.is_changed_by(&report)
                     && partition.reported.replace(row.epoch) != Some(row.epoch)
                 {
-                    self.reports.push(Change::Reached(id, row.epoch));
+                    self.reports.push(report);
                 }
             }
             _ => _ = self.unsettled.remove(&id),
@@ -190,17 +213,20 @@ impl Engine {
         if ring.is_fixed() {
             return;
         }
-        let Self { shared, partitions, strays, ring: follower, .. } = self;
+        self.drop_partitions(out);
+        let Self { shared, partitions, strays, clients, ring: follower, .. } = self;
         let context = &mut shared.context(out);
         neighbours::choose(context);
         for (id, _) in ring.rows().filter(|(id, _)| ring.holds(context.config.node, *id)) {
             partitions.open(id, context);
         }
+        let resharded = before.and_then(Ring::reshard) != ring.reshard();
         partitions.each(context, |partition, context| {
             let (id, row) = (partition.id, ring.row(partition.id));
             let same = before.is_some_and(|before| before.row(id) == row);
             if same && ring.holds(context.config.node, id) == partition.replica.is_some() {
-                return false;
+                return resharded
+                    || partition.replica.as_ref().is_some_and(|it| it.store.is_sealed());
             }
             if let Some(replica) = &mut partition.replica {
                 replica.raft.may_be_new = row.is_new();
@@ -212,5 +238,24 @@ impl Engine {
             follower.unsettled.insert(id);
             true
         });
+        clients.follow_reshard(before, partitions, context);
+    }
+
+    /// Ends the partitions that the ring no longer has.
+    fn drop_partitions(&mut self, out: &mut Outputs) {
+        let context = &mut self.shared.context(out);
+        for mut partition in self.partitions.take_dropped(context) {
+            let id = partition.id;
+            if let Some(mut replica) = partition.replica.take() {
+                replica.abandon(&mut partition.outbox, context);
+                replica.delete(context);
+                self.ring.leftovers.insert(id, RecoveredPartition::default());
+            }
+            partition.outbox.abandon(id, context);
+            self.heartbeats.leads.note(id, partition.new_leader().unwrap_or_default());
+            self.strays.note_target(&partition, context);
+            self.ring.unsettled.remove(&id);
+            context.sessions.channels.forget(id);
+        }
     }
 }

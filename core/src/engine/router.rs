@@ -12,7 +12,7 @@ use crate::engine::partitions::Partitions;
 use crate::engine::request::Asked;
 use crate::ids::{Key, Keyspace, NodeId, PartitionId};
 use crate::message::{self, Agreed, Handoff, Message, Ticket};
-use crate::placement::Placement;
+use crate::placement::Partitioning;
 use crate::replica::{
     Context, Origin, Request, cursor_of, forwarding, is_within_partition, partition_of_changes,
     partition_of_cursor, writes,
@@ -21,9 +21,10 @@ use crate::resp::{Args, ArgsBuffer};
 
 pub(super) const CROSS_SLOT: &str = "CROSSSLOT Keys in request don't hash to the same slot: give them one {hash tag}, \
                           or use a keyspace of --whole-keyspaces, such as SELECT 1";
+const REPLACED: &str = "GONE other partitions have replaced this one";
 
 /// The leaders of all partitions, and the addresses of their nodes.
-#[derive(Debug)]
+#[derive(Debug, Default)]
 pub(super) struct Router {
     /// By partition: its leader, as far as any engine of this node knows.
     pub(super) leaders: Vec<Option<NodeId>>,
@@ -37,17 +38,6 @@ pub(super) struct Router {
 }
 
 impl Router {
-    pub(super) fn new(placement: &Placement) -> Self {
-        let leaders = vec![None; placement.partitions() as usize + 1];
-        Self {
-            leaders,
-            changed: false,
-            leaders_lost: 0,
-            notices: Notices::default(),
-            addresses: Vec::new(),
-        }
-    }
-
     /// Brings a command to its partitions.
     #[inline]
     pub(super) fn route(
@@ -69,13 +59,18 @@ impl Router {
             Scope::RandomKey => self.ask_every(asked, Merge::FirstFound, partitions, context),
             Scope::Scan => self.scan(asked, partitions, context),
             Scope::Publish => {
-                let id = context.placement.partition_of(asked.args.at(1));
+                let id = context.partitioning.partition_of(asked.args.at(1));
                 self.ask(id, asked, 0, &asked.args, partitions, context);
             }
-            Scope::Changes => match watched(&asked.args, context.placement) {
-                Some(id) => self.ask(id, asked, 0, &asked.args, partitions, context),
-                None => context
-                    .reply(asked.ticket, asked.proto, |reply| reply.error("ERR no such partition")),
+            Scope::Changes => match partition_of_changes(&asked.args) {
+                Some(id) if context.partitioning.has(id) => {
+                    self.ask(id, asked, 0, &asked.args, partitions, context);
+                }
+                named => {
+                    let gone = named.is_some_and(|id| context.ring.has_dropped(id));
+                    let text = if gone { REPLACED } else { "ERR no such partition" };
+                    context.reply(asked.ticket, asked.proto, |reply| reply.error(text));
+                }
             },
             Scope::Connection
             | Scope::Wait
@@ -95,8 +90,15 @@ impl Router {
         context: &mut Context<'_>,
     ) {
         let args = &asked.args;
-        match partition_of(asked.spec, args, asked.keyspace, context.placement) {
-            Ok(id) => self.ask(id.unwrap_or(PartitionId(1)), asked, 0, args, partitions, context),
+        match partition_of(asked.spec, args, asked.keyspace, context.partitioning) {
+            Ok(id) => self.ask(
+                id.unwrap_or(context.partitioning.first()),
+                asked,
+                0,
+                args,
+                partitions,
+                context,
+            ),
             Err(text) => context.reply(asked.ticket, asked.proto, |reply| reply.error(text)),
         }
     }
@@ -111,7 +113,7 @@ impl Router {
     ) {
         let Asked { spec, args, ticket, proto, .. } = *asked;
         // By partition: its part, once it has one.
-        let mut known = vec![None; context.placement.partitions() as usize + 1];
+        let mut known = vec![None; context.partitioning.partitions() as usize];
         let mut parts: Vec<(PartitionId, Vec<&[u8]>)> = Vec::new();
         let mut order = Vec::with_capacity(args.len());
         for (at, keys) in spec.keys_in(&args) {
@@ -121,8 +123,9 @@ impl Router {
                     .reply(ticket, proto, |reply| Unresolved::Arity(spec).put(&args, reply));
             }
             let key = Key { keyspace: asked.keyspace, name: args.at(at) };
-            let partition = context.placement.home_of(key);
-            let part = *known[partition.0 as usize].get_or_insert_with(|| {
+            let partition = context.partitioning.home_of(key);
+            let place = context.partitioning.place_of(partition).expect("it has the key");
+            let part = *known[place].get_or_insert_with(|| {
                 parts.push((partition, vec![args.at(0)]));
                 parts.len() as u16 - 1
             });
@@ -152,7 +155,7 @@ impl Router {
     ) {
         let part = asks_for_part(asked, context);
         let mut ids: Vec<PartitionId> = context
-            .placement
+            .partitioning
             .each_partition()
             .filter(|id| !part || self.leads_here(*id, context))
             .collect();
@@ -178,13 +181,17 @@ impl Router {
     /// Asks for a step of a scan, from the partition in the cursor. A client in cluster mode skips
     /// the partitions of other leaders.
     fn scan(&self, asked: &Asked<'_>, partitions: &mut Partitions, context: &mut Context<'_>) {
-        let named = partition_of_cursor(asked.args.at(1));
+        let (named, first) = (partition_of_cursor(asked.args.at(1)), context.partitioning.first());
         // A scan goes on in its partition, whichever node leads that now. The partition also
         // refuses malformed cursors.
         let begun = named.is_none() || is_within_partition(asked.args.at(1));
-        let part = asks_for_part(asked, context) && !begun;
-        let named = named.unwrap_or(PartitionId(1));
-        let mut rest = (named.0..=context.placement.partitions()).map(PartitionId);
+        let named = named.filter(|id| id.0 > 0).unwrap_or(first);
+        // The cursor may come from a node with another ring. Then the scan begins again.
+        let foreign =
+            !context.partitioning.has(named) && (named < first || context.ring.has(named));
+        let part = asks_for_part(asked, context) && (foreign || !begun);
+        let from = if foreign { first } else { named };
+        let mut rest = (from.0..context.partitioning.end().0).map(PartitionId);
         match rest.find(|id| !part || self.leads_here(*id, context)) {
             Some(id) if id == named => self.ask(id, asked, 0, &asked.args, partitions, context),
             Some(id) => {
@@ -222,7 +229,7 @@ impl Router {
         {
             client.wrote(id);
         }
-        let engine = context.placement.engine_of(id, context.config.engines);
+        let engine = id.engine(context.config.engines);
         if engine == context.config.engine {
             let (origin, args) = (Origin::Client(ticket), *args);
             let request = Request {
@@ -279,6 +286,9 @@ pub(super) fn pass(
         let replica = partition.replica.as_mut();
         forwarding::dispatch(id, request, replica, &mut partition.outbox, context);
         partitions.touch(id);
+    } else {
+        // The engine of the client has another ring.
+        context.answer(id, request.origin, request.proto, |reply| reply.error(command::SEALED));
     }
 }
 
@@ -288,10 +298,10 @@ pub(super) fn home_of_only_key(
     spec: &Spec,
     args: &Args<'_>,
     keyspace: Keyspace,
-    placement: &Placement,
+    partitioning: &Partitioning,
 ) -> Option<PartitionId> {
     let name = args.get(spec.only_key()?)?;
-    Some(placement.home_of(Key { keyspace, name }))
+    Some(partitioning.home_of(Key { keyspace, name }))
 }
 
 /// The partition of all keys of a command; `None` without keys. `Err` is the error to reply with.
@@ -299,19 +309,19 @@ pub(super) fn partition_of(
     spec: &Spec,
     args: &Args<'_>,
     keyspace: Keyspace,
-    placement: &Placement,
+    partitioning: &Partitioning,
 ) -> Result<Option<PartitionId>, &'static str> {
-    let home = home_of_only_key(spec, args, keyspace, placement);
+    let home = home_of_only_key(spec, args, keyspace, partitioning);
     if home.is_some() {
         return Ok(home);
     }
-    let mut homes = homes_of(spec, args, keyspace, placement);
+    let mut homes = homes_of(spec, args, keyspace, partitioning);
     let Some(home) = homes.next() else { return Ok(None) };
     if homes.any(|other| other != home) {
         return Err(CROSS_SLOT);
     }
-    match command::strays(spec, args, home, placement) {
-        Some(text) if placement.whole(keyspace).is_none() => Err(text),
+    match command::strays(spec, args, home, partitioning) {
+        Some(text) if partitioning.whole(keyspace).is_none() => Err(text),
         _ => Ok(Some(home)),
     }
 }
@@ -326,7 +336,7 @@ pub(super) fn is_busy(
     partitions: &Partitions,
     context: &Context<'_>,
 ) -> bool {
-    let (config, placement) = (context.config, context.placement);
+    let (config, partitioning) = (context.config, context.partitioning);
     let full = |id: PartitionId| {
         let Some(partition) = partitions.get(id) else { return false };
         let replica = partition.replica.as_ref();
@@ -335,10 +345,10 @@ pub(super) fn is_busy(
     };
     match spec.scope {
         Scope::Connection | Scope::Wait => false,
-        Scope::Publish => full(placement.partition_of(args.at(1))),
+        Scope::Publish => full(partitioning.partition_of(args.at(1))),
         Scope::WriteRing => full(PartitionId::RING),
         Scope::Exec => home.is_some_and(full),
-        Scope::Changes => watched(args, placement).is_some_and(full),
+        Scope::Changes => partition_of_changes(args).is_some_and(full),
         Scope::EveryRead(_)
         | Scope::EveryWrite(_)
         | Scope::RandomKey
@@ -348,13 +358,13 @@ pub(super) fn is_busy(
         _ if spec.only_key().is_some() && home.is_some() => home.is_some_and(full),
         _ => {
             let mut named = false;
-            for id in homes_of(spec, args, keyspace, placement) {
+            for id in homes_of(spec, args, keyspace, partitioning) {
                 if full(id) {
                     return true;
                 }
                 named = true;
             }
-            !named && full(PartitionId(1))
+            !named && full(partitioning.first())
         }
     }
 }
@@ -364,14 +374,9 @@ fn homes_of<'a>(
     spec: &Spec,
     args: &'a Args<'_>,
     keyspace: Keyspace,
-    placement: &'a Placement,
+    partitioning: &'a Partitioning,
 ) -> impl Iterator<Item = PartitionId> + use<'a> {
-    command::keys_of(spec, args, keyspace).map(|key| placement.home_of(key))
-}
-
-/// The partition that CHANGES names, if it exists.
-fn watched(args: &Args<'_>, placement: &Placement) -> Option<PartitionId> {
-    partition_of_changes(args).filter(|id| id.0 <= placement.partitions())
+    command::keys_of(spec, args, keyspace).map(|key| partitioning.home_of(key))
 }
 
 /// Whether the client asks each node of the cluster for its part. Writes concern all partitions in

@@ -2,20 +2,20 @@
 
 use alloc::vec::Vec;
 
-use crate::command::{self, CommandId, glob};
+use crate::command::{self, CommandId, Spec, glob};
 use crate::engine::partitions::Partitions;
 use crate::engine::request::{Asked, Clients};
 use crate::replica::Context;
-use crate::resp::ArgsBuffer;
+use crate::resp::{Args, ArgsBuffer};
 use crate::store::EVENTS;
 
 const GET: CommandId = CommandId::named("config|get");
 const SET: CommandId = CommandId::named("config|set");
 
 /// Whether a command names a shared setting.
-pub(super) fn names_shared_setting(asked: &Asked<'_>) -> bool {
-    let mut words = asked.args.iter().skip(2);
-    match asked.spec.id {
+pub(super) fn names_shared_setting(spec: &Spec, args: &Args<'_>) -> bool {
+    let mut words = args.iter().skip(2);
+    match spec.id {
         GET => words.any(|pattern| glob::matches(pattern, EVENTS.as_bytes(), true)),
         SET => words.step_by(2).any(|name| name.eq_ignore_ascii_case(EVENTS.as_bytes())),
         _ => false,

@@ -12,16 +12,17 @@ use alloc::vec::Vec;
 
 use crate::command::connection::{CLIENT_REPLY, Connection, MOST_BYTES, Other, TOO_LONG};
 use crate::command::spec::flag::NO_MULTI;
-use crate::command::{Scope, may_join};
+use crate::command::{Scope, Spec, may_join};
+use crate::engine::blocking::put_nothing;
 use crate::engine::partitions::Partitions;
-use crate::engine::request::{Asked, Clients, kind_of};
+use crate::engine::request::{Asked, Clients, WATCH, kind_of};
 use crate::engine::router::{CROSS_SLOT, partition_of};
 use crate::ids::{Key, Keyspace, PartitionId};
 use crate::message::{Agreed, Ticket};
-use crate::placement::Placement;
+use crate::placement::Partitioning;
 use crate::replica::Context;
-use crate::resp::{ArgsBuffer, Proto, Reply, Value, decode};
-use crate::session::{ENGINE, Kind};
+use crate::resp::{Args, ArgsBuffer, Proto, Reply, Value, decode};
+use crate::session::{Client, ENGINE, Kind};
 
 const ARITY: &str = "ERR wrong number of arguments for 'exec' command";
 const ABORTED_BY_ARITY: &str =
@@ -33,7 +34,7 @@ impl Clients {
     pub(super) fn queue(&self, asked: &Asked<'_>, context: &mut Context<'_>) {
         let Asked { spec, ref args, ticket, proto, .. } = *asked;
         let keyspace = connection(ticket, context).transaction.as_ref().map(|own| own.keyspace);
-        let home = home_of(asked, keyspace.unwrap_or(asked.keyspace), context.placement);
+        let home = home_of(spec, args, keyspace.unwrap_or(asked.keyspace), context.partitioning);
         if let Ok(Some(home)) = home
             && self.router.redirect_queued(home, asked, context)
         {
@@ -64,7 +65,7 @@ impl Clients {
         context: &mut Context<'_>,
     ) {
         let Asked { spec, ref args, ticket, proto, .. } = *asked;
-        let home = partition_of(spec, args, asked.keyspace, context.placement);
+        let home = partition_of(spec, args, asked.keyspace, context.partitioning);
         let transaction = connection(ticket, context).transaction.as_ref();
         let known = transaction.and_then(|transaction| transaction.partition);
         let bytes = transaction.map_or(0, |transaction| transaction.bytes());
@@ -100,6 +101,9 @@ impl Clients {
             let text = if args.len() > 1 { ABORTED_BY_ARITY } else { ABORTED };
             return context.reply(ticket, proto, |reply| reply.error(text));
         }
+        if transaction.outdated {
+            return context.reply(ticket, proto, put_nothing);
+        }
         let Some(home) = transaction.partition else {
             return self.run_others(ticket, &transaction.others, b"*0\r\n", partitions, context);
         };
@@ -118,7 +122,10 @@ impl Clients {
     pub(super) fn take_caught(&mut self, partitions: &mut Partitions, context: &mut Context<'_>) {
         for (ticket, answer) in context.sessions.take_caught() {
             if ticket.client == ENGINE {
-                self.take_popped(ticket.sequence, &answer, context);
+                match ticket.generation {
+                    0 => self.take_popped(ticket.sequence, &answer, context),
+                    _ => self.resharding.take_answer(ticket, &answer),
+                }
                 continue;
             }
             let own = &mut connection(ticket, context).transaction;
@@ -180,9 +187,24 @@ impl Clients {
     }
 }
 
+/// Finds the new partition of a client's transaction. Versions of keys mean nothing there.
+pub(super) fn switch(client: &mut Client, partitioning: &Partitioning) {
+    if client.awaits(WATCH) {
+        client.connection.transaction.get_or_insert_default().outdated = true;
+    }
+    let Some(transaction) = client.connection.transaction.as_deref_mut() else { return };
+    transaction.outdated |= transaction.collected.watched() > 0;
+    transaction.partition = None;
+    transaction.collected.each(|spec, keyspace, args| {
+        let home = home_of(spec, args, keyspace, partitioning).ok().flatten();
+        transaction.partition = transaction.partition.or(home);
+        transaction.failed |= home.is_none() || home != transaction.partition;
+    });
+}
+
 /// The answer to WATCH: the keys with their versions, or an error.
 fn take_watched(ticket: Ticket, answer: &[u8], context: &mut Context<'_>) {
-    let placement = context.placement;
+    let partitioning = context.partitioning;
     let connection = connection(ticket, context);
     let Connection { keyspace, proto, .. } = *connection;
     let Ok(Some((Value::Array(mut words), _))) = decode(answer) else {
@@ -190,7 +212,7 @@ fn take_watched(ticket: Ticket, answer: &[u8], context: &mut Context<'_>) {
     };
     let transaction = connection.transaction.get_or_insert_default();
     while let (Some(Value::Bulk(state)), Some(Value::Bulk(name))) = (words.next(), words.next()) {
-        transaction.partition = Some(placement.home_of(Key { keyspace, name }));
+        transaction.partition = Some(partitioning.home_of(Key { keyspace, name }));
         transaction.collected.watch(state, name);
     }
     context.reply(ticket, proto, |reply| reply.simple("OK"));
@@ -203,11 +225,11 @@ fn connection<'c>(ticket: Ticket, context: &'c mut Context<'_>) -> &'c mut Conne
 
 /// The partition of a queued command; `None` if it uses no keys. `Err` is the error to reply with.
 fn home_of(
-    asked: &Asked<'_>,
+    spec: &Spec,
+    args: &Args<'_>,
     keyspace: Keyspace,
-    placement: &Placement,
+    partitioning: &Partitioning,
 ) -> Result<Option<PartitionId>, &'static str> {
-    let spec = asked.spec;
     if !may_join(spec) {
         let never = matches!(
             spec.scope,
@@ -216,12 +238,12 @@ fn home_of(
             || spec.id == CLIENT_REPLY;
         return if never { Err("ERR Command not allowed inside a transaction") } else { Ok(None) };
     }
-    match partition_of(spec, &asked.args, keyspace, placement) {
+    match partition_of(spec, args, keyspace, partitioning) {
         // It uses all keys of its keyspace, or of all keyspaces.
         Ok(None) => {
-            let one = placement.partitions() == 1;
+            let one = partitioning.partitions() == 1;
             let all = spec.name == "flushall" || spec.scope == Scope::Scan;
-            let home = placement.whole(keyspace).filter(|_| one || !all);
+            let home = partitioning.whole(keyspace).filter(|_| one || !all);
             home.map(Some).ok_or(CROSS_SLOT)
         }
         home => home,

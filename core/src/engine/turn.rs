@@ -321,7 +321,7 @@ impl Turn<'_> {
                     shared.context(self.out).reply_bytes(ticket, bytes);
                 }
                 Message::Published(published) => {
-                    shared.sessions.deliver(&published, &mut self.out.replies);
+                    shared.context(self.out).deliver(&published);
                 }
                 Message::MessagesLost => {
                     shared.context(self.out).close_subscribers();
@@ -490,6 +490,7 @@ impl Engine {
             self.ring.tick(partitions, context);
             neighbours::spread_ring(context);
             self.ring.reports.extend(users::news(partitions, context));
+            clients.resharding.repeat_reports();
             self.planner.due = true;
         }
         if core::mem::take(&mut heartbeats.has_new_contact) {
@@ -498,6 +499,7 @@ impl Engine {
         partitions.tick(context);
         self.planner.run(partitions, context);
         clients.take_caught(partitions, context);
+        clients.copy_keys(partitions, context);
         clients.serve_blocked(partitions, context);
         clients.waits.go_on(partitions, context);
         clients.idle.hang_up(context);
@@ -520,6 +522,7 @@ impl Engine {
             self.ring.learn(ring, context);
         }
         self.ring.save(context);
+        clients.report_ready(&mut self.ring.reports, partitions, context);
         self.planner.take(self.ring.send_reports(context));
         clients.take_answers(partitions, context);
         clients.hear_of_users(partitions, context);
@@ -552,6 +555,7 @@ impl Engine {
             (shared.lines.wake(now), "long message"),
             (clients.waits.wake(), "wait"),
             (self.planner.due.then_some(now), "planner"),
+            (clients.resharding.due, "resharding"),
             (clients.blocked.wake(), "element"),
             (shared.sessions.urgent.then_some(now), "transaction"),
             // The next turn takes the commands that were held back.

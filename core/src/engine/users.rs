@@ -24,9 +24,7 @@ use crate::ring::Change;
 use crate::session::Client;
 use crate::time::{Instant, Span};
 
-/// The partition that keeps the users.
-const KEEPER: PartitionId = PartitionId(1);
-/// How often an engine without a replica of it asks for changes.
+/// How often an engine without a replica of the first partition asks for changes.
 const ASK_EVERY: Span = Span::millis(1_000);
 /// How soon it asks again while no leader answers.
 const ASK_AGAIN: Span = Span::millis(250);
@@ -67,9 +65,9 @@ impl Bar {
 pub(super) struct Users {
     pub(super) accounts: access::Users,
     kept: Kept,
-    /// The digest of the users, and the index of the first partition's log that the copy is of.
+    /// The digest of the users, and the partition and log index that the copy is of.
     digest: u128,
-    as_of: Index,
+    as_of: (PartitionId, Index),
     /// Whether a leader has confirmed the copy since the engine began.
     known: bool,
     /// No leader can be asked: the engine uses the copy of another node, or assumes no users.
@@ -106,7 +104,7 @@ impl Users {
             accounts: access::Users::default(),
             kept: Vec::new(),
             digest: 0,
-            as_of: Index(0),
+            as_of: (PartitionId(0), Index(0)),
             known: planted!(false, config.bug, UsersGuessed => true),
             hearsay: false,
             hearsay_at: now,
@@ -126,13 +124,20 @@ impl Users {
 
     /// The engine begins: checks whether the disk here knows of users.
     pub(super) fn begin(&mut self, partitions: &Partitions, context: &mut Context<'_>) {
-        self.on_disk = partitions.replica(KEEPER).is_some_and(Replica::may_have_users);
+        self.on_disk =
+            partitions.replica(context.partitioning.first()).is_some_and(Replica::may_have_users);
         context.peers.has_users = self.exist();
     }
 
-    /// Index and digest of the copy, if a leader has confirmed it.
-    pub(super) fn known(&self) -> Option<(Index, u128)> {
+    /// Place and digest of the copy, if a leader has confirmed it.
+    pub(super) fn known(&self) -> Option<((PartitionId, Index), u128)> {
         self.known.then_some((self.as_of, self.digest))
+    }
+
+    /// Whether a leader of this partition has confirmed the copy. Before that, a replica of a new
+    /// partition may not have all users yet.
+    fn follows(&self, keeper: PartitionId) -> bool {
+        self.known && self.as_of.0 == keeper
     }
 
     /// Whether clients can log in.
@@ -220,7 +225,8 @@ impl Users {
         context: &mut Context<'_>,
     ) {
         let now = context.now.mono;
-        let leader = partitions.get(KEEPER).map_or(router.leader(KEEPER), Partition::leader);
+        let keeper = context.partitioning.first();
+        let leader = partitions.get(keeper).map_or(router.leader(keeper), Partition::leader);
         let due = match self.asked_at {
             Some(_) => self.ask_at <= now || (leader.is_some() && leader != self.asked_of),
             None => awaited || (self.ask_at <= now && self.polls),
@@ -238,10 +244,11 @@ impl Users {
         }
         self.ask_at = now.plus(LOST_AFTER);
         // Without a digest only the leader answers.
-        let question =
-            Question::Users { known: Some(self.digest).filter(|_| self.known && !awaited) };
+        let question = Question::Users {
+            known: Some(self.digest).filter(|_| self.follows(keeper) && !awaited),
+        };
         let (engine, life) = (context.config.engine, context.life);
-        partitions.ask(&Query { partition: KEEPER, engine, life, question }, context);
+        partitions.ask(&Query { partition: keeper, engine, life, question }, context);
     }
 
     /// Takes changes from the replica here. After an answer, returns when its question was asked.
@@ -251,23 +258,25 @@ impl Users {
         context: &mut Context<'_>,
     ) -> Option<Instant> {
         self.urgent = core::mem::take(&mut self.opened);
-        if self.known
-            && let Some(replica) = partitions.replica(KEEPER)
+        let keeper = context.partitioning.first();
+        if self.follows(keeper)
+            && let Some(replica) = partitions.replica(keeper)
             && !replica.is_within_entry()
         {
-            let (as_of, digest) = (replica.applied(), replica.store.digest_of(Keyspace::USERS));
+            let (as_of, digest) =
+                ((keeper, replica.applied()), replica.store.digest_of(Keyspace::USERS));
             if digest != self.digest && as_of >= self.as_of {
                 self.load(as_of, digest, kept_users(&replica.store));
                 self.follow(context);
             }
         }
         // Only the engine with the first partition asks other nodes; it tells the engines here.
-        self.asks_others = !self.known && context.has_partition(KEEPER);
+        self.asks_others = !self.known && context.has_partition(keeper);
         if self.asks_others {
             self.ask_others(context);
         }
         let as_in_ring = context.peers.large && context.ring.users() == self.digest;
-        self.polls = !self.known || !(as_in_ring || partitions.replica(KEEPER).is_some());
+        self.polls = !self.follows(keeper) || !(as_in_ring || partitions.replica(keeper).is_some());
         // After an answer, held clients go on.
         self.urgent |= self.heard.is_some();
         context.peers.has_users = self.exist();
@@ -307,7 +316,7 @@ impl Users {
         if let Some(peer) = context.peers.peer(to).filter(|_| self.known) {
             let (engine, life) = (context.config.engine, peer.life);
             let question = Question::Users { known: None };
-            self.tell(to, &Query { partition: KEEPER, engine, life, question }, context);
+            self.tell(to, &Query { partition: self.as_of.0, engine, life, question }, context);
         }
     }
 
@@ -315,13 +324,18 @@ impl Users {
     pub(super) fn tell(&self, to: NodeId, query: &Query, context: &mut Context<'_>) {
         let mut bytes = Vec::new();
         put_users(&self.kept, &mut bytes);
-        let (as_of, digest, users) = (self.as_of, self.digest, Some(bytes.as_slice()));
+        let ((partition, as_of), digest, users) = (self.as_of, self.digest, Some(bytes.as_slice()));
         let finding = Finding::Users(UserList { as_of, digest, confirmed: false, users });
-        context.answer_query(to, &query.reply(finding));
+        context.answer_query(to, &Query { partition, ..*query }.reply(finding));
     }
 
     /// Takes users from a replica of the first partition, or the copy of another engine.
-    pub(super) fn take(&mut self, list: &UserList<'_>, context: &mut Context<'_>) {
+    pub(super) fn take(
+        &mut self,
+        keeper: PartitionId,
+        list: &UserList<'_>,
+        context: &mut Context<'_>,
+    ) {
         if self.known && !list.confirmed {
             return;
         }
@@ -335,18 +349,20 @@ impl Users {
         } else {
             self.hearsay = true;
         }
-        if list.as_of >= self.as_of {
-            if list.digest == self.digest {
-                self.as_of = list.as_of;
+        let as_of = (keeper, list.as_of);
+        if as_of >= self.as_of {
+            // The same users have another digest in another partition.
+            if list.digest == self.digest || users.as_ref() == Some(&self.kept) {
+                (self.as_of, self.digest) = (as_of, list.digest);
             } else if let Some(users) = users {
-                self.load(list.as_of, list.digest, users);
+                self.load(as_of, list.digest, users);
                 self.follow(context);
             }
         }
         context.peers.has_users = self.exist();
     }
 
-    fn load(&mut self, as_of: Index, digest: u128, kept: Kept) {
+    fn load(&mut self, as_of: (PartitionId, Index), digest: u128, kept: Kept) {
         // A user with unreadable rules cannot log in: a later version may have written them.
         let user = |rules: &[u8]| User::parse(rules).unwrap_or_else(|_| User::nobody());
         let users = kept.iter().map(|(name, rules)| (name.clone(), user(rules)));
@@ -382,14 +398,16 @@ impl Users {
             }
         }
         channels::close_unentitled(context, &self.accounts);
-        context.out.events.push(Event::UsersChanged { as_of: self.as_of });
+        context.out.events.push(Event::UsersChanged { as_of: self.as_of.1 });
     }
 }
 
 /// The nodes of a large cluster would overrun the first partition. So they ask it only while the
 /// ring has another digest of the users than they have. This keeps that digest up to date.
 pub(super) fn news(partitions: &Partitions, context: &Context<'_>) -> Option<Change> {
-    let replica = partitions.replica(KEEPER).filter(|it| context.peers.large && it.accepts())?;
+    let replica = partitions
+        .replica(context.partitioning.first())
+        .filter(|it| context.peers.large && it.accepts())?;
     let change = Change::Users(replica.store.digest_of(Keyspace::USERS));
     context.ring.is_changed_by(&change).then_some(change)
 }

@@ -119,7 +119,7 @@ impl Engine {
             log_bytes: raft.log.bytes(),
             durable: raft.durable(),
             damaged: raft.damaged(),
-            serves: replica.accepts(),
+            serves: replica.serves(),
             corrupt: replica.is_corrupt(),
             within_entry: replica.is_within_entry(),
             digest: replica.store.digest(),
@@ -135,17 +135,15 @@ impl Engine {
 impl Engine {
     /// All partitions with keys of this engine, in order, whether or not it holds a replica.
     pub fn known_partitions(&self) -> impl Iterator<Item = PartitionId> {
-        let Shared { placement, config, .. } = &self.shared;
-        placement
-            .each_partition()
-            .filter(|id| placement.engine_of(*id, config.engines) == config.engine)
+        let Shared { ring, config, .. } = &self.shared;
+        ring.partitioning().each_partition().filter(|id| id.engine(config.engines) == config.engine)
     }
 
     /// Keys in all replicas that are held here.
     pub fn keys(&self) -> u64 {
         let keyspaces = || (0..KEYSPACES).map(Keyspace);
         self.partitions
-            .with_keys()
+            .with_keys(self.shared.ring.partitioning())
             .flat_map(|replica| keyspaces().map(|it| replica.store.len(it)))
             .sum()
     }
@@ -153,7 +151,7 @@ impl Engine {
     /// Entries of their logs that are not applied to them yet.
     pub fn unapplied(&self) -> u64 {
         self.partitions
-            .with_keys()
+            .with_keys(self.shared.ring.partitioning())
             .map(|replica| replica.raft.log.last().0 - replica.applied().0)
             .sum()
     }
@@ -214,10 +212,10 @@ pub fn part_of_batch(entry: &[u8]) -> Option<(&[u8], bool)> {
 
 /// Bytes of the longest of some frames between engines.
 pub fn longest_frame(bytes: &[u8]) -> usize {
-    message::longest(bytes)
+    message::frames(bytes).map(<[u8]>::len).max().unwrap_or(0)
 }
 
-/// Describes frames between engines, one line each, for people and for faults aimed at one kind.
+/// Describes frames between engines, one line each.
 pub fn describe_frames(bytes: &[u8]) -> Vec<String> {
     message::describe(bytes)
 }

@@ -68,6 +68,15 @@ impl Waits {
         self.unanswered.retain(|wait| wait.ticket.client != client);
     }
 
+    /// The writes may be in any of the new partitions now.
+    pub(super) fn switch(&mut self, context: &Context<'_>) {
+        let part = |partition| Written { partition, reached: 0, ask_at: context.now.mono };
+        for wait in self.counting.iter_mut().chain(&mut self.unanswered) {
+            wait.written = context.partitioning.each_partition().map(part).collect();
+            self.due = Some(context.now.mono);
+        }
+    }
+
     /// Answers a ticket once all voters of some partitions have the write behind it.
     pub(super) fn await_all(
         &mut self,

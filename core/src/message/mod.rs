@@ -14,6 +14,7 @@ mod tests;
 
 use alloc::string::String;
 use alloc::vec::Vec;
+use core::fmt::{self, Write};
 
 use xxhash_rust::xxh3::xxh3_64;
 
@@ -449,17 +450,26 @@ const ASK_RING: u8 = 29;
 const RING: u8 = 30;
 const RING_CHANGES: u8 = 31;
 
-/// Bytes of the longest of some frames.
-pub(crate) fn longest(bytes: &[u8]) -> usize {
-    let (mut longest, mut reader) = (0, Reader::new(bytes));
-    while let Ok(length) = reader.u32() {
-        let length = length as usize + HEADER;
-        longest = longest.max(length);
-        if reader.take(length - 4).is_err() {
-            break;
+/// Splits whole frames between engines.
+pub fn frames(mut bytes: &[u8]) -> impl Iterator<Item = &[u8]> {
+    core::iter::from_fn(move || bytes.split_off(..Reader::new(bytes).u32().ok()? as usize + HEADER))
+}
+
+/// The name of the message in the first of some frames, such as `Heartbeat`.
+pub fn kind_of_frame(bytes: &[u8]) -> String {
+    /// Takes the first word of a description, and stops there.
+    struct Name(String);
+    impl Write for Name {
+        fn write_str(&mut self, word: &str) -> fmt::Result {
+            self.0 = word.into();
+            Err(fmt::Error)
         }
     }
-    longest
+    let mut name = Name(String::new());
+    if let Ok(Some((message, _))) = decode(bytes) {
+        _ = write!(name, "{message:?}");
+    }
+    name.0
 }
 
 /// Describes frames, one line each, up to the first malformed byte.

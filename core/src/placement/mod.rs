@@ -4,6 +4,7 @@ mod balance;
 mod change;
 mod leaders;
 mod mix;
+mod partitioning;
 mod quota;
 mod ring;
 mod share;
@@ -14,9 +15,10 @@ mod tests;
 use alloc::collections::BTreeSet;
 use alloc::vec::Vec;
 
-use crate::ids::{EngineId, Key, Keyspace, NodeId, PartitionId};
+use crate::ids::{NodeId, PartitionId};
 
 pub use change::next;
+pub use partitioning::{KeyspaceSet, Partitioning};
 pub use slot::{SLOTS, slot_of, tag_of};
 
 /// The largest weight of a site. It limits the size of the hash ring.
@@ -33,7 +35,7 @@ pub struct Site {
     pub zone: u32,
 }
 
-/// The assignment of partitions to nodes. Immutable, and equal on every node.
+/// The assignment of partitions to nodes when a cluster is founded. Equal on every node.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Placement {
     /// The nodes of each partition, partition after partition, the preferred leader first.
@@ -41,21 +43,7 @@ pub struct Placement {
     /// All nodes, in order.
     nodes: Vec<NodeId>,
     factor: usize,
-    partitions: u32,
-    /// See [`Placement::with_whole`].
-    whole: KeyspaceSet,
-}
-
-/// A set of keyspaces, one bit each.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub struct KeyspaceSet(pub u16);
-
-impl KeyspaceSet {
-    /// Whether the set has a keyspace.
-    #[inline]
-    pub fn has(self, keyspace: Keyspace) -> bool {
-        u32::from(self.0) >> keyspace.0 & 1 == 1
-    }
+    partitioning: Partitioning,
 }
 
 impl Placement {
@@ -68,38 +56,28 @@ impl Placement {
     /// either is 0. Also panics for weights outside of 1 to [`WEIGHT_MAX`], and if a node occurs
     /// twice.
     pub fn first(sites: &[Site], partitions: u32, factor: usize) -> Self {
-        assert!(partitions >= 1, "there is at least one partition");
-        assert!(partitions <= u32::from(SLOTS), "each partition has at least one slot");
+        let partitioning = Partitioning::new(PartitionId(1), partitions, KeyspaceSet::default());
+        let partitioning =
+            partitioning.expect("there is at least one partition, and each has at least one slot");
         let sorted = sorted_sites(sites, factor);
         let quota = quota::quotas(&sorted, partitions, factor);
         let mut held = ring::assign(&sorted, &quota, partitions, factor);
         leaders::even_out(&mut held, &quota.sites, factor);
         let replicas = held.iter().map(|&site| sorted[site].node).collect();
         let nodes = sorted.iter().map(|site| site.node).collect();
-        Self { replicas, nodes, factor, partitions, whole: KeyspaceSet::default() }
+        Self { replicas, nodes, factor, partitioning }
     }
 
-    /// Puts each of these keyspaces into one partition, so that all of its keys can be used
-    /// together. The first keyspace is always spread over all partitions.
+    /// Keeps some keyspaces whole: see [`Partitioning::new`].
     #[must_use]
     pub fn with_whole(self, whole: KeyspaceSet) -> Self {
-        Self { whole: KeyspaceSet(whole.0 & !1), ..self }
+        let partitioning = Partitioning::new(PartitionId(1), self.partitions(), whole);
+        Self { partitioning: partitioning.expect("the partitions are the same"), ..self }
     }
 
-    /// The partition of a keyspace, if all of its keys lie in one.
-    #[inline]
-    pub fn whole(&self, keyspace: Keyspace) -> Option<PartitionId> {
-        if self.partitions == 1 {
-            return Some(PartitionId(1));
-        }
-        let home = PartitionId(u32::from(keyspace.0) % self.partitions + 1);
-        self.whole.has(keyspace).then_some(home)
-    }
-
-    /// The partition of a key of any keyspace.
-    #[inline]
-    pub fn home_of(&self, key: Key<'_>) -> PartitionId {
-        self.whole(key.keyspace).unwrap_or_else(|| self.partition_of(key.name))
+    /// The partitions.
+    pub fn partitioning(&self) -> &Partitioning {
+        &self.partitioning
     }
 
     /// All nodes, in order, including those without replicas.
@@ -110,34 +88,13 @@ impl Placement {
     /// The number of partitions. Their ids are `1..=partitions`.
     #[inline]
     pub fn partitions(&self) -> u32 {
-        self.partitions
+        self.partitioning.partitions()
     }
 
     /// The number of replicas of each partition.
     #[inline]
     pub fn factor(&self) -> usize {
         self.factor
-    }
-
-    /// The partition of a slot. Each partition has a contiguous range of slots.
-    #[inline]
-    pub fn partition_of_slot(&self, slot: u16) -> PartitionId {
-        debug_assert!(slot < SLOTS, "the slot exists");
-        // At most 16,383 * 16,384, which fits.
-        PartitionId(u32::from(slot) * self.partitions / u32::from(SLOTS) + 1)
-    }
-
-    /// The partition of a key of the first keyspace.
-    #[inline]
-    pub fn partition_of(&self, name: &[u8]) -> PartitionId {
-        self.partition_of_slot(slot_of(name))
-    }
-
-    /// The first and last slot of a partition.
-    pub fn slots_of(&self, partition: PartitionId) -> (u16, u16) {
-        assert!((1..=self.partitions).contains(&partition.0), "the partition exists");
-        let start = |place: u32| (place * u32::from(SLOTS)).div_ceil(self.partitions) as u16;
-        (start(partition.0 - 1), start(partition.0) - 1)
     }
 
     /// The nodes with a replica of a partition, the preferred leader first.
@@ -153,13 +110,7 @@ impl Placement {
 
     /// All partitions, in order.
     pub fn each_partition(&self) -> impl Iterator<Item = PartitionId> + use<> {
-        (1..=self.partitions).map(PartitionId)
-    }
-
-    /// The engine that has the partition on every node, of `engines` engines.
-    #[inline]
-    pub fn engine_of(&self, partition: PartitionId, engines: u8) -> EngineId {
-        EngineId((partition.0 % u32::from(engines)) as u8)
+        self.partitioning.each_partition()
     }
 }
 

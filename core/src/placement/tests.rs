@@ -92,7 +92,7 @@ fn the_hash_tag_decides_the_slot() {
 #[test]
 fn partitions_have_slot_ranges_of_equal_length() {
     for partitions in [1, 2, 3, 7, 16, 100, 300, 1000, 16_383, 16_384] {
-        let placement = Placement::first(&same_zone(1), partitions, 1);
+        let placement = *Placement::first(&same_zone(1), partitions, 1).partitioning();
         let mut next = 0;
         for partition in placement.each_partition() {
             let (first, last) = placement.slots_of(partition);
@@ -224,9 +224,9 @@ fn a_new_site_moves_few_replicas() {
 #[test]
 fn partitions_are_distributed_over_engines() {
     let placement = Placement::first(&same_zone(3), 16, 3);
-    assert_eq!(placement.engine_of(PartitionId(5), 1), EngineId(0));
-    assert_eq!(placement.engine_of(PartitionId(5), 4), EngineId(1));
-    assert_eq!(placement.engine_of(PartitionId(8), 4), EngineId(0));
+    assert_eq!(PartitionId(5).engine(1), EngineId(0));
+    assert_eq!(PartitionId(5).engine(4), EngineId(1));
+    assert_eq!(PartitionId(8).engine(4), EngineId(0));
     assert!(placement.holds(NodeId(1), PartitionId(16)));
     assert!(!placement.holds(NodeId(4), PartitionId(16)));
     assert_eq!(placement.factor(), 3);
@@ -236,7 +236,9 @@ fn partitions_are_distributed_over_engines() {
 fn a_whole_keyspace_lies_in_one_partition() {
     let placement = Placement::first(&same_zone(3), 16, 3).with_whole(KeyspaceSet(!0));
     let home = |keyspace, name: &str| {
-        placement.home_of(Key { keyspace: Keyspace(keyspace), name: name.as_bytes() })
+        placement
+            .partitioning()
+            .home_of(Key { keyspace: Keyspace(keyspace), name: name.as_bytes() })
     };
     assert_ne!(home(0, "a"), home(0, "b"), "the first keyspace is never whole");
     for keyspace in 1..16 {

@@ -156,7 +156,9 @@ impl Raft {
             return;
         };
         let follower = &mut leading.progress[at];
-        let damaged = reply.damaged || follower.awaits_repair(reply.matched);
+        let late = follower.awaits_repair(reply.matched);
+        let damaged =
+            reply.damaged || planted!(late, context.config.bug, DeletedReplicaAcks => false);
         if !follower.hears(reply.life, damaged, last, context.config.bug) {
             return;
         }
@@ -266,7 +268,8 @@ impl Raft {
             return false;
         };
         let bug = context.config.bug;
-        let agreed = self.config().agreed(bug, |node| self.reached(node, bug));
+        let config = planted!(self.config(), bug, ConfigCountsLate => self.config_at(self.commit));
+        let agreed = config.agreed(bug, |node| self.reached(node, bug));
         let of_term = self.log.term(agreed) == Some(self.term);
         let no_lease = context.now >= leading.hold_until;
         let may = planted!(of_term && no_lease, bug, OldTermCommit => !of_term || no_lease);

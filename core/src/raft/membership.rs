@@ -42,7 +42,8 @@ impl Raft {
                     && context.peers.fit(*node)
                     && !self.is_barred(*node)
             };
-            let to = config.voters.iter().copied().find(fit)?;
+            let to = config.voters.iter().copied().find(fit);
+            let to = planted!(to, bug, DrainedLeaderStays => None)?;
             self.leading.as_mut()?.transfer = Some(Transfer::new(to, context));
             return None;
         }
@@ -63,11 +64,10 @@ impl Raft {
         planted!(ready, bug, EmptyLearnerPromoted => true).then_some(Config { outgoing, ..next })
     }
 
-    /// Whether this leader has committed the final configuration for the target of an epoch.
-    pub(crate) fn has_reached(&self, (target, epoch): (&[NodeId], Epoch)) -> bool {
-        self.may_reconfigure(Bug::None)
-            && self.config().epoch == epoch
-            && self.config().is_of(target)
+    /// The configuration of this leader, if it is committed, of this epoch, and not joint.
+    pub(crate) fn stable_config(&self, epoch: Epoch) -> Option<&Config> {
+        let stable = |it: &&Config| it.epoch == epoch && !it.is_joint();
+        Some(self.config()).filter(stable).filter(|_| self.may_reconfigure(Bug::None))
     }
 
     /// Whether a leader that has to leave should go on waiting for its successor. If it took writes
@@ -91,8 +91,9 @@ impl Raft {
         followers.find(|follower| follower.node == node).is_some_and(|follower| {
             let lacks =
                 self.log.position(self.commit).saturating_sub(self.log.position(follower.matched));
+            let knows = follower.counted() >= self.configs.last();
             follower.state == State::Pipeline
-                && follower.counted() >= self.configs.last()
+                && planted!(knows, context.config.bug, LearnerPromotedEarly => true)
                 && lacks <= context.config.limits.in_flight_bytes as u64
                 && context.peers.connected(node)
         })

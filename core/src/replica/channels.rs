@@ -17,7 +17,7 @@ use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::vec::Vec;
 
 use crate::bytes::Malformed;
-use crate::command::{ChannelKind, Scope, Subscribers, glob, is_of_events};
+use crate::command::{ChannelKind, SEALED, Scope, Subscribers, glob, is_of_events};
 use crate::config::{Reads, planted};
 use crate::event::Event;
 use crate::ids::{EngineId, Index, Life, NodeId, PartitionId, Term};
@@ -266,6 +266,10 @@ impl Replica {
         let mut buffer = ArgsBuffer::default();
         let args = buffer.decode(&command.args).expect("it was encoded here");
         let (origin, proto) = (command.origin, command.proto);
+        if self.store.is_sealed() {
+            context.answer(self.id, origin, proto, |reply| reply.error(SEALED));
+            return true;
+        }
         if let Scope::Subscribe(kind) = command.spec.scope {
             let node = match origin {
                 // The numbers of an ended life mean nothing, and no client waits for the answer.
@@ -291,8 +295,8 @@ impl Replica {
         let subscribers = &self.channels.subscribers;
         let [channels, patterns, shards] = ChannelKind::ALL.map(|kind| subscribers.of(kind));
         // All partitions know the subscribers of these channels, but only one tells of them.
-        let (partition, placement) = (self.id, context.placement);
-        let own = |name: &[u8]| !is_of_events(name) || placement.partition_of(name) == partition;
+        let (partition, partitioning) = (self.id, context.ring.partitioning_of(self.id));
+        let own = |name: &[u8]| !is_of_events(name) || partitioning.partition_of(name) == partition;
         context.answer(self.id, origin, proto, |reply| match command.spec.name {
             "pubsub|numpat" => reply.count(patterns.len() as u64),
             "pubsub|channels" => put_channels(channels, own, &args, reply),
@@ -402,7 +406,7 @@ impl Context<'_> {
         listeners.term = published.term;
         let before = core::mem::replace(&mut peer.received, published.number);
         self.pass_on(published);
-        published.number > before + 1
+        published.number > before + 1 || self.ring.has_dropped(published.partition)
     }
 
     /// Messages of a node to subscribers here were lost: closes them, on all engines.
@@ -445,12 +449,24 @@ impl Context<'_> {
             found.flat_map(|(_, counts)| counts.iter().map(|(engine, _)| *engine)).collect();
         for engine in engines {
             if engine == self.config.engine {
-                self.sessions.deliver(published, &mut self.out.replies);
+                self.deliver(published);
             } else {
                 let message = Message::Published(*published);
                 message::send(&mut self.out.handoffs, engine.0.into(), &message);
             }
         }
+    }
+
+    /// Sends a message to the subscribers of this engine, unless it is out of order: a message of
+    /// a new partition has overtaken it.
+    pub(crate) fn deliver(&mut self, published: &Published<'_>) {
+        let first = self.ring.partitioning_of(published.partition).first();
+        let newest = self.sessions.channels.newest.get_or_insert(first);
+        *newest = first.max(*newest);
+        if published.partition < *newest {
+            return self.close_subscribers();
+        }
+        self.sessions.deliver(published, &mut self.out.replies);
     }
 
     /// Tells a new leader which channels of a partition have subscribers on this node.

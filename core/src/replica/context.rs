@@ -10,9 +10,9 @@ use crate::ids::{ClientId, EngineId, Life, NodeId, PartitionId, Term};
 use crate::message::{
     self, Answer, Fate, Finding, Forward, Handback, Lines, Message, QueryReply, Ticket, UserList,
 };
-use crate::outputs::{Outputs, WorkDone};
+use crate::outputs::{Outputs, Work, WorkDone};
 use crate::peers::Peers;
-use crate::placement::Placement;
+use crate::placement::Partitioning;
 use crate::raft::{self, Journal};
 use crate::replica::apart::{Done, free_apart};
 use crate::resp::{Proto, Reply};
@@ -29,7 +29,7 @@ pub(crate) struct Context<'a> {
     /// Whether the number of this life is on disk. Before that, no message may bear it.
     pub(crate) begun: bool,
     pub(crate) config: &'a EngineConfig,
-    pub(crate) placement: &'a Placement,
+    pub(crate) partitioning: &'a Partitioning,
     pub(crate) ring: &'a Arc<Ring>,
     pub(crate) peers: &'a mut Peers,
     pub(crate) chance: &'a mut Chance,
@@ -131,7 +131,7 @@ impl Journal for Wal {
     ) -> u64 {
         let record = Wal::entry(self, partition, term, index, bytes);
         // Nodes delete replicas because of these entries, so no loss of power may take them.
-        if partition == PartitionId::RING || crate::entry::is_config(bytes) {
+        if partition == PartitionId::RING || crate::entry::needs_sync(bytes) {
             self.sync_last_entry();
         }
         record
@@ -164,7 +164,7 @@ impl Context<'_> {
     /// Whether a partition exists, and belongs to this engine.
     pub(crate) fn has_partition(&self, id: PartitionId) -> bool {
         let EngineConfig { engine, engines, .. } = *self.config;
-        self.ring.has(id) && self.placement.engine_of(id, engines) == engine
+        self.ring.has(id) && id.engine(engines) == engine
     }
 
     /// Stays in contact with a node for a while.
@@ -192,6 +192,14 @@ impl Context<'_> {
     pub(crate) fn seems_fit(&self, node: NodeId) -> bool {
         self.peers
             .seems(node, self.now.mono, |peers, node| peers.connected(node) && peers.fit(node))
+    }
+
+    /// Lets another thread free something large.
+    pub(crate) fn drop_apart(&mut self, large: impl Send + 'static) {
+        self.out.work.push(Work::new(move || {
+            drop(large);
+            Done::Freed
+        }));
     }
 
     /// Whether this turn may copy more bytes for snapshots.

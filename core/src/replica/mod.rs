@@ -15,6 +15,7 @@ mod propose;
 mod queries;
 mod reads;
 mod recover;
+mod reshard;
 mod scan;
 mod scrub;
 mod snapshot;
@@ -28,7 +29,7 @@ use crate::answer_budget::AnswerBudget;
 use crate::bytes::{Malformed, Reader};
 use crate::config::{EngineConfig, planted};
 use crate::entry;
-use crate::ids::{Index, NodeId, PartitionId, Term};
+use crate::ids::{Epoch, Index, NodeId, PartitionId, Term};
 use crate::message::{AppendEntries, Message, take_entry};
 use crate::quorum::Config;
 use crate::raft::Raft;
@@ -46,6 +47,7 @@ pub(crate) use queries::put_users;
 pub(crate) use recover::Loss;
 pub(crate) use scan::{cursor_of, is_within_partition, partition_of_cursor};
 pub(crate) use scrub::VERIFIED_A_TURN;
+pub(crate) use snapshot::pace;
 
 use forwarding::{Answers, Receiver};
 use freshness::Freshness;
@@ -115,6 +117,8 @@ pub(crate) struct Replica {
     touched_all: Index,
     /// The last entry with background expiry.
     expiry: Index,
+    /// The term and epoch of the last seal, or end of a seal, that was proposed here.
+    seal_proposed: (Term, Epoch),
     pub(crate) snapshot: snapshot::Snapshots,
     scrub: scrub::Scrub,
     /// The data lost to damage, until a snapshot of the rest is on disk.
@@ -166,6 +170,7 @@ impl Replica {
             touched: Vec::new(),
             touched_all: Index(0),
             expiry: Index(0),
+            seal_proposed: (Term(0), Epoch(0)),
             snapshot: snapshot::Snapshots::default(),
             scrub: scrub::Scrub::default(),
             loss: None,
@@ -309,6 +314,7 @@ impl Replica {
         self.report_running(context);
         self.serve_queries(context);
         self.follow_ring(context);
+        self.follow_reshard(context);
         self.raft.acknowledge(&mut context.raft());
         self.raft.has_readers = self.reads.iter().any(WaitingRead::needs_leader);
         self.raft.send_appends(&mut context.raft());

@@ -1,9 +1,9 @@
 //! A replica's part in a move: its creation, its steps as a leader, and its deletion.
 
 use crate::config::planted;
+use crate::event::Event;
 use crate::ids::{Epoch, Index, PartitionId};
-use crate::outputs::Work;
-use crate::replica::{Context, Done, Replica};
+use crate::replica::{Context, Replica};
 use crate::wal::RecoveredPartition;
 
 impl Replica {
@@ -22,6 +22,17 @@ impl Replica {
         // Long commands of the earlier replica may still run. They have lower numbers.
         replica.apart = context.now.mono.0;
         replica.raft.ask_if_blank(None, &mut context.raft());
+        replica
+    }
+
+    /// Makes a replica from the data on disk, after the engine has started without it.
+    pub(crate) fn revive(
+        id: PartitionId,
+        found: RecoveredPartition,
+        context: &mut Context<'_>,
+    ) -> Self {
+        let mut replica = Self::recover(id, context.config, context.ring, found, context.now);
+        replica.raft.begin(&mut context.raft());
         replica
     }
 
@@ -53,7 +64,11 @@ impl Replica {
         let named = planted!(ring.holds(me, self.id), bug, DeletedByTarget => {
             ring.row(self.id).target.contains(&me)
         });
-        !named && ring.epoch() > Epoch(0) && ring.epoch() >= self.raft.config().epoch
+        let config = self.raft.config();
+        let named =
+            planted!(named, bug, DeletedByOwnLog => named && config.members().contains(&me));
+        let current = ring.epoch() > Epoch(0) && ring.epoch() >= config.epoch;
+        !named && planted!(current, bug, DeletedByOldRing => true)
     }
 
     /// Whether this replica can be deleted: it does not lead, and has no work left.
@@ -63,13 +78,10 @@ impl Replica {
         !self.raft.leads() && answered && applied && context.wal.is_idle(self.id)
     }
 
-    /// Deletes this replica from disk and memory.
+    /// Deletes this replica from memory.
     pub(crate) fn delete(mut self, context: &mut Context<'_>) {
         self.lose_waiters(Index(u64::MAX), context);
-        context.wal.clear(self.id, &mut context.out.disk);
-        context.out.work.push(Work::new(move || {
-            drop(self);
-            Done::Freed
-        }));
+        context.out.events.push(Event::ReplicaDeleted { partition: self.id });
+        context.drop_apart(self);
     }
 }

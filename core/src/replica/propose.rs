@@ -33,6 +33,8 @@ pub(crate) struct Batch {
     cut: Option<Cut>,
     /// A read waits until all of the batch is applied, so no later write may join it.
     pub(super) awaited: bool,
+    /// See [`entry::demand_sync`].
+    pub(super) synced: bool,
 }
 
 /// How far a large batch has been proposed.
@@ -62,7 +64,7 @@ impl Batch {
     fn clear(&mut self) {
         self.entry.clear();
         self.entry.shrink_to(KEPT);
-        (self.cut, self.awaited) = (None, false);
+        (self.cut, self.awaited, self.synced) = (None, false, false);
     }
 
     /// Whether parts of it are in the log. Then no more writes can join it.
@@ -123,7 +125,12 @@ impl Replica {
         command::spoil(entry, start + 4, context.config.bug, context.now.wall, &self.store);
         entry::finish_operation(entry, start);
         self.note_touched(spec, args, context.config.bug);
-        self.batch.waiters.push((request.origin, request.proto, request.local));
+        if spec.id == command::RING_IMPORT {
+            self.expect_import(args, context);
+        }
+        // A seal before it in the log would refuse the write after its OK.
+        let local = request.local && context.ring.reshard().is_none();
+        self.batch.waiters.push((request.origin, request.proto, local));
     }
 
     /// Remembers that the next entry may change the keys of a write.
@@ -159,16 +166,23 @@ impl Replica {
             self.expiry = index;
             return index;
         }
+        self.push_operation(|entry| {
+            command::encode_expire(context.config.limits.expire_batch, entry);
+        });
+        self.expiry = index;
+        index
+    }
+
+    /// Adds an operation to this turn's batch that no client waits for.
+    pub(super) fn push_operation(&mut self, encode: impl FnOnce(&mut Vec<u8>)) {
         let entry = &mut self.batch.entry;
         if self.batch.waiters.is_empty() {
             entry::begin(entry, Kind::Batch, Stamp(0));
         }
         let start = entry::begin_operation(entry, None);
-        command::encode_expire(context.config.limits.expire_batch, entry);
+        encode(entry);
         entry::finish_operation(entry, start);
         self.batch.waiters.push((Origin::None, Proto::Resp2, false));
-        self.expiry = index;
-        index
     }
 
     /// Removes keys that have expired by the clock.
@@ -291,7 +305,7 @@ impl Replica {
     }
 
     /// Proposes the whole batch now, however large it is.
-    fn propose_whole(&mut self, context: &mut Context<'_>) {
+    pub(super) fn propose_whole(&mut self, context: &mut Context<'_>) {
         self.propose_batch(context);
         while self.batch.is_cut() {
             self.propose_part(context.config.limits.entry_bytes, context);
@@ -368,6 +382,9 @@ impl Replica {
         }
         let stamp = self.next_stamp(context);
         entry::restamp(&mut self.batch.entry, stamp);
+        if self.batch.synced {
+            entry::demand_sync(&mut self.batch.entry);
+        }
         let index = self.raft.propose(&self.batch.entry, &mut context.raft());
         let term = self.raft.term();
         for (origin, proto, local) in self.batch.waiters.drain(..) {

@@ -38,7 +38,7 @@ impl Replica {
         }
         let waits = !matches!(question, Question::Elements { .. } | Question::Received { .. });
         let full = waits && self.queries.len() >= context.config.limits.waiting_reads;
-        if !self.accepts() || full {
+        if !self.serves() || full {
             let (term, leader) = (self.raft.term(), self.raft.leader());
             let finding = Finding::NotLeader { question, term, leader };
             return context.answer_query(from, &query.reply(finding));
@@ -68,7 +68,7 @@ impl Replica {
             return;
         }
         let mut queries = core::mem::take(&mut self.queries);
-        let leads = self.raft.leads() && !self.is_corrupt();
+        let leads = self.raft.leads() && !self.is_corrupt() && !self.store.is_sealed();
         queries.retain(|waiting| {
             let over = waiting.until <= context.now.mono;
             let confirmed = leads && waiting.round <= self.raft.confirmed_round();

@@ -210,8 +210,12 @@ impl Replica {
         let mut bytes = core::mem::take(context.scratch);
         bytes.clear();
         let mut reply = crate::resp::Reply::new(&mut bytes, *proto);
-        let outcome = if spec.scope == Scope::Scan {
-            super::scan::scan(self, *keyspace, args, reading, context.placement, &mut reply)
+        let outcome = if self.store.is_sealed() && spec.scope != Scope::Changes {
+            reply.error(command::SEALED);
+            Outcome::Done
+        } else if spec.scope == Scope::Scan {
+            let partitioning = context.ring.partitioning_of(self.id);
+            super::scan::scan(self, *keyspace, args, reading, partitioning, &mut reply)
         } else {
             command::read(spec, *keyspace, args, reading, &self.store, &mut reply)
         };

@@ -114,9 +114,9 @@ impl Replica {
         let (hard_state, vote_floor) = (found.hard_state, found.vote_floor);
         let start = Start { partition: id, me, hard_state, vote_floor, log, configs, damaged, now };
         let mut raft = Raft::new(start);
-        raft.may_be_new = ring.row(id).is_new();
+        raft.may_be_new = planted!(ring.row(id).is_new(), config.bug, PartitionBeginsTwice => true);
         let engines = usize::from(config.engines.max(1));
-        let beside = (ring.rows().len() - 1).div_ceil(engines);
+        let beside = (ring.partitioning_of(id).partitions() as usize).div_ceil(engines);
         let mut replica = Self::with(id, raft, snapshot, now);
         replica.log_clock.replace(replica.last_stamp(), now);
         replica.changes_bytes = config.limits.changes_bytes / beside;

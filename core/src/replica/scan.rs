@@ -5,14 +5,14 @@ use alloc::vec::Vec;
 
 use crate::command::{self, Outcome, PLACE_BITS, Reading, ScanOptions, Scanned, scan_cursor};
 use crate::ids::{Keyspace, PartitionId};
-use crate::placement::Placement;
+use crate::placement::Partitioning;
 use crate::replica::Replica;
 use crate::resp::{Args, Reply, put_decimal};
 
-/// The partition in a client's cursor; 0 begins with the first.
+/// The partition in a client's cursor; 0 stands for the first.
 pub(crate) fn partition_of_cursor(text: &[u8]) -> Option<PartitionId> {
     let cursor = scan_cursor(text).ok()?;
-    Some(PartitionId(((cursor >> PLACE_BITS) as u32).max(1)))
+    Some(PartitionId((cursor >> PLACE_BITS) as u32))
 }
 
 /// Whether a scan has already returned keys of the partition in its cursor.
@@ -33,7 +33,7 @@ pub(super) fn scan(
     keyspace: Keyspace,
     args: &Args<'_>,
     reading: Reading<'_>,
-    placement: &Placement,
+    partitioning: &Partitioning,
     reply: &mut Reply<'_>,
 ) -> Outcome {
     let understood = scan_cursor(args.at(1)).and_then(|cursor| {
@@ -55,7 +55,9 @@ pub(super) fn scan(
     };
     let next = match next {
         Some(place) => u64::from(replica.id.0) << PLACE_BITS | place,
-        None if replica.id.0 < placement.partitions() => u64::from(replica.id.0 + 1) << PLACE_BITS,
+        None if replica.id.0 + 1 < partitioning.end().0 => {
+            u64::from(replica.id.0 + 1) << PLACE_BITS
+        }
         None => 0,
     };
     reply.array(2);

@@ -4,9 +4,10 @@ use alloc::format;
 use alloc::string::String;
 use alloc::vec::Vec;
 
-use super::{Ack, MOST_COPIES, Member, NodeRole, Ring, State};
+use super::{Ack, MOST_COPIES, Member, NodeRole, Ring, Row, State, Step};
 use crate::config::{Bug, planted};
-use crate::ids::{Epoch, KEYSPACES, Keyspace, NodeId, PartitionId};
+use crate::ids::{EngineId, Epoch, KEYSPACES, Keyspace, NodeId, PartitionId};
+use crate::placement::SLOTS;
 use crate::quorum::same_nodes;
 
 /// A change that a node asks for. It has no effect if it comes late or twice.
@@ -16,6 +17,13 @@ pub enum Change {
     Join(Member),
     /// From the leader of a partition: its voters are the target of this epoch.
     Reached(PartitionId, Epoch),
+    /// From the same: it follows the target of this epoch, and has committed these voters so far.
+    /// Other nodes can delete their replicas, even if the move waits for a dead node.
+    Voters(PartitionId, Epoch, Vec<NodeId>),
+    /// For the planner alone: the phase of a resharding that began at this epoch may end.
+    Ready(Epoch, Participant),
+    /// From the planner. The step is void at any other epoch.
+    Reshard(Epoch, Step),
     /// From the leader of the first partition: see [`Ring::users`].
     Users(u128),
     /// From the planner. An empty plan says that the ring is settled.
@@ -29,11 +37,21 @@ pub enum Change {
     },
 }
 
+/// What a phase of a resharding waits for.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub enum Participant {
+    /// An old partition, which copies its keys.
+    Source(PartitionId),
+    /// An engine, which pauses its clients.
+    Engine(NodeId, EngineId),
+}
+
 /// A new value for one of the [`super::Settings`].
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[expect(missing_docs, reason = "the settings have the same names")]
 pub enum Setting {
     Factor(Option<usize>),
+    Partitions(Option<u32>),
     GraceS(u32),
     LeadersZone(Option<String>),
     MoveMb(u32),
@@ -59,9 +77,10 @@ impl Setting {
             "grace-s" => Self::GraceS(number(1_000_000_000)?),
             "leaders-zone" => Self::LeadersZone((value != "any").then(|| value.into())),
             "move-mb" => Self::MoveMb(number(1_000_000)?),
-            "partitions" => return Err("partitions is fixed when a cluster is founded".into()),
+            "partitions" if value == "auto" => Self::Partitions(None),
+            "partitions" => Self::Partitions(Some(number(SLOTS.into())?)),
             _ => {
-                let known = "ack.0 to ack.15, factor, grace-s, leaders-zone or move-mb";
+                let known = "ack.0 to ack.15, factor, grace-s, leaders-zone, move-mb or partitions";
                 return Err(format!("unknown setting {name:?}: use {known}"));
             }
         })
@@ -106,6 +125,14 @@ impl Ring {
             Setting::LeadersZone(Some(zone)) if self.stores().all(|it| it.zone != zone) => {
                 return Err(format!("no node that holds keys is in the zone {zone:?}"));
             }
+            Setting::Partitions(Some(count))
+                if count != self.partitioning.partitions()
+                    && self.next_partitioning(count).is_none() =>
+            {
+                let most = PartitionId::MOST.0;
+                return Err(format!("partitions: a cluster can create only {most} in its life"));
+            }
+            Setting::Partitions(count) => self.settings.partitions = count,
             Setting::Factor(factor) => self.settings.factor = factor,
             Setting::GraceS(seconds) => self.settings.grace_s = seconds,
             Setting::LeadersZone(zone) => self.settings.leaders_zone = zone,
@@ -131,13 +158,21 @@ impl Ring {
                     || matches!(state, State::Away | State::Out)
             }),
             Change::Reached(id, epoch) => {
-                self.rows.get(id.0 as usize).is_some_and(|row| !row.reached && row.epoch == *epoch)
+                self.has(*id) && !self.row(*id).reached && self.row(*id).epoch == *epoch
             }
+            Change::Voters(id, epoch, voters) => {
+                let row = self.row(*id);
+                let known = voters.iter().all(|voter| row.nodes().any(|node| node == *voter));
+                let news = !same_nodes(&row.source, voters) || !row.abandoned.is_empty();
+                row.is_moving() && row.epoch == *epoch && known && news
+            }
+            Change::Ready(..) => false,
+            Change::Reshard(epoch, step) => *epoch == self.epoch && self.allows(step),
             Change::Users(digest) => *digest != self.users,
             Change::Plan { epoch, away, targets } => {
                 let mut nodes = targets.iter().flat_map(|(_, target)| target).chain(away);
                 *epoch == self.epoch
-                    && targets.iter().all(|(id, _)| (id.0 as usize) < self.rows.len())
+                    && targets.iter().all(|(id, _)| self.has(*id))
                     && nodes.all(|node| self.member(*node).is_some())
             }
         }
@@ -145,7 +180,8 @@ impl Ring {
 
     /// Applies a change.
     pub fn apply(&mut self, change: &Change, bug: Bug) {
-        let late = matches!(change, Change::Reached(..)) && planted!(LateReportCounts, bug);
+        let late = matches!(change, Change::Reached(id, _) if self.has(*id))
+            && planted!(LateReportCounts, bug);
         if !self.is_changed_by(change) && !late {
             return;
         }
@@ -154,9 +190,15 @@ impl Ring {
             Change::Join(member) => self.join(member.clone()),
             Change::Users(digest) => self.users = *digest,
             Change::Reached(id, _) => {
-                let row = &mut self.rows[id.0 as usize];
+                let row = self.row_mut(*id);
                 (row.reached, row.source, row.abandoned) = (true, Vec::new(), Vec::new());
             }
+            Change::Voters(id, _, voters) => {
+                let row = self.row_mut(*id);
+                (row.source, row.abandoned) = (voters.clone(), Vec::new());
+            }
+            Change::Ready(..) => unreachable!("it changes nothing"),
+            Change::Reshard(_, step) => self.take_step(step),
             Change::Plan { away, targets, .. } => {
                 if away.is_empty() && targets.is_empty() {
                     self.settled = self.epoch;
@@ -171,6 +213,11 @@ impl Ring {
         }
     }
 
+    fn row_mut(&mut self, id: PartitionId) -> &mut Row {
+        let at = self.row_number(id).expect("the change was checked");
+        &mut self.rows[at]
+    }
+
     fn join(&mut self, member: Member) {
         match self.place_of(member.node) {
             Ok(place) if self.members[place].1 == State::Draining => self.members[place].0 = member,
@@ -181,7 +228,8 @@ impl Ring {
 
     /// Gives a partition a new target. Another order of the same nodes moves nothing.
     fn aim(&mut self, id: PartitionId, target: Vec<NodeId>, bug: Bug) {
-        let row = &mut self.rows[id.0 as usize];
+        let at = self.row_number(id).expect("the change was checked");
+        let row = &mut self.rows[at];
         let before = core::mem::replace(&mut row.target, target);
         if same_nodes(&before, &row.target) {
             return;

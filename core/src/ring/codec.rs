@@ -1,38 +1,59 @@
 //! The bytes of a ring and of its changes. Lists and texts begin with their length, a u32.
 //!
-//! * ring: `epoch u64 | settled u64 | moved u64 | users u128 | settings | members | rows`
+//! * ring: `epoch u64 | settled u64 | moved u64 | users u128 | settings | partitions | members | rows`
+//! * partitions: `partitioning | unused u32 | paused nodes | list of at most one resharding`
+//! * resharding: `partitioning | phase u8 | since u64 | failures u8`
 //! * members: `list of (member | state u8)`
-//! * settings: `factor u8, or 0 | grace u32 | megabytes u32 | list of at most one zone | 16 acks`
+//! * settings: `factor u8 | partitions u32 | grace u32 | megabytes u32 | list of at most one zone |
+//!   16 acks`, with 0 for `auto`
 //! * member: `node u32 | zone | weight u32 | role u8`
 //! * row: `epoch u64 | reached u8 | target | source | abandoned`, the last three lists of nodes
 
 use alloc::string::String;
 use alloc::vec::Vec;
 
-use super::{Ack, Change, MOST_COPIES, Member, NodeRole, Ring, Row, Settings, State, ZONE_BYTES};
+use super::reshard::MOST_DOUBLINGS;
+use super::{
+    Ack, Change, MOST_COPIES, Member, NodeRole, Participant, Phase, Reshard, Ring, Row, Settings,
+    State, Step, ZONE_BYTES,
+};
 use crate::bytes::{Malformed, Reader, put_bytes, put_u8, put_u32, put_u64, put_u128};
-use crate::ids::{Epoch, NodeId, PartitionId};
-use crate::placement::WEIGHT_MAX;
+use crate::ids::{EngineId, Epoch, NodeId, PartitionId};
+use crate::placement::{Partitioning, SLOTS, WEIGHT_MAX};
 
 const JOIN: u8 = 1;
 const REACHED: u8 = 2;
 const PLAN: u8 = 3;
 const USERS: u8 = 4;
+const VOTERS: u8 = 5;
+const SOURCE_READY: u8 = 6;
+const ENGINE_READY: u8 = 7;
+const RESHARD: u8 = 8;
 
 impl Ring {
     /// Encodes the ring.
     pub fn encode(&self) -> Vec<u8> {
         let mut bytes = Vec::new();
-        let Settings { factor, grace_s, leaders_zone, move_mb, ack } = &self.settings;
+        let Settings { factor, partitions, grace_s, leaders_zone, move_mb, ack } = &self.settings;
         put_u64(&mut bytes, self.epoch.0);
         put_u64(&mut bytes, self.settled.0);
         put_u64(&mut bytes, self.moved);
         put_u128(&mut bytes, self.users);
         put_u8(&mut bytes, factor.unwrap_or(0) as u8);
+        put_u32(&mut bytes, partitions.unwrap_or(0));
         put_u32(&mut bytes, *grace_s);
         put_u32(&mut bytes, *move_mb);
         put_list(&mut bytes, leaders_zone.as_slice(), |to, zone| put_bytes(to, zone.as_bytes()));
         bytes.extend(ack.map(|level| level as u8));
+        self.partitioning.put(&mut bytes);
+        put_u32(&mut bytes, self.unused.0);
+        put_nodes(&mut bytes, &self.paused);
+        put_list(&mut bytes, self.reshard.as_slice(), |bytes, reshard| {
+            reshard.to.put(bytes);
+            put_u8(bytes, reshard.phase as u8);
+            put_u64(bytes, reshard.since.0);
+            put_u8(bytes, reshard.failures);
+        });
         put_list(&mut bytes, &self.members, |bytes, (member, state)| {
             put_member(bytes, member);
             put_u8(bytes, *state as u8);
@@ -56,6 +77,10 @@ impl Ring {
             moved: reader.u64()?,
             users: reader.u128()?,
             settings: take_settings(reader)?,
+            partitioning: Partitioning::take(reader)?,
+            unused: PartitionId(reader.u32()?),
+            paused: take_list(reader, take_node)?,
+            reshard: take_option(reader, take_reshard)?,
             members: take_list(reader, |it| Ok((take_member(it)?, take_one_of(it, &State::ALL)?)))?,
             rows: take_list(reader, take_row)?,
             outdated: false,
@@ -65,7 +90,11 @@ impl Ring {
         };
         require(reader.is_empty() && ring.epoch.0.max(ring.moved) < u64::MAX / 2)?;
         require(ring.members.is_sorted_by(|one, next| one.0.node < next.0.node))?;
-        require(ring.rows.len() > 1 && ring.rows.iter().all(fits))?;
+        let (old, new) = (ring.partitioning, ring.reshard.map(|reshard| reshard.to));
+        let follows = |it: Reshard| it.to.first() >= old.end() && it.since <= ring.epoch;
+        require(ring.reshard.is_none_or(follows) && new.unwrap_or(old).end() <= ring.unused)?;
+        let rows = 1 + old.partitions() + new.map_or(0, |new| new.partitions());
+        require(ring.rows.len() == rows as usize && ring.rows.iter().all(fits))?;
         Ok(ring)
     }
 }
@@ -83,6 +112,28 @@ impl Change {
                 put_u8(bytes, REACHED);
                 put_u32(bytes, partition.0);
                 put_u64(bytes, epoch.0);
+            }
+            Self::Voters(partition, epoch, voters) => {
+                put_u8(bytes, VOTERS);
+                put_u32(bytes, partition.0);
+                put_u64(bytes, epoch.0);
+                put_nodes(bytes, voters);
+            }
+            Self::Ready(since, Participant::Source(partition)) => {
+                put_u8(bytes, SOURCE_READY);
+                put_u64(bytes, since.0);
+                put_u32(bytes, partition.0);
+            }
+            Self::Ready(since, Participant::Engine(node, engine)) => {
+                put_u8(bytes, ENGINE_READY);
+                put_u64(bytes, since.0);
+                put_u32(bytes, node.0);
+                put_u8(bytes, engine.0);
+            }
+            Self::Reshard(epoch, step) => {
+                put_u8(bytes, RESHARD);
+                put_u64(bytes, epoch.0);
+                put_step(bytes, step);
             }
             Self::Users(digest) => {
                 put_u8(bytes, USERS);
@@ -107,6 +158,20 @@ impl Change {
         let changes = take_list(&mut reader, |reader| match reader.u8()? {
             JOIN => Ok(Self::Join(take_member(reader)?)),
             REACHED => Ok(Self::Reached(PartitionId(reader.u32()?), Epoch(reader.u64()?))),
+            VOTERS => Ok(Self::Voters(
+                PartitionId(reader.u32()?),
+                Epoch(reader.u64()?),
+                take_target(reader)?,
+            )),
+            SOURCE_READY => Ok(Self::Ready(
+                Epoch(reader.u64()?),
+                Participant::Source(PartitionId(reader.u32()?)),
+            )),
+            ENGINE_READY => Ok(Self::Ready(
+                Epoch(reader.u64()?),
+                Participant::Engine(take_node(reader)?, EngineId(reader.u8()?)),
+            )),
+            RESHARD => Ok(Self::Reshard(Epoch(reader.u64()?), take_step(reader)?)),
             USERS => Ok(Self::Users(reader.u128()?)),
             PLAN => Ok(Self::Plan {
                 epoch: Epoch(reader.u64()?),
@@ -138,6 +203,49 @@ fn put_member(bytes: &mut Vec<u8>, member: &Member) {
     put_u8(bytes, member.role as u8);
 }
 
+fn put_step(bytes: &mut Vec<u8>, step: &Step) {
+    match step {
+        Step::Begin(table) => {
+            put_u8(bytes, 0);
+            put_list(bytes, table, |bytes, target| put_nodes(bytes, target));
+        }
+        Step::Pause => put_u8(bytes, 1),
+        Step::Seal(paused) => {
+            put_u8(bytes, 2);
+            put_nodes(bytes, paused);
+        }
+        Step::Switch => put_u8(bytes, 3),
+        Step::Resume => put_u8(bytes, 4),
+        Step::Cancel => put_u8(bytes, 5),
+    }
+}
+
+fn take_step(reader: &mut Reader<'_>) -> Result<Step, Malformed> {
+    Ok(match reader.u8()? {
+        0 => Step::Begin(take_list(reader, take_target)?),
+        1 => Step::Pause,
+        2 => Step::Seal(take_list(reader, take_node)?),
+        3 => Step::Switch,
+        4 => Step::Resume,
+        5 => Step::Cancel,
+        _ => return Err(Malformed),
+    })
+}
+
+fn take_reshard(reader: &mut Reader<'_>) -> Result<Reshard, Malformed> {
+    let (to, phase) = (Partitioning::take(reader)?, take_one_of(reader, &Phase::ALL)?);
+    let (since, failures) = (Epoch(reader.u64()?), reader.u8()?);
+    require(failures <= MOST_DOUBLINGS).map(|()| Reshard { to, phase, since, failures })
+}
+
+fn take_option<T>(
+    reader: &mut Reader<'_>,
+    take: impl Fn(&mut Reader<'_>) -> Result<T, Malformed>,
+) -> Result<Option<T>, Malformed> {
+    let mut list = take_list(reader, take)?;
+    require(list.len() <= 1).map(|()| list.pop())
+}
+
 fn take_list<T>(
     reader: &mut Reader<'_>,
     take: impl Fn(&mut Reader<'_>) -> Result<T, Malformed>,
@@ -146,15 +254,17 @@ fn take_list<T>(
 }
 
 fn take_settings(reader: &mut Reader<'_>) -> Result<Settings, Malformed> {
-    let (factor, grace_s, move_mb) = (usize::from(reader.u8()?), reader.u32()?, reader.u32()?);
-    let mut zones = take_list(reader, take_zone)?;
-    require(factor <= MOST_COPIES && move_mb > 0 && zones.len() <= 1)?;
+    let (factor, partitions) = (usize::from(reader.u8()?), reader.u32()?);
+    let (grace_s, move_mb) = (reader.u32()?, reader.u32()?);
+    let leaders_zone = take_option(reader, take_zone)?;
+    require(factor <= MOST_COPIES && move_mb > 0 && partitions <= SLOTS.into())?;
+    let partitions = (partitions > 0).then_some(partitions);
     let factor = (factor > 0).then_some(factor);
     let mut ack = [Ack::Majority; _];
     for level in &mut ack {
         *level = take_one_of(reader, &Ack::ALL)?;
     }
-    Ok(Settings { factor, grace_s, leaders_zone: zones.pop(), move_mb, ack })
+    Ok(Settings { factor, partitions, grace_s, leaders_zone, move_mb, ack })
 }
 
 fn take_member(reader: &mut Reader<'_>) -> Result<Member, Malformed> {

@@ -9,6 +9,7 @@
 mod change;
 mod codec;
 mod plan;
+mod reshard;
 #[cfg(test)]
 mod tests;
 
@@ -16,10 +17,11 @@ use alloc::string::String;
 use alloc::vec::Vec;
 
 use crate::ids::{Epoch, KEYSPACES, NodeId, PartitionId};
-use crate::placement::Placement;
+use crate::placement::{Partitioning, Placement};
 
-pub use change::{Change, Setting};
+pub use change::{Change, Participant, Setting};
 pub use plan::Silent;
+pub use reshard::{Phase, Reshard, Step};
 
 /// The highest replication factor.
 pub const MOST_COPIES: usize = 15;
@@ -35,7 +37,13 @@ pub struct Ring {
     settings: Settings,
     /// In the order of their numbers.
     members: Vec<(Member, State)>,
-    /// By partition, from 0 on.
+    partitioning: Partitioning,
+    reshard: Option<Reshard>,
+    /// The lowest id that no partition has had.
+    unused: PartitionId,
+    /// See [`Ring::had_paused`].
+    paused: Vec<NodeId>,
+    /// Of partition 0, the partitions that serve, and the new ones of a resharding.
     rows: Vec<Row>,
     moved: u64,
     users: u128,
@@ -88,6 +96,8 @@ pub enum State {
 pub struct Settings {
     /// Replicas of each partition. `None`: three, or as many as there are nodes.
     pub factor: Option<usize>,
+    /// The number of partitions. `None`: it grows with the number of nodes.
+    pub partitions: Option<u32>,
     /// Seconds of silence after which the replicas of a node are made elsewhere.
     pub grace_s: u32,
     /// The zone that should lead all partitions.
@@ -122,7 +132,7 @@ pub struct Row {
     pub epoch: Epoch,
     /// Whether its leader has reported that they are the voters.
     pub reached: bool,
-    /// Until then, the last target that was reached.
+    /// Until then, the last voters that a leader has reported.
     pub source: Vec<NodeId>,
     /// Other nodes of the targets in between. They may have become members.
     abandoned: Vec<NodeId>,
@@ -133,6 +143,7 @@ impl Ring {
     pub fn found(placement: &Placement, mut founders: Vec<Member>, settings: Settings) -> Self {
         founders.sort_by_key(|member| member.node);
         let members = founders.into_iter().map(|member| (member, State::In)).collect();
+        let settings = Settings { partitions: Some(placement.partitions()), ..settings };
         let mut ring = Self { settings, members, ..Self::fixed(placement) };
         ring.rows[0].target = ring.choose_voters(&Silent::default());
         ring
@@ -141,18 +152,19 @@ impl Ring {
     /// A ring that never changes, because partition 0 has no replicas.
     pub fn fixed(placement: &Placement) -> Self {
         let targets = placement.each_partition().map(|id| placement.replicas(id).to_vec());
-        let row = |target| Row {
-            target,
-            epoch: Epoch(0),
-            reached: false,
-            source: Vec::new(),
-            abandoned: Vec::new(),
-        };
         Self {
             epoch: Epoch(0),
-            settings: Settings { factor: Some(placement.factor()), ..Settings::default() },
+            settings: Settings {
+                factor: Some(placement.factor()),
+                partitions: Some(placement.partitions()),
+                ..Settings::default()
+            },
             members: placement.nodes().iter().map(|&node| (Member::new(node), State::In)).collect(),
-            rows: [Vec::new()].into_iter().chain(targets).map(row).collect(),
+            rows: [Vec::new()].into_iter().chain(targets).map(Row::new).collect(),
+            partitioning: *placement.partitioning(),
+            reshard: None,
+            unused: placement.partitioning().end(),
+            paused: Vec::new(),
             moved: 0,
             users: 0,
             settled: Epoch(0),
@@ -214,19 +226,29 @@ impl Ring {
         present.map(|(member, _)| member.node)
     }
 
-    /// Whether a partition exists.
-    pub fn has(&self, partition: PartitionId) -> bool {
-        self.rows.get(partition.0 as usize).is_some_and(|row| !row.target.is_empty())
+    /// The partitions that serve the keys.
+    #[inline]
+    pub fn partitioning(&self) -> &Partitioning {
+        &self.partitioning
     }
 
-    /// The row of a partition.
+    /// Whether a partition exists.
+    pub fn has(&self, partition: PartitionId) -> bool {
+        !self.row(partition).target.is_empty()
+    }
+
+    /// The row of a partition. It has no nodes if the partition does not exist.
+    #[inline]
     pub fn row(&self, partition: PartitionId) -> &Row {
-        &self.rows[partition.0 as usize]
+        static MISSING: Row = Row::new(Vec::new());
+        self.row_number(partition).map_or(&MISSING, |at| &self.rows[at])
     }
 
     /// All rows, from that of partition 0 on.
-    pub fn rows(&self) -> impl ExactSizeIterator<Item = (PartitionId, &Row)> {
-        self.rows.iter().enumerate().map(|(id, row)| (PartitionId(id as u32), row))
+    pub fn rows(&self) -> impl Iterator<Item = (PartitionId, &Row)> {
+        let new = self.reshard.iter().flat_map(|reshard| reshard.to.each_partition());
+        let ids = [PartitionId::RING].into_iter().chain(self.partitioning.each_partition());
+        ids.chain(new).zip(&self.rows)
     }
 
     /// Whether a node should have a replica of a partition, or may have one that counts.
@@ -261,12 +283,27 @@ impl Ring {
         self.members.iter().filter(|(_, state)| *state == State::In).map(|(member, _)| member)
     }
 
+    #[inline]
+    fn row_number(&self, partition: PartitionId) -> Option<usize> {
+        let old = self.partitioning.partitions() as usize;
+        match self.partitioning.place_of(partition) {
+            Some(place) => Some(1 + place),
+            None if partition == PartitionId::RING => Some(0),
+            None => Some(1 + old + self.reshard?.to.place_of(partition)?),
+        }
+    }
+
     fn place_of(&self, node: NodeId) -> Result<usize, usize> {
         self.members.binary_search_by_key(&node, |(member, _)| member.node)
     }
 }
 
 impl Row {
+    /// The row of a new partition.
+    const fn new(target: Vec<NodeId>) -> Self {
+        Self { target, epoch: Epoch(0), reached: false, source: Vec::new(), abandoned: Vec::new() }
+    }
+
     /// All nodes that may have a replica, each once. The likeliest leader comes first.
     pub fn nodes(&self) -> impl Iterator<Item = NodeId> + Clone {
         let others = self.target.iter().filter(|node| !self.source.contains(node));
@@ -333,6 +370,7 @@ impl Default for Settings {
     fn default() -> Self {
         Self {
             factor: None,
+            partitions: None,
             grace_s: 300,
             leaders_zone: None,
             move_mb: 64,

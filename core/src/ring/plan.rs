@@ -8,7 +8,7 @@ use alloc::format;
 use alloc::string::String;
 use alloc::vec::Vec;
 
-use super::{Change, Member, Ring, Row, State};
+use super::{Change, Member, Ring, Row, State, Step};
 use crate::config::{Bug, planted};
 use crate::ids::{NodeId, PartitionId};
 use crate::placement::{self, Site};
@@ -50,12 +50,38 @@ impl Ring {
         if !away.is_empty() {
             return Some(Change::Plan { epoch: self.epoch, away, targets: Vec::new() });
         }
-        let mut table = self.fair_table(bug);
-        table.insert(0, self.choose_voters(silent));
-        let done = self.rows.iter().zip(&table).all(|(row, it)| row.reached && row.target == *it);
+        if let Some(step) = self.plan_reshard(silent, bug) {
+            return Some(Change::Reshard(self.epoch, step));
+        }
+        let (old, new) = self.rows[1..].split_at(self.partitioning.partitions() as usize);
+        let mut table = alloc::vec![self.choose_voters(silent)];
+        table.extend(self.fair_table(old, bug).into_iter().chain(self.fair_table(new, bug)));
+        let done = self.rows.iter().zip(&table).all(|(row, it)| row.reached && row.target == *it)
+            && !self.wants_reshard();
         let targets = self.next_targets(table, silent);
         let news = !targets.is_empty() || (done && !self.is_settled());
         news.then_some(Change::Plan { epoch: self.epoch, away, targets })
+    }
+
+    fn wants_reshard(&self) -> bool {
+        let wanted = self.wanted_partitions();
+        let possible = self.reshard.is_some() || self.next_partitioning(wanted).is_some();
+        wanted != self.partitioning.partitions() && possible
+    }
+
+    /// Begins or cancels a resharding. A new partition begins only if all its nodes take part.
+    fn plan_reshard(&self, silent: &Silent, bug: Bug) -> Option<Step> {
+        let wanted = self.wanted_partitions();
+        if let Some(reshard) = self.reshard {
+            let stuck = |id| self.row(id).is_new() && !self.are_in(&self.row(id).target);
+            let useless =
+                reshard.to.partitions() != wanted || reshard.to.each_partition().any(stuck);
+            return useless.then_some(Step::Cancel);
+        }
+        let all_heard =
+            self.factor() > 0 && self.stores().all(|it| !silent.nodes.contains(&it.node));
+        let empty = || alloc::vec![Row::new(Vec::new()); wanted as usize];
+        (self.wants_reshard() && all_heard).then(|| Step::Begin(self.fair_table(&empty(), bug)))
     }
 
     /// What an operator should know, one sentence each.
@@ -76,9 +102,19 @@ impl Ring {
             2 => notes.push("with two copies, writes need both nodes".into()),
             _ => {}
         }
-        let spare = stores.saturating_sub(factor * (self.rows.len() - 1));
+        let wanted = self.wanted_partitions();
+        let spare = stores.saturating_sub(factor * wanted as usize);
         if spare > 0 {
-            notes.push(format!("there are too few partitions: {spare} of the nodes hold no keys"));
+            notes.push(format!("{spare} of the nodes hold no keys: see `ring set partitions`"));
+        }
+        if let Some(reshard) = self.reshard {
+            let (count, phase) = (reshard.to.partitions(), reshard.phase.name());
+            notes.push(format!("the keys move to {count} new partitions: {phase}"));
+            if reshard.failures > 0 {
+                notes.push("the switch took too long, and is tried again".into());
+            }
+        } else if self.wants_reshard() {
+            notes.push(format!("{wanted} new partitions begin once all nodes are heard"));
         }
         notes
     }
@@ -137,8 +173,8 @@ impl Ring {
         nodes.iter().all(|node| self.member(*node).is_some_and(|(_, state)| *state == State::In))
     }
 
-    /// The targets that the partitions with keys should have.
-    fn fair_table(&self, bug: Bug) -> Vec<Vec<NodeId>> {
+    /// The targets that the partitions of one partitioning should have.
+    fn fair_table(&self, rows: &[Row], bug: Bug) -> Vec<Vec<NodeId>> {
         let mut zones: BTreeMap<&str, u32> = BTreeMap::new();
         let mut sites = Vec::new();
         for Member { node, zone, weight, .. } in self.stores() {
@@ -147,8 +183,8 @@ impl Ring {
             sites.push(Site { node: *node, weight: *weight, zone });
         }
         let target = |row: &Row| planted!(row.target.clone(), bug, TableFromNothing => Vec::new());
-        let table: Vec<Vec<NodeId>> = self.rows[1..].iter().map(target).collect();
-        if sites.is_empty() {
+        let table: Vec<Vec<NodeId>> = rows.iter().map(target).collect();
+        if sites.is_empty() || rows.is_empty() {
             return table;
         }
         let leaders = self.settings.leaders_zone.as_deref().and_then(|zone| zones.get(zone));

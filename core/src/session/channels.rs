@@ -11,6 +11,7 @@ use crate::command::{ByChannel, ChannelKind, Subscribers, encode_message, is_of_
 use crate::ids::{ClientId, EngineId, PartitionId, Term};
 use crate::message::{EventPlace, Published, Ticket};
 use crate::outputs::Buffers;
+use crate::placement::Partitioning;
 use crate::resp::{Proto, Reply};
 use crate::session::Sessions;
 
@@ -21,6 +22,8 @@ pub(crate) struct Channels {
     clients: ByChannel<BTreeSet<ClientId>>,
     /// By partition of this engine.
     partitions: BTreeMap<PartitionId, Listeners>,
+    /// The first partition of the newest partitioning that has sent a message.
+    pub(crate) newest: Option<PartitionId>,
 }
 
 /// The subscribers of this node to the channels of one partition. Patterns and channels of events
@@ -42,6 +45,16 @@ impl Channels {
         self.partitions.entry(partition).or_default()
     }
 
+    /// Forgets a partition that no longer exists.
+    pub(crate) fn forget(&mut self, partition: PartitionId) {
+        self.partitions.remove(&partition);
+    }
+
+    /// The names that clients of this engine have subscribed to.
+    pub(crate) fn subscribed(&self, kind: ChannelKind) -> Vec<Vec<u8>> {
+        self.clients.of(kind).keys().cloned().collect()
+    }
+
     /// The number of clients of this engine that have subscribed to a name.
     pub(crate) fn count(&self, kind: ChannelKind, name: &[u8]) -> u32 {
         self.clients.of(kind).get(name).map_or(0, |clients| clients.len() as u32)
@@ -56,12 +69,13 @@ impl Channels {
 
     /// The number of names of one kind that have subscribers on this node. Each is counted by one
     /// engine.
-    pub(crate) fn names(&self, kind: ChannelKind) -> u64 {
+    pub(crate) fn names(&self, kind: ChannelKind, partitioning: &Partitioning) -> u64 {
         let everywhere = |name: &[u8]| kind == ChannelKind::Pattern || is_of_events(name);
-        let names = self.partitions.iter().flat_map(|(id, listeners)| {
+        let serving = self.partitions.range(partitioning.first()..partitioning.end());
+        let names = serving.flat_map(|(id, listeners)| {
             listeners.engines.of(kind).keys().map(move |name| (*id, name))
         });
-        names.filter(|(id, name)| *id == PartitionId(1) || !everywhere(name)).count() as u64
+        names.filter(|(id, name)| *id == partitioning.first() || !everywhere(name)).count() as u64
     }
 }
 

@@ -16,6 +16,7 @@ use crate::event::Event;
 use crate::ids::{ClientId, PartitionId};
 use crate::message::Ticket;
 use crate::outputs::{Buffers, Outputs};
+use crate::placement::Partitioning;
 use crate::resp::Proto;
 use crate::session::gather::Gather;
 use crate::time::Instant;
@@ -29,7 +30,7 @@ const FIRST_OPEN: usize = 16;
 /// The capacity that an empty buffer may keep.
 const KEEP_BYTES: usize = 4 << 10;
 
-/// Stands for the engine itself: it sends commands on behalf of clients that wait.
+/// Stands for the engine itself: it sends commands on behalf of clients that wait, and to reshard.
 pub(crate) const ENGINE: ClientId = ClientId(u32::MAX);
 
 /// The clients of one engine.
@@ -437,6 +438,16 @@ impl Client {
         self.slots.len()
     }
 
+    /// The number of open commands without an answer.
+    pub(crate) fn unanswered(&self) -> usize {
+        self.slots.len() - self.stashed
+    }
+
+    /// Whether its newest command is this one, and has no answer.
+    pub(crate) fn awaits(&self, command: CommandId) -> bool {
+        self.held && self.slots.back().is_some_and(|slot| slot.command == Some(command))
+    }
+
     /// Whether the client may open another command. Its answers that wait here, and those expected
     /// for its open commands, have limits.
     pub(crate) fn has_room(&self, buffers: &Buffers, limits: &Limits) -> bool {
@@ -459,6 +470,13 @@ impl Client {
             self.written.resize(at + 1, 0);
         }
         self.written[at] |= 1 << (partition.0 % 64);
+    }
+
+    /// The keys that it has written may be in any of these partitions now.
+    pub(crate) fn wrote_anywhere(&mut self, partitioning: &Partitioning) {
+        if !core::mem::take(&mut self.written).is_empty() {
+            partitioning.each_partition().for_each(|partition| self.wrote(partition));
+        }
     }
 
     /// The partitions that it has written, in order.

@@ -21,7 +21,7 @@ use alloc::vec::Vec;
 
 use crate::bytes::{Malformed, Reader};
 use crate::ids::{Key, Keyspace};
-use crate::store::{Content, Kind, Text, Version};
+use crate::store::{Content, KeySet, Kind, Text, Version};
 use crate::time::WallTime;
 
 /// The memory is divided into this many chunks.
@@ -83,6 +83,8 @@ pub struct Changes {
     most: usize,
     before: Version,
     last: Version,
+    /// See [`crate::store::Store::dirty_keys`].
+    pub(super) dirty: Option<KeySet>,
 }
 
 #[derive(Debug)]
@@ -180,6 +182,9 @@ impl Changes {
     #[inline(always)]
     fn put(&mut self, change: Change<'_>, value: Option<Text<'_>>) {
         debug_assert!(change.version >= self.last, "changes come in the order of the log");
+        if self.dirty.is_some() {
+            self.note_dirty(change.key);
+        }
         let room = self.most / CHUNKS;
         let value = value.filter(|value| value.len() <= room / VALUE_PART);
         let size = HEADER + change.key.name.len() + value.map_or(0, Text::len);
@@ -198,6 +203,13 @@ impl Changes {
             None => {}
             Some(Text::Whole(bytes)) => chunk.records.extend_from_slice(bytes),
             Some(text) => text.pieces().for_each(|piece| chunk.records.extend_from_slice(piece)),
+        }
+    }
+
+    #[cold]
+    pub(super) fn note_dirty(&mut self, key: Key<'_>) {
+        if let Some(dirty) = self.dirty.as_mut().filter(|_| key.keyspace <= Keyspace::USERS) {
+            dirty.insert((key.keyspace, key.name.to_vec()));
         }
     }
 

@@ -24,6 +24,7 @@ mod table;
 #[cfg(test)]
 mod tests;
 mod text;
+mod transfer;
 mod tree;
 mod verify;
 mod waste;
@@ -37,6 +38,7 @@ pub use content::{Content, Kind, WrongType};
 pub use events::{EVENTS, EVENTS_SETTING, EventClass, EventClasses, KeyEvent};
 pub use table::Edited;
 pub use text::{Blocks, Text};
+pub use transfer::{Exported, ITEM_COST, KeySet};
 
 use xxhash_rust::xxh3::xxh3_64_with_seed;
 
@@ -342,6 +344,7 @@ impl Store {
             if self.len(cleared) > 0 {
                 let all = Key { keyspace: cleared, name: b"" };
                 self.changes.note(removal(all, ChangeKind::Cleared, version));
+                self.track_keys(false);
             }
             self.table_mut(cleared).clear();
         }

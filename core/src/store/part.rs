@@ -32,9 +32,11 @@ impl Store {
         for key in keys {
             match part.entry(key) {
                 Some(entry) if entry.version == version => self.put_entry(key, entry),
-                Some(_) => {}
+                Some(_) => continue,
                 None => _ = self.table_mut(key.keyspace).remove(key.name),
             }
+            // The history of the part may have no room for all changes.
+            self.changes.note_dirty(key);
         }
         self.changes.append(&part.changes);
         self.events.append(&mut part.events);

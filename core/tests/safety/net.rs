@@ -130,7 +130,8 @@ impl Net {
     /// A key of the tested partition.
     pub(crate) fn key(&self, name: &str) -> String {
         let mut keys = (0..).map(|number| format!("{name}{number}"));
-        let is_there = |key: &String| self.placement.partition_of(key.as_bytes()) == PARTITION;
+        let is_there =
+            |key: &String| self.placement.partitioning().partition_of(key.as_bytes()) == PARTITION;
         keys.find(is_there).expect("each partition has keys")
     }
 

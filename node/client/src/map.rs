@@ -2,8 +2,8 @@
 
 use std::collections::BTreeMap;
 
-use driftless_core::NodeId;
-use driftless_core::placement::{Placement, SLOTS, Site};
+use driftless_core::PartitionId;
+use driftless_core::placement::{KeyspaceSet, Partitioning};
 
 use crate::proto::StatusResponse;
 
@@ -14,9 +14,8 @@ pub(crate) struct Map {
     nodes: BTreeMap<u32, KnownNode>,
     /// The nodes of each partition, the leader first.
     partitions: BTreeMap<u32, Vec<u32>>,
-    /// Maps keys to partitions. That depends only on the number of partitions, so one node is
-    /// enough here.
-    keys: Option<Placement>,
+    /// Maps keys to partitions.
+    keys: Option<Partitioning>,
 }
 
 #[derive(Clone, Debug)]
@@ -47,10 +46,9 @@ impl Map {
             (partition.partition, order)
         });
         let partitions: BTreeMap<_, _> = partitions.collect();
-        let count = partitions.last_key_value().map_or(0, |(last, _)| *last);
-        let site = Site { node: NodeId(1), weight: 100, zone: 0 };
-        let keys = (1..=u32::from(SLOTS)).contains(&count);
-        Self { nodes, partitions, keys: keys.then(|| Placement::first(&[site], count, 1)) }
+        let first = PartitionId(partitions.first_key_value().map_or(0, |(first, _)| *first));
+        let keys = Partitioning::new(first, partitions.len() as u32, KeyspaceSet::default());
+        Self { nodes, partitions, keys }
     }
 
     /// Whether the addresses of all replicas are known.

@@ -11,6 +11,7 @@ use indicatif::ProgressFinish;
 use tokio::runtime::{Builder, Runtime};
 
 use super::local::{LocalCluster, LocalNode};
+use super::login::Login;
 use super::output::Output;
 use super::secure::{LocalFiles, Secure};
 use super::{DataDir, Failure, status};
@@ -123,7 +124,8 @@ pub(crate) fn start(wanted: &Start) -> Result<(), Failure> {
 fn await_leaders(cluster: &LocalCluster, secure: &Secure) {
     let led = || -> u32 { cluster.nodes.iter().filter_map(|node| status::led(secure, node)).sum() };
     let until = Instant::now() + LEADERS;
-    while led() < cluster.partitions && Instant::now() < until {
+    let all = status::partitions(cluster, secure, &Login::default());
+    while led() < all && Instant::now() < until {
         std::thread::sleep(LOOK);
     }
 }

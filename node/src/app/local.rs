@@ -28,7 +28,7 @@ pub(crate) struct LocalCluster {
     pub(crate) founders: u32,
     /// Number of nodes that held each key at the founding.
     pub(crate) replication_factor: u32,
-    /// Number of partitions.
+    /// Number of partitions at the founding.
     pub(crate) partitions: u32,
     /// Engines of a node.
     pub(crate) engines: u8,

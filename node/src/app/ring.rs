@@ -54,8 +54,8 @@ enum Action {
     Undrain { node: u32 },
     /// Remove a node that has stopped for good
     Remove { node: u32 },
-    /// Change factor (1 to 15, or auto), grace-s, leaders-zone (a zone, or any), move-mb, or
-    /// ack.KEYSPACE (local, majority or all)
+    /// Change factor (1 to 15, or auto), partitions (1 to 16384, or auto), grace-s, leaders-zone (a
+    /// zone, or any), move-mb, or ack.KEYSPACE (local, majority or all)
     Set { name: String, value: String },
 }
 

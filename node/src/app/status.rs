@@ -23,7 +23,7 @@ pub(crate) fn print(dir: &Path, login: &Login) -> Result<(), Failure> {
     let secure = cluster.tls.secure();
     let said: Vec<_> = cluster.nodes.iter().map(|node| (node, ask(&secure, node, login))).collect();
     // The numbers of committed entries are comparable only if every node holds all partitions.
-    let all = cluster.partitions.to_string();
+    let all = partitions(&cluster, &secure, login).to_string();
     let mut infos = said.iter().filter_map(|(_, said)| said.info());
     let everywhere = infos.all(|info| info.get("driftless_partitions") == Some(&all));
     let furthest = said.iter().filter_map(|(_, said)| committed(said.info()?)).max();
@@ -80,6 +80,17 @@ fn ask(secure: &Secure, node: &LocalNode, login: &Login) -> Said {
         Err(error) if error.kind() == io::ErrorKind::Other => Said::Refused(error.to_string()),
         _ => Said::Nothing,
     }
+}
+
+/// The present number of partitions, or else that of the founding.
+pub(crate) fn partitions(cluster: &LocalCluster, secure: &Secure, login: &Login) -> u32 {
+    let ask = |node: &LocalNode| {
+        let mut connection =
+            Connection::open_secure(secure, "127.0.0.1", node.port, PATIENCE).ok()?;
+        login.greet(&mut connection).ok()?;
+        super::ring::ask(&mut connection, &["status"]).ok()?["partitions"].as_u64()
+    };
+    cluster.nodes.iter().find_map(ask).map_or(cluster.partitions, |count| count as u32)
 }
 
 /// The number of partitions that a node leads, if it says so.

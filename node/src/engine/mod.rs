@@ -478,7 +478,7 @@ impl Driver {
             self.disk_error = Some(error);
         }
         self.out.sends.drain(|node, bytes| {
-            self.peers.send(node, bytes, |node| self.links.want(node, self.id))
+            self.peers.send(node, bytes, |node| self.links.want(node, self.id));
         });
         self.out.handoffs.drain(|engine, bytes| {
             if let Some(inbox) = self.engines.get(engine as usize) {
@@ -518,6 +518,7 @@ impl Driver {
             }
             if let Event::RingChanged { .. } = event {
                 self.status.update_ring(self.engine.ring());
+                (self.status_stale, self.status_due) = (true, Moment(0));
             }
             if let Event::PeerMalformed { from } = event {
                 self.peers.lose(from);

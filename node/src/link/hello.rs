@@ -17,7 +17,7 @@ use crate::net::{MAGIC, Stream};
 use crate::settings::{RingSummary, Shared};
 
 /// Version of all messages between nodes.
-pub const VERSION: u16 = 6;
+pub const VERSION: u16 = 7;
 const HEAD_BYTES: usize = 8;
 const MOST_BODY_BYTES: usize = 32 << 10;
 /// Stands for no engine: a node has fewer engines.
@@ -117,6 +117,7 @@ impl Hello {
         put_u64(buffer, self.origin);
         put_u64(buffer, self.ring.epoch);
         put_u32(buffer, self.ring.factor);
+        put_u32(buffer, self.ring.partitions);
         put_u32(buffer, self.ring.grace_s);
         put_u32(buffer, self.ring.last_node);
         put_u8(buffer, u8::from(self.ring.has_first));
@@ -158,6 +159,7 @@ impl Hello {
             ring: RingSummary {
                 epoch: reader.u64()?,
                 factor: reader.u32()?,
+                partitions: reader.u32()?,
                 grace_s: reader.u32()?,
                 last_node: reader.u32()?,
                 has_first: take_bool(&mut reader)?,
@@ -233,7 +235,14 @@ mod tests {
             uptime_ms: 12_345,
             serving: true,
             origin: 5,
-            ring: RingSummary { epoch: 9, factor: 2, grace_s: 10, last_node: 4, has_first: true },
+            ring: RingSummary {
+                epoch: 9,
+                factor: 2,
+                partitions: 8,
+                grace_s: 10,
+                last_node: 4,
+                has_first: true,
+            },
             admission: Admission { proof: 6, number: 7, refused: false },
             shared,
         }

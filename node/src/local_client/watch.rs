@@ -8,7 +8,7 @@ use std::time::Duration;
 
 use driftless_core::PartitionId;
 use driftless_core::ids::Epoch;
-use driftless_core::placement::{Placement, slot_of};
+use driftless_core::placement::{Partitioning, slot_of};
 use tokio::sync::watch;
 
 use super::Session;
@@ -106,11 +106,18 @@ impl Watch {
         watched: &WatchedKeys,
         after: &[(PartitionId, u64)],
     ) -> Outcome<Self> {
-        let placement = &status.placement;
+        let ring = status.ring();
+        if let Some((gone, _)) = after.iter().find(|(partition, _)| ring.has_dropped(*partition)) {
+            return Err(CommandError::Gone(format!(
+                "GONE other partitions have replaced partition {}",
+                gone.0
+            )));
+        }
+        let partitioning = ring.partitioning();
         let (pattern, partitions) = match watched {
-            WatchedKeys::Key(key) => (exactly(key), vec![placement.partition_of(key)]),
+            WatchedKeys::Key(key) => (exactly(key), vec![partitioning.partition_of(key)]),
             WatchedKeys::Prefix(prefix) => {
-                (starts_with(prefix), partitions_of_prefix(placement, prefix))
+                (starts_with(prefix), partitions_of_prefix(partitioning, prefix))
             }
         };
         if let Some((other, _)) =
@@ -261,14 +268,14 @@ fn exactly(key: &[u8]) -> Vec<u8> {
 }
 
 /// The partitions of a prefix: one if the prefix contains a whole hash tag, else all.
-fn partitions_of_prefix(placement: &Placement, prefix: &[u8]) -> Vec<PartitionId> {
+fn partitions_of_prefix(partitioning: &Partitioning, prefix: &[u8]) -> Vec<PartitionId> {
     let slot_with = |byte: u8| slot_of(&[prefix, &[byte]].concat());
     // Keys that differ only in the last byte have different slots, unless a hash tag hides that
     // byte.
     if slot_with(b'0') == slot_with(b'1') {
-        vec![placement.partition_of(prefix)]
+        vec![partitioning.partition_of(prefix)]
     } else {
-        placement.each_partition().collect()
+        partitioning.each_partition().collect()
     }
 }
 
@@ -283,12 +290,12 @@ mod tests {
     fn a_prefix_with_a_whole_hash_tag_is_in_one_partition() {
         let sites: Vec<_> =
             (1..=3).map(|node| Site { node: NodeId(node), weight: 100, zone: 0 }).collect();
-        let placement = Placement::first(&sites, 16, 3);
+        let partitioning = *Placement::first(&sites, 16, 3).partitioning();
         assert_eq!(
-            partitions_of_prefix(&placement, b"{user}:"),
-            [placement.partition_of(b"{user}:7")]
+            partitions_of_prefix(&partitioning, b"{user}:"),
+            [partitioning.partition_of(b"{user}:7")]
         );
-        assert_eq!(partitions_of_prefix(&placement, b"{us").len(), 16);
-        assert_eq!(partitions_of_prefix(&placement, b"").len(), 16);
+        assert_eq!(partitions_of_prefix(&partitioning, b"{us").len(), 16);
+        assert_eq!(partitions_of_prefix(&partitioning, b"").len(), 16);
     }
 }

@@ -51,7 +51,7 @@ impl Node {
         let passwords = Passwords::start().map_err(NodeError::system("starting a thread"))?;
         let long_commands =
             LongCommands::start().map_err(NodeError::system("starting a thread"))?;
-        let placement = Arc::new(self.status.placement.clone());
+        let placement = Arc::new(config::placement(&self.settings.shared));
         let server = config::server(&self.settings, seed);
         let mut starting = Vec::new();
         for (id, port) in (0..).map(EngineId).zip(ports) {

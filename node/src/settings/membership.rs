@@ -23,6 +23,8 @@ pub struct RingSummary {
     pub epoch: u64,
     /// The present replication factor.
     pub factor: u32,
+    /// The present number of partitions.
+    pub partitions: u32,
     /// The present grace period.
     pub grace_s: u32,
     /// The highest number that a member ever had.
@@ -37,6 +39,7 @@ impl RingSummary {
         Self {
             epoch: ring.epoch().0,
             factor: ring.settings().factor.unwrap_or_else(|| ring.factor()) as u32,
+            partitions: ring.partitioning().partitions(),
             grace_s: ring.settings().grace_s,
             last_node: ring.members().last().map_or(0, |(member, _)| member.node.0),
             has_first: ring.nodes().next() == Some(NodeId(1)),
@@ -47,6 +50,7 @@ impl RingSummary {
     pub fn differences(&self, flags: &Flags) -> Vec<(&'static str, u32, u32)> {
         let all = [
             ("replication-factor", flags.replication_factor, self.factor),
+            ("partitions", flags.partitions, self.partitions),
             ("grace-s", flags.grace_s, self.grace_s),
         ];
         let given = all.into_iter().filter_map(|(name, given, now)| Some((name, given?, now)));
@@ -58,6 +62,6 @@ impl Flags {
     /// These flags without the settings that the ring can change.
     #[must_use]
     pub fn without_ring_settings(&self) -> Self {
-        Self { replication_factor: None, grace_s: None, ..self.clone() }
+        Self { replication_factor: None, partitions: None, grace_s: None, ..self.clone() }
     }
 }

@@ -58,7 +58,7 @@ Shared {
         env "REPLICATION_FACTOR", value "R", in 1..=MOST_COPIES as u64;
     // Nodes that hold all keys gain little from several leaders, and commands on several keys need
     // one partition.
-    /// Number of partitions, each with a leader of its own; fixed when the cluster is founded
+    /// Number of partitions, each with a leader of its own; later, use `ring set partitions`
     partitions: u32 = if replication_factor < total_nodes { 16 } else { 1 }
         => "1, or 16 if not every node holds each key",
         env "DRIFTLESS_PARTITIONS", value "P", in 1..=u64::from(SLOTS);

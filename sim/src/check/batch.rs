@@ -18,7 +18,12 @@ pub struct Forwarded {
 pub fn body_of(entry: &[u8]) -> &[u8] {
     const BATCH: u8 = 2;
     const HEADER: usize = 9;
-    if entry.first() == Some(&BATCH) { entry.get(HEADER..).unwrap_or_default() } else { &[] }
+    const SYNCED: u8 = 128;
+    if entry.first().is_some_and(|kind| kind & !SYNCED == BATCH) {
+        entry.get(HEADER..).unwrap_or_default()
+    } else {
+        &[]
+    }
 }
 
 /// Visits the operations in the body of a batch, each with the offset of its end.

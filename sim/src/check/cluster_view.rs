@@ -1,6 +1,7 @@
 //! The checkers' view of the whole cluster: the last state of each replica, and the committed
 //! entries of each partition.
 
+use driftless_core::ring::Ring;
 use driftless_core::{Index, Life, NodeId, PartitionId, Term};
 
 use super::observe::{Moment, NodeSet, Observed, ReplicaState, Voters};
@@ -21,7 +22,8 @@ pub struct Violations {
 
 /// Checkers whose invariants hold even if power cuts lose acknowledged writes: see
 /// [`driftless_core::config::Fsync`].
-const KEPT: [&str; 11] = [
+const KEPT: [&str; 12] = [
+    super::one_owner::NAME,
     super::config_overlap::NAME,
     super::election_safety::NAME,
     super::term_start_kept::NAME,
@@ -317,6 +319,18 @@ impl ClusterView {
             Partition::new(PartitionId(id), if setup.moves { &all } else { nodes }, setup.moves)
         };
         Self { partitions: (0..).zip(rows).map(partition).collect() }
+    }
+
+    /// Adds the new partitions of a ring, and forgets the replicas of those that it has dropped.
+    pub fn follow(&mut self, ring: &Ring, setup: &Setup) {
+        let all: Vec<NodeId> = (1..=setup.nodes).map(NodeId).collect();
+        let end = ring.reshard().map_or(ring.partitioning().end(), |reshard| reshard.to.end());
+        for id in self.partitions.len() as u32..end.0 {
+            self.partitions.push(Partition::new(PartitionId(id), &all, true));
+        }
+        for partition in self.partitions.iter_mut().filter(|it| ring.has_dropped(it.id)) {
+            *partition = Partition::new(partition.id, &[], true);
+        }
     }
 
     /// A partition.

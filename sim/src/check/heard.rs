@@ -17,7 +17,8 @@ pub const NAME: &str = "Heard";
 #[derive(Debug)]
 struct Sent {
     channel: &'static str,
-    partition: PartitionId,
+    /// `None` if new partitions have taken over before its answer.
+    partition: Option<PartitionId>,
     at: Moment,
     /// When PUBLISH was answered without an error.
     answered: Option<Moment>,
@@ -70,8 +71,16 @@ impl Heard {
         channel: &'static str,
         partition: PartitionId,
     ) -> usize {
-        self.messages.push(Sent { channel, partition, at, answered: None });
+        self.messages.push(Sent { channel, partition: Some(partition), at, answered: None });
         self.messages.len() - 1
+    }
+
+    /// New partitions have replaced the old ones.
+    pub fn resharded(&mut self) {
+        self.messages
+            .iter_mut()
+            .filter(|it| it.answered.is_none())
+            .for_each(|it| it.partition = None);
     }
 
     /// The number of the next message.
@@ -142,7 +151,7 @@ impl Heard {
             let later = place.map_or(&[][..], |place| &other.heard[place + 1..]);
             let same = |one: &&usize| {
                 let other = &self.messages[**one];
-                (other.channel, other.partition) == (channel, partition)
+                (other.channel, other.partition) == (channel, partition) && partition.is_some()
             };
             if let Some(first) = later.iter().filter(same).find(|one| heard.contains(one)) {
                 return Err(format!(
@@ -160,6 +169,11 @@ impl Heard {
     pub fn leads(&mut self, at: Moment, partition: PartitionId, node: usize) {
         let (until, crashed) = (None, false);
         self.leaderships.push(Leadership { partition, node, from: at, until, crashed });
+    }
+
+    /// Whether a node has ever led any partition.
+    pub fn has_led(&self, node: usize) -> bool {
+        self.leaderships.iter().any(|one| one.node == node)
     }
 
     /// A node no longer leads a partition.
@@ -208,7 +222,7 @@ impl Heard {
     fn may_be_lost(&self, message: &Sent) -> bool {
         let Some(answered) = message.answered else { return true };
         let led = |one: &&Leadership| {
-            one.partition == message.partition
+            message.partition.is_none_or(|partition| partition == one.partition)
                 && one.from <= answered
                 && one.until.is_none_or(|until| until >= message.at)
         };

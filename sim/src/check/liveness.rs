@@ -16,7 +16,9 @@
 //! Find: everything that hangs, `SnapshotWrongTerm` (a follower whose log never matches again),
 //! `HandsOnward` (terms that run away).
 
-use driftless_core::{NodeId, Role, Span, Term};
+use std::collections::BTreeMap;
+
+use driftless_core::{NodeId, PartitionId, Role, Span, Term};
 
 use super::cluster_view::{ClusterView, Partition, Replica, Violations};
 use super::history::{History, Reply};
@@ -48,7 +50,7 @@ pub struct Heal {
     /// Whether no other node runs: then nothing may disturb a working leader.
     pub silent: bool,
     /// For each partition, its newest term at that time, and how often its replicas had started.
-    pub terms: Vec<(Term, u64)>,
+    pub terms: BTreeMap<PartitionId, (Term, u64)>,
 }
 
 impl Heal {
@@ -56,7 +58,7 @@ impl Heal {
     pub fn new(at: Moment, core: &[NodeId], silent: bool, cluster: &ClusterView) -> Self {
         let terms = cluster
             .partitions()
-            .map(|partition| (newest_term(partition), partition.starts()))
+            .map(|partition| (partition.id, (newest_term(partition), partition.starts())))
             .collect();
         Self { at, core: core.to_vec(), silent, terms }
     }
@@ -64,7 +66,7 @@ impl Heal {
 
 /// Checks every partition.
 pub fn check(heal: &Heal, cluster: &ClusterView, found: &mut Violations) {
-    for (place, partition) in cluster.partitions().enumerate() {
+    for partition in cluster.partitions() {
         let core: Vec<&Replica> = partition
             .replicas
             .iter()
@@ -77,7 +79,7 @@ pub fn check(heal: &Heal, cluster: &ClusterView, found: &mut Violations) {
         }
         check_leader(partition, &core, found);
         check_equal(partition, &core, found);
-        let (term, starts) = heal.terms[place];
+        let (term, starts) = heal.terms.get(&partition.id).copied().unwrap_or_default();
         let grown = newest_term(partition).0.saturating_sub(term.0);
         // A replica that starts may win an election, and then the preferred leader takes over
         // again.
@@ -186,7 +188,9 @@ fn check_equal(partition: &Partition, core: &[&Replica], found: &mut Violations)
 fn has_sound_core(partition: &Partition, heal: &Heal) -> bool {
     let sound = partition
         .nodes_where(|replica| replica.up && heal.core.contains(&replica.node) && !exempt(replica));
-    partition.voters.is_quorum(sound)
+    // A new partition needs all its nodes.
+    let waits = partition.commit().0 == 0 && heal.core.len() < partition.replicas.len();
+    partition.voters.is_quorum(sound) && !waits
 }
 
 /// Whether a replica is exempt, because it knows that a fault has damaged its disk.

@@ -37,6 +37,7 @@ pub mod match_index;
 pub mod members_converged;
 pub mod membership_lattice;
 pub mod message_loop;
+pub mod one_owner;
 pub mod partition_model;
 pub mod popped;
 pub mod promise_is_durable;
@@ -58,11 +59,12 @@ pub mod whole_answer;
 pub mod whole_transaction;
 
 use std::collections::BTreeMap;
-
 use std::fmt;
+use std::sync::Arc;
 
 use driftless_core::cluster::ClusterOutputs;
 use driftless_core::config::Fsync;
+use driftless_core::ring::Ring;
 use driftless_core::{
     DiskOp, Engine, EngineId, Event, FileId, Index, Keyspace, NodeId, Outline, Outputs,
     PartitionId, Span, Term, WallTime,
@@ -89,9 +91,6 @@ use watch_guarantees::WatchedChanges;
 pub use history::{Call, History, Kind, Operation, OperationId, Reply, token};
 pub use observe::{Moment, Observed, ReplicaState};
 pub use promise_is_durable::DiskProbe;
-
-/// The partition that stores the users.
-const USERS_PARTITION: PartitionId = PartitionId(1);
 
 /// A violated invariant.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -184,6 +183,10 @@ pub struct Checkers {
     membership: MembershipLattice,
     false_suspicion: FalseSuspicion,
     lives: LifeGrows,
+    /// The newest ring.
+    ring: Option<Arc<Ring>>,
+    has_lost_rings: bool,
+    owners: one_owner::OneOwner,
     users: UsersKnown,
     permissions: AclEnforced,
     waits: WaitIsTrue,
@@ -214,6 +217,9 @@ impl Checkers {
             membership: MembershipLattice::default(),
             false_suspicion: FalseSuspicion::default(),
             lives: LifeGrows::default(),
+            ring: None,
+            has_lost_rings: false,
+            owners: one_owner::OneOwner::default(),
             users: UsersKnown::default(),
             permissions: AclEnforced::default(),
             waits: WaitIsTrue::default(),
@@ -245,13 +251,14 @@ impl Checkers {
         for partition in partitions {
             if let Some(view) = engine.view(partition) {
                 self.look(node, id, &Observed::of(&view), false);
+                self.owners.observe(&view, &mut self.found);
                 if let Some(changes) = &mut self.watched_changes {
                     let whole = (!view.within_entry).then_some(view.applied);
                     changes.applied(partition, whole, view.store());
                 }
-                if partition == USERS_PARTITION && !view.within_entry {
+                if partition == self.users_partition() && !view.within_entry {
                     let digest = view.store().digest_of(Keyspace::USERS);
-                    self.users.applied(node, view.applied, digest, &mut self.found);
+                    self.users.applied(node, (partition, view.applied), digest, &mut self.found);
                     self.permissions.observed(digest, view.store());
                 }
             }
@@ -354,11 +361,11 @@ impl Checkers {
         let life = engine.life();
         let disk_damaged = self.cluster.on_node(node).any(|replica| replica.disk_damaged);
         self.lives.started(node, id, life, disk_damaged, &mut self.found);
-        let commit = self
-            .cluster
-            .partition_mut(USERS_PARTITION)
-            .map_or(Index(0), |partition| partition.commit());
-        self.users.started(node, id, commit);
+        self.follow_ring(engine.ring());
+        let keeper = self.users_partition();
+        let commit =
+            self.cluster.partition(keeper).map_or(Index(0), cluster_view::Partition::commit);
+        self.users.started(node, id, (keeper, commit));
         for partition in engine.partitions() {
             if let Some(view) = engine.view(partition) {
                 self.started(node, id, life, &Observed::of(&view));

@@ -118,6 +118,10 @@ const IN_SCENARIOS: &[Planted] = &[
     in_scenario!(FormerLeaderAsked, "a_client_waits_while_its_partition_moves"),
     in_scenario!(LongReadDropped, "a_long_read_during_a_handover"),
     in_scenario!(OldRingsReplayed, "a_wiped_founder_replays_old_rings"),
+    in_scenario!(RingOnlyToNeighbours, "an_idle_node_learns_the_ring"),
+    in_scenario!(WritesAfterSeal, "a_node_never_pauses"),
+    in_scenario!(LateImportApplied, "a_sealed_partition_gets_a_new_leader"),
+    in_scenario!(VotersNotReported, "a_second_move_waits_for_a_dead_node"),
     in_scenario!(RepeatedQuestionCounts, "a_repeated_question_hides_no_lost_one"),
     in_scenario!(OvertakenAgain, "short_commands_overtake_a_long_one"),
 ];

@@ -1,5 +1,8 @@
 //! Events that change a replica in ways that its state does not show.
 
+use std::sync::Arc;
+
+use driftless_core::ring::{Phase, Ring};
 use driftless_core::{Engine, EngineId, Event, Index, Life, NodeId, PartitionId};
 
 use super::{Checkers, Observed, config_overlap};
@@ -31,14 +34,44 @@ impl Checkers {
                 self.started(node, id, engine.life(), &Observed::of(&view));
             }
             Event::ReplicaDeleted { partition } => self.deleted(partition, node, true),
+            Event::RingChanged { .. } => self.follow_ring(engine.ring()),
             _ => {}
         }
     }
 
+    /// An engine follows a ring, which may have other partitions than the rings before.
+    pub(super) fn follow_ring(&mut self, ring: &Arc<Ring>) {
+        if self.ring.as_ref().is_some_and(|newest| newest.epoch() >= ring.epoch()) {
+            return;
+        }
+        self.cluster.follow(ring, &self.setup);
+        let before = self.ring.replace(Arc::clone(ring));
+        if let Some(before) = before.filter(|it| it.partitioning() != ring.partitioning()) {
+            // The time of the keys may jump, as after a start.
+            self.ttl_bounds.starts(self.found.at);
+            self.ttl_bounds.leads(self.found.at);
+            if !self.has_lost_rings {
+                self.owners.switches(before.partitioning(), ring.partitioning(), &mut self.found);
+            }
+        }
+        let sealing = ring.reshard().filter(|reshard| reshard.phase == Phase::Sealing);
+        self.owners.seals(sealing.map(|reshard| (reshard.since, reshard.to)));
+    }
+
+    /// An operator accepts the loss of data, so the node may follow old rings again.
+    pub fn accepts_loss(&mut self) {
+        self.has_lost_rings = true;
+    }
+
+    /// The partition that stores the users.
+    pub(super) fn users_partition(&self) -> PartitionId {
+        self.ring.as_ref().map_or(PartitionId(1), |ring| ring.partitioning().first())
+    }
+
     /// A node has cleared a partition in its log: to delete a replica that `ran`, or to create one.
     fn deleted(&mut self, partition: PartitionId, node: NodeId, ran: bool) {
-        let partition = self.cluster.partition_mut(partition).expect("rings keep their partitions");
-        let place = partition.place(node).expect("a partition that moves may be anywhere");
+        let partition = self.cluster.partition_mut(partition).expect("a ring has had it");
+        let Some(place) = partition.place(node) else { return };
         let replica = &partition.replicas[place];
         if ran || (replica.promised() > Index(0) && !replica.disk_damaged) {
             config_overlap::deleted(partition, replica, &mut self.found);

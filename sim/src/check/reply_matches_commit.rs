@@ -12,6 +12,7 @@
 use std::collections::BTreeMap;
 use std::collections::btree_map::Entry;
 
+use driftless_core::command::is_import;
 use driftless_core::engine::{part_of_batch, stamp_of};
 use driftless_core::{Index, PartitionId, Stamp, Term, WallTime};
 
@@ -22,9 +23,11 @@ use super::history::{self, History, Kind, Operation, OperationId, Reply};
 /// The name in violations.
 pub const NAME: &str = "ReplyMatchesCommit";
 
-/// The place of a write in the log: larger is later, within a partition.
+/// The place of a write in the log: larger is later, for one key.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct LogPosition {
+    /// The partition. New ones have higher ids.
+    pub partition: PartitionId,
     /// Index of the entry.
     pub index: Index,
     /// Offset within the entry.
@@ -34,8 +37,6 @@ pub struct LogPosition {
 /// The first and last copy of a write in the log.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Copies {
-    /// The partition.
-    pub partition: PartitionId,
     /// The first copy.
     pub first: LogPosition,
     /// The last copy.
@@ -100,7 +101,11 @@ impl ReplyMatchesCommit {
         let mut tokens = Vec::new();
         history::tokens(bytes, |token, place| tokens.push((token, place as u32)));
         let mut writes = Vec::new();
-        _ = batch::each(&bytes[start..], |forwarded, _, end| {
+        _ = batch::each(&bytes[start..], |forwarded, operation, end| {
+            if is_import(operation) {
+                let copied = start + end - operation.len()..start + end;
+                tokens.retain(|(_, place)| !copied.contains(&(*place as usize)));
+            }
             writes.push((forwarded, (start + end) as u32));
         });
         if !writes.is_empty() || !tokens.is_empty() {
@@ -121,9 +126,9 @@ impl ReplyMatchesCommit {
             if at >= self.tokens.len() {
                 self.tokens.resize(at + 1, None);
             }
-            let order = LogPosition { index, place };
+            let order = LogPosition { partition, index, place };
             let (first, last, done) = (order, order, order);
-            let copies = Copies { partition, first, last, done, written_at: written.at };
+            let copies = Copies { first, last, done, written_at: written.at };
             let copies = self.tokens[at].get_or_insert(copies);
             copies.last = order;
             if fresh {

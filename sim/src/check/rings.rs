@@ -73,7 +73,7 @@ impl Rings {
         if early && ring.members().iter().any(|(_, state)| *state == State::Away) {
             return Some((FEW_MOVES, format!("epoch {epoch} replaces a node too early")));
         }
-        let (moved, partitions) = (ring.moved() as usize, ring.rows().len() - 1);
+        let (moved, partitions) = (ring.moved() as usize, ring.rows().count() - 1);
         let share = |nodes: usize| (partitions * ring.factor().min(nodes)).div_ceil(nodes);
         let most = (self.first().members().len() + 1..=ring.members().len()).map(share).sum();
         (self.only_joins && moved > most)

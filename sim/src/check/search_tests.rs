@@ -2,8 +2,8 @@
 
 use std::time::Instant;
 
-use driftless_core::Index;
 use driftless_core::rng::{Chance, Seed};
+use driftless_core::{Index, PartitionId};
 
 use super::super::history::{Call, History, Kind, OperationId, Reply};
 use super::super::observe::Moment;
@@ -247,7 +247,11 @@ fn the_search_agrees_with_a_trial_of_all_orders() {
         let operations: Vec<_> = ids.iter().map(|id| history.operation(*id)).collect();
         let mut place = || {
             let index = Index(chance.up_to(9));
-            chance.chance(2, 3).then_some(LogPosition { index, place: 0 })
+            chance.chance(2, 3).then_some(LogPosition {
+                partition: PartitionId(1),
+                index,
+                place: 0,
+            })
         };
         let places: Vec<_> = operations.iter().map(|_| place()).collect();
         let explained = any_order(&operations, &mut RegisterModel::default(), 0, NOTHING);

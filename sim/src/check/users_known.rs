@@ -4,38 +4,43 @@
 //!
 //! Finds: `UsersGuessed`.
 
-use driftless_core::{EngineId, Index, NodeId};
+use std::collections::BTreeMap;
+
+use driftless_core::{EngineId, Index, NodeId, PartitionId};
 
 use super::cluster_view::Violations;
 
 /// The name in violations.
 pub const NAME: &str = "UsersKnown";
 
+/// An index of the partition that stores the users. New partitions have higher ids.
+type Place = (PartitionId, Index);
+
 /// The sets of users over time.
 #[derive(Debug, Default)]
 pub struct UsersKnown {
-    /// By log index of the partition that stores the users, their digest, as seen on some replica.
-    digests: Vec<Option<u128>>,
+    /// Their digests, as seen on some replica.
+    digests: BTreeMap<Place, u128>,
     /// By node and engine, the earliest index whose users it may apply.
-    least: Vec<Vec<Index>>,
+    least: Vec<Vec<Option<Place>>>,
 }
 
 impl UsersKnown {
     /// An engine has started. `commit`: the commit index at that time.
-    pub fn started(&mut self, node: NodeId, engine: EngineId, commit: Index) {
-        *self.least(node, engine) = commit;
+    pub fn started(&mut self, node: NodeId, engine: EngineId, commit: Place) {
+        *self.least(node, engine) = Some(commit);
     }
 
     /// A replica has applied the log up to an index, and holds the users with this digest.
-    pub fn applied(&mut self, node: NodeId, place: Index, digest: u128, found: &mut Violations) {
+    pub fn applied(&mut self, node: NodeId, place: Place, digest: u128, found: &mut Violations) {
         // There is nothing to compare before the first user exists.
         if digest == 0 && self.digests.is_empty() {
             return;
         }
-        let known = *or_default(&mut self.digests, place.0 as usize).get_or_insert(digest);
+        let known = *self.digests.entry(place).or_insert(digest);
         if known != digest {
             found.report(NAME, || {
-                format!("node {} has different users from others at {}", node.0, place.0)
+                format!("node {} has different users from others at {place:?}", node.0)
             });
         }
     }
@@ -45,33 +50,33 @@ impl UsersKnown {
         &mut self,
         node: NodeId,
         engine: EngineId,
-        place: Index,
+        place: Place,
         digest: u128,
         found: &mut Violations,
     ) {
-        let least = self.least(node, engine);
+        let least = self.least(node, engine).get_or_insert(place);
         if place < *least {
             let least = *least;
             found.report(NAME, || {
                 format!(
-                    "node {}, engine {} applies the users as of {}, before {}",
-                    node.0, engine.0, place.0, least.0
+                    "node {}, engine {} applies the users as of {place:?}, before {least:?}",
+                    node.0, engine.0
                 )
             });
         }
         *least = place.max(*least);
-        let known = self.digests.get(place.0 as usize).copied().flatten();
+        let known = self.digests.get(&place).copied();
         if known.is_some_and(|known| known != digest) {
             found.report(NAME, || {
                 format!(
-                    "node {}, engine {} applies users that differ from those at {}",
-                    node.0, engine.0, place.0
+                    "node {}, engine {} applies users that differ from those at {place:?}",
+                    node.0, engine.0
                 )
             });
         }
     }
 
-    fn least(&mut self, node: NodeId, engine: EngineId) -> &mut Index {
+    fn least(&mut self, node: NodeId, engine: EngineId) -> &mut Option<Place> {
         or_default(or_default(&mut self.least, node.0 as usize), engine.0.into())
     }
 }
@@ -93,11 +98,11 @@ mod tests {
     fn check(places: &[(u64, u128)]) -> usize {
         let (mut checker, mut found) = (UsersKnown::default(), Violations::default());
         for (place, digest) in [(4, 7), (5, 8), (6, 0)] {
-            checker.applied(NodeId(2), Index(place), digest, &mut found);
+            checker.applied(NodeId(2), (PartitionId(1), Index(place)), digest, &mut found);
         }
-        checker.started(ENGINE.0, ENGINE.1, Index(4));
+        checker.started(ENGINE.0, ENGINE.1, (PartitionId(1), Index(4)));
         for &(place, digest) in places {
-            checker.goes_by(ENGINE.0, ENGINE.1, Index(place), digest, &mut found);
+            checker.goes_by(ENGINE.0, ENGINE.1, (PartitionId(1), Index(place)), digest, &mut found);
         }
         found.list().len()
     }

@@ -27,7 +27,8 @@ impl WaitIsTrue {
     /// A write of a client is acknowledged.
     pub fn wrote(&mut self, client: u32, write: Copies) {
         // Only one of the copies takes effect. A replica with any of them has the first.
-        let last = self.written.entry(client).or_default().entry(write.partition).or_default();
+        let last =
+            self.written.entry(client).or_default().entry(write.first.partition).or_default();
         *last = write.first.index.max(*last);
     }
 

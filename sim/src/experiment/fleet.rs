@@ -187,7 +187,7 @@ impl Fleet {
         let (node, out, next) = (&mut self.nodes[at], &mut self.out, &mut self.next);
         node.engine_due = out.wake_at.map_or(0, |(at, _)| at.0);
         out.sends.drain(|to, bytes| {
-            next.push((NodeId(to), Input::Frames(node.id, std::mem::take(bytes))))
+            next.push((NodeId(to), Input::Frames(node.id, std::mem::take(bytes))));
         });
         out.replies.drain(|_, bytes| node.replies.append(bytes));
         next.extend(out.work.drain(..).map(|work| (node.id, Input::Worked(work.run()))));

@@ -83,7 +83,7 @@ fn kill_zone(fleet: &mut Fleet, placement: &Placement) -> Option<Time> {
     let (mut keys, mut key) = (BTreeMap::new(), 0_u32);
     while keys.len() < placement.partitions() as usize {
         key += 1;
-        keys.insert(placement.partition_of(key.to_string().as_bytes()), key);
+        keys.insert(placement.partitioning().partition_of(key.to_string().as_bytes()), key);
     }
     let left: Vec<NodeId> = fleet.nodes.iter().filter(|it| it.up).map(|it| it.id).collect();
     for (key, node) in keys.values().zip(left.iter().cycle()) {

@@ -99,6 +99,7 @@ impl Parser<'_> {
             "loss" => Action::Loss(percent(&self.word()?)?),
             "duplication" => Action::Duplication(percent(&self.word()?)?),
             "reordering" => Action::Reordering(on_off(&self.word()?)?),
+            "lose" => Action::Lose(self.word()?),
             "crash" => Action::Crash(self.targets()?),
             "power-cut" => Action::PowerCut(self.targets()?),
             "start" | "restart" => Action::Start(self.targets()?),
@@ -370,6 +371,7 @@ fn setting(options: &mut Options, name: &str, value: &str) -> Parsed<()> {
                 other => return Err(format!("reads are lease or quorum, not `{other}`")),
             };
         }
+        "mesh_nodes" => limits.mesh_nodes = number(value)? as usize,
         "waiting_reads" => limits.waiting_reads = number(value)? as usize,
         "append_bytes" => limits.append_bytes = number(value)? as usize,
         "segment_bytes" => limits.segment_bytes = number(value)?,

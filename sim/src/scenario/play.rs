@@ -90,6 +90,7 @@ impl Runner<'_> {
             | Action::SlowLink(_)
             | Action::Reset { .. }
             | Action::Loss(_)
+            | Action::Lose(_)
             | Action::Duplication(_)
             | Action::Reordering(_) => self.links(action)?,
             Action::Crash(_)
@@ -143,6 +144,7 @@ impl Runner<'_> {
                 let (a, b) = (self.node(a)?, self.node(b)?);
                 self.world.break_connection(a, b);
             }
+            Action::Lose(kind) => self.world.lose_kind(kind),
             Action::Loss(parts) => self.world.network_settings().loss = *parts,
             Action::Duplication(parts) => self.world.network_settings().duplication = *parts,
             Action::Reordering(on) => self.world.network_settings().reordering = *on,

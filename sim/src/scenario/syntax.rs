@@ -93,6 +93,7 @@ pub(super) enum Action {
     Loss(u64),
     Duplication(u64),
     Reordering(bool),
+    Lose(String),
     Heal,
     Run(Time),
     Crash(Vec<Target>),

@@ -23,12 +23,13 @@ impl World {
         if self.nodes.len() > 1 || self.options.may_lose_writes() || self.violation().is_some() {
             return;
         }
+        self.stop(0, Stop::PowerCut);
         // From here on, acknowledged writes may be missing.
         self.options.workload = Workload::none();
         let setup = setup(&self.options, &self.placement);
         self.checkers = Checkers::new(Setup { may_lose_writes: true, ..setup });
+        self.checkers.accepts_loss();
         self.rings = super::ring::first_rings(&self.options, &self.placement);
-        self.stop(0, Stop::PowerCut);
         let how = Damage::ALL[self.chances.plan.up_to(Damage::ALL.len() as u64 - 1) as usize];
         self.damage_disk(0, how);
         self.nodes[0].accepts_loss = true;

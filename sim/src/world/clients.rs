@@ -9,11 +9,12 @@ use std::collections::{BTreeSet, VecDeque};
 
 use driftless_core::bytes::{put_bytes, put_u32};
 use driftless_core::command::connection::NodeAddress;
-use driftless_core::{ClientId, Index, NodeId, PartitionId, Span};
+use driftless_core::{ClientId, NodeId, PartitionId, Span};
 
 use super::memory_corruption::CORRUPTIBLE;
 use super::node::Input;
 use super::other_commands::OnAnswer;
+use super::users::UsersInForce;
 use super::watchers::Watch;
 use super::{SimEvent, World, mixed_commands};
 use crate::check::replay::SentCommand;
@@ -102,7 +103,7 @@ struct Pending {
     /// How to handle the answer, if the history does not record it.
     on_answer: OnAnswer,
     /// The users in force at its node when it was sent.
-    users: Option<(Index, u128)>,
+    users: Option<UsersInForce>,
 }
 
 impl World {
@@ -272,6 +273,19 @@ impl World {
         self.queue.push(now + pause, SimEvent::Client { client: client as u32 });
     }
 
+    /// New partitions have to serve the clients too.
+    pub(super) fn wake_finished_clients(&mut self) {
+        for (client, state) in (0..).zip(&mut self.clients) {
+            if !state.listens
+                && !state.works
+                && state.name.is_none()
+                && std::mem::take(&mut state.done)
+            {
+                self.queue.push(self.now + 1, SimEvent::Client { client });
+            }
+        }
+    }
+
     /// A partition that has not served a client since the heal.
     pub(super) fn not_served(&self, client: &Client) -> Option<PartitionId> {
         self.partitions().find(|partition| !client.served.contains(partition))
@@ -281,7 +295,7 @@ impl World {
     fn key_of(&self, partition: PartitionId) -> String {
         let mut names = (0..).map(|number| format!("s{number}"));
         names
-            .find(|name| self.placement.partition_of(name.as_bytes()) == partition)
+            .find(|name| self.partitioning().partition_of(name.as_bytes()) == partition)
             .expect("it has keys")
     }
 
@@ -494,7 +508,7 @@ impl World {
         }
         let since = self.now;
         let key = parts.get(1).filter(|_| operations.1 == 1);
-        let partition = key.map(|key| self.placement.partition_of(key));
+        let partition = key.map(|key| self.partitioning().partition_of(key));
         let (on_answer, users) = (OnAnswer::Nothing, self.users_in_force(client));
         let state = &mut self.clients[client];
         let pending =

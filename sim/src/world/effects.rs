@@ -98,8 +98,14 @@ impl World {
         self.release(Links(u64::MAX));
     }
 
+    /// Drops the messages of one kind, such as `AskRing`.
+    pub fn lose_kind(&mut self, kind: &str) {
+        self.drop_kind = DropKind::Named(kind.to_owned());
+    }
+
     /// Ends all effects on links.
     pub fn heal_links(&mut self) {
+        self.drop_kind = DropKind::Off;
         self.active.retain(|active| {
             !matches!(
                 active.effect,

@@ -1,7 +1,7 @@
 //! Messages in flight between engines.
 
 use driftless_core::NodeId;
-use driftless_core::engine::describe_frames;
+use driftless_core::engine::{frames, kind_of_frame};
 
 use super::node::Input;
 use super::{SimEvent, World};
@@ -43,7 +43,7 @@ pub(super) enum DropKind {
     Off,
     /// A kind that is still to be chosen: that of the message after this number of others.
     Choose(u32),
-    /// Messages whose description begins with this word.
+    /// Messages of this kind.
     Named(String),
 }
 
@@ -53,12 +53,13 @@ impl World {
         &mut self,
         (from, to): (usize, usize),
         thread: usize,
-        bytes: Vec<u8>,
+        mut bytes: Vec<u8>,
         sum: ByteHash,
     ) {
         self.counts.messages += 1;
         assert!(to < self.nodes.len() && to != from, "an engine sends to other nodes only");
-        if !self.nodes[to].up || self.dropped_by_kind(&bytes) {
+        let changed = self.nodes[to].up && self.drop_by_kind(&mut bytes);
+        if !self.nodes[to].up || bytes.is_empty() {
             self.pool.give(bytes);
             return;
         }
@@ -70,7 +71,7 @@ impl World {
             epoch: self.epochs[from * self.nodes.len() + to],
             split: (0, 0),
             bytes,
-            sum: Some(sum),
+            sum: (!changed).then_some(sum),
             chain: self.nodes[from].threads[thread].chain,
         };
         let length = message.bytes.len();
@@ -231,24 +232,23 @@ impl World {
         }
     }
 
-    fn dropped_by_kind(&mut self, bytes: &[u8]) -> bool {
+    /// Removes the frames of the kind that is lost. Returns whether there were any.
+    fn drop_by_kind(&mut self, bytes: &mut Vec<u8>) -> bool {
         match &mut self.drop_kind {
             DropKind::Off => return false,
-            DropKind::Choose(left) if *left > 0 => {
-                *left -= 1;
-                return false;
+            DropKind::Choose(0) => {
+                let kind = kind_of_frame(bytes);
+                self.trace
+                    .note(self.now, format_args!("messages of kind {kind} are lost from now on"));
+                self.drop_kind = DropKind::Named(kind);
             }
-            DropKind::Choose(_) | DropKind::Named(_) => {}
+            DropKind::Choose(left) => *left -= 1,
+            DropKind::Named(_) => {}
         }
-        let frames = describe_frames(bytes);
-        let Some(word) = frames.first().and_then(|frame| frame.split_whitespace().next()) else {
-            return false;
-        };
-        if matches!(self.drop_kind, DropKind::Choose(_)) {
-            self.trace.note(self.now, format_args!("messages of kind {word} are lost from now on"));
-            self.drop_kind = DropKind::Named(word.to_string());
-            return true;
-        }
-        matches!(&self.drop_kind, DropKind::Named(name) if name == word)
+        let DropKind::Named(lost) = &self.drop_kind else { return false };
+        let kept: Vec<&[u8]> =
+            frames(bytes).filter(|frame| kind_of_frame(frame) != *lost).collect();
+        let kept = kept.concat();
+        kept.len() < std::mem::replace(bytes, kept).len()
     }
 }

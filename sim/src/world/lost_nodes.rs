@@ -1,6 +1,5 @@
 //! Permanent loss of nodes, while faults go on among the others.
 
-use driftless_core::Engine;
 use driftless_core::FileId;
 
 use super::process::Stop;
@@ -81,7 +80,7 @@ impl World {
                 let snapshots: u64 = snapshots.map(|(_, bytes)| bytes).sum();
                 let most =
                     2 * limits.wal_bytes.max(snapshots) + 2 * (limits.segment_bytes + CHECKPOINTS);
-                if engine.log_bytes() > most && !awaits_deletion(engine) {
+                if engine.log_bytes() > most {
                     let (name, bytes) = (node + 1, engine.log_bytes());
                     return Some(format!(
                         "node {name} has a log of {bytes} bytes on disk; the limit is {most}"
@@ -91,13 +90,4 @@ impl World {
         }
         None
     }
-}
-
-/// A known limit (node/LIMITS.md): a removed replica never learns whether its last entries were
-/// committed. It keeps their segment until it is deleted, and that waits for the end of the move.
-fn awaits_deletion(engine: &Engine) -> bool {
-    engine.partitions().filter_map(|id| engine.view(id)).any(|view| {
-        let row = engine.ring().row(view.partition);
-        row.is_moving() && view.config.epoch < row.epoch && view.commit < view.last
-    })
 }

@@ -37,7 +37,7 @@ use std::sync::Arc;
 
 use driftless_core::cluster::ClusterOutputs;
 use driftless_core::command::connection::NodeAddress;
-use driftless_core::placement::{Placement, Site};
+use driftless_core::placement::{Partitioning, Placement, Site};
 use driftless_core::resp::ArgsBuffer;
 use driftless_core::rng::{Chance, Seed};
 use driftless_core::{NodeId, Outputs, PartitionId, Role, SyncToken};
@@ -359,9 +359,13 @@ impl World {
         (0..self.nodes.len()).filter_map(|node| leads(&node)).max().map(|(_, node)| node)
     }
 
-    /// All partitions.
+    /// The partitions that serve the keys.
     pub fn partitions(&self) -> impl Iterator<Item = PartitionId> + use<> {
-        (1..=self.options.partitions).map(PartitionId)
+        self.partitioning().each_partition()
+    }
+
+    fn partitioning(&self) -> &Partitioning {
+        self.rings.newest().partitioning()
     }
 
     /// Reports a violation that the simulation itself found.
@@ -372,7 +376,7 @@ impl World {
     }
 
     fn engine_of(&self, partition: PartitionId) -> usize {
-        self.placement.engine_of(partition, self.options.engines).0 as usize
+        partition.engine(self.options.engines).0 as usize
     }
 
     /// Plays all events of the next moment, then a turn of each engine they concern.

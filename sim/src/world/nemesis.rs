@@ -481,8 +481,8 @@ impl World {
     }
 
     pub(super) fn any_partition(&mut self) -> PartitionId {
-        let last = u64::from(self.options.partitions);
-        PartitionId(self.chances.plan.between(1, last) as u32)
+        let (first, end) = (self.partitioning().first(), self.partitioning().end());
+        PartitionId(self.chances.plan.between(first.0.into(), u64::from(end.0 - 1)) as u32)
     }
 
     pub(super) fn any_leader(&mut self) -> Option<usize> {

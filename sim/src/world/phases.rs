@@ -322,7 +322,12 @@ impl World {
     fn unsettled_partition(&self, partition: PartitionId) -> Option<String> {
         let thread = self.engine_of(partition);
         let view = |node: usize| self.nodes[node].threads[thread].engine.as_ref()?.view(partition);
-        let name = partition.0;
+        let (name, row) = (partition.0, self.rings.newest().row(partition));
+        let broken = |node: &NodeId| self.nodes[node.0 as usize - 1].abandoned;
+        if !self.partitioning().has(partition) && row.is_new() && row.target.iter().any(broken) {
+            // A new partition needs all its nodes.
+            return None;
+        }
         let Some(leader) = self.core_leader(partition) else {
             return Some(format!("partition {name} has no leader"));
         };
@@ -336,9 +341,7 @@ impl World {
                 best.last.0
             ));
         }
-        for replica in
-            self.rings.newest().row(partition).nodes().filter(|node| best.config.is_voter(*node))
-        {
+        for replica in row.nodes().filter(|node| best.config.is_voter(*node)) {
             let node = replica.0 as usize - 1;
             if self.nodes[node].abandoned {
                 continue;

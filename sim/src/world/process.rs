@@ -118,8 +118,7 @@ impl World {
                 let (at, id) = (Moment(self.now), NodeId(node as u32 + 1));
                 self.checkers.recovered(at, id, EngineId(thread as u8), &engine);
                 // The last process may have written a ring, and ended before it followed it.
-                let unseen =
-                    engine.ring().epoch() > self.rings.newest().epoch() && !machine.accepts_loss;
+                let unseen = engine.ring().epoch() > self.rings.newest().epoch();
                 state.engine = Some(engine);
                 if unseen {
                     self.ring_changed(node, thread);

@@ -37,7 +37,9 @@ impl World {
 
     /// All partitions, with partition 0 if there is one.
     pub(super) fn all_partitions(&self) -> impl Iterator<Item = PartitionId> + use<> {
-        (u32::from(self.options.elastic.is_none())..=self.options.partitions).map(PartitionId)
+        let new = self.rings.newest().reshard().map(|reshard| reshard.to.each_partition());
+        let ring = self.options.elastic.as_ref().map(|_| PartitionId::RING);
+        ring.into_iter().chain(self.partitions()).chain(new.into_iter().flatten())
     }
 
     /// Schedules the starts of the nodes that join, and the operator's first command.
@@ -62,6 +64,12 @@ impl World {
         let mut members = self.rings.newest().members().iter();
         let drained = members.rfind(|(_, state)| *state == State::Draining);
         let command = match (chance.up_to(9), drained) {
+            _ if elastic.reshards
+                && chance
+                    .chance(1, if self.rings.newest().reshard().is_some() { 12 } else { 2 }) =>
+            {
+                format!("RING SET partitions {}", chance.between(1, 5))
+            }
             (0..=3, Some((member, _))) => format!("RING UNDRAIN {}", member.node.0),
             (0..=5, _) => format!("RING DRAIN {node}"),
             (6, _) => format!("RING REMOVE {node}"),
@@ -102,6 +110,19 @@ impl World {
         for (id, row) in ring.rows().filter(|(id, row)| row.target != before.row(*id).target) {
             let nodes: Vec<u32> = row.target.iter().map(|node| node.0).collect();
             self.trace.note(self.now, format_args!("ring: p{} belongs on {nodes:?}", id.0));
+        }
+        if let Some(reshard) = ring.reshard().filter(|it| before.reshard() != Some(it)) {
+            self.trace.note(self.now, format_args!("ring: {}", reshard.phase.name()));
+            if before.pause().is_some() && ring.pause().is_none() {
+                self.counts.coverage.reach(Situation::SwitchPutOff);
+            }
+        }
+        if ring.partitioning() != before.partitioning() {
+            let (first, end) = (ring.partitioning().first().0, ring.partitioning().end().0);
+            self.trace.note(self.now, format_args!("ring: p{first} to p{} take over", end - 1));
+            self.counts.coverage.reach(Situation::Resharded);
+            self.heard.resharded();
+            self.wake_finished_clients();
         }
         if ring.factor() != before.factor() {
             self.counts.coverage.reach(Situation::FactorChanged);
@@ -181,6 +202,11 @@ impl World {
             if let Some(partition) = self.all_partitions().find(wrong) {
                 return Some(format!("partition {} lacks or keeps node {}", partition.0, id.0));
             }
+        }
+        if let Some(reshard) =
+            ring.reshard().filter(|it| !it.to.each_partition().any(|id| ring.row(id).is_new()))
+        {
+            return Some(format!("the resharding is still {}", reshard.phase.name()));
         }
         let broken = |node: &NodeId| self.nodes[node.0 as usize - 1].abandoned;
         let mut rows = ring.rows().filter(|(_, row)| !row.target.iter().any(broken));

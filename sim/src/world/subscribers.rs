@@ -79,7 +79,7 @@ impl World {
             return self.cause_event(client);
         }
         let channel = CHANNELS[self.chances.channels.up_to(2) as usize];
-        let partition = self.placement.partition_of(channel.as_bytes());
+        let partition = self.partitioning().partition_of(channel.as_bytes());
         let number = self.heard.published(Moment(self.now), channel, partition);
         let text = number.to_string();
         let parts: [&[u8]; 3] = [b"PUBLISH", channel.as_bytes(), text.as_bytes()];
@@ -93,7 +93,7 @@ impl World {
             return self.send_unrecorded(client, &parts, OnAnswer::EventsBegun);
         }
         let key = format!("{EVENT_KEY}{}", self.heard.next_number());
-        let partition = self.placement.partition_of(key.as_bytes());
+        let partition = self.partitioning().partition_of(key.as_bytes());
         let number = self.heard.published(Moment(self.now), EVENTS, partition);
         let parts: [&[u8]; 3] = [b"SADD", key.as_bytes(), b"x"];
         self.send_unrecorded(client, &parts, OnAnswer::Published(number));

@@ -54,6 +54,8 @@ pub(super) enum FaultStep {
     LoseNodes,
     /// The operator changes the ring.
     Operate,
+    /// Only the voters of partition 0 learn new rings.
+    LoseRings,
 }
 
 impl World {
@@ -106,6 +108,16 @@ impl World {
                 let steps =
                     [FaultStep::PowerCut { node: target }, FaultStep::Hold { node: target }];
                 (Fault::BreakMove, steps[self.chances.triggers.up_to(1) as usize])
+            }
+            Event::RingChanged { .. } if self.rings.newest().pause().is_some() => {
+                let node = target;
+                let steps = [
+                    FaultStep::Restart { node },
+                    FaultStep::PowerCut { node },
+                    FaultStep::Hold { node },
+                    FaultStep::LoseRings,
+                ];
+                (Fault::BreakMove, steps[self.chances.triggers.up_to(3) as usize])
             }
             Event::Repaired { .. } => (Fault::CutRepaired, FaultStep::PowerCut { node: target }),
             _ => return,
@@ -204,6 +216,10 @@ impl World {
             FaultStep::CutOff { side, span_ms } => {
                 let links = Links::between(side, self.nodes.len());
                 self.begin(Effect::Cut(links), Time::from(span_ms) * MS);
+            }
+            FaultStep::LoseRings => {
+                self.lose_kind("AskRing");
+                self.begin(Effect::DropKind, span);
             }
             FaultStep::Operate => self.operate(),
             FaultStep::LoseNodes => self.lose_nodes(),

@@ -337,6 +337,7 @@ impl World {
         for partition in engine.partitions() {
             let Some(view) = engine.view(partition) else { continue };
             let leads = view.role == driftless_core::Role::Leader;
+            self.last_commits.resize(self.last_commits.len().max(partition.0 as usize + 1), 0);
             let last = &mut self.last_commits[partition.0 as usize];
             if leads && partition.0 > 0 && view.commit.0 > *last {
                 *last = view.commit.0;

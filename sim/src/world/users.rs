@@ -1,12 +1,15 @@
 //! Clients that manage the users of the cluster, and log in as one of them.
 
-use driftless_core::{ClientId, Index};
+use driftless_core::{ClientId, Index, PartitionId};
 
 use super::World;
 use super::other_commands::OnAnswer;
 use crate::check::acl_enforced::CarriedOut;
 use crate::check::{Moment, OperationId};
 use crate::coverage::Situation;
+
+/// The partition and log index that some users are from, and their digest.
+pub(super) type UsersInForce = ((PartitionId, Index), u128);
 
 impl World {
     /// Creates, changes or removes a user, or logs in as one.
@@ -36,9 +39,8 @@ impl World {
         }
     }
 
-    /// The users in force at the node of a client: the log index that they are from, and their
-    /// digest. `None` if the workload has no users.
-    pub(super) fn users_in_force(&self, client: usize) -> Option<(Index, u128)> {
+    /// The users in force at the node of a client. `None` if the workload has no users.
+    pub(super) fn users_in_force(&self, client: usize) -> Option<UsersInForce> {
         if self.options.workload.users == 0 {
             return None;
         }
@@ -52,7 +54,7 @@ impl World {
     pub(super) fn check_permissions(
         &mut self,
         client: usize,
-        sent_under: (Index, u128),
+        sent_under: UsersInForce,
         first: OperationId,
     ) {
         let Some(number) = self.clients[client].user else { return };

@@ -136,7 +136,7 @@ impl World {
         let workers: Vec<usize> =
             (0..self.clients.len()).filter(|client| self.clients[*client].works).collect();
         let Some(&worker) = workers.first() else { return };
-        let partition = self.placement.partition_of(LISTS[0].as_bytes());
+        let partition = self.partitioning().partition_of(LISTS[0].as_bytes());
         if self.violation().is_some() || self.checkers.keeps_wrong_keys(partition) {
             return;
         }
@@ -181,7 +181,7 @@ impl World {
 
     /// The elements in the lists, at a replica with all writes.
     fn elements_left(&self) -> BTreeSet<usize> {
-        let partition = self.placement.partition_of(LISTS[0].as_bytes());
+        let partition = self.partitioning().partition_of(LISTS[0].as_bytes());
         let thread = self.engine_of(partition);
         let view = self
             .leader(partition)

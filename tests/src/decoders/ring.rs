@@ -3,8 +3,8 @@
 use driftless_core::config::Bug;
 use driftless_core::ids::Epoch;
 use driftless_core::placement::{Placement, Site};
-use driftless_core::ring::{Change, Member, Ring, Settings, Silent};
-use driftless_core::{NodeId, PartitionId};
+use driftless_core::ring::{Change, Member, Participant, Ring, Settings, Silent, Step};
+use driftless_core::{EngineId, NodeId, PartitionId};
 
 /// A ring from another node.
 pub fn ring(bytes: &[u8]) {
@@ -58,10 +58,21 @@ fn after(changes: &[Change]) -> Ring {
     ring
 }
 
-/// All partitions begin, a node joins, and its first moves start.
+/// All partitions begin, a node joins, its first moves start, and two new partitions take over.
 fn story() -> Vec<Change> {
     let mut story: Vec<_> = (0..=4).map(|id| Change::Reached(PartitionId(id), Epoch(0))).collect();
     story.push(Change::Join(Member { zone: "east".to_owned(), ..Member::new(NodeId(4)) }));
     story.extend(after(&story).plan(&Silent::default(), Bug::None));
+    let nodes = vec![NodeId(1), NodeId(4)];
+    story.extend([
+        Change::Users(7),
+        Change::Voters(PartitionId(1), Epoch(7), nodes.clone()),
+        Change::Ready(Epoch(8), Participant::Source(PartitionId(1))),
+        Change::Ready(Epoch(8), Participant::Engine(NodeId(1), EngineId(0))),
+    ]);
+    for step in [Step::Begin(vec![nodes.clone(); 2]), Step::Pause, Step::Seal(nodes), Step::Switch]
+    {
+        story.push(Change::Reshard(after(&story).epoch(), step));
+    }
     story
 }

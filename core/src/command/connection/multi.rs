@@ -28,6 +28,8 @@ pub struct Transaction {
     pub open: bool,
     /// Whether a command was refused, so that EXEC does nothing.
     pub failed: bool,
+    /// Whether its watched keys count as changed, because they have moved to another partition.
+    pub outdated: bool,
     /// The keyspace of the next command: SELECT counts for what follows it.
     pub keyspace: Keyspace,
     /// The partition of all its keys, once it has some.

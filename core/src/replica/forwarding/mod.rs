@@ -52,7 +52,7 @@ pub(crate) fn dispatch(
         return replica.tell_changes(request, context);
     }
     let reads = !write && replica.raft.leads();
-    let accepts = replica.accepts();
+    let accepts = replica.serves();
     let accepts = planted!(accepts, context.config.bug, ReadsAfterOrder => accepts || reads);
     // Commands in the outbox came before this one.
     if !accepts || !outbox.is_empty() || (write && replica.is_proposing()) {
@@ -86,7 +86,10 @@ pub(crate) fn receive(
     };
     let fate = if !replica.accepts() || replica.raft.term() != forward.term {
         Fate::NotLeader
-    } else if replica.busy(context.config, writes(spec)) || context.clogged(from) {
+    } else if replica.busy(context.config, writes(spec))
+        || context.clogged(from)
+        || !replica.serves()
+    {
         Fate::Busy
     } else {
         Fate::Done

@@ -11,7 +11,7 @@ use crate::message::{Answer, Fate, Forward, Sequence};
 use crate::raft::Raft;
 use crate::replica::forwarding::queue::{Queue, Written};
 use crate::replica::{Context, Origin, Replica, Request, writes};
-use crate::resp::ArgsBuffer;
+use crate::resp::{ArgsBuffer, Proto};
 use crate::time::{Instant, Span};
 
 /// Commands that may always be on their way, whatever the expected size of their answers.
@@ -125,7 +125,7 @@ impl Outbox {
             // It withholds answers. So all commands are sent again, even if it remains the leader.
             self.target = None;
         }
-        if self.queue.is_empty() || !replica.accepts() || replica.is_proposing() {
+        if self.queue.is_empty() || !replica.serves() || replica.is_proposing() {
             return;
         }
         let (node, life) = (context.config.node, context.life);
@@ -466,6 +466,19 @@ impl Outbox {
             context.lose(id, origin);
         }
         self.begin_attempt();
+    }
+
+    /// Gives all commands up, because the ring has dropped their partition.
+    pub(crate) fn abandon(&mut self, id: PartitionId, context: &mut Context<'_>) {
+        while let (in_doubt, Some(origin)) =
+            (self.queue.is_first_in_doubt(), self.queue.finish_first())
+        {
+            if in_doubt {
+                context.lose(id, origin);
+            } else {
+                context.answer(id, origin, Proto::Resp2, |reply| reply.error(command::SEALED));
+            }
+        }
     }
 
     /// Sends the commands to a node again, because they may be lost.

@@ -201,6 +201,11 @@ impl Queue {
         Some(origin)
     }
 
+    /// Whether the oldest command may have had an effect.
+    pub(super) fn is_first_in_doubt(&self) -> bool {
+        self.items.front().is_some_and(|item| item.number.is_some() || item.may_be_published())
+    }
+
     /// Gives up the oldest command.
     pub(super) fn finish_first(&mut self) -> Option<Origin> {
         self.finish(self.first)

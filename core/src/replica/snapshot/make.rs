@@ -258,7 +258,7 @@ impl Replica {
 }
 
 /// Counts a chunk against this engine's share of the speed of moves. Returns when the next is due.
-fn pace(bytes: usize, context: &mut Context<'_>) -> Instant {
+pub(crate) fn pace(bytes: usize, context: &mut Context<'_>) -> Instant {
     let nanoseconds = bytes as u64 * 1_000 * u64::from(context.config.engines);
     let takes = Span(nanoseconds / u64::from(context.ring.settings().move_mb));
     let earliest = Instant(context.now.mono.0.saturating_sub(PACE_SLACK.0));

@@ -142,7 +142,7 @@ impl Collection {
 }
 
 /// Whether bytes of unknown origin are an item.
-fn is_item(kind: Kind, item: &[u8]) -> bool {
+pub(super) fn is_item(kind: Kind, item: &[u8]) -> bool {
     match kind {
         Kind::String | Kind::List | Kind::Set => true,
         Kind::Hash => Field::parse(item).is_some(),

@@ -35,7 +35,7 @@ impl Map {
 
     /// The partition of a key.
     pub(super) fn partition(&self, key: &str) -> u32 {
-        self.0.partition_of(key.as_bytes()).0
+        self.0.partitioning().partition_of(key.as_bytes()).0
     }
 
     /// The nodes that hold a partition.

@@ -128,7 +128,7 @@ pub(super) async fn node_of_key(
 ) -> Json<Value> {
     let key = key::from_path(&uri, "/nodes/");
     let status = &context.status;
-    let partition = status.placement.partition_of(&key);
+    let partition = status.partitioning().partition_of(&key);
     let server = status.server_of(&key);
     let members = status.members();
     let facts = |node: NodeId| match members.get(&node) {
@@ -176,7 +176,7 @@ pub(super) async fn ring_status(
         "nodes_alive": alive,
         "slots": SLOTS,
         "replication_factor": ring.factor(),
-        "partition_count": status.placement.partitions(),
+        "partition_count": status.partitioning().partitions(),
         "partitions": partitions(&context),
     }))
 }

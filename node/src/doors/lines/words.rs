@@ -1,6 +1,6 @@
 //! Commands as plain words: `SET user:1 {"name":"Alice"}`.
 
-use driftless_core::{NodeId, PartitionId, Role};
+use driftless_core::{NodeId, Role};
 use serde_json::json;
 
 use super::super::text;
@@ -108,7 +108,10 @@ async fn authenticate(client: &mut Client, user: &str, password: &str) -> String
 async fn status(client: &Client) -> String {
     let context = &client.context;
     context.local_clients.refresh_status().await;
-    let replica = context.status.partition(PartitionId(1)).and_then(|facts| facts.replica);
+    let replica = context
+        .status
+        .partition(context.status.partitioning().first())
+        .and_then(|facts| facts.replica);
     let primary = replica.is_some_and(|replica| replica.role == Role::Leader);
     json!({
         "status": "OK",

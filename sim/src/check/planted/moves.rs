@@ -4,7 +4,9 @@ use driftless_core::config::Bug;
 
 use super::{LIVENESS, PROMISE, Planted, QUORUM, WAIT, planted};
 use crate::check::config_overlap::NAME as OVERLAP;
-use crate::check::rings::{AGREEMENT, AT_REST, FEW_MOVES, SILENT, ZONES};
+use crate::check::one_owner::NAME as OWNER;
+use crate::check::rings::{AGREEMENT, AT_REST, FEW_MOVES, SILENT, UNNOTICED, ZONES};
+use crate::check::{election_safety, match_index};
 
 pub(super) const MOVES: &[Planted] = &[
     planted(Bug::JointNeedsOnlyNew, &[QUORUM], "old voters that are slower than the new ones"),
@@ -27,5 +29,34 @@ pub(super) const MOVES: &[Planted] = &[
     planted(Bug::ZonesIgnored, &[ZONES], "more nodes than zones"),
     planted(Bug::TableFromNothing, &[FEW_MOVES], "nodes that join a cluster of several partitions"),
     planted(Bug::AllAreNeighbours, &[SILENT], "a large cluster with few copies"),
-    planted(Bug::RingOnlyToNeighbours, &[AT_REST], "a large cluster with an idle node"),
+    planted(Bug::LastPassSkipped, &[OWNER], "a write shortly before a seal"),
+    planted(Bug::FirstSourceSwitches, &[OWNER], "any resharding of several partitions"),
+    planted(
+        Bug::EarlierImportsStay,
+        &[OWNER],
+        "a key that is copied, then deleted under a new leader",
+    ),
+    planted(Bug::NewLogTimeBehind, &[OWNER], "a resharding while clocks differ"),
+    planted(Bug::SealWithoutPause, &[UNNOTICED], "commands during a resharding without faults"),
+    planted(Bug::ConfigCountsLate, &[QUORUM], "new voters that are slower than the old ones"),
+    planted(
+        Bug::LearnerPromotedEarly,
+        &[OVERLAP],
+        "a learner that gets the log in several messages",
+    ),
+    planted(
+        Bug::DeletedReplicaAcks,
+        &[match_index::NAME, OVERLAP],
+        "a late reply of a node that returns",
+    ),
+    planted(Bug::DeletedByOldRing, &[OVERLAP], "damage to a node's copy of the ring"),
+    planted(
+        Bug::DeletedByOwnLog,
+        &[OVERLAP, AT_REST, LIVENESS],
+        "a learner that reads old entries",
+    ),
+    planted(Bug::DeletionNotReconsidered, &[OVERLAP], "a busy replica that leaves and returns"),
+    planted(Bug::PartitionBeginsTwice, &[election_safety::NAME, OVERLAP], "a move of all replicas"),
+    planted(Bug::DrainedLeaderStays, &[AT_REST], "a drain of a leader"),
+    planted(Bug::MovedToLearner, &["Protocol"], "clients in cluster mode while a node joins"),
 ];

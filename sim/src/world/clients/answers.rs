@@ -141,6 +141,10 @@ impl World {
                 format!("client {client} got MOVED to the same node: {text}"),
             );
         }
+        if !self.heard.has_led(node) {
+            let what = format!("client {client} got MOVED to a node that has never led: {text}");
+            return self.report_violation("Protocol", what);
+        }
         self.disconnect_client(client);
         self.clients[client].node = node;
     }

@@ -52,7 +52,7 @@ impl World {
     pub(in crate::world) fn contended_key(&mut self, partition: PartitionId) -> u8 {
         let first = self.chances.lease_ends.up_to(self.options.workload.keys - 1) as u8;
         let of_partition =
-            |key: &u8| self.placement.partition_of(format!("s{key}").as_bytes()) == partition;
+            |key: &u8| self.partitioning().partition_of(format!("s{key}").as_bytes()) == partition;
         (first..=u8::MAX).find(of_partition).unwrap_or(first)
     }
 

@@ -3,7 +3,9 @@
 mod clients;
 mod failures;
 mod kills;
+mod large;
 mod planned;
+mod speed;
 
 use std::time::Duration;
 
@@ -27,6 +29,9 @@ pub(crate) struct Elastic {
     /// Instead of the stories: kills nodes at the steps of moves, in this many rounds.
     #[arg(long, value_name = "ROUNDS", conflicts_with_all = ["only", "clients"])]
     kill: Option<usize>,
+    /// Instead of the stories: copies a node with this many megabytes while clients write.
+    #[arg(long, value_name = "MB", conflicts_with_all = ["only", "clients"])]
+    copy: Option<u32>,
     /// Adds redis-py and ioredis. Installs them from their registries in target/clients.
     #[arg(long)]
     clients: bool,
@@ -50,6 +55,10 @@ enum Story {
     Weights,
     /// Three gateways and three stores.
     Gateways,
+    /// From 16 partitions to 256 and back, with a million keys.
+    Partitions,
+    /// From three nodes with one partition to twenty nodes.
+    Nodes,
 }
 
 pub(crate) fn run(wanted: &Elastic) -> Result<(), Failure> {
@@ -57,7 +66,11 @@ pub(crate) fn run(wanted: &Elastic) -> Result<(), Failure> {
     if let Some(rounds) = wanted.kill {
         kills::run(rounds, &mut report)?;
     }
-    let chosen = |it: &&Story| wanted.kill.is_none() && wanted.only.is_none_or(|only| only == **it);
+    if let Some(megabytes) = wanted.copy {
+        speed::run(megabytes, &mut report)?;
+    }
+    let plays = wanted.kill.is_none() && wanted.copy.is_none();
+    let chosen = |it: &&Story| plays && wanted.only.is_none_or(|only| only == **it);
     for story in Story::value_variants().iter().filter(chosen) {
         println!("{story:?}");
         match story {
@@ -69,6 +82,8 @@ pub(crate) fn run(wanted: &Elastic) -> Result<(), Failure> {
             Story::Factor => planned::factor(&mut report)?,
             Story::Zones => failures::zones(&mut report)?,
             Story::Weights => planned::weights(&mut report),
+            Story::Partitions => large::partitions(&mut report)?,
+            Story::Nodes => large::nodes(&mut report),
             Story::Gateways => failures::gateways(&mut report)?,
         }
     }

@@ -1,0 +1,198 @@
+//! RING IMPORT: a new partition takes keys of an old one, its *source*.
+//!
+//! Each leader of the source copies all keys in an *attempt* of its own, and numbers its imports.
+//! The new partition stores how far it is with each source.
+//!
+//! **Invariant: a partition has exactly the imports of one attempt, up to some number.** So a new
+//! attempt first removes the keys of the earlier ones.
+//!
+//! **Invariant: after the last import under a seal, only imports of a later ring have an effect.**
+//! The partition may serve clients by then, and a new leader of the source may not know that yet.
+
+use alloc::vec::Vec;
+
+use crate::bytes::{Malformed, Reader, put_u8, put_u32, put_u64};
+use crate::command::run::{Apply, Done, Keys, Stop};
+use crate::command::table::CommandId;
+use crate::config::planted;
+use crate::ids::{Epoch, Key, Keyspace, PartitionId, Term};
+use crate::placement::Partitioning;
+use crate::resp::{Args, Reply};
+use crate::time::Stamp;
+
+/// The command. Only nodes may send it.
+pub const RING_IMPORT: CommandId = CommandId::named("ring|import");
+
+/// Keys that one import visits while it removes those of earlier attempts.
+const SWEPT: usize = 1_024;
+const MALFORMED: &str = "ERR malformed import";
+
+/// The first argument of the command. The second one has the records.
+#[derive(Clone, Copy, Debug)]
+pub struct Import {
+    /// The old partitions.
+    pub from: Partitioning,
+    /// The sender among them.
+    pub source: PartitionId,
+    /// [`crate::ring::Reshard::since`], as the sender knows it.
+    pub since: Epoch,
+    /// The term of the sender, and a number that grows within it.
+    pub attempt: (Term, u64),
+    /// The number of earlier imports of the attempt.
+    pub number: u64,
+    /// Only in the last import under a seal: the time of the source's log.
+    pub sealed_at: Option<Stamp>,
+}
+
+/// The answers to the command, as integers.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Imported {
+    /// Send the next import.
+    Done,
+    /// Send this one again.
+    Again,
+    /// Begin another attempt.
+    Refused,
+}
+
+/// How far a partition is with one source.
+#[derive(Clone, Copy, Debug, Default)]
+struct Progress {
+    attempt: (Term, u64),
+    /// The number of the next import.
+    next: u64,
+    /// [`Import::since`] of the last import under a seal.
+    complete: Epoch,
+    /// Where the removal of earlier keys goes on, unless the keyspace is beyond the users.
+    sweep: (Keyspace, u64),
+}
+
+/// RING IMPORT import records.
+pub(super) fn import<'a>(args: &Args<'a>, apply: Apply<'_>, reply: &mut Reply<'_>) -> Done<'a> {
+    let import = Import::decode(args.at(2)).map_err(|_| MALFORMED)?;
+    let mut keys = apply.keys()?;
+    if keys.applying.visited.get() > keys.applying.steps {
+        return Err(Stop::Long);
+    }
+    let key = Key { keyspace: Keyspace::IMPORTS, name: &import.source.0.to_le_bytes() };
+    let stored = keys.store.get(key).and_then(|it| Progress::decode(it.text().ok()?.whole()?).ok());
+    let (attempt, swept) = (import.attempt, (Keyspace::SETTINGS, 0));
+    let mut progress = stored.unwrap_or(Progress { attempt, sweep: swept, ..Progress::default() });
+    let answer = progress.take(&import, args.at(3), &mut keys).map_err(|_| MALFORMED)?;
+    keys.store.set(key, &progress.encode(), None, keys.applying.version);
+    reply.count(answer as u64);
+    Ok(())
+}
+
+impl Progress {
+    fn take(
+        &mut self,
+        import: &Import,
+        records: &[u8],
+        keys: &mut Keys<'_>,
+    ) -> Result<Imported, Malformed> {
+        let bug = keys.applying.bug;
+        if planted!(import.since <= self.complete, bug, LateImportApplied => false) {
+            return Ok(Imported::Done);
+        }
+        if import.attempt > self.attempt && import.number == 0 {
+            let sweep = planted!((Keyspace(0), 0), bug, EarlierImportsStay => self.sweep);
+            *self = Self { attempt: import.attempt, next: 0, sweep, ..*self };
+        }
+        if import.attempt != self.attempt || import.number > self.next {
+            return Ok(Imported::Refused);
+        }
+        if !self.sweep(import, keys) {
+            return Ok(Imported::Again);
+        }
+        if import.number == self.next {
+            let items = keys.store.import(records, keys.applying.version)?;
+            keys.applying.visited.update(|visited| visited + items);
+            self.next += 1;
+            if import.sealed_at.is_some() {
+                self.complete = import.since;
+            }
+        }
+        Ok(Imported::Done)
+    }
+
+    /// Removes some keys of earlier attempts. Returns whether none is left.
+    fn sweep(&mut self, import: &Import, keys: &mut Keys<'_>) -> bool {
+        let mut seen = 0;
+        while self.sweep.0 <= Keyspace::USERS && seen < SWEPT {
+            let ((keyspace, cursor), mut names) = (self.sweep, Vec::new());
+            let next = keys.store.scan(keyspace, cursor, SWEPT, &mut |name, _| {
+                seen += 1;
+                if import.from.keeper_of(Key { keyspace, name }) == import.source {
+                    names.push(name.to_vec());
+                }
+            });
+            for name in &names {
+                keys.store.remove(Key { keyspace, name }, keys.applying.version);
+            }
+            self.sweep = next.map_or((Keyspace(keyspace.0 + 1), 0), |cursor| (keyspace, cursor));
+        }
+        keys.applying.visited.update(|visited| visited + seen);
+        self.sweep.0 > Keyspace::USERS
+    }
+
+    fn encode(&self) -> Vec<u8> {
+        let mut bytes = Vec::new();
+        for number in [self.attempt.0.0, self.attempt.1, self.next, self.complete.0] {
+            put_u64(&mut bytes, number);
+        }
+        put_u8(&mut bytes, self.sweep.0.0);
+        put_u64(&mut bytes, self.sweep.1);
+        bytes
+    }
+
+    fn decode(bytes: &[u8]) -> Result<Self, Malformed> {
+        let mut reader = Reader::new(bytes);
+        Ok(Self {
+            attempt: (Term(reader.u64()?), reader.u64()?),
+            next: reader.u64()?,
+            complete: Epoch(reader.u64()?),
+            sweep: (Keyspace(reader.u8()?), reader.u64()?),
+        })
+    }
+}
+
+impl Import {
+    /// Writes the fields in their order. The stamp is left out if there is none.
+    pub fn encode(&self) -> Vec<u8> {
+        let mut bytes = Vec::new();
+        self.from.put(&mut bytes);
+        put_u32(&mut bytes, self.source.0);
+        let numbers = [self.since.0, self.attempt.0.0, self.attempt.1, self.number];
+        for number in numbers.into_iter().chain(self.sealed_at.map(|stamp| stamp.0)) {
+            put_u64(&mut bytes, number);
+        }
+        bytes
+    }
+
+    /// The inverse of [`Import::encode`].
+    pub fn decode(bytes: &[u8]) -> Result<Self, Malformed> {
+        let mut reader = Reader::new(bytes);
+        let import = Self {
+            from: Partitioning::take(&mut reader)?,
+            source: PartitionId(reader.u32()?),
+            since: Epoch(reader.u64()?),
+            attempt: (Term(reader.u64()?), reader.u64()?),
+            number: reader.u64()?,
+            sealed_at: reader.u64().ok().map(Stamp),
+        };
+        let possible = import.sealed_at.is_none_or(|stamp| stamp.0 < u64::MAX / 2);
+        if possible { reader.end().map(|()| import) } else { Err(Malformed) }
+    }
+}
+
+impl Imported {
+    /// Reads an answer. After an error or a lost answer, the import is sent again.
+    pub fn of(answer: &[u8]) -> Self {
+        match answer {
+            b":0\r\n" => Self::Done,
+            b":2\r\n" => Self::Refused,
+            _ => Self::Again,
+        }
+    }
+}

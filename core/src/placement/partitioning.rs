@@ -1,0 +1,132 @@
+//! The partition of a key.
+
+use super::{SLOTS, slot_of};
+use crate::bytes::{Malformed, Reader, put_u16, put_u32};
+use crate::ids::{Key, Keyspace, PartitionId};
+
+/// The division of all keys into partitions. Their ids are consecutive, and each has a contiguous
+/// range of slots.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Partitioning {
+    first: u32,
+    partitions: u32,
+    whole: KeyspaceSet,
+}
+
+/// A set of keyspaces, one bit each.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct KeyspaceSet(pub u16);
+
+impl KeyspaceSet {
+    /// Whether the set has a keyspace.
+    #[inline]
+    pub fn has(self, keyspace: Keyspace) -> bool {
+        u32::from(self.0) >> keyspace.0 & 1 == 1
+    }
+}
+
+impl Partitioning {
+    /// This many partitions from `first` on; `None` if there are not enough slots or ids.
+    ///
+    /// Each keyspace in `whole` lies in one partition, so that all of its keys can be used
+    /// together. The first keyspace is always spread over all partitions.
+    pub fn new(first: PartitionId, partitions: u32, whole: KeyspaceSet) -> Option<Self> {
+        let fits = (1..=u32::from(SLOTS)).contains(&partitions)
+            && (1..=PartitionId::MOST.0 + 1 - partitions).contains(&first.0);
+        fits.then_some(Self { first: first.0, partitions, whole: KeyspaceSet(whole.0 & !1) })
+    }
+
+    /// Other partitions for the same keys.
+    pub fn resized(&self, first: PartitionId, partitions: u32) -> Option<Self> {
+        Self::new(first, partitions, self.whole)
+    }
+
+    /// The first partition. It also keeps the users.
+    #[inline]
+    pub fn first(&self) -> PartitionId {
+        PartitionId(self.first)
+    }
+
+    /// The id behind the last partition.
+    pub fn end(&self) -> PartitionId {
+        PartitionId(self.first + self.partitions)
+    }
+
+    /// The number of partitions.
+    #[inline]
+    pub fn partitions(&self) -> u32 {
+        self.partitions
+    }
+
+    /// The place of a partition among these, if it is one of them.
+    #[inline]
+    pub fn place_of(&self, partition: PartitionId) -> Option<usize> {
+        let place = partition.0.wrapping_sub(self.first);
+        (place < self.partitions).then_some(place as usize)
+    }
+
+    /// Whether a partition is one of these.
+    pub fn has(&self, partition: PartitionId) -> bool {
+        self.place_of(partition).is_some()
+    }
+
+    /// All partitions, in order.
+    pub fn each_partition(&self) -> impl Iterator<Item = PartitionId> + use<> {
+        (self.first..self.end().0).map(PartitionId)
+    }
+
+    /// The partition of a keyspace, if all of its keys lie in one.
+    #[inline]
+    pub fn whole(&self, keyspace: Keyspace) -> Option<PartitionId> {
+        if self.partitions == 1 {
+            return Some(self.first());
+        }
+        let home = || PartitionId(self.first + u32::from(keyspace.0) % self.partitions);
+        self.whole.has(keyspace).then(home)
+    }
+
+    /// The partition of a key of any keyspace that clients can select.
+    #[inline]
+    pub fn home_of(&self, key: Key<'_>) -> PartitionId {
+        self.whole(key.keyspace).unwrap_or_else(|| self.partition_of(key.name))
+    }
+
+    /// The partition of a key of the first keyspace.
+    #[inline]
+    pub fn partition_of(&self, name: &[u8]) -> PartitionId {
+        self.partition_of_slot(slot_of(name))
+    }
+
+    /// The partition of a slot.
+    #[inline]
+    pub fn partition_of_slot(&self, slot: u16) -> PartitionId {
+        debug_assert!(slot < SLOTS, "the slot exists");
+        // At most 16,383 * 16,384, which fits.
+        PartitionId(self.first + u32::from(slot) * self.partitions / u32::from(SLOTS))
+    }
+
+    /// The first and last slot of a partition.
+    pub fn slots_of(&self, partition: PartitionId) -> (u16, u16) {
+        let place = self.place_of(partition).expect("the partition is one of these") as u32;
+        let start = |place: u32| (place * u32::from(SLOTS)).div_ceil(self.partitions) as u16;
+        (start(place), start(place + 1) - 1)
+    }
+
+    /// The partition of a key or a user.
+    pub(crate) fn keeper_of(&self, key: Key<'_>) -> PartitionId {
+        if key.keyspace == Keyspace::USERS { self.first() } else { self.home_of(key) }
+    }
+
+    /// Writes `first u32 | partitions u32 | whole u16`.
+    pub(crate) fn put(&self, bytes: &mut alloc::vec::Vec<u8>) {
+        put_u32(bytes, self.first);
+        put_u32(bytes, self.partitions);
+        put_u16(bytes, self.whole.0);
+    }
+
+    pub(crate) fn take(reader: &mut Reader<'_>) -> Result<Self, Malformed> {
+        let (first, partitions) = (PartitionId(reader.u32()?), reader.u32()?);
+        let whole = KeyspaceSet(reader.u16()?);
+        Self::new(first, partitions, whole).filter(|it| it.whole == whole).ok_or(Malformed)
+    }
+}

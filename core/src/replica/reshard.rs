@@ -1,0 +1,71 @@
+//! A replica's part in a change of the number of partitions: the seal, and the end.
+
+use crate::command::{self, Import};
+use crate::config::planted;
+use crate::event::StepDown;
+use crate::ids::Epoch;
+use crate::replica::{Context, Outbox, Replica};
+use crate::resp::Args;
+use crate::ring::Phase;
+use crate::time::Stamp;
+
+impl Replica {
+    /// Whether this replica takes commands of clients now.
+    #[inline]
+    pub(crate) fn serves(&self) -> bool {
+        self.accepts() && !self.store.is_sealed()
+    }
+
+    /// Proposes a seal or its end, if the ring asks for that.
+    pub(super) fn follow_reshard(&mut self, context: &mut Context<'_>) {
+        let ring = context.ring;
+        let wanted = ring.reshard().filter(|it| it.phase == Phase::Sealing);
+        let (epoch, sealed) = match wanted {
+            Some(reshard) if ring.partitioning().has(self.id) => (reshard.since, true),
+            _ if self.store.is_sealed() => (ring.epoch(), false),
+            _ => return,
+        };
+        let proposal = (self.raft.term(), epoch);
+        if self.seal_proposed == proposal
+            || epoch <= self.store.seal().0
+            || !self.accepts()
+            || self.batch.is_cut()
+        {
+            return;
+        }
+        self.propose_whole(context);
+        self.push_operation(|entry| command::encode_seal(epoch, sealed, entry));
+        (self.touched_all, self.seal_proposed) = (self.batch_index(), proposal);
+        self.batch.synced = true;
+        self.propose_whole(context);
+    }
+
+    /// The time of the log, once the seal of this epoch is applied and all events are published.
+    pub(crate) fn sealed_at(&self, since: Epoch, context: &Context<'_>) -> Option<Stamp> {
+        let sealed = self.store.seal() == (since, true);
+        (sealed && self.channels.events.is_empty()).then(|| self.log_time(context))
+    }
+
+    /// Prepares for the last import of a source. The source may be deleted after it, so all imports
+    /// must be synced. And no key that has ended there may return here.
+    #[cold]
+    pub(super) fn expect_import(&mut self, args: &Args<'_>, context: &Context<'_>) {
+        if let Some(stamp) = Import::decode(args.at(2)).ok().and_then(|import| import.sealed_at) {
+            self.batch.synced = true;
+            if planted!(true, context.config.bug, NewLogTimeBehind => false) {
+                self.log_clock.catch_up(stamp, context.now.mono);
+            }
+        }
+    }
+
+    /// The ring has dropped the partition: gives up all commands. Reads go to the outbox.
+    pub(crate) fn abandon(&mut self, outbox: &mut Outbox, context: &mut Context<'_>) {
+        if self.raft.leads() {
+            self.raft.resign(StepDown::Transferred, &mut context.raft());
+        }
+        self.propose_batch(context);
+        let mut reads = core::mem::take(&mut self.reads);
+        reads.append(&mut self.channels.take_waiting());
+        self.give_back(reads, outbox, context);
+    }
+}

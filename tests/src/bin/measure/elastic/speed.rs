@@ -1,0 +1,91 @@
+//! The speed of moves, and their cost for clients and senders.
+
+use std::time::{Duration, Instant};
+
+use driftless_tests::cluster::{Cluster, SEVERAL};
+use driftless_tests::info::connect;
+use driftless_tests::process::resident_bytes;
+use driftless_tests::ring::{self, Layout};
+use indicatif::ProgressIterator as _;
+use redis::{RedisResult, cmd};
+
+use super::Report;
+use crate::Failure;
+
+const VALUE: [u8; 10_000] = [b'x'; _];
+const CLIENTS: usize = 8;
+/// Clients work in rounds of this length. The ring is asked between them.
+const ROUND: Duration = Duration::from_millis(250);
+/// The rounds without moves, before and after them.
+const CALM_ROUNDS: usize = 20;
+
+/// A node with this many megabytes sends them all to a newcomer.
+pub(super) fn run(megabytes: u32, report: &mut Report) -> Result<(), Failure> {
+    let mut cluster = Cluster::start(1, &[SEVERAL, &["--engines", "1"]].concat());
+    ring::change(&cluster, &["set", "factor", "1"]);
+    let mut connection = connect(&cluster.url(0))?;
+    for megabyte in (0..megabytes).progress() {
+        let pairs: Vec<_> = (0..100).map(|key| (100 * megabyte + key, &VALUE[..])).collect();
+        cmd("MSET").arg(pairs).exec(&mut connection)?;
+    }
+    ring::change(&cluster, &["set", "factor", "auto"]);
+    let (url, sender) = (cluster.url(0), cluster.process(0));
+    let (mut calm, mut moving) = (Waits::default(), Waits::default());
+    (0..CALM_ROUNDS).try_for_each(|_| calm.add_round(&url))?;
+    let (before, begun) = (resident_bytes(sender), Instant::now());
+    let mut most = before;
+    cluster.join(&[]);
+    while Layout::at(&cluster, 0).is_changing(2) {
+        moving.add_round(&url)?;
+        most = most.max(resident_bytes(sender));
+    }
+    let speed = f64::from(megabytes) / begun.elapsed().as_secs_f64();
+    // Half of the calm rounds have two copies, as half of the partitions had during the moves.
+    (0..CALM_ROUNDS).try_for_each(|_| calm.add_round(&url))?;
+    let limit = ring::number(&cluster, "move-mb") as f64;
+    report
+        .check(speed >= 0.9 * limit, format!("{megabytes} MB move at {speed:.1} MB/s of {limit}"));
+    let grown = most as f64 / before as f64;
+    report.check(grown <= 1.1, format!("memory of the sender: {grown:.2} times as much"));
+    let (rate, p99) = (moving.rate() / calm.rate(), moving.p99().div_duration_f64(calm.p99()));
+    report.check(
+        rate >= 0.8,
+        format!("throughput meanwhile: {rate:.2} of {:.0} a second", calm.rate()),
+    );
+    report.check(p99 <= 2.0, format!("p99 meanwhile: {p99:.2} times {:.1?}", calm.p99()));
+    Ok(())
+}
+
+/// How long each write has taken.
+#[derive(Default)]
+struct Waits(Vec<Duration>);
+
+impl Waits {
+    fn add_round(&mut self, url: &str) -> RedisResult<()> {
+        let write = || {
+            let (mut connection, mut waits, begun) = (connect(url)?, Vec::new(), Instant::now());
+            while begun.elapsed() < ROUND {
+                let sent = Instant::now();
+                cmd("SET").arg(format!("key:{}", waits.len())).arg(1).exec(&mut connection)?;
+                waits.push(sent.elapsed());
+            }
+            RedisResult::Ok(waits)
+        };
+        std::thread::scope(|scope| {
+            for client in [(); CLIENTS].map(|()| scope.spawn(write)) {
+                self.0.extend(client.join().expect("no client panics")?);
+            }
+            Ok(())
+        })
+    }
+
+    /// Writes in a second.
+    fn rate(&self) -> f64 {
+        (CLIENTS * self.0.len()) as f64 / self.0.iter().sum::<Duration>().as_secs_f64()
+    }
+
+    fn p99(&mut self) -> Duration {
+        self.0.sort_unstable();
+        self.0.get(self.0.len() * 99 / 100).copied().unwrap_or_default()
+    }
+}
