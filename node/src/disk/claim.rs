@@ -343,11 +343,12 @@ mod tests {
         };
         claim(&made).claim().unwrap();
         let peers = Some(vec!["other:1".to_owned()]);
-        let outdated = Flags { peers, replication_factor: Some(1), ..flags.clone() };
+        let outdated =
+            Flags { peers, replication_factor: Some(1), partitions: Some(3), ..flags.clone() };
         let (again, _) = recall(&outdated).unwrap().unwrap();
         assert_eq!(Settings::check(&again).unwrap().shared, Settings::check(&made).unwrap().shared);
         assert!(matches!(recall(&flags), Err(NodeError::OneOfSeveral { total: 3, .. })));
-        let other = recall(&Flags { partitions: Some(3), ..flags });
-        assert!(matches!(other, Err(NodeError::Kept { name: "partitions", .. })), "{other:?}");
+        let other = recall(&Flags { engines: Some(3), ..flags });
+        assert!(matches!(other, Err(NodeError::Kept { name: "engines", .. })), "{other:?}");
     }
 }
