@@ -204,7 +204,7 @@ pub struct Limits {
     /// Bytes for the latest changes of all partitions of an engine, for watchers. With 0, clients
     /// cannot watch changes, and leaders answer READONLY clients.
     pub changes_bytes: usize,
-    /// Up to this number of nodes, all exchange heartbeats. Beyond, only those that need each other.
+    /// Up to this number of nodes, all exchange heartbeats. Beyond, only nodes in contact do.
     pub mesh_nodes: usize,
 }
 

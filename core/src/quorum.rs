@@ -266,7 +266,8 @@ mod tests {
 
     #[test]
     fn a_configuration_with_impossible_node_numbers_is_malformed() {
-        for (number, is_known) in [(0, false), (1, true), (1_000, true), (1_001, false)] {
+        let most = NodeId::MOST.0;
+        for (number, is_known) in [(0, false), (1, true), (most, true), (most + 1, false)] {
             let config = Config { outgoing: nodes(&[number]), ..Config::of(&nodes(&[1])) };
             let mut buffer = Vec::new();
             config.put(&mut buffer);

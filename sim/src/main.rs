@@ -229,7 +229,7 @@ fn placement(nodes: u32) -> ExitCode {
             experiment::placement::grow(zones, nodes, &|nodes| bar.set_position(u64::from(nodes)));
         bar.finish_and_clear();
         println!("{growth}");
-        if let Some(failure) = growth.failure() {
+        if let Some(failure) = growth.failure().or_else(|| growth.slowness()) {
             println!("FAILED: {failure}");
             code = ExitCode::FAILURE;
         }
@@ -358,6 +358,7 @@ fn bugs(only: Option<&str>, seeds: u64, jobs: Option<usize>) -> Result<ExitCode,
             let expected = finders.contains(&finding.checker.as_str());
             let note = if expected { "" } else { "  (an unexpected checker)" };
             println!("{name:<26} {seed:>8}  {}{note}", finding.checker);
+            missed += u32::from(!expected);
         } else {
             println!("{name:<26} {:>8}  not found in {seeds} seeds", "-");
             missed += 1;

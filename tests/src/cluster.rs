@@ -263,17 +263,17 @@ impl Cluster {
 
     fn wait_until_listening(&mut self, at: usize) {
         let (address, last) = (self.address(at), self.grpc_address(at));
-        let log = self.log_path(at);
+        let (log, identity) = (self.log_path(at), self.data_dir(at).join("node.toml"));
         let process = self.nodes[at].process.as_mut().expect("the node was spawned");
         until("the node takes connections", || {
             if let Some(status) = process.try_wait().expect("a child can be asked") {
                 let log = fs::read_to_string(&log).unwrap_or_default();
                 panic!("node {} ended at once ({status}):\n{log}", at + 1);
             }
-            // The gRPC port is the last one that a node opens.
+            // The gRPC port is the last one that a node opens. Then it claims its directory.
             let is_open =
                 |door| TcpStream::connect_timeout(door, Duration::from_millis(500)).is_ok();
-            (is_open(&address) && is_open(&last)).then_some(())
+            (identity.exists() && is_open(&address) && is_open(&last)).then_some(())
         });
     }
 }

@@ -316,6 +316,18 @@ pub enum Bug {
     MovedToLearner,
     /// A removed replica stays until the last of several moves has ended.
     VotersNotReported,
+    /// A plan counts, though the ring has changed since it was made.
+    OldPlanApplied,
+    /// A source that was ready before a pause counts as ready for the switch.
+    OldReadyCounts,
+    /// A resharding pauses clients again, though a new partition does not answer.
+    PauseRepeated,
+    /// A new partition removes expired keys before it serves, and publishes that.
+    NewPartitionExpires,
+    /// A write of level `local` gets its OK behind a seal that is not applied yet.
+    LocalBehindSeal,
+    /// In a large cluster, an engine asks only its contacts whether there are users.
+    ContactsKnowAllUsers,
 }
 
 impl Bug {

@@ -5,6 +5,7 @@
 //! so the ring reaches all. The other two are those of a de Bruijn graph, so it takes log2(n) hops.
 
 use alloc::collections::BTreeSet;
+use alloc::vec::Vec;
 
 use crate::config::planted;
 use crate::engine::Engine;
@@ -58,6 +59,16 @@ pub(super) fn spread_ring(context: &mut Context<'_>) {
                 }
             }
         }
+    }
+}
+
+/// Contacts a random node that the gossip knows.
+pub(super) fn contact_any(context: &mut Context<'_>) {
+    let known = context.ring.nodes().filter(|node| context.peers.is_up_by_gossip(*node));
+    let known: Vec<NodeId> = known.collect();
+    if let Some(last) = known.len().checked_sub(1) {
+        let node = known[context.chance.up_to(last as u64) as usize];
+        context.need(node);
     }
 }
 

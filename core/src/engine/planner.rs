@@ -95,22 +95,30 @@ impl Planner {
         let stored = self.stored.clone().filter(|ring| ring.epoch() >= context.ring.epoch());
         let ring = stored.as_ref().unwrap_or(context.ring);
         let mut changes = core::mem::take(&mut self.changes);
-        for change in &changes {
-            if let Change::Ready(since, participant) = *change {
-                self.coordinator.take(ring, since, participant);
+        let bug = context.config.bug;
+        changes.retain(|change| match *change {
+            Change::Ready(since, participant) => {
+                self.coordinator.take(ring, since, participant, bug);
+                false
             }
-        }
+            Change::Plan { .. } if planted!(OldPlanApplied, bug) => true,
+            _ => {
+                let counts = ring.is_changed_by(change);
+                context.counts.void_changes += u64::from(!counts);
+                counts
+            }
+        });
         let step = self.coordinator.next_step(ring, context);
         changes.splice(..0, step.map(|step| Change::Reshard(ring.epoch(), step)));
-        changes.retain(|change| ring.is_changed_by(change));
         if stored.is_none() || !changes.is_empty() {
-            let first = if stored.is_none() { ring.encode() } else { Vec::new() };
+            let first = stored.is_none().then(|| ring.with_id(context.chance.bits()).encode());
+            let first = first.unwrap_or_default();
             self.planned = None;
             return partitions.with_replica(PartitionId::RING, context, |replica, context| {
                 propose(&first, &changes, replica, context);
             });
         }
-        let (ring, bug) = (Arc::clone(ring), context.config.bug);
+        let ring = Arc::clone(ring);
         let silent = silent(&ring, context);
         // The gossip alone gets no node replaced.
         for node in ring.nodes() {

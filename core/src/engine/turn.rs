@@ -130,6 +130,7 @@ impl Turn<'_> {
                 Err(Malformed) => Err(Malformed),
             };
             if taken.is_err() {
+                self.engine.shared.counts.malformed += 1;
                 self.out.events.push(Event::PeerMalformed { from });
                 return bytes.len();
             }
@@ -279,6 +280,7 @@ impl Turn<'_> {
             replica::Done::Plan(plan) => planner.take_plan(plan),
             replica::Done::Freed => {}
             replica::Done::Opened { from, answer: Err(Malformed) } => {
+                context.counts.malformed += 1;
                 context.out.events.push(Event::PeerMalformed { from });
             }
         }

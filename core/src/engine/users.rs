@@ -12,9 +12,9 @@ use crate::command::access::{self, Denied, User};
 use crate::command::connection::put_denied;
 use crate::command::{self, Scope, Spec, kept_users};
 use crate::config::{EngineConfig, planted};
-use crate::engine::channels;
 use crate::engine::partitions::{Partition, Partitions};
 use crate::engine::router::Router;
+use crate::engine::{channels, neighbours};
 use crate::event::Event;
 use crate::ids::{Index, Keyspace, NodeId, PartitionId};
 use crate::message::{self, Finding, Message, Query, Question, UserList};
@@ -291,8 +291,15 @@ impl Users {
             return;
         }
         self.hearsay_at = now.plus(ASK_AGAIN);
-        let peers = context.peers.peers().iter().filter(|peer| peer.users && peer.alive);
-        let mut asked = false;
+        // In a large cluster, perhaps no contact knows the users. But the ring shows them.
+        let lacks = context.peers.large
+            && context.ring.users() != self.digest
+            && !planted!(ContactsKnowAllUsers, context.config.bug);
+        if lacks {
+            neighbours::contact_any(context);
+        }
+        let peers = context.peers.peers().iter().filter(|it| (it.users || lacks) && it.alive);
+        let mut asked = lacks;
         for peer in peers {
             message::send(&mut context.out.sends, peer.node.0, &Message::AskUsers);
             asked = true;

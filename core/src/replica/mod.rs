@@ -331,7 +331,7 @@ impl Replica {
         let mut sooner = |other: Instant| at = Some(at.map_or(other, |at| at.min(other)));
         if self.accepts() {
             if let Some(deadline) =
-                self.store.next_deadline().filter(|_| self.expiry <= self.applied)
+                self.next_expiry(context).filter(|_| self.expiry <= self.applied)
             {
                 // The wall clock may jump, so the wait has a limit.
                 let wait = (deadline.0 + 1).saturating_sub(self.clock(context).0).clamp(1, 10_000);

@@ -128,8 +128,7 @@ impl Replica {
         if spec.id == command::RING_IMPORT {
             self.expect_import(args, context);
         }
-        // A seal before it in the log would refuse the write after its OK.
-        let local = request.local && context.ring.reshard().is_none();
+        let local = request.local && self.is_surely_unsealed(context.config.bug);
         self.batch.waiters.push((request.origin, request.proto, local));
     }
 
@@ -187,7 +186,7 @@ impl Replica {
 
     /// Removes keys that have expired by the clock.
     pub(super) fn expire_if_due(&mut self, context: &mut Context<'_>) {
-        let deadline = self.store.next_deadline();
+        let deadline = self.next_expiry(context);
         let due = deadline.is_some_and(|deadline| deadline <= self.clock(context));
         if due && self.accepts() && self.expiry <= self.applied {
             self.push_expiry(context);

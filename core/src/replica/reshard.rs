@@ -1,19 +1,34 @@
 //! A replica's part in a change of the number of partitions: the seal, and the end.
 
 use crate::command::{self, Import};
-use crate::config::planted;
+use crate::config::{Bug, planted};
 use crate::event::StepDown;
 use crate::ids::Epoch;
 use crate::replica::{Context, Outbox, Replica};
 use crate::resp::Args;
 use crate::ring::Phase;
-use crate::time::Stamp;
+use crate::time::{Stamp, WallTime};
 
 impl Replica {
     /// Whether this replica takes commands of clients now.
     #[inline]
     pub(crate) fn serves(&self) -> bool {
         self.accepts() && !self.store.is_sealed()
+    }
+
+    /// Whether no seal can refuse a write that is proposed now.
+    pub(super) fn is_surely_unsealed(&self, bug: Bug) -> bool {
+        let inherited = self.raft.leading().map_or(self.applied, |leading| leading.inherited);
+        self.touched_all.max(inherited) <= self.applied || planted!(LocalBehindSeal, bug)
+    }
+
+    /// When the next key is to be removed. Until the switch, only the old partitions remove expired
+    /// keys. So subscribers hear of each key once.
+    pub(super) fn next_expiry(&self, context: &Context<'_>) -> Option<WallTime> {
+        let serves = context.partitioning.has(self.id);
+        self.store
+            .next_deadline()
+            .filter(|_| serves || planted!(NewPartitionExpires, context.config.bug))
     }
 
     /// Proposes a seal or its end, if the ring asks for that.

@@ -180,8 +180,13 @@ impl Ring {
 
     /// Applies a change.
     pub fn apply(&mut self, change: &Change, bug: Bug) {
-        let late = matches!(change, Change::Reached(id, _) if self.has(*id))
-            && planted!(LateReportCounts, bug);
+        let late = match change {
+            Change::Reached(id, _) => planted!(LateReportCounts, bug) && self.has(*id),
+            Change::Plan { targets, .. } => {
+                planted!(OldPlanApplied, bug) && targets.iter().all(|(id, _)| self.has(*id))
+            }
+            _ => false,
+        };
         if !self.is_changed_by(change) && !late {
             return;
         }

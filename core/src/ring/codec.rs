@@ -1,6 +1,7 @@
 //! The bytes of a ring and of its changes. Lists and texts begin with their length, a u32.
 //!
-//! * ring: `epoch u64 | settled u64 | moved u64 | users u128 | settings | partitions | members | rows`
+//! * ring: `id u64 | epoch u64 | settled u64 | moved u64 | users u128 | settings | partitions |
+//!   members | rows`
 //! * partitions: `partitioning | unused u32 | paused nodes | list of at most one resharding`
 //! * resharding: `partitioning | phase u8 | since u64 | failures u8`
 //! * members: `list of (member | state u8)`
@@ -35,6 +36,7 @@ impl Ring {
     pub fn encode(&self) -> Vec<u8> {
         let mut bytes = Vec::new();
         let Settings { factor, partitions, grace_s, leaders_zone, move_mb, ack } = &self.settings;
+        put_u64(&mut bytes, self.id);
         put_u64(&mut bytes, self.epoch.0);
         put_u64(&mut bytes, self.settled.0);
         put_u64(&mut bytes, self.moved);
@@ -72,6 +74,7 @@ impl Ring {
     pub fn decode(bytes: &[u8]) -> Result<Self, Malformed> {
         let reader = &mut Reader::new(bytes);
         let ring = Self {
+            id: reader.u64()?,
             epoch: Epoch(reader.u64()?),
             settled: Epoch(reader.u64()?),
             moved: reader.u64()?,

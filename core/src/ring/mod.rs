@@ -33,6 +33,7 @@ const USUAL_COPIES: usize = 3;
 /// The ring at one epoch.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Ring {
+    id: u64,
     epoch: Epoch,
     settings: Settings,
     /// In the order of their numbers.
@@ -153,6 +154,7 @@ impl Ring {
     pub fn fixed(placement: &Placement) -> Self {
         let targets = placement.each_partition().map(|id| placement.replicas(id).to_vec());
         Self {
+            id: 0,
             epoch: Epoch(0),
             settings: Settings {
                 factor: Some(placement.factor()),
@@ -178,6 +180,17 @@ impl Ring {
     #[must_use]
     pub fn for_newcomer(self) -> Self {
         Self { outdated: true, ..self }
+    }
+
+    /// This ring, as partition 0 stores it first. Unless it has an id, it gets one.
+    #[must_use]
+    pub fn with_id(&self, random: u64) -> Self {
+        Self { id: if self.id == 0 { random.max(1) } else { self.id }, ..self.clone() }
+    }
+
+    /// Tells apart clusters that were founded with the same settings. 0 before the founding.
+    pub fn id(&self) -> u64 {
+        self.id
     }
 
     /// Whether this is [`Ring::fixed`].

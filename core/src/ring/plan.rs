@@ -69,11 +69,15 @@ impl Ring {
         wanted != self.partitioning.partitions() && possible
     }
 
-    /// Begins or cancels a resharding. A new partition begins only if all its nodes take part.
+    /// Begins or cancels a resharding. A new partition begins only if all its nodes take part, and
+    /// goes on only with most of them.
     fn plan_reshard(&self, silent: &Silent, bug: Bug) -> Option<Step> {
         let wanted = self.wanted_partitions();
         if let Some(reshard) = self.reshard {
-            let stuck = |id| self.row(id).is_new() && !self.are_in(&self.row(id).target);
+            let stuck = |id| match self.row(id) {
+                row if row.is_new() => !self.are_in(&row.target),
+                row => !self.has_majority(row.voters()),
+            };
             let useless =
                 reshard.to.partitions() != wanted || reshard.to.each_partition().any(stuck);
             return useless.then_some(Step::Cancel);
@@ -171,6 +175,13 @@ impl Ring {
 
     fn are_in(&self, nodes: &[NodeId]) -> bool {
         nodes.iter().all(|node| self.member(*node).is_some_and(|(_, state)| *state == State::In))
+    }
+
+    /// Whether most of these nodes are neither away nor out.
+    fn has_majority(&self, nodes: &[NodeId]) -> bool {
+        let stays =
+            |node: &&NodeId| matches!(self.member(**node), Some((_, State::In | State::Draining)));
+        nodes.iter().filter(stays).count() > nodes.len() / 2
     }
 
     /// The targets that the partitions of one partitioning should have.

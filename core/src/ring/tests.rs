@@ -73,6 +73,21 @@ fn the_dead_are_replaced_unless_they_are_many_or_needed() {
 }
 
 #[test]
+fn a_resharding_begins_again_without_the_nodes_of_a_dead_partition() {
+    let mut ring = ring_of(4);
+    ring.set(Setting::Factor(Some(1))).unwrap();
+    ring.set(Setting::Partitions(Some(4))).unwrap();
+    settle(&mut ring, &[]);
+    let first = ring.reshard().unwrap().to;
+    let dead = Silent { nodes: nodes(&[4]), overdue: nodes(&[4]) };
+    for _ in ["away", "cancel", "begin"] {
+        ring.apply(&ring.plan(&dead, Bug::None).unwrap(), Bug::None);
+    }
+    let second = ring.reshard().unwrap().to;
+    assert!(second != first && second.each_partition().all(|id| !ring.holds(NodeId(4), id)));
+}
+
+#[test]
 fn a_late_change_has_no_effect() {
     let mut ring = ring_of(4);
     ring.set_state(NodeId(1), State::Draining).unwrap();
@@ -108,6 +123,8 @@ fn impossible_wishes_change_nothing() {
         (set("factor", "0"), "factor must be a number from 1 to 15"),
         (set("factor", "16"), "factor must be a number from 1 to 15"),
         (set("factor", "4"), "factor 4 exceeds the 3 nodes"),
+        (set("partitions", "0"), "partitions must be a number from 1 to 16384"),
+        (set("partitions", "16385"), "partitions must be a number from 1 to 16384"),
         (set("leaders-zone", "east"), "zone \"east\""),
         (set("ack.3", "some"), "ack.3 must be local, majority or all"),
         (set("ack.16", "all"), "unknown setting \"ack.16\""),

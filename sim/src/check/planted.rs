@@ -122,6 +122,10 @@ const IN_SCENARIOS: &[Planted] = &[
     in_scenario!(WritesAfterSeal, "a_node_never_pauses"),
     in_scenario!(LateImportApplied, "a_sealed_partition_gets_a_new_leader"),
     in_scenario!(VotersNotReported, "a_second_move_waits_for_a_dead_node"),
+    in_scenario!(PauseRepeated, "a_new_partition_dies"),
+    in_scenario!(NewPartitionExpires, "a_key_expires_in_two_partitions"),
+    in_scenario!(LocalBehindSeal, "a_local_write_behind_a_seal"),
+    in_scenario!(ContactsKnowAllUsers, "no_contact_knows_the_users"),
     in_scenario!(RepeatedQuestionCounts, "a_repeated_question_hides_no_lost_one"),
     in_scenario!(OvertakenAgain, "short_commands_overtake_a_long_one"),
 ];

@@ -1,19 +1,20 @@
 //! Checks of the rings that engines follow.
 //!
-//! **`RingAgreement`**: all rings of one epoch are equal.
+//! **`RingAgreement`**: all rings of one epoch are equal. A change fits the ring that it applies
+//! to: only nodes that are in get replicas.
 //!
 //! **`ZonesKept`**: in a settled ring, no zone has more replicas of a partition than it must.
 //!
 //! **`FewMoves`**: no node is replaced within its grace period. If equal nodes only join, each
 //! takes its share and nothing else moves.
 //!
-//! Find: `ConfigNotSynced`, `ZonesIgnored`, `NoGracePeriod`, `TableFromNothing`.
+//! Find: `ConfigNotSynced`, `OldPlanApplied`, `ZonesIgnored`, `NoGracePeriod`, `TableFromNothing`.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use driftless_core::Epoch;
 use driftless_core::ring::{NodeRole, Ring, Row, State};
+use driftless_core::{Epoch, NodeId};
 
 use super::Moment;
 use crate::queue::SECOND;
@@ -64,6 +65,9 @@ impl Rings {
         if let Some(known) = self.all.insert(ring.epoch(), Arc::clone(ring)) {
             return (known != *ring).then(|| (AGREEMENT, format!("two rings have epoch {epoch}")));
         }
+        if let Some(node) = self.all.get(&Epoch(epoch - 1)).and_then(|it| unfit_node(it, ring)) {
+            return Some((AGREEMENT, format!("epoch {epoch} gives node {} a replica", node.0)));
+        }
         let crowded = ring.rows().skip(1).find(|(_, row)| ring.is_settled() && crowds(ring, row));
         if let Some((id, row)) = crowded {
             return Some((ZONES, format!("epoch {epoch}: partition {} has {row:?}", id.0)));
@@ -79,6 +83,15 @@ impl Rings {
         (self.only_joins && moved > most)
             .then(|| (FEW_MOVES, format!("{moved} replicas have moved, and {most} were enough")))
     }
+}
+
+/// A node that a ring adds to a target, though it is not in.
+fn unfit_node(before: &Ring, ring: &Ring) -> Option<NodeId> {
+    let is_in = |node| matches!(ring.member(node), Some((_, State::In)));
+    ring.rows().find_map(|(id, row)| {
+        let mut added = row.target.iter().filter(|it| !before.row(id).target.contains(it));
+        added.find(|node| !is_in(**node)).copied()
+    })
 }
 
 /// Whether a partition could be spread over zones more evenly, so that its fullest zones had fewer.

@@ -4,7 +4,7 @@
 use alloc::collections::BTreeSet;
 use alloc::vec::Vec;
 
-use crate::config::planted;
+use crate::config::{Bug, planted};
 use crate::ids::{EngineId, Epoch, NodeId};
 use crate::replica::Context;
 use crate::ring::{Participant, Phase, Ring, Step};
@@ -23,13 +23,20 @@ pub(in crate::engine) struct Coordinator {
 
 impl Coordinator {
     /// A participant is ready for the end of the phase that began at an epoch.
-    pub(in crate::engine) fn take(&mut self, ring: &Ring, since: Epoch, participant: Participant) {
+    pub(in crate::engine) fn take(
+        &mut self,
+        ring: &Ring,
+        since: Epoch,
+        participant: Participant,
+        bug: Bug,
+    ) {
         let exists = match participant {
             Participant::Source(id) => ring.has(id),
             Participant::Engine(node, _) => ring.member(node).is_some(),
         };
         if exists && ring.reshard().is_some_and(|reshard| reshard.since == since) {
-            if core::mem::replace(&mut self.since, since) != since {
+            if core::mem::replace(&mut self.since, since) != since && !planted!(OldReadyCounts, bug)
+            {
                 self.ready.clear();
             }
             self.ready.insert(participant);

@@ -8,7 +8,7 @@ use alloc::collections::{BTreeMap, VecDeque};
 use alloc::vec::Vec;
 
 use crate::command::{self, Import, Imported};
-use crate::config::planted;
+use crate::config::{Bug, planted};
 use crate::engine::partitions::Partitions;
 use crate::engine::request::Asked;
 use crate::engine::router::Router;
@@ -42,8 +42,8 @@ pub(super) struct Copier {
     pass: Pass,
     /// The number of passes that have ended.
     passes: u32,
-    /// Whether the last one was short, so that a pause would be short too.
-    caught_up: bool,
+    /// The phase in which the last one ended, if it was short. Then a pause would be short too.
+    caught_up: Option<Epoch>,
     /// The seal under which the last imports were made.
     completed: Option<Epoch>,
     refused: bool,
@@ -108,7 +108,7 @@ impl Copier {
             queued: 0,
             pass: Pass { cursor: Some((Keyspace(0), 0)), ..Pass::default() },
             passes: 0,
-            caught_up: false,
+            caught_up: None,
             completed: None,
             refused: false,
             reported: None,
@@ -125,9 +125,10 @@ impl Copier {
     }
 
     /// Whether the next phase may begin.
-    pub(super) fn is_ready(&self, reshard: &Reshard) -> bool {
+    pub(super) fn is_ready(&self, reshard: &Reshard, bug: Bug) -> bool {
         match reshard.phase {
-            Phase::Copying => self.caught_up,
+            Phase::Copying if planted!(PauseRepeated, bug) => self.caught_up.is_some(),
+            Phase::Copying => self.caught_up == Some(reshard.since),
             Phase::Pausing => false,
             Phase::Sealing => self.completed == Some(reshard.since) && self.has_all_answers(),
         }
@@ -242,7 +243,8 @@ impl Copier {
         {
             self.passes = self.passes.saturating_add(1);
             let short = self.pass.cost <= context.config.limits.snapshot_bytes;
-            self.caught_up = short || self.passes >= MOST_PASSES;
+            let phase = context.ring.reshard().map(|reshard| reshard.since);
+            self.caught_up = phase.filter(|_| short || self.passes >= MOST_PASSES);
             let keys = core::mem::take(replica.store.dirty_keys().expect("the attempt goes on"));
             self.pass = Pass { keys, begun: now, seal: since, ..Pass::default() };
         }

@@ -113,7 +113,7 @@ impl Clients {
         }
         let Resharding { copiers, due, .. } = &mut self.resharding;
         for (id, copier) in copiers {
-            if copier.is_ready(reshard)
+            if copier.is_ready(reshard, context.config.bug)
                 && copier.reported.replace(reshard.since) != Some(reshard.since)
             {
                 reports.push(Change::Ready(reshard.since, Participant::Source(*id)));

@@ -61,8 +61,18 @@ impl Node {
 
     /// Starts a process with what is on the disk.
     pub(super) fn start(&mut self) -> Sent {
-        (self.up, self.round, self.snapshot) = (true, 0, None);
         self.life = Life::new(self.life.number() + 1, 0);
+        self.load()
+    }
+
+    /// Deletes the replica and creates an empty one, in the same process.
+    pub(super) fn recreate(&mut self) -> Sent {
+        self.wipe();
+        self.load()
+    }
+
+    fn load(&mut self) -> Sent {
+        (self.up, self.round, self.snapshot) = (true, 0, None);
         self.raft = Raft::new(self.disk.start(self.id, self.now));
         self.turn(|raft, context| {
             raft.begin(context);

@@ -2,7 +2,7 @@
 
 use super::*;
 
-const CAUGHT_BY: [(Bug, &str); 35] = [
+const CAUGHT_BY: [(Bug, &str); 39] = [
     (Bug::VoteBeforeDurable, "a_vote_is_on_disk_before_it_is_given"),
     (Bug::VotesTwice, "one_vote_a_term"),
     (Bug::StepDownClearsVote, "stepping_down_keeps_the_vote"),
@@ -38,6 +38,10 @@ const CAUGHT_BY: [(Bug, &str); 35] = [
     (Bug::OldTargetFollowed, "a_learner_counts_once_it_has_the_log"),
     (Bug::LearnersCount, "a_learner_counts_once_it_has_the_log"),
     (Bug::EmptyLearnerPromoted, "a_learner_counts_once_it_has_the_log"),
+    (Bug::LearnerPromotedEarly, "a_learner_needs_the_newest_configuration"),
+    (Bug::ConfigCountsLate, "a_leader_that_leaves_hands_over"),
+    (Bug::DrainedLeaderStays, "a_leader_that_leaves_hands_over"),
+    (Bug::DeletedReplicaAcks, "an_acknowledgement_of_a_deleted_replica_does_not_count"),
 ];
 
 #[test]

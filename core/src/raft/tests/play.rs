@@ -142,6 +142,7 @@ impl Cluster {
             }
             ("crash", []) => self.crash(node),
             ("restart", []) => self.restart(node),
+            ("recreate", []) => self.turn(node, Node::recreate),
             ("wipe", []) => self.damage(node, Node::wipe),
             ("damage", ["after", index]) => {
                 let index = number(index)?;

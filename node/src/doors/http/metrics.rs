@@ -284,6 +284,10 @@ fn node_metrics(page: &mut Page, context: &Context, engines: &[EngineFacts]) {
     );
     let help = "Messages from engines of other nodes.";
     page.single("messages_received_total", "counter", help, sum(|engine| engine.counts.messages));
+    let help = "Messages of other nodes that could not be decoded.";
+    page.single("messages_malformed_total", "counter", help, sum(|engine| engine.counts.malformed));
+    let help = "Changes of the ring that came too late or twice.";
+    page.single("ring_changes_void_total", "counter", help, sum(|it| it.counts.void_changes));
     let help = "Logins with a wrong name or password.";
     page.single("logins_failed_total", "counter", help, sum(|engine| engine.counts.logins_failed));
     let help = "Replicas that anti-entropy found to differ.";

@@ -59,4 +59,6 @@ pub(super) const MOVES: &[Planted] = &[
     planted(Bug::PartitionBeginsTwice, &[election_safety::NAME, OVERLAP], "a move of all replicas"),
     planted(Bug::DrainedLeaderStays, &[AT_REST], "a drain of a leader"),
     planted(Bug::MovedToLearner, &["Protocol"], "clients in cluster mode while a node joins"),
+    planted(Bug::OldPlanApplied, &[AGREEMENT], "a drain while a plan is made"),
+    planted(Bug::OldReadyCounts, &[OWNER], "a write shortly before a seal"),
 ];
