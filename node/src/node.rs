@@ -64,6 +64,7 @@ pub async fn run(
     let (engines, recovered) =
         node.start_engines(ports.clients, &mut disks, seed, &shutdown).await?;
     node.log_start(&recovered);
+    node.links.check_rings()?;
     check(&mut failed)?;
 
     let cluster = Cluster::new(cluster, seed);

@@ -104,7 +104,7 @@ fn a_data_directory_in_use_is_refused() {
 fn the_data_directory_of_another_node_is_refused() {
     let place = Place::new("foreign");
     fs::create_dir_all(place.data()).unwrap();
-    let identity = "format = 3\norigin = 0\njoined = false\ngrace-s = 300\n\
+    let identity = "format = 4\norigin = 0\njoined = false\ngrace-s = 300\n\
                     node = 2\ninstance = 7\ncluster = \"driftless\"\ntotal-nodes = 2\n\
                     replication-factor = 2\npartitions = 1\nengines = 1\nwhole-keyspaces = \"1-15\"\nzones = []\n";
     fs::write(place.data().join("node.toml"), identity).unwrap();

@@ -8,7 +8,7 @@ process.stdin.resume();
 process.stdin.on("end", () => setTimeout(() => process.exit(1), 10000).unref());
 
 client.once("ready", async () => {
-  console.log("connected");
+  console.log(require("ioredis/package.json").version);
   const errors = [];
   let [answered, wrong, longest] = [0, 0, 0];
   while (!process.stdin.readableEnded) {

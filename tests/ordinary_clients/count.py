@@ -5,13 +5,13 @@ import select
 import sys
 import time
 
-from redis import Redis
+from redis import Redis, __version__
 from redis.cluster import RedisCluster
 
 KEYS = 64
 port, mode = int(sys.argv[1]), sys.argv[2]
 client = (Redis if mode == "plain" else RedisCluster)(host="127.0.0.1", port=port)
-print("connected", flush=True)
+print(__version__, flush=True)
 answered, errors, wrong, longest = 0, [], 0, 0
 while not select.select([sys.stdin], [], [], 0)[0]:
     begun = time.monotonic()

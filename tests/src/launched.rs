@@ -38,14 +38,26 @@ pub struct Row {
 impl Launched {
     /// Starts a cluster with this number of nodes.
     pub fn start(nodes: usize) -> Self {
+        Self::start_with_room(nodes, nodes)
+    }
+
+    /// The same, with ports for `most` nodes.
+    pub fn start_with_room(nodes: usize, most: usize) -> Self {
         static NEXT: AtomicU32 = AtomicU32::new(0);
         let number = NEXT.fetch_add(1, Ordering::Relaxed);
         let name = format!("driftless-launched-{}-{number}", std::process::id());
         let directory = std::env::temp_dir().join(name);
         let processes = vec![None; nodes];
-        let mut launched = Self { directory, first_port: ports_in_a_row(nodes), nodes, processes };
+        let mut launched = Self { directory, first_port: ports_in_a_row(most), nodes, processes };
         launched.start_missing();
         launched
+    }
+
+    /// Adds nodes, until there are this many.
+    pub fn grow(&mut self, nodes: usize) {
+        self.nodes = nodes;
+        self.processes.resize(nodes, None);
+        self.start_missing();
     }
 
     /// Starts the nodes that are not running, and waits until they serve.

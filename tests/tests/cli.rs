@@ -11,7 +11,7 @@ use std::sync::atomic::{AtomicU32, Ordering};
 
 use driftless::answer::Answer;
 use driftless_tests::cluster::{Cluster, SEVERAL, binary, until};
-use driftless_tests::launched::{Launched, ports_in_a_row};
+use driftless_tests::launched::{Launched, Row, ports_in_a_row};
 use serde_json::Value;
 
 /// Sends lines to the client. Returns its output, and whether it succeeded.
@@ -387,6 +387,16 @@ fn any_node_reports_the_state_of_the_cluster() {
         (&json["nodes"][2]["state"], &json["nodes"][2]["keys"]),
         (&"dead".into(), &Value::Null)
     );
+}
+
+#[test]
+fn a_cluster_of_three_grows_to_five() {
+    let mut launched = Launched::start_with_room(3, 5);
+    launched.grow(5);
+    let leads = |row: &Row| row.leads.is_some_and(|leads| leads >= 3);
+    until("each node leads its share", || {
+        (launched.status().iter().filter(|row| leads(row)).count() == 5).then_some(())
+    });
 }
 
 #[test]

@@ -204,3 +204,35 @@ fn new_partitions_keep_all_keys_through_kills() {
     assert_eq!(ring::number(&cluster, "partitions"), 5);
     until("it warns", || cluster.log(0).contains("an outdated setting").then_some(()));
 }
+
+#[test]
+fn a_removed_node_returns_as_a_new_one() {
+    let mut cluster = Cluster::start(4, &[]);
+    fill(&cluster.url(0), 500);
+    let before = ring::settled(&cluster, 0);
+    cluster.kill(1);
+    until("it is removed", || ring::command(&cluster, &["remove", "2"]).ok());
+    let without = ring::settled(&cluster, before.epoch() + 1);
+    assert_eq!((without.member(1, "state"), without.held(1).len()), ("out", 0));
+    let mut connection = connect(&cluster.url(0)).expect("the node takes connections");
+    connection.del::<_, ()>((0..100).collect::<Vec<u32>>()).expect("three nodes serve");
+
+    cluster.restart(1);
+    assert_eq!(ring::settled(&cluster, without.epoch() + 1).held(1).len(), 12);
+    assert!(cluster.log(1).contains("deleted"), "{}", cluster.log(1));
+    assert_eq!(missing(&cluster.url(1), 500), 100, "its old keys are gone");
+}
+
+#[test]
+fn a_node_of_another_cluster_with_the_same_settings_is_refused() {
+    let (mut own, other) = (Cluster::start(2, &[]), Cluster::start(2, &[]));
+    let third = own.join(&[]);
+    ring::settled(&own, 0);
+    let epoch = ring::settled(&other, 0).epoch();
+    own.kill(third);
+    own.set_arguments(third, &["--peers", &other.nodes_address(0).to_string()]);
+    (0..2).for_each(|at| own.kill(at));
+    let said = own.refusal(third);
+    assert!(said.starts_with("driftless: setting peers: ") && said.contains("another cluster"));
+    assert_eq!(ring::settled(&other, 0).epoch(), epoch);
+}

@@ -261,6 +261,11 @@ fn a_gateway_serves_keys_and_changes_the_ring() {
         let channel = connect(&cluster, gateway).await;
         let arguments = vec![b"INCR".to_vec(), b"k".to_vec()];
         KvClient::new(channel.clone()).call(CallRequest { arguments }).await.expect("it forwards");
+        for (level, known) in [("all", true), ("some", false)] {
+            let mut write = Request::new(set("k", level));
+            write.metadata_mut().insert("ack", MetadataValue::from_static(level));
+            assert_eq!(KvClient::new(channel.clone()).set(write).await.is_ok(), known, "{level}");
+        }
         let mut ring = RingClient::new(channel);
         let set = RingSetRequest { name: "grace-s".to_owned(), value: "9".to_owned() };
         assert!(ring.set(set).await.expect("it is a setting").get_ref().epoch > before.epoch());

@@ -57,10 +57,13 @@ fn gossip_is_not_believed(cluster: &Cluster) {
     let post =
         |path, body: &Value| request(address, "POST", path, &[JSON], body.to_string().as_bytes());
     let silent = |port: u16| (port.to_string(), json!({"addr": format!("127.0.0.1:{port}")}));
-    for (body, status) in
-        [(json!([1]), 400), (silent(1).1, 400), ((1..99).map(silent).collect(), 413)]
-    {
-        assert_eq!(post("/gossip", &body).status, status, "{body}");
+    for (body, status) in [
+        (json!([1]), 400),
+        (silent(1).1, 400),
+        ((1..99).map(silent).collect(), 413),
+        (json!({"addr": "x".repeat(256 << 10)}), 413),
+    ] {
+        assert_eq!(post("/gossip", &body).status, status, "{:.80}", body.to_string());
     }
     let all = get(cluster.http_address(1), "/membership").json();
     let one = json!({"addr": cluster.http_address(1), "status": "dead"});
@@ -85,9 +88,15 @@ fn the_ring_changes(cluster: &Cluster) {
 fn a_node_without_a_majority_is_alive_but_not_healthy() {
     let mut cluster = Cluster::start(3, &[]);
     all_are_known(&cluster);
-    cluster.kill(1);
-    cluster.kill(2);
     let address = cluster.http_address(0);
+    cluster.kill(1);
+    until("the node misses a replica", || {
+        let members = get(address, "/membership").json();
+        (members["node-2"]["status"] != "alive").then_some(())
+    });
+    let all = request(address, "POST", "/put?ack=all", &[JSON], br#"{"key": "k", "value": 1}"#);
+    assert!(all.json().to_string().contains("node 2 is not heard"), "{all:?}");
+    cluster.kill(2);
     until("the node misses a majority", || {
         Some(()).filter(|()| get(address, "/health").status == 503)
     });

@@ -292,6 +292,20 @@ fn command_line(cluster: &Cluster, place: &Place, client: &Pair) {
 }
 
 #[test]
+fn a_node_joins_over_tls() {
+    let (place, authority) = (Place::new(), Authority::new("ours"));
+    let arguments = arguments(&place, &authority, &authority.node());
+    let mut cluster = start(1, &arguments, &[]);
+    let new = cluster.join(&arguments.iter().map(String::as_str).collect::<Vec<_>>());
+    let plain = config(&authority, None, "");
+    let mut stream = connect(cluster.address(new), &plain).expect("the door is open");
+    until("both nodes have a write", || {
+        redis(&mut stream, &["SET", "a", "1"]);
+        (redis(&mut stream, &["WAIT", "1", "100"]) == Answer::Integer(1)).then_some(())
+    });
+}
+
+#[test]
 fn every_port_refuses_invalid_certificates() {
     let (place, authority, stranger) =
         (Place::new(), Authority::new("ours"), Authority::new("theirs"));

@@ -254,6 +254,7 @@ fn acl_commands_work_as_in_redis() {
     let Ok(Value::Array(log)) = send(&mut admin, "ACL LOG") else { panic!("it is a list") };
     assert_eq!(log.len(), 1, "the log contains carol's refused command");
     assert_eq!(send(&mut admin, "ACL LOG RESET"), OK);
+    assert_eq!(send(&mut carol, "RING SET factor 1"), refused("NOPERM"));
     // The password in the settings is valid until `default` gets another one.
     assert_eq!(send(&mut admin, "ACL SETUSER default >other"), OK);
     let mut client = connect(&cluster, 0);

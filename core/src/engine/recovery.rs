@@ -164,8 +164,9 @@ fn own_replica(
 ) -> Option<RecoveredPartition> {
     let holds = ring.holds(me, id);
     if let Some(own) = found.partitions.remove(&id) {
-        // The ring here may be older than the replica.
-        return (holds || has_data(&own)).then_some(own);
+        // The ring here may be older than the replica. Even an empty replica may be needed for a
+        // majority, and a new one could not vote.
+        return (holds || has_data(&own) || !own.damaged).then_some(own);
     }
     // A partition without any data may have lost all of it. If the log would not record that, the
     // engine creates the replica later.
@@ -236,4 +237,23 @@ fn settings(config: &EngineConfig) -> Settings {
         settings.define(name, value);
     }
     settings
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::placement::Site;
+
+    #[test]
+    fn an_empty_replica_that_may_vote_outlasts_an_old_ring() {
+        let sites = [1, 2, 3].map(|id| Site { node: NodeId(id), weight: 100, zone: 0 });
+        let founders = sites.map(|site| Member::new(site.node)).into();
+        let ring = Ring::found(&Placement::first(&sites, 1, 3), founders, <_>::default());
+        let (ring, id) = (ring.for_newcomer(), PartitionId(1));
+        for damaged in [false, true] {
+            let partitions = [(id, RecoveredPartition { damaged, ..<_>::default() })].into();
+            let mut found = Recovered { partitions, events: Vec::new(), damaged: true };
+            assert_eq!(own_replica(id, NodeId(1), &ring, &mut found).is_some(), !damaged);
+        }
+    }
 }

@@ -19,7 +19,7 @@ use crate::error::NodeError;
 use crate::settings::{Flags, MOST_NODES, Membership, Settings, Shared, node_dir};
 
 /// Version of the directory's layout.
-const FORMAT: u32 = 3;
+const FORMAT: u32 = 4;
 const LOCK: &str = "lock";
 const IDENTITY: &str = "node.toml";
 /// The number and address of other nodes, one a line.

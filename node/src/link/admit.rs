@@ -14,12 +14,19 @@ use crate::settings::{RingSummary, Settings};
 pub(super) const NO_NUMBER: NodeId = NodeId(0);
 /// How long a new node has to show up with its reserved number.
 const RESERVED_FOR: Duration = Duration::from_secs(10);
+/// Nodes of other clusters that get a line in the log.
+const MOST_STRANGERS: usize = 1_000;
 
 /// See [`super::Admission::proof`].
 pub(super) fn proof(settings: &Settings) -> u64 {
     let Some(password) = &settings.own.password else { return 0 };
     let hash = hmac::sign(&hmac::Key::new(hmac::HMAC_SHA256, password.as_bytes()), b"a node joins");
     u64::from_le_bytes(*hash.as_ref().first_chunk().expect("it has 32 bytes"))
+}
+
+/// Whether two ids of clusters are known, and differ.
+fn differ(ours: u64, theirs: u64) -> bool {
+    ours != theirs && ours > 0 && theirs > 0
 }
 
 impl Links {
@@ -50,9 +57,22 @@ impl Links {
         self.proof == 0 || theirs.admission.proof == self.proof || !self.is_alone()
     }
 
-    /// Whether both nodes belong to clusters with one founder, but not to the same.
+    /// Whether the other node is known to belong to another cluster.
     pub(super) fn is_stranger(&self, theirs: &Hello) -> bool {
-        self.origin != theirs.origin && self.origin > 0 && theirs.origin > 0
+        differ(self.origin, theirs.origin) || differ(self.status.ring().id(), theirs.ring.id)
+    }
+
+    /// Fails if a peer has the ring of another cluster. Call it once the ring here is read, and
+    /// before the gossip starts: that cannot tell the two clusters apart.
+    pub fn check_rings(&self) -> Result<(), NodeError> {
+        let (own, peers) = (self.status.ring().id(), lock(&self.known_peers));
+        let Some(other) = peers.values().find(|peer| differ(own, peer.ring)) else { return Ok(()) };
+        let problem = format!(
+            "the node at {} belongs to another cluster than this data directory: name other peers, \
+             or choose another data-dir",
+            other.address
+        );
+        Err(NodeError::setting("peers", problem))
     }
 
     /// Ends this node if it is the stranger's founder, which has lost its disk.
@@ -62,7 +82,10 @@ impl Links {
         if missed && older && self.is_alone() && (self.is_serving() || !self.used) {
             self.fail(NodeError::FoundedAgain { peer: theirs.address });
         }
-        tracing::debug!(address = %theirs.address, "refused a node of another cluster");
+        let mut logged = lock(&self.strangers);
+        if logged.len() < MOST_STRANGERS && logged.insert(theirs.address) {
+            tracing::warn!(address = %theirs.address, "refused a node of another cluster");
+        }
     }
 
     /// Whether no other node has ever joined this one.

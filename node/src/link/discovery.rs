@@ -29,6 +29,9 @@ const DUPLICATE_TRIES: u32 = 10;
 /// The settings that another node has sent.
 #[derive(Debug)]
 pub(super) struct KnownPeer {
+    pub(super) address: SocketAddr,
+    /// The id of its ring.
+    pub(super) ring: u64,
     shared: Shared,
     /// Whether the other node was there before this one.
     was_first: bool,
@@ -112,7 +115,7 @@ impl Links {
         let question = Hello { node: NO_NUMBER, ..self.hello(None, None) };
         let (_, theirs) =
             exchange(&self.tls, address, &question, self.connect_timeout).await.ok()?;
-        let fits = theirs.origin == self.origin && theirs.shared == self.shared;
+        let fits = !self.is_stranger(&theirs) && theirs.shared == self.shared;
         fits.then_some(theirs.address)
     }
 
@@ -131,7 +134,12 @@ impl Links {
             return false;
         }
         let was_first = self.is_newcomer(theirs);
-        let known = KnownPeer { shared: theirs.shared.clone(), was_first };
+        let known = KnownPeer {
+            address: theirs.address,
+            ring: theirs.ring.id,
+            shared: theirs.shared.clone(),
+            was_first,
+        };
         lock(&self.known_peers).insert(theirs.node, known);
         if let Some((name, ours, other)) = self.shared.difference(&theirs.shared) {
             tracing::warn!(node = peer, setting = name, ours, theirs = other, "refused a node");

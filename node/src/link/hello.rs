@@ -17,7 +17,7 @@ use crate::net::{MAGIC, Stream};
 use crate::settings::{RingSummary, Shared};
 
 /// Version of all messages between nodes.
-pub const VERSION: u16 = 7;
+pub const VERSION: u16 = 8;
 const HEAD_BYTES: usize = 8;
 const MOST_BODY_BYTES: usize = 32 << 10;
 /// Stands for no engine: a node has fewer engines.
@@ -115,6 +115,7 @@ impl Hello {
         put_u64(buffer, self.uptime_ms);
         put_u8(buffer, u8::from(self.serving));
         put_u64(buffer, self.origin);
+        put_u64(buffer, self.ring.id);
         put_u64(buffer, self.ring.epoch);
         put_u32(buffer, self.ring.factor);
         put_u32(buffer, self.ring.partitions);
@@ -157,6 +158,7 @@ impl Hello {
             serving: take_bool(&mut reader)?,
             origin: reader.u64()?,
             ring: RingSummary {
+                id: reader.u64()?,
                 epoch: reader.u64()?,
                 factor: reader.u32()?,
                 partitions: reader.u32()?,
@@ -236,6 +238,7 @@ mod tests {
             serving: true,
             origin: 5,
             ring: RingSummary {
+                id: 3,
                 epoch: 9,
                 factor: 2,
                 partitions: 8,

@@ -7,7 +7,7 @@ mod hello;
 mod join;
 mod lookup;
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::future::{Future as _, poll_fn};
 use std::io;
 use std::net::SocketAddr;
@@ -56,6 +56,8 @@ pub struct Links {
     used: bool,
     /// The settings that other nodes have sent, by node.
     known_peers: Mutex<BTreeMap<NodeId, KnownPeer>>,
+    /// The nodes of other clusters that the log names.
+    strangers: Mutex<BTreeSet<SocketAddr>>,
     advertised: SocketAddr,
     shared: Shared,
     origin: u64,
@@ -95,6 +97,7 @@ impl Links {
             instance: found.instance,
             used: found.used,
             known_peers: Mutex::default(),
+            strangers: Mutex::default(),
             advertised: settings.advertised,
             shared: settings.shared.clone(),
             origin: settings.membership.origin,

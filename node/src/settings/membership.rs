@@ -9,8 +9,8 @@ use super::Flags;
 /// How a node belongs to its cluster. Its data directory keeps this.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Membership {
-    /// Tells apart clusters that one node has founded alone. A later cluster has a higher number,
-    /// and the low bits are random. Clusters with several founders have 0.
+    /// Tells apart clusters that one node has founded alone, even before their rings are read. A
+    /// later cluster has a higher number, and the low bits are random. Other clusters have 0.
     pub origin: u64,
     /// Whether the cluster existed before this data directory.
     pub joined: bool,
@@ -19,6 +19,8 @@ pub struct Membership {
 /// The facts of a ring that a node needs before it joins.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct RingSummary {
+    /// See [`Ring::id`].
+    pub id: u64,
     /// 0 until the cluster is founded.
     pub epoch: u64,
     /// The present replication factor.
@@ -37,6 +39,7 @@ impl RingSummary {
     /// The summary of a ring.
     pub fn of(ring: &Ring) -> Self {
         Self {
+            id: ring.id(),
             epoch: ring.epoch().0,
             factor: ring.settings().factor.unwrap_or_else(|| ring.factor()) as u32,
             partitions: ring.partitioning().partitions(),

@@ -56,6 +56,8 @@ pub(super) enum FaultStep {
     Operate,
     /// Only the voters of partition 0 learn new rings.
     LoseRings,
+    /// Partition 0 gets no reports of other nodes, for longer than a resharding may pause.
+    LoseReports,
 }
 
 impl World {
@@ -116,8 +118,9 @@ impl World {
                     FaultStep::PowerCut { node },
                     FaultStep::Hold { node },
                     FaultStep::LoseRings,
+                    FaultStep::LoseReports,
                 ];
-                (Fault::BreakMove, steps[self.chances.triggers.up_to(3) as usize])
+                (Fault::BreakMove, steps[self.chances.triggers.up_to(4) as usize])
             }
             Event::Repaired { .. } => (Fault::CutRepaired, FaultStep::PowerCut { node: target }),
             _ => return,
@@ -220,6 +223,11 @@ impl World {
             FaultStep::LoseRings => {
                 self.lose_kind("AskRing");
                 self.begin(Effect::DropKind, span);
+            }
+            FaultStep::LoseReports => {
+                let pause = self.rings.newest().pause().map_or(0, |it| it.longest_pause().0);
+                self.lose_kind("RingChanges");
+                self.begin(Effect::DropKind, pause + span);
             }
             FaultStep::Operate => self.operate(),
             FaultStep::LoseNodes => self.lose_nodes(),

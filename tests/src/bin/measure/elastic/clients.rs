@@ -1,6 +1,7 @@
 //! Libraries of other languages. Each is installed if it is missing, and counts until its input
 //! ends.
 
+use std::fs;
 use std::io::{BufRead as _, BufReader, Lines};
 use std::net::SocketAddr;
 use std::process::{Child, ChildStdout, Command, Stdio};
@@ -13,7 +14,8 @@ use crate::Failure;
 
 /// A running client.
 pub(super) struct Library {
-    pub(super) name: &'static str,
+    /// With its version.
+    pub(super) name: String,
     process: Child,
     lines: Lines<BufReader<ChildStdout>>,
 }
@@ -43,13 +45,32 @@ impl Library {
         Self::start("ioredis", node.args(["count.cjs", &door.port().to_string()]))
     }
 
-    /// Starts a script, and waits until it is connected.
-    fn start(name: &'static str, command: &mut Command) -> Result<Self, Failure> {
+    /// Always in cluster mode. `None` without Go. With `GO111MODULE=off`, Go takes the library from
+    /// `GOPATH` instead of the network.
+    pub(super) fn go_redis(door: SocketAddr) -> Result<Option<Self>, Failure> {
+        let home = root().join("target/clients/go");
+        fs::create_dir_all(&home)?;
+        let go = |words: &str| run(Command::new("go").args(words.split(' ')).current_dir(&home));
+        let Ok(modules) = Command::new("go").args(["env", "GO111MODULE"]).output() else {
+            return Ok(None);
+        };
+        fs::copy(root().join("tests/ordinary_clients/count.go"), home.join("count.go"))?;
+        if !modules.stdout.starts_with(b"off") {
+            fs::write(home.join("go.mod"), "module count\ngo 1.21\n")?;
+            go("mod tidy")?;
+        }
+        go("build -o count count.go")?;
+        let mut count = Command::new(home.join("count"));
+        Self::start("go-redis", count.arg(door.port().to_string())).map(Some)
+    }
+
+    /// Starts a client, and waits until it is connected. Then it prints its version.
+    fn start(name: &str, command: &mut Command) -> Result<Self, Failure> {
         command.current_dir(root().join("tests/ordinary_clients"));
         let mut process = command.stdin(Stdio::piped()).stdout(Stdio::piped()).spawn()?;
         let mut lines = BufReader::new(process.stdout.take().expect("it is piped")).lines();
-        lines.next().ok_or_else(|| format!("{name} does not connect"))??;
-        Ok(Self { name, process, lines })
+        let version = lines.next().ok_or_else(|| format!("{name} does not connect"))??;
+        Ok(Self { name: format!("{name} {version}"), process, lines })
     }
 
     pub(super) fn stop(mut self) -> Result<Counted, Failure> {

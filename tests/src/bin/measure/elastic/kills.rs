@@ -35,7 +35,7 @@ pub(super) fn run(rounds: usize, report: &mut Report) -> Result<(), Failure> {
     let mut cluster = filled(NODES, &["--log-level", "info,driftless::events=debug"]);
     let clients = [Counting::plain("a", cluster.url(0)), Counting::plain("b", cluster.url(2))];
     for round in 0..rounds {
-        let (step, victim) = (STEPS[round % 5], VICTIMS[round / 5 % 4]);
+        let (step, victim) = (STEPS[round / 2 % 5], VICTIMS[round / 10 % 4]);
         let (verb, node) = (["drain", "undrain"][round % 2], round / 2 % NODES + 1);
         let elected: Vec<_> = (0..=16).map(|partition| leader(&cluster, partition)).collect();
         let mut logs = Logs::from_now(&cluster)?;

@@ -10,7 +10,7 @@ mod speed;
 use std::time::Duration;
 
 use clap::ValueEnum;
-use driftless_tests::cluster::Cluster;
+use driftless_tests::cluster::{Cluster, binary};
 use driftless_tests::counting::{Counted, fill, missing};
 use driftless_tests::ring;
 
@@ -32,13 +32,15 @@ pub(crate) struct Elastic {
     /// Instead of the stories: copies a node with this many megabytes while clients write.
     #[arg(long, value_name = "MB", conflicts_with_all = ["only", "clients"])]
     copy: Option<u32>,
-    /// Adds redis-py and ioredis. Installs them from their registries in target/clients.
+    /// Adds redis-py, ioredis, and with Go also go-redis. Installs them in target/clients.
     #[arg(long)]
     clients: bool,
 }
 
 #[derive(ValueEnum, Clone, Copy, Debug, PartialEq, Eq)]
 enum Story {
+    /// Three nodes found a cluster.
+    Found,
     /// From one node to three.
     Grow,
     /// From three nodes to seven, and back to three.
@@ -59,6 +61,8 @@ enum Story {
     Partitions,
     /// From three nodes with one partition to twenty nodes.
     Nodes,
+    /// A large partition reaches a new node while a client writes 30 MB a second.
+    Writes,
 }
 
 pub(crate) fn run(wanted: &Elastic) -> Result<(), Failure> {
@@ -71,9 +75,13 @@ pub(crate) fn run(wanted: &Elastic) -> Result<(), Failure> {
     }
     let plays = wanted.kill.is_none() && wanted.copy.is_none();
     let chosen = |it: &&Story| plays && wanted.only.is_none_or(|only| only == **it);
+    // The first cluster must not wait for the compiler.
+    binary();
     for story in Story::value_variants().iter().filter(chosen) {
         println!("{story:?}");
         match story {
+            Story::Found => planned::found(&mut report),
+            Story::Writes => speed::under_writes(&mut report)?,
             Story::Grow => planned::grow(&mut report),
             Story::Replace => planned::replace(wanted.clients, &mut report)?,
             Story::Notices if wanted.clients => planned::notices(&mut report)?,

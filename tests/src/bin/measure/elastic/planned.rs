@@ -16,6 +16,15 @@ use crate::Failure;
 /// Replicas of 16 partitions.
 const REPLICAS: usize = 48;
 
+pub(super) fn found(report: &mut Report) {
+    let begun = Instant::now();
+    let cluster = Cluster::start(3, SEVERAL);
+    // These keys reach all partitions.
+    fill(&cluster.url(0), 200);
+    let took = begun.elapsed();
+    report.check(took <= Duration::from_secs(5), format!("three new nodes serve after {took:.1?}"));
+}
+
 pub(super) fn grow(report: &mut Report) {
     const MANY: u64 = 100_000;
     let mut cluster = Cluster::start(1, &[]);
@@ -42,11 +51,11 @@ pub(super) fn grow(report: &mut Report) {
 pub(super) fn replace(with_libraries: bool, report: &mut Report) -> Result<(), Failure> {
     let mut cluster = filled(3, SEVERAL);
     let door = cluster.cluster_address(0);
-    let libraries = if with_libraries {
-        vec![Library::redis_py("cluster", door)?, Library::ioredis(door)?]
-    } else {
-        Vec::new()
-    };
+    let mut libraries = Vec::new();
+    if with_libraries {
+        libraries.extend(Library::go_redis(door)?);
+        libraries.extend([Library::redis_py("cluster", door)?, Library::ioredis(door)?]);
+    }
     let client = ClusterClient::new([format!("redis://{door}/")])?;
     let smart = Counting::start("smart", move || client.get_connection());
     let early = Counting::plain("early", cluster.url(0));
@@ -72,7 +81,7 @@ pub(super) fn replace(with_libraries: bool, report: &mut Report) -> Result<(), F
     report.undisturbed("plain client at node 7", &late.stop());
     report.undisturbed("redis crate in cluster mode", &smart.stop());
     for library in libraries {
-        report.undisturbed(library.name, &library.stop()?);
+        report.undisturbed(&library.name.clone(), &library.stop()?);
     }
     // The peers in their settings are gone for good.
     (4..7).for_each(|at| cluster.kill(at));
@@ -111,7 +120,7 @@ pub(super) fn notices(report: &mut Report) -> Result<(), Failure> {
     }
     cluster.stop(0);
     progress();
-    report.undisturbed("redis-py in cluster mode", &smart.stop()?);
+    report.undisturbed(&format!("{} in cluster mode", smart.name), &smart.stop()?);
     report.undisturbed("plain redis-py at the node that stops", &plain.stop()?);
     Ok(())
 }

@@ -7,9 +7,9 @@ use driftless_tests::info::connect;
 use driftless_tests::process::resident_bytes;
 use driftless_tests::ring::{self, Layout};
 use indicatif::ProgressIterator as _;
-use redis::{RedisResult, cmd};
+use redis::{Connection, RedisResult, cmd};
 
-use super::Report;
+use super::{LONGEST, Report};
 use crate::Failure;
 
 const VALUE: [u8; 10_000] = [b'x'; _];
@@ -24,10 +24,7 @@ pub(super) fn run(megabytes: u32, report: &mut Report) -> Result<(), Failure> {
     let mut cluster = Cluster::start(1, &[SEVERAL, &["--engines", "1"]].concat());
     ring::change(&cluster, &["set", "factor", "1"]);
     let mut connection = connect(&cluster.url(0))?;
-    for megabyte in (0..megabytes).progress() {
-        let pairs: Vec<_> = (0..100).map(|key| (100 * megabyte + key, &VALUE[..])).collect();
-        cmd("MSET").arg(pairs).exec(&mut connection)?;
-    }
+    (0..megabytes).progress().try_for_each(|at| write_megabyte(at, &mut connection))?;
     ring::change(&cluster, &["set", "factor", "auto"]);
     let (url, sender) = (cluster.url(0), cluster.process(0));
     let (mut calm, mut moving) = (Waits::default(), Waits::default());
@@ -42,9 +39,7 @@ pub(super) fn run(megabytes: u32, report: &mut Report) -> Result<(), Failure> {
     let speed = f64::from(megabytes) / begun.elapsed().as_secs_f64();
     // Half of the calm rounds have two copies, as half of the partitions had during the moves.
     (0..CALM_ROUNDS).try_for_each(|_| calm.add_round(&url))?;
-    let limit = ring::number(&cluster, "move-mb") as f64;
-    report
-        .check(speed >= 0.9 * limit, format!("{megabytes} MB move at {speed:.1} MB/s of {limit}"));
+    check_speed(&cluster, megabytes, speed, report);
     let grown = most as f64 / before as f64;
     report.check(grown <= 1.1, format!("memory of the sender: {grown:.2} times as much"));
     let (rate, p99) = (moving.rate() / calm.rate(), moving.p99().div_duration_f64(calm.p99()));
@@ -54,6 +49,46 @@ pub(super) fn run(megabytes: u32, report: &mut Report) -> Result<(), Failure> {
     );
     report.check(p99 <= 2.0, format!("p99 meanwhile: {p99:.2} times {:.1?}", calm.p99()));
     Ok(())
+}
+
+/// The writes must not outrun the snapshot, or the leader would need another one.
+pub(super) fn under_writes(report: &mut Report) -> Result<(), Failure> {
+    const MEGABYTES: u32 = 600;
+    const MEGABYTES_A_SECOND: u32 = 30;
+    let mut cluster = Cluster::start(1, &[]);
+    let mut connection = connect(&cluster.url(0))?;
+    (0..MEGABYTES).progress().try_for_each(|at| write_megabyte(at, &mut connection))?;
+    let (begun, mut written, mut longest) = (Instant::now(), 0, Duration::ZERO);
+    cluster.join(&[]);
+    while Layout::at(&cluster, 0).is_changing(2) {
+        let due = begun + Duration::from_secs(written.into()) / MEGABYTES_A_SECOND;
+        std::thread::park_timeout(due.saturating_duration_since(Instant::now()));
+        let sent = Instant::now();
+        write_megabyte(written % MEGABYTES, &mut connection)?;
+        (written, longest) = (written + 1, longest.max(sent.elapsed()));
+    }
+    let seconds = begun.elapsed().as_secs_f64();
+    check_speed(&cluster, MEGABYTES, f64::from(MEGABYTES) / seconds, report);
+    let sent = cluster
+        .log(0)
+        .matches("sends a snapshot to a replica that is far behind engine=0 partition=1 ")
+        .count();
+    let rate = f64::from(written) / seconds;
+    let result =
+        format!("{sent} snapshots under {rate:.0} MB/s of writes, longest wait {longest:.0?}");
+    report.check(sent == 1 && longest <= LONGEST, result);
+    Ok(())
+}
+
+fn write_megabyte(at: u32, connection: &mut Connection) -> RedisResult<()> {
+    let pairs: Vec<_> = (0..100).map(|key| (100 * at + key, &VALUE[..])).collect();
+    cmd("MSET").arg(pairs).exec(connection)
+}
+
+fn check_speed(cluster: &Cluster, megabytes: u32, speed: f64, report: &mut Report) {
+    let limit = ring::number(cluster, "move-mb") as f64;
+    let result = format!("{megabytes} MB move at {speed:.1} MB/s of {limit}");
+    report.check(speed >= 0.9 * limit, result);
 }
 
 /// How long each write has taken.
