@@ -217,10 +217,6 @@ fn draw_elastic(chance: &mut Chance, options: &mut Options) {
     elastic.reshards = chance.chance(1, 3) && options.workload.watchers == 0 && !only_joins;
     if elastic.reshards {
         options.faults.weights[Fault::MemoryCorruption as usize] = 0;
-        // A pause is so short that planned faults seldom hit it.
-        if options.may(Fault::BreakMove) {
-            options.faults.trigger = options.faults.trigger.max(20);
-        }
     }
     options.elastic = Some(elastic);
 }

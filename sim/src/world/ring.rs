@@ -113,7 +113,9 @@ impl World {
         }
         if let Some(reshard) = ring.reshard().filter(|it| before.reshard() != Some(it)) {
             self.trace.note(self.now, format_args!("ring: {}", reshard.phase.name()));
-            if before.pause().is_some() && ring.pause().is_none() {
+            if ring.pause().is_some() {
+                self.trigger_on_pause(reshard.longest_pause().0);
+            } else if before.pause().is_some() {
                 self.counts.coverage.reach(Situation::SwitchPutOff);
             }
         }

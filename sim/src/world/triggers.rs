@@ -56,8 +56,6 @@ pub(super) enum FaultStep {
     Operate,
     /// Only the voters of partition 0 learn new rings.
     LoseRings,
-    /// Partition 0 gets no reports of other nodes, for longer than a resharding may pause.
-    LoseReports,
 }
 
 impl World {
@@ -118,14 +116,24 @@ impl World {
                     FaultStep::PowerCut { node },
                     FaultStep::Hold { node },
                     FaultStep::LoseRings,
-                    FaultStep::LoseReports,
                 ];
-                (Fault::BreakMove, steps[self.chances.triggers.up_to(4) as usize])
+                (Fault::BreakMove, steps[self.chances.triggers.up_to(3) as usize])
             }
             Event::Repaired { .. } => (Fault::CutRepaired, FaultStep::PowerCut { node: target }),
             _ => return,
         };
         self.maybe_inject(fault, step, 100);
+    }
+
+    /// A phase of a resharding has begun. Partition 0 may get no reports until it is too late.
+    pub(super) fn trigger_on_pause(&mut self, longest: Time) {
+        if self.faulty && self.options.may(Fault::BreakMove) && self.chances.triggers.chance(1, 3) {
+            self.counts.faults += 1;
+            self.trace.note(self.now, format_args!("reports to the ring are lost"));
+            let span = longest + self.any_span();
+            self.lose_kind("RingChanges");
+            self.begin(Effect::DropKind, span);
+        }
     }
 
     fn against_new_leader(&mut self, leader: usize) -> (Fault, FaultStep) {
@@ -223,11 +231,6 @@ impl World {
             FaultStep::LoseRings => {
                 self.lose_kind("AskRing");
                 self.begin(Effect::DropKind, span);
-            }
-            FaultStep::LoseReports => {
-                let pause = self.rings.newest().pause().map_or(0, |it| it.longest_pause().0);
-                self.lose_kind("RingChanges");
-                self.begin(Effect::DropKind, pause + span);
             }
             FaultStep::Operate => self.operate(),
             FaultStep::LoseNodes => self.lose_nodes(),
