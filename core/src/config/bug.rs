@@ -328,6 +328,8 @@ pub enum Bug {
     LocalBehindSeal,
     /// In a large cluster, an engine asks only its contacts whether there are users.
     ContactsKnowAllUsers,
+    /// A leader drops the log behind a snapshot as soon as the follower has installed that.
+    LogDroppedAfterSnapshot,
 }
 
 impl Bug {

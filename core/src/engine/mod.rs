@@ -213,10 +213,10 @@ impl Engine {
     /// Whether clients that were sent to another node may still be connected, to this or another
     /// engine. See [`Turn::retire`].
     pub fn has_clients_leaving(&self) -> bool {
-        let mut clients = self.shared.sessions.iter();
+        let (mut clients, now) = (self.shared.sessions.iter(), self.shared.now.mono);
         self.clients.router.notices.moving
             && (self.shared.config.engines > 1
-                || clients.any(|(_, it)| notices::is_sent_away(&it.connection)))
+                || clients.any(|(_, it)| notices::is_leaving(&it.connection, now)))
     }
 
     /// The partition and log index of the users that this engine applies, and their

@@ -19,6 +19,8 @@ use crate::time::{Instant, Span};
 
 /// The least time between two `SMIGRATED`. Clients reconnect after each.
 const PAUSE: Span = Span::millis(1_000);
+/// A client in cluster mode that sends nothing for this long has found the new leaders.
+const SILENCE: Span = Span::millis(1_000);
 /// Seconds for which clients should use the address in `MOVING`.
 const MOVING_SECONDS: u64 = 30;
 
@@ -132,8 +134,15 @@ impl Router {
     }
 }
 
+/// Whether a client still needs a drained node. One in cluster mode learns of a move only when it
+/// uses the slot, so it needs the node until it falls silent.
+pub(super) fn is_leaving(connection: &Connection, now: Instant) -> bool {
+    let busy = connection.in_cluster_mode && now.since(connection.last_used) < SILENCE;
+    busy || is_sent_away(connection)
+}
+
 /// Whether a client gets `MOVING`.
-pub(super) fn is_sent_away(connection: &Connection) -> bool {
+fn is_sent_away(connection: &Connection) -> bool {
     connection.wants_notices() && !connection.in_cluster_mode
 }
 

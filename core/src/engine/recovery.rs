@@ -19,7 +19,7 @@ use crate::engine::ring::RingFollower;
 use crate::engine::verify::Verifying;
 use crate::engine::{Engine, Shared};
 use crate::event::Event;
-use crate::ids::{Life, NodeId, PartitionId, Term};
+use crate::ids::{Epoch, Life, NodeId, PartitionId, Term};
 use crate::message::Lines;
 use crate::outputs::{FileId, Outputs};
 use crate::peers::Peers;
@@ -144,7 +144,10 @@ impl Recovery {
             partitions.extend(replica.map(|replica| Partition::new(id, Some(replica))));
         }
         found.partitions.retain(|id, own| *id != PartitionId::RING_COPY && has_data(own));
-        let follower = RingFollower::new(me, found.partitions);
+        let mut follower = RingFollower::new(me, found.partitions);
+        if config.accept_loss && ring.epoch() > Epoch(0) {
+            follower.save_again(ring.clone());
+        }
         Ok(assemble(config, (ring, follower), chance, partitions, wal, now))
     }
 }
@@ -247,7 +250,7 @@ mod tests {
     #[test]
     fn an_empty_replica_that_may_vote_outlasts_an_old_ring() {
         let sites = [1, 2, 3].map(|id| Site { node: NodeId(id), weight: 100, zone: 0 });
-        let founders = sites.map(|site| Member::new(site.node)).into();
+        let founders = sites.iter().map(|site| Member::new(site.node)).collect();
         let ring = Ring::found(&Placement::first(&sites, 1, 3), founders, <_>::default());
         let (ring, id) = (ring.for_newcomer(), PartitionId(1));
         for damaged in [false, true] {

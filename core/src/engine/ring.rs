@@ -51,6 +51,11 @@ impl RingFollower {
         Self { me, saving: None, next: None, ask_at: Instant(0), unsettled, leftovers, reports }
     }
 
+    /// The ring was read from a file that may be damaged. An ordinary start needs a new file.
+    pub(super) fn save_again(&mut self, ring: Ring) {
+        self.next = Some(Arc::new(ring));
+    }
+
     fn newest(&self, context: &Context<'_>) -> Epoch {
         self.next.as_ref().or(self.saving.as_ref()).unwrap_or(context.ring).epoch()
     }

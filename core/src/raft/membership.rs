@@ -89,14 +89,20 @@ impl Raft {
     fn is_up_to_date<J>(&self, node: NodeId, context: &Context<'_, J>) -> bool {
         let mut followers = self.leading().into_iter().flat_map(|leading| &leading.progress);
         followers.find(|follower| follower.node == node).is_some_and(|follower| {
-            let lacks =
-                self.log.position(self.commit).saturating_sub(self.log.position(follower.matched));
+            let uncommitted = self.log.bytes_after(self.commit);
+            let lacks = self.lacks(node).map_or(u64::MAX, |it| it.saturating_sub(uncommitted));
             let knows = follower.counted() >= self.configs.last();
             follower.state == State::Pipeline
                 && planted!(knows, context.config.bug, LearnerPromotedEarly => true)
                 && lacks <= context.config.limits.in_flight_bytes as u64
                 && context.peers.connected(node)
         })
+    }
+
+    /// The bytes of the log that a follower lacks. `None` if it needs a snapshot.
+    pub(crate) fn lacks(&self, node: NodeId) -> Option<u64> {
+        let matched = self.leading()?.progress.iter().find(|it| it.node == node)?.matched;
+        (matched >= self.log.before()).then(|| self.log.bytes_after(matched))
     }
 
     /// Whether this leader knows that all voters have an entry on disk.

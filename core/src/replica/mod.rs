@@ -319,7 +319,7 @@ impl Replica {
         self.raft.has_readers = self.reads.iter().any(WaitingRead::needs_leader);
         self.raft.send_appends(&mut context.raft());
         self.work_on_snapshot(context);
-        self.release_log(context.config);
+        self.release_log(context);
         self.store.free(context.config.limits.freed_pages);
         self.turn_round = 0;
     }
@@ -369,7 +369,8 @@ impl Replica {
 
     /// Frees entries that are on disk and applied, once all reachable followers have them. If the
     /// log is too long, it does not wait for followers.
-    fn release_log(&mut self, config: &EngineConfig) {
+    fn release_log(&mut self, context: &Context<'_>) {
+        let Context { config, ref peers, .. } = *context;
         let done = self.settled().0.min(self.raft.durable()).min(self.snapshot.hold());
         let most = config.limits.log_bytes as u64;
         if !self.raft.leads() {
@@ -379,7 +380,11 @@ impl Replica {
             }
             return;
         }
-        let most = self.snapshot.log_to_hold(most);
+        let lags = |node| {
+            let lacks = self.raft.lacks(node).is_some_and(|bytes| bytes > most / 2);
+            lacks && peers.connected(node) && peers.fit(node)
+        };
+        let most = self.snapshot.log_to_hold(most, lags);
         let too_long = self.raft.log.bytes() > most;
         if planted!(too_long, config.bug, LogKeptForAll => false) {
             self.raft.log.shrink(most / 2, done);

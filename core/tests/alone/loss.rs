@@ -82,3 +82,22 @@ fn what_is_recovered_behind_a_damaged_part_stays_at_the_next_start() {
     let mut again = Node::start(node.files, &limits, false).expect("the loss was accepted");
     assert_eq!(again.keys(), left);
 }
+
+#[test]
+fn a_ring_from_a_damaged_file_stays_at_the_next_start() {
+    let mut node = Node::start_with_ring(Files::new(), false).expect("an empty disk is valid");
+    assert_eq!(node.ask(&["SET", "a", "1"]), "+OK\r\n");
+    // The first ring does not know the new partitions.
+    node.ask(&["RING", "SET", "partitions", "2"]);
+    node.run(5_000);
+    let mut files = node.files;
+    for (file, bytes) in &mut files {
+        if matches!(file, FileId::Snapshot { partition: PartitionId::RING_COPY, .. }) {
+            *bytes.last_mut().expect("it has a footer") ^= 1;
+        }
+    }
+    assert!(Node::start_with_ring(files.clone(), false).is_err());
+    let node = Node::start_with_ring(files, true).expect("the ring is recovered");
+    let mut again = Node::start_with_ring(node.files, false).expect("the loss was accepted");
+    assert_eq!(again.keys(), 1);
+}

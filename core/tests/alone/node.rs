@@ -4,9 +4,10 @@ use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
 
 use driftless_core::config::{EngineConfig, Limits};
-use driftless_core::outputs::{DiskOp, FileId};
+use driftless_core::outputs::{DiskOp, FileId, Work};
 use driftless_core::placement::{Placement, Site};
 use driftless_core::resp::ArgsBuffer;
+use driftless_core::ring::{Member, Ring, Settings};
 use driftless_core::rng::Seed;
 use driftless_core::wal::WalError;
 use driftless_core::{
@@ -34,6 +35,20 @@ impl Node {
         limits: &Limits,
         accept_loss: bool,
     ) -> Result<Self, WalError> {
+        Self::recover(files, limits, accept_loss, false)
+    }
+
+    /// The same, with a ring that can change.
+    pub(crate) fn start_with_ring(files: Files, accept_loss: bool) -> Result<Self, WalError> {
+        Self::recover(files, &Limits::default(), accept_loss, true)
+    }
+
+    fn recover(
+        files: Files,
+        limits: &Limits,
+        accept_loss: bool,
+        has_ring: bool,
+    ) -> Result<Self, WalError> {
         let site = Site { node: NodeId(1), weight: 100, zone: 0 };
         let placement = Arc::new(Placement::first(&[site], 1, 1));
         let limits = limits.clone();
@@ -42,6 +57,11 @@ impl Node {
         let listing: Vec<_> =
             files.iter().map(|(file, bytes)| (*file, bytes.len() as u64)).collect();
         let mut recovery = Recovery::new(config, &placement, Seed::from_number(1), &listing);
+        if has_ring {
+            let me = Member::new(NodeId(1));
+            let first = Ring::found(&placement, vec![me.clone()], Settings::default());
+            recovery = recovery.with_ring(first, me);
+        }
         while let Some(file) = recovery.wants() {
             recovery.feed(files.get(&file).map(Vec::as_slice))?;
         }
@@ -57,8 +77,12 @@ impl Node {
 
     fn turn(&mut self, play: impl FnOnce(&mut Turn<'_>)) {
         self.now += 1;
+        let done: Vec<_> = self.out.work.drain(..).map(Work::run).collect();
         self.out.clear();
         let mut turn = self.engine.turn(now(self.now), &mut self.out);
+        for done in done {
+            turn.work_done(done);
+        }
         play(&mut turn);
         turn.finish();
         self.engine.check();
@@ -87,7 +111,7 @@ impl Node {
         self.out.replies.drain(|_, bytes| replies.extend_from_slice(bytes));
     }
 
-    fn run(&mut self, milliseconds: u64) {
+    pub(crate) fn run(&mut self, milliseconds: u64) {
         let until = self.now + milliseconds * MS;
         while self.now < until {
             let synced = std::mem::take(&mut self.synced);

@@ -126,6 +126,7 @@ const IN_SCENARIOS: &[Planted] = &[
     in_scenario!(NewPartitionExpires, "a_key_expires_in_two_partitions"),
     in_scenario!(LocalBehindSeal, "a_local_write_behind_a_seal"),
     in_scenario!(ContactsKnowAllUsers, "no_contact_knows_the_users"),
+    in_scenario!(LogDroppedAfterSnapshot, "one_snapshot_is_enough"),
     in_scenario!(RepeatedQuestionCounts, "a_repeated_question_hides_no_lost_one"),
     in_scenario!(OvertakenAgain, "short_commands_overtake_a_long_one"),
 ];

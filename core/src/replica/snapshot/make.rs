@@ -219,6 +219,9 @@ impl Replica {
             && making.window.is_empty()
             && making.moved_at.plus(unheard_after(resend)) <= context.now.mono;
         let stuck = making.taken_at.plus(stuck_after(resend)) <= context.now.mono;
+        if caught_up && !planted!(LogDroppedAfterSnapshot, context.config.bug) {
+            self.snapshot.catching_up = Some((to, making.made));
+        }
         if term_over || caught_up || apart || taken || unheard || stuck || too_little {
             self.store.abort_snapshot();
             self.snapshot.making = None;

@@ -32,6 +32,9 @@ pub(crate) struct Snapshots {
     runs: u32,
     /// The follower that the last one was begun for.
     last_to: Option<NodeId>,
+    /// A follower that has installed one and still lacks the log behind it, and the size of that
+    /// snapshot.
+    catching_up: Option<(NodeId, u64)>,
 }
 
 /// A snapshot that this replica makes.
@@ -121,9 +124,11 @@ impl Snapshots {
     /// The bytes of log to hold, instead of `most`. A follower that gets a snapshot will also need
     /// the entries after it. While they are smaller than the snapshot, they are cheaper than a new
     /// one. A follower that takes no chunk may never do so.
-    pub(crate) fn log_to_hold(&self, most: u64) -> u64 {
+    pub(crate) fn log_to_hold(&mut self, most: u64, lags: impl Fn(NodeId) -> bool) -> u64 {
+        self.catching_up.take_if(|(node, _)| !lags(*node));
         let sending = self.making.as_ref().filter(|making| making.to.is_some() && making.acked > 0);
-        sending.map_or(most, |making| making.made.max(most * 4))
+        let sent = self.catching_up.map(|(_, bytes)| bytes);
+        sent.max(sending.map(|making| making.made)).map_or(most, |bytes| bytes.max(most * 4))
     }
 
     /// Whether a complete snapshot is on its way to the disk. Meanwhile the old log takes no

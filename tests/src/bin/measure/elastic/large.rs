@@ -40,8 +40,13 @@ pub(super) fn partitions(report: &mut Report) -> Result<(), Failure> {
         }
         let result = format!("a SCAN across the change meets {} of {MANY} keys", met.len());
         report.check(met.len() as u64 == MANY, result);
-        let equal = before.len() as u64 >= MANY && backup(&cluster)? == before;
-        report.check(equal, format!("`cli --save` has the same {} lines as before", before.len()));
+        let equal = before.len() as u64 == MANY && backup(&cluster)? == before;
+        report.check(equal, format!("`cli --save` has the same {} keys as before", before.len()));
+    }
+    for at in 0..3 {
+        let errors: String =
+            cmd("INFO").arg("errorstats").query(&mut connect(&cluster.url(at))?)?;
+        println!("{errors}");
     }
     report.undisturbed("plain client", &plain.stop());
     report.undisturbed("redis crate in cluster mode", &smart.stop());
@@ -77,15 +82,16 @@ fn scan(connection: &mut Connection, cursor: u64, met: &mut BTreeSet<u64>) -> Re
     Ok(next)
 }
 
-/// The sorted lines of `cli --save`, without the counters.
+/// The sorted commands of `cli --save`, without those on counters.
 fn backup(cluster: &Cluster) -> Result<Vec<String>, Failure> {
     let file = cluster.log_path(0).with_file_name("backup");
     let port = cluster.address(0).port().to_string();
     Command::new(binary()).args(["cli", "-p", &port, "--save"]).arg(&file).output()?;
     let text = std::fs::read_to_string(&file)?;
     std::fs::remove_file(file)?;
-    let mut lines: Vec<_> =
-        text.lines().filter(|it| !it.contains(COUNTER)).map(String::from).collect();
-    lines.sort_unstable();
-    Ok(lines)
+    // No key or value here has a `*`, with which each command begins.
+    let commands = text.split('*').filter(|it| it.contains("SET") && !it.contains(COUNTER));
+    let mut commands: Vec<_> = commands.map(String::from).collect();
+    commands.sort_unstable();
+    Ok(commands)
 }

@@ -115,8 +115,9 @@ impl Report {
         let Counted { answered, errors, wrong, longest } = counted;
         let first = errors.first().map(|error| format!(" ({error})")).unwrap_or_default();
         let result = format!(
-            "{name}: {answered} INCRs, {} errors{first}, {wrong} wrong, longest wait {longest:.0?}",
-            errors.len()
+            "{name}: {answered} INCRs, {} errors{first}, {wrong} wrong, longest wait {} ms",
+            errors.len(),
+            longest.as_millis()
         );
         self.check(errors.is_empty() && *wrong == 0 && *longest <= LONGEST, result);
     }

@@ -75,7 +75,7 @@ pub(super) fn under_writes(report: &mut Report) -> Result<(), Failure> {
         .count();
     let rate = f64::from(written) / seconds;
     let result =
-        format!("{sent} snapshots under {rate:.0} MB/s of writes, longest wait {longest:.0?}");
+        format!("{sent} snapshots under {rate:.0} MB/s of writes, longest wait {longest:.2?}");
     report.check(sent == 1 && longest <= LONGEST, result);
     Ok(())
 }
