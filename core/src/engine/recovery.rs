@@ -245,14 +245,32 @@ fn settings(config: &EngineConfig) -> Settings {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::config::Bug;
+    use crate::ids::ClusterId;
     use crate::placement::Site;
+    use crate::ring::Change;
+    use crate::time::{Instant, WallTime};
+
+    fn ring_of_three() -> Ring {
+        let sites = [1, 2, 3].map(|id| Site { node: NodeId(id), weight: 100, zone: 0 });
+        let founders = sites.iter().map(|site| Member::new(site.node)).collect();
+        Ring::found(&Placement::first(&sites, 1, 3), founders, <_>::default())
+    }
+
+    #[test]
+    fn an_empty_replica_does_not_take_a_target_for_its_voters() {
+        let (mut ring, id, me) = (ring_of_three(), PartitionId(1), NodeId(1));
+        let targets = [(id, [me].into())].into();
+        ring.apply(&Change::Plan { epoch: Epoch(0), away: Vec::new(), targets }, Bug::None);
+        let (config, now) =
+            (EngineConfig::new(ClusterId(7), me), Now { mono: Instant(1), wall: WallTime(1) });
+        let replica = Replica::recover(id, &config, &ring, RecoveredPartition::default(), now);
+        assert_eq!(replica.raft.config().voters.len(), 3);
+    }
 
     #[test]
     fn an_empty_replica_that_may_vote_outlasts_an_old_ring() {
-        let sites = [1, 2, 3].map(|id| Site { node: NodeId(id), weight: 100, zone: 0 });
-        let founders = sites.iter().map(|site| Member::new(site.node)).collect();
-        let ring = Ring::found(&Placement::first(&sites, 1, 3), founders, <_>::default());
-        let (ring, id) = (ring.for_newcomer(), PartitionId(1));
+        let (ring, id) = (ring_of_three().for_newcomer(), PartitionId(1));
         for damaged in [false, true] {
             let partitions = [(id, RecoveredPartition { damaged, ..<_>::default() })].into();
             let mut found = Recovered { partitions, events: Vec::new(), damaged: true };

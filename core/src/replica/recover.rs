@@ -72,7 +72,8 @@ impl Replica {
         now: Now,
     ) -> Self {
         let mut damaged = found.damaged;
-        let settings = Config::of(&ring.row(id).target);
+        // For an empty log. A target would not do: most of its nodes may have empty logs too.
+        let settings = Config::of(ring.row(id).voters());
         let mut snapshot = Snapshot::empty(config, settings.clone());
         let (mut index, mut term, mut corrupt) = (Index(0), Term(0), false);
         let mut loss = Loss::default();

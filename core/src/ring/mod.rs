@@ -103,8 +103,8 @@ pub struct Settings {
     pub grace_s: u32,
     /// The zone that should lead all partitions.
     pub leaders_zone: Option<String>,
-    /// Megabytes of snapshots that a node sends to learners in a second. It sends more if writes
-    /// would outrun the snapshot.
+    /// Megabytes of snapshots that a node sends to learners in a second. On top of that, it sends
+    /// twice as much as clients write to the partition.
     pub move_mb: u32,
     /// The acknowledgement level of each keyspace.
     pub ack: [Ack; KEYSPACES as usize],

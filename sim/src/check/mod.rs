@@ -234,6 +234,11 @@ impl Checkers {
         self.ttl_bounds.clock_shows(at, node, wall);
     }
 
+    /// New partitions have taken over. Their log time may jump, as after a start.
+    pub fn resharded(&mut self, at: Moment) {
+        self.ttl_bounds.starts(at);
+    }
+
     /// An engine has finished a turn, and its outputs have not been carried out yet. `partitions`
     /// must include all that have changed. Afterwards call [`Checkers::next_disk_probe`].
     pub fn after_turn(

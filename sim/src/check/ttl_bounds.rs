@@ -5,10 +5,10 @@
 //! that finds an overdue key waits for the log. Log time approaches the leader's wall clock, at
 //! about the speed of its monotonic clock. So a key may expire **too early** only if some wall
 //! clock has shown its deadline since it was written. Whatever wall clocks show, it lives for at
-//! least half its time, unless they differ by half a minute or a process has started since. It
-//! expires **too late** if the errors of all clocks do not explain the delay. Under a single
-//! leader, the errors of the monotonic clocks must explain it. Real-time order is that of Herlihy
-//! and Wing: the result of one read binds every read that begins after it.
+//! least half its time, unless they differ by half a minute or a process or partition has
+//! started since. It expires **too late** if the errors of all clocks do not explain the delay.
+//! Under a single leader, the errors of the monotonic clocks must explain it. Real-time order is
+//! that of Herlihy and Wing: the result of one read binds every read that begins after it.
 //!
 //! Finds: `SpanFromWallClock`, `LogClockStandsStill`, `LogClockJumps`, `OldDeadlineStays`,
 //! `ExpireByOwnClock`, `StampGoesBack`, `FieldDeadlineStays`; also `ReadWithoutLease` on such keys.

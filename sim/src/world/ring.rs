@@ -124,6 +124,7 @@ impl World {
             self.trace.note(self.now, format_args!("ring: p{first} to p{} take over", end - 1));
             self.counts.coverage.reach(Situation::Resharded);
             self.heard.resharded();
+            self.checkers.resharded(Moment(self.now));
             self.wake_finished_clients();
         }
         if ring.factor() != before.factor() {

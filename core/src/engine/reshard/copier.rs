@@ -166,9 +166,17 @@ impl Copier {
         }
     }
 
-    /// Sends the next import of each stream that has none on its way.
+    /// The cost of the imports on their way.
+    pub(super) fn in_flight(&self) -> usize {
+        let sent = self.streams.values().filter(|stream| stream.sent_at.is_some());
+        sent.filter_map(|stream| stream.batches.front()).map(|batch| batch.cost).sum()
+    }
+
+    /// Sends the next import of each stream that has none on its way. `room`: the cost that this
+    /// engine may still send.
     pub(super) fn send(
         &mut self,
+        room: &mut usize,
         router: &Router,
         partitions: &mut Partitions,
         context: &mut Context<'_>,
@@ -178,9 +186,10 @@ impl Copier {
         let (source, attempt) = (*source, *attempt);
         let present = context.ring.reshard().expect("the attempt goes on").since;
         for (id, stream) in &mut self.streams {
-            let free =
-                !stream.awaits_answer && stream.sent_at.is_none_or(|at| now.since(at) >= PAUSE);
+            let free = !stream.awaits_answer
+                && stream.sent_at.map_or(*room > 0, |at| now.since(at) >= PAUSE);
             let Some(batch) = stream.batches.front().filter(|_| free) else { continue };
+            *room = room.saturating_sub(batch.cost);
             (stream.sent_at, stream.awaits_answer) = (Some(now), true);
             let (since, sealed_at) =
                 batch.seal.map_or((present, None), |(since, at)| (since, Some(at)));

@@ -25,6 +25,9 @@ pub(super) use coordinator::Coordinator;
 use copier::Copier;
 use pause::Pause;
 
+/// The imports that an engine has on their way cost at most as much as this number of chunks.
+const CHUNKS_IN_FLIGHT: usize = 4;
+
 /// The part of one engine.
 #[derive(Debug, Default)]
 pub(super) struct Resharding {
@@ -89,11 +92,16 @@ impl Clients {
         resharding.update_copiers(partitions, context);
         // The turn has one budget for all, so no copier may always come first.
         let first = context.chance.up_to(resharding.copiers.len() as u64) as usize;
+        // Commands of clients wait behind imports. During a pause they wait for all of them anyway.
+        let most = CHUNKS_IN_FLIGHT * context.config.limits.chunk_bytes;
+        let most = if context.ring.pause().is_some() { usize::MAX } else { most };
+        let mut room =
+            most.saturating_sub(resharding.copiers.values().map(Copier::in_flight).sum());
         let mut copiers: Vec<_> = resharding.copiers.iter_mut().collect();
         copiers.rotate_left(first);
         for (id, copier) in copiers {
             copier.fill(partitions.replica_mut(*id).expect("its replica leads"), context);
-            copier.send(router, partitions, context);
+            copier.send(&mut room, router, partitions, context);
         }
     }
 

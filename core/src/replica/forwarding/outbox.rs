@@ -373,7 +373,8 @@ impl Outbox {
             }
             Fate::NotLeader | Fate::Busy | Fate::Gap => {
                 let current = attempt == self.attempt;
-                if self.queue.take_back(id, attempt) {
+                // The receiver ignores the rest of the attempt, even if that command is done by now.
+                if self.queue.take_back(id, attempt) || current {
                     self.begin_attempt();
                 }
                 if current && fate != Fate::Gap {

@@ -162,9 +162,9 @@ impl Replica {
             let mut chunk = Vec::new();
             self.make_chunk(making, context, &mut chunk);
             // The snapshot must outrun the writes, or the log behind it would be dropped.
-            let hurries = self.raft.log.bytes_after(making.index)
-                > making.made.max(context.config.limits.log_bytes as u64) / 2;
-            if !self.raft.config().is_voter(to) && !hurries {
+            if making.unpaced < 2 * self.raft.log.bytes_after(making.index) {
+                making.unpaced += chunk.len() as u64;
+            } else if !self.raft.config().is_voter(to) {
                 making.paced_until = pace(chunk.len(), context);
             }
             self.send_chunk(making, chunk, context);

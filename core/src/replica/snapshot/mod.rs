@@ -55,6 +55,8 @@ struct Making {
     done: bool,
     /// Bytes of all chunks made.
     made: u64,
+    /// Those that were sent on top of the speed of moves, to make up for writes.
+    unpaced: u64,
     /// Chunks sent and not acknowledged. `acked` is the number of the first.
     window: VecDeque<Vec<u8>>,
     /// Bytes of these chunks.
@@ -205,6 +207,7 @@ impl Making {
             next: 0,
             done: false,
             made: 0,
+            unpaced: 0,
             window: VecDeque::new(),
             window_bytes: 0,
             acked: 0,

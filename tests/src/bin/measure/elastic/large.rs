@@ -43,11 +43,6 @@ pub(super) fn partitions(report: &mut Report) -> Result<(), Failure> {
         let equal = before.len() as u64 == MANY && backup(&cluster)? == before;
         report.check(equal, format!("`cli --save` has the same {} keys as before", before.len()));
     }
-    for at in 0..3 {
-        let errors: String =
-            cmd("INFO").arg("errorstats").query(&mut connect(&cluster.url(at))?)?;
-        println!("{errors}");
-    }
     report.undisturbed("plain client", &plain.stop());
     report.undisturbed("redis crate in cluster mode", &smart.stop());
     Ok(())
