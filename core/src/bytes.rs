@@ -43,7 +43,7 @@ pub fn put_bytes(buffer: &mut Vec<u8>, bytes: &[u8]) {
 const LONG: u8 = u8::MAX;
 
 /// The same with a length of one byte, or of 5 for long ones.
-#[inline]
+#[inline(always)]
 pub fn put_short(buffer: &mut Vec<u8>, bytes: &[u8]) {
     if bytes.len() < LONG.into() {
         buffer.push(bytes.len() as u8);

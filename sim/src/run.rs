@@ -4,6 +4,7 @@ use std::cell::RefCell;
 use std::panic::{self, AssertUnwindSafe};
 use std::sync::Once;
 
+use crate::check::planted::ASSERTION;
 use crate::options::Options;
 use crate::queue::Time;
 use crate::world::{Counts, World};
@@ -38,7 +39,7 @@ pub fn run(options: Options) -> Outcome {
     let caught = catch(|| world.insert(World::new(options)).play());
     let mut outcome = world.as_mut().map(report).unwrap_or_default();
     if let Err(what) = caught {
-        outcome.failed = Some(Finding { checker: "Assertion".into(), what });
+        outcome.failed = Some(Finding { checker: ASSERTION.into(), what });
     }
     outcome
 }

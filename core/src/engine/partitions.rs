@@ -69,16 +69,20 @@ impl Partition {
 
     /// Compares the leader that its replica knows now with the one at the last call. Returns both
     /// if they differ.
+    #[inline]
     pub(super) fn new_leader(&mut self) -> Option<[Option<Leadership>; 2]> {
         let raft = self.replica.as_ref().map(|replica| &replica.raft);
         let same = match (&self.known, raft) {
             (Some(known), Some(raft)) => known.is_of(raft),
             (known, raft) => known.is_none() && raft.is_none_or(|raft| raft.leader().is_none()),
         };
-        (!same).then(|| {
-            let before = core::mem::replace(&mut self.known, raft.and_then(Leadership::of));
-            [before, self.known.clone()]
-        })
+        (!same).then(|| self.note_leader())
+    }
+
+    #[cold]
+    fn note_leader(&mut self) -> [Option<Leadership>; 2] {
+        let now = self.replica.as_ref().and_then(|replica| Leadership::of(&replica.raft));
+        [core::mem::replace(&mut self.known, now.clone()), now]
     }
 
     /// Finishes its turn. Returns when it needs the next one.

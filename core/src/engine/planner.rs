@@ -79,10 +79,8 @@ impl Planner {
     }
 
     /// Proposes the waiting changes, or else begins a plan.
+    #[cold]
     pub(super) fn run(&mut self, partitions: &mut Partitions, context: &mut Context<'_>) {
-        if !core::mem::take(&mut self.due) {
-            return;
-        }
         let Some(replica) = partitions.replica(PartitionId::RING).filter(|it| it.accepts()) else {
             self.changes.clear();
             self.coordinator = Coordinator::default();

@@ -349,7 +349,11 @@ pub(super) fn kind_of(spec: &Spec) -> Kind {
 /// The answers that a client accepts for this command. Only commands with keys can be redirected,
 /// or answered by another replica. What a client reads while it watches keys must not be older than
 /// their versions.
+#[inline]
 fn agreed(connection: &Connection, spec: &Spec, max_staleness: Span) -> Agreed {
+    if !connection.in_cluster_mode && !connection.read_only {
+        return Agreed::default();
+    }
     let reads = matches!(spec.scope, Scope::Read | Scope::SplitRead(_));
     let writes = matches!(spec.scope, Scope::Write | Scope::SplitWrite(_));
     let to_shard = spec.scope == Scope::Publish && !spec.keys.is_empty();

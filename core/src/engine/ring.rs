@@ -168,9 +168,6 @@ impl RingFollower {
     /// Sends the reports of this turn to the nodes of partition 0, and returns them.
     pub(super) fn send_reports(&mut self, context: &mut Context<'_>) -> Vec<Change> {
         let reports = core::mem::take(&mut self.reports);
-        if reports.is_empty() {
-            return reports;
-        }
         let message = Message::RingChanges(&Change::encode(&reports));
         if context.config.engine != FIRST {
             message::send(&mut context.out.handoffs, FIRST.0.into(), &message);

@@ -499,7 +499,9 @@ impl Engine {
             clients.blocked.questions.compare_now();
         }
         partitions.tick(context);
-        self.planner.run(partitions, context);
+        if core::mem::take(&mut self.planner.due) {
+            self.planner.run(partitions, context);
+        }
         clients.take_caught(partitions, context);
         clients.copy_keys(partitions, context);
         clients.serve_blocked(partitions, context);
@@ -525,7 +527,9 @@ impl Engine {
         }
         self.ring.save(context);
         clients.report_ready(&mut self.ring.reports, partitions, context);
-        self.planner.take(self.ring.send_reports(context));
+        if !self.ring.reports.is_empty() {
+            self.planner.take(self.ring.send_reports(context));
+        }
         clients.take_answers(partitions, context);
         clients.hear_of_users(partitions, context);
         clients.waits.notice_answers(context);

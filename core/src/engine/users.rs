@@ -224,6 +224,9 @@ impl Users {
         partitions: &mut Partitions,
         context: &mut Context<'_>,
     ) {
+        if !awaited && !self.polls && self.asked_at.is_none() {
+            return;
+        }
         let now = context.now.mono;
         let keeper = context.partitioning.first();
         let leader = partitions.get(keeper).map_or(router.leader(keeper), Partition::leader);

@@ -86,7 +86,7 @@ impl Partitioning {
     }
 
     /// The partition of a key of any keyspace that clients can select.
-    #[inline]
+    #[inline(always)]
     pub fn home_of(&self, key: Key<'_>) -> PartitionId {
         self.whole(key.keyspace).unwrap_or_else(|| self.partition_of(key.name))
     }

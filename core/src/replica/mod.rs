@@ -313,8 +313,10 @@ impl Replica {
         self.serve_blocked(context);
         self.report_running(context);
         self.serve_queries(context);
-        self.follow_ring(context);
-        self.follow_reshard(context);
+        if self.raft.leads() {
+            self.follow_ring(context);
+            self.follow_reshard(context);
+        }
         self.raft.acknowledge(&mut context.raft());
         self.raft.has_readers = self.reads.iter().any(WaitingRead::needs_leader);
         self.raft.send_appends(&mut context.raft());

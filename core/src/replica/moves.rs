@@ -36,7 +36,7 @@ impl Replica {
         replica
     }
 
-    /// Takes the next step towards the target in the ring, if this replica leads.
+    /// Takes the next step towards the target in the ring.
     pub(super) fn follow_ring(&mut self, context: &mut Context<'_>) {
         let (row, config) = (context.ring.row(self.id), self.raft.config());
         if !row.is_moving() && row.epoch == config.epoch && !config.is_joint() {

@@ -194,20 +194,26 @@ impl Replica {
     }
 
     /// Proposes the first entry of a term, before any command of the term.
+    #[inline]
     pub(crate) fn open_term(&mut self, context: &mut Context<'_>) {
         if self.raft.leading().is_some_and(|leading| leading.opening) {
-            assert!(self.batch.is_empty(), "nothing is taken before the term is opened");
-            // A log begins with its voters. From then on the log decides what a majority is, not
-            // the settings. It also holds the length of leases.
-            let first = self.raft.log.last() == Index(0);
-            let known = self.raft.config().lease == Raft::lease_bound(context.config);
-            if first || !known {
-                let lease = Raft::lease_bound(context.config);
-                let config = Config { lease, ..self.raft.config().clone() };
-                self.propose_entry(Kind::Config, |entry| config.put(entry), context);
-            } else {
-                self.propose_plain(Kind::Open, context);
-            }
+            self.propose_first(context);
+        }
+    }
+
+    #[cold]
+    fn propose_first(&mut self, context: &mut Context<'_>) {
+        assert!(self.batch.is_empty(), "nothing is taken before the term is opened");
+        // A log begins with its voters. From then on the log decides what a majority is, not
+        // the settings. It also holds the length of leases.
+        let first = self.raft.log.last() == Index(0);
+        let known = self.raft.config().lease == Raft::lease_bound(context.config);
+        if first || !known {
+            let lease = Raft::lease_bound(context.config);
+            let config = Config { lease, ..self.raft.config().clone() };
+            self.propose_entry(Kind::Config, |entry| config.put(entry), context);
+        } else {
+            self.propose_plain(Kind::Open, context);
         }
     }
 

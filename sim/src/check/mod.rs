@@ -234,9 +234,9 @@ impl Checkers {
         self.ttl_bounds.clock_shows(at, node, wall);
     }
 
-    /// New partitions have taken over. Their log time may jump, as after a start.
+    /// New partitions have taken over.
     pub fn resharded(&mut self, at: Moment) {
-        self.ttl_bounds.starts(at);
+        self.ttl_bounds.resharded(at);
     }
 
     /// An engine has finished a turn, and its outputs have not been carried out yet. `partitions`

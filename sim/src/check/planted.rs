@@ -6,12 +6,12 @@ mod moves;
 use driftless_core::config::Bug;
 
 use super::{
-    acl_enforced, applied_monotonic, bounded, commit_is_final, committed_immutable, durable_quorum,
-    election_safety, exactly_once, false_suspicion, heard, leader_completeness, life_grows,
-    linearizable, liveness, log_matching, match_index, members_converged, membership_lattice,
-    message_loop, popped, promise_is_durable, replay, reply_matches_commit, state_equal,
-    state_machine_safety, term_monotonic, term_start_kept, ttl_bounds, users_known, wait_is_true,
-    watch_guarantees, whole_answer, whole_transaction,
+    acl_enforced, applied_monotonic, bounded, commit_is_final, committed_immutable, config_overlap,
+    durable_quorum, election_safety, exactly_once, false_suspicion, heard, leader_completeness,
+    life_grows, linearizable, liveness, log_matching, match_index, members_converged,
+    membership_lattice, message_loop, one_owner, popped, promise_is_durable, replay,
+    reply_matches_commit, state_equal, state_machine_safety, term_monotonic, term_start_kept,
+    ttl_bounds, users_known, wait_is_true, watch_guarantees, whole_answer, whole_transaction,
 };
 
 const ELECTION: &str = election_safety::NAME;
@@ -48,6 +48,9 @@ const HEARD: &str = heard::NAME;
 const POPPED: &str = popped::NAME;
 const BOUNDED: &str = bounded::NAME;
 const HALF: &str = whole_transaction::NAME;
+
+/// The name for a failed assertion of the core.
+pub const ASSERTION: &str = "Assertion";
 
 /// Name of a check that `world` makes itself: no message exceeds the limits, since others wait
 /// behind it.
@@ -144,7 +147,7 @@ const ELECTIONS: &[Planted] = &[
     ),
     planted(
         Bug::NoUpToDateCheck,
-        &[COMPLETE, IMMUTABLE],
+        &[COMPLETE, IMMUTABLE, term_start_kept::NAME],
         "a follower that is cut off during writes and joins again while the leader is cut off",
     ),
     planted(
@@ -159,7 +162,7 @@ const ELECTIONS: &[Planted] = &[
     ),
     planted(
         Bug::DamagedVotes,
-        &[COMPLETE, IMMUTABLE, ELECTION, LIVENESS, QUORUM],
+        &[COMPLETE, IMMUTABLE, ELECTION, LIVENESS, QUORUM, config_overlap::NAME],
         "bit rot at the end of a follower's log, a restart, and an election without the leader",
     ),
     planted(
@@ -190,7 +193,7 @@ const ELECTIONS: &[Planted] = &[
     ),
     planted(
         Bug::MajorityBySettings,
-        &[PROMISE, ELECTION, COMPLETE, IMMUTABLE, QUORUM],
+        &[PROMISE, ELECTION, COMPLETE, IMMUTABLE, QUORUM, config_overlap::NAME],
         "a process that restarts with settings that list no other node",
     ),
 ];
@@ -213,7 +216,7 @@ const REPLICATION: &[Planted] = &[
     ),
     planted(
         Bug::TruncateOnOverlap,
-        &[IMMUTABLE, SHADOW, QUORUM, APPLIED],
+        &[IMMUTABLE, SHADOW, QUORUM, APPLIED, ASSERTION],
         "duplicated and reordered appends, small appends, and many writes in flight",
     ),
     planted(
@@ -296,7 +299,7 @@ const ANSWERS: &[Planted] = &[
     ),
     planted(
         Bug::RetryNotDeduplicated,
-        &[ONCE, LINEARIZABLE, STATE, TTL],
+        &[ONCE, LINEARIZABLE, STATE, TTL, POPPED],
         "counters and appended values through forwarding nodes, lost replies between nodes, \
              and leaders that crash just after a commit",
     ),
@@ -395,7 +398,7 @@ const FILES: &[Planted] = &[
     ),
     planted(
         Bug::LastChunkLeftOut,
-        &[RECOVERY, STATE],
+        &[RECOVERY, STATE, PROMISE],
         "small segments, and restarts of replicas that have made or installed snapshots",
     ),
     planted(
@@ -464,7 +467,7 @@ const TIME_AND_MEMBERS: &[Planted] = &[
     ),
     planted(
         Bug::StampGoesBack,
-        &[APPLIED, TTL, STATE],
+        &[APPLIED, TTL, STATE, ASSERTION],
         "keys with a time to live, and clocks that step back under a leader",
     ),
     planted(
@@ -474,7 +477,7 @@ const TIME_AND_MEMBERS: &[Planted] = &[
     ),
     planted(
         Bug::LogClockStandsStill,
-        &[TTL],
+        &[TTL, one_owner::NAME],
         "a leader whose wall clock is behind the log for longer than keys live",
     ),
     planted(
@@ -525,7 +528,7 @@ const LEASES: &[Planted] = &[
     ),
     planted(
         Bug::TransfersUnsettled,
-        &[LINEARIZABLE],
+        &[LINEARIZABLE, CHANGES],
         "a leader that transfers its leadership right after its election, during the previous lease",
     ),
     planted(
@@ -574,7 +577,7 @@ const COMMANDS: &[Planted] = &[
     planted(Bug::WatchedComparedOnArrival, &[LINEARIZABLE, ONCE], "clients that count with WATCH"),
     planted(
         Bug::TransactionSeenHalfDone,
-        &[HALF],
+        &[HALF, CHANGES],
         "reads of keys that transactions write together",
     ),
 ];

@@ -5,10 +5,13 @@
 //! that finds an overdue key waits for the log. Log time approaches the leader's wall clock, at
 //! about the speed of its monotonic clock. So a key may expire **too early** only if some wall
 //! clock has shown its deadline since it was written. Whatever wall clocks show, it lives for at
-//! least half its time, unless they differ by half a minute or a process or partition has
-//! started since. It expires **too late** if the errors of all clocks do not explain the delay.
-//! Under a single leader, the errors of the monotonic clocks must explain it. Real-time order is
-//! that of Herlihy and Wing: the result of one read binds every read that begins after it.
+//! least half its time, unless they differ by half a minute or a process has started since. It
+//! expires **too late** if the errors of all clocks do not explain the delay. Under a single
+//! leader, the errors of the monotonic clocks must explain it. Real-time order is that of Herlihy
+//! and Wing: the result of one read binds every read that begins after it.
+//!
+//! A resharding joins logs, and the latest time wins. So across one, any clock that was ever ahead
+//! explains an early end.
 //!
 //! Finds: `SpanFromWallClock`, `LogClockStandsStill`, `LogClockJumps`, `OldDeadlineStays`,
 //! `ExpireByOwnClock`, `StampGoesBack`, `FieldDeadlineStays`; also `ReadWithoutLease` on such keys.
@@ -51,6 +54,8 @@ pub struct TtlBounds {
     led_at: Moment,
     /// When any process last started.
     started_at: Moment,
+    /// When new partitions last took over.
+    resharded_at: Moment,
     writes: Vec<Write>,
 }
 
@@ -67,6 +72,7 @@ impl TtlBounds {
             clocks: Clocks::default(),
             led_at: Moment(0),
             started_at: Moment(0),
+            resharded_at: Moment(0),
             writes: Vec::new(),
         }
     }
@@ -84,6 +90,11 @@ impl TtlBounds {
     /// A process has started.
     pub fn starts(&mut self, at: Moment) {
         self.started_at = at;
+    }
+
+    /// New partitions have taken over.
+    pub fn resharded(&mut self, at: Moment) {
+        (self.started_at, self.resharded_at) = (at, at);
     }
 
     /// An operation on a key that may expire has been answered, and the history has the answer.
@@ -210,9 +221,10 @@ impl TtlBounds {
         let calm = self.started_at <= write.invoked_at && self.clocks.spread() < CALM_MS;
         let too_early = |giver: &Operation| {
             let (ttl, passed) = (ttl(giver), since(giver.invoked_at, completed_at));
-            let explained = written_at.is_none_or(|at| {
-                self.clocks.latest(giver.invoked_at, completed_at).0 >= at.0 + ttl
-            });
+            let from =
+                if self.resharded_at > giver.invoked_at { Moment(0) } else { giver.invoked_at };
+            let explained =
+                written_at.is_none_or(|at| self.clocks.latest(from, completed_at).0 >= at.0 + ttl);
             let fastest = 1_000_000 + self.errors.ppm;
             let over = passed + ROUNDING_MS >= ttl * 1_000_000 / fastest;
             (calm && passed < ttl / 2) || !(explained || over)

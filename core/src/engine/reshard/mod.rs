@@ -85,10 +85,14 @@ impl Clients {
     /// Copies some keys. Partitions finish after this, and send them.
     #[inline]
     pub(super) fn copy_keys(&mut self, partitions: &mut Partitions, context: &mut Context<'_>) {
-        let Self { resharding, router, .. } = self;
-        if context.ring.reshard().is_none() && resharding.copiers.is_empty() {
-            return;
+        if context.ring.reshard().is_some() || !self.resharding.copiers.is_empty() {
+            self.run_copiers(partitions, context);
         }
+    }
+
+    #[cold]
+    fn run_copiers(&mut self, partitions: &mut Partitions, context: &mut Context<'_>) {
+        let Self { resharding, router, .. } = self;
         resharding.update_copiers(partitions, context);
         // The turn has one budget for all, so no copier may always come first.
         let first = context.chance.up_to(resharding.copiers.len() as u64) as usize;

@@ -17,7 +17,11 @@ pub(super) const MOVES: &[Planted] = &[
     planted(Bug::OldTargetFollowed, &[OVERLAP], "a new leader that learns the ring late"),
     planted(Bug::NewReplicaVotes, &[PROMISE], "a restart of a node that has got a replica"),
     planted(Bug::DeletedByTarget, &[OVERLAP, LIVENESS], "any move away from a node"),
-    planted(Bug::AbandonedTargetForgotten, &[OVERLAP], "a drain of a node that gets a replica"),
+    planted(
+        Bug::AbandonedTargetForgotten,
+        &[OVERLAP, QUORUM],
+        "a drain of a node that gets a replica",
+    ),
     planted(Bug::LateReportCounts, &[OVERLAP, AT_REST], "a new target while a report is proposed"),
     planted(
         Bug::ConfigNotSynced,
