@@ -73,7 +73,9 @@ impl Replica {
     ) -> Self {
         let mut damaged = found.damaged;
         // For an empty log. A target would not do: most of its nodes may have empty logs too.
-        let settings = Config::of(ring.row(id).voters());
+        let row = ring.row(id);
+        let settings =
+            Config::of(planted!(row.voters(), config.bug, PartitionBeginsTwice => &row.target));
         let mut snapshot = Snapshot::empty(config, settings.clone());
         let (mut index, mut term, mut corrupt) = (Index(0), Term(0), false);
         let mut loss = Loss::default();
@@ -115,7 +117,7 @@ impl Replica {
         let (hard_state, vote_floor) = (found.hard_state, found.vote_floor);
         let start = Start { partition: id, me, hard_state, vote_floor, log, configs, damaged, now };
         let mut raft = Raft::new(start);
-        raft.may_be_new = planted!(ring.row(id).is_new(), config.bug, PartitionBeginsTwice => true);
+        raft.may_be_new = planted!(row.is_new(), config.bug, PartitionBeginsTwice => true);
         let engines = usize::from(config.engines.max(1));
         let beside = (ring.partitioning_of(id).partitions() as usize).div_ceil(engines);
         let mut replica = Self::with(id, raft, snapshot, now);
