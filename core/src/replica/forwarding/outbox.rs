@@ -373,7 +373,7 @@ impl Outbox {
             }
             Fate::NotLeader | Fate::Busy | Fate::Gap => {
                 let current = attempt == self.attempt;
-                // The receiver ignores the rest of the attempt, even if that command is done by now.
+                // The receiver ignores the rest of the attempt, even if this command is done.
                 if self.queue.take_back(id, attempt) || current {
                     self.begin_attempt();
                 }
