@@ -51,7 +51,7 @@ impl RingFollower {
         Self { me, saving: None, next: None, ask_at: Instant(0), unsettled, leftovers, reports }
     }
 
-    /// The ring was read from a file that may be damaged. An ordinary start needs a new file.
+    /// Writes a recovered ring again. Its file may be damaged, and an ordinary start needs it.
     pub(super) fn save_again(&mut self, ring: Ring) {
         self.next = Some(Arc::new(ring));
     }

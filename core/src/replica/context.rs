@@ -80,7 +80,7 @@ pub struct Counts {
     pub diverged: u64,
     /// Messages from the same engine of other nodes.
     pub messages: u64,
-    /// Those that could not be decoded.
+    /// Messages of other nodes that could not be decoded.
     pub malformed: u64,
     /// Changes of the ring that came too late or twice.
     pub void_changes: u64,

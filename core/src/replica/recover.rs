@@ -72,7 +72,7 @@ impl Replica {
         now: Now,
     ) -> Self {
         let mut damaged = found.damaged;
-        // For an empty log. A target would not do: most of its nodes may have empty logs too.
+        // An empty log goes by the last known voters. A new target could elect an empty leader.
         let row = ring.row(id);
         let settings =
             Config::of(planted!(row.voters(), config.bug, PartitionBeginsTwice => &row.target));

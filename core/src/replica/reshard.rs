@@ -16,7 +16,8 @@ impl Replica {
         self.accepts() && !self.store.is_sealed()
     }
 
-    /// Whether no seal can refuse a write that is proposed now.
+    /// Whether this leader has applied every entry that may hold a seal. Such a seal would refuse a
+    /// write of level `local` after its OK.
     pub(super) fn is_surely_unsealed(&self, bug: Bug) -> bool {
         let inherited = self.raft.leading().map_or(self.applied, |leading| leading.inherited);
         self.touched_all.max(inherited) <= self.applied || planted!(LocalBehindSeal, bug)

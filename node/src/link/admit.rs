@@ -14,7 +14,7 @@ use crate::settings::{RingSummary, Settings};
 pub(super) const NO_NUMBER: NodeId = NodeId(0);
 /// How long a new node has to show up with its reserved number.
 const RESERVED_FOR: Duration = Duration::from_secs(10);
-/// Nodes of other clusters that get a line in the log.
+/// The log names at most this many nodes of other clusters.
 const MOST_STRANGERS: usize = 1_000;
 
 /// See [`super::Admission::proof`].
@@ -63,7 +63,7 @@ impl Links {
     }
 
     /// Fails if a peer has the ring of another cluster. Call it once the ring here is read, and
-    /// before the gossip starts: that cannot tell the two clusters apart.
+    /// before the gossip starts. The gossip cannot tell the two clusters apart.
     pub fn check_rings(&self) -> Result<(), NodeError> {
         let (own, peers) = (self.status.ring().id(), lock(&self.known_peers));
         let Some(other) = peers.values().find(|peer| differ(own, peer.ring)) else { return Ok(()) };

@@ -25,7 +25,7 @@ pub(super) use coordinator::Coordinator;
 use copier::Copier;
 use pause::Pause;
 
-/// The imports that an engine has on their way cost at most as much as this number of chunks.
+/// Limits the imports that an engine has in flight, in chunks of a snapshot.
 const CHUNKS_IN_FLIGHT: usize = 4;
 
 /// The part of one engine.

@@ -55,7 +55,7 @@ struct Making {
     done: bool,
     /// Bytes of all chunks made.
     made: u64,
-    /// Those that were sent on top of the speed of moves, to make up for writes.
+    /// Bytes sent beyond the speed of moves, to outrun the writes.
     unpaced: u64,
     /// Chunks sent and not acknowledged. `acked` is the number of the first.
     window: VecDeque<Vec<u8>>,
