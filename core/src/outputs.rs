@@ -55,10 +55,7 @@ impl Outputs {
             && self.replies.filled.is_empty()
             && self.closes.is_empty()
             && self.shutdown.is_none()
-            && self.settings.is_empty()
-            && self.secrets.is_empty()
-            && self.work.is_empty()
-            && self.passed.is_empty()
+            && !self.has_rare_work()
             && self.disk.ops.is_empty()
             && self.events.is_empty()
     }
@@ -70,13 +67,25 @@ impl Outputs {
         self.replies.clear();
         self.closes.clear();
         self.shutdown = None;
-        self.settings.clear();
-        self.secrets.clear();
-        self.work.clear();
-        self.passed.clear();
         self.disk.clear();
         self.events.clear();
         self.wake_at = None;
+        if self.has_rare_work() {
+            self.settings.clear();
+            self.secrets.clear();
+            self.work.clear();
+            self.passed.clear();
+        }
+    }
+
+    /// Whether there are settings, secrets, work, or results of work. Most turns have none.
+    #[inline]
+    pub fn has_rare_work(&self) -> bool {
+        let any = self.settings.len() | self.secrets.len() | self.work.len() | self.passed.len();
+        if any > 0 {
+            core::hint::cold_path();
+        }
+        any > 0
     }
 }
 
@@ -178,6 +187,7 @@ impl Buffers {
     pub fn buffer(&mut self, id: u32) -> &mut Vec<u8> {
         let at = id as usize;
         if at >= self.buffers.len() {
+            core::hint::cold_path();
             self.buffers.resize_with(at + 1, Vec::new);
         }
         if self.buffers[at].is_empty() {
@@ -201,13 +211,14 @@ impl Buffers {
     /// Visits each buffer that has bytes, in the order they were first written to. The visitor may
     /// swap in an empty buffer, and so take the bytes without a copy.
     pub fn drain(&mut self, mut visit: impl FnMut(u32, &mut Vec<u8>)) {
-        for id in self.filled.drain(..) {
+        for &id in &self.filled {
             let buffer = &mut self.buffers[id as usize];
             if !buffer.is_empty() {
                 visit(id, buffer);
             }
             buffer.clear();
         }
+        self.filled.clear();
     }
 
     /// The buffers that have bytes, in the order they were first written to.

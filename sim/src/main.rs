@@ -8,7 +8,7 @@
 
 mod memory;
 
-use std::io::{IsTerminal as _, Write as _};
+use std::io::{self, IsTerminal as _, Write as _};
 use std::ops::Range;
 use std::path::PathBuf;
 use std::process::ExitCode;
@@ -22,6 +22,11 @@ use driftless_sim::run::{Outcome, run};
 use driftless_sim::swarm::{Summary, swarm, usage};
 use driftless_sim::{draw, experiment, planted, scenario};
 use indicatif::{ProgressBar, ProgressDrawTarget, ProgressStyle};
+
+/// Like `println!`, but a closed pipe is no error.
+macro_rules! say {
+    ($($line:tt)*) => { _ = writeln!(io::stdout(), $($line)*) };
+}
 
 /// The most operations, in percent, for which the search for a linearization may run out of steps.
 const MOST_GIVEN_UP: f64 = 1.0;
@@ -96,6 +101,9 @@ enum Experiment {
         /// The sizes of the clusters. One of 3,000 nodes needs about 10 GB of memory.
         #[arg(long, default_value = "100,1000", value_delimiter = ',', value_parser = clap::value_parser!(u32).range(18..=10_000))]
         nodes: Vec<u32>,
+        /// The number of partitions.
+        #[arg(long, default_value_t = 8_192, value_parser = clap::value_parser!(u32).range(1..=16_384))]
+        partitions: u32,
     },
 }
 
@@ -165,7 +173,9 @@ fn main() -> ExitCode {
         Command::Replay { file } => replay(&file),
         Command::Planted { only, seeds, jobs } => bugs(only.as_deref(), seeds, jobs),
         Command::Experiment(Experiment::Placement { nodes }) => Ok(placement(nodes)),
-        Command::Experiment(Experiment::Scale { nodes }) => Ok(scale(&nodes)),
+        Command::Experiment(Experiment::Scale { nodes, partitions }) => {
+            Ok(scale(&nodes, partitions))
+        }
     };
     match result {
         Ok(code) => code,
@@ -191,17 +201,17 @@ fn one(seed: u64, changes: &Changes, bug: Option<&str>, trace: bool) -> Result<E
     }
     let outcome = run(options);
     if trace {
-        print!("{}", outcome.trace);
+        _ = write!(io::stdout(), "{}", outcome.trace);
     }
     print_counts(seed, &outcome);
     let Some(finding) = outcome.failed else { return Ok(ExitCode::SUCCESS) };
-    println!("VIOLATION {}: {}", finding.checker, finding.what);
+    say!("VIOLATION {}: {}", finding.checker, finding.what);
     Ok(ExitCode::FAILURE)
 }
 
 fn print_counts(seed: u64, outcome: &Outcome) {
     let counts = &outcome.counts;
-    println!(
+    say!(
         "seed {seed} hash {:016x}: {:.3} virtual s, {} events, {} turns, {} messages, {} of {} commands \
          answered, {} faults, {} elections, {} snapshots, {} received, {} torn tails, {} damaged, {} repaired",
         outcome.hash,
@@ -228,25 +238,26 @@ fn placement(nodes: u32) -> ExitCode {
         let growth =
             experiment::placement::grow(zones, nodes, &|nodes| bar.set_position(u64::from(nodes)));
         bar.finish_and_clear();
-        println!("{growth}");
+        say!("{growth}");
         if let Some(failure) = growth.failure().or_else(|| growth.slowness()) {
-            println!("FAILED: {failure}");
+            say!("FAILED: {failure}");
             code = ExitCode::FAILURE;
         }
     }
     code
 }
 
-fn scale(sizes: &[u32]) -> ExitCode {
-    use experiment::scale::{PARTITIONS, STEPS, measure};
+fn scale(sizes: &[u32], partitions: u32) -> ExitCode {
+    use experiment::scale::{STEPS, measure};
     let mut code = ExitCode::SUCCESS;
     for &nodes in sizes {
         let bar = progress(STEPS, "steps");
-        let result = measure(nodes, PARTITIONS, &|| bar.inc(1));
+        let result = measure(nodes, partitions, &|| bar.inc(1));
         bar.finish_and_clear();
-        let result = result.inspect(|figures| println!("{figures}"));
-        if let Err(failure) = result.and_then(|figures| figures.check()) {
-            println!("FAILED with {nodes} nodes: {failure}");
+        let result = result.inspect(|figures| say!("{figures}"));
+        if let Err(failure) = result.and_then(|figures| figures.check().and(figures.check_turns()))
+        {
+            say!("FAILED with {nodes} nodes: {failure}");
             code = ExitCode::FAILURE;
         }
     }
@@ -258,7 +269,7 @@ fn threads(jobs: Option<usize>) -> usize {
 }
 
 fn progress(length: u64, what: &str) -> ProgressBar {
-    let target = if std::io::stderr().is_terminal() {
+    let target = if io::stderr().is_terminal() {
         ProgressDrawTarget::stderr()
     } else {
         ProgressDrawTarget::hidden()
@@ -281,14 +292,14 @@ fn many(seeds: Range<u64>, jobs: Option<usize>, changes: &Changes) -> ExitCode {
     let Some((seed, finding)) = sum.failed else {
         // Among fewer seeds, one long history may exceed the limit.
         if sum.seeds >= 1_000 && sum.searched.percent_given_up() > MOST_GIVEN_UP {
-            println!("FAILED: the search gave up more than {MOST_GIVEN_UP} % of the operations");
+            say!("FAILED: the search gave up more than {MOST_GIVEN_UP} % of the operations");
             return ExitCode::FAILURE;
         }
-        println!("no violation");
+        say!("no violation");
         return ExitCode::SUCCESS;
     };
-    println!("VIOLATION in seed {seed}, {}: {}", finding.checker, finding.what);
-    println!(
+    say!("VIOLATION in seed {seed}, {}: {}", finding.checker, finding.what);
+    say!(
         "to reproduce it: cargo run --release -p driftless-sim -- run --seed {seed} --trace{}",
         changes.words()
     );
@@ -298,7 +309,7 @@ fn many(seeds: Range<u64>, jobs: Option<usize>, changes: &Changes) -> ExitCode {
 fn print_sum(sum: &Summary, cpu: f64, peak: f64) {
     let cpu = cpu.max(0.01);
     let virtual_seconds = sum.took as f64 / SECOND as f64;
-    println!(
+    say!(
         "{} seeds, {virtual_seconds:.0} virtual s, {cpu:.1} CPU s: {:.1} seeds, {:.0} virtual s, {:.2} M \
          events and {:.2} M turns a CPU second; peak memory {peak:.0} MiB",
         sum.seeds,
@@ -308,19 +319,22 @@ fn print_sum(sum: &Summary, cpu: f64, peak: f64) {
         sum.turns as f64 / cpu / 1e6,
     );
     let [elections, snapshots, installs, torn, damage, repairs, corrupted] = sum.protocol;
-    println!(
+    say!(
         "{} commands, {} answered, {} faults, {elections} elections, {snapshots} snapshots, {installs} \
          received, {torn} torn tails, {damage} damaged, {repairs} repaired, {corrupted} keys corrupted \
          in memory; hash {:016x}",
-        sum.commands.0, sum.commands.1, sum.faults, sum.hash
+        sum.commands.0,
+        sum.commands.1,
+        sum.faults,
+        sum.hash
     );
-    println!(
+    say!(
         "the search for a linearization gave up {:.2} % of {} operations",
         sum.searched.percent_given_up(),
         sum.searched.operations
     );
     for (situation, count) in sum.coverage.iter() {
-        println!("  {:<24} {count:>10}", format!("{situation:?}"));
+        say!("  {:<24} {count:>10}", format!("{situation:?}"));
     }
 }
 
@@ -328,10 +342,10 @@ fn replay(file: &PathBuf) -> Result<ExitCode, String> {
     let text =
         std::fs::read_to_string(file).map_err(|error| format!("{}: {error}", file.display()))?;
     let report = scenario::replay(&text).map_err(|error| format!("{}: {error}", file.display()))?;
-    print!("{}", report.trace);
-    println!("hash {:016x}", report.hash);
+    _ = write!(io::stdout(), "{}", report.trace);
+    say!("hash {:016x}", report.hash);
     let Some(what) = report.failed else { return Ok(ExitCode::SUCCESS) };
-    println!("FAILED {what}");
+    say!("FAILED {what}");
     Ok(ExitCode::FAILURE)
 }
 
@@ -340,14 +354,14 @@ fn bugs(only: Option<&str>, seeds: u64, jobs: Option<usize>) -> Result<ExitCode,
     if bugs.is_empty() {
         return Err("unknown bug".into());
     }
-    println!("{:<26} {:>8}  checker", "bug", "seed");
+    say!("{:<26} {:>8}  checker", "bug", "seed");
     let mut missed = 0;
     for Planted { bug, finders, scenario, .. } in bugs {
         let name = format!("{bug:?}");
         if let Some(scenario) = scenario {
             let failed = planted::play(bug, scenario).is_some();
             let note = if failed { "its scenario fails" } else { "its scenario does not fail" };
-            println!("{name:<26} {:>8}  {note}", "-");
+            say!("{name:<26} {:>8}  {note}", "-");
             missed += u32::from(!failed);
             continue;
         }
@@ -357,13 +371,13 @@ fn bugs(only: Option<&str>, seeds: u64, jobs: Option<usize>) -> Result<ExitCode,
         if let Some((seed, finding)) = sum.failed {
             let expected = finders.contains(&finding.checker.as_str());
             let note = if expected { "" } else { "  (an unexpected checker)" };
-            println!("{name:<26} {seed:>8}  {}{note}", finding.checker);
+            say!("{name:<26} {seed:>8}  {}{note}", finding.checker);
             missed += u32::from(!expected);
         } else {
-            println!("{name:<26} {:>8}  not found in {seeds} seeds", "-");
+            say!("{name:<26} {:>8}  not found in {seeds} seeds", "-");
             missed += 1;
         }
-        std::io::stdout().flush().map_err(|error| error.to_string())?;
+        io::stdout().flush().map_err(|error| error.to_string())?;
     }
     Ok(if missed == 0 { ExitCode::SUCCESS } else { ExitCode::FAILURE })
 }

@@ -284,6 +284,11 @@ impl Network {
         (waits * bytes / MS) as usize
     }
 
+    /// Whether any link of a node is busy.
+    pub fn is_sending(&self, from: usize, now: Time) -> bool {
+        self.state[from * MOST_NODES..][..self.nodes()].iter().any(|link| link.free_at > now)
+    }
+
     /// The arrival time of a datagram; `None` if it is lost.
     pub fn datagram(
         &mut self,

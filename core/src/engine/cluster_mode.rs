@@ -9,6 +9,7 @@
 use alloc::collections::BTreeSet;
 use alloc::string::String;
 use alloc::vec::Vec;
+use core::hint::cold_path;
 
 use crate::command::Scope;
 use crate::command::connection::{ClusterFacts, Connection, NodeAddress, NodeFacts};
@@ -27,6 +28,7 @@ const SEVERAL_SLOTS: &str = "CROSSSLOT Keys in request don't hash to the same sl
 
 impl Router {
     /// Stores the present leader of a partition. Returns whether it is new.
+    #[inline]
     pub(super) fn note(
         &mut self,
         partition: PartitionId,
@@ -35,15 +37,18 @@ impl Router {
     ) -> bool {
         let at = partition.0 as usize;
         if at >= self.leaders.len() {
+            cold_path();
             self.leaders.resize(at + 1, None);
         }
         let before = core::mem::replace(&mut self.leaders[at], leader);
-        if before != leader {
-            self.changed = true;
-            self.leaders_lost += u64::from(before.is_some());
-            self.notices.note(partition, before == Some(me), leader);
+        if before == leader {
+            return false;
         }
-        before != leader
+        cold_path();
+        self.changed = true;
+        self.leaders_lost += u64::from(before.is_some());
+        self.notices.note(partition, before == Some(me), leader);
+        true
     }
 
     /// Stores the leader of a partition of this engine, and tells the other engines if it is new.

@@ -1,6 +1,7 @@
 //! Watches the disk: if a sync does not return, this node gives up its leaderships.
 
 use alloc::vec::Vec;
+use core::hint::cold_path;
 
 use crate::config::Bug;
 use crate::engine::heartbeats::Heartbeats;
@@ -33,6 +34,7 @@ impl Disk {
         if stalled == context.peers.stalled {
             return;
         }
+        cold_path();
         context.peers.stalled = stalled;
         context.out.events.push(Event::DiskStalled { stalled });
         if !stalled {

@@ -1,6 +1,8 @@
 //! Heartbeats: one stream for each pair of nodes in contact, however many partitions they share.
 //! An idle partition sends nothing.
 
+use core::hint::cold_path;
+
 use crate::engine::leads::LeadSums;
 use crate::engine::partitions::Partitions;
 use crate::event::Event;
@@ -65,6 +67,7 @@ impl Heartbeats {
         if now < self.next || !context.begun {
             return false;
         }
+        cold_path();
         self.next = now.plus(context.config.timing.heartbeat_every);
         for at in 0..context.peers.peers().len() {
             let peer = &context.peers.peers()[at];
@@ -141,6 +144,7 @@ impl Heartbeats {
         }
     }
 
+    #[cold]
     fn notice_silence(&mut self, partitions: &mut Partitions, context: &mut Context<'_>) {
         let now = context.now.mono;
         let link_patience = link_patience(context);
@@ -173,21 +177,14 @@ impl Heartbeats {
         self.expect_silence(context);
     }
 
-    /// Bytes have arrived from a node, perhaps through a relay: the node is alive.
-    pub(super) fn hear(
+    /// Bytes have arrived from a node that was silent.
+    #[cold]
+    pub(super) fn hear_again(
         &mut self,
         from: NodeId,
-        relay: Option<NodeId>,
         partitions: &mut Partitions,
         context: &mut Context<'_>,
     ) {
-        let heard = context.peers.hear(from, relay, context.now.mono);
-        if heard.rerouted {
-            context.out.events.push(Event::PeerRelayed { node: from, relay });
-        }
-        if !heard.again {
-            return;
-        }
         self.expect_silence(context);
         context.peers.hasten(from);
         if context.peers.peer(from).is_some_and(|peer| peer.contact.neighbour) {

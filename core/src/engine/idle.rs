@@ -1,6 +1,8 @@
 //! Disconnects clients that were silent for too long, by Redis's setting `timeout`. A client that
 //! sends a command byte by byte stays silent until all of it has arrived.
 
+use core::hint::cold_path;
+
 use crate::command::connection::Settings;
 use crate::replica::Context;
 use crate::time::{Instant, Span};
@@ -35,6 +37,7 @@ impl Idle {
         if self.check_at.is_none_or(|at| at > now) {
             return;
         }
+        cold_path();
         self.check_at = Some(now.plus(CHECK_EVERY));
         for (id, client) in context.sessions.iter() {
             let silent = now.since(client.connection.last_used) >= self.most;

@@ -8,6 +8,7 @@ use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::format;
 use alloc::string::String;
 use alloc::vec::Vec;
+use core::hint::cold_path;
 
 use crate::command::connection::Connection;
 use crate::engine::router::Router;
@@ -65,6 +66,7 @@ impl Router {
         if notices.given_up.is_empty() || context.now.mono < notices.quiet_until {
             return;
         }
+        cold_path();
         notices.given_up.retain(|id, _| context.partitioning.has(*id));
         if notices.given_up.is_empty() {
             return;

@@ -5,6 +5,7 @@
 
 use alloc::sync::Arc;
 use alloc::vec::Vec;
+use core::hint::cold_path;
 
 use crate::command::{self, CommandId, named_node, stored_ring};
 use crate::config::{Bug, planted};
@@ -69,6 +70,7 @@ impl Planner {
         if core::mem::replace(&mut self.applied, replica.applied()) == replica.applied() {
             return None;
         }
+        cold_path();
         self.due |= replica.raft.leads();
         let digest = replica.store.digest();
         if core::mem::replace(&mut self.digest, digest) == digest {

@@ -1,6 +1,8 @@
 //! Sends the queries of this engine to the leaders of partitions. Each answer goes to the part that
 //! has asked.
 
+use core::hint::cold_path;
+
 use crate::config::planted;
 use crate::engine::partitions::Partitions;
 use crate::engine::questions::Place;
@@ -81,6 +83,10 @@ impl Partitions {
 impl Clients {
     /// Gives the answers in the inbox to the parts that have asked.
     pub(super) fn take_answers(&mut self, partitions: &mut Partitions, context: &mut Context<'_>) {
+        if context.inbox.is_empty() {
+            return;
+        }
+        cold_path();
         let mut inbox = core::mem::take(context.inbox);
         let mut rest = inbox.as_slice();
         while let Ok(Some((Message::QueryReply(reply), length))) = message::decode(rest) {

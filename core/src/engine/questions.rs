@@ -10,6 +10,7 @@
 //! and its answer a second.
 
 use alloc::collections::{BTreeMap, BTreeSet};
+use core::hint::cold_path;
 
 use crate::config::{Bug, planted};
 use crate::engine::partitions::Partitions;
@@ -140,6 +141,7 @@ impl Questions {
         if self.series.is_empty() || now < self.compare_at {
             return;
         }
+        cold_path();
         self.compare_at = now.plus(COMPARE_EVERY);
         for (&partition, &Series { number: series, sent, .. }) in &self.series {
             let question = Question::Received { series, sent };

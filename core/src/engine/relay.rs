@@ -15,7 +15,7 @@ use crate::replica::Context;
 impl Heartbeats {
     /// Chooses relays if links have changed. Messages on the old way to a node may be lost.
     pub(super) fn find_relays(&mut self, partitions: &mut Partitions, context: &mut Context<'_>) {
-        if planted!(NoRelay, context.config.bug) {
+        if !context.peers.links_changed() || planted!(NoRelay, context.config.bug) {
             return;
         }
         for node in context.peers.choose_relays() {

@@ -329,6 +329,7 @@ impl Clients {
     /// Takes news of the users, and goes on with the logins that waited for them.
     pub(super) fn hear_of_users(&mut self, partitions: &Partitions, context: &mut Context<'_>) {
         let Some(asked_at) = self.users.hear(partitions, context) else { return };
+        core::hint::cold_path();
         for (held, looked) in self.logins.refreshed(asked_at, &mut self.users, context) {
             held.run(|asked| self.on_connection(asked, &looked, partitions, context));
         }

@@ -6,9 +6,10 @@
 //! **Invariant: an engine follows a ring only once that is on its disk.** So no restart takes it
 //! back to a ring that knows nothing of its replicas, or that takes old partitions for new ones.
 
-use alloc::collections::{BTreeMap, BTreeSet};
+use alloc::collections::{BTreeMap, BTreeSet, VecDeque};
 use alloc::sync::Arc;
 use alloc::vec::Vec;
+use core::hint::cold_path;
 
 use crate::bytes::Malformed;
 use crate::config::planted;
@@ -25,6 +26,8 @@ use crate::wal::RecoveredPartition;
 
 /// The engine that has partition 0.
 pub(super) const FIRST: EngineId = EngineId(0);
+/// A turn sends no further ring after this many bytes of them.
+const SENT_A_TURN: usize = 256 << 10;
 
 /// The state of an engine that follows the ring.
 #[derive(Debug)]
@@ -36,6 +39,8 @@ pub(super) struct RingFollower {
     next: Option<Arc<Ring>>,
     /// When another node may be asked for its ring again.
     ask_at: Instant,
+    /// The nodes that wait for the ring.
+    askers: VecDeque<NodeId>,
     /// The partitions that may not be as the ring wants them here.
     unsettled: BTreeSet<PartitionId>,
     /// Partitions that the log has, and the ring lacks. Either the ring has dropped them, or damage
@@ -47,8 +52,8 @@ pub(super) struct RingFollower {
 
 impl RingFollower {
     pub(super) fn new(me: Member, leftovers: BTreeMap<PartitionId, RecoveredPartition>) -> Self {
-        let (unsettled, reports) = (BTreeSet::new(), Vec::new());
-        Self { me, saving: None, next: None, ask_at: Instant(0), unsettled, leftovers, reports }
+        let (saving, next, ask_at, askers, unsettled, reports) = <_>::default();
+        Self { me, saving, next, ask_at, askers, unsettled, leftovers, reports }
     }
 
     /// Writes a recovered ring again. Its file may be damaged, and an ordinary start needs it.
@@ -68,6 +73,32 @@ impl RingFollower {
             let pause = context.chance.up_to(config.timing.resend_every.0);
             self.ask_at = Instant(now.0 + pause);
             message::send(&mut context.out.sends, from.0, &Message::AskRing);
+        }
+    }
+
+    /// A node has sent [`Message::AskRing`].
+    pub(super) fn note_question(&mut self, from: NodeId) {
+        if !self.askers.contains(&from) {
+            self.askers.push_back(from);
+        }
+    }
+
+    pub(super) fn is_asked(&self) -> bool {
+        !self.askers.is_empty()
+    }
+
+    /// Sends the ring to nodes that have asked. A large ring goes to one of them in each turn.
+    pub(super) fn answer(&mut self, context: &mut Context<'_>) {
+        if !self.is_asked() {
+            return;
+        }
+        cold_path();
+        let bytes = context.ring.encode();
+        let count = SENT_A_TURN.div_ceil(bytes.len()).min(self.askers.len());
+        for to in self.askers.drain(..count) {
+            if !context.clogged(to) && !context.ring.is_fixed() {
+                message::send(&mut context.out.sends, to.0, &Message::Ring(&bytes));
+            }
         }
     }
 
@@ -92,6 +123,7 @@ impl RingFollower {
     /// Writes the newest ring to the disk, unless an earlier one is on its way.
     pub(super) fn save(&mut self, context: &mut Context<'_>) {
         let Some(ring) = self.next.take_if(|_| self.saving.is_none()) else { return };
+        cold_path();
         let (id, disk) = (PartitionId::RING_COPY, &mut context.out.disk);
         context.wal.begin_snapshot(id, Index(ring.epoch().0), Term(0), true);
         context.wal.snapshot_chunk(id, &ring.encode(), disk);
@@ -123,6 +155,7 @@ impl RingFollower {
         if !self.unsettled.contains(&id) {
             return;
         }
+        cold_path();
         let row = context.ring.row(id);
         match &mut partition.replica {
             None if context.ring.holds(context.config.node, id) => {
@@ -179,13 +212,6 @@ impl RingFollower {
             message::send(&mut context.out.sends, node.0, &message);
         }
         reports
-    }
-}
-
-/// Answers [`Message::AskRing`].
-pub(super) fn tell(to: NodeId, context: &mut Context<'_>) {
-    if !context.clogged(to) && !context.ring.is_fixed() {
-        message::send(&mut context.out.sends, to.0, &Message::Ring(&context.ring.encode()));
     }
 }
 

@@ -120,6 +120,9 @@ impl Clients {
 
     /// Takes the answers that the engine has asked for: to WATCH, EXEC, and commands that waited.
     pub(super) fn take_caught(&mut self, partitions: &mut Partitions, context: &mut Context<'_>) {
+        if !context.sessions.has_caught() {
+            return;
+        }
         for (ticket, answer) in context.sessions.take_caught() {
             if ticket.client == ENGINE {
                 match ticket.generation {

@@ -140,7 +140,13 @@ impl Turn<'_> {
 
     fn hear(&mut self, from: NodeId, relay: Option<NodeId>) {
         let Engine { shared, partitions, heartbeats, .. } = &mut *self.engine;
-        heartbeats.hear(from, relay, partitions, &mut shared.context(self.out));
+        let heard = shared.peers.hear(from, relay, shared.now.mono);
+        if heard.rerouted {
+            self.out.events.push(Event::PeerRelayed { node: from, relay });
+        }
+        if heard.again {
+            heartbeats.hear_again(from, partitions, &mut shared.context(self.out));
+        }
     }
 
     fn on_frame(&mut self, from: NodeId, message: &Message<'_>) -> Result<(), Malformed> {
@@ -188,7 +194,7 @@ impl Turn<'_> {
                 heartbeats.leads.answered(from);
                 leads::take_list(from, life, pairs, partitions, context)?;
             }
-            Message::AskRing => ring::tell(from, context),
+            Message::AskRing => ring.note_question(from),
             Message::Ring(bytes) => ring.receive(bytes, context)?,
             Message::RingChanges(bytes) => planner.take(Change::decode(bytes)?),
             Message::AskUsers => clients.users.answer(from, context),
@@ -526,6 +532,7 @@ impl Engine {
             self.ring.learn(ring, context);
         }
         self.ring.save(context);
+        self.ring.answer(context);
         clients.report_ready(&mut self.ring.reports, partitions, context);
         if !self.ring.reports.is_empty() {
             self.planner.take(self.ring.send_reports(context));
@@ -550,26 +557,27 @@ impl Engine {
     fn next_wake(&self) -> (Instant, &'static str) {
         let Self { shared, partitions, heartbeats, disk, clients, .. } = self;
         let now = shared.now.mono;
-        let heartbeat = heartbeats.wake(shared.begun, now, shared.config.timing.heartbeat_every);
+        let mut first = heartbeats.wake(shared.begun, now, shared.config.timing.heartbeat_every);
+        let mut sooner = |at: Option<Instant>, why| {
+            if let Some(at) = at.filter(|at| *at < first.0) {
+                first = (at, why);
+            }
+        };
         let stalls_at = disk.stalls_at.filter(|_| !shared.peers.stalled);
-        let others = [
-            (partitions.next_timer(), "partition"),
-            (stalls_at.map(|at| heartbeats.judges_at(at)), "disk"),
-            (shared.wal.flush_due(), "log"),
-            (clients.idle.wake(), "silence"),
-            (clients.users.wake(now), "users"),
-            (shared.lines.wake(now), "long message"),
-            (clients.waits.wake(), "wait"),
-            (self.planner.due.then_some(now), "planner"),
-            (clients.resharding.due, "resharding"),
-            (clients.blocked.wake(), "element"),
-            (shared.sessions.urgent.then_some(now), "transaction"),
-            // The next turn takes the commands that were held back.
-            (clients.pause.map(|pause| pause.until).filter(|until| *until > now), "pause"),
-        ];
-        let others = others.into_iter().filter_map(|(at, why)| Some((at?, why)));
-        let (at, why) =
-            others.fold(heartbeat, |first, other| if other.0 < first.0 { other } else { first });
-        (at.max(Instant(now.0 + 1)), why)
+        sooner(partitions.next_timer(), "partition");
+        sooner(stalls_at.map(|at| heartbeats.judges_at(at)), "disk");
+        sooner(shared.wal.flush_due(), "log");
+        sooner(clients.idle.wake(), "silence");
+        sooner(clients.users.wake(now), "users");
+        sooner(shared.lines.wake(now), "long message");
+        sooner(clients.waits.wake(), "wait");
+        sooner(self.planner.due.then_some(now), "planner");
+        sooner(self.ring.is_asked().then_some(now), "ring");
+        sooner(clients.resharding.due, "resharding");
+        sooner(clients.blocked.wake(), "element");
+        sooner(shared.sessions.urgent.then_some(now), "transaction");
+        // The next turn takes the commands that were held back.
+        sooner(clients.pause.map(|pause| pause.until).filter(|until| *until > now), "pause");
+        (first.0.max(Instant(now.0 + 1)), first.1)
     }
 }

@@ -6,6 +6,7 @@
 //! node. It assumes that there are no users only if no node within reach knows of any.
 
 use alloc::vec::Vec;
+use core::hint::cold_path;
 
 use crate::bytes::{Malformed, Reader};
 use crate::command::access::{self, Denied, User};
@@ -207,10 +208,11 @@ impl Users {
             return Some(now);
         }
         let ask = (self.asked_at.is_some() || self.polls).then_some(self.ask_at);
-        let given_up = (!self.ready()).then(|| self.given_up_at());
-        let loaded = given_up.filter(|at| *at > now);
-        let guesses = !self.ready() && self.asks_others;
-        let hearsay = guesses.then(|| self.hearsay_at.max(self.loaded_by));
+        if self.ready() {
+            return ask;
+        }
+        let loaded = Some(self.given_up_at()).filter(|at| *at > now);
+        let hearsay = self.asks_others.then(|| self.hearsay_at.max(self.loaded_by));
         ask.into_iter().chain(loaded).chain(hearsay).min()
     }
 
@@ -237,6 +239,7 @@ impl Users {
         if !due {
             return;
         }
+        cold_path();
         self.asked_of = leader;
         let asked_at = *self.asked_at.get_or_insert(now);
         if now.since(asked_at) >= context.config.timing.patience {
@@ -288,6 +291,7 @@ impl Users {
 
     /// No leader could be asked for long: asks other nodes for their copies. If none knows of any
     /// user, the engine assumes that there are none.
+    #[cold]
     fn ask_others(&mut self, context: &mut Context<'_>) {
         let now = context.now.mono;
         if now < self.loaded_by || now < self.hearsay_at {
@@ -372,6 +376,7 @@ impl Users {
         context.peers.has_users = self.exist();
     }
 
+    #[cold]
     fn load(&mut self, as_of: (PartitionId, Index), digest: u128, kept: Kept) {
         // A user with unreadable rules cannot log in: a later version may have written them.
         let user = |rules: &[u8]| User::parse(rules).unwrap_or_else(|_| User::nobody());

@@ -3,6 +3,7 @@
 
 use alloc::collections::BTreeSet;
 use alloc::vec::Vec;
+use core::hint::cold_path;
 
 use crate::engine::partitions::Partitions;
 use crate::engine::request::Asked;
@@ -98,6 +99,10 @@ impl Waits {
 
     /// Begins to count voters for the writes that were answered in this turn.
     pub(super) fn notice_answers(&mut self, context: &mut Context<'_>) {
+        if self.unanswered.is_empty() {
+            return;
+        }
+        cold_path();
         for wait in core::mem::take(&mut self.unanswered) {
             match context.sessions.next_has_run(wait.ticket) {
                 None => self.unanswered.push(wait),
@@ -167,6 +172,7 @@ impl Waits {
         if self.due.is_none_or(|due| due > now) {
             return;
         }
+        cold_path();
         self.due = None;
         for mut wait in core::mem::take(&mut self.counting) {
             let client = context.sessions.client(wait.ticket.client);

@@ -263,13 +263,16 @@ impl Peers {
         }
     }
 
-    /// Chooses relays, if links have changed since the last call. Returns the nodes that have
-    /// another relay now.
+    /// Whether links have changed since relays were last chosen.
+    pub(crate) fn links_changed(&self) -> bool {
+        self.links_changed
+    }
+
+    /// Chooses relays. Returns the nodes that have another relay now.
+    #[cold]
     pub(crate) fn choose_relays(&mut self) -> Vec<NodeId> {
         let mut rerouted = Vec::new();
-        if !core::mem::take(&mut self.links_changed) {
-            return rerouted;
-        }
+        self.links_changed = false;
         self.unlinked.clear();
         for at in 0..self.nodes.len() {
             let peer = &self.nodes[at];

@@ -10,6 +10,7 @@
 
 use alloc::boxed::Box;
 use alloc::vec::Vec;
+use core::hint::cold_path;
 
 use crate::bytes::Malformed;
 use crate::command::{LongCommand, LongResult};
@@ -121,6 +122,7 @@ impl Replica {
         if self.report_at.is_none_or(|at| at > context.now.mono) {
             return;
         }
+        cold_path();
         let write = self.running.as_ref().map(|running| running.waiter.origin);
         let mut running: Vec<Origin> = self.running_reads().chain(write).collect();
         self.report_at = (!running.is_empty())

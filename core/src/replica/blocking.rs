@@ -16,6 +16,7 @@
 
 use alloc::collections::{BTreeMap, BTreeSet, VecDeque};
 use alloc::vec::Vec;
+use core::hint::cold_path;
 
 use crate::command::{self, awaited_keys, awaited_kind};
 use crate::config::planted;
@@ -295,6 +296,7 @@ impl Replica {
         if queues.is_empty() && told.is_empty() && series.is_empty() {
             return self.blocked.writes.clear();
         }
+        cold_path();
         if !self.raft.leads() {
             // Engines ask the next leader.
             self.blocked = Blocked::default();

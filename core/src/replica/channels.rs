@@ -15,6 +15,7 @@
 
 use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::vec::Vec;
+use core::hint::cold_path;
 
 use crate::bytes::Malformed;
 use crate::command::{ChannelKind, SEALED, Scope, Subscribers, glob, is_of_events};
@@ -73,9 +74,10 @@ impl Channels {
 
     /// When to ask again, or to wait no longer.
     pub(super) fn deadline(&self) -> Option<Instant> {
-        let unknown = self.nodes.values().filter(|known| !known.listed);
-        let waits = !self.waiting.is_empty() || !self.events.is_empty();
-        unknown.map(|known| known.ask_at).min().filter(|_| waits)
+        if self.waiting.is_empty() && self.events.is_empty() {
+            return None;
+        }
+        self.nodes.values().filter(|known| !known.listed).map(|known| known.ask_at).min()
     }
 
     /// Whether a command has to wait for the subscribers of a node.
@@ -162,6 +164,7 @@ impl Replica {
         if self.channels.waiting.is_empty() && self.channels.events.is_empty() {
             return;
         }
+        cold_path();
         let waiting = self.channels.take_waiting();
         if !self.raft.leads() || self.is_corrupt() {
             self.end_events(context);

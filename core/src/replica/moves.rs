@@ -1,5 +1,7 @@
 //! A replica's part in a move: its creation, its steps as a leader, and its deletion.
 
+use core::hint::cold_path;
+
 use crate::config::planted;
 use crate::event::Event;
 use crate::ids::{Epoch, Index, PartitionId};
@@ -42,6 +44,7 @@ impl Replica {
         if !row.is_moving() && row.epoch == config.epoch && !config.is_joint() {
             return;
         }
+        cold_path();
         if self.batch.is_empty()
             && let Some(next) =
                 self.raft.step_towards((&row.target, row.epoch), &mut context.raft())

@@ -4,6 +4,7 @@
 
 use alloc::vec;
 use alloc::vec::Vec;
+use core::hint::cold_path;
 
 use crate::command::{self, Scope, Spec};
 use crate::config::{Bug, EngineConfig, planted};
@@ -361,6 +362,7 @@ impl Replica {
         if !core::mem::take(&mut self.has_local_writes) {
             return;
         }
+        cold_path();
         let term = self.raft.leading_term();
         for waiter in self.waiters.iter_mut().filter(|it| it.local && Some(it.term) == term) {
             if waiter.index > self.raft.durable() {

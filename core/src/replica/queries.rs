@@ -2,6 +2,7 @@
 //! and applies all entries that it had when the query arrived.
 
 use alloc::vec::Vec;
+use core::hint::cold_path;
 
 use crate::bytes::put_bytes;
 use crate::command::kept_users;
@@ -67,6 +68,7 @@ impl Replica {
         if self.queries.is_empty() {
             return;
         }
+        cold_path();
         let mut queries = core::mem::take(&mut self.queries);
         let leads = self.raft.leads() && !self.is_corrupt() && !self.store.is_sealed();
         queries.retain(|waiting| {

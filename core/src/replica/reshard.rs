@@ -1,5 +1,7 @@
 //! A replica's part in a change of the number of partitions: the seal, and the end.
 
+use core::hint::cold_path;
+
 use crate::command::{self, Import};
 use crate::config::{Bug, planted};
 use crate::event::StepDown;
@@ -41,6 +43,7 @@ impl Replica {
             _ if self.store.is_sealed() => (ring.epoch(), false),
             _ => return,
         };
+        cold_path();
         let proposal = (self.raft.term(), epoch);
         if self.seal_proposed == proposal
             || epoch <= self.store.seal().0

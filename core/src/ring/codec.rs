@@ -1,4 +1,5 @@
-//! The bytes of a ring and of its changes. Lists and texts begin with their length, a u32.
+//! The bytes of a ring and of its changes. Lists and texts begin with their length, a u32. A node
+//! is a u16, and so is the length of a list of nodes.
 //!
 //! * ring: `id u64 | epoch u64 | settled u64 | moved u64 | users u128 | settings | partitions |
 //!   members | rows`
@@ -7,7 +8,7 @@
 //! * members: `list of (member | state u8)`
 //! * settings: `factor u8 | partitions u32 | grace u32 | megabytes u32 | list of at most one zone |
 //!   16 acks`, with 0 for `auto`
-//! * member: `node u32 | zone | weight u32 | role u8`
+//! * member: `node | zone | weight u32 | role u8`
 //! * row: `epoch u64 | reached u8 | target | source | abandoned`, the last three lists of nodes
 
 use alloc::string::String;
@@ -18,9 +19,12 @@ use super::{
     Ack, Change, MOST_COPIES, Member, NodeRole, Participant, Phase, Reshard, Ring, Row, Settings,
     State, Step, ZONE_BYTES,
 };
-use crate::bytes::{Malformed, Reader, put_bytes, put_u8, put_u32, put_u64, put_u128};
+use crate::bytes::{Malformed, Reader, put_bytes, put_u8, put_u16, put_u32, put_u64, put_u128};
 use crate::ids::{EngineId, Epoch, NodeId, PartitionId};
 use crate::placement::{Partitioning, SLOTS, WEIGHT_MAX};
+
+/// About as many bytes as a row or a member takes.
+const USUAL_BYTES: usize = 24;
 
 const JOIN: u8 = 1;
 const REACHED: u8 = 2;
@@ -34,7 +38,8 @@ const RESHARD: u8 = 8;
 impl Ring {
     /// Encodes the ring.
     pub fn encode(&self) -> Vec<u8> {
-        let mut bytes = Vec::new();
+        let mut bytes =
+            Vec::with_capacity(USUAL_BYTES * (self.rows.len() + self.members.len() + 8));
         let Settings { factor, partitions, grace_s, leaders_zone, move_mb, ack } = &self.settings;
         put_u64(&mut bytes, self.id);
         put_u64(&mut bytes, self.epoch.0);
@@ -82,14 +87,19 @@ impl Ring {
             settings: take_settings(reader)?,
             partitioning: Partitioning::take(reader)?,
             unused: PartitionId(reader.u32()?),
-            paused: take_list(reader, take_node)?,
+            paused: take_nodes(reader)?,
             reshard: take_option(reader, take_reshard)?,
             members: take_list(reader, |it| Ok((take_member(it)?, take_one_of(it, &State::ALL)?)))?,
             rows: take_list(reader, take_row)?,
             outdated: false,
         };
+        let last = ring.members.iter().map(|(member, _)| member.node.0 as usize).max();
+        let mut is_member = alloc::vec![false; last.map_or(0, |last| last + 1)];
+        ring.members.iter().for_each(|(member, _)| is_member[member.node.0 as usize] = true);
+        let known = |node: &NodeId| is_member.get(node.0 as usize) == Some(&true);
         let fits = |row: &Row| {
-            row.epoch <= ring.epoch && row.nodes().all(|node| ring.member(node).is_some())
+            let lists = [&row.target, &row.source, &row.abandoned];
+            row.epoch <= ring.epoch && lists.iter().all(|nodes| nodes.iter().all(known))
         };
         require(reader.is_empty() && ring.epoch.0.max(ring.moved) < u64::MAX / 2)?;
         require(ring.members.is_sorted_by(|one, next| one.0.node < next.0.node))?;
@@ -130,7 +140,7 @@ impl Change {
             Self::Ready(since, Participant::Engine(node, engine)) => {
                 put_u8(bytes, ENGINE_READY);
                 put_u64(bytes, since.0);
-                put_u32(bytes, node.0);
+                put_node(bytes, *node);
                 put_u8(bytes, engine.0);
             }
             Self::Reshard(epoch, step) => {
@@ -178,7 +188,7 @@ impl Change {
             USERS => Ok(Self::Users(reader.u128()?)),
             PLAN => Ok(Self::Plan {
                 epoch: Epoch(reader.u64()?),
-                away: take_list(reader, take_node)?,
+                away: take_nodes(reader)?,
                 targets: take_list(reader, |it| Ok((PartitionId(it.u32()?), take_target(it)?)))?,
             }),
             _ => Err(Malformed),
@@ -196,11 +206,17 @@ fn put_list<T>(bytes: &mut Vec<u8>, items: &[T], put: impl Fn(&mut Vec<u8>, &T))
 }
 
 fn put_nodes(bytes: &mut Vec<u8>, nodes: &[NodeId]) {
-    put_list(bytes, nodes, |bytes, node| put_u32(bytes, node.0));
+    put_u16(bytes, nodes.len() as u16);
+    nodes.iter().for_each(|node| put_node(bytes, *node));
+}
+
+fn put_node(bytes: &mut Vec<u8>, node: NodeId) {
+    const { assert!(NodeId::MOST.0 <= u16::MAX as u32) };
+    put_u16(bytes, node.0 as u16);
 }
 
 fn put_member(bytes: &mut Vec<u8>, member: &Member) {
-    put_u32(bytes, member.node.0);
+    put_node(bytes, member.node);
     put_bytes(bytes, member.zone.as_bytes());
     put_u32(bytes, member.weight);
     put_u8(bytes, member.role as u8);
@@ -227,7 +243,7 @@ fn take_step(reader: &mut Reader<'_>) -> Result<Step, Malformed> {
     Ok(match reader.u8()? {
         0 => Step::Begin(take_list(reader, take_target)?),
         1 => Step::Pause,
-        2 => Step::Seal(take_list(reader, take_node)?),
+        2 => Step::Seal(take_nodes(reader)?),
         3 => Step::Switch,
         4 => Step::Resume,
         5 => Step::Cancel,
@@ -253,7 +269,12 @@ fn take_list<T>(
     reader: &mut Reader<'_>,
     take: impl Fn(&mut Reader<'_>) -> Result<T, Malformed>,
 ) -> Result<Vec<T>, Malformed> {
-    (0..reader.u32()?).map(|_| take(reader)).collect()
+    let length = reader.u32()? as usize;
+    let mut list = Vec::with_capacity(length.min(SLOTS as usize + 1));
+    for _ in 0..length {
+        list.push(take(reader)?);
+    }
+    Ok(list)
 }
 
 fn take_settings(reader: &mut Reader<'_>) -> Result<Settings, Malformed> {
@@ -281,20 +302,29 @@ fn take_row(reader: &mut Reader<'_>) -> Result<Row, Malformed> {
         epoch: Epoch(reader.u64()?),
         reached: take_one_of(reader, &[false, true])?,
         target: take_target(reader)?,
-        source: take_list(reader, take_node)?,
-        abandoned: take_list(reader, take_node)?,
+        source: take_nodes(reader)?,
+        abandoned: take_nodes(reader)?,
     })
 }
 
 fn take_target(reader: &mut Reader<'_>) -> Result<Vec<NodeId>, Malformed> {
-    let nodes = take_list(reader, take_node)?;
+    let nodes = take_nodes(reader)?;
     require((1..=MOST_COPIES).contains(&nodes.len()))?;
     require((1..nodes.len()).all(|at| !nodes[..at].contains(&nodes[at])))?;
     Ok(nodes)
 }
 
+fn take_nodes(reader: &mut Reader<'_>) -> Result<Vec<NodeId>, Malformed> {
+    let length = reader.u16()?.into();
+    let mut nodes = Vec::with_capacity(length);
+    for _ in 0..length {
+        nodes.push(take_node(reader)?);
+    }
+    Ok(nodes)
+}
+
 fn take_node(reader: &mut Reader<'_>) -> Result<NodeId, Malformed> {
-    Some(NodeId(reader.u32()?)).filter(|node| node.is_possible()).ok_or(Malformed)
+    Some(NodeId(reader.u16()?.into())).filter(|node| node.is_possible()).ok_or(Malformed)
 }
 
 fn take_zone(reader: &mut Reader<'_>) -> Result<String, Malformed> {

@@ -256,11 +256,13 @@ impl Sessions {
         }
     }
 
+    pub(crate) fn has_caught(&self) -> bool {
+        !self.caught.is_empty()
+    }
+
     /// The answers that were caught. Their clients can send commands again.
+    #[cold]
     pub(crate) fn take_caught(&mut self) -> Vec<(Ticket, Vec<u8>)> {
-        if self.caught.is_empty() {
-            return Vec::new();
-        }
         let mut caught = core::mem::take(&mut self.caught);
         caught.retain(|(ticket, _)| ticket.client == ENGINE || self.is_open(*ticket));
         for (ticket, _) in &caught {
@@ -359,6 +361,9 @@ impl Sessions {
 
     /// Goes on with long answers. Each waits until its client's buffer is empty.
     pub(crate) fn send_long_answers(&mut self, out: &mut Outputs) {
+        if self.long.is_empty() {
+            return;
+        }
         for client in core::mem::take(&mut self.long) {
             if let Some(state) = self.client_mut(client) {
                 state.drain(&mut out.replies);

@@ -27,9 +27,10 @@ impl Swim {
         let own = self.config.node;
         let others = self.view.members().filter(|member| member.is_live() && member.node != own);
         let others: Vec<NodeId> = others.map(|member| member.node).collect();
-        let next = others.partition_point(|node| *node <= self.compared);
-        let live = others.get(next).or(others.first()).copied();
-        self.compared = live.unwrap_or(own);
+        // Each node counts from its own place, so that nodes which began together choose apart.
+        let next = others.partition_point(|node| *node < own) + self.comparisons;
+        let live = next.checked_rem(others.len()).map(|at| others[at]);
+        self.comparisons += 1;
         let live = planted!(live, self.config.bug, ViewsComparedAtRandom => {
             self.view.pick(&mut self.peers, 1, Member::is_live).first().copied()
         });

@@ -57,8 +57,8 @@ pub(crate) struct Swim {
     seeds: Seeds,
     /// When to compare views next; `None` before the first turn and after leaving.
     compare_at: Option<Instant>,
-    /// The live member whose view was compared last.
-    compared: NodeId,
+    /// How often views were compared.
+    comparisons: usize,
     /// Randomness for the choice of members, except the order of probes.
     peers: Chance,
     now: Instant,
@@ -93,7 +93,7 @@ impl Swim {
             indirect_probes: IndirectProbes::default(),
             seeds: Seeds::new(&config.seeds, config.address),
             compare_at: None,
-            compared: config.node,
+            comparisons: 0,
             peers: Chance::new(seed, 1),
             now: Instant(0),
             wake_at: None,

@@ -18,17 +18,17 @@ pub const NAME: &str = "AppliedMonotonic";
 /// Compares a replica before and after a turn.
 pub fn check(change: &Change<'_>, found: &mut Violations) {
     let new = &change.new.state;
-    let order = [
-        ("applied is beyond commit", new.applied, new.commit),
-        ("commit is beyond the last entry", new.commit, new.last),
-        ("durable is beyond the last entry", new.durable, new.last),
-        ("the log is cut beyond what is committed", new.before, new.commit),
-    ];
-    for (what, lower, upper) in order {
+    let mut ordered = |what: &str, lower: Index, upper: Index| {
         if lower > upper {
-            found.report(NAME, || format!("{}: {what}: {} > {}", change.who(), lower.0, upper.0));
+            found.report(NAME, move || {
+                format!("{}: {what}: {} > {}", change.who(), lower.0, upper.0)
+            });
         }
-    }
+    };
+    ordered("applied is beyond commit", new.applied, new.commit);
+    ordered("commit is beyond the last entry", new.commit, new.last);
+    ordered("durable is beyond the last entry", new.durable, new.last);
+    ordered("the log is cut beyond what is committed", new.before, new.commit);
     if change.fresh {
         return;
     }
@@ -41,7 +41,9 @@ pub fn check(change: &Change<'_>, found: &mut Violations) {
 
 fn back(change: &Change<'_>, what: &str, old: Index, new: Index, found: &mut Violations) {
     if new < old {
-        found.report(NAME, || format!("{}: {what} went from {} to {}", change.who(), old.0, new.0));
+        found.report(NAME, move || {
+            format!("{}: {what} went from {} to {}", change.who(), old.0, new.0)
+        });
     }
 }
 

@@ -251,6 +251,7 @@ impl Checkers {
     ) {
         self.found.at = at;
         for event in &out.events {
+            std::hint::cold_path();
             self.on_event(event, (node, id), engine);
         }
         for partition in partitions {

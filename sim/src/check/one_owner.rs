@@ -22,11 +22,14 @@ pub const NAME: &str = "OneOwner";
 /// By keyspace and name: a hash of the value without its expiring fields, and the deadline.
 type Keys = BTreeMap<(u8, Vec<u8>), (u64, Option<WallTime>)>;
 
+/// The epoch of a seal, and the new partitions.
+type Seal = (Epoch, Partitioning);
+
 /// The partitions under the latest seal.
 #[derive(Debug, Default)]
 pub struct OneOwner {
     /// The epoch of that seal, while the ring has decided nothing after it.
-    seal: Option<(Epoch, Partitioning)>,
+    seal: Option<Seal>,
     states: BTreeMap<PartitionId, State>,
 }
 
@@ -34,12 +37,13 @@ pub struct OneOwner {
 struct State {
     applied: (Term, Index),
     stamp_ms: u64,
+    digest: u128,
     keys: Keys,
 }
 
 impl OneOwner {
     /// The newest ring has this seal for these new partitions, or none.
-    pub fn seals(&mut self, seal: Option<(Epoch, Partitioning)>) {
+    pub fn seals(&mut self, seal: Option<Seal>) {
         if std::mem::replace(&mut self.seal, seal) != seal {
             self.states.clear();
         }
@@ -48,24 +52,39 @@ impl OneOwner {
     /// A replica has finished a turn.
     #[inline]
     pub fn observe(&mut self, view: &ReplicaView<'_>, found: &mut Violations) {
-        let Some((epoch, to)) = self.seal else { return };
+        if let Some(seal) = self.seal {
+            self.compare(seal, view, found);
+        }
+    }
+
+    #[cold]
+    fn compare(&mut self, (epoch, to): Seal, view: &ReplicaView<'_>, found: &mut Violations) {
         let (id, is_new) = (view.partition, to.has(view.partition));
         // After lost writes, a shorter log may be the later one.
         let last = view.entry(view.applied).filter(|_| found.may_lose_writes());
         let applied = (last.map_or(Term(0), |(term, _)| term), view.applied);
-        let known = self.states.get(&id);
-        if known.is_some_and(|it| it.applied > applied)
+        let known = self.states.get_mut(&id);
+        if known.as_ref().is_some_and(|it| it.applied > applied)
             || !(is_new || view.store().seal() == (epoch, true))
         {
             return;
         }
-        let keys = keys_of(view);
-        if let Some(sealed) = known.filter(|_| !is_new) {
-            if let Some(key) = difference(&sealed.keys, &keys) {
-                found.report(NAME, || format!("{key} has changed in sealed partition {}", id.0));
+        let ReplicaView { stamp_ms, digest, .. } = *view;
+        match known {
+            Some(sealed) if !is_new => {
+                if std::mem::replace(&mut sealed.digest, digest) != digest
+                    && let Some(key) = difference(&sealed.keys, &keys_of(view))
+                {
+                    found
+                        .report(NAME, || format!("{key} has changed in sealed partition {}", id.0));
+                }
             }
-        } else {
-            self.states.insert(id, State { applied, stamp_ms: view.stamp_ms, keys });
+            Some(same) if same.digest == digest => {
+                (same.applied, same.stamp_ms) = (applied, stamp_ms)
+            }
+            _ => {
+                _ = self.states.insert(id, State { applied, stamp_ms, digest, keys: keys_of(view) })
+            }
         }
     }
 

@@ -84,6 +84,7 @@ impl UsersKnown {
 /// An element of a vector, which grows if it is too short.
 fn or_default<T: Default>(all: &mut Vec<T>, at: usize) -> &mut T {
     if at >= all.len() {
+        std::hint::cold_path();
         all.resize_with(at + 1, T::default);
     }
     &mut all[at]

@@ -3,7 +3,9 @@
 
 use core::net::{Ipv4Addr, SocketAddr};
 use std::sync::Arc;
+use std::time::Duration;
 
+use cpu_time::ThreadTime;
 use driftless_core::cluster::{Cluster, ClusterConfig, ClusterOutputs, GossipTiming};
 use driftless_core::config::{Bug, EngineConfig};
 use driftless_core::placement::{Placement, Site};
@@ -40,6 +42,8 @@ pub(super) struct Node {
     pub(super) gossip: Cluster,
     /// The answers to its client.
     pub(super) replies: Vec<u8>,
+    /// The most processor time of a turn of its engine, while that is measured.
+    pub(super) longest_turn: Option<Duration>,
     datagrams: u64,
     inputs: Vec<Input>,
     engine_due: Time,
@@ -85,6 +89,7 @@ impl Fleet {
                 engine: recovery.finish(fleet.clocks(), &mut fleet.out).expect("the disk is empty"),
                 gossip: Cluster::new(gossip_config(id), seed),
                 replies: Vec::new(),
+                longest_turn: None,
                 datagrams: 0,
                 inputs: vec![Input::Client],
                 engine_due: 0,
@@ -160,6 +165,7 @@ impl Fleet {
 
     fn engine_turn(&mut self, at: usize) {
         let (now, node) = (self.clocks(), &mut self.nodes[at]);
+        let begun = node.longest_turn.map(|_| ThreadTime::now());
         let mut turn = node.engine.turn(now, &mut self.out);
         for input in std::mem::take(&mut node.inputs) {
             match input {
@@ -180,6 +186,7 @@ impl Fleet {
             }
         }
         turn.finish();
+        node.longest_turn = node.longest_turn.max(begun.map(|begun| begun.elapsed()));
     }
 
     /// No node starts again, so the disk keeps nothing.

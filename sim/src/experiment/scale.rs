@@ -1,7 +1,9 @@
-//! The scale experiment: a large cluster idles, changes its ring, and loses one of three zones.
+//! The scale experiment: a large cluster idles, changes its ring, drains nodes, and loses one of
+//! three zones.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
+use std::time::Duration;
 
 use driftless_core::NodeId;
 use driftless_core::placement::Placement;
@@ -9,16 +11,16 @@ use driftless_core::placement::Placement;
 use super::fleet::{Fleet, Node, ZONES};
 use crate::queue::{MS, SECOND, Time};
 
-/// The number of partitions in the experiment.
-pub const PARTITIONS: u32 = 8_192;
 /// How often [`measure`] reports progress.
-pub const STEPS: u64 = 4;
+pub const STEPS: u64 = 5;
 
 /// Messages that an idle node may get in a second: from each neighbour, and besides.
 const FROM_NEIGHBOUR: f64 = 7.0;
 const BESIDES: f64 = 5.0;
 const RING_WITHIN: Time = 5 * SECOND;
 const SERVED_WITHIN: Time = 3 * SECOND;
+/// The most processor time of a turn while a node is drained.
+const TURN_WITHIN: Duration = Duration::from_millis(2);
 /// How long messages are counted.
 const IDLE_SECONDS: u64 = 10;
 /// The limit of every wait.
@@ -30,6 +32,7 @@ pub struct Figures {
     /// By node: its neighbours, and the messages that it gets in a second.
     idle: Vec<(f64, f64)>,
     ring_known: Time,
+    longest_turn: Duration,
     served: Time,
 }
 
@@ -55,9 +58,12 @@ pub fn measure(nodes: u32, partitions: u32, progress: &dyn Fn()) -> Result<Figur
     fleet.run(SECOND, |_| false);
     progress();
 
+    let longest_turn = time_drains(&mut fleet).ok_or("a drain does not end")?;
+    progress();
+
     let served = kill_zone(&mut fleet, &placement).ok_or("a partition is not served again")?;
     progress();
-    Ok(Figures { idle, ring_known, served })
+    Ok(Figures { idle, ring_known, longest_turn, served })
 }
 
 fn count_idle_messages(fleet: &mut Fleet) -> Vec<(f64, f64)> {
@@ -71,6 +77,24 @@ fn count_idle_messages(fleet: &mut Fleet) -> Vec<(f64, f64)> {
     fleet.run(IDLE_SECONDS * SECOND, |_| false);
     let rate = |at: usize| (fleet.nodes[at].messages() - before[at]) as f64 / IDLE_SECONDS as f64;
     neighbours.iter().enumerate().map(|(at, nodes)| (nodes.len() as f64, rate(at))).collect()
+}
+
+/// Drains one node of each zone, one after the other. Returns the longest turn of any node. Of its
+/// three times, each node counts the shortest, because the machine may disturb the others.
+fn time_drains(fleet: &mut Fleet) -> Option<Duration> {
+    let mut longest = vec![Duration::MAX; fleet.nodes.len()];
+    let last = fleet.nodes.len() as u32;
+    for node in last + 1 - ZONES..=last {
+        let before = fleet.nodes[0].engine.ring().epoch();
+        fleet.nodes.iter_mut().for_each(|it| it.longest_turn = Some(Duration::ZERO));
+        fleet.command(NodeId(last), format!("RING DRAIN {node}"));
+        let done = |it: &Node| it.engine.ring().epoch() > before && it.engine.ring().is_settled();
+        fleet.run(PATIENCE, |all| all.iter().all(done))?;
+        for (longest, node) in longest.iter_mut().zip(&mut fleet.nodes) {
+            *longest = node.longest_turn.take()?.min(*longest);
+        }
+    }
+    longest.into_iter().max()
 }
 
 /// Kills a zone. At that moment, the clients of the other nodes write one key of each partition.
@@ -107,6 +131,11 @@ impl Figures {
         }
     }
 
+    /// The same for the goal that depends on the machine.
+    pub fn check_turns(&self) -> Result<(), &'static str> {
+        if self.longest_turn > TURN_WITHIN { Err("a turn takes too long") } else { Ok(()) }
+    }
+
     fn most_besides(&self) -> f64 {
         let besides = self.idle.iter().map(|(neighbours, rate)| rate - FROM_NEIGHBOUR * neighbours);
         besides.fold(f64::MIN, f64::max)
@@ -134,7 +163,11 @@ impl fmt::Display for Figures {
         ] {
             writeln!(out, "  {what} after {} ms; limit {}", took / MS, limit / MS)?;
         }
-        Ok(())
+        let turn = self.longest_turn;
+        writeln!(
+            out,
+            "  a node is drained: the longest turn takes {turn:.2?}; limit {TURN_WITHIN:?}"
+        )
     }
 }
 

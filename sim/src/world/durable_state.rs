@@ -13,6 +13,7 @@ impl World {
     /// Reads the disks that the checkers ask for.
     pub(super) fn answer_probes(&mut self) {
         while let Some(probe) = self.checkers.next_disk_probe() {
+            std::hint::cold_path();
             let at = Moment(self.now);
             match probe {
                 DiskProbe::Replicas(node, thread) => {

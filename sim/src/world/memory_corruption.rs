@@ -94,6 +94,9 @@ impl World {
 
     /// Whether a replica serves a key that it has found to be wrong.
     pub(super) fn serves_corrupted(&self, node: usize, thread: usize) -> Option<String> {
+        if self.corrupted.is_empty() {
+            return None;
+        }
         let engine = self.nodes[node].threads[thread].engine.as_ref()?;
         let found = self.corrupted.iter().filter(|corrupted| corrupted.found.contains(&node));
         let served = found.into_iter().find(|corrupted| {

@@ -155,7 +155,11 @@ impl World {
         {
             return;
         }
-        if self.partitions().any(|partition| self.leader(partition) == Some(node)) {
+        let leads = |partition| {
+            self.view(node, partition).is_some_and(|view| view.role == driftless_core::Role::Leader)
+                && self.leader(partition) == Some(node)
+        };
+        if self.partitions().any(leads) {
             self.maybe_inject(Fault::CutAppender, FaultStep::Isolate { node: node as u8 }, 2_000);
         }
     }

@@ -1,6 +1,7 @@
 //! One turn of an engine, as a driver takes it: collect inputs, read the clocks, play the inputs,
 //! and carry out the outputs.
 
+use std::hint::cold_path;
 use std::mem;
 
 use driftless_core::command::connection::NodeAddress;
@@ -134,11 +135,11 @@ impl World {
         self.checkers.clock_shows(at, name, time.wall);
         let taken: usize = state.inbox.iter().map(Input::bytes).sum();
         let mut turn = engine.turn(time, &mut out);
-        let others = (0..self.network.nodes()).filter(|other| *other != node);
-        let unsent = others.map(|other| (other, self.network.unsent((node, other), now)));
-        let sends = unsent.clone().any(|(_, bytes)| bytes > 0);
+        let sends = self.network.is_sending(node, now);
         if mem::replace(&mut state.sends, sends) || sends {
-            unsent.for_each(|(to, bytes)| turn.peer_unsent(NodeId(to as u32 + 1), bytes));
+            for to in (0..self.network.nodes()).filter(|other| *other != node) {
+                turn.peer_unsent(NodeId(to as u32 + 1), self.network.unsent((node, to), now));
+            }
         }
         let mut player = Player {
             turn: &mut turn,
@@ -149,7 +150,9 @@ impl World {
             partial: &mut state.partial,
             addresses: &self.addresses,
         };
-        player.play_stalled();
+        if !player.stalled.is_empty() {
+            player.play_stalled();
+        }
         while let Some(input) = state.inbox.pop_front() {
             player.play(input);
         }
@@ -240,6 +243,9 @@ impl World {
         self.hash.number(tag::WAKE, wake.map_or(0, |at| at.0));
         self.nodes[node].threads[thread].wake = wake;
         self.arm(node, thread);
+        if out.is_empty() {
+            return;
+        }
         let whose = (node as u32, thread as u32);
         out.sends.drain(|to, bytes| {
             let sum = self.hash.bytes(tag::SEND, (whose.0, to), bytes);
@@ -257,6 +263,20 @@ impl World {
             self.hash.bytes(tag::REPLY, (whose.0, client), bytes);
             self.answer(client as usize, bytes);
         });
+        if out.has_rare_work() {
+            self.carry_out_work(node, thread, out);
+        }
+        for &client in &out.closes {
+            self.hash.number(tag::CLOSE, u64::from(client.0));
+            self.connection_closed(client);
+        }
+        if let Some(peer) = malformed {
+            self.reset(node, peer);
+        }
+    }
+
+    #[cold]
+    fn carry_out_work(&mut self, node: usize, thread: usize, out: &mut Outputs) {
         for work in out.secrets.drain(..) {
             self.hash.number(tag::SECRETS, work.number);
             self.hash_passwords(node, thread, &work);
@@ -269,19 +289,13 @@ impl World {
             self.hash.number(tag::WORK, 0);
             self.begin_work(node, thread, work);
         }
-        for client in out.closes.drain(..) {
-            self.hash.number(tag::CLOSE, u64::from(client.0));
-            self.connection_closed(client);
-        }
-        if let Some(peer) = malformed {
-            self.reset(node, peer);
-        }
     }
 
     /// Handles the events of a turn. Returns the node whose bytes did not decode, if there is one.
     fn note_events(&mut self, node: usize, thread: usize, events: &[Event]) -> Option<usize> {
         let mut malformed = None;
         for event in events {
+            cold_path();
             if self.trace.enabled()
                 && let Some(what) = trace::describe_unless_routine(event)
             {
@@ -332,6 +346,7 @@ impl World {
     }
 
     /// Adds the commit index of each partition to the trace, where it leads.
+    #[cold]
     fn note_commits(&mut self, node: usize, thread: usize) {
         let Some(engine) = &self.nodes[node].threads[thread].engine else { return };
         for partition in engine.partitions() {
@@ -350,6 +365,7 @@ impl World {
 
 /// Whether entries wait to be applied, or removed values to be freed. Both take many turns if each
 /// turn does little.
+#[cold]
 fn works_on(engine: &Engine) -> bool {
     let mut views = engine.partitions().filter_map(|partition| engine.view(partition));
     views.any(|view| view.applied < view.commit || view.store().has_waste())
@@ -368,6 +384,7 @@ struct Player<'w, 't> {
 
 impl Player<'_, '_> {
     /// Retries commands that a full queue refused, keeping the order of each client.
+    #[inline(never)]
     fn play_stalled(&mut self) {
         for left in (0..self.stalled.len()).rev() {
             let (client, bytes) = self.stalled.pop_front().expect("it was counted");

@@ -12,6 +12,7 @@ mod pause;
 
 use alloc::collections::BTreeMap;
 use alloc::vec::Vec;
+use core::hint::cold_path;
 
 use crate::engine::partitions::Partitions;
 use crate::engine::request::Clients;
@@ -119,6 +120,8 @@ impl Clients {
     ) {
         self.resharding.due = None;
         let Some(reshard) = context.ring.reshard() else { return };
+        cold_path();
+
         if self.has_newly_paused(context) {
             let engine = Participant::Engine(context.config.node, context.config.engine);
             reports.push(Change::Ready(reshard.since, engine));

@@ -156,17 +156,25 @@ impl Outbox {
     }
 
     /// Sends waiting commands to the known leader, as long as there is room for their answers.
+    #[inline]
     pub(crate) fn flush(
         &mut self,
         id: PartitionId,
         replica: Option<&Replica>,
         context: &mut Context<'_>,
     ) {
-        self.give_up_overdue(id, replica, context);
-        context.pool.offer(&mut core::mem::take(&mut self.queue.freed));
-        if self.queue.is_empty() {
-            return;
+        if !self.queue.is_empty() {
+            self.give_up_overdue(id, replica, context);
         }
+        if self.queue.freed.capacity() > 0 {
+            context.pool.offer(&mut core::mem::take(&mut self.queue.freed));
+        }
+        if !self.queue.is_empty() {
+            self.send(id, replica, context);
+        }
+    }
+
+    fn send(&mut self, id: PartitionId, replica: Option<&Replica>, context: &mut Context<'_>) {
         self.restart_if_quiet(context);
         let paused = self.pause_until.is_some_and(|until| context.now.mono < until);
         let target = match replica.filter(|replica| replica.learns_leader(context)) {

@@ -3,7 +3,7 @@
 use alloc::boxed::Box;
 use alloc::vec::Vec;
 
-use super::{Making, stuck_after, unheard_after};
+use super::{Making, Snapshots, stuck_after, unheard_after};
 use crate::bytes::{put_u64, put_u128};
 use crate::config::planted;
 use crate::event::Event;
@@ -28,7 +28,17 @@ impl Replica {
     }
 
     /// Begins, continues or gives up a snapshot. Each turn does a small part.
+    #[inline]
     pub(in crate::replica) fn work_on_snapshot(&mut self, context: &mut Context<'_>) {
+        let Snapshots { making, taking, wanted, repair, last_to, .. } = &self.snapshot;
+        let is_busy = making.is_some() || taking.is_some() || *wanted || !repair.is_empty();
+        if is_busy || self.raft.wants_snapshot(*last_to, context.peers).is_some() {
+            self.advance_snapshot(context);
+        }
+    }
+
+    #[cold]
+    fn advance_snapshot(&mut self, context: &mut Context<'_>) {
         if self.snapshot.taking.is_some() {
             self.drop_stale_taking(context);
             self.tell_taken(context);
