@@ -178,7 +178,7 @@ fn status(_: &Args<'_>, caller: &mut Caller<'_, '_>, reply: &mut Reply<'_>) {
         nodes.iter().map(|node| node.0.to_string()).collect::<Vec<_>>().join(",")
     };
     let moves = ring.rows().filter(|(_, row)| row.is_moving()).map(|(id, row)| {
-        format!("partition {} from {} to {}", id.0, list(&row.source), list(&row.target))
+        format!("partition {} from {} to {}", id.0, list(row.source), list(row.target))
     });
     let texts = [
         ("state", if ring.is_settled() { "settled" } else { "changing" }),

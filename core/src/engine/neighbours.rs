@@ -19,9 +19,7 @@ pub(super) fn choose(context: &mut Context<'_>) {
     let (ring, config, now) = (context.ring, context.config, context.now.mono);
     let large = ring.nodes().count() > config.limits.mesh_nodes;
     context.peers.large = large;
-    let here = ring.rows().filter(|(id, row)| {
-        row.nodes().any(|node| node == config.node) && context.has_partition(*id)
-    });
+    let here = ring.rows().filter(|(id, row)| row.has(config.node) && context.has_partition(*id));
     let mut neighbours: BTreeSet<NodeId> = here.flat_map(|(_, row)| row.nodes()).collect();
     let known: BTreeSet<NodeId> = context.peers.peers().iter().map(|peer| peer.node).collect();
     if planted!(!large, config.bug, AllAreNeighbours => true) {

@@ -118,7 +118,7 @@ impl Strays {
 fn hand_back(partition: &mut Partition, context: &mut Context<'_>) -> bool {
     let Some(replica) = &mut partition.replica else { return false };
     let (now, calm) = (context.now.mono, context.config.timing.rebalance_after);
-    let (me, replicas) = (context.config.node, &context.ring.row(partition.id).target);
+    let (me, replicas) = (context.config.node, context.ring.row(partition.id).target);
     let steady = |node| node == me || context.peers.steady(node, now, calm);
     if now < partition.home.not_before || !replicas.iter().all(|node| steady(*node)) {
         return false;

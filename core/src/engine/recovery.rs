@@ -137,7 +137,7 @@ impl Recovery {
                 if let Some(Loss { entries, chunks, .. }) = replica.loss() {
                     out.events.push(Event::LossAccepted { partition: id, entries, chunks });
                 }
-                if ring.is_fixed() && !replica.is_held_by(&row.target) {
+                if ring.is_fixed() && !replica.is_held_by(row.target) {
                     out.events.push(Event::OtherVoters { partition: id });
                 }
             }

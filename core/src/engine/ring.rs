@@ -181,7 +181,7 @@ impl RingFollower {
             }
             Some(replica) if !row.reached => {
                 let Some(config) = replica.raft.stable_config(row.epoch) else { return };
-                let report = if config.is_of(&row.target) {
+                let report = if config.is_of(row.target) {
                     Change::Reached(id, row.epoch)
                 } else if planted!(VotersNotReported, context.config.bug) {
                     return;
@@ -245,14 +245,15 @@ impl Engine {
         let Self { shared, partitions, strays, clients, ring: follower, .. } = self;
         let context = &mut shared.context(out);
         neighbours::choose(context);
-        for (id, _) in ring.rows().filter(|(id, _)| ring.holds(context.config.node, *id)) {
+        let me = context.config.node;
+        for (id, _) in ring.rows().filter(|(id, row)| row.has(me) && ring.holds(me, *id)) {
             partitions.open(id, context);
         }
         let resharded = before.and_then(Ring::reshard) != ring.reshard();
         partitions.each(context, |partition, context| {
             let (id, row) = (partition.id, ring.row(partition.id));
             let same = before.is_some_and(|before| before.row(id) == row);
-            if same && ring.holds(context.config.node, id) == partition.replica.is_some() {
+            if same && ring.holds(me, id) == partition.replica.is_some() {
                 return resharded
                     || partition.replica.as_ref().is_some_and(|it| it.store.is_sealed());
             }

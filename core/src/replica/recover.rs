@@ -75,7 +75,7 @@ impl Replica {
         // An empty log goes by the last known voters. A new target could elect an empty leader.
         let row = ring.row(id);
         let settings =
-            Config::of(planted!(row.voters(), config.bug, PartitionBeginsTwice => &row.target));
+            Config::of(planted!(row.voters(), config.bug, PartitionBeginsTwice => row.target));
         let mut snapshot = Snapshot::empty(config, settings.clone());
         let (mut index, mut term, mut corrupt) = (Index(0), Term(0), false);
         let mut loss = Loss::default();

@@ -162,8 +162,8 @@ impl Ring {
             }
             Change::Voters(id, epoch, voters) => {
                 let row = self.row(*id);
-                let known = voters.iter().all(|voter| row.nodes().any(|node| node == *voter));
-                let news = !same_nodes(&row.source, voters) || !row.abandoned.is_empty();
+                let known = voters.iter().all(|voter| row.has(*voter));
+                let news = !same_nodes(row.source, voters) || !row.abandoned.is_empty();
                 row.is_moving() && row.epoch == *epoch && known && news
             }
             Change::Ready(..) => false,
@@ -195,12 +195,10 @@ impl Ring {
             Change::Join(member) => self.join(member.clone()),
             Change::Users(digest) => self.users = *digest,
             Change::Reached(id, _) => {
-                let row = self.row_mut(*id);
-                (row.reached, row.source, row.abandoned) = (true, Vec::new(), Vec::new());
+                self.note_voters(*id, &[], true);
             }
             Change::Voters(id, _, voters) => {
-                let row = self.row_mut(*id);
-                (row.source, row.abandoned) = (voters.clone(), Vec::new());
+                self.note_voters(*id, voters, false);
             }
             Change::Ready(..) => unreachable!("it changes nothing"),
             Change::Reshard(_, step) => self.take_step(step),
@@ -212,15 +210,16 @@ impl Ring {
                     *state = State::Away;
                 }
                 for (id, target) in targets {
-                    self.aim(*id, target.clone(), bug);
+                    self.aim(*id, target, bug);
                 }
             }
         }
     }
 
-    fn row_mut(&mut self, id: PartitionId) -> &mut Row {
+    fn note_voters(&mut self, id: PartitionId, source: &[NodeId], reached: bool) {
         let at = self.row_number(id).expect("the change was checked");
-        &mut self.rows[at]
+        let (target, epoch) = (self.rows.at(at).target.to_vec(), self.rows.at(at).epoch);
+        self.rows.replace(at, Row { epoch, reached, source, ..Row::new(&target) });
     }
 
     fn join(&mut self, member: Member) {
@@ -232,22 +231,24 @@ impl Ring {
     }
 
     /// Gives a partition a new target. Another order of the same nodes moves nothing.
-    fn aim(&mut self, id: PartitionId, target: Vec<NodeId>, bug: Bug) {
+    fn aim(&mut self, id: PartitionId, target: &[NodeId], bug: Bug) {
         let at = self.row_number(id).expect("the change was checked");
-        let row = &mut self.rows[at];
-        let before = core::mem::replace(&mut row.target, target);
-        if same_nodes(&before, &row.target) {
-            return;
+        let row = self.rows.at(at);
+        let (mut source, mut abandoned) = (row.source.to_vec(), row.abandoned.to_vec());
+        let Row { target: before, mut epoch, mut reached, .. } = row;
+        if !same_nodes(before, target) {
+            if id != PartitionId::RING {
+                self.moved += target.iter().filter(|node| !before.contains(node)).count() as u64;
+            }
+            if !row.is_moving() {
+                source = before.to_vec();
+            } else if planted!(true, bug, AbandonedTargetForgotten => false) {
+                abandoned.extend(before);
+            }
+            abandoned.retain(|node| !target.contains(node) && !source.contains(node));
+            (epoch, reached) = (self.epoch, false);
         }
-        if id != PartitionId::RING {
-            self.moved += row.target.iter().filter(|node| !before.contains(node)).count() as u64;
-        }
-        if !row.is_moving() {
-            row.source = before;
-        } else if planted!(true, bug, AbandonedTargetForgotten => false) {
-            row.abandoned.extend(before);
-        }
-        row.abandoned.retain(|node| !row.target.contains(node) && !row.source.contains(node));
-        (row.epoch, row.reached) = (self.epoch, false);
+        self.rows
+            .replace(at, Row { target, epoch, reached, source: &source, abandoned: &abandoned });
     }
 }

@@ -10,6 +10,7 @@ mod change;
 mod codec;
 mod plan;
 mod reshard;
+mod rows;
 #[cfg(test)]
 mod tests;
 
@@ -22,6 +23,9 @@ use crate::placement::{Partitioning, Placement};
 pub use change::{Change, Participant, Setting};
 pub use plan::Silent;
 pub use reshard::{Phase, Reshard, Step};
+pub use rows::Row;
+
+use rows::Rows;
 
 /// The highest replication factor.
 pub const MOST_COPIES: usize = 15;
@@ -45,7 +49,7 @@ pub struct Ring {
     /// See [`Ring::had_paused`].
     paused: Vec<NodeId>,
     /// Of partition 0, the partitions that serve, and the new ones of a resharding.
-    rows: Vec<Row>,
+    rows: Rows,
     moved: u64,
     users: u128,
     /// The last epoch at which the planner had nothing left to do.
@@ -124,21 +128,6 @@ pub enum Ack {
     All,
 }
 
-/// The nodes of one partition.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Row {
-    /// The voters that it should have, the preferred leader first.
-    pub target: Vec<NodeId>,
-    /// The epoch at which these nodes became its target.
-    pub epoch: Epoch,
-    /// Whether its leader has reported that they are the voters.
-    pub reached: bool,
-    /// Until then, the last voters that a leader has reported.
-    pub source: Vec<NodeId>,
-    /// Other nodes of the targets in between. They may have become members.
-    abandoned: Vec<NodeId>,
-}
-
 impl Ring {
     /// The first ring of a cluster. All its founders compute the same one from their settings.
     pub fn found(placement: &Placement, mut founders: Vec<Member>, settings: Settings) -> Self {
@@ -146,13 +135,16 @@ impl Ring {
         let members = founders.into_iter().map(|member| (member, State::In)).collect();
         let settings = Settings { partitions: Some(placement.partitions()), ..settings };
         let mut ring = Self { settings, members, ..Self::fixed(placement) };
-        ring.rows[0].target = ring.choose_voters(&Silent::default());
+        let voters = ring.choose_voters(&Silent::default());
+        ring.rows.replace(0, Row::new(&voters));
         ring
     }
 
     /// A ring that never changes, because partition 0 has no replicas.
     pub fn fixed(placement: &Placement) -> Self {
-        let targets = placement.each_partition().map(|id| placement.replicas(id).to_vec());
+        let mut rows = Rows::default();
+        rows.push(Row::new(&[]));
+        placement.each_partition().for_each(|id| rows.push(Row::new(placement.replicas(id))));
         Self {
             id: 0,
             epoch: Epoch(0),
@@ -162,7 +154,7 @@ impl Ring {
                 ..Settings::default()
             },
             members: placement.nodes().iter().map(|&node| (Member::new(node), State::In)).collect(),
-            rows: [Vec::new()].into_iter().chain(targets).map(Row::new).collect(),
+            rows,
             partitioning: *placement.partitioning(),
             reshard: None,
             unused: placement.partitioning().end(),
@@ -195,7 +187,7 @@ impl Ring {
 
     /// Whether this is [`Ring::fixed`].
     pub fn is_fixed(&self) -> bool {
-        self.rows[0].target.is_empty()
+        self.rows.at(0).target.is_empty()
     }
 
     /// Grows with each change.
@@ -252,21 +244,20 @@ impl Ring {
 
     /// The row of a partition. It has no nodes if the partition does not exist.
     #[inline]
-    pub fn row(&self, partition: PartitionId) -> &Row {
-        static MISSING: Row = Row::new(Vec::new());
-        self.row_number(partition).map_or(&MISSING, |at| &self.rows[at])
+    pub fn row(&self, partition: PartitionId) -> Row<'_> {
+        self.row_number(partition).map_or(Row::new(&[]), |at| self.rows.at(at))
     }
 
     /// All rows, from that of partition 0 on.
-    pub fn rows(&self) -> impl Iterator<Item = (PartitionId, &Row)> {
+    pub fn rows(&self) -> impl Iterator<Item = (PartitionId, Row<'_>)> {
         let new = self.reshard.iter().flat_map(|reshard| reshard.to.each_partition());
         let ids = [PartitionId::RING].into_iter().chain(self.partitioning.each_partition());
-        ids.chain(new).zip(&self.rows)
+        ids.chain(new).zip(self.rows.iter())
     }
 
     /// Whether a node should have a replica of a partition, or may have one that counts.
     pub fn holds(&self, node: NodeId, partition: PartitionId) -> bool {
-        self.is_sure_of(partition) && self.row(partition).nodes().any(|other| other == node)
+        self.is_sure_of(partition) && self.row(partition).has(node)
     }
 
     /// Whether no other node can have a copy of a partition.
@@ -284,7 +275,7 @@ impl Ring {
     /// 0, unless its bootstrap asks all voters of partition 0 anyway.
     fn is_sure_of(&self, partition: PartitionId) -> bool {
         let asks = |node| self.row(partition).target.contains(node);
-        self.epoch > Epoch(0) || (!self.outdated && self.rows[0].target.iter().all(asks))
+        self.epoch > Epoch(0) || (!self.outdated && self.rows.at(0).target.iter().all(asks))
     }
 
     /// The members that get keys.
@@ -308,34 +299,6 @@ impl Ring {
 
     fn place_of(&self, node: NodeId) -> Result<usize, usize> {
         self.members.binary_search_by_key(&node, |(member, _)| member.node)
-    }
-}
-
-impl Row {
-    /// The row of a new partition.
-    const fn new(target: Vec<NodeId>) -> Self {
-        Self { target, epoch: Epoch(0), reached: false, source: Vec::new(), abandoned: Vec::new() }
-    }
-
-    /// All nodes that may have a replica, each once. The likeliest leader comes first.
-    pub fn nodes(&self) -> impl Iterator<Item = NodeId> + Clone {
-        let others = self.target.iter().filter(|node| !self.source.contains(node));
-        self.source.iter().chain(others).chain(&self.abandoned).copied()
-    }
-
-    /// Whether the partition may never have had a leader. It does not move until it had one.
-    pub fn is_new(&self) -> bool {
-        !self.reached && self.epoch == Epoch(0)
-    }
-
-    /// Whether the partition is on its way from `source` to `target`.
-    pub fn is_moving(&self) -> bool {
-        !self.reached && self.epoch > Epoch(0)
-    }
-
-    /// The last known voters.
-    pub fn voters(&self) -> &[NodeId] {
-        if self.is_moving() { &self.source } else { &self.target }
     }
 }
 

@@ -34,7 +34,7 @@ impl Silent {
     }
 
     /// Whether a partition could reach a target now.
-    fn allows(&self, row: &Row, target: &[NodeId]) -> bool {
+    fn allows(&self, row: Row<'_>, target: &[NodeId]) -> bool {
         let majority = |nodes: &[NodeId]| self.heard(nodes) > nodes.len() / 2;
         let copies = newcomers(row, target).all(|node| !self.nodes.contains(&node));
         copies && majority(row.voters()) && majority(target)
@@ -53,10 +53,11 @@ impl Ring {
         if let Some(step) = self.plan_reshard(silent, bug) {
             return Some(Change::Reshard(self.epoch, step));
         }
-        let (old, new) = self.rows[1..].split_at(self.partitioning.partitions() as usize);
+        let rows: Vec<Row<'_>> = self.rows.iter().collect();
+        let (old, new) = rows[1..].split_at(self.partitioning.partitions() as usize);
         let mut table = alloc::vec![self.choose_voters(silent)];
         table.extend(self.fair_table(old, bug).into_iter().chain(self.fair_table(new, bug)));
-        let done = self.rows.iter().zip(&table).all(|(row, it)| row.reached && row.target == *it)
+        let done = rows.iter().zip(&table).all(|(row, it)| row.reached && row.target == *it)
             && !self.wants_reshard();
         let targets = self.next_targets(table, silent);
         let news = !targets.is_empty() || (done && !self.is_settled());
@@ -75,7 +76,7 @@ impl Ring {
         let wanted = self.wanted_partitions();
         if let Some(reshard) = self.reshard {
             let stuck = |id| match self.row(id) {
-                row if row.is_new() => !self.are_in(&row.target),
+                row if row.is_new() => !self.are_in(row.target),
                 row => !self.has_majority(row.voters()),
             };
             let useless =
@@ -84,7 +85,7 @@ impl Ring {
         }
         let all_heard =
             self.factor() > 0 && self.stores().all(|it| !silent.nodes.contains(&it.node));
-        let empty = || alloc::vec![Row::new(Vec::new()); wanted as usize];
+        let empty = || alloc::vec![Row::new(&[]); wanted as usize];
         (self.wants_reshard() && all_heard).then(|| Step::Begin(self.fair_table(&empty(), bug)))
     }
 
@@ -97,7 +98,7 @@ impl Ring {
         } else if stores == factor && self.stores().any(|it| silent.nodes.contains(&it.node)) {
             notes.push("no other node can take the replicas of a silent one".into());
         }
-        let voters = self.rows[0].voters();
+        let voters = self.rows.at(0).voters();
         if silent.heard(voters) <= voters.len() / 2 {
             notes.push("the ring cannot change without a majority of its voters".into());
         }
@@ -149,21 +150,21 @@ impl Ring {
             .rows()
             .zip(table)
             .filter(|((_, row), target)| row.target != *target)
-            .partition(|((_, row), target)| same_nodes(&row.target, target));
+            .partition(|((_, row), target)| same_nodes(row.target, target));
         let mut traffic = Traffic::default();
         let moving = self.rows.iter().filter(|row| row.is_moving());
         // A move that waits for a dead node holds up no other.
-        for row in moving.filter(|row| silent.allows(row, &row.target)) {
-            traffic.add(row, &row.target);
+        for row in moving.filter(|row| silent.allows(*row, row.target)) {
+            traffic.add(row, row.target);
         }
-        moves.sort_by_key(|((_, row), _)| (silent.heard(row.voters()), self.are_in(&row.target)));
+        moves.sort_by_key(|((_, row), _)| (silent.heard(row.voters()), self.are_in(row.target)));
         moves.retain(|((_, row), target)| {
             // A move gets another target only if its present one is of no use.
-            let useless = !self.are_in(&row.target) || row.target.len() != target.len();
-            let free = row.reached && silent.allows(row, target) && traffic.fits(row, target);
+            let useless = !self.are_in(row.target) || row.target.len() != target.len();
+            let free = row.reached && silent.allows(*row, target) && traffic.fits(*row, target);
             let starts = free || (row.is_moving() && useless);
             if starts {
-                traffic.add(row, target);
+                traffic.add(*row, target);
             }
             starts
         });
@@ -185,7 +186,7 @@ impl Ring {
     }
 
     /// The targets that the partitions of one partitioning should have.
-    fn fair_table(&self, rows: &[Row], bug: Bug) -> Vec<Vec<NodeId>> {
+    fn fair_table(&self, rows: &[Row<'_>], bug: Bug) -> Vec<Vec<NodeId>> {
         let mut zones: BTreeMap<&str, u32> = BTreeMap::new();
         let mut sites = Vec::new();
         for Member { node, zone, weight, .. } in self.stores() {
@@ -193,7 +194,8 @@ impl Ring {
             let zone = *zones.entry(zone).or_insert(next);
             sites.push(Site { node: *node, weight: *weight, zone });
         }
-        let target = |row: &Row| planted!(row.target.clone(), bug, TableFromNothing => Vec::new());
+        let target =
+            |row: &Row<'_>| planted!(row.target.to_vec(), bug, TableFromNothing => Vec::new());
         let table: Vec<Vec<NodeId>> = rows.iter().map(target).collect();
         if sites.is_empty() || rows.is_empty() {
             return table;
@@ -204,7 +206,7 @@ impl Ring {
 
     /// The voters that partition 0 should have: by role, spread over zones, else the present ones.
     pub(super) fn choose_voters(&self, silent: &Silent) -> Vec<NodeId> {
-        let present = &self.rows[0].target;
+        let present = self.rows.at(0).target;
         let count = if self.members_in().count() >= LARGE_CLUSTER { 5 } else { 3 };
         let mut chosen: Vec<&Member> = Vec::new();
         for _ in 0..count {
@@ -217,7 +219,7 @@ impl Ring {
             chosen.extend(best);
         }
         let chosen: Vec<NodeId> = chosen.iter().map(|member| member.node).collect();
-        if chosen.is_empty() || same_nodes(&chosen, present) { present.clone() } else { chosen }
+        if chosen.is_empty() || same_nodes(&chosen, present) { present.to_vec() } else { chosen }
     }
 }
 
@@ -226,24 +228,24 @@ impl Ring {
 struct Traffic(BTreeMap<(NodeId, bool), usize>);
 
 impl Traffic {
-    fn fits(&self, row: &Row, target: &[NodeId]) -> bool {
+    fn fits(&self, row: Row<'_>, target: &[NodeId]) -> bool {
         Self::ends(row, target).all(|end| self.0.get(&end).is_none_or(|it| *it < MOVES_AT_ONCE))
     }
 
-    fn add(&mut self, row: &Row, target: &[NodeId]) {
+    fn add(&mut self, row: Row<'_>, target: &[NodeId]) {
         for end in Self::ends(row, target) {
             *self.0.entry(end).or_default() += 1;
         }
     }
 
     /// The preferred leader, which most likely sends the partition, and the receivers.
-    fn ends(row: &Row, target: &[NodeId]) -> impl Iterator<Item = (NodeId, bool)> {
+    fn ends(row: Row<'_>, target: &[NodeId]) -> impl Iterator<Item = (NodeId, bool)> {
         let sender = row.voters().first().map(|node| (*node, true));
         newcomers(row, target).map(|node| (node, false)).chain(sender)
     }
 }
 
 /// The nodes of a target that have to receive the partition.
-fn newcomers(row: &Row, target: &[NodeId]) -> impl Iterator<Item = NodeId> {
-    target.iter().copied().filter(|node| !row.voters().contains(node))
+fn newcomers(row: Row<'_>, target: &[NodeId]) -> impl Iterator<Item = NodeId> {
+    target.iter().copied().filter(move |node| !row.voters().contains(node))
 }

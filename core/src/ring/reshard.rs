@@ -141,7 +141,7 @@ impl Ring {
         self.reshard = match (step, self.reshard) {
             (Step::Begin(table), _) => {
                 let to = self.next_partitioning(table.len() as u32).expect("the step is allowed");
-                self.rows.extend(table.iter().cloned().map(Row::new));
+                table.iter().for_each(|target| self.rows.push(Row::new(target)));
                 self.unused = to.end();
                 Some(Reshard { to, phase: Phase::Copying, since, failures: 0 })
             }
@@ -156,12 +156,12 @@ impl Ring {
                 Some(Reshard { phase: Phase::Copying, since, failures, ..it })
             }
             (Step::Switch, Some(it)) => {
-                self.rows.drain(1..=old);
+                self.rows.remove(1..1 + old);
                 self.partitioning = it.to;
                 None
             }
             (Step::Cancel, Some(_)) => {
-                self.rows.truncate(1 + old);
+                self.rows.remove(1 + old..self.rows.len());
                 None
             }
         };

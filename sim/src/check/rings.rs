@@ -68,7 +68,7 @@ impl Rings {
         if let Some(node) = self.all.get(&Epoch(epoch - 1)).and_then(|it| unfit_node(it, ring)) {
             return Some((AGREEMENT, format!("epoch {epoch} gives node {} a replica", node.0)));
         }
-        let crowded = ring.rows().skip(1).find(|(_, row)| ring.is_settled() && crowds(ring, row));
+        let crowded = ring.rows().skip(1).find(|(_, row)| ring.is_settled() && crowds(ring, *row));
         if let Some((id, row)) = crowded {
             return Some((ZONES, format!("epoch {epoch}: partition {} has {row:?}", id.0)));
         }
@@ -95,7 +95,7 @@ fn unfit_node(before: &Ring, ring: &Ring) -> Option<NodeId> {
 }
 
 /// Whether a partition could be spread over zones more evenly, so that its fullest zones had fewer.
-fn crowds(ring: &Ring, row: &Row) -> bool {
+fn crowds(ring: &Ring, row: Row<'_>) -> bool {
     // By zone: its nodes, and its replicas of the partition.
     let mut zones: BTreeMap<&str, (usize, usize)> = BTreeMap::new();
     for (member, state) in ring.members() {

@@ -1,4 +1,4 @@
-//! The scale experiment: a large cluster idles, changes its ring, drains nodes, and loses one of
+//! The scale experiment: a large cluster idles, changes its ring, moves replicas, and loses one of
 //! three zones.
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -19,7 +19,7 @@ const FROM_NEIGHBOUR: f64 = 7.0;
 const BESIDES: f64 = 5.0;
 const RING_WITHIN: Time = 5 * SECOND;
 const SERVED_WITHIN: Time = 3 * SECOND;
-/// The most processor time of a turn while a node is drained.
+/// The most processor time of a turn while replicas move.
 const TURN_WITHIN: Duration = Duration::from_millis(2);
 /// How long messages are counted.
 const IDLE_SECONDS: u64 = 10;
@@ -58,7 +58,7 @@ pub fn measure(nodes: u32, partitions: u32, progress: &dyn Fn()) -> Result<Figur
     fleet.run(SECOND, |_| false);
     progress();
 
-    let longest_turn = time_drains(&mut fleet).ok_or("a drain does not end")?;
+    let longest_turn = time_drains(&mut fleet).ok_or("replicas do not come to rest")?;
     progress();
 
     let served = kill_zone(&mut fleet, &placement).ok_or("a partition is not served again")?;
@@ -79,17 +79,18 @@ fn count_idle_messages(fleet: &mut Fleet) -> Vec<(f64, f64)> {
     neighbours.iter().enumerate().map(|(at, nodes)| (nodes.len() as f64, rate(at))).collect()
 }
 
-/// Drains one node of each zone, one after the other. Returns the longest turn of any node. Of its
-/// three times, each node counts the shortest, because the machine may disturb the others.
+/// Begins to drain a node and calls that off, three times. Returns the longest turn of any node.
+/// Each node counts the best of its three tries, because the machine may disturb the others.
 fn time_drains(fleet: &mut Fleet) -> Option<Duration> {
     let mut longest = vec![Duration::MAX; fleet.nodes.len()];
-    let last = fleet.nodes.len() as u32;
-    for node in last + 1 - ZONES..=last {
-        let before = fleet.nodes[0].engine.ring().epoch();
+    let last = NodeId(fleet.nodes.len() as u32);
+    for _ in 0..3 {
+        let moved = fleet.nodes[0].engine.ring().moved();
         fleet.nodes.iter_mut().for_each(|it| it.longest_turn = Some(Duration::ZERO));
-        fleet.command(NodeId(last), format!("RING DRAIN {node}"));
-        let done = |it: &Node| it.engine.ring().epoch() > before && it.engine.ring().is_settled();
-        fleet.run(PATIENCE, |all| all.iter().all(done))?;
+        fleet.command(last, format!("RING DRAIN {}", last.0));
+        fleet.run(PATIENCE, |all| all[0].engine.ring().moved() > moved)?;
+        fleet.command(last, format!("RING UNDRAIN {}", last.0));
+        fleet.run(PATIENCE, |all| all.iter().all(|it| it.engine.ring().is_settled()))?;
         for (longest, node) in longest.iter_mut().zip(&mut fleet.nodes) {
             *longest = node.longest_turn.take()?.min(*longest);
         }
@@ -164,10 +165,7 @@ impl fmt::Display for Figures {
             writeln!(out, "  {what} after {} ms; limit {}", took / MS, limit / MS)?;
         }
         let turn = self.longest_turn;
-        writeln!(
-            out,
-            "  a node is drained: the longest turn takes {turn:.2?}; limit {TURN_WITHIN:?}"
-        )
+        writeln!(out, "  replicas move: the longest turn takes {turn:.2?}; limit {TURN_WITHIN:?}")
     }
 }
 

@@ -202,7 +202,7 @@ impl World {
 
     fn has_core_majority(&self, partition: PartitionId) -> bool {
         let row = self.rings.newest().row(partition);
-        let replicas = &row.target;
+        let replicas = row.target;
         let there =
             replicas.iter().filter(|node| !self.nodes[node.0 as usize - 1].abandoned).count();
         there > replicas.len() / 2 && (!row.is_moving() || self.survives_move(partition))

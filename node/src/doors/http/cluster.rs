@@ -165,7 +165,7 @@ pub(super) async fn ring_status(
         })
     });
     let moves = ring.rows().filter(|(_, row)| row.is_moving()).map(
-        |(id, row)| json!({"partition": id.0, "from": names(&row.source), "to": names(&row.target)}),
+        |(id, row)| json!({"partition": id.0, "from": names(row.source), "to": names(row.target)}),
     );
     Json(json!({
         "epoch": ring.epoch().0,
@@ -191,7 +191,7 @@ pub(super) fn partitions(context: &Context) -> Vec<Value> {
             "partition": facts.partition.0,
             "leader": facts.leader.map(name),
             "replicas": names(row.voters()),
-            "moving_to": row.is_moving().then(|| names(&row.target)),
+            "moving_to": row.is_moving().then(|| names(row.target)),
             "term": facts.replica.map(|replica| replica.term),
         })
     };
