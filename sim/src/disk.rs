@@ -183,8 +183,8 @@ impl Disk {
     /// Power is lost. Returns the number of torn sectors.
     pub fn power_cut(&mut self, pool: &mut Pool, how: Cut, chance: &mut Chance) -> u64 {
         let mut torn = 0;
-        self.changed = true;
         for file in &mut self.files {
+            self.changed |= how == Cut::Torn && !file.pending.is_empty();
             torn += file.lose_pending(pool, how, chance);
             file.cached = None;
         }

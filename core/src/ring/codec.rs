@@ -9,7 +9,7 @@
 //! * settings: `factor u8 | partitions u32 | grace u32 | megabytes u32 | list of at most one zone |
 //!   16 acks`, with 0 for `auto`
 //! * member: `node | zone | weight u32 | role u8`
-//! * row: `epoch u64 | reached u8 | target | source | abandoned`, the last three lists of nodes
+//! * rows: see [`Rows::put`]
 
 use alloc::string::String;
 use alloc::vec::Vec;
@@ -26,8 +26,6 @@ use crate::placement::{Partitioning, SLOTS, WEIGHT_MAX};
 
 /// About as many bytes as a row or a member takes.
 const USUAL_BYTES: usize = 24;
-/// A list gets no more room than this before its items are read.
-const LONG_LIST: usize = SLOTS as usize + 1;
 
 const JOIN: u8 = 1;
 const REACHED: u8 = 2;
@@ -68,8 +66,7 @@ impl Ring {
             put_member(bytes, member);
             put_u8(bytes, *state as u8);
         });
-        put_u32(&mut bytes, self.rows.len() as u32);
-        self.rows.iter().for_each(|row| put_row(&mut bytes, row));
+        self.rows.put(&mut bytes);
         bytes
     }
 
@@ -88,17 +85,15 @@ impl Ring {
             paused: take_nodes(reader)?,
             reshard: take_option(reader, take_reshard)?,
             members: take_list(reader, |it| Ok((take_member(it)?, take_one_of(it, &State::ALL)?)))?,
-            rows: take_rows(reader)?,
+            rows: Rows::take(reader)?,
             outdated: false,
         };
         let last = ring.members.iter().map(|(member, _)| member.node.0 as usize).max();
         let mut is_member = alloc::vec![false; last.map_or(0, |last| last + 1)];
         ring.members.iter().for_each(|(member, _)| is_member[member.node.0 as usize] = true);
         let known = |node: &NodeId| is_member.get(node.0 as usize) == Some(&true);
-        let fits = |row: Row<'_>| {
-            let lists = [row.target, row.source, row.abandoned];
-            row.epoch <= ring.epoch && lists.iter().all(|nodes| nodes.iter().all(known))
-        };
+        let fits = |row: Row<'_>| row.epoch <= ring.epoch && is_target(row.target);
+        require(ring.rows.all_nodes().iter().all(known))?;
         require(reader.is_empty() && ring.epoch.0.max(ring.moved) < u64::MAX / 2)?;
         require(ring.members.is_sorted_by(|one, next| one.0.node < next.0.node))?;
         let (old, new) = (ring.partitioning, ring.reshard.map(|reshard| reshard.to));
@@ -203,7 +198,6 @@ fn put_list<T>(bytes: &mut Vec<u8>, items: &[T], put: impl Fn(&mut Vec<u8>, &T))
     }
 }
 
-#[inline]
 fn put_nodes(bytes: &mut Vec<u8>, nodes: &[NodeId]) {
     put_u16(bytes, nodes.len() as u16);
     nodes.iter().for_each(|node| put_node(bytes, *node));
@@ -212,15 +206,6 @@ fn put_nodes(bytes: &mut Vec<u8>, nodes: &[NodeId]) {
 fn put_node(bytes: &mut Vec<u8>, node: NodeId) {
     const { assert!(NodeId::MOST.0 <= u16::MAX as u32) };
     put_u16(bytes, node.0 as u16);
-}
-
-#[inline]
-fn put_row(bytes: &mut Vec<u8>, row: Row<'_>) {
-    put_u64(bytes, row.epoch.0);
-    put_u8(bytes, row.reached.into());
-    for nodes in [row.target, row.source, row.abandoned] {
-        put_nodes(bytes, nodes);
-    }
 }
 
 fn put_member(bytes: &mut Vec<u8>, member: &Member) {
@@ -277,12 +262,7 @@ fn take_list<T>(
     reader: &mut Reader<'_>,
     take: impl Fn(&mut Reader<'_>) -> Result<T, Malformed>,
 ) -> Result<Vec<T>, Malformed> {
-    let length = reader.u32()? as usize;
-    let mut list = Vec::with_capacity(length.min(LONG_LIST));
-    for _ in 0..length {
-        list.push(take(reader)?);
-    }
-    Ok(list)
+    (0..reader.u32()?).map(|_| take(reader)).collect()
 }
 
 fn take_settings(reader: &mut Reader<'_>) -> Result<Settings, Malformed> {
@@ -305,21 +285,6 @@ fn take_member(reader: &mut Reader<'_>) -> Result<Member, Malformed> {
     Ok(Member { node, zone, weight, role: take_one_of(reader, &NodeRole::ALL)? })
 }
 
-fn take_rows(reader: &mut Reader<'_>) -> Result<Rows, Malformed> {
-    let count = reader.u32()? as usize;
-    let mut rows = Rows::with_capacity(count.min(LONG_LIST));
-    let [mut target, mut source, mut abandoned] = <_>::default();
-    for _ in 0..count {
-        let (epoch, reached) = (Epoch(reader.u64()?), take_one_of(reader, &[false, true])?);
-        for nodes in [&mut target, &mut source, &mut abandoned] {
-            take_nodes_into(reader, nodes)?;
-        }
-        require(is_target(&target))?;
-        rows.push(Row { target: &target, epoch, reached, source: &source, abandoned: &abandoned });
-    }
-    Ok(rows)
-}
-
 fn take_target(reader: &mut Reader<'_>) -> Result<Vec<NodeId>, Malformed> {
     Some(take_nodes(reader)?).filter(|nodes| is_target(nodes)).ok_or(Malformed)
 }
@@ -331,20 +296,9 @@ fn is_target(nodes: &[NodeId]) -> bool {
 }
 
 fn take_nodes(reader: &mut Reader<'_>) -> Result<Vec<NodeId>, Malformed> {
-    let mut nodes = Vec::new();
-    take_nodes_into(reader, &mut nodes).map(|()| nodes)
+    (0..reader.u16()?).map(|_| take_node(reader)).collect()
 }
 
-#[inline]
-fn take_nodes_into(reader: &mut Reader<'_>, nodes: &mut Vec<NodeId>) -> Result<(), Malformed> {
-    nodes.clear();
-    for _ in 0..reader.u16()? {
-        nodes.push(take_node(reader)?);
-    }
-    Ok(())
-}
-
-#[inline]
 fn take_node(reader: &mut Reader<'_>) -> Result<NodeId, Malformed> {
     Some(NodeId(reader.u16()?.into())).filter(|node| node.is_possible()).ok_or(Malformed)
 }

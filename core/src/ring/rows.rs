@@ -4,6 +4,7 @@
 use alloc::vec::Vec;
 use core::ops::Range;
 
+use crate::bytes::{Malformed, Reader, put_u32};
 use crate::ids::{Epoch, NodeId};
 
 /// The nodes of one partition.
@@ -73,12 +74,62 @@ struct Head {
     lengths: [u16; 3],
 }
 
+impl Head {
+    const BYTES: usize = 15;
+
+    fn nodes(self) -> Range<usize> {
+        let [target, source, abandoned] = self.lengths;
+        let length = usize::from(target) + usize::from(source) + usize::from(abandoned);
+        self.start as usize..self.start as usize + length
+    }
+}
+
+/// Encoding.
 impl Rows {
-    /// Room for some rows with three nodes each.
-    pub(super) fn with_capacity(rows: usize) -> Self {
-        Self { heads: Vec::with_capacity(rows), nodes: Vec::with_capacity(3 * rows + 64) }
+    /// `rows u32 | their heads | the nodes of all rows, each a u16`. A head is `epoch u64 | reached
+    /// u8 | the lengths of target, source and abandoned, each a u16`.
+    pub(super) fn put(&self, bytes: &mut Vec<u8>) {
+        put_u32(bytes, self.heads.len() as u32);
+        for Head { epoch, reached, lengths, .. } in &self.heads {
+            let mut head = [u8::from(*reached); Head::BYTES];
+            head[..8].copy_from_slice(&epoch.0.to_le_bytes());
+            for (to, length) in head[9..].as_chunks_mut().0.iter_mut().zip(lengths) {
+                *to = length.to_le_bytes();
+            }
+            bytes.extend_from_slice(&head);
+        }
+        // The nodes of most rows follow those of the row before.
+        for run in self.heads.chunk_by(|one, next| one.nodes().end == next.nodes().start) {
+            let nodes = &self.nodes[run[0].nodes().start..run[run.len() - 1].nodes().end];
+            bytes.extend(nodes.iter().flat_map(|node| (node.0 as u16).to_le_bytes()));
+        }
     }
 
+    /// Decodes rows. The caller checks their nodes.
+    pub(super) fn take(reader: &mut Reader<'_>) -> Result<Self, Malformed> {
+        let count = reader.u32()? as usize;
+        let encoded = reader.take(count.checked_mul(Head::BYTES).ok_or(Malformed)?)?;
+        let (mut heads, mut start) = (Vec::with_capacity(count), 0);
+        for bytes in encoded.as_chunks::<{ Head::BYTES }>().0 {
+            let reader = &mut Reader::new(bytes);
+            let (epoch, reached) = (Epoch(reader.u64()?), reader.u8()?);
+            let lengths = [reader.u16()?, reader.u16()?, reader.u16()?];
+            let head = Head { epoch, reached: reached == 1, start, lengths };
+            start = head.nodes().end.try_into().ok().filter(|_| reached <= 1).ok_or(Malformed)?;
+            heads.push(head);
+        }
+        let nodes = reader.take(2 * start as usize)?.as_chunks().0.iter();
+        let nodes = nodes.map(|bytes| NodeId(u16::from_le_bytes(*bytes).into())).collect();
+        Ok(Self { heads, nodes })
+    }
+
+    /// The nodes of all rows, and perhaps of replaced ones.
+    pub(super) fn all_nodes(&self) -> &[NodeId] {
+        &self.nodes
+    }
+}
+
+impl Rows {
     pub(super) fn len(&self) -> usize {
         self.heads.len()
     }
@@ -108,14 +159,10 @@ impl Rows {
         self.heads.drain(places);
     }
 
-    #[inline]
     fn add_nodes(&mut self, row: Row<'_>) -> Head {
-        let start = self.nodes.len() as u32;
-        let lengths = [row.target, row.source, row.abandoned].map(|nodes| {
-            // The lists are too short for a call of `memcpy` to pay.
-            nodes.iter().for_each(|node| self.nodes.push(*node));
-            nodes.len() as u16
-        });
+        let (start, lists) = (self.nodes.len() as u32, [row.target, row.source, row.abandoned]);
+        self.nodes.extend(lists.into_iter().flatten());
+        let lengths = lists.map(|nodes| nodes.len() as u16);
         Head { epoch: row.epoch, reached: row.reached, start, lengths }
     }
 }

@@ -100,6 +100,8 @@ pub struct ReplicaState {
 impl ReplicaState {
     /// The plain part of a view.
     pub fn of(view: &ReplicaView<'_>) -> Self {
+        let (voters, committed) = (Voters::of(view.config), view.config_at(view.commit));
+        let is_committed = std::ptr::eq(committed, view.config);
         Self {
             partition: view.partition,
             role: view.role,
@@ -116,8 +118,8 @@ impl ReplicaState {
             within_entry: view.within_entry,
             digest: view.digest,
             stamp_ms: view.stamp_ms,
-            voters: Voters::of(view.config),
-            committed_voters: Voters::of(view.config_at(view.commit)),
+            voters,
+            committed_voters: if is_committed { voters } else { Voters::of(committed) },
         }
     }
 

@@ -9,9 +9,13 @@ use std::collections::BTreeMap;
 use driftless_core::{EngineId, Index, NodeId, PartitionId};
 
 use super::cluster_view::Violations;
+use crate::network::MOST_NODES;
 
 /// The name in violations.
 pub const NAME: &str = "UsersKnown";
+
+/// The most engines of a simulated node.
+const MOST_ENGINES: usize = 8;
 
 /// An index of the partition that stores the users. New partitions have higher ids.
 type Place = (PartitionId, Index);
@@ -22,7 +26,7 @@ pub struct UsersKnown {
     /// Their digests, as seen on some replica.
     digests: BTreeMap<Place, u128>,
     /// By node and engine, the earliest index whose users it may apply.
-    least: Vec<Vec<Option<Place>>>,
+    least: [[Option<Place>; MOST_ENGINES]; MOST_NODES],
 }
 
 impl UsersKnown {
@@ -39,7 +43,7 @@ impl UsersKnown {
         }
         let known = *self.digests.entry(place).or_insert(digest);
         if known != digest {
-            found.report(NAME, || {
+            found.report(NAME, move || {
                 format!("node {} has different users from others at {place:?}", node.0)
             });
         }
@@ -57,7 +61,7 @@ impl UsersKnown {
         let least = self.least(node, engine).get_or_insert(place);
         if place < *least {
             let least = *least;
-            found.report(NAME, || {
+            found.report(NAME, move || {
                 format!(
                     "node {}, engine {} applies the users as of {place:?}, before {least:?}",
                     node.0, engine.0
@@ -67,7 +71,7 @@ impl UsersKnown {
         *least = place.max(*least);
         let known = self.digests.get(&place).copied();
         if known.is_some_and(|known| known != digest) {
-            found.report(NAME, || {
+            found.report(NAME, move || {
                 format!(
                     "node {}, engine {} applies users that differ from those at {place:?}",
                     node.0, engine.0
@@ -77,17 +81,8 @@ impl UsersKnown {
     }
 
     fn least(&mut self, node: NodeId, engine: EngineId) -> &mut Option<Place> {
-        or_default(or_default(&mut self.least, node.0 as usize), engine.0.into())
+        &mut self.least[node.0 as usize - 1][usize::from(engine.0)]
     }
-}
-
-/// An element of a vector, which grows if it is too short.
-fn or_default<T: Default>(all: &mut Vec<T>, at: usize) -> &mut T {
-    if at >= all.len() {
-        std::hint::cold_path();
-        all.resize_with(at + 1, T::default);
-    }
-    &mut all[at]
 }
 
 #[cfg(test)]

@@ -3,6 +3,7 @@
 use driftless_core::{NodeId, WallTime};
 
 use super::observe::Moment;
+use crate::network::MOST_NODES;
 
 /// A clock has changed only if its offset from virtual time moved by more than this.
 const TOLERANCE_MS: i64 = 2;
@@ -11,18 +12,14 @@ const TOLERANCE_MS: i64 = 2;
 #[derive(Debug, Default)]
 pub struct Clocks {
     /// By node: each offset from virtual time, and since when it was valid. The oldest comes first.
-    ahead: Vec<Vec<(Moment, i64)>>,
+    ahead: [Vec<(Moment, i64)>; MOST_NODES],
 }
 
 impl Clocks {
     /// An engine has read its clock.
     pub fn shows(&mut self, at: Moment, node: NodeId, wall: WallTime) {
         let ahead = wall.0.cast_signed() - milliseconds(at);
-        let place = node.0 as usize;
-        if place >= self.ahead.len() {
-            self.ahead.resize_with(place + 1, Vec::new);
-        }
-        let known = &mut self.ahead[place];
+        let known = &mut self.ahead[node.0 as usize - 1];
         let moved = known.last().map_or(i64::MAX, |(_, before)| (ahead - before).abs());
         if moved > TOLERANCE_MS {
             known.push((at, ahead));

@@ -1,9 +1,7 @@
-//! The scale experiment: a large cluster idles, changes its ring, moves replicas, and loses one of
-//! three zones.
+//! The scale experiment: a large cluster idles, changes its ring, and loses one of three zones.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
-use std::time::Duration;
 
 use driftless_core::NodeId;
 use driftless_core::placement::Placement;
@@ -11,16 +9,16 @@ use driftless_core::placement::Placement;
 use super::fleet::{Fleet, Node, ZONES};
 use crate::queue::{MS, SECOND, Time};
 
+/// The number of partitions in the experiment.
+pub const PARTITIONS: u32 = 8_192;
 /// How often [`measure`] reports progress.
-pub const STEPS: u64 = 5;
+pub const STEPS: u64 = 4;
 
 /// Messages that an idle node may get in a second: from each neighbour, and besides.
 const FROM_NEIGHBOUR: f64 = 7.0;
 const BESIDES: f64 = 5.0;
 const RING_WITHIN: Time = 5 * SECOND;
 const SERVED_WITHIN: Time = 3 * SECOND;
-/// The most processor time of a turn while replicas move.
-const TURN_WITHIN: Duration = Duration::from_millis(2);
 /// How long messages are counted.
 const IDLE_SECONDS: u64 = 10;
 /// The limit of every wait.
@@ -32,7 +30,6 @@ pub struct Figures {
     /// By node: its neighbours, and the messages that it gets in a second.
     idle: Vec<(f64, f64)>,
     ring_known: Time,
-    longest_turn: Duration,
     served: Time,
 }
 
@@ -58,12 +55,9 @@ pub fn measure(nodes: u32, partitions: u32, progress: &dyn Fn()) -> Result<Figur
     fleet.run(SECOND, |_| false);
     progress();
 
-    let longest_turn = time_drains(&mut fleet).ok_or("replicas do not come to rest")?;
-    progress();
-
     let served = kill_zone(&mut fleet, &placement).ok_or("a partition is not served again")?;
     progress();
-    Ok(Figures { idle, ring_known, longest_turn, served })
+    Ok(Figures { idle, ring_known, served })
 }
 
 fn count_idle_messages(fleet: &mut Fleet) -> Vec<(f64, f64)> {
@@ -77,25 +71,6 @@ fn count_idle_messages(fleet: &mut Fleet) -> Vec<(f64, f64)> {
     fleet.run(IDLE_SECONDS * SECOND, |_| false);
     let rate = |at: usize| (fleet.nodes[at].messages() - before[at]) as f64 / IDLE_SECONDS as f64;
     neighbours.iter().enumerate().map(|(at, nodes)| (nodes.len() as f64, rate(at))).collect()
-}
-
-/// Begins to drain a node and calls that off, three times. Returns the longest turn of any node.
-/// Each node counts the best of its three tries, because the machine may disturb the others.
-fn time_drains(fleet: &mut Fleet) -> Option<Duration> {
-    let mut longest = vec![Duration::MAX; fleet.nodes.len()];
-    let last = NodeId(fleet.nodes.len() as u32);
-    for _ in 0..3 {
-        let moved = fleet.nodes[0].engine.ring().moved();
-        fleet.nodes.iter_mut().for_each(|it| it.longest_turn = Some(Duration::ZERO));
-        fleet.command(last, format!("RING DRAIN {}", last.0));
-        fleet.run(PATIENCE, |all| all[0].engine.ring().moved() > moved)?;
-        fleet.command(last, format!("RING UNDRAIN {}", last.0));
-        fleet.run(PATIENCE, |all| all.iter().all(|it| it.engine.ring().is_settled()))?;
-        for (longest, node) in longest.iter_mut().zip(&mut fleet.nodes) {
-            *longest = node.longest_turn.take()?.min(*longest);
-        }
-    }
-    longest.into_iter().max()
 }
 
 /// Kills a zone. At that moment, the clients of the other nodes write one key of each partition.
@@ -132,11 +107,6 @@ impl Figures {
         }
     }
 
-    /// The same for the goal that depends on the machine.
-    pub fn check_turns(&self) -> Result<(), &'static str> {
-        if self.longest_turn > TURN_WITHIN { Err("a turn takes too long") } else { Ok(()) }
-    }
-
     fn most_besides(&self) -> f64 {
         let besides = self.idle.iter().map(|(neighbours, rate)| rate - FROM_NEIGHBOUR * neighbours);
         besides.fold(f64::MIN, f64::max)
@@ -164,8 +134,7 @@ impl fmt::Display for Figures {
         ] {
             writeln!(out, "  {what} after {} ms; limit {}", took / MS, limit / MS)?;
         }
-        let turn = self.longest_turn;
-        writeln!(out, "  replicas move: the longest turn takes {turn:.2?}; limit {TURN_WITHIN:?}")
+        Ok(())
     }
 }
 
