@@ -101,6 +101,9 @@ enum Experiment {
         /// The sizes of the clusters. One of 3,000 nodes needs about 10 GB of memory.
         #[arg(long, default_value = "100,1000", value_delimiter = ',', value_parser = clap::value_parser!(u32).range(18..=10_000))]
         nodes: Vec<u32>,
+        /// The number of partitions.
+        #[arg(long, default_value_t = 8_192, value_parser = clap::value_parser!(u32).range(1..=16_384))]
+        partitions: u32,
     },
 }
 
@@ -170,7 +173,9 @@ fn main() -> ExitCode {
         Command::Replay { file } => replay(&file),
         Command::Planted { only, seeds, jobs } => bugs(only.as_deref(), seeds, jobs),
         Command::Experiment(Experiment::Placement { nodes }) => Ok(placement(nodes)),
-        Command::Experiment(Experiment::Scale { nodes }) => Ok(scale(&nodes)),
+        Command::Experiment(Experiment::Scale { nodes, partitions }) => {
+            Ok(scale(&nodes, partitions))
+        }
     };
     match result {
         Ok(code) => code,
@@ -239,25 +244,19 @@ fn placement(nodes: u32) -> ExitCode {
             code = ExitCode::FAILURE;
         }
     }
-    let (turn, most) =
-        (experiment::placement::longest_turn(nodes), experiment::placement::MOST_TURN);
-    say!("the ring of {nodes} nodes changes: the longest turn takes {turn:.2?}; limit {most:?}");
-    if turn > most {
-        say!("FAILED: a turn takes too long");
-        code = ExitCode::FAILURE;
-    }
     code
 }
 
-fn scale(sizes: &[u32]) -> ExitCode {
-    use experiment::scale::{PARTITIONS, STEPS, measure};
+fn scale(sizes: &[u32], partitions: u32) -> ExitCode {
+    use experiment::scale::{STEPS, measure};
     let mut code = ExitCode::SUCCESS;
     for &nodes in sizes {
         let bar = progress(STEPS, "steps");
-        let result = measure(nodes, PARTITIONS, &|| bar.inc(1));
+        let result = measure(nodes, partitions, &|| bar.inc(1));
         bar.finish_and_clear();
         let result = result.inspect(|figures| say!("{figures}"));
-        if let Err(failure) = result.and_then(|figures| figures.check()) {
+        if let Err(failure) = result.and_then(|figures| figures.check().and(figures.check_turns()))
+        {
             say!("FAILED with {nodes} nodes: {failure}");
             code = ExitCode::FAILURE;
         }

@@ -210,6 +210,11 @@ impl Engine {
         self.partitions.replicas().any(|replica| replica.raft.role() == Role::Leader)
     }
 
+    /// Whether commands of this engine's clients wait for the leader of a partition.
+    pub fn forwards(&self, partition: PartitionId) -> bool {
+        self.partitions.get(partition).is_some_and(|partition| !partition.outbox.is_empty())
+    }
+
     /// Whether clients that were sent to another node may still be connected, to this or another
     /// engine. See [`Turn::retire`].
     pub fn has_clients_leaving(&self) -> bool {

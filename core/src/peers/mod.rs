@@ -274,10 +274,13 @@ impl Peers {
         let mut rerouted = Vec::new();
         self.links_changed = false;
         self.unlinked.clear();
+        let linked =
+            self.nodes.iter().filter(|peer| peer.contact.is_open() && self.linked(peer.node));
+        let linked: Vec<NodeId> = linked.map(|peer| peer.node).collect();
         for at in 0..self.nodes.len() {
             let peer = &self.nodes[at];
             let broken = peer.contact.is_open() && !peer.linked();
-            let relay = if broken { self.relay_to(peer) } else { None };
+            let relay = if broken { self.relay_to(peer, &linked) } else { None };
             if broken {
                 put_u32(&mut self.unlinked, peer.node.0);
             }
@@ -290,15 +293,14 @@ impl Peers {
         rerouted
     }
 
-    /// A node with working links to both ends; the present relay if it still has them.
-    fn relay_to(&self, to: &Peer) -> Option<NodeId> {
+    /// One of the `linked` nodes that reaches `to`; the present relay if it still does.
+    fn relay_to(&self, to: &Peer, linked: &[NodeId]) -> Option<NodeId> {
         let target = to.node.0.to_le_bytes();
-        let fit = |peer: &&Peer| {
-            let reaches = !peer.unlinked.chunks(4).any(|node| node == target);
-            peer.contact.is_open() && self.linked(peer.node) && peer.node != to.node && reaches
+        let reaches = |node: &NodeId| {
+            self.peer(*node).is_some_and(|peer| !peer.unlinked.as_chunks().0.contains(&target))
         };
-        let fit = || self.nodes.iter().filter(fit).map(|peer| peer.node);
-        fit().find(|node| Some(*node) == to.relay).or_else(|| fit().next())
+        let present = to.relay.filter(|relay| linked.contains(relay));
+        present.into_iter().chain(linked.iter().copied()).find(reaches)
     }
 
     /// The nodes behind a relay, each with its relay.

@@ -70,13 +70,6 @@ impl Node {
 impl Fleet {
     /// Founds a cluster.
     pub(super) fn new(nodes: u32, partitions: u32) -> (Self, Arc<Placement>) {
-        Self::in_part(nodes, nodes, partitions)
-    }
-
-    /// The same, but only the first nodes run. They believe that the others are alive.
-    pub(super) fn in_part(nodes: u32, running: u32, partitions: u32) -> (Self, Arc<Placement>) {
-        let absent =
-            || (running + 1..=nodes).map(|it| Input::Liveness(NodeId(it), Liveness::Alive));
         let ids = || (1..=nodes).map(NodeId);
         let sites: Vec<Site> =
             ids().map(|node| Site { node, weight: 100, zone: node.0 % ZONES }).collect();
@@ -86,7 +79,7 @@ impl Fleet {
         let ring = Ring::found(&placement, ids().map(member).collect(), Settings::default());
         let (out, gossip_out) = <_>::default();
         let mut fleet = Self { now: 0, nodes: Vec::new(), next: Vec::new(), out, gossip_out };
-        for id in (1..=running).map(NodeId) {
+        for id in ids() {
             let seed = Seed::from_number(id.0.into());
             let recovery = Recovery::new(EngineConfig::new(CLUSTER, id), &placement, seed, &[]);
             let recovery = recovery.with_ring(ring.clone(), member(id));
@@ -98,7 +91,7 @@ impl Fleet {
                 replies: Vec::new(),
                 longest_turn: None,
                 datagrams: 0,
-                inputs: absent().chain([Input::Client]).collect(),
+                inputs: vec![Input::Client],
                 engine_due: 0,
                 gossip_due: 0,
             });
@@ -131,7 +124,7 @@ impl Fleet {
     fn tick(&mut self) {
         self.now += TICK;
         for (to, input) in self.next.drain(..) {
-            let Some(node) = self.nodes.get_mut(to.0 as usize - 1) else { continue };
+            let node = &mut self.nodes[to.0 as usize - 1];
             match input {
                 _ if !node.up => continue,
                 Input::Datagram(..) => node.gossip_due = 0,

@@ -3,22 +3,15 @@
 //! Fair shares and lower bounds are computed here, without the code that they check.
 
 use std::fmt;
-use std::time::Duration;
 
 use driftless_core::ids::NodeId;
 use driftless_core::placement::{self, Placement, SLOTS, Site};
 
-use super::fleet::{Fleet, Node};
-use crate::queue::SECOND;
 use crate::swarm::usage;
 
 /// The numbers of zones to try. Nodes join the zones in turn.
 pub const ZONES: [u32; 3] = [1, 3, 5];
-/// The most processor time of a turn in which the ring changes.
-pub const MOST_TURN: Duration = Duration::from_millis(2);
 
-/// The nodes that run while turns are timed: the five voters of the ring, and another one.
-const RUNNING: u32 = 6;
 const FACTOR: u32 = 3;
 /// With more zones than replicas, zones may forbid direct moves. The bound ignores that.
 const MOST_ABOVE_BOUND_PERCENT: u32 = 5;
@@ -46,26 +39,6 @@ struct Change {
     took_ms: f64,
     broken: bool,
     unfair: bool,
-}
-
-/// The longest turn of any engine while a node of a large ring is drained. Each engine counts the
-/// best of five tries, because the machine may disturb the others.
-pub fn longest_turn(nodes: u32) -> Duration {
-    let (mut fleet, _) = Fleet::in_part(nodes, nodes.min(RUNNING), SLOTS.into());
-    let mut longest = vec![Duration::MAX; fleet.nodes.len()];
-    fleet.run(5 * SECOND, |_| false);
-    for word in ["DRAIN", "UNDRAIN"].into_iter().cycle().take(5) {
-        let before = fleet.nodes[0].engine.ring().epoch();
-        fleet.nodes.iter_mut().for_each(|node| node.longest_turn = Some(Duration::ZERO));
-        fleet.command(NodeId(1), format!("RING {word} {nodes}"));
-        fleet.run(SECOND, |_| false);
-        let follows = |node: &Node| node.engine.ring().epoch() > before;
-        assert!(fleet.nodes.iter().all(follows), "all nodes follow the new ring");
-        for (longest, node) in longest.iter_mut().zip(&mut fleet.nodes) {
-            *longest = node.longest_turn.take().expect("it was measured").min(*longest);
-        }
-    }
-    longest.into_iter().max().unwrap_or_default()
 }
 
 /// Grows a cluster from 3 to `nodes` nodes, and calls `progress` with each size. `zones` is one of

@@ -2,6 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
+use std::time::Duration;
 
 use driftless_core::NodeId;
 use driftless_core::placement::Placement;
@@ -9,8 +10,6 @@ use driftless_core::placement::Placement;
 use super::fleet::{Fleet, Node, ZONES};
 use crate::queue::{MS, SECOND, Time};
 
-/// The number of partitions in the experiment.
-pub const PARTITIONS: u32 = 8_192;
 /// How often [`measure`] reports progress.
 pub const STEPS: u64 = 4;
 
@@ -19,6 +18,8 @@ const FROM_NEIGHBOUR: f64 = 7.0;
 const BESIDES: f64 = 5.0;
 const RING_WITHIN: Time = 5 * SECOND;
 const SERVED_WITHIN: Time = 3 * SECOND;
+/// The most processor time of a turn while the ring changes.
+const TURN_WITHIN: Duration = Duration::from_millis(2);
 /// How long messages are counted.
 const IDLE_SECONDS: u64 = 10;
 /// The limit of every wait.
@@ -30,6 +31,7 @@ pub struct Figures {
     /// By node: its neighbours, and the messages that it gets in a second.
     idle: Vec<(f64, f64)>,
     ring_known: Time,
+    longest_turn: Duration,
     served: Time,
 }
 
@@ -48,16 +50,12 @@ pub fn measure(nodes: u32, partitions: u32, progress: &dyn Fn()) -> Result<Figur
     let idle = count_idle_messages(&mut fleet);
     progress();
 
-    fleet.command(NodeId(nodes), "RING SET grace-s 301".into());
-    let knows = |node: &Node| node.engine.ring().settings().grace_s == 301;
-    let ring_known =
-        fleet.run(PATIENCE, |all| all.iter().all(knows)).ok_or("the ring does not spread")?;
-    fleet.run(SECOND, |_| false);
+    let (ring_known, longest_turn) = change_ring(&mut fleet).ok_or("the ring does not spread")?;
     progress();
 
     let served = kill_zone(&mut fleet, &placement).ok_or("a partition is not served again")?;
     progress();
-    Ok(Figures { idle, ring_known, served })
+    Ok(Figures { idle, ring_known, longest_turn, served })
 }
 
 fn count_idle_messages(fleet: &mut Fleet) -> Vec<(f64, f64)> {
@@ -71,6 +69,24 @@ fn count_idle_messages(fleet: &mut Fleet) -> Vec<(f64, f64)> {
     fleet.run(IDLE_SECONDS * SECOND, |_| false);
     let rate = |at: usize| (fleet.nodes[at].messages() - before[at]) as f64 / IDLE_SECONDS as f64;
     neighbours.iter().enumerate().map(|(at, nodes)| (nodes.len() as f64, rate(at))).collect()
+}
+
+/// Changes a setting of the ring three times. Returns the longest time until all nodes follow, and
+/// the longest turn of any node. Each node counts the best of its three tries, because the machine
+/// may disturb the others.
+fn change_ring(fleet: &mut Fleet) -> Option<(Time, Duration)> {
+    let (mut known, mut longest) = (0, vec![Duration::MAX; fleet.nodes.len()]);
+    for seconds in 301..=303 {
+        fleet.nodes.iter_mut().for_each(|node| node.longest_turn = Some(Duration::ZERO));
+        fleet.command(NodeId(fleet.nodes.len() as u32), format!("RING SET grace-s {seconds}"));
+        let knows = |node: &Node| node.engine.ring().settings().grace_s == seconds;
+        known = fleet.run(PATIENCE, |all| all.iter().all(knows))?.max(known);
+        fleet.run(SECOND, |_| false);
+        for (longest, node) in longest.iter_mut().zip(&mut fleet.nodes) {
+            *longest = node.longest_turn.take()?.min(*longest);
+        }
+    }
+    Some((known, longest.into_iter().max()?))
 }
 
 /// Kills a zone. At that moment, the clients of the other nodes write one key of each partition.
@@ -107,6 +123,11 @@ impl Figures {
         }
     }
 
+    /// The same for the goal that depends on the machine.
+    pub fn check_turns(&self) -> Result<(), &'static str> {
+        if self.longest_turn > TURN_WITHIN { Err("a turn takes too long") } else { Ok(()) }
+    }
+
     fn most_besides(&self) -> f64 {
         let besides = self.idle.iter().map(|(neighbours, rate)| rate - FROM_NEIGHBOUR * neighbours);
         besides.fold(f64::MIN, f64::max)
@@ -134,7 +155,11 @@ impl fmt::Display for Figures {
         ] {
             writeln!(out, "  {what} after {} ms; limit {}", took / MS, limit / MS)?;
         }
-        Ok(())
+        let turn = self.longest_turn;
+        writeln!(
+            out,
+            "  the ring changes: the longest turn takes {turn:.2?}; limit {TURN_WITHIN:?}"
+        )
     }
 }
 

@@ -10,7 +10,7 @@ use super::other_commands::OnAnswer;
 use super::{SimEvent, World};
 use crate::check::{liveness, popped};
 use crate::coverage::Situation;
-use crate::queue::{MS, SECOND, Time};
+use crate::queue::{MS, SECOND};
 
 /// The lists. They are in one partition.
 const LISTS: [&str; 2] = ["{q}0", "{q}1"];
@@ -123,7 +123,7 @@ impl World {
         }
         let forgotten =
             |world: &Self| waiting.iter().find(|client| world.waits_until_end(**client));
-        self.run_while(self.now + self.serving_time(), |world| forgotten(world).is_none());
+        self.run_while(self.now + 2 * SECOND, |world| forgotten(world).is_none());
         if let Some(client) = forgotten(self).filter(|_| self.violation().is_none()) {
             let what =
                 format!("client {client} waits for an element, and its leader has forgotten");
@@ -148,6 +148,12 @@ impl World {
         }
         let core: Vec<usize> = self.core().collect();
         let (waits, pushes) = (core[0], core[core.len() - 1]);
+        // A large write that was lost before the heal is repeated late, though its client is gone.
+        let thread = self.engine_of(partition);
+        self.run_while(self.now + self.options.phases.settle, |world| {
+            let engine = |node: usize| world.nodes[node].threads[thread].engine.as_ref();
+            !world.core().filter_map(engine).any(|engine| engine.forwards(partition))
+        });
         let other = self.add_client();
         self.start_working(other);
         self.wake_workers(other, pushes);
@@ -160,21 +166,15 @@ impl World {
             &[b"DEL", LISTS[0].as_bytes(), LISTS[1].as_bytes()],
             OnAnswer::Nothing,
         );
-        self.run_while(self.now + self.serving_time(), |world| !world.waits(other));
+        self.run_while(self.now + SECOND, |world| !world.waits(other));
         self.send_unrecorded(worker, &[b"BLPOP", LISTS[0].as_bytes(), b"0"], OnAnswer::Nothing);
         self.run_until(self.now + SECOND / 10);
         self.send_unrecorded(other, &[b"RPUSH", LISTS[0].as_bytes(), b"x"], OnAnswer::Nothing);
-        let served = self.run_while(self.now + self.serving_time(), |world| !world.waits(worker));
+        let served = self.run_while(self.now + 2 * SECOND, |world| !world.waits(worker));
         if !served && self.violation().is_none() {
             let what = "a client waits for an element that is there".to_string();
             self.report_violation(liveness::LIVENESS, what);
         }
-    }
-
-    /// How long the last commands may take. They may wait behind a large one that was lost before
-    /// the heal, and whose client is gone.
-    fn serving_time(&self) -> Time {
-        if self.options.workload.large_bytes > 0 { self.options.phases.settle } else { 2 * SECOND }
     }
 
     /// Describes an element that is neither in its list nor with a client.
