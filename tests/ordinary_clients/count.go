@@ -11,12 +11,17 @@ import (
 	"time"
 
 	"github.com/redis/go-redis/v9"
+	"github.com/redis/go-redis/v9/maintnotifications"
 )
 
 const keys = 64
 
 func main() {
-	client := redis.NewClusterClient(&redis.ClusterOptions{Addrs: []string{"127.0.0.1:" + os.Args[1]}})
+	client := redis.NewClusterClient(&redis.ClusterOptions{
+		Addrs: []string{"127.0.0.1:" + os.Args[1]},
+		// Without this option, the library takes SMIGRATED but does not refresh its slots.
+		MaintNotificationsConfig: &maintnotifications.Config{Mode: maintnotifications.ModeAuto},
+	})
 	var ended atomic.Bool
 	go func() {
 		io.Copy(io.Discard, os.Stdin)

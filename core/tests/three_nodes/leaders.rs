@@ -1,8 +1,9 @@
 //! Preferred leaders, the load of idle partitions, and leadership transfer.
 
 use driftless_core::engine::describe_frames;
-use driftless_core::{PartitionId, Role};
+use driftless_core::{NodeId, PartitionId, Role};
 
+use crate::channels::leader;
 use crate::three::{MS, Three};
 
 const SECOND: u64 = 1_000 * MS;
@@ -149,4 +150,35 @@ fn a_leadership_transfer_causes_no_errors_and_a_short_delay() {
     // Two votes and the first entry of the term are synced in sequence, and each may wait for
     // another sync.
     assert!(slowest <= 16, "a command waited for {slowest} ms");
+}
+
+/// The leader ignores the rest of a refused attempt, so the next command needs a new one.
+#[test]
+fn a_refusal_ends_its_attempt_even_if_its_command_is_done() {
+    let mut three = Three::new(1);
+    three.run(3 * SECOND);
+    let leader = leader(&three);
+    let follower = (leader + 1) % 3;
+    let [from, to] = [follower, leader].map(|at| NodeId(at as u32 + 1));
+    // One write leaves in two attempts, and both are delayed.
+    three.nodes[follower].sent.clear();
+    three.nodes[leader].down = true;
+    three.command(follower, &["SET", "a", "1"]);
+    three.reset(follower, to);
+    three.nodes[leader].down = false;
+    let sent = std::mem::take(&mut three.nodes[follower].sent);
+    let [(_, first), (_, second)] = sent.try_into().expect("two attempts");
+    three.deliver(from, leader, first);
+    three.run(50 * MS);
+    assert_eq!(three.answers(follower), "+OK\r\n");
+    // The leader refuses the second attempt, because too many bytes wait for the follower.
+    three.turn(leader, |turn| {
+        turn.peer_unsent(from, 1 << 30);
+        turn.receive(from, &second);
+    });
+    three.turn(leader, |turn| turn.peer_unsent(from, 0));
+    three.run(100 * MS);
+    three.command(follower, &["SET", "a", "2"]);
+    three.run(50 * MS);
+    assert_eq!(three.answers(follower), "+OK\r\n");
 }

@@ -2,8 +2,8 @@
 //! a node stops without a word. Each message, sync and piece of background work takes one tick.
 
 use core::net::{Ipv4Addr, SocketAddr};
+use core::time::Duration;
 use std::sync::Arc;
-use std::time::Duration;
 
 use cpu_time::ThreadTime;
 use driftless_core::cluster::{Cluster, ClusterConfig, ClusterOutputs, GossipTiming};

@@ -1,8 +1,8 @@
 //! The scale experiment: a large cluster idles, changes its ring, and loses one of three zones.
 
+use core::time::Duration;
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
-use std::time::Duration;
 
 use driftless_core::NodeId;
 use driftless_core::placement::Placement;

@@ -52,6 +52,7 @@ impl Library {
         fs::create_dir_all(&home)?;
         let go = |words: &str| run(Command::new("go").args(words.split(' ')).current_dir(&home));
         let Ok(modules) = Command::new("go").args(["env", "GO111MODULE"]).output() else {
+            println!("go-redis is left out, because Go is not installed");
             return Ok(None);
         };
         fs::copy(root().join("tests/ordinary_clients/count.go"), home.join("count.go"))?;
@@ -62,6 +63,17 @@ impl Library {
         go("build -o count count.go")?;
         let mut count = Command::new(home.join("count"));
         Self::start("go-redis", count.arg(door.port().to_string())).map(Some)
+    }
+
+    /// The same, if it knows `SMIGRATED`.
+    pub(super) fn recent_go_redis(door: SocketAddr) -> Result<Option<Self>, Failure> {
+        let Some(library) = Self::go_redis(door)? else { return Ok(None) };
+        let version = library.name.split([' ', '.']).filter_map(|part| part.parse::<u32>().ok());
+        if version.ge([9, 18]) {
+            return Ok(Some(library));
+        }
+        println!("{} is left out, because SMIGRATED needs 9.18", library.name);
+        library.stop().map(|_| None)
     }
 
     /// Starts a client, and waits until it is connected. Then it prints its version.

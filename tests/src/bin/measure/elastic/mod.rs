@@ -45,7 +45,7 @@ enum Story {
     Grow,
     /// From three nodes to seven, and back to three.
     Replace,
-    /// redis-py follows `SMIGRATED` and `MOVING`. Needs --clients.
+    /// Clients follow `SMIGRATED` and `MOVING`. Needs --clients.
     Notices,
     /// A node dies for good.
     Death,

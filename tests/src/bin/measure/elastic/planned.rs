@@ -99,13 +99,16 @@ pub(super) fn notices(report: &mut Report) -> Result<(), Failure> {
     ring::settled(&cluster, 0);
     let smart = Library::redis_py("cluster", cluster.cluster_address(0))?;
     let plain = Library::redis_py("plain", cluster.address(0))?;
+    let go = Library::recent_go_redis(cluster.cluster_address(0))?;
+    let keys = ["python:cluster:0", "python:plain:0", "go:0"];
+    let keys = &keys[..2 + usize::from(go.is_some())];
     let mut observer = connect(&cluster.url(1))?;
-    // Waits until both clients have used all their keys again.
+    // Waits until all clients have used all their keys again.
     let mut progress = || {
-        for key in ["python:cluster:0", "python:plain:0"] {
+        for key in keys {
             let mut read = || cmd("GET").arg(key).query::<u64>(&mut observer).ok();
-            let before = until("redis-py counts", &mut read);
-            until("redis-py goes on", || read().filter(|now| *now > before + 1));
+            let before = until("a client counts", &mut read);
+            until("a client goes on", || read().filter(|now| *now > before + 1));
         }
     };
     progress();
@@ -120,7 +123,9 @@ pub(super) fn notices(report: &mut Report) -> Result<(), Failure> {
     }
     cluster.stop(0);
     progress();
-    report.undisturbed(&format!("{} in cluster mode", smart.name), &smart.stop()?);
+    for library in [smart].into_iter().chain(go) {
+        report.undisturbed(&format!("{} in cluster mode", library.name), &library.stop()?);
+    }
     report.undisturbed("plain redis-py at the node that stops", &plain.stop()?);
     Ok(())
 }
