@@ -217,6 +217,8 @@ fn draw_elastic(chance: &mut Chance, options: &mut Options) {
     elastic.reshards = chance.chance(1, 3) && options.workload.watchers == 0 && !only_joins;
     if elastic.reshards {
         options.faults.weights[Fault::MemoryCorruption as usize] = 0;
+        // Large values are copied one chunk at a time, and a round trip may take 200 ms.
+        options.phases.settle *= if options.workload.large_bytes > 0 { 4 } else { 1 };
     }
     options.elastic = Some(elastic);
 }

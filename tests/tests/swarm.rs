@@ -12,7 +12,7 @@ use driftless_sim::coverage::Coverage;
 use driftless_sim::draw::draw;
 use driftless_sim::run::{Outcome, run};
 
-const SEEDS: u64 = 300;
+const SEEDS: u64 = 400;
 /// Seeds that are played twice.
 const TWICE: u64 = 20;
 /// No seed starts after this time, so a slow machine plays fewer seeds, but at least [`TWICE`].

@@ -302,7 +302,10 @@ impl Raft {
         };
         let round = leading.round;
         for follower in &mut leading.progress {
-            self.send_to(follower, round, context);
+            // Learners wait for the first commit: see the invariants of `membership`.
+            if leading.lease_from.is_some() || self.config().is_voter(follower.node) {
+                self.send_to(follower, round, context);
+            }
         }
         self.transfer_if_ready(&mut leading, context);
         self.leading = Some(leading);

@@ -9,6 +9,10 @@
 //! **Invariant: the quorums of two consecutive configurations overlap, and a configuration is
 //! appended only after the one before it is committed.**
 //!
+//! **Invariant: a learner gets no entry of a term before a majority of the voters has one.** It
+//! does not campaign, but a voter with a joint configuration of an earlier term needs its vote. So
+//! it must not be the only node whose log is newer.
+//!
 //! Each configuration bears the epoch of its target. So a leader with an old ring undoes no move.
 
 use alloc::vec::Vec;
