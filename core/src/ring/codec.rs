@@ -200,7 +200,9 @@ fn put_list<T>(bytes: &mut Vec<u8>, items: &[T], put: impl Fn(&mut Vec<u8>, &T))
 
 fn put_nodes(bytes: &mut Vec<u8>, nodes: &[NodeId]) {
     put_u16(bytes, nodes.len() as u16);
-    nodes.iter().for_each(|node| put_node(bytes, *node));
+    for node in nodes {
+        put_node(bytes, *node);
+    }
 }
 
 fn put_node(bytes: &mut Vec<u8>, node: NodeId) {

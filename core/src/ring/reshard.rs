@@ -141,7 +141,9 @@ impl Ring {
         self.reshard = match (step, self.reshard) {
             (Step::Begin(table), _) => {
                 let to = self.next_partitioning(table.len() as u32).expect("the step is allowed");
-                table.iter().for_each(|target| self.rows.push(Row::new(target)));
+                for target in table {
+                    self.rows.push(Row::new(target));
+                }
                 self.unused = to.end();
                 Some(Reshard { to, phase: Phase::Copying, since, failures: 0 })
             }

@@ -46,12 +46,10 @@ pub struct CarriedOut<'a> {
 impl AclEnforced {
     /// Records the users that a replica holds.
     pub fn observed(&mut self, digest: u128, store: &Store) {
-        if !self.users.contains_key(&digest) {
-            std::hint::cold_path();
+        self.users.entry(digest).or_insert_with(|| {
             let users = kept_users(store).into_iter();
-            let users = users.map(|(name, rules)| (name, permissions(&rules)));
-            self.users.insert(digest, users.collect());
-        }
+            users.map(|(name, rules)| (name, permissions(&rules))).collect()
+        });
     }
 
     /// Whether a user is in the set with this digest; `None` if the set is unknown.

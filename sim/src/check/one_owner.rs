@@ -75,15 +75,15 @@ impl OneOwner {
                 if std::mem::replace(&mut sealed.digest, digest) != digest
                     && let Some(key) = difference(&sealed.keys, &keys_of(view))
                 {
-                    found
-                        .report(NAME, || format!("{key} has changed in sealed partition {}", id.0));
+                    let id = id.0;
+                    found.report(NAME, || format!("{key} has changed in sealed partition {id}"));
                 }
             }
             Some(same) if same.digest == digest => {
-                (same.applied, same.stamp_ms) = (applied, stamp_ms)
+                (same.applied, same.stamp_ms) = (applied, stamp_ms);
             }
             _ => {
-                _ = self.states.insert(id, State { applied, stamp_ms, digest, keys: keys_of(view) })
+                self.states.insert(id, State { applied, stamp_ms, digest, keys: keys_of(view) });
             }
         }
     }
