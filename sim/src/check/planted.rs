@@ -277,7 +277,7 @@ const ANSWERS: &[Planted] = &[
     ),
     planted(
         Bug::ReadBeforeCommit,
-        &[LINEARIZABLE, USERS],
+        &[LINEARIZABLE, USERS, WHOLE],
         "reads at a new leader whose commit index lags: few keys and frequent elections",
     ),
     planted(
@@ -288,7 +288,7 @@ const ANSWERS: &[Planted] = &[
     ),
     planted(
         Bug::DoubtfulTailIgnored,
-        &[LINEARIZABLE, USERS],
+        &[LINEARIZABLE, USERS, WHOLE],
         "a leader that dies with entries in flight, and early reads of these keys at its \
              successor",
     ),
@@ -326,7 +326,7 @@ const ANSWERS: &[Planted] = &[
     ),
     planted(
         Bug::StaleUnbounded,
-        &[LINEARIZABLE],
+        &[LINEARIZABLE, REPLAY],
         "READONLY clients of a replica that lags or is cut off, and writes elsewhere",
     ),
     planted(

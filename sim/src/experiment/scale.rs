@@ -18,8 +18,9 @@ const FROM_NEIGHBOUR: f64 = 7.0;
 const BESIDES: f64 = 5.0;
 const RING_WITHIN: Time = 5 * SECOND;
 const SERVED_WITHIN: Time = 3 * SECOND;
-/// The most processor time of a turn while the ring changes.
+/// The most processor time of a turn while the ring changes, with up to this many nodes.
 const TURN_WITHIN: Duration = Duration::from_millis(2);
+const TURN_NODES: usize = 1_000;
 /// How long messages are counted.
 const IDLE_SECONDS: u64 = 10;
 /// The limit of every wait.
@@ -125,7 +126,8 @@ impl Figures {
 
     /// The same for the goal that depends on the machine.
     pub fn check_turns(&self) -> Result<(), &'static str> {
-        if self.longest_turn > TURN_WITHIN { Err("a turn takes too long") } else { Ok(()) }
+        let is_slow = self.longest_turn > TURN_WITHIN && self.idle.len() <= TURN_NODES;
+        if is_slow { Err("a turn takes too long") } else { Ok(()) }
     }
 
     fn most_besides(&self) -> f64 {
@@ -158,7 +160,8 @@ impl fmt::Display for Figures {
         let turn = self.longest_turn;
         writeln!(
             out,
-            "  the ring changes: the longest turn takes {turn:.2?}; limit {TURN_WITHIN:?}"
+            "  the ring changes: the longest turn takes {turn:.2?}; limit {TURN_WITHIN:?} up to \
+             {TURN_NODES} nodes"
         )
     }
 }

@@ -59,10 +59,14 @@ pub(super) const MOVES: &[Planted] = &[
         &[OVERLAP, AT_REST, LIVENESS],
         "a learner that reads old entries",
     ),
-    planted(Bug::DeletionNotReconsidered, &[OVERLAP], "a busy replica that leaves and returns"),
+    planted(
+        Bug::DeletionNotReconsidered,
+        &[OVERLAP, AT_REST],
+        "a busy replica that leaves and returns",
+    ),
     planted(Bug::PartitionBeginsTwice, &[election_safety::NAME, OVERLAP], "a move of all replicas"),
     planted(Bug::DrainedLeaderStays, &[AT_REST], "a drain of a leader"),
     planted(Bug::MovedToLearner, &["Protocol"], "clients in cluster mode while a node joins"),
     planted(Bug::OldPlanApplied, &[AGREEMENT], "a drain while a plan is made"),
-    planted(Bug::OldReadyCounts, &[OWNER], "a write shortly before a seal"),
+    planted(Bug::OldReadyCounts, &[OWNER, UNNOTICED], "a write shortly before a seal"),
 ];
