@@ -23,7 +23,7 @@ use driftless_sim::swarm::{Summary, swarm, usage};
 use driftless_sim::{draw, experiment, planted, scenario};
 use indicatif::{ProgressBar, ProgressDrawTarget, ProgressStyle};
 
-/// Like `println!`, but a closed pipe is no error.
+/// Like `println!`, but it ignores errors, such as a closed pipe.
 macro_rules! say {
     ($($line:tt)*) => { _ = writeln!(io::stdout(), $($line)*) };
 }

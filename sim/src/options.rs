@@ -9,6 +9,9 @@ use crate::fault::{FAULTS, Fault};
 use crate::network::NetworkSettings;
 use crate::queue::{MS, SECOND, Time};
 
+/// The most engines of a node.
+pub const MOST_ENGINES: usize = 8;
+
 /// Everything that one run depends on.
 #[derive(Clone, Debug)]
 pub struct Options {

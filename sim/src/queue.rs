@@ -15,7 +15,7 @@ pub struct Queue<T> {
     events: Vec<(Time, T)>,
 }
 
-impl<T: Copy> Queue<T> {
+impl<T> Queue<T> {
     /// An empty queue.
     pub fn new() -> Self {
         Self { events: Vec::new() }
@@ -24,13 +24,8 @@ impl<T: Copy> Queue<T> {
     /// Schedules an event for the moment `at`.
     #[inline]
     pub fn push(&mut self, at: Time, event: T) {
-        let mut place = self.events.len();
-        self.events.push((at, event));
-        while place > 0 && self.events[place - 1].0 <= at {
-            self.events[place] = self.events[place - 1];
-            place -= 1;
-        }
-        self.events[place] = (at, event);
+        let place = self.events.partition_point(|(other, _)| *other > at);
+        self.events.insert(place, (at, event));
     }
 
     /// The moment of the next event.
@@ -46,7 +41,7 @@ impl<T: Copy> Queue<T> {
     }
 }
 
-impl<T: Copy> Default for Queue<T> {
+impl<T> Default for Queue<T> {
     fn default() -> Self {
         Self::new()
     }

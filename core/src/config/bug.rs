@@ -330,6 +330,8 @@ pub enum Bug {
     ContactsKnowAllUsers,
     /// A leader drops the log behind a snapshot as soon as the follower has installed that.
     LogDroppedAfterSnapshot,
+    /// A new leader sends entries to learners before its first commit.
+    LearnerGetsNewTerm,
 }
 
 impl Bug {

@@ -26,7 +26,7 @@ use crate::wal::RecoveredPartition;
 
 /// The engine that has partition 0.
 pub(super) const FIRST: EngineId = EngineId(0);
-/// A turn sends no further ring after this many bytes of them.
+/// A turn stops sending rings once it has sent this many bytes.
 const SENT_A_TURN: usize = 256 << 10;
 
 /// The state of an engine that follows the ring.

@@ -301,9 +301,11 @@ impl Raft {
             return;
         };
         let round = leading.round;
+        // Learners wait for the first commit: see the invariants of `membership`.
+        let to_all =
+            planted!(leading.lease_from.is_some(), context.config.bug, LearnerGetsNewTerm => true);
         for follower in &mut leading.progress {
-            // Learners wait for the first commit: see the invariants of `membership`.
-            if leading.lease_from.is_some() || self.config().is_voter(follower.node) {
+            if to_all || self.config().is_voter(follower.node) {
                 self.send_to(follower, round, context);
             }
         }

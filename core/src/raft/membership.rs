@@ -9,9 +9,9 @@
 //! **Invariant: the quorums of two consecutive configurations overlap, and a configuration is
 //! appended only after the one before it is committed.**
 //!
-//! **Invariant: a learner gets no entry of a term before a majority of the voters has one.** It
-//! does not campaign, but a voter with a joint configuration of an earlier term needs its vote. So
-//! it must not be the only node whose log is newer.
+//! **Invariant: a learner gets no entry of a term before the leader has committed one.** Otherwise
+//! the learner may be left with the newest log. It would not campaign, and it would refuse its
+//! vote. A candidate whose joint configuration was never committed needs that vote.
 //!
 //! Each configuration bears the epoch of its target. So a leader with an old ring undoes no move.
 

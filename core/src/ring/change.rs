@@ -194,12 +194,8 @@ impl Ring {
         match change {
             Change::Join(member) => self.join(member.clone()),
             Change::Users(digest) => self.users = *digest,
-            Change::Reached(id, _) => {
-                self.note_voters(*id, &[], true);
-            }
-            Change::Voters(id, _, voters) => {
-                self.note_voters(*id, voters, false);
-            }
+            Change::Reached(id, _) => self.note_voters(*id, &[], true),
+            Change::Voters(id, _, voters) => self.note_voters(*id, voters, false),
             Change::Ready(..) => unreachable!("it changes nothing"),
             Change::Reshard(_, step) => self.take_step(step),
             Change::Plan { away, targets, .. } => {

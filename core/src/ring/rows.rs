@@ -34,7 +34,7 @@ impl<'r> Row<'r> {
         self.source.iter().chain(others).chain(self.abandoned).copied()
     }
 
-    /// Whether [`Row::nodes`] has a node.
+    /// Whether a node may have a replica.
     pub fn has(self, node: NodeId) -> bool {
         self.target.contains(&node) || self.source.contains(&node) || self.abandoned.contains(&node)
     }
@@ -59,7 +59,7 @@ impl<'r> Row<'r> {
 #[derive(Clone, Debug, Default)]
 pub(super) struct Rows {
     heads: Vec<Head>,
-    /// The nodes of a replaced row stay here unused, until the ring is encoded.
+    /// The nodes of a replaced row stay here unused. Encoding leaves them out.
     nodes: Vec<NodeId>,
 }
 

@@ -29,6 +29,7 @@ mod fixture;
 pub mod hash;
 pub mod heard;
 pub mod leader_completeness;
+pub mod learner_not_ahead;
 pub mod life_grows;
 pub mod linearizable;
 pub mod liveness;

@@ -10,12 +10,10 @@ use driftless_core::{EngineId, Index, NodeId, PartitionId};
 
 use super::cluster_view::Violations;
 use crate::network::MOST_NODES;
+use crate::options::MOST_ENGINES;
 
 /// The name in violations.
 pub const NAME: &str = "UsersKnown";
-
-/// The most engines of a simulated node.
-const MOST_ENGINES: usize = 8;
 
 /// An index of the partition that stores the users. New partitions have higher ids.
 type Place = (PartitionId, Index);

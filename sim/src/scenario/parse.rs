@@ -8,7 +8,7 @@ use super::Error;
 use super::syntax::{Action, Expectation, Line, Side, Target};
 use crate::disk::Damage;
 use crate::network::MOST_NODES;
-use crate::options::{Elastic, Options};
+use crate::options::{Elastic, MOST_ENGINES, Options};
 use crate::planted;
 use crate::queue::{MS, SECOND, Time};
 
@@ -363,7 +363,7 @@ fn setting(options: &mut Options, name: &str, value: &str) -> Parsed<()> {
         "seed" => options.seed = number(value)?,
         "factor" => options.factor = number(value)?.max(1) as usize,
         "partitions" => options.partitions = number(value)?.max(1) as u32,
-        "engines" => options.engines = number(value)?.clamp(1, 8) as u8,
+        "engines" => options.engines = number(value)?.clamp(1, MOST_ENGINES as u64) as u8,
         "reads" => {
             options.reads = match value {
                 "lease" => Reads::Lease,

@@ -121,7 +121,6 @@ impl Clients {
         self.resharding.due = None;
         let Some(reshard) = context.ring.reshard() else { return };
         cold_path();
-
         if self.has_newly_paused(context) {
             let engine = Participant::Engine(context.config.node, context.config.engine);
             reports.push(Change::Ready(reshard.since, engine));

@@ -2,7 +2,7 @@
 
 use super::*;
 
-const CAUGHT_BY: [(Bug, &str); 39] = [
+const CAUGHT_BY: [(Bug, &str); 40] = [
     (Bug::VoteBeforeDurable, "a_vote_is_on_disk_before_it_is_given"),
     (Bug::VotesTwice, "one_vote_a_term"),
     (Bug::StepDownClearsVote, "stepping_down_keeps_the_vote"),
@@ -42,6 +42,7 @@ const CAUGHT_BY: [(Bug, &str); 39] = [
     (Bug::ConfigCountsLate, "a_leader_that_leaves_hands_over"),
     (Bug::DrainedLeaderStays, "a_leader_that_leaves_hands_over"),
     (Bug::DeletedReplicaAcks, "an_acknowledgement_of_a_deleted_replica_does_not_count"),
+    (Bug::LearnerGetsNewTerm, "a_learner_does_not_block_an_election"),
 ];
 
 #[test]

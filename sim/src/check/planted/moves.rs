@@ -6,7 +6,7 @@ use super::{LIVENESS, PROMISE, Planted, QUORUM, WAIT, planted};
 use crate::check::config_overlap::NAME as OVERLAP;
 use crate::check::one_owner::NAME as OWNER;
 use crate::check::rings::{AGREEMENT, AT_REST, FEW_MOVES, SILENT, UNNOTICED, ZONES};
-use crate::check::{election_safety, match_index};
+use crate::check::{election_safety, learner_not_ahead, match_index};
 
 pub(super) const MOVES: &[Planted] = &[
     planted(Bug::JointNeedsOnlyNew, &[QUORUM], "old voters that are slower than the new ones"),
@@ -69,4 +69,5 @@ pub(super) const MOVES: &[Planted] = &[
     planted(Bug::MovedToLearner, &["Protocol"], "clients in cluster mode while a node joins"),
     planted(Bug::OldPlanApplied, &[AGREEMENT], "a drain while a plan is made"),
     planted(Bug::OldReadyCounts, &[OWNER, UNNOTICED], "a write shortly before a seal"),
+    planted(Bug::LearnerGetsNewTerm, &[learner_not_ahead::NAME], "an election during a move"),
 ];

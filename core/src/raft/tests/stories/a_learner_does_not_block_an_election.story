@@ -1,5 +1,5 @@
-# A learner with the newest term would refuse its vote, which a stale joint configuration needs.
-# It does not campaign either, so two of three voters would elect nobody (found by a seed).
+# Node 1 has a joint configuration that is not committed, so it needs the vote of the learner 4.
+# Node 2 leads and fails before its first commit. If 4 had its entry, 4 would refuse that vote.
 cluster nodes=4 leader=1 lease=100ms
 move 1 to 1,2,3 at 1
 settle
