@@ -147,6 +147,7 @@ faults! {
     /// the result. Clients ask it.
     CutOffOldLeader = "cut-off-old-leader",
     /// Triggered: a node that just took a step of a move loses power, or its messages are held.
+    /// Or it returns to a partition, and its old replies arrive again.
     BreakMove = "break-move",
 }
 

@@ -84,6 +84,12 @@ impl<'e> ReplicaView<'e> {
         self.replica.raft.leading().is_some_and(Leading::has_ordered)
     }
 
+    /// Leader: the followers that do not count until they are repaired.
+    pub fn damaged_followers(&self) -> impl Iterator<Item = NodeId> {
+        let followers = self.replica.raft.leading().map_or(&[][..], |leading| &leading.progress);
+        followers.iter().filter(|follower| follower.damaged).map(|follower| follower.node)
+    }
+
     /// The node that gets a snapshot from here.
     pub fn sends_snapshot_to(&self) -> Option<NodeId> {
         self.replica.snapshot.receiver()

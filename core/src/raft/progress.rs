@@ -37,7 +37,7 @@ pub(crate) struct Progress {
     /// The latest run of its process that has replied.
     pub(super) life: Life,
     /// Its disk may have lost promises: it does not count until it holds the entry at `heal`.
-    pub(super) damaged: bool,
+    pub(crate) damaged: bool,
     /// The first entry made after the leader knew of the damage; 0 without damage.
     pub(super) heal: Index,
     /// Whether a majority of the other voters holds that entry, so that it can repair the follower.

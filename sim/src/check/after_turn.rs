@@ -9,8 +9,8 @@ use super::replay::Replay;
 use super::reply_matches_commit::ReplyMatchesCommit;
 use super::{
     Checkers, applied_monotonic, commit_is_final, committed_immutable, config_overlap,
-    durable_quorum, leader_completeness, learner_not_ahead, match_index, promise_is_durable,
-    state_equal, state_machine_safety, term_monotonic, term_start_kept,
+    damage_remembered, durable_quorum, leader_completeness, learner_not_ahead, match_index,
+    promise_is_durable, state_equal, state_machine_safety, term_monotonic, term_start_kept,
 };
 
 /// The checkers that read the bytes of entries.
@@ -60,6 +60,7 @@ impl Checkers {
         }
         learner_not_ahead::check(&change, partition, found);
         state_equal::check(&change, partition, found);
+        damage_remembered::check(&change, partition, found);
         match_index::check(&change, partition, found);
         if new.state.durable > old.durable && !fresh {
             self.promises.synced(node, engine, partition.id);

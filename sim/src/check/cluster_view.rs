@@ -95,6 +95,8 @@ pub struct Replica {
     pub disk_damaged: bool,
     /// The commit index of the partition when its disk was last damaged.
     pub damaged_at: Index,
+    /// The term of the leader that has learned of its damage, while the damage lasts.
+    pub damage_known_in: Option<Term>,
     /// Whether its disk was restored from an old copy since its last start.
     pub put_back: bool,
     /// The current life of its process.
@@ -127,6 +129,7 @@ impl Replica {
             up: false,
             disk_damaged: false,
             damaged_at: Index(0),
+            damage_known_in: None,
             put_back: false,
             life: Life(0),
             starts: 0,

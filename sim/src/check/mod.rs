@@ -20,6 +20,7 @@ pub mod collection_model;
 pub mod commit_is_final;
 pub mod committed_immutable;
 pub mod config_overlap;
+pub mod damage_remembered;
 pub mod durable_quorum;
 pub mod election_safety;
 pub mod exactly_once;

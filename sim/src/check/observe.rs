@@ -31,6 +31,13 @@ impl FromIterator<NodeId> for NodeSet {
     }
 }
 
+impl NodeSet {
+    /// Whether a node is one of them.
+    pub fn has(self, node: NodeId) -> bool {
+        self.0 >> (node.0 - 1) & 1 == 1
+    }
+}
+
 /// The voters of a configuration.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Voters {
@@ -48,7 +55,7 @@ impl Voters {
 
     /// Whether a node is one of them.
     pub fn has(self, node: NodeId) -> bool {
-        (self.sets[0].0 | self.sets[1].0) >> (node.0 - 1) & 1 == 1
+        self.sets[0].has(node) || self.sets[1].has(node)
     }
 
     /// Whether some nodes are a quorum.
@@ -83,6 +90,8 @@ pub struct ReplicaState {
     pub durable: Index,
     /// Whether it has lost durable state to damage.
     pub damaged: bool,
+    /// Leader: the followers that it takes for damaged.
+    pub damaged_followers: NodeSet,
     /// Whether it knows that its keys are wrong.
     pub corrupt: bool,
     /// Digest of its keys, at `applied`.
@@ -114,6 +123,7 @@ impl ReplicaState {
             last: view.last,
             durable: view.durable,
             damaged: view.damaged,
+            damaged_followers: view.damaged_followers().collect(),
             corrupt: view.corrupt,
             within_entry: view.within_entry,
             digest: view.digest,
@@ -137,6 +147,7 @@ impl ReplicaState {
             last: Index(0),
             durable: Index(0),
             damaged: false,
+            damaged_followers: NodeSet(0),
             corrupt: false,
             digest: 0,
             within_entry: false,

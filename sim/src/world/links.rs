@@ -15,7 +15,7 @@ use crate::queue::Time;
 pub(super) struct Message {
     pub(super) from: u8,
     pub(super) to: u8,
-    thread: u8,
+    pub(super) thread: u8,
     /// The run of the receiver's process that it was sent to.
     pub(super) boot: u32,
     /// The connection that it was sent on.
@@ -33,6 +33,11 @@ impl Message {
     /// A datagram, which has no engine and no connection.
     pub(super) fn datagram(from: u8, to: u8, boot: u32, bytes: Vec<u8>) -> Self {
         Self { from, to, boot, bytes, ..Self::default() }
+    }
+
+    /// Another message on the same connection.
+    pub(super) fn with_bytes(&self, bytes: Vec<u8>) -> Self {
+        Self { bytes, sum: None, chain: Chain::default(), ..*self }
     }
 }
 
@@ -74,6 +79,7 @@ impl World {
             sum: (!changed).then_some(sum),
             chain: self.nodes[from].threads[thread].chain,
         };
+        self.keep_replies(&message);
         let length = message.bytes.len();
         let leaves = self.now.max(self.leaves_at);
         match self.network.send((from, to), length, leaves, &mut self.chances.network) {
@@ -103,7 +109,7 @@ impl World {
         }
     }
 
-    fn plan_delivery(&mut self, at: Time, message: Message) {
+    pub(super) fn plan_delivery(&mut self, at: Time, message: Message) {
         let slot = self.on_its_way(message);
         self.queue.push(at, SimEvent::Deliver { slot });
     }

@@ -8,6 +8,7 @@ mod durable_state;
 mod effects;
 mod forgotten_vote;
 mod gossip;
+mod late_replies;
 mod lease_end;
 mod links;
 mod lost_nodes;
@@ -60,6 +61,7 @@ use crate::trace::Trace;
 
 use clients::Client;
 use effects::ActiveEffect;
+use late_replies::LateReplies;
 use links::Message;
 use node::Node;
 pub use process::Stop;
@@ -171,6 +173,7 @@ pub struct World {
     messages: Vec<Message>,
     free: Vec<u32>,
     held: Vec<Message>,
+    late_replies: LateReplies,
     /// Number of connections made between each pair of nodes. Bytes of earlier connections are
     /// void.
     epochs: Vec<u32>,
@@ -236,6 +239,7 @@ impl World {
             messages: Vec::new(),
             free: Vec::new(),
             held: Vec::new(),
+            late_replies: LateReplies::default(),
             epochs: vec![0; options.nodes * options.nodes],
             drop_kind: links::DropKind::Off,
             checkers: Checkers::new(setup(&options, &placement)),

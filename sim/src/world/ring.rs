@@ -110,6 +110,9 @@ impl World {
         for (id, row) in ring.rows().filter(|(id, row)| row.target != before.row(*id).target) {
             let nodes: Vec<u32> = row.target.iter().map(|node| node.0).collect();
             self.trace.note(self.now, format_args!("ring: p{} belongs on {nodes:?}", id.0));
+            if let Some(node) = before.row(id).target.iter().find(|it| !row.target.contains(it)) {
+                self.trigger_on_leaving(node.0 as usize - 1, id);
+            }
         }
         if let Some(reshard) = ring.reshard().filter(|it| before.reshard() != Some(it)) {
             self.trace.note(self.now, format_args!("ring: {}", reshard.phase.name()));

@@ -70,6 +70,7 @@ impl World {
             return;
         }
         self.retire_successor(node, event);
+        self.trigger_on_return(node, event);
         if !self.faulty || self.options.faults.trigger == 0 {
             return;
         }

@@ -6,7 +6,7 @@ use super::{LIVENESS, PROMISE, Planted, QUORUM, WAIT, planted};
 use crate::check::config_overlap::NAME as OVERLAP;
 use crate::check::one_owner::NAME as OWNER;
 use crate::check::rings::{AGREEMENT, AT_REST, FEW_MOVES, SILENT, UNNOTICED, ZONES};
-use crate::check::{election_safety, learner_not_ahead, match_index};
+use crate::check::{damage_remembered, election_safety, learner_not_ahead, match_index};
 
 pub(super) const MOVES: &[Planted] = &[
     planted(Bug::JointNeedsOnlyNew, &[QUORUM], "old voters that are slower than the new ones"),
@@ -50,7 +50,7 @@ pub(super) const MOVES: &[Planted] = &[
     ),
     planted(
         Bug::DeletedReplicaAcks,
-        &[match_index::NAME, OVERLAP],
+        &[damage_remembered::NAME, match_index::NAME, OVERLAP],
         "a late reply of a node that returns",
     ),
     planted(Bug::DeletedByOldRing, &[OVERLAP], "damage to a node's copy of the ring"),
