@@ -257,9 +257,9 @@ impl Checkers {
             self.on_event(event, (node, id), engine);
         }
         for partition in partitions {
-            if let Some(view) = engine.view(partition) {
-                self.look(node, id, &Observed::of(&view), false);
-                self.owners.observe(&view, &mut self.found);
+            if let Some(view) = &engine.view(partition) {
+                self.look(node, id, &Observed::of(view), false);
+                self.owners.observe(view, &mut self.found);
                 if let Some(changes) = &mut self.watched_changes {
                     let whole = (!view.within_entry).then_some(view.applied);
                     changes.applied(partition, whole, view.store());

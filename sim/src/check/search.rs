@@ -229,7 +229,7 @@ impl<'a> Search<'a> {
                 summands.extend(summand);
                 at = self.nodes[at].next;
             }
-            next.sort_unstable_by_key(|call| Reverse(self.likelihood(*call, place)));
+            next.sort_by_cached_key(|call| Reverse(self.likelihood(*call, place)));
         }
         self.choices.push(Choice { chosen, next, state, after_open, place });
     }
