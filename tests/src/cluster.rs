@@ -217,12 +217,17 @@ impl Cluster {
         fs::remove_dir_all(self.data_dir(at)).expect("a node has a data directory");
     }
 
-    /// Stops a node by SIGTERM, as a service manager does. Returns its exit code.
-    pub fn stop(&mut self, at: usize) -> Option<i32> {
-        let mut process = self.nodes[at].process.take().expect("only a running node is stopped");
-        let id = process.id().to_string();
+    /// Sends SIGTERM to a node, and does not wait.
+    pub fn begin_stop(&self, at: usize) {
+        let id = self.process(at).to_string();
         let status = Command::new("kill").args(["-TERM", &id]).status().expect("`kill` runs");
         assert!(status.success(), "a child can be signalled");
+    }
+
+    /// Stops a node by SIGTERM, as a service manager does. Returns its exit code.
+    pub fn stop(&mut self, at: usize) -> Option<i32> {
+        self.begin_stop(at);
+        let mut process = self.nodes[at].process.take().expect("only a running node is stopped");
         until("the node stops", || process.try_wait().expect("a child can be asked")).code()
     }
 

@@ -1,6 +1,7 @@
 //! Three real processes that are killed without warning: acknowledged writes survive.
 
 use std::process::Command;
+use std::time::{Duration, Instant};
 
 use driftless_tests::cluster::{Cluster, SEVERAL, until};
 use driftless_tests::counting::{Counting, fill, missing};
@@ -235,4 +236,24 @@ fn a_node_of_another_cluster_with_the_same_settings_is_refused() {
     let said = own.refusal(third);
     assert!(said.starts_with("driftless: setting peers: ") && said.contains("another cluster"));
     assert_eq!(ring::settled(&other, 0).epoch(), epoch);
+}
+
+/// Some clients need that long to leave it, and fail if it is gone.
+#[test]
+fn a_drained_node_waits_several_seconds_for_its_clients() {
+    let mut cluster = Cluster::start(1, &[]);
+    let drained = cluster.join(&[]);
+    ring::settled(&cluster, 0);
+    let epoch = ring::change(&cluster, &["drain", "2"]).epoch();
+    until("it knows", || (ring::Layout::at(&cluster, drained).epoch() >= epoch).then_some(()));
+    let client =
+        redis::Client::open(format!("redis://{}/?protocol=resp3", cluster.address(drained)));
+    let mut client = client.and_then(|client| client.get_connection()).expect("the node runs");
+    redis::cmd("CLIENT").arg(&["MAINT_NOTIFICATIONS", "ON"]).exec(&mut client).expect("RESP3");
+
+    cluster.begin_stop(drained);
+    let begun = Instant::now();
+    while begun.elapsed() < Duration::from_secs(4) {
+        redis::cmd("PING").exec(&mut client).expect("the node waits");
+    }
 }

@@ -43,6 +43,9 @@ use peers::Peers;
 
 /// Longest time for the transfer of leaderships before the node stops.
 const RETIRE: Span = Span::millis(3_000);
+/// The same for a drained node whose clients still use it. go-redis needs seconds to find the new
+/// leaders if it asks stopped nodes first. Docker kills a process after 10 s.
+const RETIRE_DRAINED: Span = Span::millis(8_000);
 /// Longest time after that for the answers to forwarded commands.
 const LAST_ANSWERS: Span = Span::millis(500);
 /// Turns in a row before the engine looks at its sockets again.
@@ -434,12 +437,12 @@ impl Driver {
             turn.work_done(done);
         }
         self.clients.submit(&mut turn, &self.arena, &mut self.again);
-        if let Some(patience) = self.inputs.retire.take() {
-            turn.retire();
-            self.listener = None;
-            self.retire_by = Some(now.mono.plus(patience));
-        }
+        let Some(patience) = self.inputs.retire.take() else { return turn.finish() };
+        turn.retire();
         turn.finish();
+        self.listener = None;
+        let awaited = patience > Span(0) && self.engine.has_clients_leaving();
+        self.retire_by = Some(now.mono.plus(if awaited { RETIRE_DRAINED } else { patience }));
     }
 
     /// Reads the processor time of this thread, and logs a long turn since `before`. Does so only

@@ -76,7 +76,9 @@ pub(super) fn replace(with_libraries: bool, report: &mut Report) -> Result<(), F
         // Clients in cluster mode learn of a move when they use the partition.
         smart.progress();
         late.progress();
+        let begun = Instant::now();
         cluster.stop(at);
+        println!("  node {node} stops after {:.1?}", begun.elapsed());
     }
     report.undisturbed("plain client at node 7", &late.stop());
     report.undisturbed("redis crate in cluster mode", &smart.stop());
