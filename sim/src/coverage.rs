@@ -64,11 +64,13 @@ pub enum Situation {
     Resharded,
     /// The pause before that takes too long, and the old partitions serve again.
     SwitchPutOff,
+    /// The planner drops a change or a report that is out of date.
+    RingChangeVoid,
 }
 
 impl Situation {
     /// All situations, in the order of their declaration.
-    pub const ALL: [Self; 30] = [
+    pub const ALL: [Self; 31] = [
         Self::LeaseNearlyOver,
         Self::ReadBeforeFirstCommit,
         Self::TransferOrdered,
@@ -99,6 +101,7 @@ impl Situation {
         Self::ReplicaDeleted,
         Self::Resharded,
         Self::SwitchPutOff,
+        Self::RingChangeVoid,
     ];
 }
 

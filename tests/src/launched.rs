@@ -115,9 +115,9 @@ impl Launched {
         (String::from_utf8_lossy(&said).into_owned(), output.status.success())
     }
 
-    /// The rows of `cluster status`.
+    /// The rows of `cluster status`. That command prints them even if it fails.
     pub fn status(&self) -> Vec<Row> {
-        let text = self.run(&["status"]);
+        let text = String::from_utf8_lossy(&self.output(&["status"]).stdout).into_owned();
         let mut lines = text.lines();
         let columns: Vec<&str> = columns(lines.next().expect("the table has a heading"));
         let column = |name| columns.iter().position(|column| *column == name);

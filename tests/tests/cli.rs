@@ -381,6 +381,7 @@ fn any_node_reports_the_state_of_the_cluster() {
     });
     let row = said.lines().find(|line| line.contains(" dead ")).expect("it has a row");
     assert!(row.ends_with('-'), "unknown numbers are not shown as 0: {row}");
+    assert_eq!(launched.status()[2].state, "down");
     let (json, _) = status(&["--json"]);
     let json: Value = serde_json::from_str(json.lines().next().expect("a line")).expect("JSON");
     assert_eq!(

@@ -8,6 +8,7 @@ mod histories;
 mod large;
 mod leaders;
 mod long;
+mod malformed;
 mod scrub;
 mod three;
 mod transactions;

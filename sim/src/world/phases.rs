@@ -255,6 +255,7 @@ impl World {
         self.checkers.at_end(Moment(self.now));
         self.check_subscribers();
         self.check_queues();
+        self.count_void_changes();
         self.counts.searched = self.checkers.searched();
     }
 

@@ -135,6 +135,16 @@ impl World {
         }
     }
 
+    /// Notes each running engine whose planner has dropped a change.
+    pub(super) fn count_void_changes(&mut self) {
+        let threads = self.nodes.iter().flat_map(|node| &node.threads);
+        for engine in threads.filter_map(|thread| thread.engine.as_ref()) {
+            if engine.counts().void_changes > 0 {
+                self.counts.coverage.reach(Situation::RingChangeVoid);
+            }
+        }
+    }
+
     /// Checks an error that a client gets.
     pub(super) fn check_unnoticed(&mut self, client: usize, error: &[u8]) {
         let calm = self.options.is_calm();
