@@ -2,7 +2,6 @@
 //!
 //! A run allocates many short-lived buffers. mimalloc hands out all other free blocks of a page
 //! before it reuses one, and those have left the processor's cache. The block freed last has not.
-//! This saves up to a tenth of the time, most where other programs share the cache.
 
 #![expect(unsafe_code, reason = "an allocator has no safe interface")]
 
@@ -27,7 +26,7 @@ pub(super) fn keep_freed() {
 
 /// The size and the alignment of the smallest block. Each further class is twice as large.
 const SMALLEST: usize = 16;
-/// Larger blocks than those of the last class are not kept.
+/// The number of classes. Larger blocks are not kept.
 const CLASSES: usize = 14;
 /// The most blocks of a class that a thread keeps. They are lost when the thread ends.
 const KEPT: usize = 63;

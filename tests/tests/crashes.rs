@@ -238,7 +238,7 @@ fn a_node_of_another_cluster_with_the_same_settings_is_refused() {
     assert_eq!(ring::settled(&other, 0).epoch(), epoch);
 }
 
-/// Some clients need that long to leave it, and fail if it is gone.
+/// Some clients need seconds to leave a drained node. They fail if it stops sooner.
 #[test]
 fn a_drained_node_waits_several_seconds_for_its_clients() {
     let mut cluster = Cluster::start(1, &[]);

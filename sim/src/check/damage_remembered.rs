@@ -1,5 +1,5 @@
-//! **`DamageRemembered`**: a leader that has learned of a follower's damage takes it for damaged
-//! until it is repaired.
+//! **`DamageRemembered`**: once a leader knows that a follower is damaged, it does not count that
+//! follower until it is repaired.
 //!
 //! An empty replica counts as damaged. So this also covers one that its node has deleted and
 //! created again, while a reply of the deleted one was in flight.

@@ -90,7 +90,7 @@ pub struct ReplicaState {
     pub durable: Index,
     /// Whether it has lost durable state to damage.
     pub damaged: bool,
-    /// Leader: the followers that it takes for damaged.
+    /// Leader: the followers that it does not count until they are repaired.
     pub damaged_followers: NodeSet,
     /// Whether it knows that its keys are wrong.
     pub corrupt: bool,
