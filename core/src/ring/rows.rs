@@ -90,18 +90,15 @@ impl Rows {
     /// u8 | the lengths of target, source and abandoned, each a u16`.
     pub(super) fn put(&self, bytes: &mut Vec<u8>) {
         put_u32(bytes, self.heads.len() as u32);
-        for Head { epoch, reached, lengths, .. } in &self.heads {
-            let mut head = [u8::from(*reached); Head::BYTES];
-            head[..8].copy_from_slice(&epoch.0.to_le_bytes());
-            for (to, length) in head[9..].as_chunks_mut().0.iter_mut().zip(lengths) {
-                *to = length.to_le_bytes();
-            }
-            bytes.extend_from_slice(&head);
-        }
+        put_each(bytes, &self.heads, |head, to: &mut [u8; Head::BYTES]| {
+            to[..8].copy_from_slice(&head.epoch.0.to_le_bytes());
+            to[8] = head.reached.into();
+            to[9..].copy_from_slice(head.lengths.map(u16::to_le_bytes).as_flattened());
+        });
         // The nodes of most rows follow those of the row before.
         for run in self.heads.chunk_by(|one, next| one.nodes().end == next.nodes().start) {
             let nodes = &self.nodes[run[0].nodes().start..run[run.len() - 1].nodes().end];
-            bytes.extend(nodes.iter().flat_map(|node| (node.0 as u16).to_le_bytes()));
+            put_each(bytes, nodes, |node, to| *to = (node.0 as u16).to_le_bytes());
         }
     }
 
@@ -174,3 +171,12 @@ impl PartialEq for Rows {
 }
 
 impl Eq for Rows {}
+
+/// Appends `N` bytes for each item. Writing them in place takes half the time of pushing them.
+fn put_each<T, const N: usize>(bytes: &mut Vec<u8>, items: &[T], put: impl Fn(&T, &mut [u8; N])) {
+    let start = bytes.len();
+    bytes.resize(start + N * items.len(), 0);
+    for (item, to) in items.iter().zip(bytes[start..].as_chunks_mut().0) {
+        put(item, to);
+    }
+}
