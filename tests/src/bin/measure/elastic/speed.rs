@@ -16,32 +16,49 @@ const VALUE: [u8; 10_000] = [b'x'; _];
 const CLIENTS: usize = 8;
 /// Clients work in rounds of this length. The ring is asked between them.
 const ROUND: Duration = Duration::from_millis(250);
-/// The rounds without moves, before and after them.
-const CALM_ROUNDS: usize = 20;
+/// Moves run for this many rounds, and then are held back for as many.
+const ROUNDS_IN_A_ROW: usize = 4;
 
-/// A node with this many megabytes sends them all to a newcomer.
+/// A node with this many megabytes sends them all to a newcomer, twice. Clients write meanwhile.
 pub(super) fn run(megabytes: u32, report: &mut Report) -> Result<(), Failure> {
     let mut cluster = Cluster::start(1, &[SEVERAL, &["--engines", "1"]].concat());
     ring::change(&cluster, &["set", "factor", "1"]);
     let mut connection = connect(&cluster.url(0))?;
     (0..megabytes).progress().try_for_each(|at| write_megabyte(at, &mut connection))?;
     ring::change(&cluster, &["set", "factor", "auto"]);
+    copy_at_once(&mut cluster, megabytes, report)?;
+    ring::change(&cluster, &["drain", "2"]);
+    copy_with_breaks(&cluster, report)
+}
+
+/// Measures the speed, and the memory of the sender.
+fn copy_at_once(cluster: &mut Cluster, megabytes: u32, report: &mut Report) -> Result<(), Failure> {
     let (url, sender) = (cluster.url(0), cluster.process(0));
-    let (mut calm, mut moving) = (Waits::default(), Waits::default());
-    (0..CALM_ROUNDS).try_for_each(|_| calm.add_round(&url))?;
     let (before, begun) = (resident_bytes(sender), Instant::now());
     let mut most = before;
     cluster.join(&[]);
-    while Layout::at(&cluster, 0).is_changing(2) {
-        moving.add_round(&url)?;
+    while Layout::at(cluster, 0).is_changing(2) {
+        Waits::default().add_round(&url)?;
         most = most.max(resident_bytes(sender));
     }
-    let speed = f64::from(megabytes) / begun.elapsed().as_secs_f64();
-    // Half of the calm rounds have two copies, as half of the partitions had during the moves.
-    (0..CALM_ROUNDS).try_for_each(|_| calm.add_round(&url))?;
-    check_speed(&cluster, megabytes, speed, report);
+    check_speed(cluster, megabytes, f64::from(megabytes) / begun.elapsed().as_secs_f64(), report);
     let grown = most as f64 / before as f64;
     report.check(grown <= 1.1, format!("memory of the sender: {grown:.2} times as much"));
+    Ok(())
+}
+
+/// Measures the cost for clients. The speed of a disk drifts, and each finished move adds a copy to
+/// write. So seconds at the default speed alternate with calm ones, at 1 MB a second.
+fn copy_with_breaks(cluster: &Cluster, report: &mut Report) -> Result<(), Failure> {
+    let (url, usual) = (cluster.url(0), ring::number(cluster, "move-mb").to_string());
+    let (mut calm, mut moving) = (Waits::default(), Waits::default());
+    ring::begin(cluster, &["undrain", "2"]);
+    while moving.0.is_empty() || Layout::at(cluster, 0).is_changing(2) {
+        for (speed, waits) in [("1", &mut calm), (usual.as_str(), &mut moving)] {
+            ring::begin(cluster, &["set", "move-mb", speed]);
+            (0..ROUNDS_IN_A_ROW).try_for_each(|_| waits.add_round(&url))?;
+        }
+    }
     let (rate, p99) = (moving.rate() / calm.rate(), moving.p99().div_duration_f64(calm.p99()));
     report.check(
         rate >= 0.8,
