@@ -77,7 +77,7 @@ fn the_ring_changes(cluster: &Cluster) {
     let post =
         |path, body: &str| request(cluster.http_address(0), "POST", path, &[JSON], body.as_bytes());
     assert_eq!(post("/ring/remove/3", "").status, 400, "it runs");
-    assert_eq!(post("/ring/set", r#"{"name": "move-mb", "value": 32}"#).status, 200);
+    assert_eq!(post("/ring/set", r#"{"name": "move-mb", "value": 100}"#).status, 200);
     for (path, held) in [("/ring/drain/3", 0), ("/ring/undrain/node-3", 16)] {
         let epoch = post(path, "").json()["epoch"].as_u64().expect("a change has an epoch");
         assert_eq!(driftless_tests::ring::settled(cluster, epoch).held(2).len(), held);

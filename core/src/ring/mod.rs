@@ -349,7 +349,7 @@ impl Default for Settings {
             partitions: None,
             grace_s: 300,
             leaders_zone: None,
-            move_mb: 64,
+            move_mb: 32,
             ack: [Ack::Majority; _],
         }
     }

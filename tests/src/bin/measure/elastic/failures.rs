@@ -99,7 +99,7 @@ pub(super) fn gateways(report: &mut Report) -> Result<(), Failure> {
     for at in [0, 1, 3] {
         cluster.kill(at);
     }
-    let epoch = ring::begin(&cluster, &["set", "move-mb", "32"]);
+    let epoch = ring::begin(&cluster, &["set", "move-mb", "100"]);
     until("the store learns it", || (Layout::at(&cluster, 2).epoch() >= epoch).then_some(()));
     println!("  two gateways and one store change the ring");
     let mut connection = connect(&cluster.url(5))?;
