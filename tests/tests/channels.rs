@@ -5,7 +5,7 @@ use std::io::Write as _;
 use std::net::TcpStream;
 
 use driftless_tests::cluster::{Cluster, PATIENCE, SEVERAL};
-use redis::{Commands, Connection, RedisResult, cmd};
+use redis::{Commands, Connection, PubSub, RedisResult, cmd};
 
 fn connect(cluster: &Cluster, at: usize) -> Connection {
     let client = redis::Client::open(cluster.url(at)).expect("the address is well formed");
@@ -24,35 +24,42 @@ fn subscribers_of_all_nodes_hear_all_messages_even_if_a_leader_dies() {
     one.subscribe(&channels).expect("SUBSCRIBE works");
     other.psubscribe("news*").expect("PSUBSCRIBE works");
     let mut publisher = connect(&cluster, 0);
-    let (mut sent, mut number) = (BTreeSet::new(), 0);
-    for round in 0..40 {
-        if round == 10 {
+    let mut number = 0;
+    for killed in [false, true] {
+        // A leader may take its latest messages with it, so all have arrived before it dies.
+        if killed {
             cluster.kill(2);
         }
-        for channel in &channels {
+        let mut sent = BTreeSet::new();
+        for channel in channels.iter().cycle().take(20 * channels.len()) {
             // A message may fail while a leader is replaced. Then some subscribers may still get
             // it.
             loop {
                 number += 1;
                 let reached: RedisResult<u32> = publisher.publish(channel, number);
-                if round < 10 || reached.is_ok() {
+                if !killed || reached.is_ok() {
                     assert_eq!(reached.expect("PUBLISH works"), 2, "{number} in {channel}");
                     break;
                 }
             }
             sent.insert((channel.clone(), number));
         }
+        expect_in_order(&mut one, sent.clone());
+        expect_in_order(&mut other, sent);
     }
-    for listener in [&mut one, &mut other] {
-        let (mut missing, mut last) = (sent.clone(), BTreeMap::new());
-        while !missing.is_empty() {
-            let message = listener.get_message().expect("a message comes");
-            let number: u32 = message.get_payload().expect("it is a number");
-            let channel = message.get_channel_name().to_owned();
-            let before = last.insert(channel.clone(), number);
-            assert!(before < Some(number), "{number} came after {before:?} in {channel}");
-            missing.remove(&(channel, number));
-        }
+}
+
+/// Reads until these messages have come. Those of a channel must have rising numbers.
+fn expect_in_order(subscriber: &mut PubSub<'_>, mut missing: BTreeSet<(String, u32)>) {
+    let mut last = BTreeMap::new();
+    while !missing.is_empty() {
+        let message = subscriber.get_message();
+        let message = message.unwrap_or_else(|error| panic!("{missing:?} are missing: {error}"));
+        let number: u32 = message.get_payload().expect("it is a number");
+        let channel = message.get_channel_name().to_owned();
+        let before = last.insert(channel.clone(), number);
+        assert!(before < Some(number), "{number} came after {before:?} in {channel}");
+        missing.remove(&(channel, number));
     }
 }
 
