@@ -66,11 +66,13 @@ pub enum Situation {
     SwitchPutOff,
     /// The planner drops a change or a report that is out of date.
     RingChangeVoid,
+    /// A client ignores `SMIGRATED`, and gets `MOVED`.
+    NoticeIgnored,
 }
 
 impl Situation {
     /// All situations, in the order of their declaration.
-    pub const ALL: [Self; 31] = [
+    pub const ALL: [Self; 32] = [
         Self::LeaseNearlyOver,
         Self::ReadBeforeFirstCommit,
         Self::TransferOrdered,
@@ -102,6 +104,7 @@ impl Situation {
         Self::Resharded,
         Self::SwitchPutOff,
         Self::RingChangeVoid,
+        Self::NoticeIgnored,
     ];
 }
 

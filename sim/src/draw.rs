@@ -208,6 +208,7 @@ fn draw_elastic(chance: &mut Chance, options: &mut Options) {
         let quiet = Options::quiet(options.seed, options.nodes);
         (options.network, options.disk.hiccups, options.faults) = (quiet.network, 0, quiet.faults);
         (options.phases, options.timing.patience) = (quiet.phases, quiet.timing.patience);
+        options.workload.notices = !options.workload.mixed_commands;
     }
     // In a large cluster, the only possible relay may be no neighbour.
     if chance.chance(1, 3) && !options.phases.broken_links {
@@ -403,6 +404,7 @@ fn draw_workload(chance: &mut Chance, options: &Options) -> Workload {
         collections: 0,
         watchers: 0,
         subscribers: 0,
+        notices: false,
         workers: 0,
         users: pick(chance, &[0, 0, 0, 3, 15]),
         permanent_keys: 0,

@@ -187,6 +187,8 @@ pub struct Workload {
     pub subscribers: usize,
     /// Number of further clients that use lists as queues, and wait for elements.
     pub workers: usize,
+    /// Whether a further client in cluster mode wants notices of moves.
+    pub notices: bool,
     /// Longest value, in bytes.
     pub value_bytes: u64,
     /// Size of the values of a few large keys, in bytes; 0: there are none.
@@ -337,6 +339,7 @@ impl Workload {
             watchers: 0,
             subscribers: 0,
             workers: 0,
+            notices: false,
             value_bytes: 8,
             large_bytes: 0,
             roaming: 0,

@@ -314,6 +314,8 @@ pub enum Bug {
     DrainedLeaderStays,
     /// Clients in cluster mode are sent to the new node of a move.
     MovedToLearner,
+    /// A client that wants notices gets `MOVED` for slots that this node has never led.
+    MovedWithoutNotice,
     /// A removed replica stays until the last of several moves has ended.
     VotersNotReported,
     /// A plan counts, though the ring has changed since it was made.

@@ -11,8 +11,8 @@ use alloc::string::String;
 use alloc::vec::Vec;
 use core::hint::cold_path;
 
-use crate::command::Scope;
 use crate::command::connection::{ClusterFacts, Connection, NodeAddress, NodeFacts};
+use crate::command::{Scope, Spec};
 use crate::config::planted;
 use crate::engine::partitions::Partitions;
 use crate::engine::request::Asked;
@@ -21,7 +21,7 @@ use crate::ids::{EngineId, NodeId, PartitionId};
 use crate::message::{self, Message, Query, Question};
 use crate::placement::slot_of;
 use crate::replica::{Context, Origin, Request};
-use crate::resp::Reply;
+use crate::resp::{Args, Reply};
 use crate::time::Span;
 
 const SEVERAL_SLOTS: &str = "CROSSSLOT Keys in request don't hash to the same slot";
@@ -96,16 +96,14 @@ impl Router {
         partitions: &mut Partitions,
         context: &mut Context<'_>,
     ) -> bool {
-        let key = request.spec.keys_in(&request.args).next().map(|(at, _)| at);
-        let first = if request.spec.scope == Scope::Publish { Some(1) } else { key };
-        let (Some(first), Some(partition)) = (first, partitions.get_mut(id)) else { return false };
+        let key = routing_key(request.spec, &request.args);
+        let (Some(key), Some(partition)) = (key, partitions.get_mut(id)) else { return false };
         let leader = partition.leader().filter(|_| partition.outbox.is_empty());
         let leader = planted!(leader, context.config.bug, MovedToLearner => {
         let row = context.ring.row(id);
         row.target.iter().copied().find(|node| !row.voters().contains(node)).or(leader)
         });
         let Some(address) = self.elsewhere(leader, context) else { return false };
-        let key = request.args.at(first);
         context.counts.moved += 1;
         context.answer(id, request.origin, request.proto, |reply| put_moved(key, address, reply));
         if planted!(MovedThoughTaken, context.config.bug) {
@@ -137,7 +135,11 @@ impl Router {
     }
 
     /// The address of a leader, if it is another node that clients can reach.
-    fn elsewhere(&self, leader: Option<NodeId>, context: &Context<'_>) -> Option<&NodeAddress> {
+    pub(super) fn elsewhere(
+        &self,
+        leader: Option<NodeId>,
+        context: &Context<'_>,
+    ) -> Option<&NodeAddress> {
         let leader = leader.filter(|leader| *leader != context.config.node)?;
         let sure = context.peers.peer(leader).is_some_and(|peer| !peer.doubted);
         self.address(leader).filter(|_| sure && context.peers.linked(leader))
@@ -213,6 +215,12 @@ impl Router {
         let node_port = known.map_or(0, |known| known.node_port);
         NodeAddress { node: config.node, host, port, clients: config.server.port, node_port }
     }
+}
+
+/// The key or shard channel by which a client chooses the node for a command.
+pub(super) fn routing_key<'a>(spec: &Spec, args: &Args<'a>) -> Option<&'a [u8]> {
+    let first = spec.keys_in(args).next().map(|(at, _)| at);
+    args.get(if spec.scope == Scope::Publish { 1 } else { first? })
 }
 
 fn put_moved(key: &[u8], address: &NodeAddress, reply: &mut Reply<'_>) {

@@ -1,8 +1,14 @@
 //! Tells clients of planned changes, if they have sent `CLIENT MAINT_NOTIFICATIONS ON`.
 //!
 //! Clients in cluster mode get `SMIGRATING` when this node gives slots up, and `SMIGRATED` once it
-//! knows their new leaders. Until they had time to react, their commands are forwarded instead of
-//! redirected. Other clients get `MOVING` with another address, when a drained node stops.
+//! knows their new leaders. Other clients get `MOVING` with another address, when a drained node
+//! stops.
+//!
+//! **Invariant: such a connection gets `MOVED` for a key only after an `SMIGRATED` for its slot.**
+//!
+//! A client can miss a notice while it reconnects, or read the slots at a node that is behind. So
+//! a command at the wrong node is forwarded, and its connection gets a notice of its own. `MOVED`
+//! is for clients that ignore this, as some do that ask for notices only because of `MOVING`.
 
 use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::format;
@@ -11,10 +17,12 @@ use alloc::vec::Vec;
 use core::hint::cold_path;
 
 use crate::command::connection::Connection;
+use crate::config::planted;
 use crate::engine::router::Router;
-use crate::ids::{NodeId, PartitionId};
+use crate::ids::{ClientId, NodeId, PartitionId};
 use crate::peers::Peers;
 use crate::replica::Context;
+use crate::resp::Reply;
 use crate::ring::State;
 use crate::time::{Instant, Span};
 
@@ -47,15 +55,36 @@ impl Notices {
         }
     }
 
-    /// Whether a client that wants notices may not have acted on the latest ones yet.
-    pub(super) fn are_recent(&self, now: Instant) -> bool {
-        !self.given_up.is_empty() || now < self.quiet_until
-    }
-
     /// A number that no other notice has, of any node: clients drop repeated ones.
     fn next_number(&mut self, context: &Context<'_>) -> u64 {
         self.last_number = (self.last_number + 1).max(context.now.wall.0 % (1 << 40));
         u64::from(context.config.node.0) << 40 | self.last_number
+    }
+}
+
+/// An `SMIGRATED`.
+struct Migrated {
+    number: u64,
+    /// The address of this node.
+    source: String,
+    /// The addresses of the leaders, each with its slots.
+    moved: Vec<(String, String)>,
+}
+
+impl Migrated {
+    fn put(&self, connection: &Connection, reply: &mut Reply<'_>) {
+        // Clients compare the source with the address that they have dialed.
+        let source = if connection.local.is_empty() { &self.source } else { &connection.local };
+        reply.push(3);
+        reply.bulk(b"SMIGRATED");
+        reply.count(self.number);
+        reply.array(self.moved.len());
+        for (destination, slots) in &self.moved {
+            reply.array(3);
+            for text in [source, destination, slots] {
+                reply.bulk(text.as_bytes());
+            }
+        }
     }
 }
 
@@ -90,26 +119,57 @@ impl Router {
             return;
         }
         (notices.announced, notices.quiet_until) = (false, context.now.mono.plus(PAUSE));
-        let number = notices.next_number(context);
+        let notice = self.migrated(by_leader, context);
+        let put = |connection: &Connection, reply: &mut Reply<'_>| notice.put(connection, reply);
+        context.sessions.push(&mut context.out.replies, in_cluster_mode, put);
+    }
+
+    /// A client that wants notices sends a command for a partition. Tells it of the leader, if
+    /// that is another node. Returns whether it has ignored that before, and may get `MOVED`.
+    #[cold]
+    pub(super) fn notify_or_redirect(
+        &mut self,
+        client: ClientId,
+        id: PartitionId,
+        context: &mut Context<'_>,
+    ) -> bool {
+        let now = context.now.mono;
+        // The preferred leader will lead soon, and `CLUSTER SLOTS` may name it already.
+        let preferred = context.ring.row(id).target[0] == context.config.node;
+        if preferred || now < self.notices.quiet_until || self.notices.given_up.contains_key(&id) {
+            return false;
+        }
+        if planted!(MovedWithoutNotice, context.config.bug) {
+            return true;
+        }
+        let Some(leader) = self.elsewhere(self.leader(id), context).map(|it| it.node) else {
+            return false;
+        };
+        let connection = &mut context.sessions.client_mut(client).expect("it asks").connection;
+        match connection.notified {
+            Some((of, at)) if of == id => return now.since(at) >= PAUSE,
+            // The next notice waits, so that a client that ignores them meets the case above.
+            Some((_, at)) if now.since(at.plus(PAUSE)) < PAUSE => return false,
+            _ => connection.notified = Some((id, now)),
+        }
+        let notice = self.migrated(BTreeMap::from([(leader, BTreeSet::from([id]))]), context);
+        let state = context.sessions.client_mut(client).expect("it asks");
+        state.push(client, &mut context.out.replies, |it, reply| notice.put(it, reply));
+        false
+    }
+
+    /// The notice that some partitions have other leaders.
+    fn migrated(
+        &mut self,
+        by_leader: BTreeMap<NodeId, BTreeSet<PartitionId>>,
+        context: &Context<'_>,
+    ) -> Migrated {
+        let number = self.notices.next_number(context);
         let name = |node| self.address(node).map(|it| format!("{}:{}", it.host, it.port));
-        let own = name(context.config.node).unwrap_or_default();
         let moved =
             |(node, ids): (_, BTreeSet<_>)| Some((name(node)?, slots_of(ids.into_iter(), context)));
-        let moved: Vec<(String, String)> = by_leader.into_iter().filter_map(moved).collect();
-        context.sessions.push(&mut context.out.replies, in_cluster_mode, |connection, reply| {
-            // Clients compare the source with the address that they have dialed.
-            let source = if connection.local.is_empty() { &own } else { &connection.local };
-            reply.push(3);
-            reply.bulk(b"SMIGRATED");
-            reply.count(number);
-            reply.array(moved.len());
-            for (destination, slots) in &moved {
-                reply.array(3);
-                for text in [source, destination, slots] {
-                    reply.bulk(text.as_bytes());
-                }
-            }
-        });
+        let moved = by_leader.into_iter().filter_map(moved).collect();
+        Migrated { number, source: name(context.config.node).unwrap_or_default(), moved }
     }
 
     /// This node stops. If it is drained, it will not return: sends its clients to other nodes.

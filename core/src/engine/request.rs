@@ -9,6 +9,7 @@ use crate::command::{self, CommandId, Scope, Spec, Unresolved};
 use crate::config::EngineConfig;
 use crate::engine::Admission;
 use crate::engine::blocking::Blocked;
+use crate::engine::cluster_mode;
 use crate::engine::idle::Idle;
 use crate::engine::login::{Logins, Looked, Next};
 use crate::engine::node_wide::Pause;
@@ -195,15 +196,16 @@ impl Clients {
         if agreed.moves && keyspace != Keyspace(0) {
             agreed.moves = context.partitioning.whole(keyspace).is_none();
         }
-        if agreed.moves && state.connection.wants_notices() {
-            // The preferred leader will lead soon, and `CLUSTER SLOTS` may name it already.
-            let preferred = |id| context.ring.row(id).target[0] == context.config.node;
-            agreed.moves =
-                !self.router.notices.are_recent(context.now.mono) && !home.is_some_and(preferred);
-        }
+        let notifies = agreed.moves && state.connection.wants_notices();
         let ack = state.connection.ack;
         let kind = if queues { Kind::Other } else { kind_of(spec) };
         let barred = state.connection.bars_subscriber(spec);
+        if notifies {
+            // A replica may answer a stale read, so this may well be the right node.
+            let key = cluster_mode::routing_key(spec, args).filter(|_| !agreed.stale);
+            let id = key.map(|key| context.partitioning.partition_of(key));
+            agreed.moves = id.is_some_and(|id| self.router.notify_or_redirect(client, id, context));
+        }
         let command = bar.is_none().then_some(spec.id);
         let ticket = context.sessions.begin(client, !answers, kind, command);
         let asked = Asked { spec, args: *args, ticket, keyspace, proto, agreed, home };

@@ -13,7 +13,7 @@ use crate::message::{EventPlace, Published, Ticket};
 use crate::outputs::Buffers;
 use crate::placement::Partitioning;
 use crate::resp::{Proto, Reply};
-use crate::session::Sessions;
+use crate::session::{Client, Sessions};
 
 /// The subscriptions that an engine knows of.
 #[derive(Debug, Default)]
@@ -79,6 +79,19 @@ impl Channels {
     }
 }
 
+impl Client {
+    /// Sends it a push message, between two of its answers.
+    pub(crate) fn push(
+        &mut self,
+        id: ClientId,
+        buffers: &mut Buffers,
+        write: impl Fn(&Connection, &mut Reply<'_>),
+    ) {
+        let bytes = if self.is_within_answer() { &mut self.messages } else { buffers.buffer(id.0) };
+        write(&self.connection, &mut Reply::new(bytes, Proto::Resp3));
+    }
+}
+
 impl Sessions {
     /// Subscribes the client of a command. Returns whether that is new.
     pub(crate) fn subscribe(&mut self, ticket: Ticket, kind: ChannelKind, name: &[u8]) -> bool {
@@ -106,7 +119,7 @@ impl Sessions {
         ended
     }
 
-    /// Sends a push message to some clients, between two of their answers.
+    /// Sends a push message to some clients.
     pub(crate) fn push(
         &mut self,
         buffers: &mut Buffers,
@@ -114,9 +127,7 @@ impl Sessions {
         write: impl Fn(&Connection, &mut Reply<'_>),
     ) {
         for (id, client) in self.iter_mut().filter(|(_, client)| wants(&client.connection)) {
-            let bytes =
-                if client.is_within_answer() { &mut client.messages } else { buffers.buffer(id.0) };
-            write(&client.connection, &mut Reply::new(bytes, Proto::Resp3));
+            client.push(id, buffers, &write);
         }
     }
 

@@ -49,8 +49,10 @@ pub(super) struct Client {
     transaction: transactions::Transaction,
     /// Its position in the changes it watches, if it does.
     pub(super) watch: Option<Watch>,
-    /// Whether it subscribes to channels.
+    /// Whether it listens to channels, or to notices.
     pub(super) listens: bool,
+    /// If it wants notices: the ranges of slots that those on this connection have named.
+    pub(super) notices: Option<Vec<[u16; 2]>>,
     /// Whether it uses queues.
     pub(super) works: bool,
     /// The user that it is logged in as.
@@ -128,6 +130,7 @@ impl World {
             transaction: transactions::Transaction::default(),
             watch: None,
             listens: false,
+            notices: None,
             works: false,
             user: None,
             cursor: "0".into(),
@@ -174,6 +177,7 @@ impl World {
             self.send_command(client, &[b"READONLY"], (OperationId(0), 0), String::new());
         }
         self.choose_ack(client);
+        self.ask_for_notices(client);
         if self.clients[client].watch.is_some() {
             self.select_watched_keyspace(client);
         }

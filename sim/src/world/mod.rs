@@ -16,6 +16,7 @@ mod memory_corruption;
 mod mixed_commands;
 mod nemesis;
 mod node;
+mod notices;
 mod other_commands;
 mod passwords;
 mod phases;
@@ -306,6 +307,10 @@ impl World {
         for _ in 0..workers {
             let client = self.add_client();
             self.start_working(client);
+        }
+        if self.options.workload.notices {
+            let client = self.add_client();
+            self.start_wanting_notices(client);
         }
     }
 

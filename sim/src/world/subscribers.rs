@@ -35,6 +35,8 @@ impl World {
             }
         } else if self.settling {
             return;
+        } else if self.connection(client).is_some() && state.notices.is_some() {
+            self.read_any_slot(client);
         } else if self.connection(client).is_some() {
             self.change_subscriptions(client);
         } else if now >= self.quiet_until {
@@ -104,6 +106,9 @@ impl World {
         if let (Some(name), [b'>', ..]) = (self.clients[client].name(), answer) {
             self.trace.note(self.now, format_args!("{name} hears {}", super::reply::show(answer)));
             return true;
+        }
+        if self.clients[client].notices.is_some() {
+            return self.take_notice(client, answer);
         }
         if !self.clients[client].listens {
             return false;

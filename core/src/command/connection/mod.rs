@@ -36,7 +36,7 @@ use crate::command::scope::Scope;
 use crate::command::spec::flag::{ADMIN, LOADING, NOSCRIPT, STALE};
 use crate::command::spec::{Spec, flag};
 use crate::command::table::CommandId;
-use crate::ids::Keyspace;
+use crate::ids::{Keyspace, PartitionId};
 use crate::resp::{Args, Proto, Reply};
 use crate::ring::Ack;
 use crate::time::{Instant, Now, Span};
@@ -78,6 +78,8 @@ pub struct Connection {
     pub read_only: bool,
     /// Whether it has asked for notices of planned changes.
     pub notices: bool,
+    /// The partition of the last `SMIGRATED` that only this connection got, and when.
+    pub notified: Option<(PartitionId, Instant)>,
     /// The acknowledgement level of its writes; `None`: that of the keyspace.
     pub ack: Option<Ack>,
     /// Whether it waits for an element (BLPOP).
@@ -183,6 +185,7 @@ impl Connection {
             no_touch: false,
             read_only: false,
             notices: false,
+            notified: None,
             ack: None,
             blocked: false,
             in_cluster_mode: false,

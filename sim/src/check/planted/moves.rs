@@ -67,6 +67,7 @@ pub(super) const MOVES: &[Planted] = &[
     planted(Bug::PartitionBeginsTwice, &[election_safety::NAME, OVERLAP], "a move of all replicas"),
     planted(Bug::DrainedLeaderStays, &[AT_REST], "a drain of a leader"),
     planted(Bug::MovedToLearner, &["Protocol"], "clients in cluster mode while a node joins"),
+    planted(Bug::MovedWithoutNotice, &[UNNOTICED], "a client that wants notices, at a follower"),
     planted(Bug::OldPlanApplied, &[AGREEMENT], "a drain while a plan is made"),
     planted(Bug::OldReadyCounts, &[OWNER, UNNOTICED], "a write shortly before a seal"),
     planted(Bug::LearnerGetsNewTerm, &[learner_not_ahead::NAME], "an election during a move"),

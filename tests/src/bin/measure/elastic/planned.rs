@@ -115,7 +115,11 @@ pub(super) fn notices(report: &mut Report) -> Result<(), Failure> {
     };
     progress();
     ring::change(&cluster, &["drain", "1"]);
-    progress();
+    // By then, a client that ignores notices has got `MOVED`.
+    let late = Instant::now() + Duration::from_secs(4);
+    while Instant::now() < late {
+        progress();
+    }
     for at in cluster.running() {
         let errors: String =
             cmd("INFO").arg("errorstats").query(&mut connect(&cluster.url(at))?)?;
