@@ -3,6 +3,8 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs::{self, File, OpenOptions};
 use std::io::{self, Read as _};
+use std::num::NonZeroU64;
+use std::ops::Range;
 use std::os::unix::fs::FileExt as _;
 use std::path::{Path, PathBuf};
 
@@ -82,7 +84,7 @@ impl Disk for Directory {
         if let Err(error) = opened.sync_data() {
             tracing::warn!(?file, %error, "writes of an earlier run did not reach the disk");
         }
-        drop_cache(&opened)?;
+        drop_cache(&opened, 0, None)?;
         let length = opened.metadata()?.len() as usize;
         let mut bytes = Vec::with_capacity(length);
         if let Err(error) = opened.read_to_end(&mut bytes) {
@@ -97,6 +99,14 @@ impl Disk for Directory {
         let from = self.dirty.entry(file).or_insert(offset);
         *from = offset.min(*from);
         self.file(file)?.write_all_at(bytes, offset)
+    }
+
+    fn start_writeback(&mut self, file: FileId, range: Range<u64>) {
+        if let (Ok(open), Some(length)) =
+            (self.file(file), NonZeroU64::new(range.end - range.start))
+        {
+            _ = drop_cache(open, range.start, Some(length));
+        }
     }
 
     fn sync(&mut self, file: FileId) -> io::Result<()> {
@@ -166,15 +176,16 @@ fn read_blocks(
     FileContent { bytes: bytes.into(), unreadable }
 }
 
-/// Drops all clean pages of a file from the page cache.
+/// Drops the clean pages of a range from the page cache, and starts to write the others. Without a
+/// length, the range goes to the end of the file.
 #[cfg(target_os = "linux")]
-fn drop_cache(file: &File) -> io::Result<()> {
-    Ok(rustix::fs::fadvise(file, 0, None, rustix::fs::Advice::DontNeed)?)
+fn drop_cache(file: &File, from: u64, length: Option<NonZeroU64>) -> io::Result<()> {
+    Ok(rustix::fs::fadvise(file, from, length, rustix::fs::Advice::DontNeed)?)
 }
 
 /// Other systems have no such call.
 #[cfg(not(target_os = "linux"))]
-fn drop_cache(_file: &File) -> io::Result<()> {
+fn drop_cache(_file: &File, _from: u64, _length: Option<NonZeroU64>) -> io::Result<()> {
     Ok(())
 }
 

@@ -8,6 +8,7 @@ mod worker;
 use std::collections::BTreeMap;
 use std::io;
 use std::net::SocketAddr;
+use std::ops::Range;
 use std::time::Duration;
 
 use driftless_core::{EngineId, FileContent, FileId, NodeId};
@@ -30,6 +31,10 @@ pub trait Disk: Send {
     fn read(&mut self, file: FileId) -> io::Result<FileContent<'static>>;
     /// Writes at an offset. The first write creates the file.
     fn write(&mut self, file: FileId, offset: u64, bytes: &[u8]) -> io::Result<()>;
+
+    /// Begins to move written bytes to the disk, so that a later sync is short. This is only a
+    /// hint: that sync reports errors.
+    fn start_writeback(&mut self, _file: FileId, _range: Range<u64>) {}
     /// Makes all earlier writes to the file durable, and its directory entry.
     fn sync(&mut self, file: FileId) -> io::Result<()>;
     /// Syncs all files, before a clean stop.

@@ -17,6 +17,8 @@ use super::Disk;
 const QUICK_BYTES: usize = 128 << 10;
 /// Waiting batches are merged up to this size: that is less work than to pass one more on.
 const MERGE_BYTES: usize = 256 << 10;
+/// The writeback of a snapshot starts in blocks of this size.
+const WRITEBACK_BYTES: u64 = 256 << 10;
 /// Empty batches kept for reuse.
 const SPARE: usize = 4;
 /// A larger buffer is freed after use.
@@ -117,6 +119,7 @@ impl DiskQueue {
                 DiskOp::Write { file, offset, bytes } => {
                     let (end, ops) = run_of_writes(&batch.ops[at..], *offset, bytes.end);
                     disk.write(*file, *offset, &batch.bytes[bytes.start as usize..end as usize])?;
+                    self.write_back(disk, *file, *offset, end - bytes.start);
                     at += ops;
                     continue;
                 }
@@ -133,6 +136,16 @@ impl DiskQueue {
             at += 1;
         }
         Ok(())
+    }
+
+    /// Starts the writeback of the blocks of a snapshot that a write has completed, because the log
+    /// waits while a snapshot is synced. With an unsynced log, this made turns longer.
+    fn write_back(&self, disk: &mut dyn Disk, file: FileId, offset: u64, length: u32) {
+        let [from, to] = [offset, offset + u64::from(length)].map(|at| at - at % WRITEBACK_BYTES);
+        let syncs_log = !self.reports_unsynced.load(Ordering::Relaxed);
+        if matches!(file, FileId::Snapshot { .. }) && syncs_log && from < to {
+            disk.start_writeback(file, from..to);
+        }
     }
 
     /// Ends the worker once all requests are carried out and durable.
@@ -238,7 +251,7 @@ fn run_of_writes(ops: &[DiskOp], start: u64, first_end: u32) -> (u32, usize) {
 
 #[cfg(test)]
 mod tests {
-    use driftless_core::FileContent;
+    use driftless_core::{FileContent, Index, PartitionId};
 
     use super::*;
 
@@ -266,6 +279,9 @@ mod tests {
         fn sync(&mut self, file: FileId) -> io::Result<()> {
             self.note(format!("sync {file:?}"));
             if file == BROKEN { Err(io::ErrorKind::StorageFull.into()) } else { Ok(()) }
+        }
+        fn start_writeback(&mut self, _file: FileId, range: std::ops::Range<u64>) {
+            self.note(format!("write back {range:?}"));
         }
         fn sync_all(&mut self) -> io::Result<()> {
             self.note("sync all".to_owned());
@@ -340,6 +356,20 @@ mod tests {
         let (asked, at_once) = submit(vec![batch]);
         assert_eq!(asked, ["write Segment(1) 0 ab", "sync all"]);
         assert_eq!(at_once, [SyncToken(1)]);
+    }
+
+    #[test]
+    fn whole_blocks_of_snapshots_are_written_back_if_the_log_is_synced() {
+        let file = FileId::Snapshot { partition: PartitionId(1), index: Index(1), second: false };
+        let mut batch = DiskBatch::default();
+        batch.write(file, 0, b"ab");
+        batch.write(LOG, WRITEBACK_BYTES - 1, b"ab");
+        batch.write(file, 2 * WRITEBACK_BYTES - 1, b"ab");
+        batch.ops.push(DiskOp::Report { token: SyncToken(1) });
+        batch.write(file, 3 * WRITEBACK_BYTES - 1, b"ab");
+        let (mut asked, _) = submit(vec![batch]);
+        asked.retain(|call| call.starts_with("write back"));
+        assert_eq!(asked, ["write back 262144..524288"]);
     }
 
     #[test]
