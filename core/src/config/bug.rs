@@ -314,7 +314,7 @@ pub enum Bug {
     DrainedLeaderStays,
     /// Clients in cluster mode are sent to the new node of a move.
     MovedToLearner,
-    /// A client that wants notices gets `MOVED` for slots that this node has never led.
+    /// A client that wants notices gets `MOVED` at the wrong node, without a notice first.
     MovedWithoutNotice,
     /// A removed replica stays until the last of several moves has ended.
     VotersNotReported,

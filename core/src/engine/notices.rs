@@ -4,11 +4,11 @@
 //! knows their new leaders. Other clients get `MOVING` with another address, when a drained node
 //! stops.
 //!
-//! **Invariant: such a connection gets `MOVED` for a key only after an `SMIGRATED` for its slot.**
+//! **Invariant: with notices on, `MOVED` for a key comes only after an `SMIGRATED` for its slot.**
 //!
 //! A client can miss a notice while it reconnects, or read the slots at a node that is behind. So
 //! a command at the wrong node is forwarded, and its connection gets a notice of its own. `MOVED`
-//! is for clients that ignore this, as some do that ask for notices only because of `MOVING`.
+//! is for clients that ignore it: some ask for notices, but know only `MOVING`.
 
 use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::format;

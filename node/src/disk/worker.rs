@@ -139,7 +139,7 @@ impl DiskQueue {
     }
 
     /// Starts the writeback of the blocks of a snapshot that a write has completed, because the log
-    /// waits while a snapshot is synced. With an unsynced log, this made turns longer.
+    /// waits while a snapshot is synced. With an unsynced log, it makes turns longer.
     fn write_back(&self, disk: &mut dyn Disk, file: FileId, offset: u64, length: u32) {
         let [from, to] = [offset, offset + u64::from(length)].map(|at| at - at % WRITEBACK_BYTES);
         let syncs_log = !self.reports_unsynced.load(Ordering::Relaxed);

@@ -7,7 +7,7 @@ use crate::check::rings;
 use crate::coverage::Situation;
 
 impl World {
-    /// Makes a client such a one. It connects and pauses like a subscriber.
+    /// Makes a client want notices. It connects and pauses like a subscriber.
     pub(super) fn start_wanting_notices(&mut self, client: usize) {
         self.start_listening(client);
         let state = &mut self.clients[client];
