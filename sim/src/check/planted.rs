@@ -528,7 +528,7 @@ const LEASES: &[Planted] = &[
     ),
     planted(
         Bug::TransfersUnsettled,
-        &[LINEARIZABLE, CHANGES],
+        &[LINEARIZABLE, CHANGES, super::rings::UNNOTICED],
         "a leader that transfers its leadership right after its election, during the previous lease",
     ),
     planted(
