@@ -24,9 +24,9 @@ fn subscribers_of_all_nodes_hear_all_messages_even_if_a_leader_dies() {
     one.subscribe(&channels).expect("SUBSCRIBE works");
     other.psubscribe("news*").expect("PSUBSCRIBE works");
     let mut publisher = connect(&cluster, 0);
-    let mut number = 0;
+    let (mut number, mut last) = (0, [BTreeMap::new(), BTreeMap::new()]);
     for killed in [false, true] {
-        // A leader may take its latest messages with it, so all have arrived before it dies.
+        // A leader may take its latest messages with it, so the first pass reads all of them.
         if killed {
             cluster.kill(2);
         }
@@ -44,14 +44,18 @@ fn subscribers_of_all_nodes_hear_all_messages_even_if_a_leader_dies() {
             }
             sent.insert((channel.clone(), number));
         }
-        expect_in_order(&mut one, sent.clone());
-        expect_in_order(&mut other, sent);
+        expect_in_order(&mut one, sent.clone(), &mut last[0]);
+        expect_in_order(&mut other, sent, &mut last[1]);
     }
 }
 
-/// Reads until these messages have come. Those of a channel must have rising numbers.
-fn expect_in_order(subscriber: &mut PubSub<'_>, mut missing: BTreeSet<(String, u32)>) {
-    let mut last = BTreeMap::new();
+/// Reads until these messages have come. Each must have a higher number than the `last` one of its
+/// channel.
+fn expect_in_order(
+    subscriber: &mut PubSub<'_>,
+    mut missing: BTreeSet<(String, u32)>,
+    last: &mut BTreeMap<String, u32>,
+) {
     while !missing.is_empty() {
         let message = subscriber.get_message();
         let message = message.unwrap_or_else(|error| panic!("{missing:?} are missing: {error}"));

@@ -148,7 +148,7 @@ impl Router {
         let connection = &mut context.sessions.client_mut(client).expect("it asks").connection;
         match connection.notified {
             Some((of, at)) if of == id => return now.since(at) >= PAUSE,
-            // The next notice waits, so that a client that ignores them meets the case above.
+            // Another notice would replace this one before the client could get `MOVED` for it.
             Some((_, at)) if now.since(at.plus(PAUSE)) < PAUSE => return false,
             _ => connection.notified = Some((id, now)),
         }

@@ -31,7 +31,6 @@ pub trait Disk: Send {
     fn read(&mut self, file: FileId) -> io::Result<FileContent<'static>>;
     /// Writes at an offset. The first write creates the file.
     fn write(&mut self, file: FileId, offset: u64, bytes: &[u8]) -> io::Result<()>;
-
     /// Begins to move written bytes to the disk, so that a later sync is short. This is only a
     /// hint: that sync reports errors.
     fn start_writeback(&mut self, _file: FileId, _range: Range<u64>) {}

@@ -138,8 +138,8 @@ impl DiskQueue {
         Ok(())
     }
 
-    /// Starts the writeback of the blocks of a snapshot that a write has completed, because the log
-    /// waits while a snapshot is synced. With an unsynced log, it makes turns longer.
+    /// Starts to write back the complete blocks of a snapshot, because the log waits for its sync.
+    /// Does nothing if the log is not synced: early writeback would make turns longer.
     fn write_back(&self, disk: &mut dyn Disk, file: FileId, offset: u64, length: u32) {
         let [from, to] = [offset, offset + u64::from(length)].map(|at| at - at % WRITEBACK_BYTES);
         let syncs_log = !self.reports_unsynced.load(Ordering::Relaxed);

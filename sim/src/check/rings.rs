@@ -29,7 +29,7 @@ pub const FEW_MOVES: &str = "FewMoves";
 /// other replica is left.
 pub const AT_REST: &str = "CameToRest";
 /// Name of a check that `world` makes itself: without faults, no change of the ring costs a client
-/// an error or its connection. A client that wants notices gets one before any `MOVED`.
+/// an error or its connection. If a client wants notices, `SMIGRATED` precedes any `MOVED`.
 pub const UNNOTICED: &str = "MovesUnnoticed";
 /// Name of a check that `world` makes itself: in a large cluster without clients, only nodes that
 /// share a partition exchange heartbeats.

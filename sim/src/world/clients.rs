@@ -51,7 +51,7 @@ pub(super) struct Client {
     pub(super) watch: Option<Watch>,
     /// Whether it listens to channels, or to notices.
     pub(super) listens: bool,
-    /// If it wants notices: the ranges of slots that those on this connection have named.
+    /// If it wants notices: the ranges of slots that `SMIGRATED` has named on this connection.
     pub(super) notices: Option<Vec<[u16; 2]>>,
     /// Whether it uses queues.
     pub(super) works: bool,
