@@ -5,6 +5,8 @@ use alloc::vec::Vec;
 use core::fmt::Debug;
 use core::ops::Range;
 
+use prefetch_index::prefetch_index;
+
 use crate::store::tree::bin::Bin;
 use crate::store::tree::page::Page;
 use crate::store::tree::search::partition;
@@ -218,14 +220,16 @@ impl<S: Slot> Leaf<S> {
         &mut self.bytes[range]
     }
 
-    /// Loads the bytes around an offset into the processor's cache. A search then waits for its
-    /// slot and its item at the same time, instead of one after the other.
-    pub(super) fn prefetch(&self, offset: usize) {
-        let Some(last) = self.bytes.len().checked_sub(PREFETCHED * CACHE_LINE) else { return };
-        let first = offset.saturating_sub(PREFETCHED / 2 * CACHE_LINE).min(last);
-        let around = &self.bytes[first..][..PREFETCHED * CACHE_LINE];
-        let lines = (0..PREFETCHED).map(|line| around[line * CACHE_LINE]);
-        core::hint::black_box(lines.fold(0, u8::wrapping_add));
+    /// Starts to load the slots around `at` and the bytes around `offset` into the processor's
+    /// cache. A search then waits for its slot and its item at the same time, and for no others.
+    pub(super) fn prefetch(&self, at: usize, offset: usize) {
+        let near = CACHE_LINE / 2 / size_of::<S>();
+        prefetch_index(&self.slots, at.saturating_sub(near));
+        prefetch_index(&self.slots, at + near);
+        let first = offset.saturating_sub(PREFETCHED / 2 * CACHE_LINE);
+        for line in 0..PREFETCHED {
+            prefetch_index(&self.bytes, first + line * CACHE_LINE);
+        }
     }
 
     /// Where the bytes of some items are.

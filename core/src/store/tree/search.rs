@@ -80,7 +80,7 @@ impl<S: Sorted> Leaf<S> {
         compare: &mut impl FnMut(&[u8]) -> Ordering,
     ) -> (usize, bool) {
         if S::EVEN {
-            self.prefetch(expected(key, keys, self.bytes()));
+            self.prefetch(expected(key, keys, self.len()), expected(key, keys, self.bytes()));
         }
         let mut exists = false;
         let at = partition_keys::<S, _>(
