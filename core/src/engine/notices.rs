@@ -126,7 +126,6 @@ impl Router {
 
     /// A client that wants notices sends a command for a partition. Tells it of the leader, if
     /// that is another node. Returns whether it has ignored that before, and may get `MOVED`.
-    #[cold]
     pub(super) fn notify_or_redirect(
         &mut self,
         client: ClientId,
@@ -145,6 +144,7 @@ impl Router {
         let Some(leader) = self.elsewhere(self.leader(id), context).map(|it| it.node) else {
             return false;
         };
+        cold_path();
         let connection = &mut context.sessions.client_mut(client).expect("it asks").connection;
         match connection.notified {
             Some((of, at)) if of == id => return now.since(at) >= PAUSE,

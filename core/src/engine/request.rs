@@ -201,9 +201,10 @@ impl Clients {
         let kind = if queues { Kind::Other } else { kind_of(spec) };
         let barred = state.connection.bars_subscriber(spec);
         if notifies {
+            let key = || cluster_mode::routing_key(spec, args);
+            let id = home.or_else(|| key().map(|key| context.partitioning.partition_of(key)));
             // A replica may answer a stale read, so this may well be the right node.
-            let key = cluster_mode::routing_key(spec, args).filter(|_| !agreed.stale);
-            let id = key.map(|key| context.partitioning.partition_of(key));
+            let id = id.filter(|_| !agreed.stale);
             agreed.moves = id.is_some_and(|id| self.router.notify_or_redirect(client, id, context));
         }
         let command = bar.is_none().then_some(spec.id);
