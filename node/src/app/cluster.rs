@@ -87,7 +87,7 @@ pub(crate) fn start(wanted: &Start) -> Result<(), Failure> {
             Err(error) => {
                 stop_all(&cluster, &children);
                 let text = error.to_string();
-                let busy = text.contains("another process listens there");
+                let busy = text.contains("the port is in use");
                 return Err(if busy { format!("{text} (--first-port)").into() } else { error });
             }
         }

@@ -61,8 +61,9 @@ async fn bind_one(name: &'static str, at: SocketAddr) -> Result<BoundPort, NodeE
 fn refused(name: &'static str, address: SocketAddr) -> impl Fn(io::Error) -> NodeError {
     move |error| {
         let problem = match error.kind() {
+            // Nobody need listen there: the port of an outgoing connection is in use too.
             io::ErrorKind::AddrInUse => {
-                "another process listens there: stop it, or choose another port".to_owned()
+                "the port is in use: stop the process that uses it, or choose another port".into()
             }
             _ => error.to_string(),
         };
