@@ -24,6 +24,9 @@ const MOST: usize = 60_000;
 /// Memory for entries that is kept from turn to turn.
 const KEPT: usize = 1 << 20;
 
+/// To copy a larger batch is enough work for a turn: its first part waits for the next one.
+const ENOUGH: usize = 512 << 10;
+
 /// Accepted writes that are not proposed yet.
 #[derive(Debug, Default)]
 pub(crate) struct Batch {
@@ -283,8 +286,9 @@ impl Replica {
         let long = self.batch.entry.len() > most;
         let parts = planted!(long, context.config.bug, EntryUncut => false);
         if parts && self.raft.leads() {
+            let waits = !self.batch.is_cut() && self.batch.entry.len() > ENOUGH;
             self.cut_batch(most);
-            if self.may_propose_part(context.config) {
+            if !waits && self.may_propose_part(context.config) {
                 self.propose_part(most, context);
             }
             return;

@@ -28,6 +28,9 @@ use crate::time::WallTime;
 const CHUNKS: usize = 8;
 /// Values larger than a chunk divided by this are not kept.
 const VALUE_PART: usize = 4;
+/// Nor are values larger than this. They are copied within a turn, also those of a write that ran
+/// outside of turns.
+const VALUE_MOST: usize = 256 << 10;
 /// The length field of a value that is not kept.
 const NO_VALUE: u32 = u32::MAX;
 /// The deadline field of a key without expiry.
@@ -186,7 +189,7 @@ impl Changes {
             self.note_dirty(change.key);
         }
         let room = self.most / CHUNKS;
-        let value = value.filter(|value| value.len() <= room / VALUE_PART);
+        let value = value.filter(|value| value.len() <= (room / VALUE_PART).min(VALUE_MOST));
         let size = HEADER + change.key.name.len() + value.map_or(0, Text::len);
         if size > room {
             return self.forget_all(change.version);
@@ -322,6 +325,17 @@ mod tests {
         note(&mut changes, set(2, &[b'k'; 256], b""));
         assert_eq!(changes.since(Version(1)).map(Iterator::count), None);
         assert_eq!(changes.since(Version(2)).map(Iterator::count), Some(0));
+    }
+
+    #[test]
+    fn values_that_take_long_to_copy_are_omitted_even_if_there_is_room() {
+        let mut changes = Changes::begin(1 << 30, Version(0));
+        let value = alloc::vec![b'v'; VALUE_MOST + 1];
+        note(&mut changes, set(1, b"k", &value[1..]));
+        note(&mut changes, set(2, b"k", &value));
+        let found = changes.since(Version(0)).expect("both are remembered");
+        let lengths: Vec<_> = found.map(|change| change.value.map(<[u8]>::len)).collect();
+        assert_eq!(lengths, [Some(VALUE_MOST), None]);
     }
 
     #[test]
