@@ -139,6 +139,10 @@ fn partition_near<P>(guess: usize, places: &[P], before: impl Fn(&P) -> bool) ->
     let end = start + NEAR;
     match start + count(&places[start..][..NEAR]) {
         at if at == start => places[..start].iter().rposition(before).map_or(0, |at| at + 1),
+        // Keys that arrive in order, as those of a snapshot do, lie far behind the guess.
+        at if at == end && places.get(end + NEAR).is_some_and(&before) => {
+            end + places[end..].partition_point(before)
+        }
         at if at == end => end + places[end..].iter().take_while(|place| before(place)).count(),
         at => at,
     }
@@ -155,4 +159,21 @@ pub(super) fn partition(mut range: Range<usize>, mut before: impl FnMut(usize) -
         }
     }
     range.start
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_search_gives_the_same_place_for_any_guess() {
+        let all: [usize; 60] = core::array::from_fn(|at| at);
+        for len in 0..all.len() {
+            for wanted in 0..=len {
+                for guess in 0..=len + 1 {
+                    assert_eq!(partition_near(guess, &all[..len], |&at| at < wanted), wanted);
+                }
+            }
+        }
+    }
 }
