@@ -33,7 +33,13 @@ pub(crate) struct BigKey {
     /// Number of values of 1 MB
     #[arg(long, default_value_t = 700)]
     values: u64,
+    /// Leave no core free; pauses of a virtual machine may then count as time of turns
+    #[arg(long)]
+    all_cores: bool,
 }
+
+const HEADINGS: [&str; 6] =
+    ["what happens ........", "takes ......", "turn ...", "PING ...", "Redis takes", "PING ..."];
 
 /// A step, and the command that it consists of.
 const STEPS: [(&str, &[&str]); 7] = [
@@ -48,20 +54,15 @@ const STEPS: [(&str, &[&str]); 7] = [
 
 pub(crate) fn run(arguments: &BigKey) -> Result<(), Failure> {
     println!("{}", version_of("redis-server")?);
+    let BigKey { members, values, all_cores } = *arguments;
+    if !all_cores {
+        leave_a_core_free()?;
+    }
     let settings = ["--partitions", "1", "--fsync", "never", "--log-level", "debug"];
     let mut cluster = Cluster::start(NODES, &settings);
     let redis = RedisServer::start()?;
-    let BigKey { members, values } = *arguments;
     println!("a set of {members} members, then {values} values of 1 MB, at {NODES} nodes");
-    let headings = [
-        "what happens ........",
-        "takes ......",
-        "turn ...",
-        "PING ...",
-        "Redis takes",
-        "PING ...",
-    ];
-    let table = Table::new(&headings, STEPS.len() as u64 + 5);
+    let table = Table::new(&HEADINGS, STEPS.len() as u64 + 5);
     let pings = Pings::new((0..NODES).map(|at| cluster.address(at)).collect());
     let redis_pings = Pings::new(vec![redis.address()]);
     let lead = leader(&cluster);
@@ -113,6 +114,25 @@ pub(crate) fn run(arguments: &BigKey) -> Result<(), Failure> {
     report("values removed", &cluster, own, Some(redis));
     drop(table);
     judge(longest, longest_turn)
+}
+
+/// Keeps this thread, and all threads and processes that it starts, off the last core.
+///
+/// A virtual machine that keeps all its cores and its disk busy may exceed its quota. Its host then
+/// stops it for milliseconds, and the guest counts that as processor time of the running thread.
+fn leave_a_core_free() -> Result<(), Failure> {
+    #[cfg(target_os = "linux")]
+    {
+        use rustix::thread::{CpuSet, sched_getaffinity, sched_setaffinity};
+        let mut cores = sched_getaffinity(None)?;
+        let all = cores.count();
+        if let Some(last) = (0..CpuSet::MAX_CPU).rfind(|&core| all > 1 && cores.is_set(core)) {
+            cores.unset(last);
+            sched_setaffinity(None, &cores)?;
+        }
+        println!("all servers and clients share {} of {all} cores", cores.count());
+    }
+    Ok(())
 }
 
 fn judge(ping: Duration, turn: Duration) -> Result<(), Failure> {
