@@ -24,7 +24,7 @@ const MOST: usize = 60_000;
 /// Memory for entries that is kept from turn to turn.
 const KEPT: usize = 1 << 20;
 
-/// To copy a larger batch is enough work for a turn: its first part waits for the next one.
+/// If a batch has more bytes, its first part waits for the next turn: this turn has copied enough.
 const ENOUGH: usize = 512 << 10;
 
 /// Accepted writes that are not proposed yet.

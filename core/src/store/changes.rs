@@ -28,8 +28,7 @@ use crate::time::WallTime;
 const CHUNKS: usize = 8;
 /// Values larger than a chunk divided by this are not kept.
 const VALUE_PART: usize = 4;
-/// Nor are values larger than this. They are copied within a turn, also those of a write that ran
-/// outside of turns.
+/// Values larger than this are never kept, because a turn would have to copy them.
 const VALUE_MOST: usize = 256 << 10;
 /// The length field of a value that is not kept.
 const NO_VALUE: u32 = u32::MAX;

@@ -61,7 +61,7 @@ async fn bind_one(name: &'static str, at: SocketAddr) -> Result<BoundPort, NodeE
 fn refused(name: &'static str, address: SocketAddr) -> impl Fn(io::Error) -> NodeError {
     move |error| {
         let problem = match error.kind() {
-            // Nobody need listen there: the port of an outgoing connection is in use too.
+            // The cause may be a listener or an outgoing connection.
             io::ErrorKind::AddrInUse => {
                 "the port is in use: stop the process that uses it, or choose another port".into()
             }

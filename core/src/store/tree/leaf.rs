@@ -221,7 +221,7 @@ impl<S: Slot> Leaf<S> {
     }
 
     /// Starts to load the slots around `at` and the bytes around `offset` into the processor's
-    /// cache. A search then waits for its slot and its item at the same time, and for no others.
+    /// cache. A search then waits for its slot and its item at the same time.
     pub(super) fn prefetch(&self, at: usize, offset: usize) {
         let near = CACHE_LINE / 2 / size_of::<S>();
         prefetch_index(&self.slots, at.saturating_sub(near));

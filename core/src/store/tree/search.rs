@@ -139,7 +139,7 @@ fn partition_near<P>(guess: usize, places: &[P], before: impl Fn(&P) -> bool) ->
     let end = start + NEAR;
     match start + count(&places[start..][..NEAR]) {
         at if at == start => places[..start].iter().rposition(before).map_or(0, |at| at + 1),
-        // Keys that arrive in order, as those of a snapshot do, lie far behind the guess.
+        // Keys that arrive in order, as those of a snapshot do, lie far beyond the guess.
         at if at == end && places.get(end + NEAR).is_some_and(&before) => {
             end + places[end..].partition_point(before)
         }

@@ -33,9 +33,9 @@ pub(crate) struct BigKey {
     /// Number of values of 1 MB
     #[arg(long, default_value_t = 700)]
     values: u64,
-    /// Leave no core free; pauses of a virtual machine may then count as time of turns
+    /// Leave one core free, so that the host of a virtual machine pauses it less often
     #[arg(long)]
-    all_cores: bool,
+    spare_core: bool,
 }
 
 const HEADINGS: [&str; 6] =
@@ -54,8 +54,8 @@ const STEPS: [(&str, &[&str]); 7] = [
 
 pub(crate) fn run(arguments: &BigKey) -> Result<(), Failure> {
     println!("{}", version_of("redis-server")?);
-    let BigKey { members, values, all_cores } = *arguments;
-    if !all_cores {
+    let BigKey { members, values, spare_core } = *arguments;
+    if spare_core {
         leave_a_core_free()?;
     }
     let settings = ["--partitions", "1", "--fsync", "never", "--log-level", "debug"];

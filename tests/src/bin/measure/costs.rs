@@ -7,10 +7,6 @@ use driftless_tests::process::processor_time;
 
 use crate::Failure;
 
-/// Requests that a server gets before it is the other one's turn. The speed of a shared machine
-/// changes several times a second, and both should meet the same speeds.
-const AT_A_TIME: u64 = 25_000;
-
 /// Processor time of a command in microseconds: that of Redis and of Driftless, for each round.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Costs(Vec<[f64; 2]>);
@@ -30,26 +26,21 @@ impl Server {
 }
 
 impl Costs {
-    /// Measures both servers, Redis and Driftless, for one round. They take turns, also in going
-    /// first. All time that a server uses within the round counts, even while it has no clients.
+    /// Measures both servers, Redis and Driftless. They take turns in going first.
     pub(crate) fn measure(
         &mut self,
-        servers: [Server; 2],
+        [redis, own]: [Server; 2],
         requests: u64,
         arguments: &[&str],
     ) -> Result<[f64; 2], Failure> {
-        let before = servers.map(|server| processor_time(server.process));
-        for (number, sent) in (0..requests).step_by(AT_A_TIME as usize).enumerate() {
-            let first = (self.0.len() + number) % 2;
-            for at in [first, 1 - first] {
-                benchmark(servers[at], AT_A_TIME.min(requests - sent), arguments)?;
-            }
-        }
-        let mut costs = [0.0; 2];
-        for ((server, before), cost) in servers.iter().zip(before).zip(&mut costs) {
-            let used = processor_time(server.process).checked_sub(before);
-            *cost = used.ok_or("a thread has ended")?.as_secs_f64() * 1e6 / requests as f64;
-        }
+        let redis_first = self.0.len().is_multiple_of(2);
+        let measure = |server| cost(server, requests, arguments);
+        let costs = if redis_first {
+            [measure(redis)?, measure(own)?]
+        } else {
+            let own = measure(own)?;
+            [measure(redis)?, own]
+        };
         self.0.push(costs);
         Ok(costs)
     }
@@ -63,16 +54,19 @@ impl Costs {
     }
 }
 
-/// Runs `redis-benchmark` with 50 clients.
-fn benchmark(server: Server, requests: u64, arguments: &[&str]) -> Result<(), Failure> {
+/// Runs `redis-benchmark` with 50 clients. Returns the server's processor time for a command, in
+/// microseconds.
+fn cost(server: Server, requests: u64, arguments: &[&str]) -> Result<f64, Failure> {
+    let before = processor_time(server.process);
     let output = Command::new("redis-benchmark")
         .args(["-p", &server.port.to_string(), "-n", &requests.to_string(), "-c", "50", "-q"])
         .args(arguments)
         .output()?;
+    let used = processor_time(server.process).checked_sub(before).ok_or("a thread has ended")?;
     let said = [output.stdout, output.stderr].concat();
     let said = String::from_utf8_lossy(&said);
     if !output.status.success() || said.contains("rror") {
         return Err(format!("redis-benchmark at port {}: {said}", server.port).into());
     }
-    Ok(())
+    Ok(used.as_secs_f64() * 1e6 / requests as f64)
 }
