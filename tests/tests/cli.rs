@@ -419,6 +419,22 @@ fn a_cluster_is_found_and_stopped_from_any_folder() {
     fs::remove_dir_all(&folder).expect("the folder is still there");
 }
 
+#[test]
+fn a_cluster_names_a_port_that_is_in_use_and_the_remedy() {
+    let folder = temp_dir().join(format!("driftless-in-use-{}", std::process::id()));
+    fs::create_dir_all(&folder).expect("the system has a directory for temporary files");
+    let port = ports_in_a_row(1);
+    let _taken = TcpListener::bind(("127.0.0.1", port)).expect("the port is free");
+    let port = port.to_string();
+    let start = ["cluster", "start", "--nodes", "1", "--first-port", &port, "--detach"];
+    let (said, well) = run_in(&folder, &[&start[..], &["--data-dir", "here"]].concat());
+    fs::remove_dir_all(&folder).expect("the folder is still there");
+    assert!(!well, "{said}");
+    for part in [&port, "the port is in use", "(--first-port)"] {
+        assert!(said.contains(part), "{said}");
+    }
+}
+
 /// Loads a file of commands. Returns the output, the errors, and whether the client succeeded.
 fn load(port: u16, file: &[u8], arguments: &[&str]) -> (String, String, bool) {
     static NEXT: AtomicU32 = AtomicU32::new(0);

@@ -131,6 +131,22 @@ fn a_restarted_replica_gets_a_large_value_in_pieces() {
 }
 
 #[test]
+fn the_turn_that_copies_a_very_large_command_proposes_no_part_of_it() {
+    for (bytes, at_once) in [(500_000, true), (1_000_000, false)] {
+        let mut three = Three::with(1, small_limits());
+        three.run(15_000 * MS);
+        let leader = leader(&three);
+        let last = |three: &Three| three.nodes[leader].engine.view(PartitionId(1)).unwrap().last;
+        let before = last(&three);
+        three.command(leader, &["SET", "a", &"v".repeat(bytes)]);
+        assert_eq!(last(&three) > before, at_once, "{bytes} bytes");
+        // The leader asks for the next turn by itself, long before its next heartbeat.
+        three.run(MS / 10);
+        assert!(last(&three) > before, "{bytes} bytes");
+    }
+}
+
+#[test]
 fn a_large_command_is_sent_in_pieces_and_applied_atomically() {
     for at_leader in [true, false] {
         let mut three = Three::with(1, small_limits());
