@@ -19,7 +19,7 @@ const NODES: usize = 3;
 /// Limit of the longest PING.
 const MOST: Duration = Duration::from_millis(50);
 /// Limit of the processor time of a turn.
-const MOST_TURN: Duration = Duration::from_millis(5);
+pub(crate) const MOST_TURN: Duration = Duration::from_millis(5);
 /// Bytes of a large value.
 const VALUE: usize = 1_000_000;
 /// The pause between two PINGs.
@@ -116,10 +116,8 @@ pub(crate) fn run(arguments: &BigKey) -> Result<(), Failure> {
     judge(longest, longest_turn)
 }
 
-/// Keeps this thread, and all threads and processes that it starts, off the last core.
-///
-/// A virtual machine that keeps all its cores and its disk busy may exceed its quota. Its host then
-/// stops it for milliseconds, and the guest counts that as processor time of the running thread.
+/// Keeps this thread, and all threads and processes that it starts, off the last core. For the
+/// reason, see [`crate::pauses`].
 fn leave_a_core_free() -> Result<(), Failure> {
     #[cfg(target_os = "linux")]
     {
@@ -138,8 +136,11 @@ fn leave_a_core_free() -> Result<(), Failure> {
 fn judge(ping: Duration, turn: Duration) -> Result<(), Failure> {
     println!("the longest PING took {ping:.1?}; limit {MOST:?}");
     println!("the longest turn took {turn:.1?} of processor time; limit {MOST_TURN:?}");
-    if ping > MOST || turn > MOST_TURN {
+    if ping > MOST {
         return Err("other clients wait for large values".into());
+    }
+    if turn > MOST_TURN {
+        return Err("a turn took too long; `pauses` shows whether this machine can time one".into());
     }
     Ok(())
 }

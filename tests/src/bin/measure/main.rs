@@ -13,6 +13,7 @@ mod elastic;
 #[cfg(not(madsim))]
 mod hollow;
 mod idle;
+mod pauses;
 mod power_cuts;
 mod queue;
 mod redis_server;
@@ -50,6 +51,8 @@ enum Command {
     BesideRedis(beside_redis::BesideRedis),
     /// Works on a set of millions of members, and measures how long other clients wait.
     BigKey(big_key::BigKey),
+    /// Checks that this machine does not count its own pauses as processor time.
+    Pauses(pauses::Pauses),
     /// Uses lists and sorted sets as queues while leaders are killed: every element is taken once.
     Queue(queue::Queue),
     /// Compares the memory and the processor time of collections with those of redis-server.
@@ -82,6 +85,7 @@ fn main() -> ExitCode {
         Command::PowerCuts(arguments) => power_cuts::run(&arguments),
         Command::BesideRedis(arguments) => beside_redis::run(&arguments),
         Command::BigKey(arguments) => big_key::run(&arguments),
+        Command::Pauses(arguments) => pauses::run(&arguments),
         Command::Queue(arguments) => queue::run(&arguments),
         Command::Types(arguments) => types::run(&arguments),
         Command::SameAsRedis(arguments) => same_as_redis::run(&arguments),
