@@ -140,7 +140,7 @@ fn judge(ping: Duration, turn: Duration) -> Result<(), Failure> {
         return Err("other clients wait for large values".into());
     }
     if turn > MOST_TURN {
-        return Err("a turn took too long; `pauses` shows whether this machine can time one".into());
+        return Err("a turn took too long; run `pauses` to check this machine".into());
     }
     Ok(())
 }

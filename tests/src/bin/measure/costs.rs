@@ -11,7 +11,7 @@ use rustix::process::{Pid, Signal, kill_process};
 use crate::Failure;
 use crate::table::pause;
 
-/// How long one load runs before the other goes on. Refilling the caches takes a small part of it.
+/// How long one load runs before the other goes on.
 const SLICE: Duration = Duration::from_millis(50);
 
 /// Processor time of a command in microseconds: that of Redis and of Driftless, for each round.
@@ -43,7 +43,7 @@ impl Costs {
     ) -> Result<[f64; 2], Failure> {
         let start = |server| Load::start(server, requests, arguments);
         let mut loads = [start(redis)?, start(own)?];
-        // They take turns in going first.
+        // The other server goes first in the next round.
         let mut next = self.0.len();
         while loads.iter().any(|load| !load.has_ended) {
             loads[next % 2].run_a_slice()?;

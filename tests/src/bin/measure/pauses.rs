@@ -1,4 +1,4 @@
-//! `measure pauses`: whether this machine can time a turn. No node takes part.
+//! `measure pauses`: whether pauses of this machine count as processor time. No node takes part.
 //!
 //! The host of a virtual machine may stop it for milliseconds, for example while all its cores and
 //! its disk are busy. The guest may count that as processor time of the running thread.
@@ -11,7 +11,7 @@ use std::path::Path;
 use std::thread;
 use std::time::{Duration, Instant};
 
-use rustix::time::{ClockId, clock_gettime};
+use driftless::usage::thread_time;
 
 use crate::Failure;
 use crate::big_key::MOST_TURN;
@@ -30,7 +30,7 @@ pub(crate) struct Pauses {
 }
 
 pub(crate) fn run(arguments: &Pauses) -> Result<(), Failure> {
-    println!("each core repeats one computation while a file is written; its processor time:");
+    println!("processor time of one computation, repeated on each core while a file is written");
     let table = Table::new(
         &["thread", "times ..", "median ..", "longest .", "above limit"],
         arguments.seconds,
@@ -70,12 +70,11 @@ pub(crate) fn run(arguments: &Pauses) -> Result<(), Failure> {
 
 /// Repeats a computation that touches no memory. Returns its processor times, sorted.
 fn compute_until(end: Instant) -> Vec<Duration> {
-    let now = || Duration::try_from(clock_gettime(ClockId::ThreadCPUTime)).unwrap_or_default();
     let mut times = Vec::new();
     while times.is_empty() || Instant::now() < end {
-        let begun = now();
+        let begun = thread_time();
         (0..STEPS).fold(1_u64, |number, step| black_box(number.wrapping_mul(step) ^ step));
-        times.push(now().saturating_sub(begun));
+        times.push(thread_time().saturating_sub(begun));
     }
     times.sort_unstable();
     times
