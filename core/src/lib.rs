@@ -8,6 +8,7 @@ pub mod bytes;
 pub mod cluster;
 pub mod command;
 pub mod config;
+mod context;
 pub mod engine;
 mod entry;
 pub mod event;

@@ -13,21 +13,24 @@ const FUNCTION_LINES: usize = 70;
 
 /// The layers of the core, from the bottom up, and the modules in each. A module may import only
 /// lower layers. The two lowest layers are vocabulary, so their modules may import each other.
-const LAYERS: [(&str, &[&str]); 5] = [
+const LAYERS: [(&str, &[&str]); 6] = [
     (
         "leaf",
         &["answer_budget", "bytes", "config", "event", "ids", "latency", "outputs", "rng", "time"],
     ),
-    ("data", &["entry", "message", "peers", "placement", "quorum", "resp", "ring"]),
-    ("machine", &["command", "raft", "store", "swim", "wal"]),
-    ("composition", &["cluster", "replica", "session"]),
+    ("data", &["dots", "entry", "message", "peers", "placement", "quorum", "resp", "ring"]),
+    ("machine", &["command", "crdt", "raft", "store", "swim", "wal"]),
+    ("surroundings", &["context", "session"]),
+    ("composition", &["cluster", "eventual", "replica"]),
     ("boundary", &["engine"]),
 ];
 
 /// Other imports within a layer, each with its reason.
-const NEIGHBOURS: [(&str, &str, &str); 2] = [
+const NEIGHBOURS: [(&str, &str, &str); 4] = [
     ("command", "store", "commands are functions on the store"),
-    ("replica", "session", "a replica answers waiting clients through their sessions"),
+    ("crdt", "command", "a replicated type runs the commands of its type"),
+    ("crdt", "store", "replicated types are values in the store"),
+    ("context", "session", "a partition answers waiting clients through their sessions"),
 ];
 
 /// The layers of the node. Its program, in `app`, uses the node as any other crate does.

@@ -4,10 +4,10 @@ use alloc::vec::Vec;
 use core::hint::cold_path;
 
 use crate::config::Bug;
-use crate::engine::heartbeats::Heartbeats;
+use crate::context::Context;
 use crate::engine::partitions::Partitions;
+use crate::engine::peers::heartbeats::Heartbeats;
 use crate::event::{Event, StepDown};
-use crate::replica::Context;
 use crate::time::{Instant, Span};
 use crate::wal::Durable;
 

@@ -3,38 +3,15 @@
 //! An engine consists of parts, each with fields and methods of its own. A part gets as arguments
 //! the other parts that it needs: mostly the partitions and their `Context`.
 
-mod ack;
-mod blocking;
-mod channels;
-mod cluster_mode;
+mod clients;
 mod disk;
-mod facts;
-mod heartbeats;
-mod idle;
-mod leads;
-mod life;
-mod login;
-mod neighbours;
-mod node_wide;
-mod notices;
+mod finish;
 mod partitions;
-mod planner;
-mod queries;
-mod questions;
-mod rebalance;
+mod peers;
 mod recovery;
-mod relay;
-mod request;
-mod reshard;
 mod ring;
-mod router;
-mod shared_settings;
-mod transaction;
 mod turn;
-mod users;
-mod verify;
 mod view;
-mod wait;
 
 use alloc::sync::Arc;
 use alloc::vec::Vec;
@@ -42,24 +19,27 @@ use core::cell::Cell;
 
 use crate::bytes::BufferPool;
 use crate::config::EngineConfig;
+use crate::context::Context;
 use crate::event::Event;
 use crate::ids::{ClientId, Index, Life, PartitionId};
 use crate::message::Lines;
 use crate::outputs::Outputs;
 use crate::peers::Peers;
-use crate::replica::Context;
 use crate::ring::Ring;
 use crate::rng::Chance;
 use crate::session::Sessions;
 use crate::time::{Instant, Now};
 use crate::wal::Wal;
 
-use partitions::Partitions;
+use clients::notices;
+use partitions::{Partitions, rebalance, verify};
+use peers::heartbeats;
+use ring::planner;
 
+pub use crate::context::Counts;
 pub use crate::message::{frames, kind_of_frame};
 pub use crate::quorum::Config;
 pub use crate::raft::Role;
-pub use crate::replica::Counts;
 pub use crate::session::Kind;
 pub use recovery::Recovery;
 pub use turn::{Admission, Turn};
@@ -76,7 +56,7 @@ pub struct Engine {
     strays: rebalance::Strays,
     verifying: verify::Verifying,
     disk: disk::Disk,
-    clients: request::Clients,
+    clients: clients::Clients,
     clock_ahead: bool,
     /// Whether a turn was ever taken.
     started: bool,

@@ -5,9 +5,12 @@ use alloc::vec::Vec;
 use crate::bytes::Malformed;
 use crate::command;
 use crate::command::connection::{Measured, NodeAddress};
-use crate::engine::node_wide::NO_PARTITION;
-use crate::engine::request::{self, Asked};
-use crate::engine::{Engine, leads, neighbours, relay, ring, users};
+use crate::context::{Done, Origin, Request, open_apart};
+use crate::engine::clients::node_wide::NO_PARTITION;
+use crate::engine::clients::{self, Asked};
+use crate::engine::partitions::leads;
+use crate::engine::peers::relay;
+use crate::engine::{Engine, ring};
 use crate::event::{Event, Liveness};
 use crate::ids::{ClientId, EngineId, Life, NodeId, PartitionId};
 use crate::message::{
@@ -15,10 +18,9 @@ use crate::message::{
     InstallSnapshotReply, Message, RequestVote, RequestVoteReply,
 };
 use crate::outputs::{Outputs, SecretOutcome, SyncToken, WorkDone};
-use crate::replica::{self, Origin, Request};
 use crate::resp::{Args, ArgsBuffer};
 use crate::ring::Change;
-use crate::time::{Instant, Span};
+use crate::time::Span;
 use crate::wal::Durable;
 
 /// Whether a command was taken.
@@ -202,7 +204,7 @@ impl Turn<'_> {
             Message::QueryReply(reply) => partitions.on_query_reply(from, &reply, context),
             Message::Piece(piece) => match context.lines.arrive(from, &piece) {
                 Some(frame) if message::is_answer(&frame) => {
-                    replica::open_apart(from, frame, context);
+                    open_apart(from, frame, context);
                 }
                 Some(frame) => return self.on_long_message(from, frame),
                 None => {}
@@ -266,7 +268,7 @@ impl Turn<'_> {
         };
         let context = &mut shared.context(self.out);
         match done.result() {
-            replica::Done::Command { partition: id, number, result } => {
+            Done::Command { partition: id, number, result } => {
                 if let Some(partition) = partitions.get_mut(id)
                     && let Some(replica) = &mut partition.replica
                 {
@@ -274,18 +276,18 @@ impl Turn<'_> {
                     partitions.touch(id);
                 }
             }
-            replica::Done::Answer { ticket, bytes } => {
+            Done::Answer { ticket, bytes } => {
                 context.answer_long(Origin::Client(ticket), bytes);
             }
-            replica::Done::Opened { answer: Ok((answer, bytes)), .. } => {
+            Done::Opened { answer: Ok((answer, bytes)), .. } => {
                 if let Some(partition) = partitions.get_mut(answer.partition) {
                     partition.outbox.on_long_answer(&answer, bytes, context);
                     partitions.touch(answer.partition);
                 }
             }
-            replica::Done::Plan(plan) => planner.take_plan(plan),
-            replica::Done::Freed => {}
-            replica::Done::Opened { from, answer: Err(Malformed) } => {
+            Done::Plan(plan) => planner.take_plan(plan),
+            Done::Freed => {}
+            Done::Opened { from, answer: Err(Malformed) } => {
                 context.counts.malformed += 1;
                 context.out.events.push(Event::PeerMalformed { from });
             }
@@ -411,7 +413,7 @@ impl Turn<'_> {
     pub fn client_ended(&mut self, client: ClientId, complaint: Option<&str>) {
         let Engine { shared, clients, .. } = &mut *self.engine;
         clients.blocked.end(client, false, shared.now.mono);
-        request::end(client, complaint, &mut shared.context(self.out));
+        clients::end(client, complaint, &mut shared.context(self.out));
     }
 
     /// A client sends no more commands, but some of them were not taken yet. The present one does
@@ -483,101 +485,5 @@ impl<'t> Turn<'t> {
         let wake = engine.next_wake();
         engine.wake = wake.0;
         out.wake_at = Some(wake);
-    }
-}
-
-/// The steps at the end of a turn.
-impl Engine {
-    fn run_timers(&mut self, out: &mut Outputs) {
-        let Self { shared, partitions, heartbeats, strays, verifying, disk, clients, .. } = self;
-        let context = &mut shared.context(out);
-        disk.check(heartbeats, partitions, context);
-        if heartbeats.tick(partitions, context) {
-            strays.hand_back(partitions, context);
-            verifying.go_on(partitions, context);
-            self.ring.tick(partitions, context);
-            neighbours::spread_ring(context);
-            self.ring.reports.extend(users::news(partitions, context));
-            clients.resharding.repeat_reports();
-            self.planner.due = true;
-        }
-        if core::mem::take(&mut heartbeats.has_new_contact) {
-            clients.blocked.questions.compare_now();
-        }
-        partitions.tick(context);
-        if core::mem::take(&mut self.planner.due) {
-            self.planner.run(partitions, context);
-        }
-        clients.take_caught(partitions, context);
-        clients.copy_keys(partitions, context);
-        clients.serve_blocked(partitions, context);
-        clients.waits.go_on(partitions, context);
-        clients.idle.hang_up(context);
-        let awaited = clients.logins.await_users();
-        clients.users.ask(awaited, &clients.router, partitions, context);
-    }
-
-    fn finish_partitions(&mut self, out: &mut Outputs) {
-        let Self { shared, partitions, heartbeats, strays, clients, .. } = self;
-        let context = &mut shared.context(out);
-        partitions.finish(context, |partition, context| {
-            self.ring.settle(partition, context);
-            if let Some(leaders) = partition.new_leader() {
-                strays.note(partition, context);
-                heartbeats.leads.note(partition.id, leaders);
-            }
-            clients.router.note_own(partition.id, partition.leader(), context);
-        });
-        if let Some(ring) = self.planner.read(partitions, context.config.bug) {
-            self.ring.learn(ring, context);
-        }
-        self.ring.save(context);
-        self.ring.answer(context);
-        clients.report_ready(&mut self.ring.reports, partitions, context);
-        if !self.ring.reports.is_empty() {
-            self.planner.take(self.ring.send_reports(context));
-        }
-        clients.take_answers(partitions, context);
-        clients.hear_of_users(partitions, context);
-        clients.waits.notice_answers(context);
-        clients.router.send_notices(context);
-    }
-
-    fn send(&mut self, out: &mut Outputs) {
-        let Self { shared, partitions, disk, .. } = self;
-        let context = &mut shared.context(out);
-        partitions.shorten_log(context);
-        self.heartbeats.send_urgent(context);
-        context.send_long_messages();
-        relay::send_to_relays(context);
-        disk.flush(context);
-    }
-
-    /// When the next turn is needed even if nothing arrives, and why.
-    fn next_wake(&self) -> (Instant, &'static str) {
-        let Self { shared, partitions, heartbeats, disk, clients, .. } = self;
-        let now = shared.now.mono;
-        let mut first = heartbeats.wake(shared.begun, now, shared.config.timing.heartbeat_every);
-        let mut sooner = |at: Option<Instant>, why| {
-            if let Some(at) = at.filter(|at| *at < first.0) {
-                first = (at, why);
-            }
-        };
-        let stalls_at = disk.stalls_at.filter(|_| !shared.peers.stalled);
-        sooner(partitions.next_timer(), "partition");
-        sooner(stalls_at.map(|at| heartbeats.judges_at(at)), "disk");
-        sooner(shared.wal.flush_due(), "log");
-        sooner(clients.idle.wake(), "silence");
-        sooner(clients.users.wake(now), "users");
-        sooner(shared.lines.wake(now), "long message");
-        sooner(clients.waits.wake(), "wait");
-        sooner(self.planner.due.then_some(now), "planner");
-        sooner(self.ring.is_asked().then_some(now), "ring");
-        sooner(clients.resharding.due, "resharding");
-        sooner(clients.blocked.wake(), "element");
-        sooner(shared.sessions.urgent.then_some(now), "transaction");
-        // The next turn takes the commands that were held back.
-        sooner(clients.pause.map(|pause| pause.until).filter(|until| *until > now), "pause");
-        (first.0.max(Instant(now.0 + 1)), first.1)
     }
 }

@@ -12,33 +12,14 @@ use alloc::boxed::Box;
 use alloc::vec::Vec;
 use core::hint::cold_path;
 
-use crate::bytes::Malformed;
 use crate::command::{LongCommand, LongResult};
+use crate::context::{Context, Done, Origin};
 use crate::entry::Forwarded;
-use crate::ids::{NodeId, PartitionId, Term};
-use crate::message::{Answer, Fate, Ticket, open_answer};
+use crate::ids::Term;
+use crate::message::Fate;
 use crate::outputs::Work;
 use crate::replica::apply::Place;
-use crate::replica::{Context, Origin, Outbox, Replica, Waiter};
-use crate::ring::Change;
-
-/// A turn frees buffers up to this size by itself.
-const FREED_AT_ONCE: usize = 4 << 20;
-
-/// Something that was done outside of turns.
-#[derive(Debug)]
-pub(crate) enum Done {
-    /// A command of a partition has run.
-    Command { partition: PartitionId, number: u64, result: Box<LongResult> },
-    /// Another engine of this node has the answer for a client here.
-    Answer { ticket: Ticket, bytes: Vec<u8> },
-    /// The long answer of another node is decoded.
-    Opened { from: NodeId, answer: Result<(Answer<'static>, Vec<u8>), Malformed> },
-    /// The planner has a plan, or nothing to do.
-    Plan(Option<Change>),
-    /// Memory is freed.
-    Freed,
-}
+use crate::replica::{Outbox, Replica, Waiter};
 
 /// A write that runs outside of turns.
 #[derive(Debug)]
@@ -48,22 +29,6 @@ pub(super) struct Running {
     forwarded: Option<Forwarded>,
     /// Where its entry goes on.
     next: Place,
-}
-
-/// Lets another thread decode a long answer.
-pub(crate) fn open_apart(from: NodeId, frame: Vec<u8>, context: &mut Context<'_>) {
-    let open = move || Done::Opened { from, answer: open_answer(frame) };
-    context.out.work.push(Work::new(open));
-}
-
-/// Lets another thread free long buffers: the system needs a millisecond for about 10 MB.
-pub(crate) fn free_apart(buffers: Vec<Vec<u8>>, work: &mut Vec<Work>) {
-    if buffers.iter().any(|buffer| buffer.capacity() > FREED_AT_ONCE) {
-        work.push(Work::new(move || {
-            drop(buffers);
-            Done::Freed
-        }));
-    }
 }
 
 impl Replica {

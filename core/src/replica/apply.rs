@@ -8,13 +8,14 @@ use core::cell::Cell;
 use crate::bytes::{BufferPool, Reader};
 use crate::command::{self, Applied, Applying, LongCommand};
 use crate::config::planted;
+use crate::context::{Context, Origin};
 use crate::entry::{self, Entry, Forwarded, Kind, Operation};
 use crate::ids::{Index, Term};
 use crate::message::Fate;
 use crate::replica::changes::version_of;
 use crate::replica::forwarding::{Outbox, Verdict};
 use crate::replica::reads::Position;
-use crate::replica::{Context, Origin, Replica, Waiter, verify_batch};
+use crate::replica::{Replica, Waiter, verify_batch};
 use crate::resp::{Proto, Reply};
 use crate::time::{Stamp, WallTime};
 

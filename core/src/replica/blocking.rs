@@ -20,9 +20,10 @@ use core::hint::cold_path;
 
 use crate::command::{self, awaited_keys, awaited_kind};
 use crate::config::planted;
+use crate::context::Context;
 use crate::ids::{EngineId, Index, Key, Keyspace, Life, NodeId, PartitionId};
 use crate::message::{Finding, Query, QueryReply, Question};
-use crate::replica::{Context, Replica};
+use crate::replica::Replica;
 use crate::resp::ArgsBuffer;
 use crate::store::{Content, Kind};
 use crate::time::{Instant, Span};

@@ -2,10 +2,10 @@
 //! return them. Only the leader knows the present end of the history.
 
 use crate::command::{ChangesOptions, Scope};
+use crate::context::{Context, Request};
 use crate::ids::{Index, PartitionId};
-use crate::replica::propose::Request;
+use crate::replica::Replica;
 use crate::replica::reads::Found;
-use crate::replica::{Context, Replica};
 use crate::resp::Args;
 use crate::store::Version;
 

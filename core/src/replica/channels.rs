@@ -20,12 +20,12 @@ use core::hint::cold_path;
 use crate::bytes::Malformed;
 use crate::command::{ChannelKind, SEALED, Scope, Subscribers, glob, is_of_events};
 use crate::config::{Reads, planted};
-use crate::event::Event;
-use crate::ids::{EngineId, Index, Life, NodeId, PartitionId, Term};
+use crate::context::{Context, Origin};
+use crate::ids::{Index, Life, NodeId, Term};
 use crate::message::{self, EventPlace, Message, Published, SubscriberList};
+use crate::replica::Replica;
 use crate::replica::forwarding::Outbox;
 use crate::replica::reads::WaitingRead;
-use crate::replica::{Context, Origin, Replica};
 use crate::resp::{Args, ArgsBuffer, Reply};
 use crate::store::KeyEvent;
 use crate::time::{Instant, Span};
@@ -378,116 +378,5 @@ fn put_counts(
         reply.bulk(name);
         let counts = subscribers.get(name).filter(|_| own(name)).into_iter().flatten();
         reply.count(counts.map(|(_, count)| u64::from(*count)).sum());
-    }
-}
-
-impl Context<'_> {
-    /// Sends a message in a channel to a node with subscribers.
-    fn publish(&mut self, node: NodeId, published: &Published<'_>) {
-        let reachable = self.peers.alive(node) && !self.clogged(node);
-        let Some(peer) = self.peers.peer_mut(node) else { return };
-        peer.published += 1;
-        if !reachable {
-            return;
-        }
-        let message = Message::Published(Published { number: peer.published, ..*published });
-        let long = published.message.len() > self.config.limits.chunk_bytes;
-        if long || self.lines.unsent(node) > 0 {
-            self.lines.push(node, &message);
-        } else {
-            message::send(&mut self.out.sends, node.0, &message);
-        }
-    }
-
-    /// Takes a message in a channel from its leader. Returns whether earlier messages were lost.
-    pub(crate) fn on_published(&mut self, from: NodeId, published: &Published<'_>) -> bool {
-        let listeners = self.sessions.channels.listeners(published.partition);
-        let Some(peer) = self.peers.peer_mut(from) else { return false };
-        if published.term < listeners.term || published.number <= peer.received {
-            return false;
-        }
-        listeners.term = published.term;
-        let before = core::mem::replace(&mut peer.received, published.number);
-        self.pass_on(published);
-        published.number > before + 1 || self.ring.has_dropped(published.partition)
-    }
-
-    /// Messages of a node to subscribers here were lost: closes them, on all engines.
-    pub(crate) fn on_lost_messages(&mut self, from: NodeId) {
-        if planted!(LostMessageUnnoticed, self.config.bug) {
-            return;
-        }
-        self.out.events.push(Event::MessagesLost { from });
-        let others = (0..self.config.engines).map(EngineId);
-        for engine in others.filter(|engine| *engine != self.config.engine) {
-            message::send(&mut self.out.handoffs, engine.0.into(), &Message::MessagesLost);
-        }
-        self.close_subscribers();
-    }
-
-    /// Closes all subscribers of this engine, because some may have missed a message.
-    pub(crate) fn close_subscribers(&mut self) {
-        for (id, client) in self.sessions.iter_mut() {
-            if client.connection.is_subscriber() {
-                client.closing = true;
-                self.out.closes.push(id);
-            }
-        }
-    }
-
-    /// Passes a message to each engine of this node with subscribers.
-    fn pass_on(&mut self, published: &Published<'_>) {
-        let Published { partition, shard, event, channel, .. } = *published;
-        let listeners = self.sessions.channels.listeners(partition);
-        if event != EventPlace::default() {
-            // A new leader may repeat the latest events of the old one.
-            let repeats = planted!(EventsRepeated, self.config.bug);
-            if event <= listeners.event && !repeats {
-                return;
-            }
-            listeners.event = event;
-        }
-        let found = listeners.engines.matching(shard, channel);
-        let engines: BTreeSet<EngineId> =
-            found.flat_map(|(_, counts)| counts.iter().map(|(engine, _)| *engine)).collect();
-        for engine in engines {
-            if engine == self.config.engine {
-                self.deliver(published);
-            } else {
-                let message = Message::Published(*published);
-                message::send(&mut self.out.handoffs, engine.0.into(), &message);
-            }
-        }
-    }
-
-    /// Sends a message to the subscribers of this engine, unless it is out of order: a message of
-    /// a new partition has overtaken it.
-    pub(crate) fn deliver(&mut self, published: &Published<'_>) {
-        let first = self.ring.partitioning_of(published.partition).first();
-        let newest = self.sessions.channels.newest.get_or_insert(first);
-        *newest = first.max(*newest);
-        if published.partition < *newest {
-            return self.close_subscribers();
-        }
-        self.sessions.deliver(published, &mut self.out.replies);
-    }
-
-    /// Tells a new leader which channels of a partition have subscribers on this node.
-    pub(crate) fn list_subscribers(&mut self, from: NodeId, partition: PartitionId, term: Term) {
-        let listeners = self.sessions.channels.listeners(partition);
-        if term < listeners.term {
-            return;
-        }
-        listeners.term = term;
-        let mut sums = Vec::new();
-        listeners.engines.put_sums(&mut sums);
-        let number = listeners.number;
-        let list = SubscriberList { partition, term, number, sums: &sums };
-        let message = Message::Subscribers(list);
-        if sums.len() > self.config.limits.chunk_bytes || self.lines.unsent(from) > 0 {
-            self.lines.push(from, &message);
-        } else {
-            message::send(&mut self.out.sends, from.0, &message);
-        }
     }
 }

@@ -17,11 +17,12 @@
 use alloc::format;
 
 use crate::config::planted;
+use crate::context::Context;
 use crate::entry;
 use crate::ids::Index;
 use crate::message::EventPlace;
+use crate::replica::Replica;
 use crate::replica::changes::index_of;
-use crate::replica::{Context, Replica};
 use crate::time::Span;
 
 /// After a restart of all nodes, the first leader applies old entries again. Their events are no

@@ -6,7 +6,6 @@ mod apply;
 mod blocking;
 mod changes;
 mod channels;
-mod context;
 mod events;
 pub(crate) mod forwarding;
 mod freshness;
@@ -28,6 +27,7 @@ use alloc::vec::Vec;
 use crate::answer_budget::AnswerBudget;
 use crate::bytes::{Malformed, Reader};
 use crate::config::{EngineConfig, planted};
+use crate::context::{Context, Origin};
 use crate::entry;
 use crate::ids::{Epoch, Index, NodeId, PartitionId, Term};
 use crate::message::{AppendEntries, Message, take_entry};
@@ -37,12 +37,8 @@ use crate::resp::{ArgsBuffer, Proto};
 use crate::store::Store;
 use crate::time::{Instant, LogClock, Span, Stamp, WallTime};
 
-pub(crate) use apart::{Done, open_apart};
 pub(crate) use changes::{anyone_tells, partition_of_changes};
-pub use context::Counts;
-pub(crate) use context::{Context, Origin};
 pub(crate) use forwarding::Outbox;
-pub(crate) use propose::{Request, writes};
 pub(crate) use queries::put_users;
 pub(crate) use recover::Loss;
 pub(crate) use scan::{cursor_of, is_within_partition, partition_of_cursor};
@@ -132,7 +128,7 @@ struct Waiter {
     term: Term,
     origin: Origin,
     proto: Proto,
-    /// See [`Request::local`].
+    /// See [`crate::context::Request::local`].
     local: bool,
 }
 

@@ -3,9 +3,10 @@
 use core::hint::cold_path;
 
 use crate::config::planted;
+use crate::context::Context;
 use crate::event::Event;
 use crate::ids::{Epoch, Index, PartitionId};
-use crate::replica::{Context, Replica};
+use crate::replica::Replica;
 use crate::wal::RecoveredPartition;
 
 impl Replica {

@@ -6,15 +6,16 @@ use alloc::vec;
 use alloc::vec::Vec;
 use core::hint::cold_path;
 
-use crate::command::{self, Scope, Spec};
+use crate::command::{self, Spec};
 use crate::config::{Bug, EngineConfig, planted};
-use crate::entry::{self, Forwarded, Kind};
+use crate::context::{Context, Origin, Request};
+use crate::entry::{self, Kind};
 use crate::event::{Event, MoveStep};
-use crate::ids::{Index, Keyspace};
+use crate::ids::Index;
 use crate::message::Fate;
 use crate::quorum::Config;
 use crate::raft::Raft;
-use crate::replica::{BUCKETS, Context, Origin, Replica, Waiter, bucket_of};
+use crate::replica::{BUCKETS, Replica, Waiter, bucket_of};
 use crate::resp::{Args, Proto};
 use crate::time::Stamp;
 
@@ -75,33 +76,6 @@ impl Batch {
     pub(crate) fn is_cut(&self) -> bool {
         self.cut.is_some()
     }
-}
-
-/// A command for a partition, from any sender.
-#[derive(Clone, Copy, Debug)]
-pub(crate) struct Request<'a> {
-    pub(crate) origin: Origin,
-    pub(crate) spec: &'static Spec,
-    pub(crate) keyspace: Keyspace,
-    pub(crate) proto: Proto,
-    pub(crate) args: Args<'a>,
-    /// Its permanent name, if it is a forwarded write.
-    pub(crate) forwarded: Option<Forwarded>,
-    /// Whether it is answered with OK once the leader has it on disk.
-    pub(crate) local: bool,
-}
-
-/// Whether a command changes anything.
-pub(crate) fn writes(spec: &Spec) -> bool {
-    matches!(
-        spec.scope,
-        Scope::Write
-            | Scope::SplitWrite(_)
-            | Scope::EveryWrite(_)
-            | Scope::WriteUsers
-            | Scope::WriteRing
-            | Scope::Exec
-    )
 }
 
 impl Replica {

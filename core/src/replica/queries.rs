@@ -7,10 +7,11 @@ use core::hint::cold_path;
 use crate::bytes::put_bytes;
 use crate::command::kept_users;
 use crate::config::{Reads, planted};
+use crate::context::Context;
 use crate::ids::{Index, Keyspace, NodeId};
 use crate::message::{Finding, Query, Question, UserList};
+use crate::replica::Replica;
 use crate::replica::changes::index_of;
-use crate::replica::{Context, Replica};
 use crate::time::{Instant, Span};
 
 /// The longest time that a query may wait here. Its sender repeats it anyway.

@@ -8,12 +8,12 @@ use core::cell::Cell;
 use crate::command::spec::flag;
 use crate::command::{self, LongCommand, LongResult, Outcome, Reading, Scope, Spec};
 use crate::config::{Reads, planted};
+use crate::context::{Context, Origin, Request};
 use crate::ids::{Index, Keyspace};
 use crate::message::Fate;
 use crate::replica::changes::anyone_tells;
 use crate::replica::forwarding::{OVERTAKEN, Outbox};
-use crate::replica::propose::Request;
-use crate::replica::{Context, Origin, Replica, bucket_of};
+use crate::replica::{Replica, bucket_of};
 use crate::resp::{Args, ArgsBuffer, Proto};
 use crate::time::Span;
 

@@ -4,9 +4,10 @@ use core::hint::cold_path;
 
 use crate::command::{self, Import};
 use crate::config::{Bug, planted};
+use crate::context::Context;
 use crate::event::StepDown;
 use crate::ids::Epoch;
-use crate::replica::{Context, Outbox, Replica};
+use crate::replica::{Outbox, Replica};
 use crate::resp::Args;
 use crate::ring::Phase;
 use crate::time::{Stamp, WallTime};

@@ -12,11 +12,12 @@
 use alloc::vec::Vec;
 
 use crate::config::{Bug, EngineConfig, planted};
+use crate::context::Context;
 use crate::entry::Kind;
 use crate::event::Event;
 use crate::ids::{Index, NodeId};
 use crate::message::{self, Message};
-use crate::replica::{Context, Replica};
+use crate::replica::Replica;
 use crate::time::Instant;
 
 /// Bytes of keys and values that one turn verifies, at most: a tenth of a millisecond.

@@ -24,10 +24,11 @@ mod receiver;
 use crate::bytes::Malformed;
 use crate::command;
 use crate::config::planted;
+use crate::context::{Context, Origin, Request, writes};
 use crate::entry::Forwarded;
 use crate::ids::{NodeId, PartitionId, Term};
 use crate::message::{Fate, Forward};
-use crate::replica::{Context, Origin, Replica, Request, anyone_tells, writes};
+use crate::replica::{Replica, anyone_tells};
 use crate::resp::{Args, ArgsBuffer};
 
 pub(crate) use answers::{Answers, Verdict};

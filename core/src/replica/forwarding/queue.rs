@@ -6,8 +6,8 @@ use alloc::vec::Vec;
 
 use crate::bytes::BufferPool;
 use crate::command::{Scope, Spec, written};
+use crate::context::{Origin, Request, writes};
 use crate::ids::{ClientId, EngineId, Keyspace};
-use crate::replica::{Origin, Request, writes};
 use crate::resp::{Args, ArgsBuffer, Proto};
 use crate::time::Instant;
 

@@ -6,11 +6,12 @@ use alloc::vec::Vec;
 use super::{Making, Snapshots, stuck_after, unheard_after};
 use crate::bytes::{put_u64, put_u128};
 use crate::config::planted;
+use crate::context::Context;
 use crate::event::Event;
 use crate::ids::{Index, NodeId};
 use crate::message::{self, InstallSnapshot, InstallSnapshotReply, Message};
+use crate::replica::Replica;
 use crate::replica::changes::version_of;
-use crate::replica::{Context, Replica};
 use crate::time::{Instant, Span};
 
 /// How far the chunks of moves may fall behind their schedule and catch up. Timers are not exact.

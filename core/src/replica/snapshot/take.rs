@@ -6,12 +6,13 @@ use alloc::vec::Vec;
 use super::Taking;
 use crate::bytes::Malformed;
 use crate::config::planted;
+use crate::context::Context;
 use crate::event::Event;
 use crate::ids::{Index, NodeId, Term};
 use crate::message::{self, InstallSnapshot, InstallSnapshotReply, Message};
+use crate::replica::Replica;
 use crate::replica::freshness::Freshness;
 use crate::replica::state::Snapshot;
-use crate::replica::{Context, Replica};
 
 impl Replica {
     /// Takes a chunk of a snapshot from a leader.

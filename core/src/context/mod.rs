@@ -1,0 +1,371 @@
+//! The surroundings of a partition during a turn: clocks, log, other nodes, and clients.
+
+mod channels;
+mod request;
+mod work;
+
+use alloc::sync::Arc;
+use alloc::vec::Vec;
+use core::cell::Cell;
+
+use crate::bytes::BufferPool;
+use crate::config::{EngineConfig, planted};
+use crate::ids::{Life, NodeId, PartitionId, Term};
+use crate::message::{
+    self, Answer, Fate, Finding, Forward, Handback, Lines, Message, QueryReply, Ticket, UserList,
+};
+use crate::outputs::{Outputs, Work, WorkDone};
+use crate::peers::Peers;
+use crate::placement::Partitioning;
+use crate::raft::{self, Journal};
+use crate::resp::{Proto, Reply};
+use crate::ring::Ring;
+use crate::rng::Chance;
+use crate::session::Sessions;
+use crate::time::{Instant, Now};
+use crate::wal::Wal;
+
+pub(crate) use request::{Origin, Request, writes};
+pub(crate) use work::{Done, open_apart};
+
+use work::free_apart;
+
+/// The surroundings of a partition during a turn.
+pub(crate) struct Context<'a> {
+    pub(crate) now: Now,
+    pub(crate) life: Life,
+    /// Whether the number of this life is on disk. Before that, no message may bear it.
+    pub(crate) begun: bool,
+    pub(crate) config: &'a EngineConfig,
+    pub(crate) partitioning: &'a Partitioning,
+    pub(crate) ring: &'a Arc<Ring>,
+    pub(crate) peers: &'a mut Peers,
+    pub(crate) chance: &'a mut Chance,
+    pub(crate) wal: &'a mut Wal,
+    pub(crate) sessions: &'a mut Sessions,
+    pub(crate) out: &'a mut Outputs,
+    pub(crate) counts: &'a mut Counts,
+    /// The latest known life of this node; see [`Fate::Outlived`].
+    pub(crate) outlived: &'a mut Life,
+    /// Reused memory for an answer or an entry.
+    pub(crate) scratch: &'a mut Vec<u8>,
+    /// Reused memory for large commands.
+    pub(crate) pool: &'a mut BufferPool,
+    /// Bytes that this turn has copied for snapshots.
+    pub(crate) copied: &'a mut usize,
+    /// When the speed of moves allows the next chunk for a learner.
+    pub(crate) next_chunk: &'a mut Instant,
+    /// Items that the writes of this turn have visited.
+    pub(crate) visited: &'a Cell<usize>,
+    /// Long messages to other nodes.
+    pub(crate) lines: &'a mut Lines,
+    /// Answers to queries of this engine, as frames. It takes them at the end of the turn.
+    pub(crate) inbox: &'a mut Vec<u8>,
+}
+
+/// Counters of an engine, for INFO and metrics.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct Counts {
+    /// Commands taken from clients.
+    pub commands: u64,
+    /// Reads that found their key.
+    pub hits: u64,
+    /// Reads that did not.
+    pub misses: u64,
+    /// Keys that expired.
+    pub expired: u64,
+    /// Commands that took longer than a turn may, and ran outside of turns.
+    pub long: u64,
+    /// Commands forwarded to other nodes.
+    pub forwarded: u64,
+    /// Reads of READONLY clients that were answered by a replica that does not lead.
+    pub stale_reads: u64,
+    /// Commands of clients in cluster mode that were redirected to another node.
+    pub moved: u64,
+    /// Logins with a wrong name or password.
+    pub logins_failed: u64,
+    /// Replicas found to differ.
+    pub diverged: u64,
+    /// Messages from the same engine of other nodes.
+    pub messages: u64,
+    /// Messages of other nodes that could not be decoded.
+    pub malformed: u64,
+    /// Changes of the ring that came too late or twice.
+    pub void_changes: u64,
+}
+
+impl Journal for Wal {
+    fn entry(
+        &mut self,
+        partition: PartitionId,
+        term: Term,
+        index: crate::ids::Index,
+        bytes: &[u8],
+    ) -> u64 {
+        let record = Wal::entry(self, partition, term, index, bytes);
+        // Nodes delete replicas because of these entries, so no loss of power may take them.
+        if partition == PartitionId::RING || crate::entry::needs_sync(bytes) {
+            self.sync_last_entry();
+        }
+        record
+    }
+
+    fn hard_state(&mut self, partition: PartitionId, term: Term, vote: Option<NodeId>) {
+        Wal::hard_state(self, partition, term, vote);
+    }
+
+    fn repaired(&mut self, partition: PartitionId) {
+        Wal::repaired(self, partition);
+    }
+}
+
+impl Context<'_> {
+    /// The surroundings for consensus.
+    pub(crate) fn raft(&mut self) -> raft::Context<'_, Wal> {
+        raft::Context {
+            now: self.now.mono,
+            life: self.life,
+            config: self.config,
+            peers: self.peers,
+            chance: self.chance,
+            journal: self.wal,
+            sends: &mut self.out.sends,
+            events: &mut self.out.events,
+        }
+    }
+
+    /// Whether a partition exists, and belongs to this engine.
+    pub(crate) fn has_partition(&self, id: PartitionId) -> bool {
+        let EngineConfig { engine, engines, .. } = *self.config;
+        self.ring.has(id) && id.engine(engines) == engine
+    }
+
+    /// Stays in contact with a node for a while.
+    pub(crate) fn need(&mut self, node: NodeId) {
+        if self.peers.large && node != self.config.node && node.is_possible() {
+            self.peers.need(node, self.now.mono);
+        }
+    }
+
+    /// Stays in contact with all nodes from now on. Any of them may have subscribers.
+    pub(crate) fn need_all(&mut self) {
+        if !core::mem::replace(&mut self.peers.needs_all, true) {
+            for node in self.ring.nodes().filter(|node| *node != self.config.node) {
+                self.peers.need_for_ever(node, self.now.mono);
+            }
+        }
+    }
+
+    /// Whether another node runs, as far as heartbeats or else the gossip show.
+    pub(crate) fn seems_alive(&self, node: NodeId) -> bool {
+        self.peers.seems(node, self.now.mono, Peers::alive)
+    }
+
+    /// Whether it also hears this node, and its disk answers.
+    pub(crate) fn seems_fit(&self, node: NodeId) -> bool {
+        self.peers
+            .seems(node, self.now.mono, |peers, node| peers.connected(node) && peers.fit(node))
+    }
+
+    /// Lets another thread free something large.
+    pub(crate) fn drop_apart(&mut self, large: impl Send + 'static) {
+        self.out.work.push(Work::new(move || {
+            drop(large);
+            Done::Freed
+        }));
+    }
+
+    /// Whether this turn may copy more bytes for snapshots.
+    pub(crate) fn may_copy(&self) -> bool {
+        *self.copied < self.config.limits.chunk_bytes
+    }
+
+    /// Whether too many bytes wait for a node to take more of its commands. Long commands of this
+    /// node do not count: two nodes that send each other such commands would refuse them for ever.
+    pub(crate) fn clogged(&self, node: NodeId) -> bool {
+        let lines = &self.lines;
+        let answers = planted!(lines.unsent_answers(node), self.config.bug, CommandsClog => {
+            lines.unsent(node)
+        });
+        let waiting = answers + self.out.sends.len(node.0);
+        self.peers.unsent(node) + waiting > self.config.limits.peer_bytes
+    }
+
+    /// Sends two pieces of long messages to each node that few bytes wait for. Short messages pass
+    /// between the pieces.
+    pub(crate) fn send_long_messages(&mut self) {
+        if !self.lines.is_busy() {
+            return;
+        }
+        let limits = &self.config.limits;
+        self.lines.has_room = false;
+        for peer in self.peers.peers() {
+            let waits = self.peers.unsent(peer.node) + self.out.sends.len(peer.node.0);
+            let room = limits.snapshot_bytes.saturating_sub(waits);
+            let (piece, sends) = (limits.chunk_bytes, &mut self.out.sends);
+            let done = self.lines.send(peer.node, piece, room.min(2 * piece), sends);
+            self.lines.has_room |= room > 2 * piece && self.lines.unsent(peer.node) > 0;
+            free_apart(done, &mut self.out.work);
+        }
+    }
+
+    /// Sends a command to a node. A long one goes in pieces, and so do those after it, to keep
+    /// their order.
+    pub(crate) fn forward(&mut self, to: NodeId, forward: Forward<'_>) {
+        let long = forward.args.len() > self.config.limits.chunk_bytes;
+        let message = Message::Forward(forward);
+        if long || self.lines.unsent(to) > 0 {
+            self.lines.push(to, &message);
+        } else {
+            message::send(&mut self.out.sends, to.0, &message);
+        }
+    }
+
+    /// Answers a client of this engine.
+    pub(crate) fn reply(
+        &mut self,
+        ticket: Ticket,
+        proto: Proto,
+        write: impl FnOnce(&mut Reply<'_>),
+    ) {
+        let out = &mut *self.out;
+        self.sessions.answer(ticket, &mut out.replies, &mut out.closes, |bytes| {
+            write(&mut Reply::new(bytes, proto));
+        });
+    }
+
+    /// Answers a client of this engine with encoded bytes.
+    pub(crate) fn reply_bytes(&mut self, ticket: Ticket, bytes: &[u8]) {
+        let out = &mut *self.out;
+        self.sessions.answer(ticket, &mut out.replies, &mut out.closes, |buffer| {
+            buffer.extend_from_slice(bytes);
+        });
+    }
+
+    /// Answers a command of a partition.
+    pub(crate) fn answer(
+        &mut self,
+        partition: PartitionId,
+        origin: Origin,
+        proto: Proto,
+        write: impl FnOnce(&mut Reply<'_>),
+    ) {
+        match origin {
+            Origin::None => write(&mut Reply::nowhere()),
+            Origin::Client(ticket) => self.reply(ticket, proto, write),
+            Origin::Engine(..) | Origin::Peer { .. } => {
+                let mut bytes = core::mem::take(self.scratch);
+                bytes.clear();
+                write(&mut Reply::new(&mut bytes, proto));
+                self.answer_bytes(partition, origin, &bytes);
+                *self.scratch = bytes;
+            }
+        }
+    }
+
+    /// Answers a command of a partition with encoded bytes.
+    pub(crate) fn answer_bytes(&mut self, partition: PartitionId, origin: Origin, bytes: &[u8]) {
+        match origin {
+            Origin::None => {}
+            Origin::Client(ticket) => self.reply_bytes(ticket, bytes),
+            Origin::Engine(engine, ticket) => {
+                let message = Message::Handback(Handback { ticket, bytes });
+                message::send(&mut self.out.handoffs, u32::from(engine.0), &message);
+            }
+            Origin::Peer { node, life, attempt, id } => {
+                let (fate, leader, term) = (Fate::Done, None, Term(0));
+                let answer = Answer { partition, life, attempt, id, fate, term, leader, bytes };
+                if bytes.len() > self.config.limits.chunk_bytes {
+                    self.lines.push(node, &Message::Answer(answer));
+                } else {
+                    message::send(&mut self.out.sends, node.0, &Message::Answer(answer));
+                }
+            }
+        }
+    }
+
+    /// Answers a command of a partition with many bytes, which are not copied. For another node
+    /// they are a whole frame: see [`Origin::prepare`].
+    pub(crate) fn answer_long(&mut self, origin: Origin, bytes: Vec<u8>) {
+        match origin {
+            Origin::None => {}
+            Origin::Client(ticket) => self.sessions.answer_long(ticket, bytes, self.out),
+            Origin::Engine(engine, ticket) => {
+                let answer = WorkDone::new(Done::Answer { ticket, bytes });
+                self.out.passed.push((engine, answer));
+            }
+            Origin::Peer { node, .. } => self.lines.push_frame(node, bytes),
+        }
+    }
+
+    /// Sends the answer to a query to the engine that asked, on this or another node.
+    pub(crate) fn answer_query(&mut self, to: NodeId, reply: &QueryReply<'_>) {
+        let message = Message::QueryReply(*reply);
+        if to != self.config.node {
+            let long = |list: UserList<'_>| {
+                list.users.map_or(0, <[u8]>::len) > self.config.limits.chunk_bytes
+            };
+            if matches!(reply.finding, Finding::Users(list) if long(list)) {
+                self.lines.push(to, &message);
+            } else {
+                message::send(&mut self.out.sends, to.0, &message);
+            }
+        } else if reply.engine != self.config.engine {
+            message::send(&mut self.out.handoffs, reply.engine.0.into(), &message);
+        } else {
+            message::put(self.inbox, &message);
+        }
+    }
+
+    /// A write of `node` was not applied, because the log holds writes of a later life. Tells
+    /// `node`, which may be this one, about that life.
+    pub(crate) fn outlived(
+        &mut self,
+        partition: PartitionId,
+        node: NodeId,
+        origin: Origin,
+        later: Life,
+    ) {
+        if node == self.config.node {
+            *self.outlived = later.max(*self.outlived);
+        } else if let Origin::Peer { node, life, attempt, id } = origin {
+            let (fate, term, leader) = (Fate::Outlived, Term(0), None);
+            let bytes = &later.0.to_le_bytes();
+            let answer = Answer { partition, life, attempt, id, fate, term, leader, bytes };
+            message::send(&mut self.out.sends, node.0, &Message::Answer(answer));
+        }
+    }
+
+    /// The outcome of a command is lost. Another node will ask again; a client is closed.
+    pub(crate) fn lose(&mut self, partition: PartitionId, origin: Origin) {
+        match origin {
+            Origin::Client(ticket) => self.sessions.lose(ticket, self.out),
+            Origin::Engine(..) => self.answer_bytes(partition, origin, &[]),
+            Origin::None | Origin::Peer { .. } => {}
+        }
+    }
+
+    /// A command was not applied. A client gets an error; another node may send the command again.
+    pub(crate) fn not_taken(
+        &mut self,
+        partition: PartitionId,
+        origin: Origin,
+        fate: Fate,
+        term: Term,
+        leader: Option<NodeId>,
+    ) {
+        match origin {
+            Origin::None => {}
+            Origin::Client(_) | Origin::Engine(..) => {
+                self.answer(partition, origin, Proto::Resp2, |reply| {
+                    reply.error("TRYAGAIN The write was not applied: leadership was lost");
+                });
+            }
+            Origin::Peer { node, life, attempt, id } => {
+                let bytes = &[];
+                let answer = Answer { partition, life, attempt, id, fate, term, leader, bytes };
+                message::send(&mut self.out.sends, node.0, &Message::Answer(answer));
+            }
+        }
+    }
+}

@@ -1,0 +1,75 @@
+//! A command for a partition, and the receiver of its answer.
+
+use alloc::vec::Vec;
+
+use crate::command::{Scope, Spec};
+use crate::entry::Forwarded;
+use crate::ids::{ClientId, EngineId, Keyspace, Life, NodeId, PartitionId, Term};
+use crate::message::{self, Answer, Fate, Message, Ticket};
+use crate::resp::{Args, Proto};
+
+/// A command for a partition, from any sender.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct Request<'a> {
+    pub(crate) origin: Origin,
+    pub(crate) spec: &'static Spec,
+    pub(crate) keyspace: Keyspace,
+    pub(crate) proto: Proto,
+    pub(crate) args: Args<'a>,
+    /// Its permanent name, if it is a forwarded write.
+    pub(crate) forwarded: Option<Forwarded>,
+    /// Whether it is answered with OK once the leader has it on disk.
+    pub(crate) local: bool,
+}
+
+/// Whether a command changes anything.
+pub(crate) fn writes(spec: &Spec) -> bool {
+    matches!(
+        spec.scope,
+        Scope::Write
+            | Scope::SplitWrite(_)
+            | Scope::EveryWrite(_)
+            | Scope::WriteUsers
+            | Scope::WriteRing
+            | Scope::Exec
+    )
+}
+
+/// The receiver of an answer.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Origin {
+    /// No receiver.
+    None,
+    /// A client of this engine.
+    Client(Ticket),
+    /// A client of another engine of this node.
+    Engine(EngineId, Ticket),
+    /// Another node, which forwarded the command.
+    Peer { node: NodeId, life: Life, attempt: u64, id: u64 },
+}
+
+impl Origin {
+    /// The reply to a command as [`super::Context::answer_long`] takes it.
+    pub(crate) fn prepare(self, partition: PartitionId, reply: Vec<u8>) -> Vec<u8> {
+        let Self::Peer { life, attempt, id, .. } = self else { return reply };
+        let (fate, leader, term, bytes) = (Fate::Done, None, Term(0), &reply);
+        let answer = Answer { partition, life, attempt, id, fate, term, leader, bytes };
+        let mut frame = Vec::with_capacity(reply.len() + 128);
+        message::put(&mut frame, &Message::Answer(answer));
+        frame
+    }
+
+    /// The client that waits for the answer, if it is connected to this node.
+    pub(crate) fn client(self) -> Option<(Option<EngineId>, ClientId, u32)> {
+        match self {
+            Self::Client(ticket) => Some((None, ticket.client, ticket.generation)),
+            Self::Engine(engine, ticket) => Some((Some(engine), ticket.client, ticket.generation)),
+            Self::None | Self::Peer { .. } => None,
+        }
+    }
+
+    /// Whether it is a command of this node's client that came after `earlier`, of the same client.
+    pub(crate) fn is_after(self, earlier: Ticket) -> bool {
+        matches!(self, Self::Client(ticket) | Self::Engine(_, ticket) if ticket.sequence > earlier.sequence)
+    }
+}

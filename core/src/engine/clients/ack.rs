@@ -1,0 +1,86 @@
+//! Writes with another acknowledgement level than `majority`. See [`Ack`].
+//!
+//! A write of level `all` runs as usual. An empty answer stands before its own, and holds that back
+//! until the leaders have counted all voters, as for WAIT.
+
+use alloc::collections::BTreeSet;
+
+use crate::command::{self, Scope, Spec};
+use crate::context::Context;
+use crate::engine::clients::{Asked, Clients};
+use crate::engine::partitions::Partitions;
+use crate::ids::PartitionId;
+use crate::peers::Peers;
+use crate::resp::Args;
+use crate::ring::Ack;
+
+impl Clients {
+    /// Carries out such a write.
+    #[cold]
+    pub(super) fn start_at_level(
+        &mut self,
+        level: Ack,
+        mut asked: Asked<'_>,
+        partitions: &mut Partitions,
+        context: &mut Context<'_>,
+    ) {
+        let client = context.sessions.client_mut(asked.ticket.client).expect("it has just asked");
+        if level == Ack::Local && always_answers_ok(asked.spec, &asked.args) {
+            asked.agreed.local = true;
+            client.unconfirmed_since.get_or_insert(self.router.leaders_lost);
+        } else if level == Ack::All {
+            let written = written_by(&asked, context);
+            let mut voters = written.iter().flat_map(|id| context.ring.row(*id).voters());
+            let me = context.config.node;
+            let heard = |node| context.peers.seems(node, context.now.mono, Peers::connected);
+            if let Some(node) = voters.find(|it| **it != me && !heard(**it)) {
+                return refuse(&asked, node.0, context);
+            }
+            let before = asked.ticket;
+            asked.ticket = context.sessions.step_back(before);
+            self.waits.await_all(before, &written, context);
+        }
+        self.start(&asked, partitions, context);
+    }
+}
+
+fn refuse(asked: &Asked<'_>, silent: u32, context: &mut Context<'_>) {
+    let client = context.sessions.client_mut(asked.ticket.client).expect("it has just asked");
+    client.connection.transaction.take_if(|_| asked.spec.scope == Scope::Exec);
+    context.reply(asked.ticket, asked.proto, |reply| {
+        reply.error_format(format_args!("NOREPLICAS node {silent} is not heard; nothing was done"));
+    });
+}
+
+/// Whether the answer to a write depends neither on its keys nor on its stamp.
+fn always_answers_ok(spec: &Spec, args: &Args<'_>) -> bool {
+    // A very long time to live is refused only once the stamp is known.
+    let modest = |at| args.at(at).len() < 12;
+    let expires =
+        |word: &[u8]| word.eq_ignore_ascii_case(b"ex") || word.eq_ignore_ascii_case(b"px");
+    match (spec.name, args.len()) {
+        ("set", 3) | ("mset", _) => true,
+        ("set", 5) => expires(args.at(3)) && modest(4),
+        ("setex" | "psetex", _) => modest(2),
+        _ => false,
+    }
+}
+
+/// The partitions that a command writes.
+fn written_by(asked: &Asked<'_>, context: &Context<'_>) -> BTreeSet<PartitionId> {
+    let partitioning = context.partitioning;
+    match asked.spec.scope {
+        Scope::EveryWrite(_) => partitioning.each_partition().collect(),
+        Scope::Exec => {
+            let client = context.sessions.client(asked.ticket.client);
+            client
+                .and_then(|it| it.connection.transaction.as_ref()?.partition)
+                .into_iter()
+                .collect()
+        }
+        _ => {
+            let keys = command::keys_of(asked.spec, &asked.args, asked.keyspace);
+            keys.map(|key| partitioning.home_of(key)).collect()
+        }
+    }
+}

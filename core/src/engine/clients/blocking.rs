@@ -1,0 +1,415 @@
+//! BLPOP and its relatives: the client waits for an element of a key, or until its timeout.
+//!
+//! The engine asks the leader of the keys, which answers once there is an element. Then the engine
+//! sends the command as an ordinary write, on behalf of the client. If another client was faster,
+//! the write finds nothing, and the engine asks again. It also asks again after a loss of messages
+//! or a change of leader (see `questions`).
+//!
+//! **Invariant: no element is taken for a client that has got a timeout.** So a timeout waits for
+//! the answer of a write that has begun. If the client disconnects meanwhile, the engine puts the
+//! element back.
+
+use alloc::collections::{BTreeMap, BTreeSet};
+use alloc::vec::Vec;
+
+use crate::command::{self, put_back, timeout};
+use crate::config::planted;
+use crate::context::Context;
+use crate::engine::clients::questions::{Place, Questions};
+use crate::engine::clients::router::partition_of;
+use crate::engine::clients::{Asked, Clients};
+use crate::engine::partitions::Partitions;
+use crate::event::Event;
+use crate::ids::{ClientId, Keyspace, PartitionId};
+use crate::message::{Agreed, Query, Question, Ticket};
+use crate::resp::{ArgsBuffer, Proto, Reply, Value, decode};
+use crate::session::ENGINE;
+use crate::time::{Instant, Span};
+
+/// Clients of one engine that may wait at a time.
+const MOST: usize = 65_536;
+/// Time between two checks whether the earlier commands of a client are answered.
+const CHECK_EVERY: Span = Span::millis(1);
+/// Time between two tries while the leader is replaced.
+const RETRY_AFTER: Span = Span::millis(20);
+
+/// The commands that wait for an element.
+#[derive(Debug, Default)]
+pub(in crate::engine) struct Blocked {
+    waits: BTreeMap<u64, Wait>,
+    clients: BTreeMap<ClientId, u64>,
+    timers: BTreeSet<(Instant, u64)>,
+    /// The number of the latest one.
+    last: u64,
+    pub(in crate::engine) questions: Questions,
+}
+
+#[derive(Debug)]
+struct Wait {
+    ticket: Ticket,
+    partition: PartitionId,
+    keyspace: Keyspace,
+    proto: Proto,
+    args: Vec<u8>,
+    /// When the leader was first asked.
+    since: Option<Instant>,
+    /// `None`: no timeout.
+    until: Option<Instant>,
+    /// Whether CLIENT UNBLOCK has ended it with an error.
+    unblocked: bool,
+    /// Whether the command puts elements back.
+    puts_back: bool,
+    state: State,
+    /// When the engine checks the command again.
+    timer: Option<Instant>,
+}
+
+impl Wait {
+    /// Whether its element goes into another list. Then it is safe, whatever happens to the client.
+    fn moves(&self) -> bool {
+        let mut buffer = ArgsBuffer::default();
+        let name = buffer.decode(&self.args).expect("it was encoded here").at(0);
+        name.eq_ignore_ascii_case(b"blmove") || name.eq_ignore_ascii_case(b"brpoplpush")
+    }
+}
+
+/// The progress of a command.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum State {
+    /// The client has earlier commands without an answer.
+    Behind,
+    /// The leader was asked for an element.
+    Asked,
+    /// There is an element.
+    Ready,
+    /// The command was sent to take the element.
+    Running,
+}
+
+impl Blocked {
+    pub(super) fn len(&self) -> usize {
+        self.clients.len()
+    }
+
+    /// Whether a command is on its way to take an element, or to put it back.
+    pub(super) fn is_taking(&self) -> bool {
+        self.waits.values().any(|wait| wait.state == State::Running)
+    }
+
+    /// When a turn is needed even if nothing arrives.
+    pub(in crate::engine) fn wake(&self) -> Option<Instant> {
+        let timer = self.timers.first().map(|(at, _)| *at);
+        timer.into_iter().chain(self.questions.wake()).min()
+    }
+
+    /// Changes the state of a command and its timer.
+    fn set(&mut self, number: u64, state: State, timer: Option<Instant>) {
+        let Some(wait) = self.waits.get_mut(&number) else { return };
+        let before = core::mem::replace(&mut wait.timer, timer);
+        wait.state = state;
+        self.timers.extend(timer.map(|at| (at, number)));
+        if let Some(before) = before.filter(|_| before != timer) {
+            self.timers.remove(&(before, number));
+        }
+    }
+
+    /// A leader has seen an element for a command.
+    pub(super) fn take(
+        &mut self,
+        partition: PartitionId,
+        answer: Place,
+        number: u64,
+        now: Instant,
+    ) {
+        if self.questions.answer(partition, answer, number) {
+            self.set(number, State::Ready, Some(now));
+        }
+    }
+
+    /// Ends the wait of a client, perhaps with an error. Returns whether the client waited.
+    pub(in crate::engine) fn end(&mut self, client: ClientId, error: bool, now: Instant) -> bool {
+        let Some(number) = self.clients.get(&client).copied() else { return false };
+        let wait = self.waits.get_mut(&number).expect("its client waits");
+        (wait.until, wait.unblocked) = (Some(now), error);
+        if wait.state == State::Asked {
+            self.set(number, State::Asked, Some(now));
+        }
+        true
+    }
+
+    /// Puts back the elements that were taken for a disconnected client.
+    fn put_back(&mut self, number: u64, taken: Value<'_>, now: Instant) {
+        let wait = self.waits.get_mut(&number).expect("its answer has come");
+        let (mut buffer, mut bytes) = (ArgsBuffer::default(), Vec::new());
+        let args = buffer.decode(&wait.args).expect("it was encoded here");
+        let words = put_back(&args, taken);
+        if wait.puts_back || words.is_empty() {
+            self.remove(number);
+            return;
+        }
+        let words: Vec<&[u8]> = words.iter().map(Vec::as_slice).collect();
+        let args = buffer.compose(&mut bytes, &words);
+        wait.args.clear();
+        args.put(&mut wait.args);
+        wait.puts_back = true;
+        self.set(number, State::Ready, Some(now));
+    }
+
+    /// Forgets a command.
+    fn remove(&mut self, number: u64) -> Option<Wait> {
+        let wait = self.waits.remove(&number)?;
+        if let Some(at) = wait.timer {
+            self.timers.remove(&(at, number));
+        }
+        if self.clients.get(&wait.ticket.client) == Some(&number) {
+            self.clients.remove(&wait.ticket.client);
+        }
+        Some(wait)
+    }
+}
+
+impl Clients {
+    /// Begins to wait for an element.
+    pub(super) fn block(&mut self, asked: &Asked<'_>, context: &mut Context<'_>) {
+        let Asked { spec, ref args, ticket, proto, keyspace, .. } = *asked;
+        if let Err(refusal) = command::check(spec, args) {
+            return context.reply(ticket, proto, |reply| refusal.put(reply));
+        }
+        let home = partition_of(spec, args, keyspace, context.partitioning);
+        let (partition, span) = match (home, timeout(spec, args)) {
+            (Ok(Some(partition)), Ok(span)) => (partition, span),
+            (Ok(None), _) => unreachable!("the command names a key"),
+            (Err(text), _) | (_, Err(text)) => {
+                return context.reply(ticket, proto, |reply| reply.error(text));
+            }
+        };
+        if self.router.redirect_queued(partition, asked, context) {
+            return;
+        }
+        if self.blocked.len() >= MOST {
+            return context.reply(ticket, proto, |reply| {
+                reply.error_format(format_args!("ERR {MOST} clients wait for an element already"));
+            });
+        }
+        let client = context.sessions.client_mut(ticket.client).expect("it has just asked");
+        client.held = true;
+        client.connection.blocked = true;
+        client.wrote(partition);
+        let now = context.now.mono;
+        let mut bytes = Vec::new();
+        args.put(&mut bytes);
+        let blocked = &mut self.blocked;
+        blocked.last += 1;
+        let number = blocked.last;
+        let (since, until) = (None, span.map(|span| now.plus(span)));
+        let (state, timer, args) = (State::Behind, Some(now), bytes);
+        let (unblocked, puts_back) = (false, false);
+        let wait = Wait {
+            ticket,
+            partition,
+            keyspace,
+            proto,
+            args,
+            since,
+            until,
+            unblocked,
+            puts_back,
+            state,
+            timer,
+        };
+        blocked.waits.insert(number, wait);
+        blocked.clients.insert(ticket.client, number);
+        blocked.timers.insert((now, number));
+    }
+
+    /// A client has disconnected. An element that was taken for it is put back later.
+    pub(super) fn forget_blocked(
+        &mut self,
+        client: ClientId,
+        partitions: &mut Partitions,
+        context: &mut Context<'_>,
+    ) {
+        let Some(number) = self.blocked.clients.remove(&client) else { return };
+        if self.blocked.waits[&number].state != State::Running {
+            self.withdraw(number, partitions, context);
+            self.blocked.remove(number);
+        }
+    }
+
+    /// Lets all commands wait at the new partitions.
+    pub(super) fn switch_blocked(&mut self, context: &Context<'_>) {
+        let blocked = &mut self.blocked;
+        blocked.questions.clear();
+        let asked = blocked.waits.iter().filter(|(_, wait)| wait.state == State::Asked);
+        for number in asked.map(|(number, _)| *number).collect::<Vec<_>>() {
+            blocked.set(number, State::Behind, Some(context.now.mono));
+        }
+    }
+
+    /// Handles the waiting commands whose timers are due.
+    pub(in crate::engine) fn serve_blocked(
+        &mut self,
+        partitions: &mut Partitions,
+        context: &mut Context<'_>,
+    ) {
+        let now = context.now.mono;
+        let Self { router, blocked, .. } = self;
+        if core::mem::take(&mut router.changed) {
+            blocked.questions.leaders_changed(|partition| router.leader(partition));
+        }
+        if blocked.questions.has_losses() {
+            for number in blocked.questions.begin_again(|partition| router.leader(partition)) {
+                self.ask(number, partitions, context);
+            }
+        }
+        while let Some(&(at, number)) = self.blocked.timers.first().filter(|(at, _)| *at <= now) {
+            self.blocked.timers.remove(&(at, number));
+            self.step(number, partitions, context);
+        }
+        self.blocked.questions.compare(partitions, context);
+    }
+
+    fn step(&mut self, number: u64, partitions: &mut Partitions, context: &mut Context<'_>) {
+        let now = context.now.mono;
+        let wait = self.blocked.waits.get_mut(&number).expect("its timer was set");
+        context.sessions.begin_now(wait.ticket, now);
+        if !context.partitioning.has(wait.partition) && wait.state != State::Running {
+            let mut buffer = ArgsBuffer::default();
+            let args = buffer.decode(&wait.args).expect("it was encoded here");
+            let Ok(spec) = command::resolve(&args) else { unreachable!("it was resolved") };
+            match partition_of(spec, &args, wait.keyspace, context.partitioning) {
+                Ok(home) => wait.partition = home.expect("the command names a key"),
+                Err(text) => return self.end_blocked(number, |reply| reply.error(text), context),
+            }
+        }
+        match wait.state {
+            State::Ready if self.resharding.is_paused(now) => {
+                self.blocked.set(number, State::Ready, Some(now.plus(RETRY_AFTER)));
+            }
+            State::Behind if !context.sessions.is_first(wait.ticket) => {
+                self.blocked.set(number, State::Behind, Some(now.plus(CHECK_EVERY)));
+            }
+            State::Behind | State::Asked => {
+                if wait.until.is_some_and(|until| until <= now) {
+                    let write = if wait.unblocked { put_unblocked } else { put_nothing };
+                    self.withdraw(number, partitions, context);
+                    return self.end_blocked(number, write, context);
+                }
+                wait.since.get_or_insert(now);
+                let until = wait.until;
+                self.ask(number, partitions, context);
+                self.blocked.set(number, State::Asked, until);
+            }
+            State::Ready => {
+                let Wait { keyspace, proto, partition, .. } = *wait;
+                let mut buffer = ArgsBuffer::default();
+                let args = buffer.decode(&wait.args).expect("it was encoded here");
+                let Ok(spec) = command::resolve(&args) else { unreachable!("it was resolved") };
+                let ticket = Ticket { client: ENGINE, generation: 0, sequence: number, part: 0 };
+                let agreed = Agreed::default();
+                let asked = Asked { spec, args, ticket, keyspace, proto, agreed, home: None };
+                let over = wait.until.is_some_and(|until| until <= now);
+                self.router.ask(partition, &asked, 0, &args, partitions, context);
+                self.blocked.set(number, State::Running, None);
+                if over && planted!(TimeOverWhileTaking, context.config.bug) {
+                    self.end_blocked(number, put_nothing, context);
+                }
+            }
+            State::Running => {}
+        }
+    }
+
+    /// Asks the leader for an element.
+    fn ask(&mut self, number: u64, partitions: &mut Partitions, context: &mut Context<'_>) {
+        let Blocked { waits, questions, .. } = &mut self.blocked;
+        let wait = waits.get(&number).expect("its client waits");
+        let (now, leader) = (context.now.mono, self.router.leader(wait.partition));
+        let place = questions.open(wait.partition, leader, number, now);
+        send(place, number, wait, &wait.args, partitions, context);
+    }
+
+    /// Withdraws the question of a command, if the leader was asked.
+    fn withdraw(&mut self, number: u64, partitions: &mut Partitions, context: &mut Context<'_>) {
+        let wait = self.blocked.waits.get(&number).expect("its client has waited");
+        if let Some(place) = self.blocked.questions.withdraw(wait.partition, number) {
+            send(place, number, wait, b"", partitions, context);
+        }
+    }
+
+    /// Answers the client of a command.
+    fn end_blocked(
+        &mut self,
+        number: u64,
+        write: impl FnOnce(&mut Reply<'_>),
+        context: &mut Context<'_>,
+    ) {
+        let Some(Wait { ticket, proto, .. }) = self.blocked.remove(number) else { return };
+        if let Some(client) = context.sessions.client_mut(ticket.client) {
+            client.held = false;
+            client.connection.blocked = false;
+        }
+        context.reply(ticket, proto, write);
+    }
+
+    /// Takes the answer to a command that was sent on behalf of a client.
+    pub(super) fn take_popped(&mut self, number: u64, answer: &[u8], context: &mut Context<'_>) {
+        let Some(wait) = self.blocked.waits.get(&number) else { return };
+        let (now, ticket) = (context.now.mono, wait.ticket);
+        let decoded = decode(answer).ok().flatten().map(|(value, _)| value);
+        let gone = !context.sessions.is_open(ticket);
+        match decoded {
+            None => {
+                // The outcome is lost.
+                if gone && !wait.moves() {
+                    context.out.events.push(Event::ElementLost { partition: wait.partition });
+                }
+                self.blocked.remove(number);
+                context.sessions.lose(ticket, context.out);
+            }
+            Some(Value::Null) if !gone => self.blocked.set(number, State::Behind, Some(now)),
+            Some(Value::Error(text)) if !gone && is_temporary(text) => {
+                self.blocked.set(number, State::Behind, Some(now.plus(RETRY_AFTER)));
+            }
+            Some(_) if !gone => {
+                self.end_blocked(number, |reply| reply.raw(answer), context);
+            }
+            Some(Value::Error(text)) if wait.puts_back && is_temporary(text) => {
+                self.blocked.set(number, State::Ready, Some(now.plus(RETRY_AFTER)));
+            }
+            Some(_) if planted!(TakenForNobody, context.config.bug) => {
+                self.blocked.remove(number);
+            }
+            Some(value) => self.blocked.put_back(number, value, now),
+        }
+    }
+}
+
+/// The answer after a timeout.
+pub(super) fn put_nothing(reply: &mut Reply<'_>) {
+    reply.null_array();
+}
+
+fn put_unblocked(reply: &mut Reply<'_>) {
+    reply.error("UNBLOCKED client unblocked via CLIENT UNBLOCK");
+}
+
+/// Whether an error says that nothing was done because a leader was missing or lost.
+fn is_temporary(error: &[u8]) -> bool {
+    error.starts_with(b"CLUSTERDOWN") || error.starts_with(b"TRYAGAIN")
+}
+
+/// Sends a question to the leader. Without `args`, it takes an earlier one back.
+fn send(
+    Place { series, place }: Place,
+    number: u64,
+    wait: &Wait,
+    args: &[u8],
+    partitions: &mut Partitions,
+    context: &mut Context<'_>,
+) {
+    let Wait { partition, keyspace, .. } = *wait;
+    let waited = wait.since.map_or(Span(0), |since| context.now.mono.since(since));
+    let question = Question::Elements { series, place, number, waited, keyspace, args };
+    let (engine, life) = (context.config.engine, context.life);
+    partitions.ask(&Query { partition, engine, life, question }, context);
+}

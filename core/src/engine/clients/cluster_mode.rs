@@ -1,0 +1,266 @@
+//! Commands that need no forwarding. Their client goes to the leader itself (cluster mode), or
+//! accepts slightly old answers (READONLY).
+//!
+//! Both are hints: otherwise the command is forwarded as for other clients, so a missing leader is
+//! no error. A client is redirected only to a leader that this node hears without a relay. And it
+//! is not redirected while earlier commands for the partition wait here, so commands keep their
+//! order.
+
+use alloc::collections::BTreeSet;
+use alloc::string::String;
+use alloc::vec::Vec;
+use core::hint::cold_path;
+
+use crate::command::connection::{ClusterFacts, Connection, NodeAddress, NodeFacts};
+use crate::command::{Scope, Spec};
+use crate::config::planted;
+use crate::context::{Context, Origin, Request};
+use crate::engine::clients::Asked;
+use crate::engine::clients::router::Router;
+use crate::engine::partitions::Partitions;
+use crate::ids::{EngineId, NodeId, PartitionId};
+use crate::message::{self, Message, Query, Question};
+use crate::placement::slot_of;
+use crate::resp::{Args, Reply};
+use crate::time::Span;
+
+const SEVERAL_SLOTS: &str = "CROSSSLOT Keys in request don't hash to the same slot";
+
+impl Router {
+    /// Stores the present leader of a partition. Returns whether it is new.
+    #[inline]
+    pub(in crate::engine) fn note(
+        &mut self,
+        partition: PartitionId,
+        leader: Option<NodeId>,
+        me: NodeId,
+    ) -> bool {
+        let at = partition.0 as usize;
+        if at >= self.leaders.len() {
+            cold_path();
+            self.leaders.resize(at + 1, None);
+        }
+        let before = core::mem::replace(&mut self.leaders[at], leader);
+        if before == leader {
+            return false;
+        }
+        cold_path();
+        self.changed = true;
+        self.leaders_lost += u64::from(before.is_some());
+        self.notices.note(partition, before == Some(me), leader);
+        true
+    }
+
+    /// Stores the leader of a partition of this engine, and tells the other engines if it is new.
+    pub(in crate::engine) fn note_own(
+        &mut self,
+        partition: PartitionId,
+        leader: Option<NodeId>,
+        context: &mut Context<'_>,
+    ) {
+        if !self.note(partition, leader, context.config.node) {
+            return;
+        }
+        let others = (0..context.config.engines).map(EngineId);
+        for engine in others.filter(|engine| *engine != context.config.engine) {
+            let led = Message::Led { partition, leader };
+            message::send(&mut context.out.handoffs, engine.0.into(), &led);
+        }
+    }
+
+    /// The leader of a partition, as far as this node knows.
+    pub(in crate::engine) fn leader(&self, partition: PartitionId) -> Option<NodeId> {
+        *self.leaders.get(partition.0 as usize)?
+    }
+
+    /// Whether this node leads a partition, as far as it knows.
+    pub(super) fn leads_here(&self, partition: PartitionId, context: &Context<'_>) -> bool {
+        self.leader(partition) == Some(context.config.node)
+    }
+
+    /// The address of a node, whichever protocols it serves.
+    pub(super) fn anywhere(&self, node: NodeId) -> Option<&NodeAddress> {
+        self.addresses.iter().find(|address| address.node == node)
+    }
+
+    /// The address of a node that serves clients in cluster mode.
+    pub(in crate::engine) fn address(&self, node: NodeId) -> Option<&NodeAddress> {
+        self.anywhere(node).filter(|address| address.port > 0)
+    }
+
+    /// Redirects a client to the leader, if its address is known.
+    pub(super) fn send_away(
+        &self,
+        id: PartitionId,
+        request: &Request<'_>,
+        partitions: &mut Partitions,
+        context: &mut Context<'_>,
+    ) -> bool {
+        let key = routing_key(request.spec, &request.args);
+        let (Some(key), Some(partition)) = (key, partitions.get_mut(id)) else { return false };
+        let leader = partition.leader().filter(|_| partition.outbox.is_empty());
+        let leader = planted!(leader, context.config.bug, MovedToLearner => {
+        let row = context.ring.row(id);
+        row.target.iter().copied().find(|node| !row.voters().contains(node)).or(leader)
+        });
+        let Some(address) = self.elsewhere(leader, context) else { return false };
+        context.counts.moved += 1;
+        context.answer(id, request.origin, request.proto, |reply| put_moved(key, address, reply));
+        if planted!(MovedThoughTaken, context.config.bug) {
+            let request = Request { origin: Origin::None, ..*request };
+            partition.outbox.accept(id, &request, context);
+            partitions.touch(id);
+        }
+        true
+    }
+
+    /// Redirects a client that subscribes to shard channels, if another node leads their slot.
+    /// Returns whether the client is answered.
+    pub(super) fn send_subscriber_away(
+        &self,
+        asked: &Asked<'_>,
+        context: &mut Context<'_>,
+    ) -> bool {
+        let slot = slot_of(asked.args.at(1));
+        if asked.args.iter().skip(1).any(|name| slot_of(name) != slot) {
+            context.reply(asked.ticket, asked.proto, |reply| reply.error(SEVERAL_SLOTS));
+            return true;
+        }
+        let leader = self.leader(context.partitioning.partition_of(asked.args.at(1)));
+        let Some(address) = self.elsewhere(leader, context) else { return false };
+        let channel = asked.args.at(1);
+        context.counts.moved += 1;
+        context.reply(asked.ticket, asked.proto, |reply| put_moved(channel, address, reply));
+        true
+    }
+
+    /// The address of a leader, if it is another node that clients can reach.
+    pub(super) fn elsewhere(
+        &self,
+        leader: Option<NodeId>,
+        context: &Context<'_>,
+    ) -> Option<&NodeAddress> {
+        let leader = leader.filter(|leader| *leader != context.config.node)?;
+        let sure = context.peers.peer(leader).is_some_and(|peer| !peer.doubted);
+        self.address(leader).filter(|_| sure && context.peers.linked(leader))
+    }
+
+    /// Refuses a command of a transaction that its client should send to another node. Returns
+    /// whether it did.
+    pub(super) fn redirect_queued(
+        &self,
+        id: PartitionId,
+        asked: &Asked<'_>,
+        context: &mut Context<'_>,
+    ) -> bool {
+        let first = asked.spec.keys_in(&asked.args).next().filter(|_| asked.agreed.moves);
+        let Some((first, _)) = first else { return false };
+        let Some(address) = self.elsewhere(self.leader(id), context) else { return false };
+        let key = asked.args.at(first);
+        context.counts.moved += 1;
+        context.reply(asked.ticket, asked.proto, |reply| put_moved(key, address, reply));
+        true
+    }
+
+    /// The facts that CLUSTER shows a client. Slots without a known leader, or with one behind a
+    /// relay, appear as this node's: it forwards their commands.
+    pub(super) fn cluster_facts(
+        &self,
+        connection: &Connection,
+        partitions: &Partitions,
+        context: &Context<'_>,
+    ) -> ClusterFacts {
+        let own = context.config.node;
+        let others = self.addresses.iter();
+        let others = others.filter(|found| found.node != own && found.port > 0);
+        let nodes: Vec<NodeFacts> = core::iter::once(self.own_address(connection, context))
+            .chain(others.cloned())
+            .map(|address| NodeFacts { alive: context.seems_alive(address.node), address })
+            .collect();
+        let alive: BTreeSet<NodeId> =
+            nodes.iter().filter(|it| it.alive).map(|it| it.address.node).collect();
+        let named = |node: &NodeId| alive.contains(node) && context.peers.way_to(*node) == *node;
+        let mut slots: Vec<(u16, u16, NodeId)> = Vec::new();
+        let mut whole = true;
+        for partition in context.partitioning.each_partition() {
+            let row = context.ring.row(partition);
+            let known = self.leader(partition);
+            // Without a replica here, this node learns the leader only when it forwards a command.
+            // So the one that it knows may be long out of date.
+            let here = row.voters().contains(&own);
+            whole &= known.is_some() || !here;
+            let preferred = Some(row.target[0]).filter(|node| !here && row.voters().contains(node));
+            let leader = preferred.filter(named).or(known).filter(named).unwrap_or(own);
+            let (first, last) = context.partitioning.slots_of(partition);
+            match slots.last_mut() {
+                Some((_, end, before)) if *before == leader => *end = last,
+                _ => slots.push((first, last, leader)),
+            }
+        }
+        let epoch = partitions.replicas().map(|replica| replica.raft.term().0).max().unwrap_or(0);
+        ClusterFacts { cluster: context.config.cluster, own, epoch, whole, nodes, slots }
+    }
+
+    /// The address of this node: for a client, the one that it has connected to.
+    fn own_address(&self, connection: &Connection, context: &Context<'_>) -> NodeAddress {
+        let config = context.config;
+        let known = self.address(config.node);
+        let connected = connection.local.rsplit_once(':').and_then(|(host, port)| {
+            let host = host.trim_start_matches('[').trim_end_matches(']');
+            Some((String::from(host), port.parse().ok()?))
+        });
+        let configured = || known.map(|known| (known.host.clone(), known.port));
+        let (host, port) =
+            connected.or_else(configured).unwrap_or((String::new(), config.server.port));
+        let node_port = known.map_or(0, |known| known.node_port);
+        NodeAddress { node: config.node, host, port, clients: config.server.port, node_port }
+    }
+}
+
+/// The key or shard channel by which a client chooses the node for a command.
+pub(super) fn routing_key<'a>(spec: &Spec, args: &Args<'a>) -> Option<&'a [u8]> {
+    let first = spec.keys_in(args).next().map(|(at, _)| at);
+    args.get(if spec.scope == Scope::Publish { 1 } else { first? })
+}
+
+fn put_moved(key: &[u8], address: &NodeAddress, reply: &mut Reply<'_>) {
+    let NodeAddress { host, port, .. } = address;
+    reply.error_format(format_args!("MOVED {} {host}:{port}", slot_of(key)));
+}
+
+impl Partitions {
+    /// Answers a read from the replica here, if that is fresh enough.
+    pub(super) fn read_stale(
+        &mut self,
+        id: PartitionId,
+        request: &Request<'_>,
+        context: &mut Context<'_>,
+    ) -> bool {
+        let Some(partition) = self.get_mut(id) else { return false };
+        let Some(replica) = &mut partition.replica else { return false };
+        if replica.raft.leads()
+            || replica.raft.damaged()
+            || replica.is_corrupt()
+            || replica.store.is_sealed()
+        {
+            return false;
+        }
+        let (now, timing) = (context.now.mono, &context.config.timing);
+        let most = timing.max_staleness;
+        let age = replica.freshness.age(replica.applied(), now);
+        // The next answer will be fresher, so the replica asks before this one is too old.
+        let asks = age.is_none_or(|age| age.0 >= most.0 / 2)
+            && replica.freshness.ask(now, Span(timing.resend_every.0 * 2), most);
+        let fresh = age.is_some_and(|age| age <= most);
+        let fresh = planted!(fresh, context.config.bug, StaleUnbounded => true);
+        let answered = fresh && replica.tell_as_applied(request, context);
+        context.counts.stale_reads += u64::from(answered);
+        self.touch(id);
+        if asks {
+            let (engine, life) = (context.config.engine, context.life);
+            let question = Question::LastChange { asked: now };
+            self.ask(&Query { partition: id, engine, life, question }, context);
+        }
+        answered
+    }
+}

@@ -1,0 +1,100 @@
+//! The facts that connection commands show.
+
+use alloc::collections::BTreeMap;
+
+use crate::command::ChannelKind;
+use crate::command::connection::{Facts, Measured, ReplicaFacts};
+use crate::context::Context;
+use crate::engine::clients::Clients;
+use crate::engine::partitions::Partitions;
+use crate::ids::{Keyspace, NodeId};
+
+impl Clients {
+    /// All facts except those of the partitions.
+    pub(super) fn facts<'f>(&'f self, context: &'f Context<'_>) -> Facts<'f> {
+        let (config, server) = (context.config, &context.config.server);
+        Facts {
+            run_id: &server.run_id,
+            port: server.port,
+            http_port: server.http_port,
+            process: server.process,
+            system: &server.system,
+            uptime: context.now.mono.since(self.begun_at),
+            password: server.password.as_deref(),
+            clients: context.sessions.count() as u64,
+            most_clients: self.settings.number("maxclients"),
+            blocked_clients: (self.waits.len() + self.blocked.len()) as u64,
+            subscriptions: ChannelKind::ALL
+                .map(|kind| context.sessions.channels.names(kind, context.partitioning)),
+            measured: self.measured_since_reset(),
+            loading: self.users.refuse_all(context.now.mono),
+            connections: self.connections,
+            commands: context.counts.commands,
+            calls: &self.calls,
+            times: context.sessions.tally.times(),
+            errors: context.sessions.tally.errors(),
+            commands_per_second: context.sessions.tally.per_second(),
+            hits: context.counts.hits,
+            misses: context.counts.misses,
+            expired: context.counts.expired,
+            logins_failed: context.counts.logins_failed,
+            nodes: context.ring.nodes().count() as u32,
+            messages: context.counts.messages,
+            max_staleness: config.timing.max_staleness,
+            log_bytes: context.wal.bytes(),
+            ..Facts::new(config.node, &self.settings, &self.users.accounts, &self.refusals)
+        }
+    }
+
+    /// The driver's measurements since the counters began. Only figures that count from the start
+    /// of the process are reduced.
+    fn measured_since_reset(&self) -> Measured {
+        let (now, before) = (self.measured, self.measured_before);
+        Measured {
+            input_bytes: now.input_bytes - before.input_bytes,
+            output_bytes: now.output_bytes - before.output_bytes,
+            refused_clients: now.refused_clients - before.refused_clients,
+            ..now
+        }
+    }
+
+    /// Adds the facts of the partitions.
+    pub(super) fn add_partitions(
+        &self,
+        facts: &mut Facts<'_>,
+        partitions: &Partitions,
+        context: &Context<'_>,
+    ) {
+        // By node: the committed entries that it lacks.
+        let mut behind: BTreeMap<NodeId, u64> = BTreeMap::new();
+        let clients = context.sessions.iter();
+        let subscribed = clients.filter(|(_, client)| client.connection.is_subscriber());
+        facts.subscribed_clients = subscribed.count() as u64;
+        for replica in partitions.with_keys(context.partitioning) {
+            facts.partitions += 1;
+            facts.memory += replica.store.memory() as u64;
+            facts.term = facts.term.max(replica.raft.term().0);
+            let commit = replica.raft.commit().0;
+            facts.log_offset += commit;
+            let Some(leading) = replica.raft.leading() else { continue };
+            facts.partitions_led += 1;
+            facts.commit_lag += replica.raft.log.last().0 - commit;
+            for (node, matched) in &leading.matched {
+                *behind.entry(*node).or_default() += commit.saturating_sub(matched.0);
+            }
+            for (number, keyspace) in facts.keyspaces.iter_mut().enumerate() {
+                keyspace.keys += replica.store.len(Keyspace(number as u8));
+                keyspace.expiring += replica.store.len_expiring(Keyspace(number as u8));
+            }
+        }
+        for (node, behind) in behind {
+            let Some(address) = self.router.anywhere(node) else { continue };
+            facts.replicas.push(ReplicaFacts {
+                host: address.host.clone(),
+                port: address.clients,
+                alive: context.peers.alive(node),
+                offset: facts.log_offset - behind,
+            });
+        }
+    }
+}

@@ -1,0 +1,318 @@
+//! Commands that wait until their passwords are hashed: AUTH, HELLO and ACL SETUSER. A slow hash
+//! takes tens of milliseconds and much memory. So the driver computes it elsewhere, and a later
+//! turn gets the result.
+
+use alloc::string::String;
+use alloc::vec::Vec;
+
+use crate::command::Spec;
+use crate::command::access::{MOST_BYTES, Passwords};
+use crate::command::connection::Login;
+use crate::context::Context;
+use crate::engine::clients::Asked;
+use crate::engine::clients::users::Users;
+use crate::ids::{ClientId, Keyspace};
+use crate::message::{Agreed, Ticket};
+use crate::outputs::{Given, Secret, SecretOutcome, SecretWork};
+use crate::resp::{ArgsBuffer, Proto};
+use crate::time::Instant;
+
+/// Passwords in one command, at most.
+const MOST_SECRETS: usize = 16;
+/// Words in one ACL SETUSER, at most.
+const MOST_WORDS: usize = 1024;
+const TOO_BUSY: &str = "TRYAGAIN too many passwords are being checked: try again later";
+const NO_SUCH_PASSWORD: &str = "ERR Error in ACL SETUSER: The password you are trying to remove from the user does \
+                                not exist";
+
+/// Commands that wait for a password to be hashed.
+#[derive(Debug, Default)]
+pub(in crate::engine) struct Logins {
+    held: Vec<Held>,
+    next: u64,
+}
+
+/// A command that runs again later. Later commands of its client wait meanwhile, since their
+/// permissions depend on it.
+#[derive(Debug)]
+pub(super) struct Held {
+    number: u64,
+    spec: &'static Spec,
+    args: Vec<u8>,
+    pub(super) ticket: Ticket,
+    keyspace: Keyspace,
+    proto: Proto,
+    stage: Stage,
+}
+
+#[derive(Debug)]
+enum Stage {
+    /// The driver compares the password with these hashes.
+    Checking { hashes: Vec<String>, refreshed: bool },
+    /// The password has none of these hashes; the leader may know others.
+    Refreshing { tried: Vec<String>, since: Instant },
+    /// The driver hashes the passwords in ACL SETUSER. Those to remove are among `known`.
+    Hashing { known: Vec<String> },
+}
+
+/// The result of checking a login so far.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(super) enum Looked {
+    /// No result yet.
+    NotYet,
+    /// The password has none of these hashes, which were all before the leader was asked.
+    Refreshed(Vec<String>),
+    /// The password has this hash.
+    Right(String),
+    /// The password is wrong.
+    Wrong,
+}
+
+/// The next step of a held command.
+#[derive(Debug)]
+pub(super) enum Next {
+    /// It runs again, with this result.
+    Run(Looked),
+    /// ACL SETUSER is written with these words: hashes stand in place of passwords.
+    SetUser(Vec<Vec<u8>>),
+}
+
+impl Held {
+    /// Calls `run` with the command as it was asked.
+    pub(super) fn run(&self, run: impl FnOnce(&Asked<'_>)) {
+        let mut buffer = ArgsBuffer::default();
+        let args = buffer.decode(&self.args).expect("it was encoded here");
+        let Self { spec, ticket, keyspace, proto, .. } = *self;
+        let agreed = Agreed::default();
+        run(&Asked { spec, args, ticket, keyspace, proto, agreed, home: None });
+    }
+
+    /// Reads commands of the client again.
+    fn release(&self, users: &mut Users, context: &mut Context<'_>) {
+        if let Some(state) = context.sessions.client_mut(self.ticket.client) {
+            state.held = false;
+        }
+        users.urgent = true;
+    }
+
+    fn refuse(&self, text: &str, users: &mut Users, context: &mut Context<'_>) {
+        self.release(users, context);
+        context.reply(self.ticket, self.proto, |reply| reply.error(text));
+    }
+
+    /// The words of ACL SETUSER, with hashes in place of passwords. `None`: the user lacks a
+    /// password to remove.
+    fn hashed_words(&self, known: &[String], outcomes: &[SecretOutcome]) -> Option<Vec<Vec<u8>>> {
+        let mut buffer = ArgsBuffer::default();
+        let args = buffer.decode(&self.args).expect("it was encoded here");
+        let mut outcomes = outcomes.iter();
+        let hashed = |(at, word): (usize, &[u8])| {
+            if at < 3 || given_in(word).is_none() {
+                return Some(word.to_vec());
+            }
+            let rule = match outcomes.next()? {
+                SecretOutcome::Hash(hash) => alloc::format!("#{hash}"),
+                // A password that the user has already keeps its hash, so nothing changes.
+                SecretOutcome::Match(at) => {
+                    let adds = matches!(word, [b'>' | b'#', ..]);
+                    alloc::format!("{}{}", if adds { '#' } else { '!' }, known.get((*at)?)?)
+                }
+            };
+            Some(rule.into_bytes())
+        };
+        args.iter().enumerate().map(hashed).collect()
+    }
+}
+
+impl Logins {
+    /// Drops the waiting commands of a disconnected client.
+    pub(super) fn client_gone(&mut self, client: ClientId) {
+        self.held.retain(|held| held.ticket.client != client);
+    }
+
+    /// Whether a login waits until the leader was asked for the users.
+    pub(in crate::engine) fn await_users(&self) -> bool {
+        let refreshing = |held: &Held| matches!(held.stage, Stage::Refreshing { .. });
+        self.held.iter().any(refreshing)
+    }
+
+    /// Takes the outcomes of the work with this number; `None` if too much work was waiting.
+    pub(super) fn secrets_done(
+        &mut self,
+        number: u64,
+        outcomes: Option<&[SecretOutcome]>,
+        users: &mut Users,
+        context: &mut Context<'_>,
+    ) -> Option<(Held, Next)> {
+        let at = self.held.iter().position(|held| held.number == number)?;
+        let held = self.held.remove(at);
+        if !context.sessions.is_open(held.ticket) {
+            return None;
+        }
+        let Some(outcomes) = outcomes else {
+            held.refuse(TOO_BUSY, users, context);
+            return None;
+        };
+        let next = match &held.stage {
+            Stage::Hashing { known } => {
+                let Some(words) = held.hashed_words(known, outcomes) else {
+                    held.refuse(NO_SUCH_PASSWORD, users, context);
+                    return None;
+                };
+                Next::SetUser(words)
+            }
+            Stage::Checking { hashes, refreshed } => {
+                let found = match outcomes {
+                    [SecretOutcome::Match(Some(at))] => hashes.get(*at).cloned(),
+                    _ => None,
+                };
+                if found.is_none() && !refreshed {
+                    let (tried, since) = (hashes.clone(), context.now.mono);
+                    self.held.push(Held { stage: Stage::Refreshing { tried, since }, ..held });
+                    users.urgent = true;
+                    return None;
+                }
+                Next::Run(found.map_or(Looked::Wrong, Looked::Right))
+            }
+            Stage::Refreshing { .. } => unreachable!("the driver has no work for it"),
+        };
+        held.release(users, context);
+        Some((held, next))
+    }
+
+    /// Checks a login. Returns the result if it is known at once.
+    pub(super) fn check(
+        &mut self,
+        asked: &Asked<'_>,
+        login: Login,
+        looked: &Looked,
+        users: &mut Users,
+        context: &mut Context<'_>,
+    ) -> Option<Looked> {
+        let Login { password, hashes } = login;
+        let known = users.accounts.restricted();
+        let refreshed = match looked {
+            // There is no such user; the leader may know of a new one.
+            Looked::NotYet if hashes.is_empty() => {
+                let (tried, since) = (Vec::new(), context.now.mono);
+                self.hold(asked, Stage::Refreshing { tried, since }, context);
+                users.urgent = true;
+                return None;
+            }
+            Looked::NotYet => false,
+            Looked::Refreshed(tried) if *tried == hashes && !(hashes.is_empty() && known) => {
+                return Some(Looked::Wrong);
+            }
+            // Without any hash the driver works as long. So the time does not reveal which users
+            // exist.
+            Looked::Refreshed(_) => true,
+            Looked::Right(_) | Looked::Wrong => unreachable!("the result is known"),
+        };
+        let (given, against) = (Given::Password(password), hashes.clone());
+        let secrets = alloc::vec![Secret { given, against, make: false }];
+        self.hand_out(asked, Stage::Checking { hashes, refreshed }, secrets, context);
+        None
+    }
+
+    /// Holds a command while the driver works on its passwords.
+    fn hand_out(
+        &mut self,
+        asked: &Asked<'_>,
+        stage: Stage,
+        secrets: Vec<Secret>,
+        context: &mut Context<'_>,
+    ) {
+        let number = self.hold(asked, stage, context);
+        context.out.secrets.push(SecretWork { number, client: asked.ticket.client, secrets });
+    }
+
+    /// Keeps a command for later. Further commands of its client wait meanwhile.
+    fn hold(&mut self, asked: &Asked<'_>, stage: Stage, context: &mut Context<'_>) -> u64 {
+        let Asked { spec, ticket, keyspace, proto, .. } = *asked;
+        let mut args = Vec::new();
+        asked.args.put(&mut args);
+        self.next += 1;
+        let number = self.next;
+        self.held.push(Held { number, spec, args, ticket, keyspace, proto, stage });
+        if let Some(state) = context.sessions.client_mut(ticket.client) {
+            state.held = true;
+        }
+        number
+    }
+
+    /// The question that was sent at `asked_at` is answered, or cannot be: takes out the logins
+    /// that waited for it.
+    pub(super) fn refreshed(
+        &mut self,
+        asked_at: Instant,
+        users: &mut Users,
+        context: &mut Context<'_>,
+    ) -> Vec<(Held, Looked)> {
+        let mut ready = Vec::new();
+        for held in core::mem::take(&mut self.held) {
+            match &held.stage {
+                Stage::Refreshing { tried, since } if *since <= asked_at => {
+                    let looked = Looked::Refreshed(tried.clone());
+                    if context.sessions.is_open(held.ticket) {
+                        held.release(users, context);
+                        ready.push((held, looked));
+                    }
+                }
+                _ => self.held.push(held),
+            }
+        }
+        ready
+    }
+
+    /// ACL SETUSER: the driver hashes its passwords before anything is written. Returns whether
+    /// there are none, so that it can be written at once.
+    pub(super) fn on_set_user(
+        &mut self,
+        asked: &Asked<'_>,
+        users: &Users,
+        context: &mut Context<'_>,
+    ) -> bool {
+        // Every replica processes all of the command.
+        if asked.args.len() > MOST_WORDS || asked.args.bytes_len() > 2 * MOST_BYTES {
+            let text = "ERR too many rules in one ACL SETUSER";
+            context.reply(asked.ticket, asked.proto, |reply| reply.error(text));
+            return false;
+        }
+        let account = users.accounts.find(asked.args.at(2));
+        let known = match account.map(|account| account.user.passwords()) {
+            Some(Passwords::Hashes(hashes)) => hashes.clone(),
+            _ => Vec::new(),
+        };
+        let rules = asked.args.iter().skip(3);
+        let secret = |(given, make)| Secret { given, against: known.clone(), make };
+        let secrets: Vec<Secret> = rules.filter_map(given_in).map(secret).collect();
+        if secrets.len() > MOST_SECRETS {
+            let text = "ERR too many passwords in one ACL SETUSER";
+            context.reply(asked.ticket, asked.proto, |reply| reply.error(text));
+            return false;
+        }
+        if secrets.is_empty() {
+            return true;
+        }
+        self.hand_out(asked, Stage::Hashing { known }, secrets, context);
+        false
+    }
+}
+
+/// The password in a word of ACL SETUSER, or Redis's own hash of one, and whether the user gets it.
+fn given_in(rule: &[u8]) -> Option<(Given, bool)> {
+    Some(match rule {
+        [b'>', password @ ..] => (Given::Password(password.to_vec()), true),
+        [b'<', password @ ..] => (Given::Password(password.to_vec()), false),
+        [b'#', hash @ ..] => (sha256(hash)?, true),
+        [b'!', hash @ ..] => (sha256(hash)?, false),
+        _ => return None,
+    })
+}
+
+/// SHA-256 as Redis writes it.
+fn sha256(hash: &[u8]) -> Option<Given> {
+    let digits = |byte: &u8| byte.is_ascii_digit() || (b'a'..=b'f').contains(byte);
+    let text = core::str::from_utf8(hash).ok()?;
+    (hash.len() == 64 && hash.iter().all(digits)).then(|| Given::Sha256(text.into()))
+}

@@ -1,0 +1,424 @@
+//! The clients of an engine, and their commands on the way in.
+
+mod ack;
+mod blocking;
+mod change_ring;
+mod channels;
+mod cluster_mode;
+mod facts;
+mod idle;
+mod login;
+pub(super) mod node_wide;
+pub(super) mod notices;
+mod queries;
+mod questions;
+mod reshard;
+mod router;
+mod shared_settings;
+mod transaction;
+pub(super) mod users;
+mod wait;
+
+use alloc::vec;
+use alloc::vec::Vec;
+
+use crate::command::connection::{Connection, Measured, Refusals, Settings};
+use crate::command::spec::flag;
+use crate::command::{self, CommandId, Scope, Spec, Unresolved};
+use crate::config::EngineConfig;
+use crate::context::{Context, writes};
+use crate::engine::Admission;
+use crate::engine::clients::blocking::Blocked;
+use crate::engine::clients::idle::Idle;
+use crate::engine::clients::login::{Logins, Looked, Next};
+use crate::engine::clients::node_wide::Pause;
+use crate::engine::clients::reshard::Resharding;
+use crate::engine::clients::router::Router;
+use crate::engine::clients::shared_settings::names_shared_setting;
+use crate::engine::clients::users::{Bar, Users};
+use crate::engine::clients::wait::Waits;
+use crate::engine::partitions::Partitions;
+use crate::ids::{ClientId, Keyspace, PartitionId};
+use crate::message::{Agreed, Ticket};
+use crate::outputs::SecretOutcome;
+use crate::resp::{Args, ArgsBuffer, Proto, Reply};
+use crate::ring::Ack;
+use crate::session::{Client, Kind};
+use crate::time::{Instant, Span};
+
+pub(super) const WATCH: CommandId = CommandId::named("watch");
+
+/// A command of a client that may run.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct Asked<'a> {
+    pub(super) spec: &'static Spec,
+    pub(super) args: Args<'a>,
+    pub(super) ticket: Ticket,
+    pub(super) keyspace: Keyspace,
+    pub(super) proto: Proto,
+    pub(super) agreed: Agreed,
+    /// The partition of its only key, if that is known already.
+    pub(super) home: Option<PartitionId>,
+}
+
+/// The result of the checks before a command runs.
+struct Checked {
+    spec: &'static Spec,
+    /// The partition of its only key.
+    home: Option<PartitionId>,
+    /// Whether it waits for EXEC.
+    queues: bool,
+    /// Why its client may not run it.
+    bar: Option<Bar>,
+}
+
+/// The clients of one engine, besides their connections in [`crate::session::Sessions`].
+#[derive(Debug)]
+pub(super) struct Clients {
+    pub(super) users: Users,
+    pub(super) logins: Logins,
+    pub(super) waits: Waits,
+    pub(super) blocked: Blocked,
+    pub(super) idle: Idle,
+    pub(super) router: Router,
+    pub(super) resharding: Resharding,
+    pub(super) refusals: Refusals,
+    /// The settings, with the changes by CONFIG SET.
+    pub(super) settings: Settings,
+    /// The commands that CLIENT PAUSE holds back.
+    pub(super) pause: Option<Pause>,
+    /// Clients that ever connected.
+    pub(super) connections: u64,
+    /// How often each command was run, by its id.
+    pub(super) calls: Vec<u64>,
+    /// The driver's measurements, and those at the time when the counters began.
+    pub(super) measured: Measured,
+    pub(super) measured_before: Measured,
+    pub(super) begun_at: Instant,
+}
+
+impl Clients {
+    pub(super) fn new(config: &EngineConfig, settings: Settings, now: Instant) -> Self {
+        Self {
+            users: Users::new(now, config),
+            logins: Logins::default(),
+            waits: Waits::default(),
+            blocked: Blocked::default(),
+            idle: Idle::new(&settings, now),
+            router: Router::default(),
+            resharding: Resharding::default(),
+            refusals: Refusals::default(),
+            settings,
+            pause: None,
+            connections: 0,
+            calls: vec![0; CommandId::COUNT],
+            measured: Measured::default(),
+            measured_before: Measured::default(),
+            begun_at: now,
+        }
+    }
+
+    /// A client has connected.
+    pub(super) fn open(&mut self, client: ClientId, context: &mut Context<'_>) {
+        self.connections += 1;
+        let id = self.connections << 8 | u64::from(context.config.engine.0);
+        let budget = context.config.limits.client_bytes;
+        context.sessions.open(client, Connection::new(id, context.now), budget);
+    }
+
+    /// A client has disconnected.
+    pub(super) fn close(
+        &mut self,
+        client: ClientId,
+        partitions: &mut Partitions,
+        context: &mut Context<'_>,
+    ) {
+        self.leave_channels(client, partitions, context);
+        self.forget_blocked(client, partitions, context);
+        context.sessions.close(client);
+        self.waits.client_gone(client);
+        self.logins.client_gone(client);
+        context.out.replies.drop_buffer(client.0);
+    }
+
+    /// Takes a command of a client, or refuses to for now.
+    pub(super) fn request(
+        &mut self,
+        client: ClientId,
+        args: &Args<'_>,
+        partitions: &mut Partitions,
+        context: &mut Context<'_>,
+    ) -> Admission {
+        let (limits, now) = (&context.config.limits, context.now);
+        let Some(state) = context.sessions.client_mut(client) else {
+            return Admission::Taken;
+        };
+        if state.closing || args.is_empty() {
+            return Admission::Taken;
+        }
+        if state.held || !state.has_room(&context.out.replies, limits) {
+            return Admission::Busy;
+        }
+        let spec = match command::resolve(args) {
+            Ok(spec) => spec,
+            Err(unresolved) => {
+                refuse_unresolved(client, args, &unresolved, context);
+                return Admission::Taken;
+            }
+        };
+        if self.users.hold_up(spec, args, now.mono) {
+            return Admission::Busy;
+        }
+        let transaction = state.connection.transaction.as_ref();
+        let watched = transaction.and_then(|transaction| transaction.partition);
+        let keyspace = state.connection.keyspace;
+        let queues = state.connection.queues(spec);
+        let bar = self.users.bar(state, spec, args, context.config);
+        if !state.connection.authenticated && bar.is_none() {
+            self.users.keep_in(state, context.config);
+        }
+        let paused = self.pause.is_some_and(|pause| pause.holds(spec, now.mono))
+            || self.resharding.holds(spec, args, now.mono);
+        let home = router::home_of_only_key(spec, args, keyspace, context.partitioning);
+        let place = (keyspace, home.or(watched));
+        let runs = bar.is_none() && !queues;
+        if runs && (paused || router::is_busy(spec, args, place, partitions, context)) {
+            return Admission::Busy;
+        }
+        context.counts.commands += 1;
+        if bar.is_some() {
+            context.sessions.tally.reject(spec.id);
+        } else {
+            self.calls[spec.id.at()] += 1;
+        }
+        let checked = Checked { spec, home, queues, bar };
+        self.run(client, args, checked, partitions, context);
+        Admission::Taken
+    }
+
+    /// Runs a command that fits into all queues.
+    #[inline(always)]
+    fn run(
+        &mut self,
+        client: ClientId,
+        args: &Args<'_>,
+        Checked { spec, home, queues, bar }: Checked,
+        partitions: &mut Partitions,
+        context: &mut Context<'_>,
+    ) {
+        let state = context.sessions.client_mut(client).expect("it was just looked at");
+        let answers = state.connection.begin(spec, args, context.now);
+        let (proto, keyspace) = (state.connection.proto, state.connection.keyspace);
+        let mut agreed = agreed(&state.connection, spec, context.config.timing.max_staleness);
+        // The slots of such keys say nothing about their partition.
+        if agreed.moves && keyspace != Keyspace(0) {
+            agreed.moves = context.partitioning.whole(keyspace).is_none();
+        }
+        let notifies = agreed.moves && state.connection.wants_notices();
+        let ack = state.connection.ack;
+        let kind = if queues { Kind::Other } else { kind_of(spec) };
+        let barred = state.connection.bars_subscriber(spec);
+        if notifies {
+            let key = || cluster_mode::routing_key(spec, args);
+            let id = home.or_else(|| key().map(|key| context.partitioning.partition_of(key)));
+            // A replica may answer a stale read, so this may well be the right node.
+            let id = id.filter(|_| !agreed.stale);
+            agreed.moves = id.is_some_and(|id| self.router.notify_or_redirect(client, id, context));
+        }
+        let command = bar.is_none().then_some(spec.id);
+        let ticket = context.sessions.begin(client, !answers, kind, command);
+        let asked = Asked { spec, args: *args, ticket, keyspace, proto, agreed, home };
+        if let Some(bar) = bar {
+            return self.refuse(&asked, bar, context);
+        }
+        if barred {
+            return context.reply(ticket, proto, |reply| {
+                reply.error_format(format_args!(
+                    "ERR Can't execute '{}': only (P|S)SUBSCRIBE / (P|S)UNSUBSCRIBE / PING / QUIT / \
+                     RESET are allowed in this context",
+                    spec.name
+                ));
+            });
+        }
+        if queues {
+            return self.queue(&asked, context);
+        }
+        if spec.name == "reset" {
+            self.leave_channels(client, partitions, context);
+        }
+        if kind == Kind::Write {
+            let level = ack.unwrap_or(context.ring.settings().ack[usize::from(keyspace.0)]);
+            if level != Ack::Majority {
+                return self.start_at_level(level, asked, partitions, context);
+            }
+        }
+        self.start(&asked, partitions, context);
+    }
+
+    /// Carries out a command that has its place in the order of answers.
+    #[inline(always)]
+    pub(super) fn start(
+        &mut self,
+        asked: &Asked<'_>,
+        partitions: &mut Partitions,
+        context: &mut Context<'_>,
+    ) {
+        // Commands that wait or watch may have several keys, so they have no home yet.
+        if let (Some(home), Scope::Read | Scope::Write) = (asked.home, asked.spec.scope) {
+            self.router.ask(home, asked, 0, &asked.args, partitions, context);
+        } else {
+            self.start_by_scope(asked, partitions, context);
+        }
+    }
+
+    /// Carries out any command but a read or write of one key.
+    fn start_by_scope(
+        &mut self,
+        asked: &Asked<'_>,
+        partitions: &mut Partitions,
+        context: &mut Context<'_>,
+    ) {
+        match asked.spec.scope {
+            Scope::Connection if names_shared_setting(asked.spec, &asked.args) => {
+                self.ask_for_shared_setting(asked, partitions, context);
+            }
+            Scope::Connection => self.on_connection(asked, &Looked::NotYet, partitions, context),
+            Scope::Wait => self.waits.begin(asked, context),
+            Scope::WriteRing => self.change_ring(asked, partitions, context),
+            Scope::Exec => self.exec(asked, partitions, context),
+            Scope::Subscribe(_) | Scope::Unsubscribe(_) => {
+                self.change_subscriptions(asked, partitions, context);
+            }
+            Scope::Write if asked.spec.waits_for_element() => self.block(asked, context),
+            Scope::Read if asked.spec.id == WATCH => self.watch(asked, partitions, context),
+            Scope::WriteUsers if asked.spec.name == "acl|setuser" => {
+                if self.logins.on_set_user(asked, &self.users, context) {
+                    self.router.ask_one(asked, partitions, context);
+                }
+            }
+            _ => self.router.route(asked, partitions, context),
+        }
+    }
+
+    /// Refuses a command that its client may not run.
+    fn refuse(&mut self, asked: &Asked<'_>, bar: Bar, context: &mut Context<'_>) {
+        let Asked { spec, args, ticket, proto, .. } = *asked;
+        let connection = context.sessions.client(ticket.client).map(|client| &client.connection);
+        let mut user = Vec::new();
+        if let (Bar::Denied(denied), Some(connection)) = (bar, connection) {
+            user.extend_from_slice(connection.user());
+            self.refusals.note_command(spec, &args, denied, connection, context.now);
+        }
+        let client = context.sessions.client_mut(ticket.client);
+        let aborts = client.is_some_and(|Client { connection, .. }| {
+            connection.fail_transaction();
+            let own = connection.transaction.take_if(|own| own.open && spec.scope == Scope::Exec);
+            own.is_some()
+        });
+        context.reply(ticket, proto, |reply| {
+            if !aborts {
+                return bar.put(spec, &user, reply);
+            }
+            let mut text = Vec::new();
+            bar.put(spec, &user, &mut Reply::new(&mut text, proto));
+            let text = text.trim_ascii_end();
+            reply.error_bytes(&[b"EXECABORT Transaction discarded because of: ", &text[1..]]);
+        });
+    }
+
+    /// Goes on with a command whose passwords are hashed.
+    pub(super) fn secrets_done(
+        &mut self,
+        number: u64,
+        outcomes: Option<&[SecretOutcome]>,
+        partitions: &mut Partitions,
+        context: &mut Context<'_>,
+    ) {
+        let next = self.logins.secrets_done(number, outcomes, &mut self.users, context);
+        let Some((held, next)) = next else { return };
+        held.run(|asked| match next {
+            Next::Run(looked) => self.on_connection(asked, &looked, partitions, context),
+            Next::SetUser(words) => {
+                let (mut buffer, mut bytes) = (ArgsBuffer::default(), Vec::new());
+                let words: Vec<&[u8]> = words.iter().map(Vec::as_slice).collect();
+                let args = buffer.compose(&mut bytes, &words);
+                self.router.ask_one(&Asked { args, ..*asked }, partitions, context);
+            }
+        });
+    }
+
+    /// Takes news of the users, and goes on with the logins that waited for them.
+    pub(super) fn hear_of_users(&mut self, partitions: &Partitions, context: &mut Context<'_>) {
+        let Some(asked_at) = self.users.hear(partitions, context) else { return };
+        core::hint::cold_path();
+        for (held, looked) in self.logins.refreshed(asked_at, &mut self.users, context) {
+            held.run(|asked| self.on_connection(asked, &looked, partitions, context));
+        }
+    }
+}
+
+/// The kind of a command.
+pub(super) fn kind_of(spec: &Spec) -> Kind {
+    match spec.scope {
+        Scope::Connection | Scope::Wait => Kind::Other,
+        _ if spec.waits_for_element() => Kind::Other,
+        _ if spec.has(flag::PUBSUB) => Kind::Other,
+        _ if writes(spec) => Kind::Write,
+        _ => Kind::Read,
+    }
+}
+
+/// The answers that a client accepts for this command. Only commands with keys can be redirected,
+/// or answered by another replica. What a client reads while it watches keys must not be older than
+/// their versions.
+#[inline]
+fn agreed(connection: &Connection, spec: &Spec, max_staleness: Span) -> Agreed {
+    if !connection.in_cluster_mode && !connection.read_only {
+        return Agreed::default();
+    }
+    let reads = matches!(spec.scope, Scope::Read | Scope::SplitRead(_));
+    let writes = matches!(spec.scope, Scope::Write | Scope::SplitWrite(_));
+    let to_shard = spec.scope == Scope::Publish && !spec.keys.is_empty();
+    Agreed {
+        local: false,
+        moves: connection.in_cluster_mode && (reads || writes || to_shard),
+        stale: connection.read_only
+            && reads
+            && max_staleness > Span(0)
+            && connection.transaction.is_none()
+            && spec.id != WATCH,
+    }
+}
+
+/// Answers a command that does not exist, or has too few or too many arguments.
+fn refuse_unresolved(
+    client: ClientId,
+    args: &Args<'_>,
+    unresolved: &Unresolved,
+    context: &mut Context<'_>,
+) {
+    let state = context.sessions.client_mut(client).expect("it was just looked at");
+    let answers = state.connection.begin_unknown(context.now);
+    state.connection.fail_transaction();
+    let proto = state.connection.proto;
+    let ticket = context.sessions.begin(client, !answers, Kind::Other, None);
+    if let Unresolved::Arity(spec) = unresolved {
+        context.sessions.tally.reject(spec.id);
+    }
+    context.reply(ticket, proto, |reply| unresolved.put(args, reply));
+}
+
+/// Closes a client once all its commands are answered. A complaint becomes its last answer.
+pub(super) fn end(client: ClientId, complaint: Option<&str>, context: &mut Context<'_>) {
+    let Some(state) = context.sessions.client_mut(client) else { return };
+    if core::mem::replace(&mut state.closing, true) {
+        return;
+    }
+    let (proto, pending) = (state.connection.proto, state.pending());
+    if let Some(text) = complaint {
+        let ticket = context.sessions.begin(client, false, Kind::Other, None);
+        context.reply(ticket, proto, |reply| reply.error(text));
+    } else if pending == 0 {
+        context.out.closes.push(client);
+    }
+}

@@ -1,0 +1,265 @@
+//! Connection commands, which the engine answers by itself. Some concern the whole node, and each
+//! of its engines adds its part.
+
+use alloc::vec::Vec;
+
+use crate::command::connection::{self, Connection, Effect, KillFilter, put_list};
+use crate::command::{Merge, Spec};
+use crate::context::{Context, writes};
+use crate::engine::clients::idle::Idle;
+use crate::engine::clients::login::Looked;
+use crate::engine::clients::{Asked, Clients};
+use crate::engine::partitions::Partitions;
+use crate::event::Event;
+use crate::ids::{ClientId, EngineId, PartitionId};
+use crate::message::{self, Agreed, Handback, Handoff, Message, Ticket};
+use crate::resp::{Proto, Reply};
+use crate::session::Client;
+use crate::time::Instant;
+
+/// Stands for an engine itself instead of a partition.
+pub(in crate::engine) const NO_PARTITION: PartitionId = PartitionId(u32::MAX);
+
+/// The commands that CLIENT PAUSE holds back.
+#[derive(Clone, Copy, Debug)]
+pub(in crate::engine) struct Pause {
+    pub(in crate::engine) until: Instant,
+    /// Whether it holds back reads as well as writes.
+    reads: bool,
+}
+
+impl Pause {
+    /// Whether a command has to wait. CLIENT commands never do, since one of them ends the pause.
+    pub(in crate::engine) fn holds(self, spec: &Spec, now: Instant) -> bool {
+        now < self.until && (self.reads || writes(spec)) && !spec.name.starts_with("client")
+    }
+}
+
+impl Clients {
+    /// Runs a connection command. `looked` is the result of checking the password in it.
+    pub(super) fn on_connection(
+        &mut self,
+        asked: &Asked<'_>,
+        looked: &Looked,
+        partitions: &Partitions,
+        context: &mut Context<'_>,
+    ) {
+        let Asked { spec, ticket, proto, .. } = *asked;
+        let mut bytes = core::mem::take(context.scratch);
+        bytes.clear();
+        let now = context.now;
+        let state = context.sessions.client_mut(ticket.client).expect("it was just looked at");
+        // The command may read all connections while it changes its own.
+        let mut connection = core::mem::replace(&mut state.connection, Connection::new(0, now));
+        let effect = self.execute(asked, &mut connection, looked, &mut bytes, partitions, context);
+        let state = context.sessions.client_mut(ticket.client).expect("it was just there");
+        state.connection = connection;
+        if let Effect::CheckLogin(login) = effect {
+            *context.scratch = bytes;
+            let result = self.logins.check(asked, login, looked, &mut self.users, context);
+            if let Some(result) = result {
+                self.on_connection(asked, &result, partitions, context);
+            }
+            return;
+        }
+        let merge = merge_of(spec, &effect).filter(|_| context.config.engines > 1);
+        if let Some(merge) = merge {
+            let engines = usize::from(context.config.engines);
+            context.sessions.split(ticket, merge, proto, engines, Vec::new());
+        }
+        self.carry_out(effect, Some(ticket.client), merge, proto, &mut bytes, context);
+        context.reply_bytes(ticket, &bytes);
+        if merge.is_some() {
+            ask_other_engines(asked, &mut bytes, context);
+        }
+        *context.scratch = bytes;
+    }
+
+    /// Adds the part of this engine to a command of another engine's client.
+    pub(in crate::engine) fn on_part(
+        &mut self,
+        from: EngineId,
+        asked: &Asked<'_>,
+        partitions: &Partitions,
+        context: &mut Context<'_>,
+    ) {
+        let mut bytes = core::mem::take(context.scratch);
+        bytes.clear();
+        let mut nobody = Connection::new(0, context.now);
+        let looked = Looked::NotYet;
+        let effect = self.execute(asked, &mut nobody, &looked, &mut bytes, partitions, context);
+        let merge = merge_of(asked.spec, &effect);
+        self.carry_out(effect, None, merge, asked.proto, &mut bytes, context);
+        let handback = Handback { ticket: asked.ticket, bytes: &bytes };
+        message::send(&mut context.out.handoffs, from.0.into(), &Message::Handback(handback));
+        *context.scratch = bytes;
+    }
+
+    fn execute(
+        &self,
+        asked: &Asked<'_>,
+        connection: &mut Connection,
+        looked: &Looked,
+        bytes: &mut Vec<u8>,
+        partitions: &Partitions,
+        context: &Context<'_>,
+    ) -> Effect {
+        let Asked { spec, ref args, proto, .. } = *asked;
+        let mut facts = self.facts(context);
+        facts.login = match looked {
+            Looked::NotYet | Looked::Refreshed(_) => None,
+            Looked::Right(hash) => Some(Some(hash)),
+            Looked::Wrong => Some(None),
+        };
+        facts.in_cluster_mode = connection.in_cluster_mode;
+        if connection.in_cluster_mode && spec.name.starts_with("cluster|") {
+            facts.cluster = Some(self.router.cluster_facts(connection, partitions, context));
+        }
+        if spec.name.starts_with("ring|") {
+            facts.ring = Some((context.ring, crate::engine::ring::silent(context.ring, context)));
+        }
+        // This visits every partition, which is too slow for each PING.
+        if matches!(spec.name, "info" | "memory|stats" | "role") {
+            self.add_partitions(&mut facts, partitions, context);
+        }
+        let mut reply = Reply::new(bytes, proto);
+        connection::execute(spec, args, connection, &facts, context.now, &mut reply)
+    }
+
+    /// Carries out the effect of a command on this engine. `own` is its client, if that is here.
+    fn carry_out(
+        &mut self,
+        effect: Effect,
+        own: Option<ClientId>,
+        merge: Option<Merge>,
+        proto: Proto,
+        bytes: &mut Vec<u8>,
+        context: &mut Context<'_>,
+    ) {
+        let now = context.now;
+        match effect {
+            // The answer is complete already.
+            Effect::None | Effect::ShowRefusals => {}
+            Effect::Pause { span, reads } => {
+                let until = now.mono.plus(span);
+                // An earlier pause becomes no shorter and no weaker.
+                let before = self.pause.filter(|pause| now.mono < pause.until);
+                let until = before.map_or(until, |pause| pause.until.max(until));
+                let reads = reads || before.is_some_and(|pause| pause.reads);
+                self.pause = Some(Pause { until, reads });
+            }
+            Effect::Unpause => self.pause = None,
+            Effect::Close => {
+                if let Some(state) = own.and_then(|own| context.sessions.client_mut(own)) {
+                    state.closing = true;
+                }
+            }
+            Effect::CheckLogin(_) => unreachable!("the login is checked before"),
+            Effect::LoginFailed(user) => self.note_failed_login(own, &user, context),
+            Effect::GeneratePassword { digits } => {
+                let hexadecimal = |_| b"0123456789abcdef"[context.chance.up_to(15) as usize];
+                let text: Vec<u8> = (0..digits).map(hexadecimal).collect();
+                Reply::new(bytes, proto).bulk(&text);
+            }
+            Effect::ForgetRefusals => self.refusals.clear(),
+            Effect::Shutdown { now } => context.out.shutdown = Some(now),
+            Effect::List(filter) => {
+                let mut all: Vec<&Connection> =
+                    context.sessions.iter().map(|(_, client)| &client.connection).collect();
+                all.sort_by_key(|connection| connection.id);
+                put_list(&filter, all.into_iter(), now, &mut Reply::new(bytes, proto));
+            }
+            Effect::Kill(filter) => {
+                kill(&filter, own, merge, &mut Reply::new(bytes, proto), context);
+            }
+            Effect::Unblock { id, error } => {
+                let named = |(_, client): &(ClientId, &Client)| client.connection.id == id;
+                let client = context.sessions.iter().find(named).map(|(client, _)| client);
+                let ended = client.is_some_and(|client| self.blocked.end(client, error, now.mono));
+                Reply::new(bytes, proto).count(ended.into());
+            }
+            Effect::SetConfig(changes) => {
+                self.settings.apply(&changes);
+                context.out.settings.extend(changes.named());
+                self.idle = Idle::new(&self.settings, now.mono);
+            }
+            Effect::ResetCounters => {
+                *context.counts = <_>::default();
+                self.calls.fill(0);
+                context.sessions.tally.reset();
+                self.measured_before = self.measured;
+            }
+        }
+    }
+
+    /// Counts and logs a login with a wrong name or password.
+    fn note_failed_login(&mut self, own: Option<ClientId>, user: &[u8], context: &mut Context<'_>) {
+        context.counts.logins_failed += 1;
+        let Some(client) = own else { return };
+        if let Some(state) = context.sessions.client(client) {
+            self.refusals.note_login(user, &state.connection, context.now);
+            context.out.events.push(Event::LoginFailed { client });
+        }
+    }
+}
+
+/// How to merge the answers of all engines; `None` if this one answers alone.
+fn merge_of(spec: &Spec, effect: &Effect) -> Option<Merge> {
+    match effect {
+        Effect::None if spec.name == "info" => Some(Merge::Info),
+        Effect::None
+        | Effect::Close
+        | Effect::CheckLogin(_)
+        | Effect::LoginFailed(_)
+        | Effect::GeneratePassword { .. }
+        | Effect::Shutdown { .. } => None,
+        Effect::ShowRefusals => Some(Merge::Concat),
+        Effect::List(_) => Some(Merge::Lines),
+        Effect::Kill(filter) if filter.by_address() => Some(Merge::Killed),
+        Effect::Kill(_) | Effect::Unblock { .. } => Some(Merge::Sum),
+        Effect::Pause { .. }
+        | Effect::Unpause
+        | Effect::SetConfig(_)
+        | Effect::ForgetRefusals
+        | Effect::ResetCounters => Some(Merge::AllOk),
+    }
+}
+
+fn ask_other_engines(asked: &Asked<'_>, bytes: &mut Vec<u8>, context: &mut Context<'_>) {
+    bytes.clear();
+    asked.args.put(bytes);
+    let Asked { ticket, proto, keyspace, .. } = *asked;
+    let own = context.config.engine.0;
+    let others = (0..context.config.engines).filter(|&engine| engine != own);
+    for (part, engine) in (1..).zip(others) {
+        let ticket = Ticket { part, ..ticket };
+        let (partition, agreed) = (NO_PARTITION, Agreed::default());
+        let handoff = Handoff { partition, ticket, proto, keyspace, agreed, args: bytes };
+        message::send(&mut context.out.handoffs, engine.into(), &Message::Handoff(handoff));
+    }
+}
+
+/// Closes the connections that match a filter; `own` only after its answer.
+fn kill(
+    filter: &KillFilter,
+    own: Option<ClientId>,
+    merge: Option<Merge>,
+    reply: &mut Reply<'_>,
+    context: &mut Context<'_>,
+) {
+    let now = context.now;
+    let matches = |client: &Client| filter.matches(&client.connection, now);
+    let clients = context.sessions.iter().filter(|(_, client)| matches(client));
+    let found: Vec<ClientId> = clients.map(|(id, _)| id).collect();
+    match merge {
+        Some(_) => reply.count(found.len() as u64),
+        None => filter.put(found.len(), reply),
+    }
+    for client in found {
+        if Some(client) == own {
+            context.sessions.client_mut(client).expect("it asked").closing = true;
+        } else {
+            context.out.closes.push(client);
+        }
+    }
+}

@@ -1,0 +1,152 @@
+//! Sends the queries of this engine to the leaders of partitions. Each answer goes to the part that
+//! has asked.
+
+use core::hint::cold_path;
+
+use crate::config::planted;
+use crate::context::Context;
+use crate::engine::clients::Clients;
+use crate::engine::clients::questions::Place;
+use crate::engine::partitions::Partitions;
+use crate::ids::{NodeId, Term};
+use crate::message::{self, Finding, Message, Query, QueryReply, Question};
+
+impl Partitions {
+    /// Sends a query to the leader of its partition. It may get lost: the sender asks again.
+    pub(in crate::engine) fn ask(&mut self, query: &Query<'_>, context: &mut Context<'_>) {
+        let (id, me) = (query.partition, context.config.node);
+        let engine = id.engine(context.config.engines);
+        if engine != context.config.engine {
+            let handoffs = &mut context.out.handoffs;
+            return message::send(handoffs, engine.0.into(), &Message::Query(*query));
+        }
+        let Some(partition) = self.open(id, context) else { return };
+        let leader = match &mut partition.replica {
+            Some(replica) if replica.raft.leads() || !query.question.needs_leader() => {
+                return self.on_query(me, query, context);
+            }
+            Some(replica) if replica.learns_leader(context) => replica.raft.leader(),
+            _ => partition.outbox.whom_to_ask(id, context).map(|(node, _)| node),
+        };
+        if let Some(leader) = leader.filter(|leader| *leader != me) {
+            let query = Query { life: context.life, ..*query };
+            message::send(&mut context.out.sends, leader.0, &Message::Query(query));
+        }
+    }
+
+    /// Takes a query from a node, perhaps this one.
+    pub(in crate::engine) fn on_query(
+        &mut self,
+        from: NodeId,
+        query: &Query<'_>,
+        context: &mut Context<'_>,
+    ) {
+        let id = query.partition;
+        let Some(replica) = self.replica_mut(id) else {
+            // The partition has moved. Without an answer, the sender would ask here for ever.
+            let finding =
+                Finding::NotLeader { question: query.question, term: Term(0), leader: None };
+            if planted!(true, context.config.bug, FormerLeaderAsked => false) {
+                context.answer_query(from, &query.reply(finding));
+            }
+            return;
+        };
+        replica.on_query(from, query, context);
+        // Idle partitions are asked for these numbers, and have nothing else to do.
+        if !matches!(query.question, Question::Received { .. }) {
+            self.touch(id);
+        }
+    }
+
+    /// Takes the answer to a query from another node.
+    pub(in crate::engine) fn on_query_reply(
+        &mut self,
+        from: NodeId,
+        reply: &QueryReply<'_>,
+        context: &mut Context<'_>,
+    ) {
+        let QueryReply { partition: id, engine, life, finding } = *reply;
+        if life != context.life {
+            return;
+        }
+        let Finding::NotLeader { question, term, leader } = finding else {
+            return context.answer_query(context.config.node, reply);
+        };
+        let leader = leader.map(|leader| (leader, term));
+        // A replica here learns of new leaders by itself.
+        let partition = self
+            .get_mut(id)
+            .filter(|it| it.replica.as_ref().is_none_or(|replica| !replica.learns_leader(context)));
+        if partition.is_some_and(|partition| partition.outbox.redirect(from, leader, context)) {
+            self.ask(&Query { partition: id, engine, life, question }, context);
+            // The other engines of this node learn of the leader.
+            self.touch(id);
+        }
+    }
+}
+
+impl Clients {
+    /// Gives the answers in the inbox to the parts that have asked.
+    pub(in crate::engine) fn take_answers(
+        &mut self,
+        partitions: &mut Partitions,
+        context: &mut Context<'_>,
+    ) {
+        if context.inbox.is_empty() {
+            return;
+        }
+        cold_path();
+        let mut inbox = core::mem::take(context.inbox);
+        let mut rest = inbox.as_slice();
+        while let Ok(Some((Message::QueryReply(reply), length))) = message::decode(rest) {
+            rest = &rest[length..];
+            match reply.finding {
+                Finding::LastChange { asked, index } => {
+                    let partition = partitions.get_mut(reply.partition);
+                    if let Some(replica) = partition.and_then(|found| found.replica.as_mut()) {
+                        let (bug, now) = (context.config.bug, context.now.mono);
+                        replica.freshness.take(planted!(asked, bug, FreshWhenTold => now), index);
+                    }
+                }
+                Finding::Users(list) => self.users.take(reply.partition, &list, context),
+                Finding::Replicas { ticket, reached } => {
+                    self.waits.take(
+                        ticket,
+                        reply.partition,
+                        reached,
+                        self.router.leaders_lost,
+                        context,
+                    );
+                }
+                Finding::Elements { series, place, number } => {
+                    let answer = Place { series, place };
+                    self.blocked.take(reply.partition, answer, number, context.now.mono);
+                }
+                Finding::Received { series, sent, received, answered } => {
+                    let (id, numbers) = (reply.partition, [sent, received, answered]);
+                    let bug = context.config.bug;
+                    self.blocked.questions.compared(id, series, numbers, bug);
+                }
+                // The part will ask again.
+                Finding::NotLeader { .. } => {}
+            }
+        }
+        inbox.clear();
+        *context.inbox = inbox;
+    }
+
+    /// Takes a query from another engine of this node. While no leader can be asked for the users,
+    /// the answer is the copy of this engine.
+    pub(in crate::engine) fn on_query(
+        &self,
+        query: &Query<'_>,
+        partitions: &mut Partitions,
+        context: &mut Context<'_>,
+    ) {
+        if matches!(query.question, Question::Users { .. }) && self.users.has_hearsay() {
+            self.users.tell(context.config.node, query, context);
+        } else {
+            partitions.ask(query, context);
+        }
+    }
+}

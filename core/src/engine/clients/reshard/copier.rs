@@ -1,0 +1,318 @@
+//! Copies the keys of an old partition to the new ones, in passes. The first pass scans all keys.
+//! Each later one takes the keys that have changed since the pass before it began. The pass under
+//! the seal is the last.
+//!
+//! Nothing here has to survive: the next leader begins again.
+
+use alloc::collections::{BTreeMap, VecDeque};
+use alloc::vec::Vec;
+
+use crate::command::{self, Import, Imported};
+use crate::config::{Bug, planted};
+use crate::context::Context;
+use crate::engine::clients::Asked;
+use crate::engine::clients::router::Router;
+use crate::engine::partitions::Partitions;
+use crate::ids::{Epoch, KEYSPACES, Key, Keyspace, PartitionId, Term};
+use crate::message::{Agreed, Ticket};
+use crate::placement::Partitioning;
+use crate::replica::{Replica, pace};
+use crate::resp::{ArgsBuffer, Proto};
+use crate::ring::{Phase, Reshard};
+use crate::session::ENGINE;
+use crate::store::{EVENTS_SETTING, KeySet, Store};
+use crate::time::{Instant, Span, Stamp};
+
+/// Keys that the scan finds at a time.
+const SCANNED: usize = 64;
+/// After this many passes, further ones will not get shorter.
+const MOST_PASSES: u32 = 4;
+/// The least time between two passes, and between two tries of an import.
+const PAUSE: Span = Span::millis(10);
+
+/// One attempt to copy a partition: see [`Import`].
+#[derive(Debug)]
+pub(super) struct Copier {
+    source: PartitionId,
+    attempt: (Term, u64),
+    to: Partitioning,
+    /// By new partition that may get keys.
+    streams: BTreeMap<PartitionId, Stream>,
+    /// The cost of their imports.
+    queued: usize,
+    pass: Pass,
+    /// The number of passes that have ended.
+    passes: u32,
+    /// The phase in which the last one ended, if it was short. Then a pause would be short too.
+    caught_up: Option<Epoch>,
+    /// The seal under which the last imports were made.
+    completed: Option<Epoch>,
+    refused: bool,
+    /// The phase for which this copier has reported that it is ready.
+    pub(super) reported: Option<Epoch>,
+}
+
+/// The keys that a pass still has to copy.
+#[derive(Debug, Default)]
+struct Pass {
+    /// Where the scan goes on.
+    cursor: Option<(Keyspace, u64)>,
+    keys: KeySet,
+    /// A large value as it was when its first record was made, and where the next one begins.
+    large: Option<((Keyspace, Vec<u8>), Store, usize)>,
+    /// The cost of the records so far.
+    cost: usize,
+    begun: Instant,
+    /// The seal that was in force then.
+    seal: Option<Epoch>,
+}
+
+/// The imports for one new partition. One at a time is on its way.
+#[derive(Debug, Default)]
+struct Stream {
+    batches: VecDeque<Batch>,
+    /// The number of the first one, and when it was last sent.
+    number: u64,
+    sent_at: Option<Instant>,
+    awaits_answer: bool,
+}
+
+/// The content of one import.
+#[derive(Debug, Default)]
+struct Batch {
+    records: Vec<u8>,
+    cost: usize,
+    /// Only in the last one under a seal.
+    seal: Option<(Epoch, Stamp)>,
+}
+
+impl Copier {
+    /// Begins an attempt, once each of its new partitions has had a leader.
+    pub(super) fn begin(number: u64, replica: &mut Replica, context: &Context<'_>) -> Option<Self> {
+        let (source, from, to) = (replica.id, context.partitioning, context.ring.reshard()?.to);
+        let (first, last) = from.slots_of(source);
+        let by_slots =
+            (to.partition_of_slot(first).0..=to.partition_of_slot(last).0).map(PartitionId);
+        let whole = (0..KEYSPACES).map(Keyspace).filter(|it| from.whole(*it) == Some(source));
+        let ids = by_slots.chain(whole.filter_map(|keyspace| to.whole(keyspace)));
+        if ids.clone().any(|id| context.ring.row(id).is_new()) {
+            return None;
+        }
+        replica.store.track_keys(true);
+        // Even a partition that gets no key has to remove those of earlier attempts.
+        let stream = |id| (id, Stream { batches: [Batch::default()].into(), ..Stream::default() });
+        Some(Self {
+            source,
+            attempt: (replica.raft.term(), number),
+            to,
+            streams: ids.map(stream).collect(),
+            queued: 0,
+            pass: Pass { cursor: Some((Keyspace(0), 0)), ..Pass::default() },
+            passes: 0,
+            caught_up: None,
+            completed: None,
+            refused: false,
+            reported: None,
+        })
+    }
+
+    /// Whether this attempt can still succeed.
+    pub(super) fn goes_on(&self, replica: &mut Replica, context: &Context<'_>) -> bool {
+        context.ring.reshard().is_some_and(|reshard| reshard.to == self.to)
+            && replica.raft.leading_term() == Some(self.attempt.0)
+            && replica.store.dirty_keys().is_some()
+            && !replica.is_corrupt()
+            && !self.refused
+    }
+
+    /// Whether the next phase may begin.
+    pub(super) fn is_ready(&self, reshard: &Reshard, bug: Bug) -> bool {
+        match reshard.phase {
+            Phase::Copying if planted!(PauseRepeated, bug) => self.caught_up.is_some(),
+            Phase::Copying => self.caught_up == Some(reshard.since),
+            Phase::Pausing => false,
+            Phase::Sealing => self.completed == Some(reshard.since) && self.has_all_answers(),
+        }
+    }
+
+    /// When there is more to do, even if nothing arrives. Heartbeats begin the other passes.
+    pub(super) fn due(&self, replica: &Replica, context: &Context<'_>) -> Option<Instant> {
+        if self.pass.is_over() {
+            let sealed = self.open_seal(replica, context).is_some() && self.has_all_answers();
+            if sealed {
+                return Some(context.now.mono);
+            }
+        } else if self.queued < context.config.limits.in_flight_bytes {
+            return Some(earliest_copy(context));
+        }
+        let repeats = self.streams.values().filter(|stream| !stream.awaits_answer);
+        repeats.filter_map(|stream| stream.sent_at).min().map(|at| at.plus(PAUSE))
+    }
+
+    /// Makes as many records as this turn may.
+    pub(super) fn fill(&mut self, replica: &mut Replica, context: &mut Context<'_>) {
+        if self.pass.is_over() && self.has_all_answers() {
+            self.end_pass(replica, context);
+        }
+        let limits = &context.config.limits;
+        while context.may_copy()
+            && self.queued < limits.in_flight_bytes
+            && earliest_copy(context) <= context.now.mono
+            && let Some(cost) = self.add_record(&replica.store, context)
+        {
+            self.queued += cost;
+            self.pass.cost += cost;
+            *context.copied += cost;
+            pace(cost, context);
+        }
+    }
+
+    /// The cost of the imports on their way.
+    pub(super) fn in_flight(&self) -> usize {
+        let sent = self.streams.values().filter(|stream| stream.sent_at.is_some());
+        sent.filter_map(|stream| stream.batches.front()).map(|batch| batch.cost).sum()
+    }
+
+    /// Sends the next import of each stream that has none on its way. `room`: the cost that this
+    /// engine may still send.
+    pub(super) fn send(
+        &mut self,
+        room: &mut usize,
+        router: &Router,
+        partitions: &mut Partitions,
+        context: &mut Context<'_>,
+    ) {
+        let (now, from, Self { source, attempt, .. }) =
+            (context.now.mono, *context.partitioning, &*self);
+        let (source, attempt) = (*source, *attempt);
+        let present = context.ring.reshard().expect("the attempt goes on").since;
+        for (id, stream) in &mut self.streams {
+            let free = !stream.awaits_answer
+                && stream.sent_at.map_or(*room > 0, |at| now.since(at) >= PAUSE);
+            let Some(batch) = stream.batches.front().filter(|_| free) else { continue };
+            *room = room.saturating_sub(batch.cost);
+            (stream.sent_at, stream.awaits_answer) = (Some(now), true);
+            let (since, sealed_at) =
+                batch.seal.map_or((present, None), |(since, at)| (since, Some(at)));
+            let import = Import { from, source, since, attempt, number: stream.number, sealed_at };
+            let (mut buffer, mut bytes) = (ArgsBuffer::default(), Vec::new());
+            let args =
+                buffer.compose(&mut bytes, &[b"ring", b"import", &import.encode(), &batch.records]);
+            let spec = command::resolve(&args).expect("it is in the table");
+            let ticket =
+                Ticket { client: ENGINE, generation: source.0, sequence: attempt.1, part: 0 };
+            let (keyspace, proto, agreed) = (Keyspace(0), Proto::Resp2, Agreed::default());
+            let asked = Asked { spec, args, ticket, keyspace, proto, agreed, home: None };
+            router.ask(*id, &asked, id.0 as u16, &args, partitions, context);
+        }
+    }
+
+    /// Takes the answer to an import.
+    pub(super) fn take_answer(&mut self, ticket: Ticket, answer: &[u8]) {
+        let stream = self.streams.get_mut(&PartitionId(ticket.part.into()));
+        let Some(stream) = stream.filter(|_| ticket.sequence == self.attempt.1) else { return };
+        stream.awaits_answer = false;
+        match Imported::of(answer) {
+            Imported::Done => {
+                self.queued -= stream.batches.pop_front().expect("it was sent").cost;
+                (stream.number, stream.sent_at) = (stream.number + 1, None);
+            }
+            Imported::Again => {}
+            Imported::Refused => self.refused = true,
+        }
+    }
+
+    fn has_all_answers(&self) -> bool {
+        self.streams.values().all(|stream| stream.batches.is_empty())
+    }
+
+    /// The seal that is in force and lacks its last imports, and the time of the log.
+    fn open_seal(&self, replica: &Replica, context: &Context<'_>) -> Option<(Epoch, Stamp)> {
+        let since = context.ring.reshard()?.since;
+        let stamp = replica.sealed_at(since, context)?;
+        (self.completed != Some(since)).then_some((since, stamp))
+    }
+
+    /// Begins the next pass if it is time, or makes the last imports.
+    fn end_pass(&mut self, replica: &mut Replica, context: &Context<'_>) {
+        let (now, seal) = (context.now.mono, self.open_seal(replica, context));
+        let since = seal.map(|(since, _)| since);
+        let was_last =
+            planted!(self.pass.seal == since, context.config.bug, LastPassSkipped => true);
+        if seal.is_some() && was_last {
+            for (id, stream) in &mut self.streams {
+                let mut last = Batch { seal, ..Batch::default() };
+                if context.partitioning.partition_of_slot(self.to.slots_of(*id).0) == self.source {
+                    replica.store.export(EVENTS_SETTING, 0, usize::MAX, &mut last.records);
+                }
+                stream.batches.push_back(last);
+            }
+            self.completed = since;
+        } else if seal.is_some()
+            || (!replica.store.is_sealed() && now.since(self.pass.begun) >= PAUSE)
+        {
+            self.passes = self.passes.saturating_add(1);
+            let short = self.pass.cost <= context.config.limits.snapshot_bytes;
+            let phase = context.ring.reshard().map(|reshard| reshard.since);
+            self.caught_up = phase.filter(|_| short || self.passes >= MOST_PASSES);
+            let keys = core::mem::take(replica.store.dirty_keys().expect("the attempt goes on"));
+            self.pass = Pass { keys, begun: now, seal: since, ..Pass::default() };
+        }
+    }
+
+    /// Adds the next record of the pass to its stream. Returns its cost.
+    fn add_record(&mut self, store: &Store, context: &mut Context<'_>) -> Option<usize> {
+        let (owned, part, from) = match self.pass.large.take() {
+            Some((key, part, from)) => (key, Some(part), from),
+            None => (self.pass.next_key(store)?, None, 0),
+        };
+        let (key, most) =
+            (Key { keyspace: owned.0, name: &owned.1 }, context.config.limits.chunk_bytes);
+        // No client could reach a key in a wrong partition.
+        let stream = self.streams.get_mut(&self.to.keeper_of(key));
+        let Some(batch) = stream.map(|stream| stream.open_batch(most)) else { return Some(0) };
+        let exported = part.as_ref().unwrap_or(store).export(key, from, most, &mut batch.records);
+        batch.cost += exported.cost;
+        if let Some(rest) = exported.rest {
+            let part = part.unwrap_or_else(|| store.part([key].into_iter()));
+            self.pass.large = Some((owned, part, rest));
+        } else if let Some(part) = part {
+            context.drop_apart(part);
+        }
+        Some(exported.cost)
+    }
+}
+
+/// When the speed of moves allows the next record. It does not count while clients wait.
+fn earliest_copy(context: &Context<'_>) -> Instant {
+    if context.ring.pause().is_some() { context.now.mono } else { *context.next_chunk }
+}
+
+impl Pass {
+    fn is_over(&self) -> bool {
+        self.cursor.is_none() && self.keys.is_empty() && self.large.is_none()
+    }
+
+    fn next_key(&mut self, store: &Store) -> Option<(Keyspace, Vec<u8>)> {
+        while self.keys.is_empty() {
+            let (keyspace, cursor) = self.cursor?;
+            let next = store.scan(keyspace, cursor, SCANNED, &mut |name, _| {
+                self.keys.insert((keyspace, name.to_vec()));
+            });
+            let next = next.map_or((Keyspace(keyspace.0 + 1), 0), |cursor| (keyspace, cursor));
+            self.cursor = (next.0 <= Keyspace::USERS).then_some(next);
+        }
+        self.keys.pop_first()
+    }
+}
+
+impl Stream {
+    /// A batch that was never sent, and costs less than `most`.
+    fn open_batch(&mut self, most: usize) -> &mut Batch {
+        let sent = self.batches.len() == 1 && self.sent_at.is_some();
+        if sent || self.batches.back().is_none_or(|batch| batch.cost >= most) {
+            self.batches.push_back(Batch::default());
+        }
+        self.batches.back_mut().expect("there is one now")
+    }
+}

@@ -1,0 +1,142 @@
+//! Changes the number of partitions while clients work. [`crate::ring::Reshard`] has the phases.
+//!
+//! * `copier`: the leader of each old partition sends its keys to the new ones.
+//! * `pause`: each engine holds commands back for a moment, and moves its clients over.
+//! * `ring::coordinator`: the leader of partition 0 begins the next phase once all of these are
+//!   ready.
+//!
+//! Safety rests on the seals in the logs alone. The pause only spares clients an error.
+
+mod copier;
+mod pause;
+
+use alloc::collections::BTreeMap;
+use alloc::vec::Vec;
+use core::hint::cold_path;
+
+use crate::context::Context;
+use crate::engine::clients::Clients;
+use crate::engine::partitions::Partitions;
+use crate::ids::PartitionId;
+use crate::message::Ticket;
+use crate::ring::{Change, Participant};
+use crate::time::Instant;
+
+use copier::Copier;
+use pause::Pause;
+
+/// Limits the imports that an engine has in flight, in chunks of a snapshot.
+const CHUNKS_IN_FLIGHT: usize = 4;
+
+/// The part of one engine.
+#[derive(Debug, Default)]
+pub(in crate::engine) struct Resharding {
+    /// By old partition that is led here.
+    copiers: BTreeMap<PartitionId, Copier>,
+    pause: Option<Pause>,
+    /// Numbers the attempts of all copiers.
+    attempts: u64,
+    /// When a copier has more to do.
+    pub(in crate::engine) due: Option<Instant>,
+}
+
+impl Resharding {
+    /// Takes the answer to a command that this part has sent.
+    pub(super) fn take_answer(&mut self, ticket: Ticket, answer: &[u8]) {
+        if let Some(pause) = self.pause.as_mut().filter(|_| ticket.generation == pause::SENDER) {
+            pause.take_answer(ticket, answer);
+        } else if let Some(copier) = self.copiers.get_mut(&PartitionId(ticket.generation)) {
+            copier.take_answer(ticket, answer);
+        }
+    }
+
+    /// Makes all participants here report again, since reports may be lost.
+    pub(in crate::engine) fn repeat_reports(&mut self) {
+        self.copiers.values_mut().for_each(|copier| copier.reported = None);
+        self.pause.iter_mut().for_each(|pause| pause.reported = false);
+    }
+
+    /// Gives each old partition that is led here a copier, and drops the other copiers.
+    fn update_copiers(&mut self, partitions: &mut Partitions, context: &mut Context<'_>) {
+        let ended = self.copiers.extract_if(.., |id, copier| {
+            partitions.replica_mut(*id).is_none_or(|replica| !copier.goes_on(replica, context))
+        });
+        for (id, copier) in ended.collect::<Vec<_>>() {
+            if let Some(replica) = partitions.replica_mut(id) {
+                replica.store.track_keys(false);
+            }
+            context.drop_apart(copier);
+        }
+        partitions.each(context, |partition, context| {
+            let old = context.partitioning.has(partition.id);
+            if let Some(replica) = partition.replica.as_mut().filter(|it| old && it.accepts())
+                && !self.copiers.contains_key(&partition.id)
+            {
+                self.attempts += 1;
+                let copier = Copier::begin(self.attempts, replica, context);
+                self.copiers.extend(copier.map(|copier| (partition.id, copier)));
+            }
+            false
+        });
+    }
+}
+
+impl Clients {
+    /// Copies some keys. Partitions finish after this, and send them.
+    #[inline]
+    pub(in crate::engine) fn copy_keys(
+        &mut self,
+        partitions: &mut Partitions,
+        context: &mut Context<'_>,
+    ) {
+        if context.ring.reshard().is_some() || !self.resharding.copiers.is_empty() {
+            self.run_copiers(partitions, context);
+        }
+    }
+
+    #[cold]
+    fn run_copiers(&mut self, partitions: &mut Partitions, context: &mut Context<'_>) {
+        let Self { resharding, router, .. } = self;
+        resharding.update_copiers(partitions, context);
+        // The turn has one budget for all, so no copier may always come first.
+        let first = context.chance.up_to(resharding.copiers.len() as u64) as usize;
+        // Commands of clients wait behind imports. During a pause they wait for all of them anyway.
+        let most = CHUNKS_IN_FLIGHT * context.config.limits.chunk_bytes;
+        let most = if context.ring.pause().is_some() { usize::MAX } else { most };
+        let mut room =
+            most.saturating_sub(resharding.copiers.values().map(Copier::in_flight).sum());
+        let mut copiers: Vec<_> = resharding.copiers.iter_mut().collect();
+        copiers.rotate_left(first);
+        for (id, copier) in copiers {
+            copier.fill(partitions.replica_mut(*id).expect("its replica leads"), context);
+            copier.send(&mut room, router, partitions, context);
+        }
+    }
+
+    /// At the end of a turn: reports the participants that are ready for the next phase.
+    #[inline]
+    pub(in crate::engine) fn report_ready(
+        &mut self,
+        reports: &mut Vec<Change>,
+        partitions: &Partitions,
+        context: &Context<'_>,
+    ) {
+        self.resharding.due = None;
+        let Some(reshard) = context.ring.reshard() else { return };
+        cold_path();
+        if self.has_newly_paused(context) {
+            let engine = Participant::Engine(context.config.node, context.config.engine);
+            reports.push(Change::Ready(reshard.since, engine));
+        }
+        let Resharding { copiers, due, .. } = &mut self.resharding;
+        for (id, copier) in copiers {
+            if copier.is_ready(reshard, context.config.bug)
+                && copier.reported.replace(reshard.since) != Some(reshard.since)
+            {
+                reports.push(Change::Ready(reshard.since, Participant::Source(*id)));
+            }
+            let next = partitions.replica(*id).and_then(|replica| copier.due(replica, context));
+            *due = due.iter().copied().chain(next).min();
+        }
+    }
+}

@@ -1,0 +1,118 @@
+//! The clients of an engine while the partitions are replaced.
+//!
+//! The engine takes no commands on keys, and waits for the answers to those that it has. So no
+//! command has to find its way from an old partition to a new one. Meanwhile, the new partitions
+//! count the subscribers.
+
+use crate::command::{Scope, Spec};
+use crate::config::planted;
+use crate::context::Context;
+use crate::engine::clients::shared_settings::names_shared_setting;
+use crate::engine::clients::{Clients, transaction};
+use crate::engine::partitions::Partitions;
+use crate::message::Ticket;
+use crate::resp::Args;
+use crate::ring::{Phase, Reshard, Ring};
+use crate::session::ENGINE;
+use crate::time::Instant;
+
+use crate::engine::clients::reshard::Resharding;
+
+/// Marks the tickets of a pause, instead of the generation of a client.
+pub(super) const SENDER: u32 = u32::MAX;
+
+/// The pause of one engine.
+#[derive(Debug)]
+pub(super) struct Pause {
+    /// As it was when the pause began.
+    reshard: Reshard,
+    /// If the ring is stuck, commands go on then. They get an error if their partition is sealed.
+    until: Instant,
+    /// The number of answers that the new partitions owe for subscribers.
+    uncounted: usize,
+    pub(super) reported: bool,
+}
+
+impl Pause {
+    pub(super) fn take_answer(&mut self, ticket: Ticket, answer: &[u8]) {
+        if ticket.sequence == self.reshard.since.0 && answer.starts_with(b"+") {
+            self.uncounted -= 1;
+        }
+    }
+}
+
+impl Resharding {
+    /// Whether commands on keys have to wait.
+    #[inline]
+    pub(in crate::engine) fn is_paused(&self, now: Instant) -> bool {
+        self.pause.as_ref().is_some_and(|pause| now < pause.until)
+    }
+
+    /// Whether this command has to wait.
+    #[inline]
+    pub(in crate::engine) fn holds(&self, spec: &Spec, args: &Args<'_>, now: Instant) -> bool {
+        self.is_paused(now)
+            && match spec.scope {
+                Scope::Connection => names_shared_setting(spec, args),
+                scope => scope != Scope::WriteRing,
+            }
+    }
+}
+
+impl Clients {
+    /// Begins or ends a pause, as a new ring says.
+    pub(in crate::engine) fn follow_reshard(
+        &mut self,
+        before: Option<&Ring>,
+        partitions: &mut Partitions,
+        context: &mut Context<'_>,
+    ) {
+        let (ring, earlier) = (context.ring, self.resharding.pause.take());
+        if before.is_some_and(|before| before.partitioning() != ring.partitioning()) {
+            let counted = |it: &Pause| it.reshard.to == *ring.partitioning() && it.uncounted == 0;
+            if !earlier.as_ref().is_some_and(counted) || !ring.had_paused(context.config.node) {
+                context.close_subscribers();
+            }
+            self.switch(context);
+        }
+        // The next turn takes the commands that were held back.
+        context.sessions.urgent |= earlier.is_some();
+        let Some(&reshard) = ring.pause() else { return };
+        let goes_on = |it: &Pause| {
+            it.reshard == reshard
+                || (it.reshard.to == reshard.to && reshard.phase == Phase::Sealing)
+        };
+        let pause = earlier.filter(goes_on).unwrap_or_else(|| {
+            let sequence = reshard.since.0;
+            let ticket = Ticket { client: ENGINE, generation: SENDER, sequence, part: 0 };
+            let uncounted = self.count_all_subscribers(ticket, &reshard.to, partitions, context);
+            let longest = context.now.mono.plus(reshard.longest_pause());
+            let until = longest.plus(context.config.timing.patience);
+            let until = planted!(until, context.config.bug, SealWithoutPause => Instant(0));
+            Pause { reshard, until, uncounted, reported: false }
+        });
+        self.resharding.pause = Some(pause);
+    }
+
+    /// Whether no command is on its way to a partition any more, and that is not reported yet.
+    pub(super) fn has_newly_paused(&mut self, context: &Context<'_>) -> bool {
+        let pausing = context.ring.pause().is_some_and(|reshard| reshard.phase == Phase::Pausing);
+        let pause = self.resharding.pause.as_mut().filter(|pause| pausing && !pause.reported);
+        let Some(pause) = pause.filter(|pause| pause.uncounted == 0) else { return false };
+        let open: usize = context.sessions.iter().map(|(_, client)| client.unanswered()).sum();
+        pause.reported = open <= self.blocked.len() + self.waits.len() && !self.blocked.is_taking();
+        pause.reported
+    }
+
+    /// Points all state of the clients at the new partitions.
+    fn switch(&mut self, context: &mut Context<'_>) {
+        let partitioning = context.partitioning;
+        for (_, client) in context.sessions.iter_mut() {
+            client.wrote_anywhere(partitioning);
+            transaction::switch(client, partitioning);
+        }
+        self.router.leaders_lost += 1;
+        self.waits.switch(context);
+        self.switch_blocked(context);
+    }
+}

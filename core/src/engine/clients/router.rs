@@ -1,0 +1,387 @@
+//! Brings each command to the partitions of its keys, in parts if they are several.
+
+use alloc::vec;
+use alloc::vec::Vec;
+
+use crate::command::connection::NodeAddress;
+use crate::command::spec::flag;
+use crate::command::{self, Merge, Scope, Spec, Unresolved};
+use crate::context::{Context, Origin, Request, writes};
+use crate::engine::clients::notices::Notices;
+use crate::engine::clients::{Asked, channels};
+use crate::engine::partitions::Partitions;
+use crate::ids::{Key, Keyspace, NodeId, PartitionId};
+use crate::message::{self, Agreed, Handoff, Message, Ticket};
+use crate::placement::Partitioning;
+use crate::replica::{
+    cursor_of, forwarding, is_within_partition, partition_of_changes, partition_of_cursor,
+};
+use crate::resp::{Args, ArgsBuffer};
+
+pub(super) const CROSS_SLOT: &str = "CROSSSLOT Keys in request don't hash to the same slot: give them one {hash tag}, \
+                          or use a keyspace of --whole-keyspaces, such as SELECT 1";
+const REPLACED: &str = "GONE other partitions have replaced this one";
+
+/// The leaders of all partitions, and the addresses of their nodes.
+#[derive(Debug, Default)]
+pub(in crate::engine) struct Router {
+    /// By partition: its leader, as far as any engine of this node knows.
+    pub(super) leaders: Vec<Option<NodeId>>,
+    /// Whether one of them is new. Waiting commands have to ask again.
+    pub(super) changed: bool,
+    /// How often a known leader was lost or replaced.
+    pub(super) leaders_lost: u64,
+    pub(in crate::engine) notices: Notices,
+    /// Where clients find the nodes.
+    pub(in crate::engine) addresses: Vec<NodeAddress>,
+}
+
+impl Router {
+    /// Brings a command to its partitions.
+    #[inline]
+    pub(super) fn route(
+        &self,
+        asked: &Asked<'_>,
+        partitions: &mut Partitions,
+        context: &mut Context<'_>,
+    ) {
+        match asked.spec.scope {
+            Scope::Read | Scope::Write | Scope::ReadUsers | Scope::WriteUsers => {
+                self.ask_one(asked, partitions, context);
+            }
+            Scope::SplitRead(merge) | Scope::SplitWrite(merge) => {
+                self.ask_split(asked, merge, partitions, context);
+            }
+            Scope::EveryRead(merge) | Scope::EveryWrite(merge) => {
+                self.ask_every(asked, merge, partitions, context);
+            }
+            Scope::RandomKey => self.ask_every(asked, Merge::FirstFound, partitions, context),
+            Scope::Scan => self.scan(asked, partitions, context),
+            Scope::Publish => {
+                let id = context.partitioning.partition_of(asked.args.at(1));
+                self.ask(id, asked, 0, &asked.args, partitions, context);
+            }
+            Scope::Changes => match partition_of_changes(&asked.args) {
+                Some(id) if context.partitioning.has(id) => {
+                    self.ask(id, asked, 0, &asked.args, partitions, context);
+                }
+                named => {
+                    let gone = named.is_some_and(|id| context.ring.has_dropped(id));
+                    let text = if gone { REPLACED } else { "ERR no such partition" };
+                    context.reply(asked.ticket, asked.proto, |reply| reply.error(text));
+                }
+            },
+            Scope::Connection
+            | Scope::Wait
+            | Scope::Exec
+            | Scope::WriteRing
+            | Scope::Subscribe(_)
+            | Scope::Unsubscribe(_) => unreachable!("the engine carries it out"),
+        }
+    }
+
+    /// Asks the one partition of all keys, or refuses the command.
+    #[inline]
+    pub(super) fn ask_one(
+        &self,
+        asked: &Asked<'_>,
+        partitions: &mut Partitions,
+        context: &mut Context<'_>,
+    ) {
+        let args = &asked.args;
+        match partition_of(asked.spec, args, asked.keyspace, context.partitioning) {
+            Ok(id) => self.ask(
+                id.unwrap_or(context.partitioning.first()),
+                asked,
+                0,
+                args,
+                partitions,
+                context,
+            ),
+            Err(text) => context.reply(asked.ticket, asked.proto, |reply| reply.error(text)),
+        }
+    }
+
+    /// Asks each partition for its own keys.
+    fn ask_split(
+        &self,
+        asked: &Asked<'_>,
+        merge: Merge,
+        partitions: &mut Partitions,
+        context: &mut Context<'_>,
+    ) {
+        let Asked { spec, args, ticket, proto, .. } = *asked;
+        // By partition: its part, once it has one.
+        let mut known = vec![None; context.partitioning.partitions() as usize];
+        let mut parts: Vec<(PartitionId, Vec<&[u8]>)> = Vec::new();
+        let mut order = Vec::with_capacity(args.len());
+        for (at, keys) in spec.keys_in(&args) {
+            let end = at + keys.step();
+            if end > args.len() {
+                return context
+                    .reply(ticket, proto, |reply| Unresolved::Arity(spec).put(&args, reply));
+            }
+            let key = Key { keyspace: asked.keyspace, name: args.at(at) };
+            let partition = context.partitioning.home_of(key);
+            let place = context.partitioning.place_of(partition).expect("it has the key");
+            let part = *known[place].get_or_insert_with(|| {
+                parts.push((partition, vec![args.at(0)]));
+                parts.len() as u16 - 1
+            });
+            parts[usize::from(part)].1.extend((at..end).map(|at| args.at(at)));
+            order.push(part);
+        }
+        if let [(partition, _)] = parts[..] {
+            return self.ask(partition, asked, 0, &args, partitions, context);
+        }
+        let asked = &Asked { agreed: Agreed { moves: false, ..asked.agreed }, ..*asked };
+        context.sessions.split(ticket, merge, proto, parts.len(), order);
+        let (mut buffer, mut bytes) = (ArgsBuffer::default(), Vec::new());
+        for (part, (partition, words)) in parts.iter().enumerate() {
+            let own = buffer.compose(&mut bytes, words);
+            self.ask(*partition, asked, part as u16, &own, partitions, context);
+        }
+    }
+
+    /// Asks all partitions the same. A client in cluster mode asks each node by itself, so then
+    /// only the partitions led here are asked.
+    fn ask_every(
+        &self,
+        asked: &Asked<'_>,
+        merge: Merge,
+        partitions: &mut Partitions,
+        context: &mut Context<'_>,
+    ) {
+        let part = asks_for_part(asked, context);
+        let mut ids: Vec<PartitionId> = context
+            .partitioning
+            .each_partition()
+            .filter(|id| !part || self.leads_here(*id, context))
+            .collect();
+        match ids[..] {
+            [] => {
+                return context.reply(asked.ticket, asked.proto, |reply| {
+                    command::merge(merge, &[], core::iter::empty(), reply)
+                        .expect("no answers can always be merged");
+                });
+            }
+            [id] => return self.ask(id, asked, 0, &asked.args, partitions, context),
+            _ => {}
+        }
+        context.sessions.split(asked.ticket, merge, asked.proto, ids.len(), Vec::new());
+        // The order may decide which answer counts, so it begins at a random partition.
+        let start = context.chance.up_to(ids.len() as u64 - 1) as usize;
+        ids.rotate_left(start);
+        for (number, id) in ids.into_iter().enumerate() {
+            self.ask(id, asked, number as u16, &asked.args, partitions, context);
+        }
+    }
+
+    /// Asks for a step of a scan, from the partition in the cursor. A client in cluster mode skips
+    /// the partitions of other leaders.
+    fn scan(&self, asked: &Asked<'_>, partitions: &mut Partitions, context: &mut Context<'_>) {
+        let (named, first) = (partition_of_cursor(asked.args.at(1)), context.partitioning.first());
+        // A scan goes on in its partition, whichever node leads that now. The partition also
+        // refuses malformed cursors.
+        let begun = named.is_none() || is_within_partition(asked.args.at(1));
+        let named = named.filter(|id| id.0 > 0).unwrap_or(first);
+        // The cursor may come from a node with another ring. Then the scan begins again.
+        let foreign =
+            !context.partitioning.has(named) && (named < first || context.ring.has(named));
+        let part = asks_for_part(asked, context) && (foreign || !begun);
+        let from = if foreign { first } else { named };
+        let mut rest = (from.0..context.partitioning.end().0).map(PartitionId);
+        match rest.find(|id| !part || self.leads_here(*id, context)) {
+            Some(id) if id == named => self.ask(id, asked, 0, &asked.args, partitions, context),
+            Some(id) => {
+                let (mut buffer, mut bytes) = (ArgsBuffer::default(), Vec::new());
+                let cursor = cursor_of(id);
+                let mut words: Vec<&[u8]> = asked.args.iter().collect();
+                words[1] = &cursor;
+                let args = buffer.compose(&mut bytes, &words);
+                self.ask(id, asked, 0, &args, partitions, context);
+            }
+            None => context.reply(asked.ticket, asked.proto, |reply| {
+                reply.array(2);
+                reply.bulk(b"0");
+                reply.array(0);
+            }),
+        }
+    }
+
+    /// Asks one partition, in whichever engine it is.
+    #[inline]
+    pub(super) fn ask(
+        &self,
+        id: PartitionId,
+        asked: &Asked<'_>,
+        part: u16,
+        args: &Args<'_>,
+        partitions: &mut Partitions,
+        context: &mut Context<'_>,
+    ) {
+        let Asked { spec, keyspace, proto, agreed, .. } = *asked;
+        let ticket = Ticket { part, ..asked.ticket };
+        if writes(spec)
+            && id != PartitionId::RING
+            && let Some(client) = context.sessions.client_mut(ticket.client)
+        {
+            client.wrote(id);
+        }
+        let engine = id.engine(context.config.engines);
+        if engine == context.config.engine {
+            let (origin, args) = (Origin::Client(ticket), *args);
+            let request = Request {
+                origin,
+                spec,
+                keyspace,
+                proto,
+                args,
+                forwarded: None,
+                local: agreed.local,
+            };
+            return self.dispatch(id, &request, agreed, partitions, context);
+        }
+        let mut bytes = core::mem::take(context.scratch);
+        bytes.clear();
+        args.put(&mut bytes);
+        let handoff = Handoff { partition: id, ticket, proto, keyspace, agreed, args: &bytes };
+        message::send(&mut context.out.handoffs, engine.0.into(), &Message::Handoff(handoff));
+        *context.scratch = bytes;
+    }
+
+    /// Passes a command to a partition of this engine, unless its client has agreed to an answer
+    /// without the leader.
+    #[inline(always)]
+    pub(in crate::engine) fn dispatch(
+        &self,
+        id: PartitionId,
+        request: &Request<'_>,
+        agreed: Agreed,
+        partitions: &mut Partitions,
+        context: &mut Context<'_>,
+    ) {
+        if let Scope::Subscribe(kind) = request.spec.scope {
+            return channels::count_subscribers(id, kind, request, partitions, context);
+        }
+        if agreed.stale && partitions.read_stale(id, request, context)
+            || agreed.moves && self.send_away(id, request, partitions, context)
+        {
+            return;
+        }
+        pass(id, request, partitions, context);
+    }
+}
+
+/// Passes a command to a partition of this engine.
+#[inline(always)]
+pub(super) fn pass(
+    id: PartitionId,
+    request: &Request<'_>,
+    partitions: &mut Partitions,
+    context: &mut Context<'_>,
+) {
+    if let Some(partition) = partitions.open(id, context) {
+        let replica = partition.replica.as_mut();
+        forwarding::dispatch(id, request, replica, &mut partition.outbox, context);
+        partitions.touch(id);
+    } else {
+        // The engine of the client has another ring.
+        context.answer(id, request.origin, request.proto, |reply| reply.error(command::SEALED));
+    }
+}
+
+/// The partition of the key, if the command has exactly one, always in the same place.
+#[inline(always)]
+pub(super) fn home_of_only_key(
+    spec: &Spec,
+    args: &Args<'_>,
+    keyspace: Keyspace,
+    partitioning: &Partitioning,
+) -> Option<PartitionId> {
+    let name = args.get(spec.only_key()?)?;
+    Some(partitioning.home_of(Key { keyspace, name }))
+}
+
+/// The partition of all keys of a command; `None` without keys. `Err` is the error to reply with.
+pub(super) fn partition_of(
+    spec: &Spec,
+    args: &Args<'_>,
+    keyspace: Keyspace,
+    partitioning: &Partitioning,
+) -> Result<Option<PartitionId>, &'static str> {
+    let home = home_of_only_key(spec, args, keyspace, partitioning);
+    if home.is_some() {
+        return Ok(home);
+    }
+    let mut homes = homes_of(spec, args, keyspace, partitioning);
+    let Some(home) = homes.next() else { return Ok(None) };
+    if homes.any(|other| other != home) {
+        return Err(CROSS_SLOT);
+    }
+    match command::strays(spec, args, home, partitioning) {
+        Some(text) if partitioning.whole(keyspace).is_none() => Err(text),
+        _ => Ok(Some(home)),
+    }
+}
+
+/// Whether a queue that the command would join is full. `home` is the partition of its only key, or
+/// else that of the client's transaction.
+#[inline(always)]
+pub(super) fn is_busy(
+    spec: &Spec,
+    args: &Args<'_>,
+    (keyspace, home): (Keyspace, Option<PartitionId>),
+    partitions: &Partitions,
+    context: &Context<'_>,
+) -> bool {
+    let (config, partitioning) = (context.config, context.partitioning);
+    let full = |id: PartitionId| {
+        let Some(partition) = partitions.get(id) else { return false };
+        let replica = partition.replica.as_ref();
+        partition.outbox.busy(config)
+            || replica.is_some_and(|replica| replica.busy(config, writes(spec)))
+    };
+    match spec.scope {
+        Scope::Connection | Scope::Wait => false,
+        Scope::Publish => full(partitioning.partition_of(args.at(1))),
+        Scope::WriteRing => full(PartitionId::RING),
+        Scope::Exec => home.is_some_and(full),
+        Scope::Changes => partition_of_changes(args).is_some_and(full),
+        Scope::EveryRead(_)
+        | Scope::EveryWrite(_)
+        | Scope::RandomKey
+        | Scope::Scan
+        | Scope::Subscribe(_)
+        | Scope::Unsubscribe(_) => partitions.iter().any(|partition| full(partition.id)),
+        _ if spec.only_key().is_some() && home.is_some() => home.is_some_and(full),
+        _ => {
+            let mut named = false;
+            for id in homes_of(spec, args, keyspace, partitioning) {
+                if full(id) {
+                    return true;
+                }
+                named = true;
+            }
+            !named && full(partitioning.first())
+        }
+    }
+}
+
+/// The partition of each key.
+fn homes_of<'a>(
+    spec: &Spec,
+    args: &'a Args<'_>,
+    keyspace: Keyspace,
+    partitioning: &'a Partitioning,
+) -> impl Iterator<Item = PartitionId> + use<'a> {
+    command::keys_of(spec, args, keyspace).map(|key| partitioning.home_of(key))
+}
+
+/// Whether the client asks each node of the cluster for its part. Writes concern all partitions in
+/// any case.
+fn asks_for_part(asked: &Asked<'_>, context: &Context<'_>) -> bool {
+    let client = context.sessions.client(asked.ticket.client);
+    let whole = writes(asked.spec) || asked.spec.has(flag::PUBSUB);
+    client.is_some_and(|client| client.connection.in_cluster_mode) && !whole
+}

@@ -1,0 +1,258 @@
+//! Transactions: a session collects their commands, and EXEC sends them as one write.
+//!
+//! WATCH is a read whose answer the engine takes: the keys with their versions. EXEC carries them,
+//! and they are compared when it is applied.
+//!
+//! Some commands of a transaction use no keys, such as PING and SELECT. They run once the others
+//! are applied, each with a place of its own in the order of answers. The answers leave one behind
+//! the other, so together they are the array that EXEC returns.
+
+use alloc::vec;
+use alloc::vec::Vec;
+
+use crate::command::connection::{CLIENT_REPLY, Connection, MOST_BYTES, Other, TOO_LONG};
+use crate::command::spec::flag::NO_MULTI;
+use crate::command::{Scope, Spec, may_join};
+use crate::context::Context;
+use crate::engine::clients::blocking::put_nothing;
+use crate::engine::clients::router::{CROSS_SLOT, partition_of};
+use crate::engine::clients::{Asked, Clients, WATCH, kind_of};
+use crate::engine::partitions::Partitions;
+use crate::ids::{Key, Keyspace, PartitionId};
+use crate::message::{Agreed, Ticket};
+use crate::placement::Partitioning;
+use crate::resp::{Args, ArgsBuffer, Proto, Reply, Value, decode};
+use crate::session::{Client, ENGINE, Kind};
+
+const ARITY: &str = "ERR wrong number of arguments for 'exec' command";
+const ABORTED_BY_ARITY: &str =
+    "EXECABORT Transaction discarded because of: wrong number of arguments for 'exec' command";
+const ABORTED: &str = "EXECABORT Transaction discarded because of previous errors.";
+
+impl Clients {
+    /// Adds a command to the transaction of its client, or refuses it.
+    pub(super) fn queue(&self, asked: &Asked<'_>, context: &mut Context<'_>) {
+        let Asked { spec, ref args, ticket, proto, .. } = *asked;
+        let keyspace = connection(ticket, context).transaction.as_ref().map(|own| own.keyspace);
+        let home = home_of(spec, args, keyspace.unwrap_or(asked.keyspace), context.partitioning);
+        if let Ok(Some(home)) = home
+            && self.router.redirect_queued(home, asked, context)
+        {
+            return connection(ticket, context).fail_transaction();
+        }
+        let transaction = connection(ticket, context).transaction.as_mut();
+        let transaction = transaction.expect("the command belongs to it");
+        let known = transaction.partition;
+        let added = home.and_then(|home| {
+            if known.is_some() && home.is_some() && home != known {
+                return Err(CROSS_SLOT);
+            }
+            transaction.partition = known.or(home);
+            transaction.add(spec, args)
+        });
+        transaction.failed |= added.is_err();
+        context.reply(ticket, proto, |reply| match added {
+            Ok(()) => reply.simple("QUEUED"),
+            Err(text) => reply.error(text),
+        });
+    }
+
+    /// WATCH: asks the leader for the versions of the keys.
+    pub(super) fn watch(
+        &self,
+        asked: &Asked<'_>,
+        partitions: &mut Partitions,
+        context: &mut Context<'_>,
+    ) {
+        let Asked { spec, ref args, ticket, proto, .. } = *asked;
+        let home = partition_of(spec, args, asked.keyspace, context.partitioning);
+        let transaction = connection(ticket, context).transaction.as_ref();
+        let known = transaction.and_then(|transaction| transaction.partition);
+        let bytes = transaction.map_or(0, |transaction| transaction.bytes());
+        let error = match home {
+            _ if transaction.is_some_and(|transaction| transaction.open) => {
+                "ERR WATCH inside MULTI is not allowed"
+            }
+            _ if bytes + args.bytes_len() > MOST_BYTES => TOO_LONG,
+            Ok(Some(home)) if known.is_none_or(|known| known == home) => {
+                context.sessions.catch(ticket);
+                return self.router.ask(home, asked, 0, args, partitions, context);
+            }
+            Ok(_) => CROSS_SLOT,
+            Err(text) => text,
+        };
+        context.reply(ticket, proto, |reply| reply.error(error));
+    }
+
+    /// EXEC: sends the commands that were collected.
+    pub(super) fn exec(
+        &mut self,
+        asked: &Asked<'_>,
+        partitions: &mut Partitions,
+        context: &mut Context<'_>,
+    ) {
+        let Asked { ref args, ticket, proto, .. } = *asked;
+        let own = &mut connection(ticket, context).transaction;
+        let Some(mut transaction) = own.take_if(|transaction| transaction.open) else {
+            let text = if args.len() > 1 { ARITY } else { "ERR EXEC without MULTI" };
+            return context.reply(ticket, proto, |reply| reply.error(text));
+        };
+        if args.len() > 1 || transaction.failed {
+            let text = if args.len() > 1 { ABORTED_BY_ARITY } else { ABORTED };
+            return context.reply(ticket, proto, |reply| reply.error(text));
+        }
+        if transaction.outdated {
+            return context.reply(ticket, proto, put_nothing);
+        }
+        let Some(home) = transaction.partition else {
+            return self.run_others(ticket, &transaction.others, b"*0\r\n", partitions, context);
+        };
+        let write = core::mem::take(&mut transaction.collected).finish();
+        if !transaction.others.is_empty() {
+            transaction.open = false;
+            connection(ticket, context).transaction = Some(transaction);
+            context.sessions.catch(ticket);
+        }
+        let mut buffer = ArgsBuffer::default();
+        let args = buffer.decode(&write).expect("it was encoded here");
+        self.router.ask(home, &Asked { args, ..*asked }, 0, &args, partitions, context);
+    }
+
+    /// Takes the answers that the engine has asked for: to WATCH, EXEC, and commands that waited.
+    pub(in crate::engine) fn take_caught(
+        &mut self,
+        partitions: &mut Partitions,
+        context: &mut Context<'_>,
+    ) {
+        if !context.sessions.has_caught() {
+            return;
+        }
+        for (ticket, answer) in context.sessions.take_caught() {
+            if ticket.client == ENGINE {
+                match ticket.generation {
+                    0 => self.take_popped(ticket.sequence, &answer, context),
+                    _ => self.resharding.take_answer(ticket, &answer),
+                }
+                continue;
+            }
+            let own = &mut connection(ticket, context).transaction;
+            // Only EXEC leaves other commands to run.
+            match own.take_if(|transaction| !transaction.others.is_empty()) {
+                Some(transaction) => {
+                    self.run_others(ticket, &transaction.others, &answer, partitions, context);
+                }
+                None => take_watched(ticket, &answer, context),
+            }
+        }
+    }
+
+    /// Runs the commands of a transaction that use no keys. `answer` has the answers of the rest.
+    fn run_others(
+        &mut self,
+        ticket: Ticket,
+        others: &[Other],
+        answer: &[u8],
+        partitions: &mut Partitions,
+        context: &mut Context<'_>,
+    ) {
+        let Ok(Some((Value::Array(mut answers), _))) = decode(answer) else {
+            // Nothing was done.
+            return context.reply_bytes(ticket, answer);
+        };
+        // The array, cut where the answers of the other commands belong.
+        let mut pieces = vec![(ticket, Vec::new())];
+        let mut tickets = Vec::new();
+        let mut place = 0;
+        Reply::new(&mut pieces[0].1, Proto::Resp2).array(others.len() + answers.len());
+        for other in others {
+            let piece = &mut pieces.last_mut().expect("there is a first one").1;
+            while place < other.place {
+                piece.extend_from_slice(answers.next_encoded().unwrap_or_default());
+                place += 1;
+            }
+            place += 1;
+            let (kind, id) = (kind_of(other.spec), Some(other.spec.id));
+            tickets.push(context.sessions.begin_behind(ticket, kind, id));
+            let next = context.sessions.begin_behind(ticket, Kind::Other, None);
+            pieces.push((next, Vec::new()));
+        }
+        pieces.last_mut().expect("there is a first one").1.extend_from_slice(answers.encoded());
+        for (ticket, bytes) in &pieces {
+            context.reply_bytes(*ticket, bytes);
+        }
+        for (other, ticket) in others.iter().zip(tickets) {
+            let mut buffer = ArgsBuffer::default();
+            let args = buffer.decode(&other.args).expect("it was encoded here");
+            let Connection { keyspace, proto, .. } = *connection(ticket, context);
+            let (spec, agreed) = (other.spec, Agreed::default());
+            self.start(
+                &Asked { spec, args, ticket, keyspace, proto, agreed, home: None },
+                partitions,
+                context,
+            );
+        }
+    }
+}
+
+/// Finds the new partition of a client's transaction. Versions of keys mean nothing there.
+pub(super) fn switch(client: &mut Client, partitioning: &Partitioning) {
+    if client.awaits(WATCH) {
+        client.connection.transaction.get_or_insert_default().outdated = true;
+    }
+    let Some(transaction) = client.connection.transaction.as_deref_mut() else { return };
+    transaction.outdated |= transaction.collected.watched() > 0;
+    transaction.partition = None;
+    transaction.collected.each(|spec, keyspace, args| {
+        let home = home_of(spec, args, keyspace, partitioning).ok().flatten();
+        transaction.partition = transaction.partition.or(home);
+        transaction.failed |= home.is_none() || home != transaction.partition;
+    });
+}
+
+/// The answer to WATCH: the keys with their versions, or an error.
+fn take_watched(ticket: Ticket, answer: &[u8], context: &mut Context<'_>) {
+    let partitioning = context.partitioning;
+    let connection = connection(ticket, context);
+    let Connection { keyspace, proto, .. } = *connection;
+    let Ok(Some((Value::Array(mut words), _))) = decode(answer) else {
+        return context.reply_bytes(ticket, answer);
+    };
+    let transaction = connection.transaction.get_or_insert_default();
+    while let (Some(Value::Bulk(state)), Some(Value::Bulk(name))) = (words.next(), words.next()) {
+        transaction.partition = Some(partitioning.home_of(Key { keyspace, name }));
+        transaction.collected.watch(state, name);
+    }
+    context.reply(ticket, proto, |reply| reply.simple("OK"));
+}
+
+fn connection<'c>(ticket: Ticket, context: &'c mut Context<'_>) -> &'c mut Connection {
+    let client = context.sessions.client_mut(ticket.client);
+    &mut client.expect("its command is open").connection
+}
+
+/// The partition of a queued command; `None` if it uses no keys. `Err` is the error to reply with.
+fn home_of(
+    spec: &Spec,
+    args: &Args<'_>,
+    keyspace: Keyspace,
+    partitioning: &Partitioning,
+) -> Result<Option<PartitionId>, &'static str> {
+    if !may_join(spec) {
+        let never = matches!(
+            spec.scope,
+            Scope::Wait | Scope::Changes | Scope::Subscribe(_) | Scope::Unsubscribe(_)
+        ) || spec.has(NO_MULTI)
+            || spec.id == CLIENT_REPLY;
+        return if never { Err("ERR Command not allowed inside a transaction") } else { Ok(None) };
+    }
+    match partition_of(spec, args, keyspace, partitioning) {
+        // It uses all keys of its keyspace, or of all keyspaces.
+        Ok(None) => {
+            let one = partitioning.partitions() == 1;
+            let all = spec.name == "flushall" || spec.scope == Scope::Scan;
+            let home = partitioning.whole(keyspace).filter(|_| one || !all);
+            home.map(Some).ok_or(CROSS_SLOT)
+        }
+        home => home,
+    }
+}

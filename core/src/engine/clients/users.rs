@@ -1,0 +1,454 @@
+//! An engine's copy of the users of the cluster, which the first partition keeps.
+//!
+//! An engine with a replica of that partition reads it there; the others ask for changes. Until a
+//! leader has confirmed its copy, an engine runs no command that needs rights. Its disk may lack
+//! the removal of a user. If no leader can be asked for long, the engine uses the copy of another
+//! node. It assumes that there are no users only if no node within reach knows of any.
+
+use alloc::vec::Vec;
+use core::hint::cold_path;
+
+use crate::bytes::{Malformed, Reader};
+use crate::command::access::{self, Denied, User};
+use crate::command::connection::put_denied;
+use crate::command::{self, Scope, Spec, kept_users};
+use crate::config::{EngineConfig, planted};
+use crate::context::Context;
+use crate::engine::clients::channels;
+use crate::engine::clients::router::Router;
+use crate::engine::partitions::{Partition, Partitions};
+use crate::engine::peers::neighbours;
+use crate::event::Event;
+use crate::ids::{Index, Keyspace, NodeId, PartitionId};
+use crate::message::{self, Finding, Message, Query, Question, UserList};
+use crate::replica::{Replica, put_users};
+use crate::resp::{Args, Reply};
+use crate::ring::Change;
+use crate::session::Client;
+use crate::time::{Instant, Span};
+
+/// How often an engine without a replica of the first partition asks for changes.
+const ASK_EVERY: Span = Span::millis(1_000);
+/// How soon it asks again while no leader answers.
+const ASK_AGAIN: Span = Span::millis(250);
+/// How long the copy of another node takes to reach all engines of this one.
+const HEARSAY_TAKES: Span = Span::millis(1_000);
+/// After this time an answer is lost, and the engine asks again.
+const LOST_AFTER: Span = Span::millis(250);
+
+/// Names and rules of users, as the first partition keeps them.
+type Kept = Vec<(Vec<u8>, Vec<u8>)>;
+
+/// Why a command is not run.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Bar {
+    /// Its client has to log in first.
+    NoLogin,
+    /// The users are not known yet.
+    Loading,
+    /// Its user lacks the right.
+    Denied(Denied),
+}
+
+impl Bar {
+    /// Replies with the error.
+    pub(super) fn put(self, spec: &Spec, user: &[u8], reply: &mut Reply<'_>) {
+        match self {
+            Self::NoLogin => reply.error("NOAUTH Authentication required."),
+            Self::Loading => {
+                reply.error("LOADING the users of the cluster are not known yet: try again later");
+            }
+            Self::Denied(denied) => put_denied(spec, denied, user, reply),
+        }
+    }
+}
+
+/// An engine's copy of the users, and its state.
+#[derive(Debug)]
+pub(in crate::engine) struct Users {
+    pub(super) accounts: access::Users,
+    kept: Kept,
+    /// The digest of the users, and the partition and log index that the copy is of.
+    digest: u128,
+    as_of: (PartitionId, Index),
+    /// Whether a leader has confirmed the copy since the engine began.
+    known: bool,
+    /// No leader can be asked: the engine uses the copy of another node, or assumes no users.
+    hearsay: bool,
+    /// When to ask another node for its copy.
+    hearsay_at: Instant,
+    /// Whether this engine does that.
+    asks_others: bool,
+    /// Whether it has to ask for changes.
+    polls: bool,
+    /// The disk here knew of users when the engine began.
+    on_disk: bool,
+    /// When the open question was first asked.
+    asked_at: Option<Instant>,
+    /// The leader to which the open question was sent.
+    asked_of: Option<NodeId>,
+    /// When to ask the next question, or to repeat the open one.
+    ask_at: Instant,
+    /// When the question was asked that was answered last, until its news are used.
+    heard: Option<Instant>,
+    /// The login of `default` has changed.
+    default_changed: bool,
+    /// The users became known in this turn, so held commands can run.
+    opened: bool,
+    /// A client waits for news of the users, or can go on now.
+    pub(super) urgent: bool,
+    /// When a leader should have answered.
+    loaded_by: Instant,
+}
+
+impl Users {
+    pub(super) fn new(now: Instant, config: &EngineConfig) -> Self {
+        Self {
+            accounts: access::Users::default(),
+            kept: Vec::new(),
+            digest: 0,
+            as_of: (PartitionId(0), Index(0)),
+            known: planted!(false, config.bug, UsersGuessed => true),
+            hearsay: false,
+            hearsay_at: now,
+            asks_others: false,
+            polls: true,
+            on_disk: false,
+            asked_at: None,
+            asked_of: None,
+            ask_at: now,
+            heard: None,
+            default_changed: false,
+            opened: false,
+            urgent: false,
+            loaded_by: now.plus(config.timing.patience),
+        }
+    }
+
+    /// The engine begins: checks whether the disk here knows of users.
+    pub(in crate::engine) fn begin(&mut self, partitions: &Partitions, context: &mut Context<'_>) {
+        self.on_disk =
+            partitions.replica(context.partitioning.first()).is_some_and(Replica::may_have_users);
+        context.peers.has_users = self.exist();
+    }
+
+    /// Place and digest of the copy, if a leader has confirmed it.
+    pub(in crate::engine) fn known(&self) -> Option<((PartitionId, Index), u128)> {
+        self.known.then_some((self.as_of, self.digest))
+    }
+
+    /// Whether a leader of this partition has confirmed the copy. Before that, a replica of a new
+    /// partition may not have all users yet.
+    fn follows(&self, keeper: PartitionId) -> bool {
+        self.known && self.as_of.0 == keeper
+    }
+
+    /// Whether clients can log in.
+    fn ready(&self) -> bool {
+        self.known || self.hearsay
+    }
+
+    /// Whether there are users, as far as this engine or at first its disk knows.
+    fn exist(&self) -> bool {
+        if self.ready() { self.accounts.restricted() } else { self.on_disk }
+    }
+
+    /// Until when commands wait for a leader. This includes the time in which the copy of another
+    /// node reaches all engines of this one.
+    fn given_up_at(&self) -> Instant {
+        self.loaded_by.plus(HEARSAY_TAKES)
+    }
+
+    /// Whether a command has to wait until the users are known.
+    pub(super) fn hold_up(&self, spec: &Spec, args: &Args<'_>, now: Instant) -> bool {
+        !self.ready() && !is_harmless(spec, args) && now < self.given_up_at()
+    }
+
+    /// Whether commands are refused because the users are still unknown.
+    pub(super) fn refuse_all(&self, now: Instant) -> bool {
+        !self.ready() && now >= self.given_up_at()
+    }
+
+    /// Admits a client that needs no login. It stays admitted even if clients need one later.
+    pub(super) fn keep_in(&self, client: &mut Client, config: &EngineConfig) {
+        let open = self.known && self.accounts.open(config.server.password.as_deref());
+        client.connection.authenticated |= open;
+    }
+
+    /// The reason why a client may not run a command, if there is one.
+    pub(super) fn bar(
+        &self,
+        client: &Client,
+        spec: &Spec,
+        args: &Args<'_>,
+        config: &EngineConfig,
+    ) -> Option<Bar> {
+        let (accounts, connection) = (&self.accounts, &client.connection);
+        let ready = self.ready() || is_harmless(spec, args);
+        if spec.has(command::spec::flag::NO_AUTH) {
+            return (!ready).then_some(Bar::Loading);
+        }
+        if !connection.admitted(accounts, config.server.password.as_deref()) {
+            return Some(Bar::NoLogin);
+        }
+        if !ready {
+            return Some(Bar::Loading);
+        }
+        if !accounts.restricted() {
+            return None;
+        }
+        let account = connection.account.as_ref().unwrap_or_else(|| accounts.default_account());
+        if account.user.may_do_all() {
+            return None;
+        }
+        account.user.check(spec, args).err().map(Bar::Denied)
+    }
+
+    /// When to ask again, or to give up waiting.
+    pub(in crate::engine) fn wake(&self, now: Instant) -> Option<Instant> {
+        if self.urgent {
+            return Some(now);
+        }
+        let ask = (self.asked_at.is_some() || self.polls).then_some(self.ask_at);
+        if self.ready() {
+            return ask;
+        }
+        let loaded = Some(self.given_up_at()).filter(|at| *at > now);
+        let hearsay = self.asks_others.then(|| self.hearsay_at.max(self.loaded_by));
+        ask.into_iter().chain(loaded).chain(hearsay).min()
+    }
+
+    /// Asks the first partition for the users, if it is time. `awaited`: a client waits for the
+    /// answer. Partitions finish after this, so a leader here answers in the same turn. An open
+    /// question goes to a new leader at once.
+    pub(in crate::engine) fn ask(
+        &mut self,
+        awaited: bool,
+        router: &Router,
+        partitions: &mut Partitions,
+        context: &mut Context<'_>,
+    ) {
+        if !awaited && !self.polls && self.asked_at.is_none() {
+            return;
+        }
+        let now = context.now.mono;
+        let keeper = context.partitioning.first();
+        let leader = partitions.get(keeper).map_or(router.leader(keeper), Partition::leader);
+        let due = match self.asked_at {
+            Some(_) => self.ask_at <= now || (leader.is_some() && leader != self.asked_of),
+            None => awaited || (self.ask_at <= now && self.polls),
+        };
+        if !due {
+            return;
+        }
+        cold_path();
+        self.asked_of = leader;
+        let asked_at = *self.asked_at.get_or_insert(now);
+        if now.since(asked_at) >= context.config.timing.patience {
+            // There is no leader. Clients go on without its answer.
+            (self.asked_at, self.heard) = (None, Some(asked_at));
+            self.ask_at = now.plus(ASK_AGAIN);
+            return;
+        }
+        self.ask_at = now.plus(LOST_AFTER);
+        // Without a digest only the leader answers.
+        let question = Question::Users {
+            known: Some(self.digest).filter(|_| self.follows(keeper) && !awaited),
+        };
+        let (engine, life) = (context.config.engine, context.life);
+        partitions.ask(&Query { partition: keeper, engine, life, question }, context);
+    }
+
+    /// Takes changes from the replica here. After an answer, returns when its question was asked.
+    pub(super) fn hear(
+        &mut self,
+        partitions: &Partitions,
+        context: &mut Context<'_>,
+    ) -> Option<Instant> {
+        self.urgent = core::mem::take(&mut self.opened);
+        let keeper = context.partitioning.first();
+        if self.follows(keeper)
+            && let Some(replica) = partitions.replica(keeper)
+            && !replica.is_within_entry()
+        {
+            let (as_of, digest) =
+                ((keeper, replica.applied()), replica.store.digest_of(Keyspace::USERS));
+            if digest != self.digest && as_of >= self.as_of {
+                self.load(as_of, digest, kept_users(&replica.store));
+                self.follow(context);
+            }
+        }
+        // Only the engine with the first partition asks other nodes; it tells the engines here.
+        self.asks_others = !self.known && context.has_partition(keeper);
+        if self.asks_others {
+            self.ask_others(context);
+        }
+        let as_in_ring = context.peers.large && context.ring.users() == self.digest;
+        self.polls = !self.follows(keeper) || !(as_in_ring || partitions.replica(keeper).is_some());
+        // After an answer, held clients go on.
+        self.urgent |= self.heard.is_some();
+        context.peers.has_users = self.exist();
+        self.heard.take()
+    }
+
+    /// No leader could be asked for long: asks other nodes for their copies. If none knows of any
+    /// user, the engine assumes that there are none.
+    #[cold]
+    fn ask_others(&mut self, context: &mut Context<'_>) {
+        let now = context.now.mono;
+        if now < self.loaded_by || now < self.hearsay_at {
+            return;
+        }
+        self.hearsay_at = now.plus(ASK_AGAIN);
+        // In a large cluster, perhaps no contact knows the users. But the ring shows them.
+        let lacks = context.peers.large
+            && context.ring.users() != self.digest
+            && !planted!(ContactsKnowAllUsers, context.config.bug);
+        if lacks {
+            neighbours::contact_any(context);
+        }
+        let peers = context.peers.peers().iter().filter(|it| (it.users || lacks) && it.alive);
+        let mut asked = lacks;
+        for peer in peers {
+            message::send(&mut context.out.sends, peer.node.0, &Message::AskUsers);
+            asked = true;
+        }
+        if asked {
+            // Once there are users, clients need a login.
+            self.hearsay &= self.accounts.restricted();
+        } else if !self.on_disk && !self.accounts.restricted() {
+            self.urgent |= !self.hearsay;
+            self.hearsay = true;
+        }
+    }
+
+    /// Whether this engine has only the copy of another node.
+    pub(super) fn has_hearsay(&self) -> bool {
+        self.hearsay && !self.known
+    }
+
+    /// Answers a node that has no leader to ask, if a leader has confirmed the copy here.
+    pub(in crate::engine) fn answer(&self, to: NodeId, context: &mut Context<'_>) {
+        if let Some(peer) = context.peers.peer(to).filter(|_| self.known) {
+            let (engine, life) = (context.config.engine, peer.life);
+            let question = Question::Users { known: None };
+            self.tell(to, &Query { partition: self.as_of.0, engine, life, question }, context);
+        }
+    }
+
+    /// Sends the copy of this engine to another one, on this or another node.
+    pub(super) fn tell(&self, to: NodeId, query: &Query, context: &mut Context<'_>) {
+        let mut bytes = Vec::new();
+        put_users(&self.kept, &mut bytes);
+        let ((partition, as_of), digest, users) = (self.as_of, self.digest, Some(bytes.as_slice()));
+        let finding = Finding::Users(UserList { as_of, digest, confirmed: false, users });
+        context.answer_query(to, &Query { partition, ..*query }.reply(finding));
+    }
+
+    /// Takes users from a replica of the first partition, or the copy of another engine.
+    pub(super) fn take(
+        &mut self,
+        keeper: PartitionId,
+        list: &UserList<'_>,
+        context: &mut Context<'_>,
+    ) {
+        if self.known && !list.confirmed {
+            return;
+        }
+        // A list that does not decode comes from a broken node, and changes nothing.
+        let Ok(users) = list.users.map(pairs).transpose() else { return };
+        self.opened |= !self.ready();
+        if list.confirmed {
+            self.known = true;
+            self.heard = self.asked_at.take().or(self.heard);
+            self.ask_at = context.now.mono.plus(ASK_EVERY);
+        } else {
+            self.hearsay = true;
+        }
+        let as_of = (keeper, list.as_of);
+        if as_of >= self.as_of {
+            // The same users have another digest in another partition.
+            if list.digest == self.digest || users.as_ref() == Some(&self.kept) {
+                (self.as_of, self.digest) = (as_of, list.digest);
+            } else if let Some(users) = users {
+                self.load(as_of, list.digest, users);
+                self.follow(context);
+            }
+        }
+        context.peers.has_users = self.exist();
+    }
+
+    #[cold]
+    fn load(&mut self, as_of: (PartitionId, Index), digest: u128, kept: Kept) {
+        // A user with unreadable rules cannot log in: a later version may have written them.
+        let user = |rules: &[u8]| User::parse(rules).unwrap_or_else(|_| User::nobody());
+        let users = kept.iter().map(|(name, rules)| (name.clone(), user(rules)));
+        let accounts = access::Users::new(users);
+        let (before, after) = (self.accounts.default_account(), accounts.default_account());
+        self.default_changed |= !has_same_login(&before.user, &after.user);
+        self.accounts = accounts;
+        self.kept = kept;
+        (self.as_of, self.digest) = (as_of, digest);
+    }
+
+    /// Gives every connection the present rights of its user. Connections of removed users close.
+    fn follow(&mut self, context: &mut Context<'_>) {
+        let default_changed = core::mem::take(&mut self.default_changed);
+        let stays = planted!(RightsOfLogin, context.config.bug);
+        for (id, client) in context.sessions.iter_mut().filter(|_| !stays) {
+            let before = client.connection.account.clone();
+            let after = before.as_ref().and_then(|account| self.accounts.find(&account.name));
+            // A shared connection logs in for each of its requests, by the password that was right
+            // before.
+            let outdated = client.connection.within
+                && match (&before, after) {
+                    (Some(before), Some(after)) => !has_same_login(&before.user, &after.user),
+                    _ => default_changed,
+                };
+            if outdated || (before.is_some() && after.is_none()) {
+                client.closing = true;
+                context.out.closes.push(id);
+            } else {
+                client.connection.account = after.cloned();
+                // Its user may no longer run what is queued.
+                client.connection.fail_transaction();
+            }
+        }
+        channels::close_unentitled(context, &self.accounts);
+        context.out.events.push(Event::UsersChanged { as_of: self.as_of.1 });
+    }
+}
+
+/// The nodes of a large cluster would overrun the first partition. So they ask it only while the
+/// ring has another digest of the users than they have. This keeps that digest up to date.
+pub(in crate::engine) fn news(partitions: &Partitions, context: &Context<'_>) -> Option<Change> {
+    let replica = partitions
+        .replica(context.partitioning.first())
+        .filter(|it| context.peers.large && it.accepts())?;
+    let change = Change::Users(replica.store.digest_of(Keyspace::USERS));
+    context.ring.is_changed_by(&change).then_some(change)
+}
+
+/// Reads the names and rules in a [`UserList`].
+fn pairs(bytes: &[u8]) -> Result<Kept, Malformed> {
+    let (mut reader, mut pairs) = (Reader::new(bytes), Vec::new());
+    while !reader.is_empty() {
+        pairs.push((reader.bytes()?.to_vec(), reader.bytes()?.to_vec()));
+    }
+    Ok(pairs)
+}
+
+/// Whether two versions of a user log in with the same passwords.
+fn has_same_login(one: &User, other: &User) -> bool {
+    one.enabled() == other.enabled() && one.passwords() == other.passwords()
+}
+
+/// Whether a command may run before the users are known: it reveals no keys and changes only its
+/// own connection.
+fn is_harmless(spec: &Spec, args: &Args<'_>) -> bool {
+    let logs_in = spec.name == "auth" || (spec.name == "hello" && args.len() > 2);
+    // Shared connections learn by ECHO whether a login has succeeded.
+    let shows = matches!(spec.name, "echo" | "memory|stats");
+    let own = spec.scope == Scope::Connection && !spec.has(command::spec::flag::ADMIN);
+    own && !logs_in && !shows
+}

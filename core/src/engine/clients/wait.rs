@@ -1,0 +1,260 @@
+//! WAIT and WAITAOF: the client waits until enough replicas have its writes, or until its timeout.
+//! The engine asks the leader of each partition that the client has written, again and again.
+
+use alloc::collections::BTreeSet;
+use alloc::vec::Vec;
+use core::hint::cold_path;
+
+use crate::context::Context;
+use crate::engine::clients::Asked;
+use crate::engine::partitions::Partitions;
+use crate::ids::{ClientId, PartitionId};
+use crate::message::{Query, Question, Ticket};
+use crate::resp::Proto;
+use crate::time::{Instant, Span};
+
+/// How long a leader may wait for more replicas before it answers.
+const HOLD: Span = Span::millis(200);
+/// After this time an answer is lost, and the engine asks again.
+const LOST_AFTER: Span = Span::millis(400);
+/// Time between two checks whether the earlier commands of a client are answered.
+const CHECK_EVERY: Span = Span::millis(5);
+
+/// A client that waits for replicas.
+#[derive(Debug)]
+struct Wait {
+    ticket: Ticket,
+    /// WAITAOF has another answer.
+    aof: bool,
+    proto: Proto,
+    wanted: i64,
+    written: Vec<Written>,
+    /// `None`: no timeout.
+    until: Option<Instant>,
+    /// The number of leaders lost before a write of level `local`. A later loss may have taken it.
+    unconfirmed_since: Option<u64>,
+}
+
+/// A partition that the client has written.
+#[derive(Clone, Copy, Debug)]
+struct Written {
+    partition: PartitionId,
+    /// The number of other replicas with the writes.
+    reached: i64,
+    ask_at: Instant,
+}
+
+/// Clients that wait for replicas.
+#[derive(Debug, Default)]
+pub(in crate::engine) struct Waits {
+    counting: Vec<Wait>,
+    /// Those for writes of level `all` that have no answer yet.
+    unanswered: Vec<Wait>,
+    /// When one of them needs a turn.
+    due: Option<Instant>,
+}
+
+impl Waits {
+    pub(super) fn len(&self) -> usize {
+        self.counting.len()
+    }
+
+    /// When a turn is needed even if nothing arrives.
+    pub(in crate::engine) fn wake(&self) -> Option<Instant> {
+        self.due
+    }
+
+    pub(super) fn client_gone(&mut self, client: ClientId) {
+        self.counting.retain(|wait| wait.ticket.client != client);
+        self.unanswered.retain(|wait| wait.ticket.client != client);
+    }
+
+    /// The writes may be in any of the new partitions now.
+    pub(super) fn switch(&mut self, context: &Context<'_>) {
+        let part = |partition| Written { partition, reached: 0, ask_at: context.now.mono };
+        for wait in self.counting.iter_mut().chain(&mut self.unanswered) {
+            wait.written = context.partitioning.each_partition().map(part).collect();
+            self.due = Some(context.now.mono);
+        }
+    }
+
+    /// Answers a ticket once all voters of some partitions have the write behind it.
+    pub(super) fn await_all(
+        &mut self,
+        ticket: Ticket,
+        written: &BTreeSet<PartitionId>,
+        context: &Context<'_>,
+    ) {
+        let part = |&partition| Written { partition, reached: 0, ask_at: context.now.mono };
+        self.unanswered.push(Wait {
+            ticket,
+            aof: false,
+            proto: Proto::Resp2,
+            wanted: Question::ALL_VOTERS,
+            written: written.iter().map(part).collect(),
+            until: None,
+            unconfirmed_since: None,
+        });
+    }
+
+    /// Begins to count voters for the writes that were answered in this turn.
+    pub(in crate::engine) fn notice_answers(&mut self, context: &mut Context<'_>) {
+        if self.unanswered.is_empty() {
+            return;
+        }
+        cold_path();
+        for wait in core::mem::take(&mut self.unanswered) {
+            match context.sessions.next_has_run(wait.ticket) {
+                None => self.unanswered.push(wait),
+                Some(true) if !wait.written.is_empty() => {
+                    let until = Some(context.now.mono.plus(context.config.timing.patience));
+                    self.counting.push(Wait { until, ..wait });
+                    self.due = Some(context.now.mono);
+                }
+                Some(_) => wait.end(0, context),
+            }
+        }
+    }
+
+    /// WAIT numreplicas timeout; WAITAOF numlocal numreplicas timeout. Only leaders know how many
+    /// replicas there are now.
+    pub(super) fn begin(&mut self, asked: &Asked<'_>, context: &mut Context<'_>) {
+        let Asked { spec, ticket, proto, .. } = *asked;
+        let (wanted, timeout) = match parse(asked) {
+            Ok(parsed) => parsed,
+            Err(text) => return context.reply(ticket, proto, |reply| reply.error(text)),
+        };
+        let now = context.now.mono;
+        let state = context.sessions.client(ticket.client).expect("it has just asked");
+        let unconfirmed_since = state.unconfirmed_since;
+        let part = |partition| Written { partition, reached: 0, ask_at: now };
+        let written: Vec<Written> = state.written().map(part).collect();
+        let until = (timeout > 0).then(|| now.plus(Span::millis(timeout)));
+        let aof = spec.name == "waitaof";
+        let wait = Wait { ticket, aof, proto, wanted, written, until, unconfirmed_since };
+        if wait.written.is_empty() {
+            wait.end(i64::from(context.ring.factor().saturating_sub(1) as u32), context);
+        } else if wanted <= 0 {
+            wait.end(0, context);
+        } else {
+            self.counting.push(wait);
+            self.due = Some(now);
+        }
+    }
+
+    /// Takes the answer of a leader.
+    pub(super) fn take(
+        &mut self,
+        ticket: Ticket,
+        partition: PartitionId,
+        reached: i64,
+        leaders_lost: u64,
+        context: &mut Context<'_>,
+    ) {
+        let Some(at) = self.counting.iter().position(|wait| wait.ticket == ticket) else { return };
+        let wait = &mut self.counting[at];
+        if wait.unconfirmed_since.is_some_and(|before| before != leaders_lost) {
+            return self.counting.swap_remove(at).end(0, context);
+        }
+        for written in wait.written.iter_mut().filter(|written| written.partition == partition) {
+            written.reached = written.reached.max(reached);
+            written.ask_at = context.now.mono;
+        }
+        self.due = Some(context.now.mono);
+        if wait.reached() >= wait.wanted {
+            self.counting.swap_remove(at).end_with_count(context);
+        }
+    }
+
+    /// Answers clients whose wait is over, and asks leaders for the others.
+    pub(in crate::engine) fn go_on(
+        &mut self,
+        partitions: &mut Partitions,
+        context: &mut Context<'_>,
+    ) {
+        let now = context.now.mono;
+        if self.due.is_none_or(|due| due > now) {
+            return;
+        }
+        cold_path();
+        self.due = None;
+        for mut wait in core::mem::take(&mut self.counting) {
+            let client = context.sessions.client(wait.ticket.client);
+            let closing = client.is_none_or(|client| client.closing);
+            if (closing && !wait.is_for_all()) || wait.until.is_some_and(|until| until <= now) {
+                wait.end_with_count(context);
+                continue;
+            }
+            let next = wait.ask(partitions, context);
+            self.due = self.due.into_iter().chain(next).chain(wait.until).min();
+            self.counting.push(wait);
+        }
+    }
+}
+
+/// Reads the number of replicas and the timeout in milliseconds. `Err` is the text to answer.
+fn parse(asked: &Asked<'_>) -> Result<(i64, u64), &'static str> {
+    let number = |at| -> Option<i64> {
+        asked.args.get(at).and_then(|text| core::str::from_utf8(text).ok()?.parse().ok())
+    };
+    let last = asked.args.len() - 1;
+    let counts: Option<Vec<i64>> = (1..last).map(number).collect();
+    let counts = counts.ok_or("ERR value is not an integer or out of range")?;
+    let timeout = number(last).ok_or("ERR timeout is not an integer or out of range")?;
+    let timeout = u64::try_from(timeout).map_err(|_| "ERR timeout is negative")?;
+    Ok((counts[last - 2].min(Question::ALL_VOTERS - 1), timeout))
+}
+
+impl Wait {
+    /// Whether it holds back the answer to a write of level `all`.
+    fn is_for_all(&self) -> bool {
+        self.wanted == Question::ALL_VOTERS
+    }
+
+    /// The number of other replicas with all writes of the client.
+    fn reached(&self) -> i64 {
+        self.written.iter().map(|written| written.reached).min().unwrap_or_default()
+    }
+
+    /// Asks the leaders that have not counted enough replicas. Returns when to ask again.
+    fn ask(&mut self, partitions: &mut Partitions, context: &mut Context<'_>) -> Option<Instant> {
+        let (now, ticket, wanted) = (context.now.mono, self.ticket, self.wanted);
+        // Earlier writes of the client may not have reached their leader yet.
+        if !self.is_for_all() && !context.sessions.is_first(ticket) {
+            return Some(now.plus(CHECK_EVERY));
+        }
+        let hold = self.until.map_or(HOLD, |until| until.since(now).min(HOLD));
+        let hold = if self.is_for_all() { context.config.timing.patience } else { hold };
+        let (engine, life) = (context.config.engine, context.life);
+        let missing = self.written.iter_mut().filter(|written| written.reached < wanted);
+        let mut next = None;
+        for written in missing {
+            if written.ask_at <= now {
+                let question = Question::Replicas { ticket, wanted, hold };
+                let partition = written.partition;
+                partitions.ask(&Query { partition, engine, life, question }, context);
+                written.ask_at = now.plus(LOST_AFTER);
+            }
+            next = next.into_iter().chain([written.ask_at]).min();
+        }
+        next
+    }
+
+    fn end_with_count(&self, context: &mut Context<'_>) {
+        if self.is_for_all() && self.reached() < self.wanted {
+            // The write is applied, so neither its answer nor an error would be true.
+            return context.sessions.lose(self.ticket, context.out);
+        }
+        self.end(self.reached(), context);
+    }
+
+    fn end(&self, reached: i64, context: &mut Context<'_>) {
+        context.reply(self.ticket, self.proto, |reply| {
+            if self.aof {
+                reply.array(2);
+                reply.integer(1);
+            }
+            reply.integer(reached);
+        });
+    }
+}

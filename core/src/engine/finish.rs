@@ -1,0 +1,103 @@
+//! The end of a turn: timers, partitions, messages and the log, in this order.
+
+use crate::engine::Engine;
+use crate::engine::clients::users;
+use crate::engine::peers::{neighbours, relay};
+use crate::outputs::Outputs;
+use crate::time::Instant;
+
+/// The steps at the end of a turn.
+impl Engine {
+    pub(super) fn run_timers(&mut self, out: &mut Outputs) {
+        let Self { shared, partitions, heartbeats, strays, verifying, disk, clients, .. } = self;
+        let context = &mut shared.context(out);
+        disk.check(heartbeats, partitions, context);
+        if heartbeats.tick(partitions, context) {
+            strays.hand_back(partitions, context);
+            verifying.go_on(partitions, context);
+            self.ring.tick(partitions, context);
+            neighbours::spread_ring(context);
+            self.ring.reports.extend(users::news(partitions, context));
+            clients.resharding.repeat_reports();
+            self.planner.due = true;
+        }
+        if core::mem::take(&mut heartbeats.has_new_contact) {
+            clients.blocked.questions.compare_now();
+        }
+        partitions.tick(context);
+        if core::mem::take(&mut self.planner.due) {
+            self.planner.run(partitions, context);
+        }
+        clients.take_caught(partitions, context);
+        clients.copy_keys(partitions, context);
+        clients.serve_blocked(partitions, context);
+        clients.waits.go_on(partitions, context);
+        clients.idle.hang_up(context);
+        let awaited = clients.logins.await_users();
+        clients.users.ask(awaited, &clients.router, partitions, context);
+    }
+
+    pub(super) fn finish_partitions(&mut self, out: &mut Outputs) {
+        let Self { shared, partitions, heartbeats, strays, clients, .. } = self;
+        let context = &mut shared.context(out);
+        partitions.finish(context, |partition, context| {
+            self.ring.settle(partition, context);
+            if let Some(leaders) = partition.new_leader() {
+                strays.note(partition, context);
+                heartbeats.leads.note(partition.id, leaders);
+            }
+            clients.router.note_own(partition.id, partition.leader(), context);
+        });
+        if let Some(ring) = self.planner.read(partitions, context.config.bug) {
+            self.ring.learn(ring, context);
+        }
+        self.ring.save(context);
+        self.ring.answer(context);
+        clients.report_ready(&mut self.ring.reports, partitions, context);
+        if !self.ring.reports.is_empty() {
+            self.planner.take(self.ring.send_reports(context));
+        }
+        clients.take_answers(partitions, context);
+        clients.hear_of_users(partitions, context);
+        clients.waits.notice_answers(context);
+        clients.router.send_notices(context);
+    }
+
+    pub(super) fn send(&mut self, out: &mut Outputs) {
+        let Self { shared, partitions, disk, .. } = self;
+        let context = &mut shared.context(out);
+        partitions.shorten_log(context);
+        self.heartbeats.send_urgent(context);
+        context.send_long_messages();
+        relay::send_to_relays(context);
+        disk.flush(context);
+    }
+
+    /// When the next turn is needed even if nothing arrives, and why.
+    pub(super) fn next_wake(&self) -> (Instant, &'static str) {
+        let Self { shared, partitions, heartbeats, disk, clients, .. } = self;
+        let now = shared.now.mono;
+        let mut first = heartbeats.wake(shared.begun, now, shared.config.timing.heartbeat_every);
+        let mut sooner = |at: Option<Instant>, why| {
+            if let Some(at) = at.filter(|at| *at < first.0) {
+                first = (at, why);
+            }
+        };
+        let stalls_at = disk.stalls_at.filter(|_| !shared.peers.stalled);
+        sooner(partitions.next_timer(), "partition");
+        sooner(stalls_at.map(|at| heartbeats.judges_at(at)), "disk");
+        sooner(shared.wal.flush_due(), "log");
+        sooner(clients.idle.wake(), "silence");
+        sooner(clients.users.wake(now), "users");
+        sooner(shared.lines.wake(now), "long message");
+        sooner(clients.waits.wake(), "wait");
+        sooner(self.planner.due.then_some(now), "planner");
+        sooner(self.ring.is_asked().then_some(now), "ring");
+        sooner(clients.resharding.due, "resharding");
+        sooner(clients.blocked.wake(), "element");
+        sooner(shared.sessions.urgent.then_some(now), "transaction");
+        // The next turn takes the commands that were held back.
+        sooner(clients.pause.map(|pause| pause.until).filter(|until| *until > now), "pause");
+        (first.0.max(Instant(now.0 + 1)), first.1)
+    }
+}

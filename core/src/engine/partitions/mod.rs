@@ -1,0 +1,426 @@
+//! The partitions of one engine, and the work that each has to finish at the end of a turn.
+
+pub(super) mod leads;
+mod partition;
+pub(super) mod rebalance;
+pub(super) mod verify;
+
+use alloc::collections::BTreeSet;
+use alloc::vec::Vec;
+
+use crate::bytes::Malformed;
+use crate::context::Context;
+use crate::event::StepDown;
+use crate::ids::{Index, NodeId, PartitionId};
+use crate::message::{Answer, Forward};
+use crate::placement::Partitioning;
+use crate::replica::{Replica, forwarding};
+use crate::time::Instant;
+use crate::wal::Durable;
+
+pub(super) use partition::Partition;
+
+/// Stands for a partition that is not in the list.
+const NONE: u32 = u32::MAX;
+
+/// The partitions of one engine, in order. Those that it has neither held nor used are missing.
+#[derive(Debug, Default)]
+pub(super) struct Partitions {
+    list: Vec<Partition>,
+    /// By partition: its place in the list. Lookups are frequent, and a division by the number of
+    /// engines would dominate them.
+    places: Vec<u32>,
+    /// Partitions to finish at the end of the turn.
+    touched: Vec<PartitionId>,
+    /// Partitions that finished in the last turn.
+    finished: Vec<PartitionId>,
+    /// When partitions need a turn even if nothing arrives; at most one time each.
+    timers: BTreeSet<(Instant, PartitionId)>,
+}
+
+impl Partitions {
+    pub(super) fn new(list: Vec<Partition>) -> Self {
+        let mut partitions = Self { list, ..Self::default() };
+        partitions.note_places(0);
+        partitions
+    }
+
+    /// A partition of this engine. Adds it to the list if it is missing.
+    #[inline]
+    pub(super) fn open(
+        &mut self,
+        id: PartitionId,
+        context: &Context<'_>,
+    ) -> Option<&mut Partition> {
+        if self.get(id).is_none() {
+            self.add(id, context);
+        }
+        self.get_mut(id)
+    }
+
+    #[cold]
+    fn add(&mut self, id: PartitionId, context: &Context<'_>) {
+        if context.has_partition(id) {
+            let place = self.list.partition_point(|other| other.id < id);
+            self.list.insert(place, Partition::new(id, None));
+            self.note_places(place);
+        }
+    }
+
+    fn note_places(&mut self, from: usize) {
+        self.places.resize(self.list.last().map_or(0, |last| last.id.0 as usize + 1), NONE);
+        for (place, partition) in self.list.iter().enumerate().skip(from) {
+            self.places[partition.id.0 as usize] = place as u32;
+        }
+    }
+
+    #[inline]
+    pub(super) fn get(&self, id: PartitionId) -> Option<&Partition> {
+        let place = *self.places.get(id.0 as usize)?;
+        self.list.get(place as usize)
+    }
+
+    #[inline]
+    pub(super) fn get_mut(&mut self, id: PartitionId) -> Option<&mut Partition> {
+        let place = *self.places.get(id.0 as usize)?;
+        self.list.get_mut(place as usize)
+    }
+
+    /// The partition at a place of the list.
+    pub(super) fn nth(&self, place: usize) -> Option<PartitionId> {
+        self.list.get(place).map(|partition| partition.id)
+    }
+
+    /// Takes out the partitions that the ring no longer has.
+    pub(super) fn take_dropped(&mut self, context: &Context<'_>) -> Vec<Partition> {
+        let dropped: Vec<_> = self.list.extract_if(.., |it| !context.ring.has(it.id)).collect();
+        if !dropped.is_empty() {
+            self.timers.retain(|(_, id)| context.ring.has(*id));
+            self.touched.retain(|id| context.ring.has(*id));
+            self.places.clear();
+            self.note_places(0);
+        }
+        dropped
+    }
+
+    pub(super) fn iter(&self) -> impl Iterator<Item = &Partition> {
+        self.list.iter()
+    }
+
+    /// The replica that this node holds of a partition.
+    pub(super) fn replica(&self, id: PartitionId) -> Option<&Replica> {
+        self.get(id)?.replica.as_ref()
+    }
+
+    pub(super) fn replica_mut(&mut self, id: PartitionId) -> Option<&mut Replica> {
+        self.get_mut(id)?.replica.as_mut()
+    }
+
+    /// All replicas that this engine holds.
+    pub(super) fn replicas(&self) -> impl Iterator<Item = &Replica> {
+        self.list.iter().filter_map(|partition| partition.replica.as_ref())
+    }
+
+    /// Those that serve keys.
+    pub(super) fn with_keys(&self, partitioning: &Partitioning) -> impl Iterator<Item = &Replica> {
+        self.replicas().filter(|replica| partitioning.has(replica.id))
+    }
+
+    /// The partitions that finished in the last turn.
+    pub(super) fn finished(&self) -> &[PartitionId] {
+        &self.finished
+    }
+
+    /// Makes a partition finish at the end of this turn.
+    pub(super) fn touch(&mut self, id: PartitionId) {
+        if let Some(partition) = self.get_mut(id)
+            && !core::mem::replace(&mut partition.touched, true)
+        {
+            self.touched.push(id);
+        }
+    }
+
+    /// Lets the replica of a partition act, if this node holds one.
+    pub(super) fn with_replica(
+        &mut self,
+        id: PartitionId,
+        context: &mut Context<'_>,
+        act: impl FnOnce(&mut Replica, &mut Context<'_>),
+    ) {
+        let done = self.try_replica(id, context, |replica, context| {
+            act(replica, context);
+            Ok(())
+        });
+        debug_assert!(done.is_ok(), "nothing here can fail");
+    }
+
+    /// Lets the replica of a partition act on bytes that may be malformed.
+    pub(super) fn try_replica(
+        &mut self,
+        id: PartitionId,
+        context: &mut Context<'_>,
+        act: impl FnOnce(&mut Replica, &mut Context<'_>) -> Result<(), Malformed>,
+    ) -> Result<(), Malformed> {
+        let Some(replica) = self.replica_mut(id) else {
+            return Ok(());
+        };
+        act(replica, context)?;
+        replica.open_term(context);
+        self.touch(id);
+        Ok(())
+    }
+
+    /// Lets every replica act. Those that return true finish at the end of this turn.
+    pub(super) fn each_replica(
+        &mut self,
+        context: &mut Context<'_>,
+        mut act: impl FnMut(&mut Replica, &mut Context<'_>) -> bool,
+    ) {
+        self.each(context, |partition, context| {
+            let Some(replica) = partition.replica.as_mut() else { return false };
+            let touched = act(replica, context);
+            replica.open_term(context);
+            touched
+        });
+    }
+
+    /// Lets every partition act. Those that return true finish at the end of this turn.
+    pub(super) fn each(
+        &mut self,
+        context: &mut Context<'_>,
+        mut act: impl FnMut(&mut Partition, &mut Context<'_>) -> bool,
+    ) {
+        for partition in &mut self.list {
+            if act(partition, context) && !core::mem::replace(&mut partition.touched, true) {
+                self.touched.push(partition.id);
+            }
+        }
+    }
+
+    /// Takes a command that another node has forwarded.
+    pub(super) fn on_forward(
+        &mut self,
+        from: NodeId,
+        forward: &Forward<'_>,
+        context: &mut Context<'_>,
+    ) -> Result<(), Malformed> {
+        let replica = self.replica_mut(forward.partition);
+        if forwarding::receive(from, forward, replica, context)? {
+            self.touch(forward.partition);
+        }
+        Ok(())
+    }
+
+    /// Takes the outcome of a command that was forwarded from here.
+    pub(super) fn on_answer(&mut self, answer: &Answer<'_>, context: &mut Context<'_>) {
+        if let Some(partition) = self.get_mut(answer.partition)
+            && partition.outbox.on_answer(answer, context)
+        {
+            self.touch(answer.partition);
+        }
+    }
+
+    /// Runs the timers that are due.
+    pub(super) fn tick(&mut self, context: &mut Context<'_>) {
+        while let Some(&(at, id)) = self.timers.first()
+            && at <= context.now.mono
+        {
+            self.timers.pop_first();
+            if let Some(partition) = self.get_mut(id) {
+                partition.timer = None;
+            }
+            self.with_replica(id, context, Replica::tick);
+            self.touch(id);
+        }
+    }
+
+    /// Finishes the turn of each touched partition, and calls `finished` after each.
+    pub(super) fn finish(
+        &mut self,
+        context: &mut Context<'_>,
+        mut finished: impl FnMut(&mut Partition, &mut Context<'_>),
+    ) {
+        let mut touched = core::mem::take(&mut self.finished);
+        touched.clear();
+        core::mem::swap(&mut self.touched, &mut touched);
+        for &id in &touched {
+            let Some(partition) = self.get_mut(id) else { continue };
+            partition.touched = false;
+            let deadline = partition.finish(context);
+            let behind = partition.replica.as_ref().is_some_and(Replica::is_behind);
+            finished(partition, context);
+            self.arm(id, deadline);
+            if behind {
+                self.touch(id);
+            }
+        }
+        // These come first in the next turn, and the one that had most of this turn comes last.
+        if self.touched.len() > 1 {
+            self.touched.rotate_left(1);
+        }
+        self.finished = touched;
+        self.correct_timers(context.now.mono.plus(context.config.timing.heartbeat_every));
+    }
+
+    /// Ends a turn after the disk has failed: touched partitions stay as they are.
+    pub(super) fn abandon(&mut self) {
+        self.finished.clear();
+        core::mem::swap(&mut self.touched, &mut self.finished);
+        self.list.iter_mut().for_each(|partition| partition.touched = false);
+    }
+
+    /// Sets the deadline of a partition.
+    fn arm(&mut self, id: PartitionId, at: Option<Instant>) {
+        let Some(partition) = self.get_mut(id) else { return };
+        partition.deadline = at;
+        let Some(at) = at.filter(|at| partition.timer.is_none_or(|timer| *at < timer)) else {
+            return;
+        };
+        if let Some(timer) = partition.timer.replace(at) {
+            self.timers.remove(&(timer, id));
+        }
+        self.timers.insert((at, id));
+    }
+
+    /// Moves timers to their deadlines, so that none causes a needless turn before `until`.
+    fn correct_timers(&mut self, until: Instant) {
+        while let Some(&(at, id)) = self.timers.first().filter(|(at, _)| *at <= until)
+            && let Some(partition) = self.get_mut(id).filter(|it| it.deadline != Some(at))
+        {
+            let deadline = partition.deadline;
+            partition.timer = deadline;
+            self.timers.pop_first();
+            self.timers.extend(deadline.map(|at| (at, id)));
+        }
+    }
+
+    /// When the next partition needs a turn.
+    pub(super) fn next_timer(&self) -> Option<Instant> {
+        self.timers.first().map(|(at, _)| *at)
+    }
+
+    /// Tells a partition what is now on disk.
+    pub(super) fn note_durable(&mut self, news: &Durable, context: &mut Context<'_>) {
+        match *news {
+            Durable::Begun => self.ask_if_blank(None, context),
+            Durable::Entry { partition, index, record, .. } => {
+                self.with_replica(partition, context, |replica, context| {
+                    replica.raft.entries_durable(index, record, &mut context.raft());
+                });
+            }
+            Durable::HardState { partition, term, vote } => {
+                self.with_replica(partition, context, |replica, context| {
+                    replica.raft.hard_state_durable(term, vote, &mut context.raft());
+                });
+            }
+            Durable::Snapshot { partition, index, .. } => {
+                self.with_replica(partition, context, |replica, context| {
+                    replica.snapshot_durable(index, context);
+                });
+            }
+            // The snapshot continues at the end of the turn.
+            Durable::Chunks { partition } => self.with_replica(partition, context, |_, _| ()),
+            Durable::Repaired { partition } => {
+                self.with_replica(partition, context, |replica, context| {
+                    replica.raft.repaired(&mut context.raft());
+                });
+            }
+        }
+    }
+
+    /// Partitions without any data here may be new: asks the other replicas, or only one node.
+    pub(super) fn ask_if_blank(&mut self, only: Option<NodeId>, context: &mut Context<'_>) {
+        self.each_replica(context, |replica, context| {
+            replica.raft.ask_if_blank(only, &mut context.raft());
+            replica.raft.is_unborn()
+        });
+    }
+
+    /// Sends again what was in flight to a node and may be lost.
+    pub(super) fn lose_sent(&mut self, node: NodeId, context: &mut Context<'_>) {
+        context.lines.reset(node);
+        self.each(context, |partition, context| {
+            partition.outbox.peer_reset(node);
+            let waiting = !partition.outbox.is_empty();
+            let Some(replica) = &mut partition.replica else { return waiting };
+            replica.raft.peer_reset(node, context.now.mono);
+            waiting || replica.raft.leads()
+        });
+    }
+
+    /// Probes a node that may just have made its replicas. It has dropped earlier messages to them.
+    pub(super) fn probe_learner(&mut self, node: NodeId, context: &mut Context<'_>) {
+        self.each_replica(context, |replica, context| {
+            let raft = &mut replica.raft;
+            let empty = raft.leading().is_some_and(|it| it.matched.contains(&(node, Index(0))));
+            let probes = empty && !raft.config().is_voter(node);
+            if probes {
+                raft.peer_reset(node, context.now.mono);
+            }
+            probes
+        });
+    }
+
+    /// Stops following a node that restarted, or whose disk does not answer.
+    pub(super) fn leader_unfit(
+        &mut self,
+        node: NodeId,
+        restarted: bool,
+        context: &mut Context<'_>,
+    ) {
+        self.each(context, |partition, context| {
+            if restarted {
+                partition.outbox.peer_reset(node);
+            }
+            let waiting = !partition.outbox.is_empty();
+            let Some(replica) = &mut partition.replica else { return waiting };
+            let lost = replica.raft.leader() == Some(node);
+            if lost {
+                replica.raft.leader_lost(&mut context.raft());
+            }
+            if restarted {
+                replica.sender_gone(node, context);
+                replica.forget_clients(node);
+                replica.raft.peer_reset(node, context.now.mono);
+            }
+            lost || waiting || (restarted && replica.raft.leads())
+        });
+    }
+
+    /// Transfers every leadership, since the node is about to stop.
+    pub(super) fn retire(&mut self, context: &mut Context<'_>) {
+        self.each_replica(context, |replica, context| {
+            if replica.raft.leads() && !replica.raft.transfer(&mut context.raft()) {
+                replica.raft.resign(StepDown::Transferred, &mut context.raft());
+            }
+            true
+        });
+    }
+
+    /// Begins a snapshot of the partition that needs the oldest log, if the log is too long.
+    pub(super) fn shorten_log(&mut self, context: &mut Context<'_>) {
+        let limits = &context.config.limits;
+        let usual = limits.wal_bytes.max(context.wal.snapshot_bytes());
+        let most = usual.min(limits.volume_bytes / 3);
+        let Some(id) = context.wal.wants_snapshot(most) else { return };
+        if let Some(replica) = self.replica_mut(id)
+            && replica.want_snapshot()
+        {
+            replica.continue_snapshot(context);
+            // If it could not begin, another turn at once would not help.
+            if !replica.want_snapshot() {
+                self.arm(id, Some(Instant(context.now.mono.0 + 1)));
+            }
+        }
+    }
+
+    /// Panics if a partition was touched and did not finish.
+    pub(super) fn check(&self) {
+        for partition in &self.list {
+            let behind = partition.replica.as_ref().is_some_and(Replica::is_behind);
+            assert!(behind || !partition.touched, "every touched partition was finished");
+        }
+        let touched = self.list.iter().filter(|partition| partition.touched);
+        assert_eq!(self.touched.len(), touched.count(), "no partition is left on the list");
+    }
+}

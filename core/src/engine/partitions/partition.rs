@@ -1,0 +1,119 @@
+//! One partition of an engine: its replica, if this node holds one, and the commands that wait for
+//! its leader.
+
+use crate::config::planted;
+use crate::context::Context;
+use crate::engine::partitions::leads::Leadership;
+use crate::ids::{Epoch, NodeId, PartitionId};
+use crate::replica::{Outbox, Replica};
+use crate::time::{Instant, Span};
+
+/// How often the stay of a partition doubles, at most.
+const MOST_DOUBLINGS: u32 = 6;
+
+/// A partition of this engine, whether or not this node holds a replica of it.
+#[derive(Debug)]
+pub(in crate::engine) struct Partition {
+    pub(in crate::engine) id: PartitionId,
+    pub(in crate::engine) replica: Option<Replica>,
+    pub(in crate::engine) outbox: Outbox,
+    pub(in crate::engine) home: Home,
+    /// Its leader when the sums in heartbeats were last updated.
+    known: Option<Leadership>,
+    /// The epoch of the target that was reported as reached, since the last heartbeat.
+    pub(in crate::engine) reported: Option<Epoch>,
+    /// The epoch at which this process has deleted its replica.
+    pub(in crate::engine) deleted_at: Option<Epoch>,
+    /// For a planted bug: whether any ring has left its present replica out.
+    pub(in crate::engine) condemned: bool,
+    /// Whether it will finish at the end of this turn.
+    pub(super) touched: bool,
+    /// When it needs a turn even if nothing arrives.
+    pub(super) deadline: Option<Instant>,
+    /// Its timer, which may be earlier: most deadlines move many times before they are near.
+    pub(super) timer: Option<Instant>,
+}
+
+impl Partition {
+    pub(in crate::engine) fn new(id: PartitionId, replica: Option<Replica>) -> Self {
+        let (outbox, home) = (Outbox::default(), Home::default());
+        Self {
+            id,
+            replica,
+            outbox,
+            home,
+            known: None,
+            reported: None,
+            deleted_at: None,
+            condemned: false,
+            touched: false,
+            deadline: None,
+            timer: None,
+        }
+    }
+
+    /// Its leader, as far as this engine knows.
+    pub(in crate::engine) fn leader(&self) -> Option<NodeId> {
+        match &self.replica {
+            Some(replica) => replica.raft.leader(),
+            None => self.outbox.hint(),
+        }
+    }
+
+    /// Compares the leader that its replica knows now with the one at the last call. Returns both
+    /// if they differ.
+    #[inline]
+    pub(in crate::engine) fn new_leader(&mut self) -> Option<[Option<Leadership>; 2]> {
+        let raft = self.replica.as_ref().map(|replica| &replica.raft);
+        let same = match (&self.known, raft) {
+            (Some(known), Some(raft)) => known.is_of(raft),
+            (known, raft) => known.is_none() && raft.is_none_or(|raft| raft.leader().is_none()),
+        };
+        (!same).then(|| self.note_leader())
+    }
+
+    #[cold]
+    fn note_leader(&mut self) -> [Option<Leadership>; 2] {
+        let now = self.replica.as_ref().and_then(|replica| Leadership::of(&replica.raft));
+        [core::mem::replace(&mut self.known, now.clone()), now]
+    }
+
+    /// Finishes its turn. Returns when it needs the next one.
+    pub(super) fn finish(&mut self, context: &mut Context<'_>) -> Option<Instant> {
+        if let Some(replica) = &mut self.replica {
+            replica.finish(&mut self.outbox, context);
+        }
+        if planted!(context.begun, context.config.bug, LifeReused => true) {
+            self.outbox.flush(self.id, self.replica.as_ref(), context);
+        }
+        let replica = self.replica.as_ref().and_then(|replica| replica.deadline(context));
+        let outbox = self.outbox.deadline(context.now.mono, context.config);
+        replica.into_iter().chain(outbox).min()
+    }
+}
+
+/// When a partition may be handed back. If it keeps returning here, it stays longer each time.
+#[derive(Debug, Default)]
+pub(in crate::engine) struct Home {
+    pub(super) not_before: Instant,
+    left_at: Instant,
+    /// How often it was handed back lately.
+    tries: u32,
+}
+
+impl Home {
+    /// This node now leads the partition.
+    pub(super) fn arrive(&mut self, now: Instant, calm: Span) {
+        if now.since(self.left_at) >= Span(calm.0 << (self.tries + 4)) {
+            self.tries = 0;
+        }
+        self.not_before = now.plus(Span(calm.0 << self.tries));
+    }
+
+    /// The partition is handed back now.
+    pub(super) fn leave(&mut self, now: Instant, calm: Span) {
+        self.left_at = now;
+        self.tries = (self.tries + 1).min(MOST_DOUBLINGS);
+        self.not_before = now.plus(Span(calm.0 << self.tries));
+    }
+}

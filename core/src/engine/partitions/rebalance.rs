@@ -1,0 +1,108 @@
+//! Returns leaderships: a partition led here goes back to the replica that should lead it. That
+//! replica must have been steady for a while. Only a few partitions move at each heartbeat, and
+//! none while its replicas come and go.
+
+use alloc::collections::BTreeSet;
+use alloc::vec::Vec;
+use core::ops::Bound;
+
+use crate::config::planted;
+use crate::context::Context;
+use crate::engine::partitions::{Partition, Partitions};
+use crate::ids::PartitionId;
+
+/// Partitions that may be on their way back at once. Each costs two disks a sync.
+const AT_ONCE: usize = 8;
+
+/// Partitions checked at one heartbeat, at most.
+const CHECKED: usize = 64;
+
+/// The partitions led here that another replica should lead.
+#[derive(Debug, Default)]
+pub(in crate::engine) struct Strays {
+    partitions: BTreeSet<PartitionId>,
+    /// The last one checked: they take turns.
+    last: Option<PartitionId>,
+    /// Partitions on their way back.
+    leaving: Vec<PartitionId>,
+    /// The node is about to stop and transfers all leaderships anyway.
+    retiring: bool,
+}
+
+impl Strays {
+    /// A partition has a new leader, as far as its replica here knows.
+    pub(in crate::engine) fn note(&mut self, partition: &mut Partition, context: &Context<'_>) {
+        if partition.leader() == Some(context.config.node) {
+            partition.home.arrive(context.now.mono, context.config.timing.rebalance_after);
+        }
+        self.note_target(partition, context);
+    }
+
+    /// A partition may have another preferred leader.
+    pub(in crate::engine) fn note_target(&mut self, partition: &Partition, context: &Context<'_>) {
+        let (me, id) = (context.config.node, partition.id);
+        let elsewhere = context.ring.row(id).target.first().is_some_and(|node| *node != me);
+        let leads = partition.leader() == Some(me);
+        if leads && planted!(elsewhere, context.config.bug, HandsOnward => true) {
+            self.partitions.insert(id);
+        } else {
+            self.partitions.remove(&id);
+        }
+    }
+
+    /// From now on no partition is handed back by itself.
+    pub(in crate::engine) fn retire(&mut self) {
+        self.retiring = true;
+    }
+
+    fn next(&mut self) -> Option<PartitionId> {
+        let behind = (self.last.map_or(Bound::Unbounded, Bound::Excluded), Bound::Unbounded);
+        let next = self.partitions.range(behind).next().or_else(|| self.partitions.first());
+        self.last = next.copied();
+        self.last
+    }
+
+    /// Hands a few partitions back to the replicas that should lead them.
+    pub(in crate::engine) fn hand_back(
+        &mut self,
+        partitions: &mut Partitions,
+        context: &mut Context<'_>,
+    ) {
+        if self.retiring || context.peers.stalled || self.partitions.is_empty() {
+            return;
+        }
+        self.leaving.retain(|id| {
+            let replica = partitions.replica(*id);
+            replica.is_some_and(|replica| replica.raft.leads() && !replica.accepts())
+        });
+        for _ in 0..self.partitions.len().min(CHECKED) {
+            if self.leaving.len() >= AT_ONCE {
+                break;
+            }
+            let id = self.next().expect("there are strays");
+            if partitions.get_mut(id).is_some_and(|partition| hand_back(partition, context)) {
+                self.leaving.push(id);
+                partitions.touch(id);
+            }
+        }
+    }
+}
+
+/// Hands one partition back, if its replicas are steady.
+fn hand_back(partition: &mut Partition, context: &mut Context<'_>) -> bool {
+    let Some(replica) = &mut partition.replica else { return false };
+    let (now, calm) = (context.now.mono, context.config.timing.rebalance_after);
+    let (me, replicas) = (context.config.node, context.ring.row(partition.id).target);
+    let steady = |node| node == me || context.peers.steady(node, now, calm);
+    if now < partition.home.not_before || !replicas.iter().all(|node| steady(*node)) {
+        return false;
+    }
+    let behind = replicas.iter().position(|node| *node == me).unwrap_or_default() + 1;
+    let onward = replicas[behind % replicas.len()];
+    let to = planted!(replicas[0], context.config.bug, HandsOnward => onward);
+    if !replica.raft.hand_back(to, &mut context.raft()) {
+        return false;
+    }
+    partition.home.leave(now, calm);
+    true
+}

@@ -1,0 +1,314 @@
+//! Heartbeats: one stream for each pair of nodes in contact, however many partitions they share.
+//! An idle partition sends nothing.
+
+use core::hint::cold_path;
+
+use crate::context::Context;
+use crate::engine::partitions::Partitions;
+use crate::engine::partitions::leads::LeadSums;
+use crate::event::Event;
+use crate::ids::{Life, NodeId};
+use crate::message::{self, Heartbeat, Message};
+use crate::peers::Peer;
+use crate::time::{Instant, Span, WallTime};
+
+/// The heartbeats of one engine.
+#[derive(Debug)]
+pub(in crate::engine) struct Heartbeats {
+    pub(in crate::engine) leads: LeadSums,
+    /// Whether a node has answered that is no neighbour. Queries for it were dropped until now.
+    pub(in crate::engine) has_new_contact: bool,
+    next: Instant,
+    /// No node can be silent for too long before this time.
+    silence: Instant,
+    /// After a late turn, the engine first reads the messages that have arrived. No node counts as
+    /// silent before this time.
+    reads_until: Option<Instant>,
+    /// This node's own wall clock, for its heartbeats.
+    wall: WallTime,
+}
+
+impl Heartbeats {
+    pub(in crate::engine) fn new(wall: WallTime) -> Self {
+        let (leads, zero) = (LeadSums::default(), Instant(0));
+        Self { leads, has_new_contact: false, next: zero, silence: zero, reads_until: None, wall }
+    }
+
+    /// Makes a heartbeat due at once, for a new process or a new ring.
+    pub(in crate::engine) fn begin(&mut self, now: Instant) {
+        self.next = now;
+    }
+
+    /// Begins a turn that was due at `due`. Even if every turn is late, silent nodes are noticed
+    /// from time to time.
+    pub(in crate::engine) fn begin_turn(
+        &mut self,
+        due: Instant,
+        now: Instant,
+        wall: WallTime,
+        every: Span,
+    ) {
+        self.wall = wall;
+        if self.reads_until.is_none() && now.since(due) >= every {
+            self.reads_until = Some(now.plus(every));
+        }
+    }
+
+    /// The first moment from `at` on at which silence counts.
+    pub(in crate::engine) fn judges_at(&self, at: Instant) -> Instant {
+        self.reads_until.map_or(at, |until| until.max(at))
+    }
+
+    /// Notices silent nodes, and sends heartbeats if they are due. Returns whether they were.
+    pub(in crate::engine) fn tick(
+        &mut self,
+        partitions: &mut Partitions,
+        context: &mut Context<'_>,
+    ) -> bool {
+        let now = context.now.mono;
+        if self.judges_at(now) == now {
+            self.reads_until = None;
+            if now >= self.silence {
+                self.notice_silence(partitions, context);
+            }
+        }
+        self.find_relays(partitions, context);
+        self.send_urgent(context);
+        if now < self.next || !context.begun {
+            return false;
+        }
+        cold_path();
+        self.next = now.plus(context.config.timing.heartbeat_every);
+        for at in 0..context.peers.peers().len() {
+            let peer = &context.peers.peers()[at];
+            if peer.contact.is_open() {
+                self.send(peer.node, context);
+            }
+        }
+        context.peers.end_contacts(now);
+        self.expect_silence(context);
+        true
+    }
+
+    /// Sends the heartbeats that begin a contact.
+    pub(in crate::engine) fn send_urgent(&self, context: &mut Context<'_>) {
+        while context.begun
+            && let Some(node) = context.peers.next_urgent()
+        {
+            self.send(node, context);
+        }
+    }
+
+    /// When the next heartbeat is due or the next silence too long.
+    pub(in crate::engine) fn wake(
+        &self,
+        begun: bool,
+        now: Instant,
+        every: Span,
+    ) -> (Instant, &'static str) {
+        let next = if begun { self.next } else { now.plus(every) };
+        let silence = self.judges_at(self.silence);
+        if silence < next { (silence, "silence") } else { (next, "heartbeat") }
+    }
+
+    fn send(&self, node: NodeId, context: &mut Context<'_>) {
+        let Some(peer) = context.peers.peer_mut(node) else { return };
+        // Messages on their way in pieces come behind this heartbeat.
+        if context.lines.unsent(peer.node) == 0 {
+            peer.published_told = peer.published;
+        }
+        let peers = &*context.peers;
+        let peer = peers.peer(node).expect("it was just looked at");
+        let heartbeat = Heartbeat {
+            life: context.life,
+            knows: peer.life,
+            stalled: peers.stalled,
+            hears: peer.alive,
+            direct: peer.near,
+            needs: peer.contact.is_needed(context.now.mono),
+            users: peers.has_users,
+            leads: self.leads.ours(peer.node),
+            epoch: context.ring.epoch(),
+            wall: self.wall,
+            published: peer.published_told,
+            unlinked: peers.unlinked(),
+        };
+        message::send(&mut context.out.sends, peer.node.0, &Message::Heartbeat(heartbeat));
+    }
+
+    /// Computes when the next silence becomes too long if nothing arrives.
+    fn expect_silence(&mut self, context: &Context<'_>) {
+        let mut first = Instant(u64::MAX);
+        for peer in context.peers.peers() {
+            if peer.alive {
+                let heard = peer.heard.unwrap_or_default();
+                first = first.min(heard.plus(patience(peer, context)));
+            }
+            if peer.near {
+                first = first.min(peer.linked_at.plus(link_patience(context)));
+            }
+        }
+        self.silence = first;
+    }
+
+    /// A node may be gone: its next silence counts sooner.
+    pub(in crate::engine) fn doubt(&mut self, node: NodeId, context: &mut Context<'_>) {
+        if let Some(peer) = context.peers.peer_mut(node) {
+            peer.doubted = true;
+            self.expect_silence(context);
+        }
+    }
+
+    #[cold]
+    fn notice_silence(&mut self, partitions: &mut Partitions, context: &mut Context<'_>) {
+        let now = context.now.mono;
+        let link_patience = link_patience(context);
+        context.peers.break_silent_links(now, link_patience);
+        for at in 0..context.peers.peers().len() {
+            let peer = &context.peers.peers()[at];
+            let silence = now.since(peer.heard.unwrap_or_default());
+            if !peer.alive || silence < patience(peer, context) {
+                continue;
+            }
+            let node = peer.node;
+            if peer.contact.neighbour {
+                context.out.events.push(Event::PeerSilent { node, silent: true });
+            }
+            context.peers.lose(node, now);
+            context.lines.reset(node);
+            partitions.each_replica(context, |replica, context| {
+                let (lost, led) = (replica.raft.leader() == Some(node), replica.raft.leads());
+                if lost {
+                    replica.raft.leader_lost(&mut context.raft());
+                    replica.sender_gone(node, context);
+                }
+                replica.forget_clients(node);
+                // Nothing is sent to the node until it is heard again.
+                replica.raft.peer_reset(node, now);
+                replica.raft.check_quorum(&mut context.raft());
+                lost || led
+            });
+        }
+        self.expect_silence(context);
+    }
+
+    /// Bytes have arrived from a node that was silent.
+    #[cold]
+    pub(in crate::engine) fn hear_again(
+        &mut self,
+        from: NodeId,
+        partitions: &mut Partitions,
+        context: &mut Context<'_>,
+    ) {
+        self.expect_silence(context);
+        context.peers.hasten(from);
+        if context.peers.peer(from).is_some_and(|peer| peer.contact.neighbour) {
+            context.out.events.push(Event::PeerSilent { node: from, silent: false });
+        } else {
+            self.has_new_contact = true;
+        }
+        // Commands on their way to the node may have been lost meanwhile, or their answers.
+        partitions.each(context, |partition, context| {
+            partition.outbox.peer_reset(from);
+            let waiting = !partition.outbox.is_empty();
+            let Some(replica) = &mut partition.replica else { return waiting };
+            replica.raft.node_heard(&mut context.raft());
+            waiting || replica.raft.leads() || replica.raft.leader().is_none()
+        });
+    }
+
+    pub(in crate::engine) fn on_heartbeat(
+        &mut self,
+        from: NodeId,
+        heartbeat: Heartbeat<'_>,
+        partitions: &mut Partitions,
+        context: &mut Context<'_>,
+    ) {
+        let now = context.now.mono;
+        context.peers.set_asked(from, heartbeat.needs, now);
+        let peer = context.peers.peer_mut(from).expect("a node is met before it is heard");
+        let known = peer.life;
+        if heartbeat.life != known && heartbeat.life.number() <= known.number() {
+            // The heartbeat is from an earlier life of the node, or the node has forgotten later
+            // ones. Then the next heartbeat from here tells it.
+            return;
+        }
+        let restarted = heartbeat.life > known;
+        let newly_stalled = heartbeat.stalled && !peer.stalled;
+        let (deaf, cured) = (peer.hears && !heartbeat.hears, !peer.hears && heartbeat.hears);
+        if restarted || heartbeat.stalled != peer.stalled || deaf || cured {
+            peer.changed_at = now;
+        }
+        peer.life = heartbeat.life;
+        let received = if restarted { 0 } else { peer.received };
+        let lost = heartbeat.published > received;
+        peer.received = received.max(heartbeat.published);
+        peer.stalled = heartbeat.stalled;
+        peer.hears = heartbeat.hears;
+        peer.users = heartbeat.users;
+        peer.doubted = false;
+        let has_new_ring = core::mem::replace(&mut peer.epoch, heartbeat.epoch) < heartbeat.epoch;
+        // Messages from before this process began are no loss.
+        if lost && (known != Life(0) || context.sessions.channels.has_subscribers()) {
+            context.on_lost_messages(from);
+        }
+        context.peers.note_links(from, heartbeat.direct, heartbeat.unlinked);
+        context.peers.clock(from, heartbeat.wall, now);
+        if restarted && known != Life(0) {
+            context.out.events.push(Event::PeerRestarted { node: from });
+        }
+        if restarted || newly_stalled {
+            partitions.leader_unfit(from, restarted, context);
+        }
+        if restarted {
+            context.lines.reset(from);
+            self.greet(from, partitions, context);
+        }
+        if deaf {
+            // The node does not hear this one any more, so it gets no entries either.
+            partitions.each_replica(context, |replica, context| {
+                let led = replica.raft.leads();
+                replica.raft.check_quorum(&mut context.raft());
+                led && !replica.raft.leads()
+            });
+        }
+        if has_new_ring {
+            partitions.probe_learner(from, context);
+        }
+        if cured {
+            partitions.each(context, |partition, _| {
+                let leads = partition.replica.as_ref().is_some_and(|it| it.raft.leads());
+                leads || !partition.outbox.is_empty()
+            });
+        }
+        self.leads.compare(from, heartbeat.leads, partitions, context);
+    }
+
+    /// Sends a first heartbeat to a new run of a node. Before that heartbeat, the node takes
+    /// nothing from here: only the heartbeat shows which of its lives is known here.
+    pub(super) fn greet(
+        &mut self,
+        node: NodeId,
+        partitions: &mut Partitions,
+        context: &mut Context<'_>,
+    ) {
+        if !context.begun {
+            return;
+        }
+        self.send(node, context);
+        partitions.ask_if_blank(Some(node), context);
+    }
+}
+
+/// How long a node may be silent before it counts as gone.
+fn patience(peer: &Peer, context: &Context<'_>) -> Span {
+    let timing = &context.config.timing;
+    if peer.doubted { link_patience(context) } else { timing.election_timeout }
+}
+
+/// How long a link may be silent before it counts as broken. This is short enough to find a relay
+/// before the node counts as gone.
+fn link_patience(context: &Context<'_>) -> Span {
+    let timing = &context.config.timing;
+    Span((timing.heartbeat_every.0 * 2).min(timing.election_timeout.0))
+}

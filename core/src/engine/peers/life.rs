@@ -1,0 +1,69 @@
+//! The life of this node: the number of a run of its process, which only grows on one disk.
+//!
+//! Another node may know a later life than this one. Then the disk here has forgotten it, and the
+//! engine begins a life above that one.
+
+use crate::engine::Engine;
+use crate::event::Event;
+use crate::ids::{Life, NodeId};
+use crate::outputs::Outputs;
+
+impl Engine {
+    /// Compares this life with the one that a heartbeat from another node names. Returns false if
+    /// the heartbeat must wait until this life is on disk.
+    pub(in crate::engine) fn check_life(
+        &mut self,
+        from: NodeId,
+        known: Life,
+        out: &mut Outputs,
+    ) -> bool {
+        let own = self.shared.life;
+        let forgotten = known != own && known.number() >= own.number();
+        if forgotten && self.shared.begun {
+            self.forget(from, known, out);
+            return true;
+        }
+        !forgotten
+    }
+
+    /// This disk was restored to an older state, or is another disk. It lacks the promises made
+    /// since, so its partitions count as damaged. Partitions that were repaired in this life do
+    /// not.
+    fn forget(&mut self, from: NodeId, known: Life, out: &mut Outputs) {
+        out.events.push(Event::Forgot { told_by: from, life: self.shared.life, known });
+        // The ring here is as old as the disk, so it may not know of other copies.
+        let others = self.shared.ring.factor() > 1 || !self.shared.ring.is_fixed();
+        self.rise(known, others, out);
+        self.partitions.each_replica(&mut self.shared.context(out), |replica, context| {
+            if others && replica.raft.forget(&mut context.raft()) {
+                context.wal.mark_damaged(replica.id);
+            }
+            true
+        });
+    }
+
+    /// Partitions refuse writes of this life if they hold writes of a later one. Then the disk was
+    /// lost, and every node that knew the later life has restarted since. The replicas here have
+    /// been repaired meanwhile.
+    pub(in crate::engine) fn rise_if_outlived(&mut self, out: &mut Outputs) {
+        let (own, later) = (self.shared.life, self.shared.outlived);
+        if self.shared.begun && later != own && later.number() >= own.number() {
+            out.events.push(Event::Outlived { life: own, later });
+            self.rise(later, false, out);
+        }
+    }
+
+    /// Begins a life above a known one. Forwarded commands bear numbers of the life that ends, so
+    /// their outcomes are lost.
+    fn rise(&mut self, above: Life, damaged: bool, out: &mut Outputs) {
+        let shared = &mut self.shared;
+        let salt = shared.chance.bits() as u32;
+        shared.wal.raise_life(above, salt, damaged);
+        shared.life = shared.wal.life();
+        shared.begun = false;
+        self.partitions.each(&mut shared.context(out), |partition, context| {
+            partition.outbox.lose_all(partition.id, context);
+            false
+        });
+    }
+}

@@ -1,0 +1,6 @@
+//! The same engine of other nodes: whether it lives, and how messages reach it.
+
+pub(super) mod heartbeats;
+mod life;
+pub(super) mod neighbours;
+pub(super) mod relay;

@@ -1,0 +1,71 @@
+//! Decides when a resharding enters its next phase. Participants repeat their reports, so the next
+//! leader of partition 0 can take over.
+
+use alloc::collections::BTreeSet;
+use alloc::vec::Vec;
+
+use crate::config::{Bug, planted};
+use crate::context::Context;
+use crate::ids::{EngineId, Epoch, NodeId};
+use crate::ring::{Participant, Phase, Ring, Step};
+use crate::time::Instant;
+
+/// The reports of the present phase.
+#[derive(Debug, Default)]
+pub(super) struct Coordinator {
+    since: Epoch,
+    ready: BTreeSet<Participant>,
+    /// When the present pause began.
+    paused_at: Option<Instant>,
+    /// After a pause that took too long, clients work until then.
+    not_before: Instant,
+}
+
+impl Coordinator {
+    /// A participant is ready for the end of the phase that began at an epoch.
+    pub(super) fn take(&mut self, ring: &Ring, since: Epoch, participant: Participant, bug: Bug) {
+        let exists = match participant {
+            Participant::Source(id) => ring.has(id),
+            Participant::Engine(node, _) => ring.member(node).is_some(),
+        };
+        if exists && ring.reshard().is_some_and(|reshard| reshard.since == since) {
+            if core::mem::replace(&mut self.since, since) != since && !planted!(OldReadyCounts, bug)
+            {
+                self.ready.clear();
+            }
+            self.ready.insert(participant);
+        }
+    }
+
+    /// The step that is due.
+    pub(super) fn next_step(&mut self, ring: &Ring, context: &Context<'_>) -> Option<Step> {
+        let (now, config) = (context.now.mono, context.config);
+        self.paused_at = ring.pause().map(|_| self.paused_at.unwrap_or(now));
+        let reshard = ring.reshard()?;
+        let late = self.paused_at.is_some_and(|at| now.since(at) >= reshard.longest_pause());
+        let is_ready =
+            |participant| self.since == reshard.since && self.ready.contains(&participant);
+        let mut sources = ring.partitioning().each_partition().map(Participant::Source);
+        let copied = planted!(sources.all(is_ready), config.bug, FirstSourceSwitches => sources.any(is_ready));
+        match reshard.phase {
+            Phase::Copying => return (copied && now >= self.not_before).then_some(Step::Pause),
+            Phase::Pausing => {
+                let has_paused = |node: &NodeId| {
+                    (0..config.engines).all(|it| is_ready(Participant::Engine(*node, EngineId(it))))
+                };
+                let (paused, others): (Vec<_>, Vec<_>) = ring.nodes().partition(has_paused);
+                let awaited = |node: &NodeId| *node == config.node || context.seems_fit(*node);
+                if !others.iter().any(awaited) || (late && reshard.is_overdue()) {
+                    self.paused_at.take_if(|_| late);
+                    return Some(Step::Seal(paused));
+                }
+            }
+            Phase::Sealing if copied => return Some(Step::Switch),
+            Phase::Sealing => {}
+        }
+        late.then(|| {
+            self.not_before = now.plus(reshard.longest_pause());
+            Step::Resume
+        })
+    }
+}

@@ -1,0 +1,311 @@
+//! An engine's copy of the ring: how the engine learns it, and what it does about it.
+//!
+//! Heartbeats carry the epoch. The first engine of a node asks for a newer ring, or reads it from
+//! its replica of partition 0. It passes the ring on to the other engines.
+//!
+//! **Invariant: an engine follows a ring only once that is on its disk.** So no restart takes it
+//! back to a ring that knows nothing of its replicas, or that takes old partitions for new ones.
+
+mod coordinator;
+pub(super) mod planner;
+
+use alloc::collections::{BTreeMap, BTreeSet, VecDeque};
+use alloc::sync::Arc;
+use alloc::vec::Vec;
+use core::hint::cold_path;
+
+use crate::bytes::Malformed;
+use crate::config::planted;
+use crate::context::Context;
+use crate::engine::Engine;
+use crate::engine::partitions::{Partition, Partitions};
+use crate::engine::peers::neighbours;
+use crate::event::{Event, StepDown};
+use crate::ids::{EngineId, Epoch, Index, NodeId, PartitionId, Term};
+use crate::message::{self, Message};
+use crate::outputs::Outputs;
+use crate::replica::Replica;
+use crate::ring::{Change, Member, Ring, Silent};
+use crate::time::{Instant, Span};
+use crate::wal::RecoveredPartition;
+
+/// The engine that has partition 0.
+pub(super) const FIRST: EngineId = EngineId(0);
+/// A turn stops sending rings once it has sent this many bytes.
+const SENT_A_TURN: usize = 256 << 10;
+
+/// The state of an engine that follows the ring.
+#[derive(Debug)]
+pub(super) struct RingFollower {
+    /// This node, as the ring should show it.
+    me: Member,
+    /// The ring that is on its way to the disk, and a newer one that waits for it.
+    saving: Option<Arc<Ring>>,
+    next: Option<Arc<Ring>>,
+    /// When another node may be asked for its ring again.
+    ask_at: Instant,
+    /// The nodes that wait for the ring.
+    askers: VecDeque<NodeId>,
+    /// The partitions that may not be as the ring wants them here.
+    unsettled: BTreeSet<PartitionId>,
+    /// Partitions that the log has, and the ring lacks. Either the ring has dropped them, or damage
+    /// has left an older ring.
+    leftovers: BTreeMap<PartitionId, RecoveredPartition>,
+    /// Changes to ask for at the end of the turn.
+    pub(super) reports: Vec<Change>,
+}
+
+impl RingFollower {
+    pub(super) fn new(me: Member, leftovers: BTreeMap<PartitionId, RecoveredPartition>) -> Self {
+        let (saving, next, ask_at, askers, unsettled, reports) = <_>::default();
+        Self { me, saving, next, ask_at, askers, unsettled, leftovers, reports }
+    }
+
+    /// Writes a recovered ring again. Its file may be damaged, and an ordinary start needs it.
+    pub(super) fn save_again(&mut self, ring: Ring) {
+        self.next = Some(Arc::new(ring));
+    }
+
+    fn newest(&self, context: &Context<'_>) -> Epoch {
+        self.next.as_ref().or(self.saving.as_ref()).unwrap_or(context.ring).epoch()
+    }
+
+    /// Asks a node for its ring, if its heartbeat names a newer one.
+    pub(super) fn hear(&mut self, from: NodeId, epoch: Epoch, context: &mut Context<'_>) {
+        let (now, config) = (context.now.mono, context.config);
+        if epoch > self.newest(context) && config.engine == FIRST && now >= self.ask_at {
+            // The wait varies, so that a node that does not answer is not always the one asked.
+            let pause = context.chance.up_to(config.timing.resend_every.0);
+            self.ask_at = Instant(now.0 + pause);
+            message::send(&mut context.out.sends, from.0, &Message::AskRing);
+        }
+    }
+
+    /// A node has sent [`Message::AskRing`].
+    pub(super) fn note_question(&mut self, from: NodeId) {
+        if !self.askers.contains(&from) {
+            self.askers.push_back(from);
+        }
+    }
+
+    pub(super) fn is_asked(&self) -> bool {
+        !self.askers.is_empty()
+    }
+
+    /// Sends the ring to nodes that have asked. A large ring goes to one of them in each turn.
+    pub(super) fn answer(&mut self, context: &mut Context<'_>) {
+        if !self.is_asked() {
+            return;
+        }
+        cold_path();
+        let bytes = context.ring.encode();
+        let count = SENT_A_TURN.div_ceil(bytes.len()).min(self.askers.len());
+        for to in self.askers.drain(..count) {
+            if !context.clogged(to) && !context.ring.is_fixed() {
+                message::send(&mut context.out.sends, to.0, &Message::Ring(&bytes));
+            }
+        }
+    }
+
+    /// Takes a ring from another engine.
+    pub(super) fn receive(
+        &mut self,
+        bytes: &[u8],
+        context: &mut Context<'_>,
+    ) -> Result<(), Malformed> {
+        self.learn(Arc::new(Ring::decode(bytes)?), context);
+        Ok(())
+    }
+
+    /// Takes a ring, if it is newer.
+    pub(super) fn learn(&mut self, ring: Arc<Ring>, context: &mut Context<'_>) {
+        if !context.ring.is_fixed() && ring.epoch() > self.newest(context) {
+            pass_on(&ring, context);
+            (self.next, self.ask_at) = (Some(ring), Instant(0));
+        }
+    }
+
+    /// Writes the newest ring to the disk, unless an earlier one is on its way.
+    pub(super) fn save(&mut self, context: &mut Context<'_>) {
+        let Some(ring) = self.next.take_if(|_| self.saving.is_none()) else { return };
+        cold_path();
+        let (id, disk) = (PartitionId::RING_COPY, &mut context.out.disk);
+        context.wal.begin_snapshot(id, Index(ring.epoch().0), Term(0), true);
+        context.wal.snapshot_chunk(id, &ring.encode(), disk);
+        context.wal.end_snapshot(id, false, disk);
+        self.saving = Some(ring);
+    }
+
+    /// At each heartbeat: repeats what may have been lost, and tries again what had to wait.
+    pub(super) fn tick(&mut self, partitions: &mut Partitions, context: &mut Context<'_>) {
+        let (ring, me) = (context.ring, context.config.node);
+        let useless = |id| (ring.has_dropped(id) || ring.has(id)) && !ring.holds(me, id);
+        let idle = self.leftovers.extract_if(.., |id, _| useless(*id) && context.wal.is_idle(*id));
+        for (id, _) in idle.collect::<Vec<_>>() {
+            context.wal.clear(id, &mut context.out.disk);
+        }
+        for &id in &self.unsettled {
+            partitions.get_mut(id).expect("it is of this engine").reported = None;
+            partitions.touch(id);
+        }
+        let join = Change::Join(self.me.clone());
+        if context.config.engine == FIRST && context.ring.is_changed_by(&join) {
+            self.reports.push(join);
+        }
+    }
+
+    /// After the turn of a partition: reports a finished move, or creates or deletes the replica.
+    pub(super) fn settle(&mut self, partition: &mut Partition, context: &mut Context<'_>) {
+        let id = partition.id;
+        if !self.unsettled.contains(&id) {
+            return;
+        }
+        cold_path();
+        let row = context.ring.row(id);
+        match &mut partition.replica {
+            None if context.ring.holds(context.config.node, id) => {
+                if context.begun && context.wal.is_idle(id) {
+                    let alone = context.ring.holds_alone(context.config.node, id);
+                    partition.replica = Some(match self.leftovers.remove(&id).filter(|_| alone) {
+                        Some(only_copy) => Replica::revive(id, only_copy, context),
+                        None => Replica::create(id, partition.deleted_at, context),
+                    });
+                    context.out.events.push(Event::ReplicaCreated { partition: id });
+                }
+            }
+            Some(replica) if replica.is_left_out(context) || partition.condemned => {
+                partition.condemned = planted!(DeletionNotReconsidered, context.config.bug);
+                if replica.raft.leads() {
+                    replica.raft.resign(StepDown::Transferred, &mut context.raft());
+                } else if let Some(idle) = partition.replica.take_if(|it| it.is_idle(context)) {
+                    idle.delete(context);
+                    context.wal.clear(id, &mut context.out.disk);
+                    (partition.deleted_at, partition.condemned) =
+                        (Some(context.ring.epoch()), false);
+                }
+            }
+            Some(replica) if !row.reached => {
+                let Some(config) = replica.raft.stable_config(row.epoch) else { return };
+                let report = if config.is_of(row.target) {
+                    Change::Reached(id, row.epoch)
+                } else if planted!(VotersNotReported, context.config.bug) {
+                    return;
+                } else {
+                    Change::Voters(id, row.epoch, config.voters.clone())
+                };
+                if context.ring.is_changed_by(&report)
+                    && partition.reported.replace(row.epoch) != Some(row.epoch)
+                {
+                    self.reports.push(report);
+                }
+            }
+            _ => _ = self.unsettled.remove(&id),
+        }
+    }
+
+    /// Sends the reports of this turn to the nodes of partition 0, and returns them.
+    pub(super) fn send_reports(&mut self, context: &mut Context<'_>) -> Vec<Change> {
+        let reports = core::mem::take(&mut self.reports);
+        let message = Message::RingChanges(&Change::encode(&reports));
+        if context.config.engine != FIRST {
+            message::send(&mut context.out.handoffs, FIRST.0.into(), &message);
+            return Vec::new();
+        }
+        let voters = context.ring.row(PartitionId::RING).nodes();
+        voters.clone().for_each(|node| context.need(node));
+        for node in voters.filter(|node| context.begun && context.peers.alive(*node)) {
+            message::send(&mut context.out.sends, node.0, &message);
+        }
+        reports
+    }
+}
+
+/// Gives a ring to the other engines of this node, if this is the first one.
+pub(super) fn pass_on(ring: &Ring, context: &mut Context<'_>) {
+    if context.config.engine == FIRST && context.config.engines > 1 && ring.epoch() > Epoch(0) {
+        let message = Message::Ring(&ring.encode());
+        for engine in 1..context.config.engines {
+            message::send(&mut context.out.handoffs, engine.into(), &message);
+        }
+    }
+}
+
+impl Engine {
+    /// A ring is on disk: the engine follows it from now on.
+    pub(super) fn adopt_ring(&mut self, out: &mut Outputs) {
+        let ring = self.ring.saving.take().expect("a ring was written");
+        out.events.push(Event::RingChanged { epoch: ring.epoch() });
+        let before = core::mem::replace(&mut self.shared.ring, ring);
+        self.compare_with_ring(Some(&before), out);
+        self.heartbeats.begin(self.shared.now.mono);
+    }
+
+    /// Finds the nodes and partitions that are new in the ring.
+    pub(super) fn compare_with_ring(&mut self, before: Option<&Ring>, out: &mut Outputs) {
+        let ring = Arc::clone(&self.shared.ring);
+        if ring.is_fixed() {
+            return;
+        }
+        self.drop_partitions(out);
+        let Self { shared, partitions, strays, clients, ring: follower, .. } = self;
+        let context = &mut shared.context(out);
+        neighbours::choose(context);
+        let me = context.config.node;
+        for (id, _) in ring.rows().filter(|(id, row)| row.has(me) && ring.holds(me, *id)) {
+            partitions.open(id, context);
+        }
+        let resharded = before.and_then(Ring::reshard) != ring.reshard();
+        partitions.each(context, |partition, context| {
+            let (id, row) = (partition.id, ring.row(partition.id));
+            let same = before.is_some_and(|before| before.row(id) == row);
+            if same && ring.holds(me, id) == partition.replica.is_some() {
+                return resharded
+                    || partition.replica.as_ref().is_some_and(|it| it.store.is_sealed());
+            }
+            if let Some(replica) = &mut partition.replica {
+                replica.raft.may_be_new = row.is_new();
+            }
+            if planted!(true, context.config.bug, FormerLeaderAsked => false) {
+                partition.outbox.forget_hint();
+            }
+            strays.note_target(partition, context);
+            follower.unsettled.insert(id);
+            true
+        });
+        clients.follow_reshard(before, partitions, context);
+    }
+
+    /// Ends the partitions that the ring no longer has.
+    fn drop_partitions(&mut self, out: &mut Outputs) {
+        let context = &mut self.shared.context(out);
+        for mut partition in self.partitions.take_dropped(context) {
+            let id = partition.id;
+            if let Some(mut replica) = partition.replica.take() {
+                replica.abandon(&mut partition.outbox, context);
+                replica.delete(context);
+                self.ring.leftovers.insert(id, RecoveredPartition::default());
+            }
+            partition.outbox.abandon(id, context);
+            self.heartbeats.leads.note(id, partition.new_leader().unwrap_or_default());
+            self.strays.note_target(&partition, context);
+            self.ring.unsettled.remove(&id);
+            context.sessions.channels.forget(id);
+        }
+    }
+}
+
+/// The members that this engine does not hear, that do not hear it, or whose disk hangs.
+pub(super) fn silent(ring: &Ring, context: &Context<'_>) -> Silent {
+    let grace = Span::millis(u64::from(ring.settings().grace_s) * 1_000);
+    let mut silent = Silent::default();
+    for node in ring.members().iter().map(|(member, _)| member.node) {
+        if node != context.config.node && !context.seems_fit(node) {
+            silent.nodes.push(node);
+            let peer = context.peers.peer(node).filter(|it| it.contact.is_open());
+            if peer.is_some_and(|peer| context.now.mono.since(peer.changed_at) >= grace) {
+                silent.overdue.push(node);
+            }
+        }
+    }
+    silent
+}

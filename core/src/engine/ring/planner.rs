@@ -1,0 +1,153 @@
+//! The leader of partition 0 changes the ring: as other nodes ask, and by plans of its own.
+//!
+//! It proposes one batch of changes at a time, and plans on another thread. Nothing here has to
+//! survive: nodes repeat their requests, and the next leader makes the same plans.
+
+use alloc::sync::Arc;
+use alloc::vec::Vec;
+use core::hint::cold_path;
+
+use crate::command::{self, stored_ring};
+use crate::config::{Bug, planted};
+use crate::context::{Context, Done, Origin, Request};
+use crate::engine::partitions::Partitions;
+use crate::engine::ring::coordinator::Coordinator;
+use crate::engine::ring::silent;
+use crate::ids::{Epoch, Index, Keyspace, PartitionId};
+use crate::outputs::Work;
+use crate::replica::Replica;
+use crate::resp::{ArgsBuffer, Proto};
+use crate::ring::{Change, Ring, Silent};
+
+/// Changes that wait to be proposed, at most. Senders repeat the others.
+const MOST_CHANGES: usize = 65_536;
+
+/// The state beside the replica of partition 0.
+#[derive(Debug, Default)]
+pub(in crate::engine) struct Planner {
+    /// The ring in that replica, and the digest of its store.
+    stored: Option<Arc<Ring>>,
+    digest: u128,
+    /// Requests of nodes, and the last plan.
+    changes: Vec<Change>,
+    coordinator: Coordinator,
+    /// What the last plan was made from.
+    planned: Option<(Epoch, Silent)>,
+    /// Whether another thread makes a plan.
+    planning: bool,
+    /// The last entry applied when the planner last ran.
+    applied: Index,
+    /// Whether there may be something to do.
+    pub(in crate::engine) due: bool,
+}
+
+impl Planner {
+    /// Takes requests of a node.
+    pub(in crate::engine) fn take(&mut self, changes: Vec<Change>) {
+        self.due |= !changes.is_empty();
+        let room = MOST_CHANGES.saturating_sub(self.changes.len());
+        let asked = changes
+            .into_iter()
+            .filter(|change| !matches!(change, Change::Plan { .. } | Change::Reshard(..)));
+        self.changes.extend(asked.take(room));
+    }
+
+    /// Takes a plan. It comes first, since any other change would make it void.
+    pub(in crate::engine) fn take_plan(&mut self, plan: Option<Change>) {
+        self.changes.splice(..0, plan);
+        (self.planning, self.due) = (false, true);
+    }
+
+    /// Returns the ring in the replica here, if that has changed.
+    pub(in crate::engine) fn read(
+        &mut self,
+        partitions: &Partitions,
+        bug: Bug,
+    ) -> Option<Arc<Ring>> {
+        let replica = partitions.replica(PartitionId::RING)?;
+        // A node that lost its disk applies old rings again. In them, old partitions are new.
+        let replays = replica.raft.damaged() || replica.applied() < replica.raft.commit();
+        if planted!(replays, bug, OldRingsReplayed => false) || replica.is_corrupt() {
+            return None;
+        }
+        if core::mem::replace(&mut self.applied, replica.applied()) == replica.applied() {
+            return None;
+        }
+        cold_path();
+        self.due |= replica.raft.leads();
+        let digest = replica.store.digest();
+        if core::mem::replace(&mut self.digest, digest) == digest {
+            return None;
+        }
+        self.stored = stored_ring(&replica.store).map(Arc::new);
+        self.stored.clone()
+    }
+
+    /// Proposes the waiting changes, or else begins a plan.
+    #[cold]
+    pub(in crate::engine) fn run(
+        &mut self,
+        partitions: &mut Partitions,
+        context: &mut Context<'_>,
+    ) {
+        let Some(replica) = partitions.replica(PartitionId::RING).filter(|it| it.accepts()) else {
+            self.changes.clear();
+            self.coordinator = Coordinator::default();
+            self.planned = None;
+            return;
+        };
+        if self.planning || replica.applied() < replica.raft.log.last() || replica.is_proposing() {
+            return;
+        }
+        let stored = self.stored.clone().filter(|ring| ring.epoch() >= context.ring.epoch());
+        let ring = stored.as_ref().unwrap_or(context.ring);
+        let mut changes = core::mem::take(&mut self.changes);
+        let bug = context.config.bug;
+        changes.retain(|change| match *change {
+            Change::Ready(since, participant) => {
+                self.coordinator.take(ring, since, participant, bug);
+                false
+            }
+            Change::Plan { .. } if planted!(OldPlanApplied, bug) => true,
+            _ => {
+                let counts = ring.is_changed_by(change);
+                context.counts.void_changes += u64::from(!counts);
+                counts
+            }
+        });
+        let step = self.coordinator.next_step(ring, context);
+        changes.splice(..0, step.map(|step| Change::Reshard(ring.epoch(), step)));
+        if stored.is_none() || !changes.is_empty() {
+            let first = stored.is_none().then(|| ring.with_id(context.chance.bits()).encode());
+            let first = first.unwrap_or_default();
+            self.planned = None;
+            return partitions.with_replica(PartitionId::RING, context, |replica, context| {
+                propose(&first, &changes, replica, context);
+            });
+        }
+        let ring = Arc::clone(ring);
+        let silent = silent(&ring, context);
+        // The gossip alone gets no node replaced.
+        for node in ring.nodes() {
+            if !context.peers.is_up_by_gossip(node) || silent.nodes.contains(&node) {
+                context.need(node);
+            }
+        }
+        let inputs = Some((ring.epoch(), silent.clone()));
+        if self.planned != inputs && ring.pause().is_none() {
+            (self.planned, self.planning) = (inputs, true);
+            context.out.work.push(Work::new(move || Done::Plan(ring.plan(&silent, bug))));
+        }
+    }
+}
+
+fn propose(ring: &[u8], changes: &[Change], replica: &mut Replica, context: &mut Context<'_>) {
+    let (mut buffer, mut bytes) = (ArgsBuffer::default(), Vec::new());
+    let args = buffer.compose(&mut bytes, &[b"ring", b"apply", ring, &Change::encode(changes)]);
+    let spec = command::resolve(&args).expect("it is in the table");
+    let (origin, keyspace, proto) = (Origin::None, Keyspace(0), Proto::Resp2);
+    replica.accept_write(
+        &Request { origin, spec, keyspace, proto, args, forwarded: None, local: false },
+        context,
+    );
+}
