@@ -7,58 +7,18 @@ pub mod cluster_view;
 pub mod history;
 pub mod observe;
 pub mod planted;
-pub mod search;
 pub mod terms;
 
-pub mod acl_enforced;
 mod after_turn;
-pub mod applied_monotonic;
-pub mod batch;
-pub mod bounded;
+mod answers;
 mod client_hooks;
-pub mod collection_model;
-pub mod commit_is_final;
-pub mod committed_immutable;
-pub mod config_overlap;
-pub mod damage_remembered;
-pub mod durable_quorum;
-pub mod election_safety;
-pub mod exactly_once;
-pub mod false_suspicion;
+mod cluster;
+mod consensus;
 #[cfg(test)]
 mod fixture;
 pub mod hash;
-pub mod heard;
-pub mod leader_completeness;
-pub mod learner_not_ahead;
-pub mod life_grows;
-pub mod linearizable;
-pub mod liveness;
-pub mod log_matching;
-pub mod match_index;
-pub mod members_converged;
-pub mod membership_lattice;
-pub mod message_loop;
-pub mod one_owner;
-pub mod partition_model;
-pub mod popped;
-pub mod promise_is_durable;
-pub mod register_model;
-pub mod replay;
+mod model;
 mod replica_events;
-pub mod reply_matches_commit;
-pub mod rings;
-pub mod state_equal;
-pub mod state_machine_safety;
-pub mod term_monotonic;
-pub mod term_start_kept;
-pub mod ttl_bounds;
-pub mod users_known;
-pub mod wait_is_true;
-pub mod wall_clocks;
-pub mod watch_guarantees;
-pub mod whole_answer;
-pub mod whole_transaction;
 
 use std::collections::BTreeMap;
 use std::fmt;
@@ -90,7 +50,23 @@ use users_known::UsersKnown;
 use wait_is_true::WaitIsTrue;
 use watch_guarantees::WatchedChanges;
 
+pub use answers::{
+    acl_enforced, bounded, exactly_once, heard, linearizable, popped, replay, reply_matches_commit,
+    search, ttl_bounds, users_known, wait_is_true, watch_guarantees, whole_answer,
+    whole_transaction,
+};
+pub use cluster::{
+    false_suspicion, life_grows, liveness, members_converged, membership_lattice, message_loop,
+    one_owner, rings,
+};
+pub use consensus::{
+    applied_monotonic, commit_is_final, committed_immutable, config_overlap, damage_remembered,
+    durable_quorum, election_safety, leader_completeness, learner_not_ahead, log_matching,
+    match_index, promise_is_durable, state_equal, state_machine_safety, term_monotonic,
+    term_start_kept,
+};
 pub use history::{Call, History, Kind, Operation, OperationId, Reply, token};
+pub use model::{batch, collection_model, partition_model, register_model, wall_clocks};
 pub use observe::{Moment, Observed, ReplicaState};
 pub use promise_is_durable::DiskProbe;
 

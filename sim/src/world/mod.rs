@@ -1,38 +1,19 @@
 //! The simulated cluster: nodes, links, disks, clocks and clients on one event queue.
 
-mod accepted_loss;
 mod clients;
-mod collections;
 mod disks;
 mod durable_state;
-mod effects;
-mod forgotten_vote;
+mod faults;
 mod gossip;
-mod late_replies;
-mod lease_end;
 mod links;
-mod lost_nodes;
-mod memory_corruption;
-mod mixed_commands;
-mod nemesis;
 mod node;
-mod notices;
-mod other_commands;
 mod passwords;
 mod phases;
 mod process;
-mod repairs;
-mod reply;
 mod ring;
 mod scenario_api;
-mod subscribers;
-mod suspend;
-mod triggers;
 mod turn;
-mod users;
-mod watchers;
 mod work;
-mod workers;
 
 use std::collections::VecDeque;
 use std::sync::Arc;
@@ -61,8 +42,8 @@ use crate::queue::{Queue, SECOND, Time};
 use crate::trace::Trace;
 
 use clients::Client;
-use effects::ActiveEffect;
-use late_replies::LateReplies;
+use faults::effects::ActiveEffect;
+use faults::late_replies::LateReplies;
 use links::Message;
 use node::Node;
 pub use process::Stop;
@@ -99,7 +80,7 @@ enum SimEvent {
     /// The effect of a fault ends or changes.
     Effect { id: u32 },
     /// A step of a fault.
-    FaultStep { step: triggers::FaultStep },
+    FaultStep { step: faults::triggers::FaultStep },
     /// A process starts.
     Start { node: u8 },
 }
@@ -195,7 +176,7 @@ pub struct World {
     tokens: u32,
     active: Vec<ActiveEffect>,
     effects: u32,
-    corrupted: Vec<memory_corruption::CorruptedKey>,
+    corrupted: Vec<faults::memory_corruption::CorruptedKey>,
     faulty: bool,
     /// Until then a fault of many steps is under way. No other fault begins, and clients only do
     /// what it schedules.

@@ -6,9 +6,9 @@ use driftless_core::config::{Bug, EngineConfig, Fsync, Server};
 use driftless_core::rng::{Chance, Seed};
 use driftless_core::{EngineId, Now, Recovery};
 
+use super::faults::triggers::FaultStep;
 use super::gossip::CLUSTER;
 use super::node::Input;
-use super::triggers::FaultStep;
 use super::{SimEvent, World, placement_of};
 use crate::check::Moment;
 use crate::disk::Cut;

@@ -6,8 +6,8 @@ use driftless_core::placement::Placement;
 use driftless_core::ring::{Member, NodeRole, Ring, Settings, Silent, State};
 use driftless_core::{Engine, NodeId, PartitionId, ReplicaView};
 
-use super::other_commands::OnAnswer;
-use super::triggers::FaultStep;
+use super::clients::other_commands::OnAnswer;
+use super::faults::triggers::FaultStep;
 use super::{SimEvent, World};
 use crate::check::Moment;
 use crate::check::rings::{self, Rings};

@@ -3,7 +3,7 @@
 use driftless_core::{Liveness, NodeId};
 
 use super::World;
-use super::effects::Effect;
+use super::faults::effects::Effect;
 use crate::check::{Call, Kind};
 use crate::network::{Links, NetworkSettings};
 use crate::queue::{MS, Time};

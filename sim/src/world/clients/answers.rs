@@ -8,8 +8,8 @@ use crate::check::{Moment, OperationId, Reply};
 use crate::coverage::Situation;
 use crate::queue::MS;
 use crate::world::World;
-use crate::world::other_commands::OnAnswer;
-use crate::world::reply::{self, Answer};
+use crate::world::clients::other_commands::OnAnswer;
+use crate::world::clients::reply::{self, Answer};
 
 impl World {
     /// Bytes leave a node for a client.

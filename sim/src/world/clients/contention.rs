@@ -6,7 +6,7 @@ use crate::check::{Kind, OperationId};
 use crate::coverage::Situation;
 use crate::queue::Time;
 use crate::world::clients::Client;
-use crate::world::triggers::FaultStep;
+use crate::world::faults::triggers::FaultStep;
 use crate::world::{SimEvent, World};
 
 impl World {

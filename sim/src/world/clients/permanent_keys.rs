@@ -5,7 +5,7 @@ use crate::check::whole_answer::{self, KEYS, KeySet};
 use crate::check::{Kind, OperationId, Reply};
 use crate::coverage::Situation;
 use crate::world::World;
-use crate::world::reply::Answer;
+use crate::world::clients::reply::Answer;
 
 /// The keyspace of the permanent keys, so that all keys in it can be counted.
 const KEYSPACE: &[u8] = b"13";

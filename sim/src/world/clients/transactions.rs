@@ -6,8 +6,8 @@ use crate::check::whole_transaction::{self, KEYS};
 use crate::check::{Call, Kind, OperationId, Reply};
 use crate::coverage::Situation;
 use crate::world::World;
-use crate::world::other_commands::OnAnswer;
-use crate::world::reply::Answer;
+use crate::world::clients::other_commands::OnAnswer;
+use crate::world::clients::reply::Answer;
 use crate::world::scenario_api::single;
 
 /// What a client knows about its transaction.

@@ -1,0 +1,285 @@
+//! **`Heard`**: a client whose SUBSCRIBE was answered gets every message that is published later,
+//! once. All subscribers of a channel get its messages in one order. Otherwise the connection ends.
+//! The same holds for the events of keys, with one order for each partition.
+//!
+//! One loss is allowed: the latest messages of a leader that crashes.
+//!
+//! Finds: `UnansweredHasNoSubscribers`, `LostMessageUnnoticed`, `EventsRepeated`.
+
+use driftless_core::PartitionId;
+
+use crate::check::observe::Moment;
+
+/// The name in violations.
+pub const NAME: &str = "Heard";
+
+/// A message in a channel. It contains its own number.
+#[derive(Debug)]
+struct Sent {
+    channel: &'static str,
+    /// `None` if new partitions have taken over before its answer.
+    partition: Option<PartitionId>,
+    at: Moment,
+    /// When PUBLISH was answered without an error.
+    answered: Option<Moment>,
+}
+
+/// A client's subscription to a channel or a pattern.
+#[derive(Debug)]
+struct Subscription {
+    client: usize,
+    name: &'static str,
+    /// When SUBSCRIBE was answered.
+    told: Option<Moment>,
+    state: State,
+    /// The messages that arrived, in order.
+    heard: Vec<usize>,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum State {
+    Open,
+    /// UNSUBSCRIBE was sent. Messages may still arrive.
+    Leaving,
+    Over,
+}
+
+/// A period in which a node led a partition.
+#[derive(Debug)]
+struct Leadership {
+    partition: PartitionId,
+    node: usize,
+    from: Moment,
+    until: Option<Moment>,
+    /// Whether the node has crashed since.
+    crashed: bool,
+}
+
+/// All messages and subscriptions of a run.
+#[derive(Debug, Default)]
+pub struct Heard {
+    messages: Vec<Sent>,
+    subscriptions: Vec<Subscription>,
+    leaderships: Vec<Leadership>,
+}
+
+impl Heard {
+    /// A client publishes a message. Returns its number.
+    pub fn published(
+        &mut self,
+        at: Moment,
+        channel: &'static str,
+        partition: PartitionId,
+    ) -> usize {
+        self.messages.push(Sent { channel, partition: Some(partition), at, answered: None });
+        self.messages.len() - 1
+    }
+
+    /// New partitions have replaced the old ones.
+    pub fn resharded(&mut self) {
+        self.messages
+            .iter_mut()
+            .filter(|it| it.answered.is_none())
+            .for_each(|it| it.partition = None);
+    }
+
+    /// The number of the next message.
+    pub fn next_number(&self) -> usize {
+        self.messages.len()
+    }
+
+    /// PUBLISH was answered with a number of clients.
+    pub fn answered(&mut self, at: Moment, number: usize) {
+        self.messages[number].answered = Some(at);
+    }
+
+    /// Whether a client has subscribed, or has asked for it.
+    pub fn has_subscribed(&self, client: usize, name: &str) -> bool {
+        let open = |one: &&Subscription| one.state == State::Open;
+        self.subscriptions.iter().filter(open).any(|one| one.client == client && one.name == name)
+    }
+
+    /// A client sends SUBSCRIBE.
+    pub fn subscribes(&mut self, client: usize, name: &'static str) {
+        let (told, state, heard) = (None, State::Open, Vec::new());
+        self.subscriptions.push(Subscription { client, name, told, state, heard });
+    }
+
+    /// A client sends UNSUBSCRIBE.
+    pub fn unsubscribes(&mut self, client: usize, name: &str) {
+        if let Some(found) = self.latest(client, name) {
+            found.state = State::Leaving;
+        }
+    }
+
+    /// SUBSCRIBE or UNSUBSCRIBE was answered.
+    pub fn confirmed(&mut self, at: Moment, client: usize, name: &str, subscribed: bool) {
+        if let Some(found) = self.latest(client, name) {
+            if subscribed {
+                found.told = Some(at);
+            } else {
+                found.state = State::Over;
+            }
+        }
+    }
+
+    /// The connection of a client has ended.
+    pub fn gone(&mut self, client: usize) {
+        let own = self.subscriptions.iter_mut().filter(|one| one.client == client);
+        own.for_each(|one| one.state = State::Over);
+    }
+
+    fn latest(&mut self, client: usize, name: &str) -> Option<&mut Subscription> {
+        let mut own = self.subscriptions.iter_mut().rev();
+        own.find(|one| one.client == client && one.name == name && one.state != State::Over)
+    }
+
+    /// A message reaches a client. `Err` says what is wrong.
+    pub fn arrives(&mut self, client: usize, name: &str, number: usize) -> Result<(), String> {
+        let Sent { channel, partition, .. } =
+            *self.messages.get(number).ok_or("a message that was never sent")?;
+        let of = |one: &Subscription| one.client == client && one.name == name;
+        let subscribed = |one: &Subscription| one.told.is_some() && one.state != State::Over;
+        let found = self.subscriptions.iter().rposition(|one| of(one) && subscribed(one));
+        let own = found.ok_or_else(|| format!("client {client} has not subscribed to {name}"))?;
+        let heard = &self.subscriptions[own].heard;
+        if heard.contains(&number) {
+            return Err(format!("client {client} got message {number} in {channel} twice"));
+        }
+        for other in &self.subscriptions {
+            let place = other.heard.iter().position(|one| *one == number);
+            let later = place.map_or(&[][..], |place| &other.heard[place + 1..]);
+            let same = |one: &&usize| {
+                let other = &self.messages[**one];
+                (other.channel, other.partition) == (channel, partition) && partition.is_some()
+            };
+            if let Some(first) = later.iter().filter(same).find(|one| heard.contains(one)) {
+                return Err(format!(
+                    "client {client} got message {first} in {channel} before {number}, \
+                     client {} got it after",
+                    other.client
+                ));
+            }
+        }
+        self.subscriptions[own].heard.push(number);
+        Ok(())
+    }
+
+    /// A node leads a partition from now on.
+    pub fn leads(&mut self, at: Moment, partition: PartitionId, node: usize) {
+        let (until, crashed) = (None, false);
+        self.leaderships.push(Leadership { partition, node, from: at, until, crashed });
+    }
+
+    /// Whether a node has ever led any partition.
+    pub fn has_led(&self, node: usize) -> bool {
+        self.leaderships.iter().any(|one| one.node == node)
+    }
+
+    /// A node no longer leads a partition.
+    pub fn stepped_down(&mut self, at: Moment, partition: PartitionId, node: usize) {
+        let led = self.leaderships.iter_mut().filter(|one| one.partition == partition);
+        led.filter(|one| one.node == node).for_each(|one| _ = one.until.get_or_insert(at));
+    }
+
+    /// A node has crashed, or is lost.
+    pub fn crashed(&mut self, at: Moment, node: usize) {
+        for one in self.leaderships.iter_mut().filter(|one| one.node == node) {
+            one.until.get_or_insert(at);
+            one.crashed = true;
+        }
+    }
+
+    /// At the end of a run: a message that a subscriber should have, and does not.
+    pub fn missing(&self) -> Option<String> {
+        let open = self.subscriptions.iter().filter(|one| one.state == State::Open);
+        for subscription in open {
+            let Some(told) = subscription.told else { continue };
+            let concerns = |message: &Sent| {
+                let channel = message.channel;
+                let matches = subscription.name.strip_suffix('*').map_or_else(
+                    || subscription.name == channel,
+                    |prefix| channel.starts_with(prefix),
+                );
+                matches && message.at > told && !self.may_be_lost(message)
+            };
+            let mut due = self.messages.iter().enumerate().filter(|(_, sent)| concerns(sent));
+            if let Some((number, sent)) =
+                due.find(|(number, _)| !subscription.heard.contains(number))
+            {
+                let Subscription { client, name, .. } = subscription;
+                return Some(format!(
+                    "client {client}, subscribed to {name} at {told:?}, lacks message {number} in \
+                     {} of {:?}",
+                    sent.channel, sent.at
+                ));
+            }
+        }
+        None
+    }
+
+    /// Whether PUBLISH has failed, or its leader may have crashed before the message had arrived.
+    fn may_be_lost(&self, message: &Sent) -> bool {
+        let Some(answered) = message.answered else { return true };
+        let led = |one: &&Leadership| {
+            message.partition.is_none_or(|partition| partition == one.partition)
+                && one.from <= answered
+                && one.until.is_none_or(|until| until >= message.at)
+        };
+        self.leaderships.iter().filter(led).any(|one| one.crashed)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    const PARTITION: PartitionId = PartitionId(1);
+
+    /// A leader, and a client that has subscribed at 1.
+    fn subscribed() -> Heard {
+        let mut heard = Heard::default();
+        heard.leads(Moment(0), PARTITION, 0);
+        heard.subscribes(7, "c0");
+        heard.confirmed(Moment(1), 7, "c0", true);
+        heard
+    }
+
+    fn publish(heard: &mut Heard, at: u64) -> usize {
+        let number = heard.published(Moment(at), "c0", PARTITION);
+        heard.answered(Moment(at + 1), number);
+        number
+    }
+
+    #[test]
+    fn a_missing_message_is_found_unless_its_leader_has_crashed() {
+        let mut heard = subscribed();
+        let first = publish(&mut heard, 2);
+        assert!(heard.missing().is_some());
+        assert_eq!(heard.arrives(7, "c0", first), Ok(()));
+        assert_eq!(heard.missing(), None);
+        publish(&mut heard, 4);
+        heard.crashed(Moment(6), 0);
+        assert_eq!(heard.missing(), None);
+        heard.leads(Moment(7), PARTITION, 1);
+        publish(&mut heard, 8);
+        assert!(heard.missing().is_some());
+        heard.gone(7);
+        assert_eq!(heard.missing(), None);
+    }
+
+    #[test]
+    fn a_message_that_comes_twice_or_out_of_order_is_found() {
+        let mut heard = subscribed();
+        heard.subscribes(8, "c*");
+        heard.confirmed(Moment(1), 8, "c*", true);
+        let numbers = [2, 4].map(|at| publish(&mut heard, at));
+        for number in numbers {
+            assert_eq!(heard.arrives(7, "c0", number), Ok(()));
+        }
+        assert!(heard.arrives(7, "c0", numbers[0]).is_err(), "twice");
+        assert_eq!(heard.arrives(8, "c*", numbers[1]), Ok(()));
+        assert!(heard.arrives(8, "c*", numbers[0]).is_err(), "in another order");
+        assert!(heard.arrives(9, "c0", numbers[0]).is_err(), "not subscribed");
+    }
+}

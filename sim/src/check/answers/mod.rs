@@ -1,0 +1,17 @@
+//! Checkers of the answers that clients get.
+
+pub mod acl_enforced;
+pub mod bounded;
+pub mod exactly_once;
+pub mod heard;
+pub mod linearizable;
+pub mod popped;
+pub mod replay;
+pub mod reply_matches_commit;
+pub mod search;
+pub mod ttl_bounds;
+pub mod users_known;
+pub mod wait_is_true;
+pub mod watch_guarantees;
+pub mod whole_answer;
+pub mod whole_transaction;

@@ -1,0 +1,257 @@
+//! **`ReplyMatchesCommit`**: a write is acknowledged only after its entry is committed. No client
+//! ever reads a value whose write was refused.
+//!
+//! Ongaro's thesis, section 6.3: a leader responds after the entry is committed and applied.
+//! Driftless adds that there is no answer in between. Values of writes carry a token, which is
+//! looked up in the bytes of committed entries. The log may contain a forwarded write several
+//! times. At most one copy takes effect. It is not always the first: a copy that leaves a gap in
+//! its stream is skipped. So a write has its place between its first and its last copy.
+//!
+//! Finds: `ReplyBeforeCommit`, `WaiterByIndex`.
+
+use std::collections::BTreeMap;
+use std::collections::btree_map::Entry;
+
+use driftless_core::command::is_import;
+use driftless_core::engine::{part_of_batch, stamp_of};
+use driftless_core::{Index, PartitionId, Stamp, Term, WallTime};
+
+use crate::check::batch::{self, Forwarded, Streams};
+use crate::check::cluster_view::Violations;
+use crate::check::history::{self, History, Kind, Operation, OperationId, Reply};
+
+/// The name in violations.
+pub const NAME: &str = "ReplyMatchesCommit";
+
+/// The place of a write in the log: larger is later, for one key.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub struct LogPosition {
+    /// The partition. New ones have higher ids.
+    pub partition: PartitionId,
+    /// Index of the entry.
+    pub index: Index,
+    /// Offset within the entry.
+    pub place: u32,
+}
+
+/// The first and last copy of a write in the log.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Copies {
+    /// The first copy.
+    pub first: LogPosition,
+    /// The last copy.
+    pub last: LogPosition,
+    /// The copy that took effect, as far as that is known.
+    pub done: LogPosition,
+    /// Log time of the first copy, if its entry has a stamp.
+    pub written_at: Option<WallTime>,
+}
+
+/// The committed copies of each token.
+#[derive(Debug, Default)]
+pub struct ReplyMatchesCommit {
+    tokens: Vec<Option<Copies>>,
+    /// Entries with writes that are not committed yet. An entry may leave memory in the same turn
+    /// that commits it.
+    waiting: BTreeMap<(PartitionId, Index, Term), Written>,
+    /// Parts of large batches, with the index of the next part. A token may extend over two parts.
+    parts: BTreeMap<(PartitionId, Term), (Index, Vec<u8>)>,
+    streams: BTreeMap<PartitionId, Streams>,
+    /// Whether an entry was committed that no checker has seen. Then there is nothing more to
+    /// check.
+    blind: bool,
+}
+
+/// An entry with writes: its time, the offset of each token, and the end offset of each write.
+#[derive(Debug)]
+struct Written {
+    at: Option<WallTime>,
+    tokens: Vec<(u32, u32)>,
+    writes: Vec<(Option<Forwarded>, u32)>,
+}
+
+impl ReplyMatchesCommit {
+    /// The most tokens. Larger numbers come from other bytes.
+    const MOST: u32 = 1 << 26;
+
+    /// An entry has entered a log.
+    pub fn entered(&mut self, partition: PartitionId, index: Index, term: Term, bytes: &[u8]) {
+        // All replicas have the same entry: one of them is enough.
+        let Entry::Vacant(vacant) = self.waiting.entry((partition, index, term)) else { return };
+        let at = stamp_of(bytes).map(Stamp::wall);
+        let whole;
+        let (mut bytes, mut start) = (bytes, bytes.len() - batch::body_of(bytes).len());
+        if let Some((part, last)) = part_of_batch(bytes) {
+            let (next, parts) = self.parts.entry((partition, term)).or_insert((index, Vec::new()));
+            if index < *next {
+                // Another replica had this part before.
+                return;
+            }
+            if index > *next {
+                parts.clear();
+            }
+            parts.extend_from_slice(part);
+            *next = index.next();
+            if !last {
+                return;
+            }
+            whole = std::mem::take(parts);
+            (bytes, start) = (&whole, 0);
+        }
+        let mut tokens = Vec::new();
+        history::tokens(bytes, |token, place| tokens.push((token, place as u32)));
+        let mut writes = Vec::new();
+        _ = batch::each(&bytes[start..], |forwarded, operation, end| {
+            if is_import(operation) {
+                let copied = start + end - operation.len()..start + end;
+                tokens.retain(|(_, place)| !copied.contains(&(*place as usize)));
+            }
+            writes.push((forwarded, (start + end) as u32));
+        });
+        if !writes.is_empty() || !tokens.is_empty() {
+            vacant.insert(Written { at, tokens, writes });
+        }
+    }
+
+    /// An entry is committed. `seen`: whether its bytes were ever seen.
+    pub fn committed(&mut self, partition: PartitionId, index: Index, term: Term, seen: bool) {
+        self.blind |= !seen;
+        let Some(written) = self.waiting.remove(&(partition, index, term)) else { return };
+        let mut tokens = written.tokens.into_iter().peekable();
+        let mut note = |token: u32, place: u32, fresh: bool| {
+            if token >= Self::MOST {
+                return;
+            }
+            let at = token as usize;
+            if at >= self.tokens.len() {
+                self.tokens.resize(at + 1, None);
+            }
+            let order = LogPosition { partition, index, place };
+            let (first, last, done) = (order, order, order);
+            let copies = Copies { first, last, done, written_at: written.at };
+            let copies = self.tokens[at].get_or_insert(copies);
+            copies.last = order;
+            if fresh {
+                copies.done = order;
+            }
+        };
+        let streams = self.streams.entry(partition).or_default();
+        for (forwarded, end) in written.writes {
+            let fresh = streams.take(forwarded);
+            while let Some((token, place)) = tokens.next_if(|(_, place)| *place < end) {
+                note(token, place, fresh);
+            }
+        }
+        tokens.for_each(|(token, place)| note(token, place, true));
+    }
+
+    /// Whether an entry was committed that no checker has seen.
+    pub fn is_blind(&self) -> bool {
+        self.blind
+    }
+
+    /// The committed copies of a token, if there are any.
+    pub fn copies(&self, token: u32) -> Option<Copies> {
+        *self.tokens.get(token as usize)?
+    }
+
+    /// An answer leaves a node, or reaches its client.
+    pub fn answered(
+        &self,
+        id: OperationId,
+        history: &History,
+        reply: &Reply,
+        found: &mut Violations,
+    ) {
+        let operation = history.operation(id);
+        let Some(token) = write_token(operation).filter(|token| *token < Self::MOST) else {
+            return;
+        };
+        if took_effect(operation.kind, reply) && self.copies(token).is_none() && !self.blind {
+            found.report(NAME, || {
+                format!(
+                    "client {} got {reply:?} for {:?} of {:?} (token {token}), which is not \
+                     committed",
+                    operation.client,
+                    operation.kind,
+                    history.name(operation.key)
+                )
+            });
+        }
+    }
+}
+
+/// A read has returned what an operation wrote.
+pub fn shown(writer: &Operation, token: u32, found: &mut Violations) {
+    if writer.refused() {
+        found.report(NAME, || {
+            let client = writer.client;
+            format!("the write of token {token} by client {client} was refused, and then read")
+        });
+    }
+}
+
+/// The token of a write, if it has one.
+pub fn write_token(operation: &Operation) -> Option<u32> {
+    if operation.kind.is_read() { None } else { history::last_token(&operation.argument) }
+}
+
+/// Whether an answer confirms that the write has stored its argument.
+pub fn took_effect(kind: Kind, reply: &Reply) -> bool {
+    match kind {
+        Kind::Get | Kind::GetStale | Kind::Delete | Kind::Expire => false,
+        Kind::SetIfAbsent => matches!(reply, Reply::Ok | Reply::Integer(1)),
+        Kind::GetSet => matches!(reply, Reply::Nil | Reply::Value(_)),
+        Kind::Set | Kind::SetExpiring | Kind::Lock => *reply == Reply::Ok,
+        Kind::Increment | Kind::Append => matches!(reply, Reply::Integer(_)),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::check::fixture::Fixture;
+    use crate::check::history::token;
+
+    #[test]
+    fn an_answer_after_the_commit_is_fine() {
+        let mut fixture = Fixture::new(1);
+        let write = fixture.asks(Kind::Set, "k", &token(3));
+        fixture.append(1, 1, &[b"header".as_slice(), &token(3)].concat());
+        fixture.sync(1);
+        fixture.commit(1, 1, 7);
+        fixture.answered(write, Reply::Ok);
+        fixture.clean();
+    }
+
+    #[test]
+    fn an_answer_before_the_commit_is_found() {
+        let mut fixture = Fixture::new(1);
+        let write = fixture.asks(Kind::Set, "k", &token(3));
+        fixture.append(1, 1, &token(3));
+        fixture.answered(write, Reply::Ok);
+        fixture.violates(NAME);
+    }
+
+    #[test]
+    fn a_refused_write_that_is_shown_is_found() {
+        let mut fixture = Fixture::new(1);
+        let write = fixture.asks(Kind::Set, "k", &token(3));
+        fixture.append(1, 1, &token(3));
+        fixture.sync(1);
+        fixture.answered(write, Reply::Refused);
+        fixture.commit(1, 1, 7);
+        fixture.clean();
+        let read = fixture.asks(Kind::Get, "k", b"");
+        fixture.answered(read, Reply::Value(token(3).to_vec()));
+        fixture.violates(NAME);
+    }
+
+    #[test]
+    fn a_write_without_effect_needs_no_entry() {
+        let mut fixture = Fixture::new(1);
+        let write = fixture.asks(Kind::SetIfAbsent, "k", &token(3));
+        fixture.answered(write, Reply::Integer(0));
+        fixture.clean();
+    }
+}

@@ -1,0 +1,111 @@
+//! **`UsersKnown`**: an engine applies the set of users as of some index of the first partition's
+//! log. That index is no earlier than the commit index when the engine started, and never goes
+//! back. So a user that was removed while a node was away cannot log in after its return.
+//!
+//! Finds: `UsersGuessed`.
+
+use std::collections::BTreeMap;
+
+use driftless_core::{EngineId, Index, NodeId, PartitionId};
+
+use crate::check::cluster_view::Violations;
+use crate::network::MOST_NODES;
+use crate::options::MOST_ENGINES;
+
+/// The name in violations.
+pub const NAME: &str = "UsersKnown";
+
+/// An index of the partition that stores the users. New partitions have higher ids.
+type Place = (PartitionId, Index);
+
+/// The sets of users over time.
+#[derive(Debug, Default)]
+pub struct UsersKnown {
+    /// Their digests, as seen on some replica.
+    digests: BTreeMap<Place, u128>,
+    /// By node and engine, the earliest index whose users it may apply.
+    least: [[Option<Place>; MOST_ENGINES]; MOST_NODES],
+}
+
+impl UsersKnown {
+    /// An engine has started. `commit`: the commit index at that time.
+    pub fn started(&mut self, node: NodeId, engine: EngineId, commit: Place) {
+        *self.least(node, engine) = Some(commit);
+    }
+
+    /// A replica has applied the log up to an index, and holds the users with this digest.
+    pub fn applied(&mut self, node: NodeId, place: Place, digest: u128, found: &mut Violations) {
+        // There is nothing to compare before the first user exists.
+        if digest == 0 && self.digests.is_empty() {
+            return;
+        }
+        let known = *self.digests.entry(place).or_insert(digest);
+        if known != digest {
+            found.report(NAME, move || {
+                format!("node {} has different users from others at {place:?}", node.0)
+            });
+        }
+    }
+
+    /// An engine applies the users as of an index.
+    pub fn goes_by(
+        &mut self,
+        node: NodeId,
+        engine: EngineId,
+        place: Place,
+        digest: u128,
+        found: &mut Violations,
+    ) {
+        let least = self.least(node, engine).get_or_insert(place);
+        if place < *least {
+            let least = *least;
+            found.report(NAME, move || {
+                format!(
+                    "node {}, engine {} applies the users as of {place:?}, before {least:?}",
+                    node.0, engine.0
+                )
+            });
+        }
+        *least = place.max(*least);
+        let known = self.digests.get(&place).copied();
+        if known.is_some_and(|known| known != digest) {
+            found.report(NAME, move || {
+                format!(
+                    "node {}, engine {} applies users that differ from those at {place:?}",
+                    node.0, engine.0
+                )
+            });
+        }
+    }
+
+    fn least(&mut self, node: NodeId, engine: EngineId) -> &mut Option<Place> {
+        &mut self.least[node.0 as usize - 1][usize::from(engine.0)]
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    const ENGINE: (NodeId, EngineId) = (NodeId(1), EngineId(0));
+
+    fn check(places: &[(u64, u128)]) -> usize {
+        let (mut checker, mut found) = (UsersKnown::default(), Violations::default());
+        for (place, digest) in [(4, 7), (5, 8), (6, 0)] {
+            checker.applied(NodeId(2), (PartitionId(1), Index(place)), digest, &mut found);
+        }
+        checker.started(ENGINE.0, ENGINE.1, (PartitionId(1), Index(4)));
+        for &(place, digest) in places {
+            checker.goes_by(ENGINE.0, ENGINE.1, (PartitionId(1), Index(place)), digest, &mut found);
+        }
+        found.list().len()
+    }
+
+    #[test]
+    fn engines_apply_the_users_of_an_index_and_never_go_back() {
+        assert_eq!(check(&[(4, 7), (5, 8), (6, 0), (9, 1)]), 0);
+        assert_eq!(check(&[(3, 7)]), 1, "before it began");
+        assert_eq!(check(&[(5, 8), (4, 7)]), 1, "back again");
+        assert_eq!(check(&[(5, 7)]), 1, "others than there were");
+    }
+}

@@ -1,0 +1,61 @@
+//! **`FalseSuspicion`**: no node is suspected while all run and only datagrams between two nodes
+//! are lost in one direction. Other members can still reach the node.
+//!
+//! Das, Gupta, Motivala, *SWIM* (DSN 2002), section 3.1 (indirect probes).
+//!
+//! Finds: `NoIndirectProbe`.
+
+use driftless_core::{Liveness, NodeId};
+
+use crate::check::cluster_view::Violations;
+
+/// The name in violations.
+pub const NAME: &str = "FalseSuspicion";
+
+/// Whether suspicions are violations.
+#[derive(Debug, Default)]
+pub struct FalseSuspicion {
+    well: bool,
+}
+
+impl FalseSuspicion {
+    /// From now on all nodes run and reach each other, at least through others.
+    pub fn all_is_well(&mut self) {
+        self.well = true;
+    }
+
+    /// An observer has changed its view of a node.
+    pub fn believes(
+        &self,
+        observer: NodeId,
+        subject: NodeId,
+        liveness: Liveness,
+        found: &mut Violations,
+    ) {
+        if self.well && liveness != Liveness::Alive {
+            found.report(NAME, || {
+                let (observer, subject) = (observer.0, subject.0);
+                format!(
+                    "node {observer} sees node {subject} as {liveness:?}, though others reach it"
+                )
+            });
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_suspicion_is_false_once_all_is_well() {
+        let mut checker = FalseSuspicion::default();
+        let mut found = Violations::default();
+        checker.believes(NodeId(1), NodeId(2), Liveness::Suspect, &mut found);
+        checker.all_is_well();
+        checker.believes(NodeId(1), NodeId(2), Liveness::Alive, &mut found);
+        assert!(found.list().is_empty());
+        checker.believes(NodeId(1), NodeId(2), Liveness::Suspect, &mut found);
+        assert_eq!(found.list()[0].checker, NAME);
+    }
+}

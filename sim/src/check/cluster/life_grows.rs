@@ -1,0 +1,97 @@
+//! **`LifeGrows`**: each start of an engine gets a larger number than every earlier life that has
+//! sent a message. So messages of an earlier process are never mistaken for its own. A process that
+//! ended before its number was durable has sent nothing, and its number may be reused.
+//!
+//! Viewstamped Replication Revisited (Liskov and Cowling, 2012), section 4.3, calls them
+//! incarnation numbers.
+//!
+//! Finds: `LifeReused`.
+
+use std::collections::BTreeMap;
+
+use driftless_core::{EngineId, Life, NodeId};
+
+use crate::check::cluster_view::Violations;
+
+/// The name in violations.
+pub const NAME: &str = "LifeGrows";
+
+/// The lives of one engine.
+#[derive(Clone, Copy, Debug)]
+struct Known {
+    present: Life,
+    /// Number of syncs that the present life has requested.
+    syncs: u32,
+    /// The newest life whose number was durable, so that it could send messages.
+    spoken: Option<Life>,
+}
+
+/// The lives of each engine.
+#[derive(Debug, Default)]
+pub struct LifeGrows {
+    lives: BTreeMap<(NodeId, EngineId), Known>,
+}
+
+impl LifeGrows {
+    /// A fault has damaged a node's disk, which may have forgotten earlier lives.
+    pub fn disk_damaged(&mut self, node: NodeId) {
+        let lives = self.lives.iter_mut().filter(|((of, _), _)| *of == node);
+        lives.for_each(|(_, known)| known.spoken = None);
+    }
+
+    /// An engine has started. `disk_damaged`: its disk may have forgotten earlier lives.
+    pub fn started(
+        &mut self,
+        node: NodeId,
+        engine: EngineId,
+        life: Life,
+        disk_damaged: bool,
+        found: &mut Violations,
+    ) {
+        let new = Known { present: life, syncs: 0, spoken: None };
+        let known = self.lives.entry((node, engine)).or_insert(new);
+        (known.present, known.syncs) = (life, 0);
+        if let Some(before) = known.spoken.filter(|before| *before >= life && !disk_damaged) {
+            found.report(NAME, || {
+                format!(
+                    "node {}, engine {}: life {} follows life {}",
+                    node.0, engine.0, life.0, before.0
+                )
+            });
+        }
+    }
+
+    /// An engine requests a sync. Only one is under way at a time, so the second request shows that
+    /// the first sync has returned. Then the number of the life is durable. Returns whether this is
+    /// the second request.
+    pub fn syncs(&mut self, node: NodeId, engine: EngineId) -> bool {
+        let Some(known) = self.lives.get_mut(&(node, engine)) else { return false };
+        known.syncs += 1;
+        if known.syncs == 2 {
+            known.spoken = Some(known.present);
+        }
+        known.syncs == 2
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn lives_grow() {
+        let mut checker = LifeGrows::default();
+        let mut found = Violations::default();
+        for (life, speaks) in [(1, true), (2, false), (2, true), (5, true)] {
+            checker.started(NodeId(1), EngineId(0), Life(life), false, &mut found);
+            if speaks {
+                checker.syncs(NodeId(1), EngineId(0));
+                assert!(checker.syncs(NodeId(1), EngineId(0)), "the second says so");
+            }
+        }
+        checker.started(NodeId(2), EngineId(0), Life(1), false, &mut found);
+        assert!(found.list().is_empty());
+        checker.started(NodeId(1), EngineId(0), Life(5), false, &mut found);
+        assert_eq!(found.list()[0].checker, NAME);
+    }
+}

@@ -1,0 +1,10 @@
+//! Checkers of the whole cluster: membership, rings and progress.
+
+pub mod false_suspicion;
+pub mod life_grows;
+pub mod liveness;
+pub mod members_converged;
+pub mod membership_lattice;
+pub mod message_loop;
+pub mod one_owner;
+pub mod rings;

@@ -1,0 +1,143 @@
+//! **`OneOwner`**: the keys of a sealed partition do not change. When new partitions take over, all
+//! old ones are sealed, and the new ones have the same keys. Their logs show no earlier time.
+//!
+//! Keys with a deadline may end on either side meanwhile, so they are compared only if both sides
+//! have them.
+//!
+//! Finds: `WritesAfterSeal`, `LastPassSkipped`, `FirstSourceSwitches`, `EarlierImportsStay`,
+//! `NewLogTimeBehind`.
+
+use std::collections::BTreeMap;
+
+use driftless_core::placement::Partitioning;
+use driftless_core::store::{Content, Field, Kind, Value};
+use driftless_core::{Epoch, Index, Keyspace, PartitionId, ReplicaView, Term, WallTime};
+
+use crate::check::cluster_view::Violations;
+use crate::check::hash;
+
+/// The name in violations.
+pub const NAME: &str = "OneOwner";
+
+/// By keyspace and name: a hash of the value without its expiring fields, and the deadline.
+type Keys = BTreeMap<(u8, Vec<u8>), (u64, Option<WallTime>)>;
+
+/// The epoch of a seal, and the new partitions.
+type Seal = (Epoch, Partitioning);
+
+/// The partitions under the latest seal.
+#[derive(Debug, Default)]
+pub struct OneOwner {
+    /// The epoch of that seal, while the ring has decided nothing after it.
+    seal: Option<Seal>,
+    states: BTreeMap<PartitionId, State>,
+}
+
+#[derive(Debug)]
+struct State {
+    applied: (Term, Index),
+    stamp_ms: u64,
+    digest: u128,
+    keys: Keys,
+}
+
+impl OneOwner {
+    /// The newest ring has this seal for these new partitions, or none.
+    pub fn seals(&mut self, seal: Option<Seal>) {
+        if std::mem::replace(&mut self.seal, seal) != seal {
+            self.states.clear();
+        }
+    }
+
+    /// A replica has finished a turn.
+    #[inline]
+    pub fn observe(&mut self, view: &ReplicaView<'_>, found: &mut Violations) {
+        if let Some(seal) = self.seal {
+            self.compare(seal, view, found);
+        }
+    }
+
+    #[cold]
+    fn compare(&mut self, (epoch, to): Seal, view: &ReplicaView<'_>, found: &mut Violations) {
+        let (id, is_new) = (view.partition, to.has(view.partition));
+        // After lost writes, a shorter log may be the later one.
+        let last = view.entry(view.applied).filter(|_| found.may_lose_writes());
+        let applied = (last.map_or(Term(0), |(term, _)| term), view.applied);
+        let known = self.states.get_mut(&id);
+        if known.as_ref().is_some_and(|it| it.applied > applied)
+            || !(is_new || view.store().seal() == (epoch, true))
+        {
+            return;
+        }
+        let ReplicaView { stamp_ms, digest, .. } = *view;
+        match known {
+            Some(sealed) if !is_new => {
+                if std::mem::replace(&mut sealed.digest, digest) != digest
+                    && let Some(key) = difference(&sealed.keys, &keys_of(view))
+                {
+                    let id = id.0;
+                    found.report(NAME, || format!("{key} has changed in sealed partition {id}"));
+                }
+            }
+            Some(same) if same.digest == digest => {
+                (same.applied, same.stamp_ms) = (applied, stamp_ms);
+            }
+            _ => {
+                self.states.insert(id, State { applied, stamp_ms, digest, keys: keys_of(view) });
+            }
+        }
+    }
+
+    /// The ring replaces some partitions by others.
+    pub fn switches(&self, from: &Partitioning, to: &Partitioning, found: &mut Violations) {
+        let mut all = from.each_partition().chain(to.each_partition());
+        if let Some(id) = all.find(|id| !self.states.contains_key(id)) {
+            return found.report(NAME, || format!("partition {} has missed the seal", id.0));
+        }
+        let union = |side: &Partitioning| -> Keys {
+            side.each_partition().flat_map(|id| self.states[&id].keys.clone()).collect()
+        };
+        if let Some(key) = difference(&union(from), &union(to)) {
+            found.report(NAME, || format!("{key} differs in the new partitions"));
+        }
+        for id in to.each_partition() {
+            let source = from.partition_of_slot(to.slots_of(id).0);
+            if self.states[&id].stamp_ms < self.states[&source].stamp_ms {
+                found.report(NAME, || format!("the time of partition {} has gone back", id.0));
+            }
+        }
+    }
+}
+
+fn keys_of(view: &ReplicaView<'_>) -> Keys {
+    let mut keys = Keys::new();
+    for keyspace in 0..=Keyspace::USERS.0 {
+        view.store().scan(Keyspace(keyspace), 0, usize::MAX, &mut |name, value| {
+            keys.insert((keyspace, name.to_vec()), (hash_of(value), value.ends_at()));
+        });
+    }
+    keys
+}
+
+fn hash_of(value: Value<'_>) -> u64 {
+    match value.content {
+        Content::Text(text) => hash::of_bytes(&text.to_vec()),
+        Content::Items(items) => {
+            let kind = items.kind();
+            let lasts = |item: &&[u8]| kind != Kind::Hash || Field::of(item).expires_at.is_none();
+            // Only lists have an order that a copy has to keep.
+            let weight = if kind == Kind::List { 31 } else { 1 };
+            let add = |sum: u64, item| sum.wrapping_mul(weight).wrapping_add(hash::of_bytes(item));
+            items.iter().filter(lasts).fold(kind as u64, add)
+        }
+    }
+}
+
+fn difference(one: &Keys, other: &Keys) -> Option<String> {
+    let differs = |key: &&_| match (one.get(*key), other.get(*key)) {
+        (Some((_, Some(_))), None) | (None, Some((_, Some(_)))) => false,
+        (here, there) => here != there,
+    };
+    let (keyspace, name) = one.keys().chain(other.keys()).find(differs)?;
+    Some(format!("key {:?} of keyspace {keyspace}", String::from_utf8_lossy(name)))
+}

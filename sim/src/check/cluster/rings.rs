@@ -1,0 +1,108 @@
+//! Checks of the rings that engines follow.
+//!
+//! **`RingAgreement`**: all rings of one epoch are equal. A change fits the ring that it applies
+//! to: only nodes that are in get replicas.
+//!
+//! **`ZonesKept`**: in a settled ring, no zone has more replicas of a partition than it must.
+//!
+//! **`FewMoves`**: no node is replaced within its grace period. If equal nodes only join, each
+//! takes its share and nothing else moves.
+//!
+//! Find: `ConfigNotSynced`, `OldPlanApplied`, `ZonesIgnored`, `NoGracePeriod`, `TableFromNothing`.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use driftless_core::ring::{NodeRole, Ring, Row, State};
+use driftless_core::{Epoch, NodeId};
+
+use crate::check::Moment;
+use crate::queue::SECOND;
+
+/// The name in violations.
+pub const AGREEMENT: &str = "RingAgreement";
+/// The name in violations.
+pub const ZONES: &str = "ZonesKept";
+/// The name in violations.
+pub const FEW_MOVES: &str = "FewMoves";
+/// Name of a check that `world` makes itself: after the faults, all targets are reached, and no
+/// other replica is left.
+pub const AT_REST: &str = "CameToRest";
+/// Name of a check that `world` makes itself: without faults, no change of the ring costs a client
+/// an error or its connection. If a client wants notices, `SMIGRATED` precedes any `MOVED`.
+pub const UNNOTICED: &str = "MovesUnnoticed";
+/// Name of a check that `world` makes itself: in a large cluster without clients, only nodes that
+/// share a partition exchange heartbeats.
+pub const SILENT: &str = "SilentWhenIdle";
+
+/// All rings that engines have followed.
+#[derive(Debug)]
+pub struct Rings {
+    all: BTreeMap<Epoch, Arc<Ring>>,
+    /// Whether all nodes are alike, and none ever leaves.
+    only_joins: bool,
+}
+
+impl Rings {
+    /// Begins with the ring of the founders.
+    pub fn new(first: Ring, only_joins: bool) -> Self {
+        Self { all: BTreeMap::from([(Epoch(0), Arc::new(first))]), only_joins }
+    }
+
+    /// The ring of the founders.
+    pub fn first(&self) -> &Ring {
+        &self.all[&Epoch(0)]
+    }
+
+    /// The newest ring.
+    pub fn newest(&self) -> &Arc<Ring> {
+        self.all.last_key_value().expect("there is a first one").1
+    }
+
+    /// An engine follows a ring. Returns the checker that objects, and why.
+    pub fn followed(&mut self, at: Moment, ring: &Arc<Ring>) -> Option<(&'static str, String)> {
+        let epoch = ring.epoch().0;
+        if let Some(known) = self.all.insert(ring.epoch(), Arc::clone(ring)) {
+            return (known != *ring).then(|| (AGREEMENT, format!("two rings have epoch {epoch}")));
+        }
+        if let Some(node) = self.all.get(&Epoch(epoch - 1)).and_then(|it| unfit_node(it, ring)) {
+            return Some((AGREEMENT, format!("epoch {epoch} gives node {} a replica", node.0)));
+        }
+        let crowded = ring.rows().skip(1).find(|(_, row)| ring.is_settled() && crowds(ring, *row));
+        if let Some((id, row)) = crowded {
+            return Some((ZONES, format!("epoch {epoch}: partition {} has {row:?}", id.0)));
+        }
+        // The planner's clock may run fast.
+        let early = 2 * at.0 < u64::from(ring.settings().grace_s) * SECOND;
+        if early && ring.members().iter().any(|(_, state)| *state == State::Away) {
+            return Some((FEW_MOVES, format!("epoch {epoch} replaces a node too early")));
+        }
+        let (moved, partitions) = (ring.moved() as usize, ring.rows().count() - 1);
+        let share = |nodes: usize| (partitions * ring.factor().min(nodes)).div_ceil(nodes);
+        let most = (self.first().members().len() + 1..=ring.members().len()).map(share).sum();
+        (self.only_joins && moved > most)
+            .then(|| (FEW_MOVES, format!("{moved} replicas have moved, and {most} were enough")))
+    }
+}
+
+/// A node that a ring adds to a target, though it is not in.
+fn unfit_node(before: &Ring, ring: &Ring) -> Option<NodeId> {
+    let is_in = |node| matches!(ring.member(node), Some((_, State::In)));
+    ring.rows().find_map(|(id, row)| {
+        let mut added = row.target.iter().filter(|it| !before.row(id).target.contains(it));
+        added.find(|node| !is_in(**node)).copied()
+    })
+}
+
+/// Whether a partition could be spread over zones more evenly, so that its fullest zones had fewer.
+fn crowds(ring: &Ring, row: Row<'_>) -> bool {
+    // By zone: its nodes, and its replicas of the partition.
+    let mut zones: BTreeMap<&str, (usize, usize)> = BTreeMap::new();
+    for (member, state) in ring.members() {
+        let zone = zones.entry(&member.zone).or_default();
+        zone.0 += usize::from(*state == State::In && member.role != NodeRole::Gateway);
+        zone.1 += usize::from(row.target.contains(&member.node));
+    }
+    let fewer = zones.values().map(|zone| zone.1).max().unwrap_or(1) - 1;
+    zones.values().map(|zone| zone.0.min(fewer)).sum::<usize>() >= row.target.len()
+}

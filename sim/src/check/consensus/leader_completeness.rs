@@ -1,0 +1,107 @@
+//! **`LeaderCompleteness`**: a leader holds every entry that was committed in an earlier term.
+//!
+//! Ongaro's thesis, section 3.6.3 and figure 3.2. The check runs when a replica begins to lead. An
+//! entry counts as committed in the term of the first replica that knew of the commit. A leader of
+//! an older term may come late, if its last vote was delayed. It need not hold the entry.
+//!
+//! Finds: `NoUpToDateCheck`, `OldTermCommit`, `AckBeforeDurable`, `LeaderCountsUndurable`,
+//! `QuorumIsHalf`, `UnsortedQuorum`, `StaleAckCounted`, `AckOwnLast`, `DamageIsTorn`,
+//! `DamagedVotes`.
+
+use driftless_core::Index;
+
+use crate::check::cluster_view::{Change, Partition, Violations};
+
+/// The name in violations.
+pub const NAME: &str = "LeaderCompleteness";
+
+/// Checks a replica that has just begun to lead.
+pub fn check(change: &Change<'_>, partition: &Partition, found: &mut Violations) {
+    if !change.leads_newly() {
+        return;
+    }
+    let new = &change.new.state;
+    let upto = partition.commit_before(new.term);
+    let terms = &partition.replicas[change.place].terms;
+    if terms.last() < upto {
+        found.report(NAME, || {
+            format!(
+                "{}: leads in term {} with entries up to {}, though {} are committed",
+                change.who(),
+                new.term.0,
+                terms.last().0,
+                upto.0
+            )
+        });
+        return;
+    }
+    // By `LogMatching`, logs with equal terms at one index agree on everything before it. So
+    // comparing the last entry is enough.
+    let committed = partition.committed(upto).map(|entry| entry.term);
+    let own = terms.at(upto);
+    if upto > terms.before() && own != committed {
+        let first = (terms.before().0 + 1..=upto.0)
+            .map(Index)
+            .find(|&index| terms.at(index) != partition.committed(index).map(|entry| entry.term));
+        found.report(NAME, || {
+            format!(
+                "{}: leads in term {} with another entry than the committed one at index {}",
+                change.who(),
+                new.term.0,
+                first.unwrap_or(upto).0
+            )
+        });
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::check::fixture::Fixture;
+
+    fn committed_by_one_and_two() -> Fixture {
+        let mut fixture = Fixture::new(3);
+        fixture.leads(1, 1);
+        for node in 1..=2 {
+            fixture.append(node, 1, b"a");
+            fixture.sync(node);
+        }
+        fixture.commit(1, 1, 7);
+        fixture
+    }
+
+    #[test]
+    fn a_leader_with_all_entries_is_fine() {
+        let mut fixture = committed_by_one_and_two();
+        fixture.leads(2, 2);
+        fixture.clean();
+    }
+
+    #[test]
+    fn a_leader_with_too_few_entries_is_found() {
+        let mut fixture = committed_by_one_and_two();
+        fixture.leads(3, 2);
+        fixture.violates(NAME);
+    }
+
+    #[test]
+    fn a_leader_with_other_entries_is_found() {
+        let mut fixture = committed_by_one_and_two();
+        fixture.append(3, 2, b"b");
+        fixture.leads(3, 3);
+        fixture.violates(NAME);
+    }
+
+    #[test]
+    fn a_leader_of_an_older_term_may_come_late() {
+        let mut fixture = Fixture::new(3);
+        fixture.leads(1, 5);
+        for node in 1..=2 {
+            fixture.append(node, 5, b"a");
+            fixture.sync(node);
+        }
+        fixture.commit(1, 1, 7);
+        fixture.leads(3, 4);
+        fixture.clean();
+    }
+}

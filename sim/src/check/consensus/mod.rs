@@ -1,0 +1,18 @@
+//! Checkers of consensus: terms, votes, logs and commits.
+
+pub mod applied_monotonic;
+pub mod commit_is_final;
+pub mod committed_immutable;
+pub mod config_overlap;
+pub mod damage_remembered;
+pub mod durable_quorum;
+pub mod election_safety;
+pub mod leader_completeness;
+pub mod learner_not_ahead;
+pub mod log_matching;
+pub mod match_index;
+pub mod promise_is_durable;
+pub mod state_equal;
+pub mod state_machine_safety;
+pub mod term_monotonic;
+pub mod term_start_kept;

@@ -1,0 +1,599 @@
+//! Clients: their connections, commands and timeouts.
+
+mod answers;
+mod collections;
+mod contention;
+mod mixed_commands;
+mod notices;
+pub(super) mod other_commands;
+mod permanent_keys;
+mod reply;
+mod subscribers;
+mod transactions;
+mod users;
+mod watchers;
+mod workers;
+
+use std::collections::{BTreeSet, VecDeque};
+
+use driftless_core::bytes::{put_bytes, put_u32};
+use driftless_core::command::connection::NodeAddress;
+use driftless_core::{ClientId, NodeId, PartitionId, Span};
+
+use super::faults::memory_corruption::CORRUPTIBLE;
+use super::node::Input;
+use super::{SimEvent, World};
+use crate::check::replay::SentCommand;
+use crate::check::{Call, Kind, Moment, OperationId, token};
+use crate::fault::Fault;
+use crate::queue::{MS, Time};
+
+use other_commands::OnAnswer;
+use users::UsersInForce;
+use watchers::Watch;
+
+/// How long a client waits after a refused connection.
+const RECONNECT_AFTER: Time = 50 * MS;
+
+/// A client with at most one connection.
+#[derive(Debug)]
+pub(super) struct Client {
+    /// The node that it is, or was last, connected to.
+    node: usize,
+    thread: usize,
+    connected: bool,
+    /// The run of the node's process that it is connected to.
+    boot: u32,
+    pending: VecDeque<Pending>,
+    /// The name in a scenario, which then decides what this client sends.
+    name: Option<String>,
+    /// Whether it uses cluster mode.
+    pub(super) in_cluster_mode: bool,
+    /// Whether it has sent READONLY, and accepts stale reads.
+    pub(super) read_only: bool,
+    /// Whether it gave up stale reads for one command, and will return to them.
+    was_read_only: bool,
+    /// Its view of the permanent keys.
+    permanent_keys: permanent_keys::Known,
+    /// Its transaction, from WATCH to EXEC.
+    transaction: transactions::Transaction,
+    /// Its position in the changes it watches, if it does.
+    pub(super) watch: Option<Watch>,
+    /// Whether it listens to channels, or to notices.
+    pub(super) listens: bool,
+    /// If it wants notices: the ranges of slots that `SMIGRATED` has named on this connection.
+    pub(super) notices: Option<Vec<[u16; 2]>>,
+    /// Whether it uses queues.
+    pub(super) works: bool,
+    /// The user that it is logged in as.
+    pub(super) user: Option<u8>,
+    /// The cursor of its SCAN.
+    pub(super) cursor: String,
+    /// The last answer, for scenarios.
+    pub(super) last_answer: Option<String>,
+    /// The partitions that have served it since the heal: they gave an answer that was no error.
+    pub(super) served: BTreeSet<PartitionId>,
+    /// Whether it has stopped sending commands.
+    pub(super) done: bool,
+}
+
+impl Client {
+    /// Whether it waits for nothing and has no special task.
+    fn is_idle(&self) -> bool {
+        let ordinary = self.name.is_none() && self.watch.is_none() && !self.listens && !self.works;
+        self.pending.is_empty() && ordinary
+    }
+
+    /// When it sent the oldest command that waits for its answer.
+    pub(super) fn oldest_pending(&self) -> Option<Time> {
+        self.pending.front().map(|pending| pending.since)
+    }
+
+    /// Whether it is connected to this run of its node.
+    pub(super) fn connected_to(&self, boot: u32) -> bool {
+        self.connected && self.boot == boot
+    }
+
+    /// Its name in a scenario.
+    pub(super) fn name(&self) -> Option<&str> {
+        self.name.as_deref()
+    }
+}
+
+/// A command that waits for its answer.
+#[derive(Debug)]
+struct Pending {
+    since: Time,
+    /// Its operations in the history: one for each key.
+    operations: (OperationId, u32),
+    /// The partition of its key, if it has one key.
+    partition: Option<PartitionId>,
+    /// The command as text, for the trace.
+    text: String,
+    /// Its purpose, if it is about permanent keys.
+    purpose: Option<permanent_keys::Purpose>,
+    /// How to handle the answer, if the history does not record it.
+    on_answer: OnAnswer,
+    /// The users in force at its node when it was sent.
+    users: Option<UsersInForce>,
+}
+
+impl World {
+    /// Adds a client. Returns its number.
+    pub(super) fn add_client(&mut self) -> usize {
+        let node = self.clients.len() % self.nodes.len();
+        let thread = self.clients.len() / self.nodes.len() % self.options.engines as usize;
+        let (workload, chance) = (&self.options.workload, &mut self.chances.workload);
+        let in_cluster_mode = chance.chance(workload.in_cluster_mode, 100);
+        let read_only = chance.chance(workload.read_only, 100);
+        self.clients.push(Client {
+            node,
+            thread,
+            connected: false,
+            boot: 0,
+            pending: VecDeque::new(),
+            name: None,
+            in_cluster_mode,
+            read_only,
+            was_read_only: false,
+            permanent_keys: permanent_keys::Known::default(),
+            transaction: transactions::Transaction::default(),
+            watch: None,
+            listens: false,
+            notices: None,
+            works: false,
+            user: None,
+            cursor: "0".into(),
+            last_answer: None,
+            served: BTreeSet::new(),
+            done: false,
+        });
+        self.clients.len() - 1
+    }
+
+    /// The client with this name in a scenario, added if it is new.
+    pub fn named_client(&mut self, name: &str) -> usize {
+        let known = self.clients.iter().position(|client| client.name.as_deref() == Some(name));
+        known.unwrap_or_else(|| {
+            let client = self.add_client();
+            self.clients[client].name = Some(name.to_string());
+            client
+        })
+    }
+
+    /// Connects a client to a node, and disconnects it from another one. Returns whether the node
+    /// is up.
+    pub fn connect(&mut self, client: usize, node: usize) -> bool {
+        if self.clients[client].connected {
+            if self.clients[client].node == node {
+                return true;
+            }
+            self.disconnect_client(client);
+        }
+        if !self.nodes[node].up {
+            return false;
+        }
+        let state = &mut self.clients[client];
+        (state.node, state.connected, state.boot) = (node, true, self.nodes[node].boot);
+        let (id, thread) = (ClientId(client as u32), self.clients[client].thread);
+        self.input(node, thread, Input::Opened(id));
+        if self.clients[client].in_cluster_mode {
+            self.input(node, thread, Input::InClusterMode(id));
+        }
+        if self.options.workload.mixed_commands {
+            self.select(client);
+        }
+        if self.clients[client].read_only {
+            self.send_command(client, &[b"READONLY"], (OperationId(0), 0), String::new());
+        }
+        self.choose_ack(client);
+        self.ask_for_notices(client);
+        if self.clients[client].watch.is_some() {
+            self.select_watched_keyspace(client);
+        }
+        true
+    }
+
+    /// The node that a client is connected to.
+    pub fn connection(&self, client: usize) -> Option<usize> {
+        self.clients[client].connected.then_some(self.clients[client].node)
+    }
+
+    /// The node and engine that a client is, or was last, connected to.
+    pub(super) fn place_of(&self, client: usize) -> (usize, usize) {
+        let state = &self.clients[client];
+        (state.node, state.thread)
+    }
+
+    /// Whether a client waits for an answer.
+    pub fn waits(&self, client: usize) -> bool {
+        !self.clients[client].pending.is_empty()
+    }
+
+    /// Takes the last answer to a client.
+    pub fn take_answer(&mut self, client: usize) -> Option<String> {
+        self.clients[client].last_answer.take()
+    }
+
+    /// How to handle the next answer to a client, and when it sent the command.
+    pub(super) fn next_on_answer(&self, client: usize) -> Option<(OnAnswer, Time)> {
+        self.clients[client].pending.front().map(|pending| (pending.on_answer, pending.since))
+    }
+
+    /// Sends a command that the history does not record.
+    pub(super) fn send_unrecorded(&mut self, client: usize, parts: &[&[u8]], on_answer: OnAnswer) {
+        self.send_command(client, parts, (OperationId(0), 0), String::new());
+        let pending = self.clients[client].pending.back_mut();
+        pending.expect("it was just sent").on_answer = on_answer;
+    }
+
+    /// Sends a command of a scenario. The history records it if it knows its kind.
+    pub fn send_words(&mut self, client: usize, words: &[&str]) {
+        let parts: Vec<_> = words.iter().map(|word| word.as_bytes()).collect();
+        match words[0].to_ascii_uppercase().as_str() {
+            "READONLY" => self.clients[client].read_only = true,
+            "READWRITE" => self.clients[client].read_only = false,
+            "SUBSCRIBE" | "PSUBSCRIBE" | "SSUBSCRIBE" => self.clients[client].listens = true,
+            _ => (),
+        }
+        let operations = self.operations_of(client, words);
+        let shown = |word: &&str| match word.len() {
+            0..=1_000 => (*word).to_owned(),
+            bytes => format!("({bytes} bytes)"),
+        };
+        let text: Vec<String> = words.iter().map(shown).collect();
+        self.send_command(client, &parts, operations, text.join(" "));
+    }
+
+    /// From its next connection on, a client of a scenario uses cluster mode.
+    pub fn in_cluster_mode(&mut self, client: usize) {
+        self.clients[client].in_cluster_mode = true;
+    }
+
+    /// A client of the workload acts.
+    pub(super) fn client_acts(&mut self, client: usize) {
+        if self.clients[client].listens {
+            return self.subscriber_acts(client);
+        }
+        if self.clients[client].works {
+            return self.worker_acts(client);
+        }
+        let now = self.now;
+        let unserved = self.settling.then(|| self.not_served(&self.clients[client])).flatten();
+        let state = &mut self.clients[client];
+        state.done |= self.settling && unserved.is_none();
+        if state.done && state.pending.is_empty() {
+            return;
+        }
+        let mut pause = 1 + self.chances.workload.up_to(self.options.workload.think);
+        let state = &self.clients[client];
+        if let Some(oldest) = state.pending.front() {
+            if now >= oldest.since + self.options.workload.patience {
+                self.disconnect_client(client);
+            }
+        } else if now < self.quiet_until
+            || !self.ensure_connected(client)
+            || self.settling && self.stop_watching(client)
+        {
+            pause = RECONNECT_AFTER;
+        } else if let Some(partition) = unserved {
+            let key = self.key_of(partition);
+            self.ask_one(client, Kind::Get, &key, false, 0);
+        } else {
+            for _ in 0..=self.chances.workload.up_to(self.options.workload.burst - 1) {
+                self.ask(client);
+            }
+        }
+        self.queue.push(now + pause, SimEvent::Client { client: client as u32 });
+    }
+
+    /// New partitions have to serve the clients too.
+    pub(super) fn wake_finished_clients(&mut self) {
+        for (client, state) in (0..).zip(&mut self.clients) {
+            if !state.listens
+                && !state.works
+                && state.name.is_none()
+                && std::mem::take(&mut state.done)
+            {
+                self.queue.push(self.now + 1, SimEvent::Client { client });
+            }
+        }
+    }
+
+    /// A partition that has not served a client since the heal.
+    pub(super) fn not_served(&self, client: &Client) -> Option<PartitionId> {
+        self.partitions().find(|partition| !client.served.contains(partition))
+    }
+
+    /// A key of a partition.
+    fn key_of(&self, partition: PartitionId) -> String {
+        let mut names = (0..).map(|number| format!("s{number}"));
+        names
+            .find(|name| self.partitioning().partition_of(name.as_bytes()) == partition)
+            .expect("it has keys")
+    }
+
+    /// Connects a client if necessary. Returns whether it is connected.
+    fn ensure_connected(&mut self, client: usize) -> bool {
+        let roams = self.chances.workload.chance(self.options.workload.roaming, 100);
+        let state = &self.clients[client];
+        if state.connected && !roams {
+            return true;
+        }
+        let mut node = state.node;
+        let was_read_only = std::mem::take(&mut self.clients[client].was_read_only);
+        self.clients[client].read_only |= was_read_only;
+        let reachable = |world: &Self, node: usize| {
+            let machine = &world.nodes[node];
+            machine.up && !machine.retiring && !machine.abandoned
+        };
+        if roams || !reachable(self, node) {
+            node = self.chances.workload.up_to(self.nodes.len() as u64 - 1) as usize;
+        }
+        reachable(self, node) && self.connect(client, node)
+    }
+
+    /// An idle client connects to a node and sends a few commands.
+    pub(super) fn visit(&mut self, node: usize) {
+        let Some(client) = self.clients.iter().position(Client::is_idle) else { return };
+        if self.connect(client, node) {
+            for _ in 0..=self.chances.workload.up_to(2) {
+                self.ask(client);
+            }
+        }
+    }
+
+    /// Sends a command, or several.
+    fn ask(&mut self, client: usize) {
+        if self.send_other_command(client) {
+            return;
+        }
+        let workload = &self.options.workload;
+        let chance = &mut self.chances.workload;
+        if workload.users > 0 && chance.chance(workload.users, 100) {
+            return self.send_user_command(client);
+        }
+        if self.options.may(Fault::MemoryCorruption) && chance.chance(1, 20) {
+            // These keys are written once and never read: wrong values of them do not disturb the
+            // history.
+            let name = format!("{CORRUPTIBLE}{}", self.tokens);
+            return self.ask_one(client, Kind::Set, &name, true, 0);
+        }
+        if workload.large_bytes > 0 && chance.chance(1, 20) {
+            return self.send_large_value(client);
+        }
+        if workload.mixed_commands {
+            return self.send_mixed_command(client);
+        }
+        if self.wants_permanent_keys(client) {
+            return self.use_permanent_keys(client);
+        }
+        let (workload, chance) = (&self.options.workload, &mut self.chances.workload);
+        let key = chance.up_to(workload.keys - 1);
+        let reading = chance.chance(workload.reads, 100);
+        let (multi, expiring) = (workload.multi, workload.expiring);
+        if chance.chance(multi, 100) {
+            return self.ask_many(client, key, reading);
+        }
+        let dice = chance.up_to(99);
+        if chance.chance(expiring, 100) {
+            let name = format!("e{key}");
+            let longest = [200, 400, 4_000, 60_000, 3_600_000][chance.up_to(4) as usize];
+            let milliseconds = chance.between(20, longest) as i64;
+            return match (reading, dice) {
+                (true, _) => self.ask_one(client, Kind::Get, &name, false, 0),
+                (_, 0..35) => self.ask_one(client, Kind::SetExpiring, &name, true, milliseconds),
+                (_, 35..75) => self.ask_one(client, Kind::Lock, &name, true, milliseconds),
+                (_, 75..88) => self.ask_one(client, Kind::Expire, &name, false, milliseconds),
+                _ => self.ask_one(client, Kind::Set, &name, true, 0),
+            };
+        }
+        let counting = chance.chance(1, 4);
+        let name = format!("{}{key}", if counting { 'c' } else { 's' });
+        match (reading, counting, dice) {
+            (true, ..) => self.ask_one(client, Kind::Get, &name, false, 0),
+            (_, true, 0..90) => self.ask_one(client, Kind::Increment, &name, false, 1),
+            (_, false, 0..45) => self.ask_one(client, Kind::Set, &name, true, 0),
+            (_, false, 45..60) => self.ask_one(client, Kind::Append, &name, true, 0),
+            (_, false, 60..75) => self.ask_one(client, Kind::GetSet, &name, true, 0),
+            (_, false, 75..88) => self.ask_one(client, Kind::SetIfAbsent, &name, true, 0),
+            _ => self.ask_one(client, Kind::Delete, &name, true, 0),
+        }
+    }
+
+    pub(super) fn ask_one(
+        &mut self,
+        client: usize,
+        kind: Kind,
+        key: &str,
+        valued: bool,
+        number: i64,
+    ) {
+        let value = if valued { self.value() } else { Vec::new() };
+        let digits = number.to_string();
+        let mut kind = kind;
+        let number = self.allow_stale(client, &mut kind, number);
+        let call = Call { kind, key: key.as_bytes(), argument: &value, number };
+        let first = self.invoke(client, &call);
+        let (key, digits) = (key.as_bytes(), digits.as_bytes());
+        // A second key, which never exists, makes each DEL unique in the log.
+        let never =
+            if kind == Kind::Delete { [b"{", key, b"}", &value].concat() } else { Vec::new() };
+        let parts: &[&[u8]] = match kind {
+            Kind::Get | Kind::GetStale => &[b"GET", key],
+            Kind::Set => &[b"SET", key, &value],
+            Kind::SetExpiring => &[b"SET", key, &value, b"PX", digits],
+            Kind::Lock => &[b"SET", key, &value, b"NX", b"PX", digits],
+            Kind::Expire => &[b"PEXPIRE", key, digits],
+            Kind::Delete => &[b"DEL", key, &never],
+            Kind::SetIfAbsent => &[b"SETNX", key, &value],
+            Kind::GetSet => &[b"GETSET", key, &value],
+            Kind::Increment => &[b"INCRBY", key, digits],
+            Kind::Append => &[b"APPEND", key, &value],
+        };
+        self.send_command(client, parts, (first, 1), String::new());
+        self.pool.give(value);
+    }
+
+    /// Sends MGET or MSET. The history has one operation for each key.
+    fn ask_many(&mut self, client: usize, key: u64, reading: bool) {
+        let names: Vec<_> = (key..=key + 2).map(|key| format!("s{key}")).collect();
+        if reading {
+            self.write_one_of(client, &names);
+        }
+        let mut values = Vec::new();
+        let mut parts: Vec<&[u8]> = vec![if reading { b"MGET" } else { b"MSET" }];
+        let mut first = None;
+        for name in &names {
+            let value = if reading { Vec::new() } else { self.value() };
+            let mut kind = if reading { Kind::Get } else { Kind::Set };
+            let number = self.allow_stale(client, &mut kind, 0);
+            let call = Call { kind, key: name.as_bytes(), argument: &value, number };
+            first = Some(first.unwrap_or(self.invoke(client, &call)));
+            values.push(value);
+        }
+        for (name, value) in names.iter().zip(&values) {
+            parts.push(name.as_bytes());
+            if !reading {
+                parts.push(value);
+            }
+        }
+        let operations = (first.expect("there are names"), names.len() as u32);
+        self.send_command(client, &parts, operations, String::new());
+    }
+
+    /// Turns a read of a READONLY client into a stale one. Its number is the largest staleness in
+    /// nanoseconds, as measured by the slowest possible clock.
+    fn allow_stale(&self, client: usize, kind: &mut Kind, number: i64) -> i64 {
+        match self.staleness(client) {
+            Some(bound) if *kind == Kind::Get => {
+                *kind = Kind::GetStale;
+                bound.0.cast_signed()
+            }
+            _ => number,
+        }
+    }
+
+    /// The largest staleness that a client accepts, if it accepts stale reads.
+    fn staleness(&self, client: usize) -> Option<Span> {
+        let bound = self.options.timing.max_staleness.0;
+        let slowest = 1_000_000 - self.options.clocks.ppm.max(self.options.clocks.fault_ppm);
+        let allow_stale = self.clients[client].read_only && bound > 0;
+        allow_stale.then(|| Span(bound * 1_000_000 / slowest + 1))
+    }
+
+    /// A value that is unique in the whole run.
+    pub(super) fn value(&mut self) -> Vec<u8> {
+        let mut value = self.pool.take();
+        value.extend_from_slice(&token(self.tokens));
+        self.tokens += 1;
+        let more = self.chances.workload.up_to(self.options.workload.value_bytes);
+        value.resize(value.len() + more as usize, b'x');
+        value
+    }
+
+    fn invoke(&mut self, client: usize, call: &Call<'_>) -> OperationId {
+        self.checkers.invoked(Moment(self.now), client as u32, call)
+    }
+
+    pub(super) fn send_command(
+        &mut self,
+        client: usize,
+        parts: &[&[u8]],
+        operations: (OperationId, u32),
+        text: String,
+    ) {
+        self.counts.commands += 1;
+        if self.options.workload.mixed_commands {
+            let stale = self.staleness(client).unwrap_or_default();
+            let in_cluster_mode = self.clients[client].in_cluster_mode;
+            let (client, keyspace) = (client as u32, mixed_commands::keyspace_of(client));
+            let command = SentCommand { client, keyspace, words: parts, stale, in_cluster_mode };
+            self.checkers.command_sent(Moment(self.now), &command);
+        }
+        let mut bytes = self.pool.take();
+        put_u32(&mut bytes, parts.len() as u32);
+        for part in parts {
+            put_bytes(&mut bytes, part);
+        }
+        let mut text = text;
+        if self.trace.enabled() && text.is_empty() {
+            text = String::from_utf8_lossy(&parts.join(&b' ')).into_owned();
+        }
+        let since = self.now;
+        let key = parts.get(1).filter(|_| operations.1 == 1);
+        let partition = key.map(|key| self.partitioning().partition_of(key));
+        let (on_answer, users) = (OnAnswer::Nothing, self.users_in_force(client));
+        let state = &mut self.clients[client];
+        let pending =
+            Pending { since, operations, partition, text, purpose: None, on_answer, users };
+        state.pending.push_back(pending);
+        let (node, thread, boot) = (state.node, state.thread, state.boot);
+        self.note_read(client, operations, partition, false);
+        // A connection to a machine that lost power still looks open to the client. Commands sent
+        // there are lost.
+        if self.nodes[node].up && self.nodes[node].boot == boot {
+            self.input(node, thread, Input::Request(ClientId(client as u32), bytes));
+        } else {
+            self.pool.give(bytes);
+        }
+    }
+
+    /// Ends a client's connection, whichever side closes it. Pending commands get no answer.
+    pub(super) fn disconnect_client(&mut self, client: usize) {
+        let state = &mut self.clients[client];
+        if !state.connected {
+            return;
+        }
+        (state.connected, state.user) = (false, None);
+        if let Some(name) = &state.name {
+            self.trace.note(self.now, format_args!("{name} is disconnected"));
+        }
+        let pops = |pending: &Pending| pending.on_answer == OnAnswer::Popped;
+        if state.pending.iter().any(pops) {
+            self.popped.hung_up(state.node, state.boot);
+        }
+        state.pending.clear();
+        state.permanent_keys = permanent_keys::Known::default();
+        state.transaction = transactions::Transaction::default();
+        let (node, thread, boot) = (state.node, state.thread, state.boot);
+        self.checkers.gone(client as u32);
+        self.heard.gone(client);
+        if self.nodes[node].boot == boot {
+            self.input(node, thread, Input::Gone(ClientId(client as u32)));
+        }
+    }
+
+    /// A node's process has ended. Its clients see their connections closed, unless the machine
+    /// lost power.
+    pub(super) fn server_stopped(&mut self, node: usize, notified: bool) {
+        for client in 0..self.clients.len() {
+            if self.clients[client].connected && self.clients[client].node == node && notified {
+                self.disconnect_client(client);
+            }
+        }
+    }
+
+    /// A node's process answers again. Clients of its earlier runs learn that their connections are
+    /// gone.
+    pub(super) fn server_restarted(&mut self, node: usize) {
+        let boot = self.nodes[node].boot;
+        for client in 0..self.clients.len() {
+            let state = &self.clients[client];
+            if state.connected && state.node == node && state.boot != boot {
+                self.disconnect_client(client);
+            }
+        }
+    }
+}
+
+/// The address of a node for clients.
+pub(super) fn address_of(node: u32) -> NodeAddress {
+    NodeAddress {
+        node: NodeId(node),
+        host: format!("n{node}"),
+        port: 7_378 + node as u16,
+        clients: 6_379,
+        node_port: 0,
+    }
+}

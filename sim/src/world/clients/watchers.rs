@@ -1,0 +1,118 @@
+//! Clients that change many keys at once, in a keyspace of their own, and watch the changes. They
+//! move between nodes, and resume where they were.
+
+use driftless_core::PartitionId;
+use driftless_core::store::Version;
+
+use super::other_commands::OnAnswer;
+use crate::check::watch_guarantees::{self, ChangesRequest, WatchedChanges};
+use crate::coverage::Situation;
+use crate::world::World;
+
+/// By partition, the version after which a client continues; `None`: from now on.
+#[derive(Debug, Default)]
+pub(in crate::world) struct Watch(Vec<Option<Version>>);
+
+impl World {
+    /// Makes a client watch changes.
+    pub(in crate::world) fn start_watching(&mut self, client: usize) {
+        let state = &mut self.clients[client];
+        state.watch = Some(Watch(vec![None; self.options.partitions as usize]));
+        (state.in_cluster_mode, state.read_only) = (false, false);
+        self.checkers.watch_changes();
+    }
+
+    /// Ends the watching of a client, and disconnects it. Returns whether it was watching.
+    pub(super) fn stop_watching(&mut self, client: usize) -> bool {
+        let watched = self.clients[client].watch.take().is_some();
+        if watched {
+            self.disconnect_client(client);
+        }
+        watched
+    }
+
+    /// Selects the watched keyspace after a client has connected.
+    pub(super) fn select_watched_keyspace(&mut self, client: usize) {
+        let keyspace = WatchedChanges::WATCHED.0.to_string();
+        self.send_unrecorded(client, &[b"SELECT", keyspace.as_bytes()], OnAnswer::Nothing);
+    }
+
+    /// A watching client changes keys, or asks for changes.
+    pub(super) fn watch(&mut self, client: usize) {
+        if self.chances.extras.chance(2, 5) {
+            return self.change_many_keys(client);
+        }
+        let chance = &mut self.chances.extras;
+        let partition = PartitionId(chance.between(1, u64::from(self.options.partitions)) as u32);
+        let count = chance.between(1, 8) as usize;
+        let watch = self.clients[client].watch.as_ref();
+        let after = watch.and_then(|watch| watch.0[partition.0 as usize - 1]);
+        let last = self.checkers.watched_changes().last(partition);
+        let place = after.map_or("$".to_string(), |place| place.0.to_string());
+        let (name, most) = (partition.0.to_string(), count.to_string());
+        let parts = [b"CHANGES", name.as_bytes(), place.as_bytes(), b"COUNT", most.as_bytes()];
+        self.send_unrecorded(
+            client,
+            &parts,
+            OnAnswer::Changes(ChangesRequest { partition, after, count, last }),
+        );
+    }
+
+    /// Sends one write, which usually changes several keys.
+    fn change_many_keys(&mut self, client: usize) {
+        let clears_all = self.options.workload.watchers == self.options.workload.clients;
+        let chance = &mut self.chances.extras;
+        let tag = chance.up_to(2);
+        let name = |number: u64| format!("{{w{tag}}}{number}");
+        let names: Vec<_> = (0..5).map(name).collect();
+        let first = chance.up_to(2) as usize;
+        let [one, two, three] = [&names[first], &names[first + 1], &names[first + 2]];
+        let value = format!("v{}", chance.up_to(1 << 30));
+        let span = chance.between(10, 2_000).to_string();
+        let words: &[&str] = match chance.up_to(11) {
+            0..=3 => &["MSET", one, &value, two, &value, three, &value],
+            4 => &["MSETNX", one, &value, two, &value],
+            5 | 6 => &["DEL", one, two, three],
+            7 => &["RENAME", one, two],
+            8 => &["COPY", one, two, "REPLACE"],
+            9 => &["SET", one, &value, "PX", &span],
+            10 => &["PEXPIRE", one, &span],
+            _ if clears_all => &["FLUSHALL"],
+            _ => &["FLUSHDB"],
+        };
+        let parts: Vec<_> = words.iter().map(|word| word.as_bytes()).collect();
+        self.send_unrecorded(client, &parts, OnAnswer::ManyKeys);
+    }
+
+    /// The answer to a write of [`Self::change_many_keys`].
+    pub(super) fn count_many_keys(&mut self, answer: &[u8]) {
+        // `+OK`, or the number of removed keys.
+        if matches!(answer, [b'+', ..] | [b':', b'2'..=b'9', ..]) {
+            self.counts.coverage.reach(Situation::ManyKeysChanged);
+        }
+    }
+
+    /// Checks the answer to a request for changes.
+    pub(super) fn check_changes(&mut self, client: usize, request: ChangesRequest, answer: &[u8]) {
+        let next = match self.checkers.watched_changes().check_reply(&request, answer) {
+            // The reported changes may be lost, and others may have taken their place.
+            Err(_) if self.options.may_lose_writes() => None,
+            Err(what) => {
+                return self
+                    .report_violation(watch_guarantees::NAME, format!("client {client}: {what}"));
+            }
+            Ok(Some(reply)) => {
+                if reply.behind {
+                    self.counts.coverage.reach(Situation::WatcherBehind);
+                }
+                Some(reply.next)
+            }
+            // The server has dropped the following changes: it starts again from now.
+            Ok(None) if answer.starts_with(b"-GONE") => None,
+            Ok(None) => request.after,
+        };
+        if let Some(watch) = &mut self.clients[client].watch {
+            watch.0[request.partition.0 as usize - 1] = next;
+        }
+    }
+}

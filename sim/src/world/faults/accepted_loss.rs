@@ -1,0 +1,81 @@
+//! A node without others whose disk is damaged, and an operator who accepts the loss.
+
+use driftless_core::{Index, PartitionId};
+
+use crate::check::planted::RECOVERED_STAYS;
+use crate::check::{Checkers, Setup};
+use crate::disk::Damage;
+use crate::options::Workload;
+use crate::queue::{SECOND, Time};
+use crate::world::process::Stop;
+use crate::world::{World, setup};
+
+/// The longest time until a node has made snapshots of all that it recovered.
+const SNAPSHOTS_AFTER: Time = 5 * SECOND;
+
+/// The keys of a partition: the last entry applied, and their digest.
+type Keys = (Index, u128);
+
+impl World {
+    /// Damages the disk of a node that has no others, and starts it with `--accept-loss`. All that
+    /// this start recovers has to be there at the next start, an ordinary one.
+    pub(in crate::world) fn accept_loss(&mut self) {
+        if self.nodes.len() > 1 || self.options.may_lose_writes() || self.violation().is_some() {
+            return;
+        }
+        self.stop(0, Stop::PowerCut);
+        // From here on, acknowledged writes may be missing.
+        self.options.workload = Workload::none();
+        let setup = setup(&self.options, &self.placement);
+        self.checkers = Checkers::new(Setup { may_lose_writes: true, ..setup });
+        self.checkers.accepts_loss();
+        self.rings = crate::world::ring::first_rings(&self.options, &self.placement);
+        let how = Damage::ALL[self.chances.plan.up_to(Damage::ALL.len() as u64 - 1) as usize];
+        self.damage_disk(0, how);
+        self.nodes[0].accepts_loss = true;
+        self.start(0);
+        let most = self.now + self.options.phases.settle;
+        if !self.run_while(most, |world| world.unsettled().is_none()) {
+            let what = self.unsettled().unwrap_or_default();
+            return self.report_violation(RECOVERED_STAYS, what);
+        }
+        // Until it has made new snapshots, an ordinary start would be refused again.
+        self.run_until(self.now + SNAPSHOTS_AFTER);
+        let left = self.partitions().map(|id| (id, self.keys_of(id))).collect();
+        self.stop(0, Stop::Killed);
+        self.nodes[0].accepts_loss = false;
+        self.start(0);
+        self.await_keys(left);
+    }
+
+    /// Runs until each partition has the same keys as before a restart.
+    fn await_keys(&mut self, mut left: Vec<(PartitionId, Keys)>) {
+        let most = self.now + self.options.phases.settle;
+        while !left.is_empty() && self.now < most && self.violation().is_none() {
+            self.step();
+            let mut differs = None;
+            left.retain(|&(id, (last, digest))| {
+                let (applied, now) = self.keys_of(id);
+                // The first entry of the new term changes no key, but the next one may.
+                if (last..=last.next()).contains(&applied) && now != digest {
+                    differs = Some(id);
+                }
+                applied < last
+            });
+            if let Some(partition) = differs {
+                let what = format!("partition {} has other keys after a restart", partition.0);
+                self.report_violation(RECOVERED_STAYS, what);
+            }
+        }
+        if !left.is_empty() {
+            let what = format!("entries are missing after a restart: {left:?}");
+            self.report_violation(RECOVERED_STAYS, what);
+        }
+    }
+
+    fn keys_of(&self, partition: PartitionId) -> Keys {
+        let engine = self.nodes[0].threads[self.engine_of(partition)].engine.as_ref();
+        let view = engine.and_then(|engine| engine.view(partition));
+        view.map_or((Index(0), 0), |view| (view.applied, view.digest))
+    }
+}

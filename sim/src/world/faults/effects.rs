@@ -1,0 +1,203 @@
+//! Effects of faults that last for a while, and how they end.
+
+use crate::network::Links;
+use crate::queue::{MS, Time};
+use crate::world::links::DropKind;
+use crate::world::process::Stop;
+use crate::world::{SimEvent, World};
+
+/// An effect that lasts.
+#[derive(Debug)]
+pub(in crate::world) struct ActiveEffect {
+    pub(super) id: u32,
+    pub(super) effect: Effect,
+}
+
+/// The kinds of lasting effects.
+#[derive(Clone, Debug)]
+pub(in crate::world) enum Effect {
+    /// Links carry nothing.
+    Cut(Links),
+    /// Links hold their messages.
+    Hold(Links),
+    /// After a while, links hold their messages for this long.
+    HoldLater(Links, Time),
+    /// Links have little bandwidth.
+    Slow(Links),
+    /// Links carry no datagrams.
+    NoDatagrams(Links),
+    /// Links fail and recover repeatedly until this time.
+    Flap(Links, bool, Time),
+    /// Messages of one kind are lost.
+    DropKind,
+    /// A process is paused.
+    Paused(usize),
+    /// After a while, a machine is suspended for this long.
+    SuspendLater(usize, Time),
+    /// A machine is suspended, since this time.
+    Suspended(usize, Time),
+    /// Each turn takes long.
+    SlowCpu(usize),
+    /// Syncs take long.
+    SlowDisk(usize),
+    /// A wall clock stands still.
+    Frozen(usize),
+    /// A monotonic clock has another rate than its usual one, which is given here.
+    Drifting(usize, i64),
+    /// A process is killed soon after each start, this many times more.
+    Loop(usize, u32),
+    /// A node is shutting down gracefully, and stops at this time at the latest.
+    Retiring(usize, Time),
+    /// The settings of a process list no other node.
+    Alone(usize),
+}
+
+impl World {
+    /// Begins an effect that ends, or changes, after `span`.
+    pub(in crate::world) fn begin(&mut self, effect: Effect, span: Time) {
+        self.effects += 1;
+        let id = self.effects;
+        self.active.push(ActiveEffect { id, effect });
+        self.queue.push(self.now + span, SimEvent::Effect { id });
+        self.apply_links();
+    }
+
+    /// An effect ends or changes.
+    pub(in crate::world) fn effect_due(&mut self, id: u32) {
+        let Some(at) = self.active.iter().position(|active| active.id == id) else { return };
+        let effect = self.active.remove(at).effect;
+        match effect {
+            Effect::Cut(_) | Effect::Slow(_) | Effect::NoDatagrams(_) => self.apply_links(),
+            Effect::Hold(links) => {
+                self.apply_links();
+                let mut released = links;
+                released.remove(self.network.held);
+                self.release(released);
+            }
+            Effect::HoldLater(links, span) => self.begin(Effect::Hold(links), span),
+            Effect::SuspendLater(node, span) => self.suspend_machine(node, span),
+            Effect::Flap(links, on, until) if self.now < until => {
+                let span = self.chances.plan.between(5, 400) * MS;
+                self.begin(Effect::Flap(links, !on, until), span);
+            }
+            Effect::Retiring(node, until) => self.retiring(node, until),
+            Effect::Loop(node, left) => self.loop_on(node, left),
+            other => {
+                self.undo(&other);
+                self.apply_links();
+            }
+        }
+    }
+
+    /// Ends all effects at once.
+    pub(in crate::world) fn end_effects(&mut self) {
+        for active in std::mem::take(&mut self.active) {
+            self.undo(&active.effect);
+        }
+        self.apply_links();
+        self.release(Links(u64::MAX));
+    }
+
+    /// Drops the messages of one kind, such as `AskRing`.
+    pub fn lose_kind(&mut self, kind: &str) {
+        self.drop_kind = DropKind::Named(kind.to_owned());
+    }
+
+    /// Ends all effects on links.
+    pub fn heal_links(&mut self) {
+        self.drop_kind = DropKind::Off;
+        self.active.retain(|active| {
+            !matches!(
+                active.effect,
+                Effect::Cut(_)
+                    | Effect::Hold(_)
+                    | Effect::HoldLater(..)
+                    | Effect::Slow(_)
+                    | Effect::NoDatagrams(_)
+                    | Effect::Flap(..)
+            )
+        });
+        self.apply_links();
+        self.release(Links(u64::MAX));
+    }
+
+    fn undo(&mut self, effect: &Effect) {
+        match *effect {
+            Effect::DropKind => self.drop_kind = DropKind::Off,
+            Effect::Paused(node) => self.resume(node),
+            Effect::Suspended(node, since) => self.resume_machine(node, since),
+            Effect::SlowCpu(node) => self.nodes[node].turn_cost = self.options.turn_cost,
+            Effect::SlowDisk(node) => self.nodes[node].disk_faults.slowness = 1,
+            Effect::Frozen(node) => {
+                let now = self.now;
+                self.nodes[node].clock.thaw(now);
+            }
+            Effect::Drifting(node, usual) => self.drift(node, usual),
+            Effect::Alone(node) => {
+                self.restore_settings(node);
+                self.stop_for(node, Stop::Killed, MS);
+            }
+            Effect::Cut(_)
+            | Effect::Hold(_)
+            | Effect::HoldLater(..)
+            | Effect::Slow(_)
+            | Effect::NoDatagrams(_)
+            | Effect::Flap(..)
+            | Effect::SuspendLater(..)
+            | Effect::Loop(..)
+            | Effect::Retiring(..) => {}
+        }
+    }
+
+    /// Derives the state of all links from the current effects.
+    fn apply_links(&mut self) {
+        let (mut cut, mut held, mut slow) = (Links::NONE, Links::NONE, Links::NONE);
+        let mut without_datagrams = Links::NONE;
+        for active in &self.active {
+            match active.effect {
+                Effect::Cut(links) | Effect::Flap(links, true, _) => cut.add(links),
+                Effect::Hold(links) => held.add(links),
+                Effect::Slow(links) => slow.add(links),
+                Effect::NoDatagrams(links) => without_datagrams.add(links),
+                _ => {}
+            }
+        }
+        (self.network.cut, self.network.held, self.network.slow) = (cut, held, slow);
+        self.network.without_datagrams = without_datagrams;
+    }
+
+    /// Changes the rate of a clock, and schedules wake-ups again by the new rate.
+    pub fn drift(&mut self, node: usize, ppm: i64) {
+        let now = self.now;
+        self.nodes[node].clock.drift(now, ppm);
+        for thread in 0..self.options.engines as usize {
+            self.nodes[node].threads[thread].disarm();
+            self.arm(node, thread);
+        }
+        self.nodes[node].gossip.armed = crate::world::node::NEVER;
+        self.arm_gossip(node);
+    }
+
+    fn retiring(&mut self, node: usize, until: Time) {
+        if !self.nodes[node].up || !self.nodes[node].retiring {
+            return;
+        }
+        let leads = self.partitions().any(|partition| self.leader(partition) == Some(node));
+        if leads && self.now < until {
+            self.begin(Effect::Retiring(node, until), 10 * MS);
+        } else {
+            self.stop(node, Stop::Killed);
+            self.start_in(node, 100 * MS);
+        }
+    }
+
+    fn loop_on(&mut self, node: usize, left: u32) {
+        self.stop(node, Stop::Killed);
+        let pause = self.chances.plan.between(1, 60) * MS;
+        self.start_in(node, pause);
+        if left > 0 {
+            let span = pause + self.chances.plan.between(1, 500) * MS;
+            self.begin(Effect::Loop(node, left - 1), span);
+        }
+    }
+}

@@ -1,0 +1,102 @@
+//! The fault of a forgotten vote. It takes many steps, which rarely coincide by chance.
+
+use driftless_core::{NodeId, PartitionId};
+
+use super::effects::Effect;
+use super::triggers::FaultStep;
+use crate::network::Links;
+use crate::queue::{MS, Time};
+use crate::world::{SimEvent, World};
+
+/// How long clients are silent first: a candidate whose log is behind gets no votes.
+const LULL: Time = 500 * MS;
+
+impl World {
+    /// Silences the clients, so that all logs become equal, and then cuts off the leader.
+    pub(super) fn begin_forgotten_vote(&mut self) {
+        if self.rings.newest().factor() < 5 || !self.may_damage() {
+            return;
+        }
+        self.heal_links();
+        self.quiet_until = self.now + LULL + 1;
+        self.later(LULL, FaultStep::HideLeader);
+    }
+
+    /// Hides a leader from the others for a moment, so that one of them campaigns.
+    pub(super) fn hide_leader(&mut self) {
+        let Some(leader) = self.any_leader().filter(|_| self.may_damage()) else { return };
+        self.forgets_next_vote = true;
+        let mut links = Links::NONE;
+        for other in (0..self.nodes.len()).filter(|&other| other != leader) {
+            links.add(Links::one(leader, other));
+        }
+        let span = 2 * self.options.timing.election_timeout.0;
+        self.quiet_until = self.now + span;
+        self.begin(Effect::Cut(links), span);
+    }
+
+    /// A candidate gets one vote, while a majority still follows the leader of an earlier term. The
+    /// voter's disk is replaced at once, and that leader repairs it. Then the other nodes, without
+    /// the candidate and the voters it still needs, write or elect another leader. At last the
+    /// candidate reaches those voters.
+    pub(super) fn forget_vote(&mut self, partition: PartitionId, candidate: usize) {
+        let Some(leader) = self.leader(partition).filter(|&leader| leader != candidate) else {
+            return;
+        };
+        let replicas = self.rings.newest().row(partition).voters().to_vec();
+        let index = |node: &NodeId| node.0 as usize - 1;
+        let mut others: Vec<usize> = replicas.iter().map(index).collect();
+        others.retain(|&node| node != candidate && node != leader);
+        // Votes that the candidate needs besides its own.
+        let lacks = replicas.len() / 2;
+        if replicas.len() < 5 || !self.may_damage() {
+            return;
+        }
+        let first = self.chances.triggers.up_to(others.len() as u64 - 1) as usize;
+        others.rotate_left(first);
+        let (voter, late) = (others[0], &others[1..lacks]);
+
+        let nodes = self.nodes.len();
+        let timeout = self.options.timing.election_timeout.0;
+        let voted = self.chances.triggers.between(5, 80) * MS;
+        let parted = voted + 2 * timeout + self.chances.triggers.up_to(timeout) + 200 * MS;
+        let asked = parted + timeout + self.chances.triggers.up_to(timeout);
+        let end = asked + 2 * timeout;
+        let (mut cut, mut held) = (Links::of(candidate, nodes), Links::NONE);
+        for &late in late {
+            held.add(Links::one(candidate, late));
+        }
+        cut.remove(held);
+        cut.remove(Links::both(candidate, voter));
+        // No other node may learn of the vote.
+        let mut alone = Links::between(1 << candidate | 1 << voter, nodes);
+        alone.remove(held);
+        let side = late.iter().fold(1_u8 << candidate, |side, &late| side | 1 << late);
+
+        self.heal_links();
+        self.quiet_until = self.now + end;
+        self.begin(Effect::Cut(cut), asked);
+        self.begin(Effect::Hold(held), asked);
+        self.begin(Effect::Cut(alone), voted + 1);
+        self.later(voted, FaultStep::ReplaceDisk { node: voter as u8 });
+        // Otherwise the repaired voter would relay the candidate's messages to the others. The late
+        // voters may also have missed everything that happens meanwhile.
+        let apart = if self.chances.triggers.chance(1, 2) { side } else { 1 << candidate };
+        let span_ms = ((asked - voted) / MS) as u32;
+        self.later(voted, FaultStep::CutOff { side: apart, span_ms });
+        let span_ms = ((end - parted) / MS) as u32;
+        self.later(parted, FaultStep::CutOff { side, span_ms });
+        if self.chances.triggers.chance(1, 2) {
+            self.later(parted, FaultStep::Restart { node: leader as u8 });
+        }
+        for _ in 0..4 {
+            let pause = parted + self.chances.triggers.up_to(end - parted);
+            let node = [leader, voter, candidate][self.chances.triggers.up_to(2) as usize];
+            self.later(pause, FaultStep::Visit { node: node as u8 });
+        }
+    }
+
+    fn later(&mut self, pause: Time, step: FaultStep) {
+        self.queue.push(self.now + pause, SimEvent::FaultStep { step });
+    }
+}

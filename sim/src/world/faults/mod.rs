@@ -1,0 +1,13 @@
+//! Faults: the nemesis that draws them, their triggers, and their lasting effects.
+
+mod accepted_loss;
+pub(super) mod effects;
+mod forgotten_vote;
+pub(super) mod late_replies;
+mod lease_end;
+mod lost_nodes;
+pub(super) mod memory_corruption;
+mod nemesis;
+mod repairs;
+mod suspend;
+pub(super) mod triggers;
