@@ -3,11 +3,10 @@
 use alloc::vec::Vec;
 use core::hint::cold_path;
 
-use crate::config::Bug;
 use crate::context::Context;
-use crate::engine::partitions::Partitions;
+use crate::engine::partitions::{Partition, Partitions};
 use crate::engine::peers::heartbeats::Heartbeats;
-use crate::event::{Event, StepDown};
+use crate::event::Event;
 use crate::time::{Instant, Span};
 use crate::wal::Durable;
 
@@ -40,15 +39,7 @@ impl Disk {
         if !stalled {
             return;
         }
-        partitions.each_replica(context, |replica, context| {
-            let fit = |node| node != context.config.node && context.peers.fit(node);
-            let others_can = replica.raft.config().quorum(Bug::None, fit);
-            if replica.raft.leads() && others_can {
-                replica.raft.resign(StepDown::DiskStalled, &mut context.raft());
-                return true;
-            }
-            false
-        });
+        partitions.each(context, Partition::disk_stalled);
     }
 
     /// Writes the new part of the log, and sets the time limit of the disk.

@@ -187,7 +187,7 @@ impl Engine {
 
     /// Whether this engine leads any partition.
     pub fn leads(&self) -> bool {
-        self.partitions.replicas().any(|replica| replica.raft.role() == Role::Leader)
+        self.partitions.replicas().any(|replica| replica.raft().role() == Role::Leader)
     }
 
     /// Whether commands of this engine's clients wait for the leader of a partition.

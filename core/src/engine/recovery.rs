@@ -266,7 +266,7 @@ mod tests {
         let (config, now) =
             (EngineConfig::new(ClusterId(7), me), Now { mono: Instant(1), wall: WallTime(1) });
         let replica = Replica::recover(id, &config, &ring, RecoveredPartition::default(), now);
-        assert_eq!(replica.raft.config().voters.len(), 3);
+        assert_eq!(replica.raft().config().voters.len(), 3);
     }
 
     #[test]

@@ -8,7 +8,7 @@ use crate::command::connection::{Measured, NodeAddress};
 use crate::context::{Done, Origin, Request, open_apart};
 use crate::engine::clients::node_wide::NO_PARTITION;
 use crate::engine::clients::{self, Asked};
-use crate::engine::partitions::leads;
+use crate::engine::partitions::{Partition, leads};
 use crate::engine::peers::relay;
 use crate::engine::{Engine, ring};
 use crate::event::{Event, Liveness};
@@ -453,11 +453,7 @@ impl<'t> Turn<'t> {
             ring::pass_on(context.ring, context);
             clients.users.begin(partitions, context);
             heartbeats.begin(context.now.mono);
-            // Every replica waits a little for a leader, then campaigns.
-            partitions.each_replica(context, |replica, context| {
-                replica.raft.begin(&mut context.raft());
-                true
-            });
+            partitions.each(context, Partition::begin);
         }
         engine.shared.sessions.send_long_answers(out);
         Self { engine, out }
@@ -469,7 +465,7 @@ impl<'t> Turn<'t> {
         let Engine { shared, partitions, strays, clients, .. } = &mut *self.engine;
         clients.router.send_clients_away(&mut shared.context(self.out));
         strays.retire();
-        partitions.retire(&mut shared.context(self.out));
+        partitions.each(&mut shared.context(self.out), Partition::retire);
     }
 
     /// Ends the turn: due timers, each touched partition once, then the log once for all of them.

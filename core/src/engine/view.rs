@@ -64,29 +64,29 @@ pub struct ReplicaView<'e> {
 impl<'e> ReplicaView<'e> {
     /// Term and bytes of an entry, if it is in memory.
     pub fn entry(&self, index: Index) -> Option<(Term, &'e [u8])> {
-        self.replica.raft.log.entry(index)
+        self.replica.raft().log.entry(index)
     }
 
     /// Whether its leader gets entries committed. A leader that does not cannot serve clients.
     pub fn commits(&self) -> bool {
         let Shared { now, config, .. } = &self.engine.shared;
-        self.replica.raft.commits(now.mono, config.timing.patience)
+        self.replica.raft().commits(now.mono, config.timing.patience)
     }
 
     /// Leader: the age of the entry that is its lease. `None` until an entry of its term is
     /// committed.
     pub fn lease_age(&self) -> Option<Span> {
-        self.replica.raft.lease_age(self.engine.shared.now.mono)
+        self.replica.raft().lease_age(self.engine.shared.now.mono)
     }
 
     /// Leader: whether it has told another replica to take over.
     pub fn has_ordered(&self) -> bool {
-        self.replica.raft.leading().is_some_and(Leading::has_ordered)
+        self.replica.raft().leading().is_some_and(Leading::has_ordered)
     }
 
     /// Leader: the followers that do not count until they are repaired.
     pub fn damaged_followers(&self) -> impl Iterator<Item = NodeId> {
-        let followers = self.replica.raft.leading().map_or(&[][..], |leading| &leading.progress);
+        let followers = self.replica.raft().leading().map_or(&[][..], |leading| &leading.progress);
         followers.iter().filter(|follower| follower.damaged).map(|follower| follower.node)
     }
 
@@ -97,7 +97,7 @@ impl<'e> ReplicaView<'e> {
 
     /// The configuration in force at an index that is in memory.
     pub fn config_at(&self, index: Index) -> &'e Config {
-        self.replica.raft.config_at(index)
+        self.replica.raft().config_at(index)
     }
 
     /// The store of the replica.
@@ -111,7 +111,7 @@ impl Engine {
     #[inline]
     pub fn view(&self, partition: PartitionId) -> Option<ReplicaView<'_>> {
         let replica = self.partitions.replica(partition)?;
-        let raft = &replica.raft;
+        let raft = replica.raft();
         Some(ReplicaView {
             partition,
             role: raft.role(),
@@ -158,7 +158,7 @@ impl Engine {
     pub fn unapplied(&self) -> u64 {
         self.partitions
             .with_keys(self.shared.ring.partitioning())
-            .map(|replica| replica.raft.log.last().0 - replica.applied().0)
+            .map(|replica| replica.raft().log.last().0 - replica.applied().0)
             .sum()
     }
 

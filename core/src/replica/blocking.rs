@@ -287,7 +287,7 @@ impl Replica {
     }
 
     /// A node is lost or has restarted: forgets its clients. If they still wait, it asks again.
-    pub(crate) fn forget_clients(&mut self, node: NodeId) {
+    pub(super) fn forget_clients(&mut self, node: NodeId) {
         self.blocked.forget(node, None);
     }
 

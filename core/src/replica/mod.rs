@@ -12,6 +12,7 @@ mod freshness;
 mod moves;
 mod propose;
 mod queries;
+mod reactions;
 mod reads;
 mod recover;
 mod reshard;
@@ -60,7 +61,7 @@ const BUCKETS: usize = 1024;
 #[derive(Debug)]
 pub(crate) struct Replica {
     pub(crate) id: PartitionId,
-    pub(crate) raft: Raft,
+    raft: Raft,
     pub(crate) store: Store,
     /// The size of its history of changes, in bytes.
     changes_bytes: usize,
@@ -176,6 +177,11 @@ impl Replica {
     /// Goes on with a snapshot, outside of the end of a turn.
     pub(crate) fn continue_snapshot(&mut self, context: &mut Context<'_>) {
         self.work_on_snapshot(context);
+    }
+
+    /// The state of its consensus.
+    pub(crate) fn raft(&self) -> &Raft {
+        &self.raft
     }
 
     /// Whether exactly these nodes vote.

@@ -197,7 +197,7 @@ impl Router {
                 _ => slots.push((first, last, leader)),
             }
         }
-        let epoch = partitions.replicas().map(|replica| replica.raft.term().0).max().unwrap_or(0);
+        let epoch = partitions.replicas().map(|replica| replica.raft().term().0).max().unwrap_or(0);
         ClusterFacts { cluster: context.config.cluster, own, epoch, whole, nodes, slots }
     }
 
@@ -238,8 +238,8 @@ impl Partitions {
     ) -> bool {
         let Some(partition) = self.get_mut(id) else { return false };
         let Some(replica) = &mut partition.replica else { return false };
-        if replica.raft.leads()
-            || replica.raft.damaged()
+        if replica.raft().leads()
+            || replica.raft().damaged()
             || replica.is_corrupt()
             || replica.store.is_sealed()
         {

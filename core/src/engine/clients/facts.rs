@@ -73,12 +73,12 @@ impl Clients {
         for replica in partitions.with_keys(context.partitioning) {
             facts.partitions += 1;
             facts.memory += replica.store.memory() as u64;
-            facts.term = facts.term.max(replica.raft.term().0);
-            let commit = replica.raft.commit().0;
+            facts.term = facts.term.max(replica.raft().term().0);
+            let commit = replica.raft().commit().0;
             facts.log_offset += commit;
-            let Some(leading) = replica.raft.leading() else { continue };
+            let Some(leading) = replica.raft().leading() else { continue };
             facts.partitions_led += 1;
-            facts.commit_lag += replica.raft.log.last().0 - commit;
+            facts.commit_lag += replica.raft().log.last().0 - commit;
             for (node, matched) in &leading.matched {
                 *behind.entry(*node).or_default() += commit.saturating_sub(matched.0);
             }

@@ -22,10 +22,10 @@ impl Partitions {
         }
         let Some(partition) = self.open(id, context) else { return };
         let leader = match &mut partition.replica {
-            Some(replica) if replica.raft.leads() || !query.question.needs_leader() => {
+            Some(replica) if replica.raft().leads() || !query.question.needs_leader() => {
                 return self.on_query(me, query, context);
             }
-            Some(replica) if replica.learns_leader(context) => replica.raft.leader(),
+            Some(replica) if replica.learns_leader(context) => replica.raft().leader(),
             _ => partition.outbox.whom_to_ask(id, context).map(|(node, _)| node),
         };
         if let Some(leader) = leader.filter(|leader| *leader != me) {

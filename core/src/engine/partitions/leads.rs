@@ -113,7 +113,7 @@ impl LeadSums {
         if sums.differs >= MOST_DIFFERENT {
             // The node sends but does not hear, so its leaderships are unknown.
             sums.differs = 0;
-            partitions.leader_unfit(from, false, context);
+            partitions.each(context, |partition, context| partition.peer_unfit(from, context));
         }
     }
 }
@@ -122,14 +122,13 @@ impl LeadSums {
 pub(in crate::engine) fn list(to: NodeId, partitions: &mut Partitions, context: &mut Context<'_>) {
     let mut pairs = Vec::new();
     partitions.each_replica(context, |replica, context| {
-        let Some(term) = replica.raft.leading_term() else { return false };
-        if !replica.raft.followers().any(|node| node == to) {
+        let Some(term) = replica.raft().leading_term() else { return false };
+        if !replica.raft().followers().any(|node| node == to) {
             return false;
         }
         put_u32(&mut pairs, replica.id.0);
         put_u64(&mut pairs, term.0);
-        replica.raft.peer_reset(to, context.now.mono);
-        true
+        replica.link_reset(to, context)
     });
     let leads = Message::Leads { life: context.life, pairs: &pairs };
     message::send(&mut context.out.sends, to.0, &leads);
@@ -153,12 +152,8 @@ pub(in crate::engine) fn take_list(
     }
     leads.sort_unstable();
     partitions.each_replica(context, |replica, context| {
-        let believed = (replica.id, replica.raft.term());
-        let wrong = replica.raft.leader() == Some(from) && leads.binary_search(&believed).is_err();
-        if wrong {
-            replica.raft.leader_lost(&mut context.raft());
-        }
-        wrong
+        let id = replica.id;
+        replica.peer_leads(from, |term| leads.binary_search(&(id, term)).is_ok(), context)
     });
     Ok(())
 }

@@ -1,5 +1,6 @@
 //! The partitions of one engine, and the work that each has to finish at the end of a turn.
 
+mod events;
 pub(super) mod leads;
 mod partition;
 pub(super) mod rebalance;
@@ -10,8 +11,7 @@ use alloc::vec::Vec;
 
 use crate::bytes::Malformed;
 use crate::context::Context;
-use crate::event::StepDown;
-use crate::ids::{Index, NodeId, PartitionId};
+use crate::ids::{NodeId, PartitionId};
 use crate::message::{Answer, Forward};
 use crate::placement::Partitioning;
 use crate::replica::{Replica, forwarding};
@@ -171,17 +171,12 @@ impl Partitions {
     }
 
     /// Lets every replica act. Those that return true finish at the end of this turn.
-    pub(super) fn each_replica(
+    fn each_replica(
         &mut self,
         context: &mut Context<'_>,
         mut act: impl FnMut(&mut Replica, &mut Context<'_>) -> bool,
     ) {
-        self.each(context, |partition, context| {
-            let Some(replica) = partition.replica.as_mut() else { return false };
-            let touched = act(replica, context);
-            replica.open_term(context);
-            touched
-        });
+        self.each(context, |partition, context| partition.with_replica(context, &mut act));
     }
 
     /// Lets every partition act. Those that return true finish at the end of this turn.
@@ -303,98 +298,27 @@ impl Partitions {
     pub(super) fn note_durable(&mut self, news: &Durable, context: &mut Context<'_>) {
         match *news {
             Durable::Begun => self.ask_if_blank(None, context),
-            Durable::Entry { partition, index, record, .. } => {
-                self.with_replica(partition, context, |replica, context| {
-                    replica.raft.entries_durable(index, record, &mut context.raft());
-                });
-            }
-            Durable::HardState { partition, term, vote } => {
-                self.with_replica(partition, context, |replica, context| {
-                    replica.raft.hard_state_durable(term, vote, &mut context.raft());
-                });
-            }
-            Durable::Snapshot { partition, index, .. } => {
-                self.with_replica(partition, context, |replica, context| {
-                    replica.snapshot_durable(index, context);
-                });
-            }
-            // The snapshot continues at the end of the turn.
-            Durable::Chunks { partition } => self.with_replica(partition, context, |_, _| ()),
-            Durable::Repaired { partition } => {
-                self.with_replica(partition, context, |replica, context| {
-                    replica.raft.repaired(&mut context.raft());
-                });
+            Durable::Entry { partition: id, .. }
+            | Durable::HardState { partition: id, .. }
+            | Durable::Snapshot { partition: id, .. }
+            | Durable::Chunks { partition: id }
+            | Durable::Repaired { partition: id } => {
+                if self.get_mut(id).is_some_and(|it| it.note_durable(news, context)) {
+                    self.touch(id);
+                }
             }
         }
     }
 
     /// Partitions without any data here may be new: asks the other replicas, or only one node.
     pub(super) fn ask_if_blank(&mut self, only: Option<NodeId>, context: &mut Context<'_>) {
-        self.each_replica(context, |replica, context| {
-            replica.raft.ask_if_blank(only, &mut context.raft());
-            replica.raft.is_unborn()
-        });
+        self.each_replica(context, |replica, context| replica.ask_if_blank(only, context));
     }
 
     /// Sends again what was in flight to a node and may be lost.
     pub(super) fn lose_sent(&mut self, node: NodeId, context: &mut Context<'_>) {
         context.lines.reset(node);
-        self.each(context, |partition, context| {
-            partition.outbox.peer_reset(node);
-            let waiting = !partition.outbox.is_empty();
-            let Some(replica) = &mut partition.replica else { return waiting };
-            replica.raft.peer_reset(node, context.now.mono);
-            waiting || replica.raft.leads()
-        });
-    }
-
-    /// Probes a node that may just have made its replicas. It has dropped earlier messages to them.
-    pub(super) fn probe_learner(&mut self, node: NodeId, context: &mut Context<'_>) {
-        self.each_replica(context, |replica, context| {
-            let raft = &mut replica.raft;
-            let empty = raft.leading().is_some_and(|it| it.matched.contains(&(node, Index(0))));
-            let probes = empty && !raft.config().is_voter(node);
-            if probes {
-                raft.peer_reset(node, context.now.mono);
-            }
-            probes
-        });
-    }
-
-    /// Stops following a node that restarted, or whose disk does not answer.
-    pub(super) fn leader_unfit(
-        &mut self,
-        node: NodeId,
-        restarted: bool,
-        context: &mut Context<'_>,
-    ) {
-        self.each(context, |partition, context| {
-            if restarted {
-                partition.outbox.peer_reset(node);
-            }
-            let waiting = !partition.outbox.is_empty();
-            let Some(replica) = &mut partition.replica else { return waiting };
-            let lost = replica.raft.leader() == Some(node);
-            if lost {
-                replica.raft.leader_lost(&mut context.raft());
-            }
-            if restarted {
-                replica.sender_gone(node, context);
-                replica.forget_clients(node);
-                replica.raft.peer_reset(node, context.now.mono);
-            }
-            lost || waiting || (restarted && replica.raft.leads())
-        });
-    }
-
-    /// Transfers every leadership, since the node is about to stop.
-    pub(super) fn retire(&mut self, context: &mut Context<'_>) {
-        self.each_replica(context, |replica, context| {
-            if replica.raft.leads() && !replica.raft.transfer(&mut context.raft()) {
-                replica.raft.resign(StepDown::Transferred, &mut context.raft());
-            }
-            true
-        });
+        self.each(context, |partition, context| partition.link_reset(node, context));
     }
 
     /// Begins a snapshot of the partition that needs the oldest log, if the log is too long.

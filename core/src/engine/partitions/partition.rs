@@ -55,7 +55,7 @@ impl Partition {
     /// Its leader, as far as this engine knows.
     pub(in crate::engine) fn leader(&self) -> Option<NodeId> {
         match &self.replica {
-            Some(replica) => replica.raft.leader(),
+            Some(replica) => replica.raft().leader(),
             None => self.outbox.hint(),
         }
     }
@@ -64,7 +64,7 @@ impl Partition {
     /// if they differ.
     #[inline]
     pub(in crate::engine) fn new_leader(&mut self) -> Option<[Option<Leadership>; 2]> {
-        let raft = self.replica.as_ref().map(|replica| &replica.raft);
+        let raft = self.replica.as_ref().map(Replica::raft);
         let same = match (&self.known, raft) {
             (Some(known), Some(raft)) => known.is_of(raft),
             (known, raft) => known.is_none() && raft.is_none_or(|raft| raft.leader().is_none()),
@@ -74,8 +74,25 @@ impl Partition {
 
     #[cold]
     fn note_leader(&mut self) -> [Option<Leadership>; 2] {
-        let now = self.replica.as_ref().and_then(|replica| Leadership::of(&replica.raft));
+        let now = self.replica.as_ref().and_then(|replica| Leadership::of(replica.raft()));
         [core::mem::replace(&mut self.known, now.clone()), now]
+    }
+
+    /// Whether commands wait for its leader.
+    pub(super) fn has_commands(&self) -> bool {
+        !self.outbox.is_empty()
+    }
+
+    /// Lets its replica act, and returns the result. Without a replica, it returns false.
+    pub(super) fn with_replica(
+        &mut self,
+        context: &mut Context<'_>,
+        act: impl FnOnce(&mut Replica, &mut Context<'_>) -> bool,
+    ) -> bool {
+        let Some(replica) = &mut self.replica else { return false };
+        let touched = act(replica, context);
+        replica.open_term(context);
+        touched
     }
 
     /// Finishes its turn. Returns when it needs the next one.

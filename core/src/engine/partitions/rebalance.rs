@@ -73,7 +73,7 @@ impl Strays {
         }
         self.leaving.retain(|id| {
             let replica = partitions.replica(*id);
-            replica.is_some_and(|replica| replica.raft.leads() && !replica.accepts())
+            replica.is_some_and(|replica| replica.raft().leads() && !replica.accepts())
         });
         for _ in 0..self.partitions.len().min(CHECKED) {
             if self.leaving.len() >= AT_ONCE {
@@ -100,7 +100,7 @@ fn hand_back(partition: &mut Partition, context: &mut Context<'_>) -> bool {
     let behind = replicas.iter().position(|node| *node == me).unwrap_or_default() + 1;
     let onward = replicas[behind % replicas.len()];
     let to = planted!(replicas[0], context.config.bug, HandsOnward => onward);
-    if !replica.raft.hand_back(to, &mut context.raft()) {
+    if !replica.hand_back(to, context) {
         return false;
     }
     partition.home.leave(now, calm);

@@ -4,8 +4,8 @@
 use core::hint::cold_path;
 
 use crate::context::Context;
-use crate::engine::partitions::Partitions;
 use crate::engine::partitions::leads::LeadSums;
+use crate::engine::partitions::{Partition, Partitions};
 use crate::event::Event;
 use crate::ids::{Life, NodeId};
 use crate::message::{self, Heartbeat, Message};
@@ -176,18 +176,7 @@ impl Heartbeats {
             }
             context.peers.lose(node, now);
             context.lines.reset(node);
-            partitions.each_replica(context, |replica, context| {
-                let (lost, led) = (replica.raft.leader() == Some(node), replica.raft.leads());
-                if lost {
-                    replica.raft.leader_lost(&mut context.raft());
-                    replica.sender_gone(node, context);
-                }
-                replica.forget_clients(node);
-                // Nothing is sent to the node until it is heard again.
-                replica.raft.peer_reset(node, now);
-                replica.raft.check_quorum(&mut context.raft());
-                lost || led
-            });
+            partitions.each(context, |partition, context| partition.peer_lost(node, context));
         }
         self.expect_silence(context);
     }
@@ -207,14 +196,7 @@ impl Heartbeats {
         } else {
             self.has_new_contact = true;
         }
-        // Commands on their way to the node may have been lost meanwhile, or their answers.
-        partitions.each(context, |partition, context| {
-            partition.outbox.peer_reset(from);
-            let waiting = !partition.outbox.is_empty();
-            let Some(replica) = &mut partition.replica else { return waiting };
-            replica.raft.node_heard(&mut context.raft());
-            waiting || replica.raft.leads() || replica.raft.leader().is_none()
-        });
+        partitions.each(context, |partition, context| partition.peer_heard(from, context));
     }
 
     pub(in crate::engine) fn on_heartbeat(
@@ -257,29 +239,22 @@ impl Heartbeats {
         if restarted && known != Life(0) {
             context.out.events.push(Event::PeerRestarted { node: from });
         }
-        if restarted || newly_stalled {
-            partitions.leader_unfit(from, restarted, context);
-        }
         if restarted {
+            partitions.each(context, |partition, context| partition.peer_restarted(from, context));
             context.lines.reset(from);
             self.greet(from, partitions, context);
+        } else if newly_stalled {
+            partitions.each(context, |partition, context| partition.peer_unfit(from, context));
         }
         if deaf {
-            // The node does not hear this one any more, so it gets no entries either.
-            partitions.each_replica(context, |replica, context| {
-                let led = replica.raft.leads();
-                replica.raft.check_quorum(&mut context.raft());
-                led && !replica.raft.leads()
-            });
+            partitions.each(context, Partition::peer_deaf);
         }
         if has_new_ring {
-            partitions.probe_learner(from, context);
+            partitions
+                .each(context, |partition, context| partition.peer_has_new_ring(from, context));
         }
         if cured {
-            partitions.each(context, |partition, _| {
-                let leads = partition.replica.as_ref().is_some_and(|it| it.raft.leads());
-                leads || !partition.outbox.is_empty()
-            });
+            partitions.each(context, |partition, _| partition.peer_cured());
         }
         self.leads.compare(from, heartbeat.leads, partitions, context);
     }

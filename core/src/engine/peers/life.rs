@@ -34,12 +34,8 @@ impl Engine {
         // The ring here is as old as the disk, so it may not know of other copies.
         let others = self.shared.ring.factor() > 1 || !self.shared.ring.is_fixed();
         self.rise(known, others, out);
-        self.partitions.each_replica(&mut self.shared.context(out), |replica, context| {
-            if others && replica.raft.forget(&mut context.raft()) {
-                context.wal.mark_damaged(replica.id);
-            }
-            true
-        });
+        let context = &mut self.shared.context(out);
+        self.partitions.each(context, |partition, context| partition.disk_forgot(others, context));
     }
 
     /// Partitions refuse writes of this life if they hold writes of a later one. Then the disk was

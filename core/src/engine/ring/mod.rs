@@ -20,7 +20,7 @@ use crate::context::Context;
 use crate::engine::Engine;
 use crate::engine::partitions::{Partition, Partitions};
 use crate::engine::peers::neighbours;
-use crate::event::{Event, StepDown};
+use crate::event::Event;
 use crate::ids::{EngineId, Epoch, Index, NodeId, PartitionId, Term};
 use crate::message::{self, Message};
 use crate::outputs::Outputs;
@@ -175,8 +175,8 @@ impl RingFollower {
             }
             Some(replica) if replica.is_left_out(context) || partition.condemned => {
                 partition.condemned = planted!(DeletionNotReconsidered, context.config.bug);
-                if replica.raft.leads() {
-                    replica.raft.resign(StepDown::Transferred, &mut context.raft());
+                if replica.raft().leads() {
+                    replica.resign(context);
                 } else if let Some(idle) = partition.replica.take_if(|it| it.is_idle(context)) {
                     idle.delete(context);
                     context.wal.clear(id, &mut context.out.disk);
@@ -185,7 +185,7 @@ impl RingFollower {
                 }
             }
             Some(replica) if !row.reached => {
-                let Some(config) = replica.raft.stable_config(row.epoch) else { return };
+                let Some(config) = replica.raft().stable_config(row.epoch) else { return };
                 let report = if config.is_of(row.target) {
                     Change::Reached(id, row.epoch)
                 } else if planted!(VotersNotReported, context.config.bug) {
@@ -263,7 +263,7 @@ impl Engine {
                     || partition.replica.as_ref().is_some_and(|it| it.store.is_sealed());
             }
             if let Some(replica) = &mut partition.replica {
-                replica.raft.may_be_new = row.is_new();
+                replica.row_changed(context);
             }
             if planted!(true, context.config.bug, FormerLeaderAsked => false) {
                 partition.outbox.forget_hint();

@@ -66,7 +66,7 @@ impl Planner {
     ) -> Option<Arc<Ring>> {
         let replica = partitions.replica(PartitionId::RING)?;
         // A node that lost its disk applies old rings again. In them, old partitions are new.
-        let replays = replica.raft.damaged() || replica.applied() < replica.raft.commit();
+        let replays = replica.raft().damaged() || replica.applied() < replica.raft().commit();
         if planted!(replays, bug, OldRingsReplayed => false) || replica.is_corrupt() {
             return None;
         }
@@ -74,7 +74,7 @@ impl Planner {
             return None;
         }
         cold_path();
-        self.due |= replica.raft.leads();
+        self.due |= replica.raft().leads();
         let digest = replica.store.digest();
         if core::mem::replace(&mut self.digest, digest) == digest {
             return None;
@@ -96,7 +96,8 @@ impl Planner {
             self.planned = None;
             return;
         };
-        if self.planning || replica.applied() < replica.raft.log.last() || replica.is_proposing() {
+        if self.planning || replica.applied() < replica.raft().log.last() || replica.is_proposing()
+        {
             return;
         }
         let stored = self.stored.clone().filter(|ring| ring.epoch() >= context.ring.epoch());

@@ -103,7 +103,7 @@ impl Copier {
         let stream = |id| (id, Stream { batches: [Batch::default()].into(), ..Stream::default() });
         Some(Self {
             source,
-            attempt: (replica.raft.term(), number),
+            attempt: (replica.raft().term(), number),
             to,
             streams: ids.map(stream).collect(),
             queued: 0,
@@ -119,7 +119,7 @@ impl Copier {
     /// Whether this attempt can still succeed.
     pub(super) fn goes_on(&self, replica: &mut Replica, context: &Context<'_>) -> bool {
         context.ring.reshard().is_some_and(|reshard| reshard.to == self.to)
-            && replica.raft.leading_term() == Some(self.attempt.0)
+            && replica.raft().leading_term() == Some(self.attempt.0)
             && replica.store.dirty_keys().is_some()
             && !replica.is_corrupt()
             && !self.refused

@@ -1,0 +1,126 @@
+//! The events that an engine reports to a partition. The partition passes them on to its outbox
+//! and its replica, which decide what to do.
+//!
+//! Each method returns whether the partition has to finish in this turn, as
+//! [`Partitions::each`](super::Partitions::each) expects.
+
+use crate::context::Context;
+use crate::engine::partitions::Partition;
+use crate::ids::NodeId;
+use crate::replica::Replica;
+use crate::wal::Durable;
+
+/// Other nodes.
+impl Partition {
+    /// A node has been silent for too long.
+    pub(in crate::engine) fn peer_lost(&mut self, node: NodeId, context: &mut Context<'_>) -> bool {
+        self.with_replica(context, |replica, context| replica.peer_lost(node, context))
+    }
+
+    /// A node that was silent is heard again. Commands on their way to it may have been lost
+    /// meanwhile, or their answers.
+    pub(in crate::engine) fn peer_heard(
+        &mut self,
+        node: NodeId,
+        context: &mut Context<'_>,
+    ) -> bool {
+        self.outbox.peer_reset(node);
+        self.replica.as_mut().is_some_and(|it| it.peer_heard(context)) || self.has_commands()
+    }
+
+    /// A node has begun a new life.
+    pub(in crate::engine) fn peer_restarted(
+        &mut self,
+        node: NodeId,
+        context: &mut Context<'_>,
+    ) -> bool {
+        self.outbox.peer_reset(node);
+        self.replica.as_mut().is_some_and(|it| it.peer_restarted(node, context))
+            || self.has_commands()
+    }
+
+    /// A node cannot lead: its disk does not answer, or its leaderships are unknown.
+    pub(in crate::engine) fn peer_unfit(
+        &mut self,
+        node: NodeId,
+        context: &mut Context<'_>,
+    ) -> bool {
+        self.replica.as_mut().is_some_and(|it| it.peer_unfit(node, context)) || self.has_commands()
+    }
+
+    /// A node does not hear this one any more.
+    pub(in crate::engine) fn peer_deaf(&mut self, context: &mut Context<'_>) -> bool {
+        self.with_replica(context, Replica::peer_deaf)
+    }
+
+    /// A node hears this one again.
+    pub(in crate::engine) fn peer_cured(&self) -> bool {
+        self.replica.as_ref().is_some_and(|it| it.raft().leads()) || self.has_commands()
+    }
+
+    /// A node follows a newer ring, so it may just have made its replica. It has dropped earlier
+    /// messages to that replica.
+    pub(in crate::engine) fn peer_has_new_ring(
+        &mut self,
+        node: NodeId,
+        context: &mut Context<'_>,
+    ) -> bool {
+        self.with_replica(context, |replica, context| replica.probe_learner(node, context))
+    }
+
+    /// What was in flight to a node may be lost, and has to be sent again.
+    pub(super) fn link_reset(&mut self, node: NodeId, context: &Context<'_>) -> bool {
+        self.outbox.peer_reset(node);
+        self.replica.as_mut().is_some_and(|it| it.link_reset(node, context)) || self.has_commands()
+    }
+}
+
+/// The disk.
+impl Partition {
+    /// Something of this partition is now on disk.
+    #[inline]
+    pub(super) fn note_durable(&mut self, news: &Durable, context: &mut Context<'_>) -> bool {
+        self.with_replica(context, |replica, context| {
+            replica.note_durable(news, context);
+            true
+        })
+    }
+
+    /// A sync does not return.
+    pub(in crate::engine) fn disk_stalled(&mut self, context: &mut Context<'_>) -> bool {
+        self.with_replica(context, Replica::disk_stalled)
+    }
+
+    /// The disk has forgotten a later life. `others` says whether other copies may exist.
+    pub(in crate::engine) fn disk_forgot(
+        &mut self,
+        others: bool,
+        context: &mut Context<'_>,
+    ) -> bool {
+        self.with_replica(context, |replica, context| {
+            if others {
+                replica.disk_forgot(context);
+            }
+            true
+        })
+    }
+}
+
+/// This node.
+impl Partition {
+    /// The engine takes its first turn.
+    pub(in crate::engine) fn begin(&mut self, context: &mut Context<'_>) -> bool {
+        self.with_replica(context, |replica, context| {
+            replica.begin(context);
+            true
+        })
+    }
+
+    /// The node is about to stop.
+    pub(in crate::engine) fn retire(&mut self, context: &mut Context<'_>) -> bool {
+        self.with_replica(context, |replica, context| {
+            replica.retire(context);
+            true
+        })
+    }
+}

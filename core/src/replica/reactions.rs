@@ -1,0 +1,152 @@
+//! What a replica does when its engine reports an event: of another node, of the disk, or of this
+//! node. A method that returns `bool` says whether the replica has to finish in this turn.
+
+use crate::config::Bug;
+use crate::context::Context;
+use crate::event::StepDown;
+use crate::ids::{Index, NodeId, Term};
+use crate::replica::Replica;
+use crate::wal::Durable;
+
+/// Other nodes.
+impl Replica {
+    /// A node has been silent for too long.
+    pub(crate) fn peer_lost(&mut self, node: NodeId, context: &mut Context<'_>) -> bool {
+        let (lost, led) = (self.raft.leader() == Some(node), self.raft.leads());
+        if lost {
+            self.raft.leader_lost(&mut context.raft());
+            self.sender_gone(node, context);
+        }
+        self.forget_clients(node);
+        // Nothing is sent to the node until it is heard again.
+        self.raft.peer_reset(node, context.now.mono);
+        self.raft.check_quorum(&mut context.raft());
+        lost || led
+    }
+
+    /// A node that was silent is heard again.
+    pub(crate) fn peer_heard(&mut self, context: &mut Context<'_>) -> bool {
+        self.raft.node_heard(&mut context.raft());
+        self.raft.leads() || self.raft.leader().is_none()
+    }
+
+    /// A node has begun a new life.
+    pub(crate) fn peer_restarted(&mut self, node: NodeId, context: &mut Context<'_>) -> bool {
+        let lost = self.peer_unfit(node, context);
+        self.sender_gone(node, context);
+        self.forget_clients(node);
+        self.link_reset(node, context) || lost
+    }
+
+    /// A node cannot lead, so this replica stops following it.
+    pub(crate) fn peer_unfit(&mut self, node: NodeId, context: &mut Context<'_>) -> bool {
+        let lost = self.raft.leader() == Some(node);
+        if lost {
+            self.raft.leader_lost(&mut context.raft());
+        }
+        lost
+    }
+
+    /// A node does not hear this one any more, so it gets no entries either.
+    pub(crate) fn peer_deaf(&mut self, context: &mut Context<'_>) -> bool {
+        let led = self.raft.leads();
+        self.raft.check_quorum(&mut context.raft());
+        led && !self.raft.leads()
+    }
+
+    /// What was in flight to a node may be lost.
+    pub(crate) fn link_reset(&mut self, node: NodeId, context: &Context<'_>) -> bool {
+        self.raft.peer_reset(node, context.now.mono);
+        self.raft.leads()
+    }
+
+    /// A node has listed its leaderships. If this replica follows it wrongly, it has no leader.
+    pub(crate) fn peer_leads(
+        &mut self,
+        node: NodeId,
+        leads_in: impl FnOnce(Term) -> bool,
+        context: &mut Context<'_>,
+    ) -> bool {
+        !leads_in(self.raft.term()) && self.peer_unfit(node, context)
+    }
+
+    /// Probes a node that is a learner without entries.
+    pub(crate) fn probe_learner(&mut self, node: NodeId, context: &Context<'_>) -> bool {
+        let empty = self.raft.leading().is_some_and(|it| it.matched.contains(&(node, Index(0))));
+        empty && !self.raft.config().is_voter(node) && self.link_reset(node, context)
+    }
+
+    /// Without any data here, the partition may be new: asks the other replicas, or only one node.
+    pub(crate) fn ask_if_blank(&mut self, only: Option<NodeId>, context: &mut Context<'_>) -> bool {
+        self.raft.ask_if_blank(only, &mut context.raft());
+        self.raft.is_unborn()
+    }
+}
+
+/// The disk.
+impl Replica {
+    /// Something of this replica is now on disk.
+    #[inline]
+    pub(crate) fn note_durable(&mut self, news: &Durable, context: &mut Context<'_>) {
+        match *news {
+            Durable::Entry { index, record, .. } => {
+                self.raft.entries_durable(index, record, &mut context.raft());
+            }
+            Durable::HardState { term, vote, .. } => {
+                self.raft.hard_state_durable(term, vote, &mut context.raft());
+            }
+            Durable::Snapshot { index, .. } => self.snapshot_durable(index, context),
+            // The snapshot continues at the end of the turn.
+            Durable::Chunks { .. } => {}
+            Durable::Repaired { .. } => self.raft.repaired(&mut context.raft()),
+            Durable::Begun => unreachable!("a life belongs to no partition"),
+        }
+    }
+
+    /// A sync does not return. A leader resigns, if other nodes can take over.
+    pub(crate) fn disk_stalled(&mut self, context: &mut Context<'_>) -> bool {
+        let fit = |node| node != context.config.node && context.peers.fit(node);
+        let resigns = self.raft.leads() && self.raft.config().quorum(Bug::None, fit);
+        if resigns {
+            self.raft.resign(StepDown::DiskStalled, &mut context.raft());
+        }
+        resigns
+    }
+
+    /// The disk lacks promises of earlier lives, so this replica may count as damaged.
+    pub(crate) fn disk_forgot(&mut self, context: &mut Context<'_>) {
+        if self.raft.forget(&mut context.raft()) {
+            context.wal.mark_damaged(self.id);
+        }
+    }
+}
+
+/// This node, and its place in the ring.
+impl Replica {
+    /// The engine takes its first turn. The replica waits a little for a leader, then campaigns.
+    pub(crate) fn begin(&mut self, context: &mut Context<'_>) {
+        self.raft.begin(&mut context.raft());
+    }
+
+    /// The node is about to stop, so a leader transfers its leadership.
+    pub(crate) fn retire(&mut self, context: &mut Context<'_>) {
+        if self.raft.leads() && !self.raft.transfer(&mut context.raft()) {
+            self.resign(context);
+        }
+    }
+
+    /// Gives up the leadership without a successor.
+    pub(crate) fn resign(&mut self, context: &mut Context<'_>) {
+        self.raft.resign(StepDown::Transferred, &mut context.raft());
+    }
+
+    /// Transfers the leadership to the node that should have it, if that node is ready.
+    pub(crate) fn hand_back(&mut self, to: NodeId, context: &mut Context<'_>) -> bool {
+        self.raft.hand_back(to, &mut context.raft())
+    }
+
+    /// The ring has another row for this partition.
+    pub(crate) fn row_changed(&mut self, context: &Context<'_>) {
+        self.raft.may_be_new = context.ring.row(self.id).is_new();
+    }
+}
