@@ -20,12 +20,46 @@ use crate::message::Fate;
 use crate::outputs::Work;
 use crate::replica::apply::Place;
 use crate::replica::{Outbox, Replica, Waiter};
+use crate::time::Instant;
+
+/// The commands of a replica that run outside of turns.
+#[derive(Debug, Default)]
+pub(super) struct LongCommands {
+    /// The write that runs outside of turns.
+    running: Option<Running>,
+    /// The number of the last command that began.
+    number: u64,
+    /// When to tell other nodes that their commands still run.
+    report_at: Option<Instant>,
+}
+
+impl LongCommands {
+    /// Whether a write runs.
+    pub(super) fn has_write(&self) -> bool {
+        self.running.is_some()
+    }
+
+    /// Gives up the write that runs, and returns its waiter.
+    pub(super) fn abandon_write(&mut self) -> Option<Waiter> {
+        self.running.take().map(|running| running.waiter)
+    }
+
+    /// Gives the next commands numbers above `number`.
+    pub(super) fn number_from(&mut self, number: u64) {
+        self.number = number;
+    }
+
+    /// When the next report is due.
+    pub(super) fn deadline(&self) -> Option<Instant> {
+        self.report_at
+    }
+}
 
 /// A write that runs outside of turns.
 #[derive(Debug)]
-pub(super) struct Running {
+struct Running {
     number: u64,
-    pub(super) waiter: Waiter,
+    waiter: Waiter,
     forwarded: Option<Forwarded>,
     /// Where its entry goes on.
     next: Place,
@@ -39,8 +73,8 @@ impl Replica {
         origin: Origin,
         context: &mut Context<'_>,
     ) -> u64 {
-        self.apart += 1;
-        let (partition, number) = (self.id, self.apart);
+        self.long_commands.number += 1;
+        let (partition, number) = (self.id, self.long_commands.number);
         context.out.work.push(Work::new(move || {
             let mut result = command.run();
             result.reply = result.reply.map(|reply| origin.prepare(partition, reply));
@@ -48,7 +82,7 @@ impl Replica {
         }));
         context.counts.long += 1;
         let next = context.now.mono.plus(context.config.timing.resend_every);
-        self.report_at.get_or_insert(next);
+        self.long_commands.report_at.get_or_insert(next);
         number
     }
 
@@ -61,9 +95,9 @@ impl Replica {
         next: Place,
         context: &mut Context<'_>,
     ) {
-        assert!(self.running.is_none(), "nothing is applied while a write runs");
+        assert!(self.long_commands.running.is_none(), "nothing is applied while a write runs");
         let number = self.run_apart(command, Origin::None, context);
-        self.running = Some(Running { number, waiter, forwarded, next });
+        self.long_commands.running = Some(Running { number, waiter, forwarded, next });
     }
 
     /// A command has run outside of turns.
@@ -74,23 +108,24 @@ impl Replica {
         outbox: &mut Outbox,
         context: &mut Context<'_>,
     ) {
-        let Some(running) = self.running.take_if(|running| running.number == number) else {
-            return self.on_read_done(number, *result, context);
+        let Some(running) = self.long_commands.running.take_if(|running| running.number == number)
+        else {
+            return self.reads.on_done(number, *result, context);
         };
         let (answer, batch) = result.rejoin(&mut self.store);
-        (self.parts, self.place) = (batch, Some(running.next));
+        self.applying.resume(batch, running.next);
         self.answer_write(running.waiter, running.forwarded, &answer, outbox, context);
     }
 
     /// Tells other nodes now and then that their commands run, so that they do not send them again.
     pub(super) fn report_running(&mut self, context: &mut Context<'_>) {
-        if self.report_at.is_none_or(|at| at > context.now.mono) {
+        if self.long_commands.report_at.is_none_or(|at| at > context.now.mono) {
             return;
         }
         cold_path();
-        let write = self.running.as_ref().map(|running| running.waiter.origin);
-        let mut running: Vec<Origin> = self.running_reads().chain(write).collect();
-        self.report_at = (!running.is_empty())
+        let write = self.long_commands.running.as_ref().map(|running| running.waiter.origin);
+        let mut running: Vec<Origin> = self.reads.running().chain(write).collect();
+        self.long_commands.report_at = (!running.is_empty())
             .then(|| context.now.mono.plus(context.config.timing.resend_every));
         running.retain(|origin| matches!(origin, Origin::Peer { .. }));
         for origin in running {

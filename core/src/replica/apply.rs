@@ -6,7 +6,7 @@ use alloc::vec::Vec;
 use core::cell::Cell;
 
 use crate::bytes::{BufferPool, Reader};
-use crate::command::{self, Applied, Applying, LongCommand};
+use crate::command::{self, Applied, LongCommand};
 use crate::config::planted;
 use crate::context::{Context, Origin};
 use crate::entry::{self, Entry, Forwarded, Kind, Operation};
@@ -16,7 +16,7 @@ use crate::replica::changes::version_of;
 use crate::replica::forwarding::{Outbox, Verdict};
 use crate::replica::reads::Position;
 use crate::replica::{Replica, Waiter, verify_batch};
-use crate::resp::{Proto, Reply};
+use crate::resp::{ArgsBuffer, Proto, Reply};
 use crate::time::{Stamp, WallTime};
 
 /// A place in an entry: the number of an operation, and where it begins.
@@ -24,6 +24,32 @@ use crate::time::{Stamp, WallTime};
 pub(super) struct Place {
     number: u32,
     start: usize,
+}
+
+/// The progress within an entry, or within a batch of several entries.
+#[derive(Debug, Default)]
+pub(super) struct Applying {
+    /// Where to continue in the next entry, if a part of it is applied.
+    place: Option<Place>,
+    /// The operations of the entry that is applied now, or of a large batch whose last part is not
+    /// applied yet.
+    parts: Vec<u8>,
+    /// The entry before the one that is applied now, or before its first part, and its stamp.
+    before: (Index, Stamp),
+    /// Reused memory for the places of a command's arguments.
+    arguments: ArgsBuffer,
+}
+
+impl Applying {
+    /// A write has run outside of turns. Its batch goes on at `next`.
+    pub(super) fn resume(&mut self, batch: Vec<u8>, next: Place) {
+        (self.parts, self.place) = (batch, Some(next));
+    }
+
+    /// Forgets the parts of a batch that a snapshot has replaced.
+    pub(super) fn drop_parts(&mut self) {
+        self.parts.clear();
+    }
 }
 
 impl Replica {
@@ -35,17 +61,17 @@ impl Replica {
             let index = self.applied.next();
             let (term, bytes) = self.raft.log.entry(index).expect("what is not applied is held");
             let Entry { kind, stamp, body, .. } = entry::decode(bytes).expect(READABLE);
-            let place = self.place.take();
+            let place = self.applying.place.take();
             if place.is_none() {
                 // Without its last part, an earlier batch has no effect: its leader was replaced.
                 if !matches!(kind, Kind::Part | Kind::Rest) {
-                    self.parts.clear();
+                    self.applying.parts.clear();
                 }
-                if self.parts.is_empty() {
-                    self.before = (self.applied, self.applied_stamp);
+                if self.applying.parts.is_empty() {
+                    self.applying.before = (self.applied, self.applied_stamp);
                 }
                 if matches!(kind, Kind::Batch | Kind::Part | Kind::Rest) {
-                    add_operations(&mut self.parts, kind, body, context.pool);
+                    add_operations(&mut self.applying.parts, kind, body, context.pool);
                 }
                 if matches!(kind, Kind::Part | Kind::Rest) {
                     let copied = command::items_for(body.len());
@@ -60,8 +86,8 @@ impl Replica {
             }
             // A batch of several entries is read once all of it is here. If that fails, it fails on
             // every replica.
-            let whole =
-                kind == Kind::Rest && (place.is_some() || verify_batch(&self.parts).is_ok());
+            let whole = kind == Kind::Rest
+                && (place.is_some() || verify_batch(&self.applying.parts).is_ok());
             if kind == Kind::Batch || whole {
                 let at = (index, term, stamp);
                 self.apply_batch(at, place.unwrap_or_default(), outbox, context);
@@ -71,9 +97,9 @@ impl Replica {
                 self.scrub.note_change(index);
             }
             if kind != Kind::Part {
-                self.parts.clear();
-                if self.parts.capacity() > PARTS_KEPT {
-                    context.pool.offer(&mut core::mem::take(&mut self.parts));
+                self.applying.parts.clear();
+                if self.applying.parts.capacity() > PARTS_KEPT {
+                    context.pool.offer(&mut core::mem::take(&mut self.applying.parts));
                 }
             }
             self.applied = index;
@@ -91,18 +117,18 @@ impl Replica {
     /// The last entry with a complete effect, and its stamp. Parts of a large batch have no effect
     /// before the last part.
     pub(super) fn settled(&self) -> (Index, Stamp) {
-        let whole = self.parts.is_empty() && !self.is_within_entry();
-        if whole { (self.applied, self.applied_stamp) } else { self.before }
+        let whole = self.applying.parts.is_empty() && !self.is_within_entry();
+        if whole { (self.applied, self.applied_stamp) } else { self.applying.before }
     }
 
     /// Whether committed entries wait for the next turn.
     pub(crate) fn is_behind(&self) -> bool {
-        self.applied < self.raft.commit() && self.running.is_none()
+        self.applied < self.raft.commit() && !self.long_commands.has_write()
     }
 
     /// Whether a part of the entry behind the last one applied is applied.
     pub(crate) fn is_within_entry(&self) -> bool {
-        self.running.is_some() || self.place.is_some()
+        self.long_commands.has_write() || self.applying.place.is_some()
     }
 
     /// Applies the operations of an entry from `place` on, up to one that takes too long for the
@@ -114,20 +140,20 @@ impl Replica {
         outbox: &mut Outbox,
         context: &mut Context<'_>,
     ) {
-        let mut body = core::mem::take(&mut self.parts);
+        let mut body = core::mem::take(&mut self.applying.parts);
         let (bug, steps) = (context.config.bug, context.config.limits.write_steps);
         let now = planted!(stamp.wall(), bug, ExpireByOwnClock => context.now.wall);
         let by_index = planted!(WaiterByIndex, bug);
         // A write takes longer if it has to copy pages that it shares with a snapshot.
         let weight = if self.store.snapshot_in_progress() { 2 } else { 1 };
         let mut answer = core::mem::take(context.scratch);
-        while self.running.is_none() {
+        while !self.long_commands.has_write() {
             let position = Position { index, place: place.number };
             self.look_up_beside(&mut answer, position, context);
             if planted!(TransactionSeenHalfDone, bug) {
                 self.show_half(position, &body[place.start..], now, context);
             }
-            let Self { raft, store, answers, waiters, arguments, .. } = self;
+            let Self { raft, store, answers, waiters, .. } = self;
             let mut reader = Reader::new(&body[place.start..]);
             let operation = entry::take_operation(&mut reader).expect(READABLE);
             let Some(Operation { forwarded, bytes }) = operation else { break };
@@ -147,8 +173,9 @@ impl Replica {
                 }
             }
             let mut reply = reply_for(&waiter, forwarded, &mut answer);
-            let applying = Applying { now, version, steps, visited: context.visited, bug };
+            let applying = command::Applying { now, version, steps, visited: context.visited, bug };
             let before = context.visited.get();
+            let arguments = &mut self.applying.arguments;
             match command::apply(bytes, applying, store, arguments, &mut reply).expect(READABLE) {
                 Applied::Whole(expired) => {
                     context.visited.update(|visited| before + (visited - before) * weight);
@@ -160,7 +187,7 @@ impl Replica {
                     if let Some(waiter) = known {
                         waiters.push_front(waiter);
                     }
-                    self.place = Some(planted!(place, bug, PutOffWriteSkipped => next));
+                    self.applying.place = Some(planted!(place, bug, PutOffWriteSkipped => next));
                     break;
                 }
                 Applied::Long => {
@@ -173,7 +200,7 @@ impl Replica {
             place = next;
         }
         *context.scratch = answer;
-        self.parts = body;
+        self.applying.parts = body;
     }
 
     /// Lets reads look at the store between two operations. They use the same memory for their
@@ -263,12 +290,12 @@ impl Replica {
         context: &mut Context<'_>,
     ) {
         let Position { index, place } = position;
-        let Self { store, arguments, .. } = self;
+        let (store, arguments) = (&mut self.store, &mut self.applying.arguments);
         let next = entry::take_operation(&mut Reader::new(operations)).expect(READABLE);
         if let Some(half) = next.and_then(|operation| command::half_of(operation.bytes)) {
             let (version, bug) = (version_of(index, place), context.config.bug);
             let visited = &Cell::new(0);
-            let applying = Applying { now, version, steps: usize::MAX, visited, bug };
+            let applying = command::Applying { now, version, steps: usize::MAX, visited, bug };
             let reply = &mut Reply::nowhere();
             let done = command::apply(&half, applying, store, arguments, reply);
             assert!(done.is_ok(), "{READABLE}");
@@ -293,8 +320,8 @@ impl Replica {
     /// A snapshot has replaced entries up to `index`, so the outcomes of their commands are lost.
     /// Other nodes will ask again; clients are closed.
     pub(super) fn lose_waiters(&mut self, index: Index, context: &mut Context<'_>) {
-        let running = self.running.take().map(|running| running.waiter);
-        self.place = None;
+        let running = self.long_commands.abandon_write();
+        self.applying.place = None;
         if let Some(waiter) = running {
             context.lose(self.id, waiter.origin);
         }

@@ -20,12 +20,12 @@ mod scan;
 mod scrub;
 mod snapshot;
 mod state;
+mod touched;
 mod users;
 
 use alloc::collections::{BTreeMap, VecDeque};
 use alloc::vec::Vec;
 
-use crate::answer_budget::AnswerBudget;
 use crate::bytes::{Malformed, Reader};
 use crate::config::{EngineConfig, planted};
 use crate::context::{Context, Origin};
@@ -34,7 +34,7 @@ use crate::ids::{Epoch, Index, NodeId, PartitionId, Term};
 use crate::message::{AppendEntries, Message, take_entry};
 use crate::quorum::Config;
 use crate::raft::Raft;
-use crate::resp::{ArgsBuffer, Proto};
+use crate::resp::Proto;
 use crate::store::Store;
 use crate::time::{Instant, LogClock, Span, Stamp, WallTime};
 
@@ -46,16 +46,13 @@ pub(crate) use scan::{cursor_of, is_within_partition, partition_of_cursor};
 pub(crate) use scrub::VERIFIED_A_TURN;
 pub(crate) use snapshot::pace;
 
+use apart::LongCommands;
+use apply::Applying;
 use forwarding::{Answers, Receiver};
 use freshness::Freshness;
 use queries::WaitingQuery;
-use reads::WaitingRead;
-
-/// The expected size of the first reads, in bytes.
-const FIRST_FIND: usize = 4 << 10;
-/// Buckets of keys. A replica remembers for each bucket the last entry that may change one of its
-/// keys.
-const BUCKETS: usize = 1024;
+use reads::Reads;
+use touched::Touched;
 
 /// One replica.
 #[derive(Debug)]
@@ -69,49 +66,24 @@ pub(crate) struct Replica {
     /// By node that forwards commands here.
     pub(crate) receivers: BTreeMap<NodeId, Receiver>,
     applied: Index,
-    /// Where to continue in the next entry, if a part of it is applied.
-    place: Option<apply::Place>,
-    /// The write that runs outside of turns.
-    running: Option<apart::Running>,
-    /// Commands that ever ran outside of turns.
-    apart: u64,
-    /// When to tell other nodes that their commands still run.
-    report_at: Option<Instant>,
+    applying: Applying,
+    long_commands: LongCommands,
     /// See [`Replica::clock`].
     log_clock: LogClock,
     /// The largest stamp of the entries applied.
     applied_stamp: Stamp,
     /// Writes accepted in this turn: they become one entry, or several if they are large.
     batch: propose::Batch,
-    /// The operations of the entry that is applied now, or of a large batch whose last part is not
-    /// applied yet.
-    parts: Vec<u8>,
-    /// The entry before the one that is applied now, or before its first part, and its stamp.
-    before: (Index, Stamp),
-    /// Reused memory for the places of a command's arguments.
-    arguments: ArgsBuffer,
     /// The commands to answer when their entries are applied, in log order.
     waiters: VecDeque<Waiter>,
     /// Whether some of them wait only for the disk here.
     has_local_writes: bool,
-    reads: Vec<WaitingRead>,
-    /// Bytes in the answers of waiting reads.
-    found_bytes: usize,
-    /// The expected size of the next reads.
-    finds: AnswerBudget,
+    reads: Reads,
     queries: Vec<WaitingQuery>,
     pub(crate) freshness: Freshness,
     channels: channels::Channels,
     blocked: blocking::Blocked,
-    /// The round that this turn's reads share; 0 if none was begun.
-    turn_round: u64,
-    /// The lease is old and reads go on, so an entry will renew it.
-    renew: bool,
-    /// For each bucket, the last entry that may change one of its keys. Empty until the first write
-    /// here.
-    touched: Vec<Index>,
-    /// The last entry that may change any key.
-    touched_all: Index,
+    touched: Touched,
     /// The last entry with background expiry.
     expiry: Index,
     /// The term and epoch of the last seal, or end of a seal, that was proposed here.
@@ -146,26 +118,16 @@ impl Replica {
             log_clock: LogClock::new(snapshot.stamp, now),
             applied_stamp: snapshot.stamp,
             batch: propose::Batch::default(),
-            place: None,
-            running: None,
-            apart: 0,
-            report_at: None,
-            parts: Vec::new(),
-            before: (Index(0), Stamp(0)),
-            arguments: ArgsBuffer::default(),
+            applying: Applying::default(),
+            long_commands: LongCommands::default(),
             waiters: VecDeque::new(),
             has_local_writes: false,
-            reads: Vec::new(),
-            found_bytes: 0,
-            finds: AnswerBudget::new(FIRST_FIND, 1),
+            reads: Reads::default(),
             queries: Vec::new(),
             freshness: Freshness::default(),
             channels: channels::Channels::default(),
             blocked: blocking::Blocked::default(),
-            turn_round: 0,
-            renew: false,
-            touched: Vec::new(),
-            touched_all: Index(0),
+            touched: Touched::default(),
             expiry: Index(0),
             seal_proposed: (Term(0), Epoch(0)),
             snapshot: snapshot::Snapshots::default(),
@@ -237,7 +199,7 @@ impl Replica {
         (writes && self.batch.is_cut())
             || open as usize + self.batch.bytes() > config.limits.uncommitted_bytes
             || self.reads.len() + self.channels.len() >= config.limits.waiting_reads
-            || !self.finds.fits(self.reads.len(), self.found_bytes, config.limits.waiting_bytes)
+            || !self.reads.fits(config.limits.waiting_bytes)
     }
 
     /// Takes a message from another node that concerns this partition.
@@ -320,12 +282,12 @@ impl Replica {
             self.follow_reshard(context);
         }
         self.raft.acknowledge(&mut context.raft());
-        self.raft.has_readers = self.reads.iter().any(WaitingRead::needs_leader);
+        self.raft.has_readers = self.reads.needs_leader();
         self.raft.send_appends(&mut context.raft());
         self.work_on_snapshot(context);
         self.release_log(context);
         self.store.free(context.config.limits.freed_pages);
-        self.turn_round = 0;
+        self.reads.end_turn();
     }
 
     /// When this replica needs a turn even if nothing arrives.
@@ -353,7 +315,7 @@ impl Replica {
         if self.has_part_due(config) || self.store.has_waste() || self.is_behind() {
             sooner(Instant(now.mono.0 + 1));
         }
-        if let Some(report) = self.report_at {
+        if let Some(report) = self.long_commands.deadline() {
             sooner(report);
         }
         if let Some(until) = self.queries_until() {
@@ -433,9 +395,4 @@ fn verify_batch(body: &[u8]) -> Result<(), Malformed> {
         crate::command::verify(operation.bytes)?;
     }
     Ok(())
-}
-
-/// The bucket of a key.
-fn bucket_of(name: &[u8]) -> usize {
-    xxhash_rust::xxh3::xxh3_64(name) as usize % BUCKETS
 }

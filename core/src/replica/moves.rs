@@ -23,7 +23,7 @@ impl Replica {
         let mut replica = Self::recover(id, context.config, context.ring, empty, context.now);
         replica.raft.deleted_at = deleted_at;
         // Long commands of the earlier replica may still run. They have lower numbers.
-        replica.apart = context.now.mono.0;
+        replica.long_commands.number_from(context.now.mono.0);
         replica.raft.ask_if_blank(None, &mut context.raft());
         replica
     }

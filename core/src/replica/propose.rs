@@ -2,7 +2,6 @@
 //! several entries, some in each turn, so that work of other partitions passes between them.
 //! Meanwhile the partition takes no more writes.
 
-use alloc::vec;
 use alloc::vec::Vec;
 use core::hint::cold_path;
 
@@ -15,7 +14,7 @@ use crate::ids::Index;
 use crate::message::Fate;
 use crate::quorum::Config;
 use crate::raft::Raft;
-use crate::replica::{BUCKETS, Replica, Waiter, bucket_of};
+use crate::replica::{Replica, Waiter};
 use crate::resp::{Args, Proto};
 use crate::time::Stamp;
 
@@ -113,18 +112,15 @@ impl Replica {
     /// Remembers that the next entry may change the keys of a write.
     fn note_touched(&mut self, spec: &Spec, args: &Args<'_>, bug: Bug) {
         let index = self.raft.log.last().next();
-        if self.touched.is_empty() {
-            self.touched = vec![Index(0); BUCKETS];
-        }
         let takes = spec.waits_for_element();
         command::written(spec, args, |name| match name {
             Some(name) => {
-                self.touched[bucket_of(name)] = index;
+                self.touched.note(name, index);
                 if planted!(true, bug, RenameWakesNobody => spec.name != "rename") {
                     self.blocked.note(index, name, takes);
                 }
             }
-            None => self.touched_all = index,
+            None => self.touched.note_all(index),
         });
     }
 
@@ -197,7 +193,7 @@ impl Replica {
 
     /// Appends an entry if the lease is old and reads go on.
     pub(super) fn renew_lease(&mut self, context: &mut Context<'_>) {
-        let renew = core::mem::take(&mut self.renew);
+        let renew = self.reads.take_renewal();
         let idle = self.raft.commit() == self.raft.log.last() && self.batch.is_empty();
         if renew && idle && self.accepts() {
             self.propose_plain(Kind::Open, context);
@@ -307,11 +303,11 @@ impl Replica {
         let parts = body.div_ceil(most) as u64 - 1;
         let index = Index(first.0 + parts);
         self.batch.cut = Some(Cut { proposed: entry::HEADER, index });
-        let touched = self.touched.iter_mut().chain([&mut self.touched_all, &mut self.expiry]);
-        for last in touched.filter(|last| **last == first) {
-            *last = index;
+        if self.expiry == first {
+            self.expiry = index;
         }
-        self.move_reads(first, index);
+        self.touched.move_writes(first, index);
+        self.reads.move_reads(first, index);
         self.blocked.move_writes(first, index);
     }
 

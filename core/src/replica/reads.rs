@@ -5,17 +5,21 @@ use alloc::boxed::Box;
 use alloc::vec::Vec;
 use core::cell::Cell;
 
+use crate::answer_budget::AnswerBudget;
 use crate::command::spec::flag;
 use crate::command::{self, LongCommand, LongResult, Outcome, Reading, Scope, Spec};
-use crate::config::{Reads, planted};
+use crate::config::{self, planted};
 use crate::context::{Context, Origin, Request};
 use crate::ids::{Index, Keyspace};
 use crate::message::Fate;
+use crate::replica::Replica;
 use crate::replica::changes::anyone_tells;
 use crate::replica::forwarding::{OVERTAKEN, Outbox};
-use crate::replica::{Replica, bucket_of};
 use crate::resp::{Args, ArgsBuffer, Proto};
 use crate::time::Span;
+
+/// The expected size of the first reads, in bytes.
+const FIRST_FIND: usize = 4 << 10;
 
 /// A position in the log: before operation `place` of the entry at `index`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -84,6 +88,101 @@ impl WaitingRead {
     }
 }
 
+/// The reads of a replica that are not answered yet.
+#[derive(Debug)]
+pub(super) struct Reads {
+    waiting: Vec<WaitingRead>,
+    /// Bytes in the answers of waiting reads.
+    found_bytes: usize,
+    /// The expected size of the next reads.
+    finds: AnswerBudget,
+    /// The round that this turn's reads share; 0 if none was begun.
+    turn_round: u64,
+    /// The lease is old and reads go on, so an entry will renew it.
+    renew: bool,
+}
+
+impl Default for Reads {
+    fn default() -> Self {
+        let finds = AnswerBudget::new(FIRST_FIND, 1);
+        Self { waiting: Vec::new(), found_bytes: 0, finds, turn_round: 0, renew: false }
+    }
+}
+
+impl Reads {
+    pub(super) fn len(&self) -> usize {
+        self.waiting.len()
+    }
+
+    pub(super) fn is_empty(&self) -> bool {
+        self.waiting.is_empty()
+    }
+
+    /// Whether the answer to one more read is likely to fit into a budget, in bytes.
+    pub(super) fn fits(&self, budget: usize) -> bool {
+        self.finds.fits(self.len(), self.found_bytes, budget)
+    }
+
+    /// Whether any read still needs this replica to lead.
+    pub(super) fn needs_leader(&self) -> bool {
+        self.waiting.iter().any(WaitingRead::needs_leader)
+    }
+
+    /// Whether a read has asked for a new lease since the last call.
+    pub(super) fn take_renewal(&mut self) -> bool {
+        core::mem::take(&mut self.renew)
+    }
+
+    /// Later reads need a round of their own.
+    pub(super) fn end_turn(&mut self) {
+        self.turn_round = 0;
+    }
+
+    /// Takes all reads out, because the replica ends.
+    pub(super) fn take_waiting(&mut self) -> Vec<WaitingRead> {
+        core::mem::take(&mut self.waiting)
+    }
+
+    /// The batch moves from the index `before` to `after`.
+    pub(super) fn move_reads(&mut self, before: Index, after: Index) {
+        for read in self.waiting.iter_mut().filter(|read| read.position.index == before) {
+            read.position.index = after;
+        }
+    }
+
+    /// A read that ran outside of turns has its answer.
+    pub(super) fn on_done(&mut self, number: u64, result: LongResult, context: &mut Context<'_>) {
+        let mut reads = self.waiting.iter_mut();
+        // The replica may have lost its leadership since, and returned its reads.
+        let read = reads.find(|read| matches!(read.state, State::Runs(run) if run == number));
+        let Some(read) = read else { return };
+        context.counts.hits += result.found.hits;
+        context.counts.misses += result.found.misses;
+        self.found_bytes += result.reply.as_ref().map_or(0, Vec::len);
+        read.state = result.reply.map_or(State::Waits, State::Ran);
+    }
+
+    /// The reads that run outside of turns.
+    pub(super) fn running(&self) -> impl Iterator<Item = Origin> {
+        let runs = |read: &&WaitingRead| matches!(read.state, State::Runs(_));
+        self.waiting.iter().filter(runs).map(|read| read.origin)
+    }
+
+    /// Takes out the reads that only a leader can finish. The others have seen the store under a
+    /// confirmed leadership, so their answers stay true.
+    fn take_unfinished(&mut self, corrupt: bool, context: &Context<'_>) -> Vec<WaitingRead> {
+        let all = planted!(corrupt, context.config.bug, LongReadDropped => true);
+        let open = |read: &mut WaitingRead| all || read.needs_leader();
+        let taken: Vec<WaitingRead> = self.waiting.extract_if(.., open).collect();
+        for read in &taken {
+            if let State::Found(bytes) | State::Ran(bytes) = &read.state {
+                self.found_bytes -= bytes.len();
+            }
+        }
+        taken
+    }
+}
+
 impl Replica {
     /// Answers a read, or keeps it until that is possible.
     pub(crate) fn accept_read(&mut self, request: &Request<'_>, context: &mut Context<'_>) {
@@ -108,7 +207,7 @@ impl Replica {
                     return;
                 }
                 Found::Answer(bytes) => {
-                    self.found_bytes += bytes.len();
+                    self.reads.found_bytes += bytes.len();
                     state = State::Found(bytes);
                 }
                 Found::Long(command) => {
@@ -118,21 +217,22 @@ impl Replica {
             }
         }
         let round = if lease { 0 } else { self.round_of_turn() };
-        let waiting = self.reads.iter().rev().find(|read| matches!(read.state, State::Waits));
+        let waiting =
+            self.reads.waiting.iter().rev().find(|read| matches!(read.state, State::Waits));
         position = waiting.map_or(position, |read| position.max(read.position));
         self.batch.awaited |= position == Position::after(self.batch_index());
-        self.reads.push(WaitingRead::new(request, position, state, round));
+        self.reads.waiting.push(WaitingRead::new(request, position, state, round));
     }
 
     /// Whether the lease holds. If it does not, or not for long, an entry will renew it: more reads
     /// are likely, and a lease makes them free.
     fn use_lease(&mut self, context: &mut Context<'_>) -> bool {
-        if context.config.reads != Reads::Lease {
+        if context.config.reads != config::Reads::Lease {
             return false;
         }
         let (lease, half) =
             (self.raft.lease_holds(&context.raft()), context.config.timing.lease.0 / 2);
-        self.renew |= !lease || self.raft.lease_age(context.now.mono) > Some(Span(half));
+        self.reads.renew |= !lease || self.raft.lease_age(context.now.mono) > Some(Span(half));
         lease
     }
 
@@ -144,7 +244,7 @@ impl Replica {
             return Position::after(self.applied);
         }
         let last = self.raft.log.last();
-        let mut needed = self.touched_all;
+        let mut needed = self.touched.last_write_of_all();
         // A new leader has not recorded the keys in the entries that it inherited.
         if let Some(leading) = self.raft.leading()
             && leading.inherited > self.applied
@@ -155,8 +255,7 @@ impl Replica {
             needed = if self.batch.is_empty() { last } else { self.batch_index() };
         }
         for (at, _) in spec.keys_in(args) {
-            let touched = self.touched.get(bucket_of(args.at(at)));
-            needed = needed.max(touched.copied().unwrap_or_default());
+            needed = needed.max(self.touched.last_write(args.at(at)));
             if planted!(false, context.config.bug, FirstKeyDecides => true) {
                 break;
             }
@@ -169,19 +268,12 @@ impl Replica {
         Position { index, place: self.batch.len() as u32 }
     }
 
-    /// The batch moves from the index `before` to `after`.
-    pub(super) fn move_reads(&mut self, before: Index, after: Index) {
-        for read in self.reads.iter_mut().filter(|read| read.position.index == before) {
-            read.position.index = after;
-        }
-    }
-
     /// The round of this turn, which all its reads share.
     pub(super) fn round_of_turn(&mut self) -> u64 {
-        if self.turn_round == 0 {
-            self.turn_round = self.raft.begin_round();
+        if self.reads.turn_round == 0 {
+            self.reads.turn_round = self.raft.begin_round();
         }
-        self.turn_round
+        self.reads.turn_round
     }
 
     /// Moves the log's time past this leader's clock. Returns the position after which that is
@@ -227,33 +319,10 @@ impl Replica {
             let command = LongCommand::read(spec, *keyspace, *proto, args, reading, &self.store);
             return Found::Long(Box::new(command));
         }
-        self.finds.note(bytes.len());
+        self.reads.finds.note(bytes.len());
         context.counts.hits += found.get().hits;
         context.counts.misses += found.get().misses;
         Found::Answer(bytes)
-    }
-
-    /// A read that ran outside of turns has its answer.
-    pub(super) fn on_read_done(
-        &mut self,
-        number: u64,
-        result: LongResult,
-        context: &mut Context<'_>,
-    ) {
-        let mut reads = self.reads.iter_mut();
-        // The replica may have lost its leadership since, and returned its reads.
-        let read = reads.find(|read| matches!(read.state, State::Runs(run) if run == number));
-        let Some(read) = read else { return };
-        context.counts.hits += result.found.hits;
-        context.counts.misses += result.found.misses;
-        self.found_bytes += result.reply.as_ref().map_or(0, Vec::len);
-        read.state = result.reply.map_or(State::Waits, State::Ran);
-    }
-
-    /// The reads that run outside of turns.
-    pub(super) fn running_reads(&self) -> impl Iterator<Item = Origin> {
-        let runs = |read: &&WaitingRead| matches!(read.state, State::Runs(_));
-        self.reads.iter().filter(runs).map(|read| read.origin)
     }
 
     /// Lets the reads that waited for `position` read the store.
@@ -261,7 +330,7 @@ impl Replica {
         if self.reads.is_empty() {
             return;
         }
-        let mut reads = core::mem::take(&mut self.reads);
+        let mut reads = core::mem::take(&mut self.reads.waiting);
         let mut buffer = ArgsBuffer::default();
         // Positions never fall, so the first read that has to wait ends the search.
         let mut waiting = reads.iter_mut().filter(|read| matches!(read.state, State::Waits));
@@ -272,14 +341,14 @@ impl Replica {
                 Request { origin, spec, keyspace, proto, args, forwarded: None, local: false };
             read.state = match self.look(&request, context) {
                 Found::Answer(bytes) => {
-                    self.found_bytes += bytes.len();
+                    self.reads.found_bytes += bytes.len();
                     State::Found(bytes)
                 }
                 Found::Long(command) => State::Runs(self.run_apart(command, origin, context)),
                 Found::Overdue => State::Waits,
             };
         }
-        self.reads = reads;
+        self.reads.waiting = reads;
     }
 
     /// Answers the reads that are ready. Returns those that need a leader to the outbox, if this
@@ -289,10 +358,10 @@ impl Replica {
             return;
         }
         if !self.raft.leads() || self.is_corrupt() {
-            let unfinished = self.take_unfinished_reads(context);
+            let unfinished = self.reads.take_unfinished(self.is_corrupt(), context);
             self.give_back(unfinished, outbox, context);
         }
-        let waiting = core::mem::take(&mut self.reads);
+        let waiting = core::mem::take(&mut self.reads.waiting);
         let confirmed = self.raft.confirmed_round();
         let mut late = Vec::new();
         for mut read in waiting {
@@ -301,16 +370,16 @@ impl Replica {
             }
             match &mut read.state {
                 State::Found(found) if read.round <= confirmed => {
-                    self.found_bytes -= found.len();
+                    self.reads.found_bytes -= found.len();
                     context.answer_bytes(self.id, read.origin, found);
                 }
                 State::Ran(found) if read.round <= confirmed => {
-                    self.found_bytes -= found.len();
+                    self.reads.found_bytes -= found.len();
                     context.answer_long(read.origin, core::mem::take(found));
                 }
                 State::Waits if read.position <= Position::after(self.applied) => late.push(read),
                 State::Found(_) | State::Ran(_) | State::Runs(_) | State::Waits => {
-                    self.reads.push(read);
+                    self.reads.waiting.push(read);
                 }
             }
         }
@@ -318,7 +387,7 @@ impl Replica {
         // wait for the log's time, since writes of their clients may come before it.
         for mut read in late {
             read.position = self.catch_up(context);
-            self.reads.push(read);
+            self.reads.waiting.push(read);
         }
         // Reads may have asked for another entry in this turn.
         self.propose_batch(context);
@@ -329,24 +398,10 @@ impl Replica {
     pub(crate) fn return_reads(&mut self, outbox: &mut Outbox, context: &mut Context<'_>) {
         let none = self.reads.is_empty() && self.channels.len() == 0;
         if !none && (!self.raft.leads() || self.is_corrupt()) {
-            let mut waiting = self.take_unfinished_reads(context);
+            let mut waiting = self.reads.take_unfinished(self.is_corrupt(), context);
             waiting.append(&mut self.channels.take_waiting());
             self.give_back(waiting, outbox, context);
         }
-    }
-
-    /// Takes out the reads that only a leader can finish. The others have seen the store under a
-    /// confirmed leadership, so their answers stay true.
-    fn take_unfinished_reads(&mut self, context: &Context<'_>) -> Vec<WaitingRead> {
-        let all = planted!(self.is_corrupt(), context.config.bug, LongReadDropped => true);
-        let open = |read: &mut WaitingRead| all || read.needs_leader();
-        let taken: Vec<WaitingRead> = self.reads.extract_if(.., open).collect();
-        for read in &taken {
-            if let State::Found(bytes) | State::Ran(bytes) = &read.state {
-                self.found_bytes -= bytes.len();
-            }
-        }
-        taken
     }
 
     /// Whether the client of a waiting read may have written one of its keys after it.
@@ -358,7 +413,7 @@ impl Replica {
             }),
             Origin::None | Origin::Peer { .. } => false,
         };
-        let last = |at| self.touched.get(bucket_of(args.at(at))).copied().unwrap_or_default();
+        let last = |at| self.touched.last_write(args.at(at));
         let within = u64::from(read.position.place < u32::MAX);
         let after = |at| last(at).0 + within > read.position.index.0;
         written && read.spec.keys_in(args).any(|(at, _)| after(at))

@@ -124,7 +124,7 @@ impl Replica {
         replica.log_clock.replace(replica.last_stamp(), now);
         replica.changes_bytes = config.limits.changes_bytes / beside;
         replica.remember_changes(index);
-        replica.touched_all = replica.raft.log.last();
+        replica.touched.note_all(replica.raft.log.last());
         replica.set_corrupt(corrupt);
         if given_up {
             // The remaining keys count as correct.

@@ -23,7 +23,8 @@ impl Replica {
     /// write of level `local` after its OK.
     pub(super) fn is_surely_unsealed(&self, bug: Bug) -> bool {
         let inherited = self.raft.leading().map_or(self.applied, |leading| leading.inherited);
-        self.touched_all.max(inherited) <= self.applied || planted!(LocalBehindSeal, bug)
+        self.touched.last_write_of_all().max(inherited) <= self.applied
+            || planted!(LocalBehindSeal, bug)
     }
 
     /// When the next key is to be removed. Until the switch, only the old partitions remove expired
@@ -55,7 +56,8 @@ impl Replica {
         }
         self.propose_whole(context);
         self.push_operation(|entry| command::encode_seal(epoch, sealed, entry));
-        (self.touched_all, self.seal_proposed) = (self.batch_index(), proposal);
+        self.touched.note_all(self.batch_index());
+        self.seal_proposed = proposal;
         self.batch.synced = true;
         self.propose_whole(context);
     }
@@ -84,7 +86,7 @@ impl Replica {
             self.raft.resign(StepDown::Transferred, &mut context.raft());
         }
         self.propose_batch(context);
-        let mut reads = core::mem::take(&mut self.reads);
+        let mut reads = self.reads.take_waiting();
         reads.append(&mut self.channels.take_waiting());
         self.give_back(reads, outbox, context);
     }

@@ -220,7 +220,7 @@ impl Replica {
         self.answers = answers;
         self.applied = index;
         self.freshness = Freshness::default();
-        self.parts.clear();
+        self.applying.drop_parts();
         self.keys_replaced(index, right, context);
         self.applied_stamp = stamp;
         self.log_clock.replace(self.last_stamp(), context.now.mono);

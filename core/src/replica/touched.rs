@@ -1,0 +1,58 @@
+//! The last entries that may change keys. A read waits for them, and for no later ones.
+
+use alloc::vec;
+use alloc::vec::Vec;
+
+use crate::ids::Index;
+
+/// Buckets of keys. A replica remembers for each bucket the last entry that may change one of its
+/// keys.
+const BUCKETS: usize = 1024;
+
+/// The writes that a leader has taken, by key.
+#[derive(Debug, Default)]
+pub(super) struct Touched {
+    /// For each bucket, the last entry that may change one of its keys. Empty until the first write
+    /// here.
+    buckets: Vec<Index>,
+    /// The last entry that may change any key.
+    all: Index,
+}
+
+impl Touched {
+    /// The entry at `index` may change a key.
+    #[inline]
+    pub(super) fn note(&mut self, name: &[u8], index: Index) {
+        if self.buckets.is_empty() {
+            self.buckets = vec![Index(0); BUCKETS];
+        }
+        self.buckets[bucket_of(name)] = index;
+    }
+
+    /// The entry at `index` may change any key.
+    pub(super) fn note_all(&mut self, index: Index) {
+        self.all = index;
+    }
+
+    /// The last entry that names a key, or another key of its bucket.
+    pub(super) fn last_write(&self, name: &[u8]) -> Index {
+        self.buckets.get(bucket_of(name)).copied().unwrap_or_default()
+    }
+
+    /// The last entry that may change any key.
+    pub(super) fn last_write_of_all(&self) -> Index {
+        self.all
+    }
+
+    /// The batch moves from the index `before` to `after`.
+    pub(super) fn move_writes(&mut self, before: Index, after: Index) {
+        for last in self.buckets.iter_mut().chain([&mut self.all]).filter(|last| **last == before) {
+            *last = after;
+        }
+    }
+}
+
+/// The bucket of a key.
+fn bucket_of(name: &[u8]) -> usize {
+    xxhash_rust::xxh3::xxh3_64(name) as usize % BUCKETS
+}
