@@ -2,7 +2,7 @@
 
 use super::{SLOTS, slot_of};
 use crate::bytes::{Malformed, Reader, put_u16, put_u32};
-use crate::ids::{Key, Keyspace, PartitionId};
+use crate::ids::{KEYSPACES, Key, Keyspace, PartitionId};
 
 /// The division of all keys into partitions. Their ids are consecutive, and each has a contiguous
 /// range of slots.
@@ -22,6 +22,23 @@ impl KeyspaceSet {
     #[inline]
     pub fn has(self, keyspace: Keyspace) -> bool {
         u32::from(self.0) >> keyspace.0 & 1 == 1
+    }
+
+    /// Whether the set has no keyspace.
+    #[inline]
+    pub fn is_empty(self) -> bool {
+        self.0 == 0
+    }
+
+    /// This set and one more keyspace, which clients can select.
+    #[must_use]
+    pub fn with(self, keyspace: Keyspace) -> Self {
+        Self(self.0 | 1 << keyspace.0)
+    }
+
+    /// The keyspaces, in order.
+    pub fn iter(self) -> impl Iterator<Item = Keyspace> {
+        (0..KEYSPACES).map(Keyspace).filter(move |keyspace| self.has(*keyspace))
     }
 }
 

@@ -15,10 +15,16 @@ use crate::quorum::same_nodes;
 pub enum Change {
     /// From a node that is new, returns, or has other settings.
     Join(Member),
-    /// From the leader of a partition: its voters are the target of this epoch.
+    /// From the leader of a partition: its voters are the target of this epoch. For an eventual
+    /// partition, from any node of that target: all of them are filled. Then it is void while the
+    /// row names other nodes.
     Reached(PartitionId, Epoch),
-    /// From the same: it follows the target of this epoch, and has committed these voters so far.
-    /// Other nodes can delete their replicas, even if the move waits for a dead node.
+    /// From a node outside the target of an eventual partition: it has handed its records over to
+    /// the target of this epoch.
+    Left(PartitionId, Epoch, NodeId),
+    /// From the leader of a partition: it follows the target of this epoch, and has committed these
+    /// voters so far. Other nodes can delete their replicas, even if the move waits for a dead
+    /// node.
     Voters(PartitionId, Epoch, Vec<NodeId>),
     /// For the planner alone: the phase of a resharding that began at this epoch may end.
     Ready(Epoch, Participant),
@@ -111,6 +117,7 @@ impl Ring {
             ));
         }
         self.members[place].1 = state;
+        self.give_up_absent_leavers();
         self.epoch.0 += 1;
         Ok(())
     }
@@ -158,13 +165,19 @@ impl Ring {
                     || matches!(state, State::Away | State::Out)
             }),
             Change::Reached(id, epoch) => {
-                self.has(*id) && !self.row(*id).reached && self.row(*id).epoch == *epoch
+                let row = self.row(*id);
+                let waits = self.is_eventual(*id) && row.leavers().next().is_some();
+                self.has(*id) && !row.reached && row.epoch == *epoch && !waits
+            }
+            Change::Left(id, epoch, node) => {
+                let row = self.eventual.row(*id);
+                row.epoch == *epoch && row.leavers().any(|leaver| leaver == *node)
             }
             Change::Voters(id, epoch, voters) => {
                 let row = self.row(*id);
                 let known = voters.iter().all(|voter| row.has(*voter));
                 let news = !same_nodes(row.source, voters) || !row.abandoned.is_empty();
-                row.is_moving() && row.epoch == *epoch && known && news
+                row.is_moving() && row.epoch == *epoch && known && news && !self.is_eventual(*id)
             }
             Change::Ready(..) => false,
             Change::Reshard(epoch, step) => *epoch == self.epoch && self.allows(step),
@@ -195,6 +208,7 @@ impl Ring {
             Change::Join(member) => self.join(member.clone()),
             Change::Users(digest) => self.users = *digest,
             Change::Reached(id, _) => self.note_voters(*id, &[], true),
+            Change::Left(id, _, node) => self.note_left(*id, *node),
             Change::Voters(id, _, voters) => self.note_voters(*id, voters, false),
             Change::Ready(..) => unreachable!("it changes nothing"),
             Change::Reshard(_, step) => self.take_step(step),
@@ -208,14 +222,14 @@ impl Ring {
                 for (id, target) in targets {
                     self.aim(*id, target, bug);
                 }
+                self.give_up_absent_leavers();
             }
         }
     }
 
     fn note_voters(&mut self, id: PartitionId, source: &[NodeId], reached: bool) {
-        let at = self.row_number(id).expect("the change was checked");
-        let (target, epoch) = (self.rows.at(at).target.to_vec(), self.rows.at(at).epoch);
-        self.rows.replace(at, Row { epoch, reached, source, ..Row::new(&target) });
+        let (target, epoch) = (self.row(id).target.to_vec(), self.row(id).epoch);
+        self.replace_row(id, Row { epoch, reached, source, ..Row::new(&target) });
     }
 
     fn join(&mut self, member: Member) {
@@ -228,13 +242,13 @@ impl Ring {
 
     /// Gives a partition a new target. Another order of the same nodes moves nothing.
     fn aim(&mut self, id: PartitionId, target: &[NodeId], bug: Bug) {
-        let at = self.row_number(id).expect("the change was checked");
-        let row = self.rows.at(at);
+        let row = self.row(id);
+        let mut moved = 0;
         let (mut source, mut abandoned) = (row.source.to_vec(), row.abandoned.to_vec());
         let Row { target: before, mut epoch, mut reached, .. } = row;
         if !same_nodes(before, target) {
             if id != PartitionId::RING {
-                self.moved += target.iter().filter(|node| !before.contains(node)).count() as u64;
+                moved = target.iter().filter(|node| !before.contains(node)).count() as u64;
             }
             if !row.is_moving() {
                 source = before.to_vec();
@@ -244,7 +258,10 @@ impl Ring {
             abandoned.retain(|node| !target.contains(node) && !source.contains(node));
             (epoch, reached) = (self.epoch, false);
         }
-        self.rows
-            .replace(at, Row { target, epoch, reached, source: &source, abandoned: &abandoned });
+        self.moved += moved;
+        self.replace_row(
+            id,
+            Row { target, epoch, reached, source: &source, abandoned: &abandoned },
+        );
     }
 }

@@ -2,7 +2,8 @@
 //! is a u16, and so is the length of a list of nodes.
 //!
 //! * ring: `id u64 | epoch u64 | settled u64 | moved u64 | users u128 | settings | partitions |
-//!   members | rows`
+//!   members | rows`. Above level 0, `level u8 | eventual` follows.
+//! * eventual: `keyspaces u16`, and unless there are none, `partitioning | rows`
 //! * partitions: `partitioning | unused u32 | paused nodes | list of at most one resharding`
 //! * resharding: `partitioning | phase u8 | since u64 | failures u8`
 //! * members: `list of (member | state u8)`
@@ -14,15 +15,16 @@
 use alloc::string::String;
 use alloc::vec::Vec;
 
+use super::eventual::Eventual;
 use super::reshard::MOST_DOUBLINGS;
 use super::rows::Rows;
 use super::{
-    Ack, Change, MOST_COPIES, Member, NodeRole, Participant, Phase, Reshard, Ring, Row, Settings,
-    State, Step, ZONE_BYTES,
+    Ack, Change, Level, MOST_COPIES, Member, NodeRole, Participant, Phase, Reshard, Ring, Row,
+    Settings, State, Step, ZONE_BYTES,
 };
 use crate::bytes::{Malformed, Reader, put_bytes, put_u8, put_u16, put_u32, put_u64, put_u128};
 use crate::ids::{EngineId, Epoch, NodeId, PartitionId};
-use crate::placement::{Partitioning, SLOTS, WEIGHT_MAX};
+use crate::placement::{KeyspaceSet, Partitioning, SLOTS, WEIGHT_MAX};
 
 /// About as many bytes as a row or a member takes.
 const USUAL_BYTES: usize = 24;
@@ -35,6 +37,7 @@ const VOTERS: u8 = 5;
 const SOURCE_READY: u8 = 6;
 const ENGINE_READY: u8 = 7;
 const RESHARD: u8 = 8;
+const LEFT: u8 = 9;
 
 impl Ring {
     /// Encodes the ring.
@@ -67,13 +70,17 @@ impl Ring {
             put_u8(bytes, *state as u8);
         });
         self.rows.put(&mut bytes);
+        if self.level > Level::FIRST {
+            put_u8(&mut bytes, self.level.0);
+            put_eventual(&mut bytes, &self.eventual);
+        }
         bytes
     }
 
     /// Decodes a ring, and checks that its parts fit together.
     pub fn decode(bytes: &[u8]) -> Result<Self, Malformed> {
         let reader = &mut Reader::new(bytes);
-        let ring = Self {
+        let mut ring = Self {
             id: reader.u64()?,
             epoch: Epoch(reader.u64()?),
             settled: Epoch(reader.u64()?),
@@ -86,14 +93,20 @@ impl Ring {
             reshard: take_option(reader, take_reshard)?,
             members: take_list(reader, |it| Ok((take_member(it)?, take_one_of(it, &State::ALL)?)))?,
             rows: Rows::take(reader)?,
+            level: Level::FIRST,
+            eventual: Eventual::default(),
             outdated: false,
         };
+        if !reader.is_empty() {
+            ring.level = take_level(reader)?;
+            ring.eventual = take_eventual(reader)?;
+        }
         let last = ring.members.iter().map(|(member, _)| member.node.0 as usize).max();
         let mut is_member = alloc::vec![false; last.map_or(0, |last| last + 1)];
         ring.members.iter().for_each(|(member, _)| is_member[member.node.0 as usize] = true);
         let known = |node: &NodeId| is_member.get(node.0 as usize) == Some(&true);
         let fits = |row: Row<'_>| row.epoch <= ring.epoch && is_target(row.target);
-        require(ring.rows.all_nodes().iter().all(known))?;
+        require(ring.rows.all_nodes().iter().chain(ring.eventual.rows.all_nodes()).all(known))?;
         require(reader.is_empty() && ring.epoch.0.max(ring.moved) < u64::MAX / 2)?;
         require(ring.members.is_sorted_by(|one, next| one.0.node < next.0.node))?;
         let (old, new) = (ring.partitioning, ring.reshard.map(|reshard| reshard.to));
@@ -101,6 +114,12 @@ impl Ring {
         require(ring.reshard.is_none_or(follows) && new.unwrap_or(old).end() <= ring.unused)?;
         let rows = 1 + old.partitions() + new.map_or(0, |new| new.partitions());
         require(ring.rows.len() == rows as usize && ring.rows.iter().all(fits))?;
+        if let Some(eventual) = ring.eventual.partitioning {
+            let apart =
+                |it: Partitioning| it.end() <= eventual.first() || eventual.end() <= it.first();
+            require(apart(old) && new.is_none_or(apart) && eventual.end() <= ring.unused)?;
+            require(ring.eventual.rows.iter().all(fits))?;
+        }
         Ok(ring)
     }
 }
@@ -118,6 +137,12 @@ impl Change {
                 put_u8(bytes, REACHED);
                 put_u32(bytes, partition.0);
                 put_u64(bytes, epoch.0);
+            }
+            Self::Left(partition, epoch, node) => {
+                put_u8(bytes, LEFT);
+                put_u32(bytes, partition.0);
+                put_u64(bytes, epoch.0);
+                put_node(bytes, *node);
             }
             Self::Voters(partition, epoch, voters) => {
                 put_u8(bytes, VOTERS);
@@ -164,6 +189,9 @@ impl Change {
         let changes = take_list(&mut reader, |reader| match reader.u8()? {
             JOIN => Ok(Self::Join(take_member(reader)?)),
             REACHED => Ok(Self::Reached(PartitionId(reader.u32()?), Epoch(reader.u64()?))),
+            LEFT => {
+                Ok(Self::Left(PartitionId(reader.u32()?), Epoch(reader.u64()?), take_node(reader)?))
+            }
             VOTERS => Ok(Self::Voters(
                 PartitionId(reader.u32()?),
                 Epoch(reader.u64()?),
@@ -217,6 +245,14 @@ fn put_member(bytes: &mut Vec<u8>, member: &Member) {
     put_u8(bytes, member.role as u8);
 }
 
+fn put_eventual(bytes: &mut Vec<u8>, eventual: &Eventual) {
+    put_u16(bytes, eventual.keyspaces.0);
+    if let Some(partitioning) = eventual.partitioning {
+        partitioning.put(bytes);
+        eventual.rows.put(bytes);
+    }
+}
+
 fn put_step(bytes: &mut Vec<u8>, step: &Step) {
     match step {
         Step::Begin(table) => {
@@ -244,6 +280,22 @@ fn take_step(reader: &mut Reader<'_>) -> Result<Step, Malformed> {
         5 => Step::Cancel,
         _ => return Err(Malformed),
     })
+}
+
+/// A level above the first, which this release speaks.
+fn take_level(reader: &mut Reader<'_>) -> Result<Level, Malformed> {
+    let level = Level(reader.u8()?);
+    require(Level::FIRST < level && level <= Level::SPOKEN).map(|()| level)
+}
+
+fn take_eventual(reader: &mut Reader<'_>) -> Result<Eventual, Malformed> {
+    let keyspaces = KeyspaceSet(reader.u16()?);
+    if keyspaces.is_empty() {
+        return Ok(Eventual::default());
+    }
+    let (partitioning, rows) = (Partitioning::take(reader)?, Rows::take(reader)?);
+    require(rows.len() == partitioning.partitions() as usize)?;
+    Ok(Eventual { keyspaces, partitioning: Some(partitioning), rows })
 }
 
 fn take_reshard(reader: &mut Reader<'_>) -> Result<Reshard, Malformed> {

@@ -3,11 +3,13 @@
 //! Partition 0 keeps the ring, and every engine has a copy. The ring decides no majority: only the
 //! log of a partition says who votes in it. So an old ring costs a detour, never a wrong answer.
 //!
-//! **Invariant: the row of a partition names every node that this or an earlier ring has made a
-//! member, until a committed configuration has removed that node.**
+//! **Invariant: the row of a consensus partition names every node that this or an earlier ring has
+//! made a member, until a committed configuration has removed that node.**
 
 mod change;
 mod codec;
+mod eventual;
+mod level;
 mod plan;
 mod reshard;
 mod rows;
@@ -21,10 +23,12 @@ use crate::ids::{Epoch, KEYSPACES, NodeId, PartitionId};
 use crate::placement::{Partitioning, Placement};
 
 pub use change::{Change, Participant, Setting};
+pub use level::Level;
 pub use plan::Silent;
 pub use reshard::{Phase, Reshard, Step};
 pub use rows::Row;
 
+use eventual::Eventual;
 use rows::Rows;
 
 /// The highest replication factor.
@@ -50,6 +54,8 @@ pub struct Ring {
     paused: Vec<NodeId>,
     /// Of partition 0, the partitions that serve, and the new ones of a resharding.
     rows: Rows,
+    level: Level,
+    eventual: Eventual,
     moved: u64,
     users: u128,
     /// The last epoch at which the planner had nothing left to do.
@@ -155,6 +161,8 @@ impl Ring {
             },
             members: placement.nodes().iter().map(|&node| (Member::new(node), State::In)).collect(),
             rows,
+            level: Level::FIRST,
+            eventual: Eventual::default(),
             partitioning: *placement.partitioning(),
             reshard: None,
             unused: placement.partitioning().end(),
@@ -195,6 +203,11 @@ impl Ring {
         self.epoch
     }
 
+    /// The level of the protocol that all members speak, and that the cluster may use.
+    pub fn level(&self) -> Level {
+        self.level
+    }
+
     /// Whether all partitions are where they should be.
     pub fn is_settled(&self) -> bool {
         self.settled == self.epoch && self.epoch > Epoch(0)
@@ -231,7 +244,7 @@ impl Ring {
         present.map(|(member, _)| member.node)
     }
 
-    /// The partitions that serve the keys.
+    /// The partitions that serve the keys of consensus keyspaces.
     #[inline]
     pub fn partitioning(&self) -> &Partitioning {
         &self.partitioning
@@ -245,14 +258,17 @@ impl Ring {
     /// The row of a partition. It has no nodes if the partition does not exist.
     #[inline]
     pub fn row(&self, partition: PartitionId) -> Row<'_> {
-        self.row_number(partition).map_or(Row::new(&[]), |at| self.rows.at(at))
+        match self.row_number(partition) {
+            Some(at) => self.rows.at(at),
+            None => self.eventual.row(partition),
+        }
     }
 
-    /// All rows, from that of partition 0 on.
+    /// All rows, from that of partition 0 on. The eventual ones come last, whatever their ids.
     pub fn rows(&self) -> impl Iterator<Item = (PartitionId, Row<'_>)> {
         let new = self.reshard.iter().flat_map(|reshard| reshard.to.each_partition());
         let ids = [PartitionId::RING].into_iter().chain(self.partitioning.each_partition());
-        ids.chain(new).zip(self.rows.iter())
+        ids.chain(new).zip(self.rows.iter()).chain(self.eventual.rows())
     }
 
     /// Whether a node should have a replica of a partition, or may have one that counts.
@@ -272,9 +288,10 @@ impl Ring {
 
     /// Whether nodes may act on a row. Founders with empty disks have the first ring again, and
     /// would begin their partitions a second time. So a partition waits for a ring from partition
-    /// 0, unless its bootstrap asks all voters of partition 0 anyway.
+    /// 0, unless its bootstrap asks all voters of partition 0 anyway. An eventual partition has no
+    /// bootstrap.
     fn is_sure_of(&self, partition: PartitionId) -> bool {
-        let asks = |node| self.row(partition).target.contains(node);
+        let asks = |node| !self.is_eventual(partition) && self.row(partition).target.contains(node);
         self.epoch > Epoch(0) || (!self.outdated && self.rows.at(0).target.iter().all(asks))
     }
 
@@ -294,6 +311,13 @@ impl Ring {
             Some(place) => Some(1 + place),
             None if partition == PartitionId::RING => Some(0),
             None => Some(1 + old + self.reshard?.to.place_of(partition)?),
+        }
+    }
+
+    fn replace_row(&mut self, partition: PartitionId, row: Row<'_>) {
+        match self.eventual.place_of(partition) {
+            Some(at) => self.eventual.rows.replace(at, row),
+            None => self.rows.replace(self.row_number(partition).expect("it exists"), row),
         }
     }
 

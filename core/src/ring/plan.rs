@@ -33,11 +33,17 @@ impl Silent {
         nodes.iter().filter(|node| !self.nodes.contains(node)).count()
     }
 
-    /// Whether a partition could reach a target now.
-    fn allows(&self, row: Row<'_>, target: &[NodeId]) -> bool {
+    /// Whether a partition could move to a target now. An eventual one needs no majority.
+    fn allows(&self, row: Row<'_>, target: &[NodeId], eventual: bool) -> bool {
         let majority = |nodes: &[NodeId]| self.heard(nodes) > nodes.len() / 2;
         let copies = newcomers(row, target).all(|node| !self.nodes.contains(&node));
-        copies && majority(row.voters()) && majority(target)
+        copies && (eventual || (majority(row.voters()) && majority(target)))
+    }
+
+    /// Whether a move can end now. A handover needs the nodes that leave, and the whole target.
+    fn lets_end(&self, row: Row<'_>, eventual: bool) -> bool {
+        let all_heard = || row.nodes().all(|node| !self.nodes.contains(&node));
+        if eventual { all_heard() } else { self.allows(row, row.target, false) }
     }
 }
 
@@ -53,10 +59,11 @@ impl Ring {
         if let Some(step) = self.plan_reshard(silent, bug) {
             return Some(Change::Reshard(self.epoch, step));
         }
-        let rows: Vec<Row<'_>> = self.rows.iter().collect();
-        let (old, new) = rows[1..].split_at(self.partitioning.partitions() as usize);
+        let rows: Vec<Row<'_>> = self.rows().map(|(_, row)| row).collect();
+        let (consensus, eventual) = rows.split_at(self.rows.len());
+        let (old, new) = consensus[1..].split_at(self.partitioning.partitions() as usize);
         let mut table = alloc::vec![self.choose_voters(silent)];
-        table.extend(self.fair_table(old, bug).into_iter().chain(self.fair_table(new, bug)));
+        table.extend([old, new, eventual].into_iter().flat_map(|rows| self.fair_table(rows, bug)));
         let done = rows.iter().zip(&table).all(|(row, it)| row.reached && row.target == *it)
             && !self.wants_reshard();
         let targets = self.next_targets(table, silent);
@@ -104,9 +111,20 @@ impl Ring {
         }
         match factor {
             0 => notes.push("all nodes are gateways: keys stay where they are".into()),
-            2 => notes.push("with two copies, writes need both nodes".into()),
+            2 if self.eventual_keyspaces().is_empty() => {
+                notes.push("with two copies, writes need both nodes".into());
+            }
+            2 => {
+                notes.push("with two copies, writes to consensus keyspaces need both nodes".into())
+            }
             _ => {}
         }
+        let leaves = |node: &&NodeId| {
+            self.eventual.rows.iter().any(|row| row.leavers().any(|it| it == **node))
+        };
+        notes.extend(silent.nodes.iter().filter(leaves).map(|NodeId(node)| {
+            format!("node {node} has not handed over its eventual keys: start it, or remove it")
+        }));
         let wanted = self.wanted_partitions();
         let spare = stores.saturating_sub(factor * wanted as usize);
         if spare > 0 {
@@ -152,16 +170,17 @@ impl Ring {
             .filter(|((_, row), target)| row.target != *target)
             .partition(|((_, row), target)| same_nodes(row.target, target));
         let mut traffic = Traffic::default();
-        let moving = self.rows.iter().filter(|row| row.is_moving());
+        let moving = self.rows().filter(|(_, row)| row.is_moving());
         // A move that waits for a dead node holds up no other.
-        for row in moving.filter(|row| silent.allows(*row, row.target)) {
+        for (_, row) in moving.filter(|(id, row)| silent.lets_end(*row, self.is_eventual(*id))) {
             traffic.add(row, row.target);
         }
         moves.sort_by_key(|((_, row), _)| (silent.heard(row.voters()), self.are_in(row.target)));
-        moves.retain(|((_, row), target)| {
+        moves.retain(|((id, row), target)| {
             // A move gets another target only if its present one is of no use.
             let useless = !self.are_in(row.target) || row.target.len() != target.len();
-            let free = row.reached && silent.allows(*row, target) && traffic.fits(*row, target);
+            let possible = silent.allows(*row, target, self.is_eventual(*id));
+            let free = row.reached && possible && traffic.fits(*row, target);
             let starts = free || (row.is_moving() && useless);
             if starts {
                 traffic.add(*row, target);

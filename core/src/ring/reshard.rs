@@ -99,7 +99,9 @@ impl Ring {
     /// The partitioning that a partition belongs to. Nodes with a later ring may already send
     /// commands to a new one.
     pub fn partitioning_of(&self, partition: PartitionId) -> &Partitioning {
-        self.reshard().map(|it| &it.to).filter(|to| to.has(partition)).unwrap_or(&self.partitioning)
+        let new = self.reshard().map(|it| &it.to).filter(|to| to.has(partition));
+        let eventual = || self.eventual_partitioning().filter(|it| it.has(partition));
+        new.or_else(eventual).unwrap_or(&self.partitioning)
     }
 
     /// Whether a partition has existed, and never will again.

@@ -39,6 +39,11 @@ impl<'r> Row<'r> {
         self.target.contains(&node) || self.source.contains(&node) || self.abandoned.contains(&node)
     }
 
+    /// The nodes outside the target that may still have a replica.
+    pub fn leavers(self) -> impl Iterator<Item = NodeId> {
+        self.nodes().filter(move |node| !self.target.contains(node))
+    }
+
     /// Whether the partition may never have had a leader. It does not move until it had one.
     pub fn is_new(self) -> bool {
         !self.reached && self.epoch == Epoch(0)

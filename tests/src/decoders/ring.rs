@@ -2,9 +2,11 @@
 
 use driftless_core::config::Bug;
 use driftless_core::ids::Epoch;
-use driftless_core::placement::{Placement, Site};
+use driftless_core::placement::{KeyspaceSet, Placement, Site};
 use driftless_core::ring::{Change, Member, Participant, Ring, Settings, Silent, Step};
 use driftless_core::{EngineId, NodeId, PartitionId};
+
+const EVENTUAL: KeyspaceSet = KeyspaceSet(0b1001);
 
 /// A ring from another node.
 pub fn ring(bytes: &[u8]) {
@@ -19,17 +21,22 @@ pub fn changes(bytes: &[u8]) {
     if let Ok(changes) = Change::decode(bytes) {
         assert_eq!(Change::encode(&changes), bytes, "the encoding of changes is unique");
         plan_on(after(&changes));
+        plan_on(founded_with(EVENTUAL, &changes));
     }
 }
 
 pub(super) fn ring_samples() -> Vec<Vec<u8>> {
     let story = story();
-    (0..=story.len()).map(|count| after(&story[..count]).encode()).collect()
+    let rings = (0..=story.len()).map(|count| after(&story[..count]));
+    let handover = handover();
+    let eventual = (0..=handover.len()).map(|count| founded_with(EVENTUAL, &handover[..count]));
+    rings.chain(eventual).map(|ring| ring.encode()).collect()
 }
 
 pub(super) fn changes_samples() -> Vec<Vec<u8>> {
     let story = story();
-    (1..=story.len()).map(|count| Change::encode(&story[..count])).collect()
+    let beginnings = (1..=story.len()).map(|count| Change::encode(&story[..count]));
+    beginnings.chain([Change::encode(&handover())]).collect()
 }
 
 /// Plans with and without a dead node. Other nodes must be able to read the results.
@@ -49,9 +56,15 @@ fn plan_on(mut ring: Ring) {
 
 /// The ring of three founders and four partitions, after some changes.
 fn after(changes: &[Change]) -> Ring {
+    founded_with(KeyspaceSet::default(), changes)
+}
+
+/// The same, if the founders have made some keyspaces eventual.
+fn founded_with(eventual: KeyspaceSet, changes: &[Change]) -> Ring {
     let nodes = [1, 2, 3].map(NodeId);
     let placement = Placement::first(&nodes.map(|node| Site { node, weight: 100, zone: 0 }), 4, 3);
-    let mut ring = Ring::found(&placement, nodes.map(Member::new).into(), Settings::default());
+    let ring = Ring::found(&placement, nodes.map(Member::new).into(), Settings::default());
+    let mut ring = ring.with_eventual(eventual);
     for change in changes {
         ring.apply(change, Bug::None);
     }
@@ -74,5 +87,16 @@ fn story() -> Vec<Change> {
     {
         story.push(Change::Reshard(after(&story).epoch(), step));
     }
+    story
+}
+
+/// A node joins a cluster with eventual keyspaces, and another one hands a partition over to it.
+fn handover() -> Vec<Change> {
+    let mut story = vec![Change::Join(Member::new(NodeId(4)))];
+    story.extend(founded_with(EVENTUAL, &story).plan(&Silent::default(), Bug::None));
+    let ring = founded_with(EVENTUAL, &story);
+    let (id, row) = ring.rows().find(|(_, row)| row.is_moving()).expect("a move has begun");
+    story.extend(row.leavers().map(|node| Change::Left(id, row.epoch, node)));
+    story.push(Change::Reached(id, row.epoch));
     story
 }

@@ -1,11 +1,13 @@
 //! The ring and its planner, without engines.
 
+mod eventual;
+
 use alloc::vec;
 use alloc::vec::Vec;
 
 use super::*;
 use crate::config::Bug;
-use crate::placement::Site;
+use crate::placement::{KeyspaceSet, Site};
 
 fn nodes(ids: &[u32]) -> Vec<NodeId> {
     ids.iter().map(|&id| NodeId(id)).collect()
@@ -13,11 +15,16 @@ fn nodes(ids: &[u32]) -> Vec<NodeId> {
 
 /// A settled ring of 16 partitions.
 fn ring_of(count: u32) -> Ring {
+    founded_with(count, KeyspaceSet::default())
+}
+
+/// The same, with some eventual keyspaces.
+fn founded_with(count: u32, eventual: KeyspaceSet) -> Ring {
     let sites: Vec<Site> =
         (1..=count).map(|id| Site { node: NodeId(id), weight: 100, zone: 0 }).collect();
     let founders = sites.iter().map(|site| Member::new(site.node)).collect();
     let placement = Placement::first(&sites, 16, sites.len().min(3));
-    let mut ring = Ring::found(&placement, founders, Settings::default());
+    let mut ring = Ring::found(&placement, founders, Settings::default()).with_eventual(eventual);
     assert_eq!(settle(&mut ring, &[]), 0);
     ring
 }
@@ -27,7 +34,10 @@ fn settle(ring: &mut Ring, dead: &[u32]) -> u64 {
     let (silent, before) = (Silent { nodes: nodes(dead), overdue: nodes(dead) }, ring.moved());
     loop {
         let open = ring.rows().find(|(_, row)| !row.reached);
-        let report = open.map(|(id, row)| Change::Reached(id, row.epoch));
+        let report = open.map(|(id, row)| match row.leavers().next() {
+            Some(node) if ring.is_eventual(id) => Change::Left(id, row.epoch, node),
+            _ => Change::Reached(id, row.epoch),
+        });
         let Some(change) = ring.plan(&silent, Bug::None).or(report) else {
             return ring.moved() - before;
         };

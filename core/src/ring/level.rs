@@ -1,0 +1,23 @@
+//! The levels of the protocol. They let nodes of several releases share a cluster.
+//!
+//! Each node announces the highest level that it speaks. The ring holds the level of the cluster.
+//! It rises when a feature first needs that, and only once all members speak the new level.
+//!
+//! **Invariant: nothing of a level enters a log, a ring or a message before the ring has that
+//! level.**
+
+/// What each level adds, from level 1 on. A new level is one more row.
+const FEATURES: &[&str] = &["eventual keyspaces"];
+
+/// A level of the protocol. A node that announces none speaks level 0.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
+pub struct Level(pub u8);
+
+impl Level {
+    /// The level of release 0.1.
+    pub const FIRST: Self = Self(0);
+    /// The level that brought eventual keyspaces.
+    pub const EVENTUAL: Self = Self(1);
+    /// The highest level that this release speaks.
+    pub const SPOKEN: Self = Self(FEATURES.len() as u8);
+}
