@@ -7,6 +7,7 @@
 use alloc::vec::Vec;
 use core::time::Duration;
 
+use crate::command::eventual::{Merging, Reason};
 use crate::command::lists::{self, ENDS, End, MOVE};
 use crate::command::numbers::{natural, parse_float};
 use crate::command::run::{Apply, Done, Run};
@@ -44,6 +45,7 @@ const fn row(name: &'static str, arity: i8, run: Run, flags: u32) -> Spec {
 /// The rows, by name.
 pub(super) const ROWS: &[Spec] = &[
     row("blmove", 6, Run::Write(blmove), DENYOOM | NOSCRIPT)
+        .merges(Merging::Refused(Reason::Orders))
         .categories(LIST)
         .keys(MOVE)
         .docs(
@@ -60,6 +62,7 @@ pub(super) const ROWS: &[Spec] = &[
             TIMEOUT,
         ]),
     row("blmpop", -5, Run::Write(blmpop), 0)
+        .merges(Merging::Refused(Reason::Orders))
         .categories(LIST)
         .keys(COUNTED)
         .docs(
@@ -76,6 +79,7 @@ pub(super) const ROWS: &[Spec] = &[
             COUNT,
         ]),
     row("blpop", -3, Run::Write(blpop), NOSCRIPT)
+        .merges(Merging::Refused(Reason::Orders))
         .categories(LIST)
         .keys(ALL_BUT_LAST)
         .docs(
@@ -86,6 +90,7 @@ pub(super) const ROWS: &[Spec] = &[
         )
         .arguments(KEYS_AND_TIMEOUT),
     row("brpop", -3, Run::Write(brpop), NOSCRIPT)
+        .merges(Merging::Refused(Reason::Orders))
         .categories(LIST)
         .keys(ALL_BUT_LAST)
         .docs(
@@ -96,6 +101,7 @@ pub(super) const ROWS: &[Spec] = &[
         )
         .arguments(KEYS_AND_TIMEOUT),
     row("brpoplpush", 4, Run::Write(brpoplpush), DENYOOM | NOSCRIPT)
+        .merges(Merging::Refused(Reason::Orders))
         .categories(LIST)
         .keys(MOVE)
         .docs(
@@ -107,6 +113,7 @@ pub(super) const ROWS: &[Spec] = &[
         .arguments(&[Argument::key("source", 0), Argument::key("destination", 1), TIMEOUT])
         .replaced("6.2.0", "`BLMOVE` with the `RIGHT` and `LEFT` arguments"),
     row("bzmpop", -5, Run::Write(bzmpop), 0)
+        .merges(Merging::Refused(Reason::Takes))
         .categories(SORTEDSET)
         .keys(COUNTED)
         .docs(
@@ -123,6 +130,7 @@ pub(super) const ROWS: &[Spec] = &[
             COUNT,
         ]),
     row("bzpopmax", -3, Run::Write(bzpopmax), FAST | NOSCRIPT)
+        .merges(Merging::Refused(Reason::Takes))
         .categories(SORTEDSET)
         .keys(ALL_BUT_LAST)
         .docs(
@@ -133,6 +141,7 @@ pub(super) const ROWS: &[Spec] = &[
         )
         .arguments(KEYS_AND_TIMEOUT),
     row("bzpopmin", -3, Run::Write(bzpopmin), FAST | NOSCRIPT)
+        .merges(Merging::Refused(Reason::Takes))
         .categories(SORTEDSET)
         .keys(ALL_BUT_LAST)
         .docs(

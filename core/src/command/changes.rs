@@ -2,6 +2,7 @@
 
 use alloc::vec::Vec;
 
+use crate::command::eventual::{Merging, Reason};
 use crate::command::glob;
 use crate::command::keys::generic;
 use crate::command::numbers::parse_integer;
@@ -18,6 +19,7 @@ use crate::store::{Change, ChangeKind, Version};
 
 /// The row.
 pub(super) const ROWS: &[Spec] = &[generic("changes", -3, Run::Read(changes), READONLY)
+    .merges(Merging::Refused(Reason::Follows))
     .scope(Scope::Changes)
     .tips(&["nondeterministic_output", "request_policy:special"])
     .docs(

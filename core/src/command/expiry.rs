@@ -1,5 +1,6 @@
 //! Deadlines of keys: EXPIRE, TTL and their relatives, GETEX, PERSIST.
 
+use crate::command::eventual::Merging;
 use crate::command::keys::generic;
 use crate::command::numbers::integer;
 use crate::command::run::{Apply, Done, Run, Stop, View};
@@ -13,7 +14,7 @@ use crate::time::WallTime;
 
 /// A command of the EXPIRE family.
 const fn expire_row(name: &'static str, run: Run) -> Spec {
-    generic(name, -3, run, WRITE | FAST).keys(EDIT)
+    generic(name, -3, run, WRITE | FAST).merges(Merging::Deadline).keys(EDIT)
 }
 
 /// A command of the TTL family.
@@ -62,6 +63,7 @@ pub(super) const ROWS: &[Spec] = &[
         "O(1)",
     ),
     string("getex", -2, Run::Write(getex), WRITE | FAST)
+        .merges(Merging::Deadline)
         .keys(&[
             KeySpec::one(1, RW | ACCESS | UPDATE).notes("RW and UPDATE because it changes the TTL")
         ])
@@ -86,6 +88,7 @@ pub(super) const ROWS: &[Spec] = &[
             .optional(),
         ]),
     generic("persist", 2, Run::Write(persist), WRITE | FAST)
+        .merges(Merging::Deadline)
         .keys(&[KeySpec::one(1, RW | UPDATE)])
         .docs("generic", "2.2.0", "Removes the deadline of a key.", "O(1)")
         .arguments(&[KEY]),

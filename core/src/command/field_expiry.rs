@@ -2,6 +2,7 @@
 
 use alloc::vec::Vec;
 
+use crate::command::eventual::Merging;
 use crate::command::expiry::{CONDITION, Conditions, Unit};
 use crate::command::hashes::{find, hash, look};
 use crate::command::numbers::{integer, parse_integer};
@@ -15,7 +16,7 @@ use crate::time::WallTime;
 
 /// A command of the HEXPIRE family.
 const fn expire_row(name: &'static str, run: Run) -> Spec {
-    hash(name, -6, run, WRITE | FAST).event("hexpire").keys(EDIT)
+    hash(name, -6, run, WRITE | FAST).merges(Merging::Deadline).event("hexpire").keys(EDIT)
 }
 
 /// A command of the HTTL family.
@@ -52,6 +53,7 @@ pub(super) const ROWS: &[Spec] = &[
         EACH,
     ),
     hash("hpersist", -5, Run::Write(hpersist), WRITE | FAST)
+        .merges(Merging::Deadline)
         .keys(EDIT)
         .docs("hash", "7.4.0", "Removes the deadlines of fields.", EACH)
         .arguments(&[KEY, FIELDS]),

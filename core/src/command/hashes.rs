@@ -4,6 +4,7 @@ use alloc::string::{String, ToString as _};
 use alloc::vec::Vec;
 
 use crate::command::choice;
+use crate::command::eventual::{Merging, Reason};
 use crate::command::numbers::{add_decimals, integer, length, parse_float, parse_integer};
 use crate::command::run::{Apply, Done, Keys, Run, Stop, View};
 use crate::command::scan::scan_items;
@@ -35,6 +36,7 @@ const EACH: &str = "O(N) where N is the number of fields in the command.";
 /// The rows, by name.
 pub(super) const ROWS: &[Spec] = &[
     hash("hdel", -3, Run::Write(hdel), WRITE | FAST)
+        .merges(Merging::Assign)
         .keys(&[KeySpec::one(1, RW | DELETE)])
         .docs(
             "hash",
@@ -57,6 +59,7 @@ pub(super) const ROWS: &[Spec] = &[
         .docs("hash", "2.0.0", "Returns all fields of a hash and their values.", WHOLE)
         .arguments(ONLY_KEY),
     hash("hincrby", 4, Run::Write(hincrby), WRITE | DENYOOM | FAST)
+        .merges(Merging::Add)
         .keys(CHANGE)
         .docs(
             "hash",
@@ -66,6 +69,7 @@ pub(super) const ROWS: &[Spec] = &[
         )
         .arguments(&[KEY, FIELD, Argument::integer("increment")]),
     hash("hincrbyfloat", 4, Run::Write(hincrbyfloat), WRITE | DENYOOM | FAST)
+        .merges(Merging::Assign)
         .keys(CHANGE)
         .docs(
             "hash",
@@ -88,6 +92,7 @@ pub(super) const ROWS: &[Spec] = &[
         .docs("hash", "2.0.0", "Returns the values of several fields.", EACH)
         .arguments(FIELDS),
     hash("hmset", -4, Run::Write(hmset), WRITE | DENYOOM | FAST)
+        .merges(Merging::Assign)
         .event("hset")
         .keys(EDIT)
         .docs("hash", "2.0.0", "Sets the values of several fields.", EACH)
@@ -130,6 +135,7 @@ pub(super) const ROWS: &[Spec] = &[
             Argument::word("novalues", "NOVALUES").optional(),
         ]),
     hash("hset", -4, Run::Write(hset), WRITE | DENYOOM | FAST)
+        .merges(Merging::Assign)
         .keys(EDIT)
         .docs(
             "hash",
@@ -139,6 +145,7 @@ pub(super) const ROWS: &[Spec] = &[
         )
         .arguments(PAIRS),
     hash("hsetnx", 4, Run::Write(hsetnx), WRITE | DENYOOM | FAST)
+        .merges(Merging::Refused(Reason::Claims))
         .event("hset")
         .keys(&[KeySpec::one(1, RW | INSERT)])
         .docs("hash", "2.0.0", "Sets the value of a field that does not exist.", "O(1)")

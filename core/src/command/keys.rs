@@ -1,5 +1,6 @@
 //! Keys of any type: DEL, EXISTS, RENAME, COPY and their relatives.
 
+use crate::command::eventual::{Merging, Reason};
 use crate::command::numbers::integer;
 use crate::command::run::{Apply, Done, Keys, Run, Stop, View};
 use crate::command::scope::{Merge, Scope};
@@ -34,6 +35,7 @@ const FLUSH: Argument = Argument::one_of(
 /// The rows, by name.
 pub(super) const ROWS: &[Spec] = &[
     generic("copy", -3, Run::Write(copy), WRITE | DENYOOM)
+        .merges(Merging::Refused(Reason::Copies))
         .keys(&[KeySpec::one(1, RO | ACCESS), KeySpec::one(2, OW | UPDATE)])
         .docs(
             "generic",
@@ -52,6 +54,7 @@ pub(super) const ROWS: &[Spec] = &[
         .tips(&["request_policy:all_shards", "response_policy:agg_sum"])
         .docs("server", "1.0.0", "Returns the number of keys in the keyspace.", "O(1)"),
     generic("del", -2, Run::Write(del), WRITE)
+        .merges(Merging::Assign)
         .scope(Scope::SplitWrite(Merge::Sum))
         .keys(&[KeySpec::rest(1, 1, RM | DELETE)])
         .tips(&["request_policy:multi_shard", "response_policy:agg_sum"])
@@ -64,6 +67,7 @@ pub(super) const ROWS: &[Spec] = &[
         .docs("generic", "1.0.0", "Counts the keys that exist.", LINEAR)
         .arguments(&[KEY.multiple()]),
     generic("flushall", -1, Run::Write(flushall), WRITE)
+        .merges(Merging::Assign)
         .scope(Scope::EveryWrite(Merge::AllOk))
         .categories(DANGEROUS)
         .tips(&["request_policy:all_shards", "response_policy:all_succeeded"])
@@ -75,16 +79,19 @@ pub(super) const ROWS: &[Spec] = &[
         )
         .arguments(&[FLUSH]),
     generic("flushdb", -1, Run::Write(flushdb), WRITE)
+        .merges(Merging::Assign)
         .scope(Scope::EveryWrite(Merge::AllOk))
         .categories(DANGEROUS)
         .tips(&["request_policy:all_shards", "response_policy:all_succeeded"])
         .docs("server", "1.0.0", "Removes all keys of the keyspace.", WALK)
         .arguments(&[FLUSH]),
     generic("rename", 3, Run::Write(rename), WRITE)
+        .merges(Merging::Refused(Reason::Copies))
         .keys(&[KeySpec::one(1, RW | ACCESS | DELETE), KeySpec::one(2, OW | UPDATE)])
         .docs("generic", "1.0.0", "Renames a key. Replaces a key of the new name.", "O(1)")
         .arguments(&[Argument::key("key", 0), Argument::key("newkey", 1)]),
     generic("renamenx", 3, Run::Write(renamenx), WRITE | FAST)
+        .merges(Merging::Refused(Reason::Copies))
         .keys(&[KeySpec::one(1, RW | ACCESS | DELETE), KeySpec::one(2, OW | INSERT)])
         .docs("generic", "1.0.0", "Renames a key if the new name is free.", "O(1)")
         .arguments(&[Argument::key("key", 0), Argument::key("newkey", 1)]),
@@ -99,6 +106,7 @@ pub(super) const ROWS: &[Spec] = &[
         .docs("generic", "1.0.0", "Returns the type of the value of a key.", "O(1)")
         .arguments(&[KEY]),
     generic("unlink", -2, Run::Write(del), WRITE | FAST)
+        .merges(Merging::Assign)
         .scope(Scope::SplitWrite(Merge::Sum))
         .keys(&[KeySpec::rest(1, 1, RM | DELETE)])
         .tips(&["request_policy:multi_shard", "response_policy:agg_sum"])

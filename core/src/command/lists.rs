@@ -3,6 +3,7 @@
 use alloc::vec::Vec;
 use core::ops::Range;
 
+use crate::command::eventual::{Merging, Reason};
 use crate::command::first_of::FirstOf;
 use crate::command::numbers::{integer, length, natural};
 use crate::command::run::{Apply, Done, Keys, Run, Stop, View};
@@ -16,7 +17,8 @@ use crate::store::{Edit, EventClass, Items, Kind};
 
 /// A command on lists.
 const fn row(name: &'static str, arity: i8, run: Run, flags: u32) -> Spec {
-    Spec::new(name, arity, run, flags).categories(LIST)
+    let row = Spec::new(name, arity, run, flags).categories(LIST);
+    if row.has(WRITE) { row.merges(Merging::Refused(Reason::Orders)) } else { row }
 }
 
 /// One key, to which elements are added.

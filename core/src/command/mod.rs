@@ -11,6 +11,7 @@ mod channels;
 mod choice;
 pub mod connection;
 mod events;
+mod eventual;
 mod expiry;
 mod field_expiry;
 mod first_of;
@@ -49,6 +50,7 @@ pub use changes::ChangesOptions;
 pub use channels::{
     ByChannel, ChannelKind, Subscribers, encode_message, is_of_events, put_subscription,
 };
+pub use eventual::{Merging, Reason, Unmergeable, refusal_in_eventual};
 pub use import::{Import, Imported, RING_IMPORT};
 pub use long::{LongCommand, LongResult, keys_of};
 pub use merge::merge;

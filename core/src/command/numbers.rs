@@ -3,6 +3,7 @@
 use alloc::string::{String, ToString};
 use core::fmt::Write as _;
 
+use crate::command::eventual::Merging;
 use crate::command::run::{Apply, Done, Keys, Run};
 use crate::command::spec::flag::{DENYOOM, FAST, WRITE};
 use crate::command::spec::{Argument, CHANGE, KEY, Spec};
@@ -13,6 +14,7 @@ use crate::resp::{Args, Reply};
 /// The rows, by name.
 pub(super) const ROWS: &[Spec] = &[
     string("decr", 2, Run::Write(decr), WRITE | DENYOOM | FAST)
+        .merges(Merging::Add)
         .event("incrby")
         .keys(CHANGE)
         .docs(
@@ -23,6 +25,7 @@ pub(super) const ROWS: &[Spec] = &[
         )
         .arguments(&[KEY]),
     string("decrby", 3, Run::Write(decrby), WRITE | DENYOOM | FAST)
+        .merges(Merging::Add)
         .event("incrby")
         .keys(CHANGE)
         .docs(
@@ -33,6 +36,7 @@ pub(super) const ROWS: &[Spec] = &[
         )
         .arguments(&[KEY, Argument::integer("decrement")]),
     string("incr", 2, Run::Write(incr), WRITE | DENYOOM | FAST)
+        .merges(Merging::Add)
         .event("incrby")
         .keys(CHANGE)
         .docs(
@@ -43,6 +47,7 @@ pub(super) const ROWS: &[Spec] = &[
         )
         .arguments(&[KEY]),
     string("incrby", 3, Run::Write(incrby), WRITE | DENYOOM | FAST)
+        .merges(Merging::Add)
         .keys(CHANGE)
         .docs(
             "string",
@@ -52,6 +57,7 @@ pub(super) const ROWS: &[Spec] = &[
         )
         .arguments(&[KEY, Argument::integer("increment")]),
     string("incrbyfloat", 3, Run::Write(incrbyfloat), WRITE | DENYOOM | FAST)
+        .merges(Merging::Assign)
         .keys(CHANGE)
         .docs(
             "string",

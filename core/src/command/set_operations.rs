@@ -2,6 +2,7 @@
 
 use alloc::vec::Vec;
 
+use crate::command::eventual::{Merging, Reason};
 use crate::command::numbers::{length, natural};
 use crate::command::run::{Apply, Done, Run, View};
 use crate::command::sets::row;
@@ -41,6 +42,7 @@ pub(super) const ROWS: &[Spec] = &[
         )
         .arguments(&[KEY.multiple()]),
     row("sdiffstore", -3, Run::Write(sdiffstore), WRITE | DENYOOM)
+        .merges(Merging::Refused(Reason::Copies))
         .keys(STORED)
         .docs(
             "set",
@@ -63,6 +65,7 @@ pub(super) const ROWS: &[Spec] = &[
             Argument::integer("limit").after("LIMIT").optional(),
         ]),
     row("sinterstore", -3, Run::Write(sinterstore), WRITE | DENYOOM)
+        .merges(Merging::Refused(Reason::Copies))
         .keys(&[KeySpec::one(1, RW | UPDATE), KeySpec::rest(2, 1, RO | ACCESS)])
         .docs("set", "1.0.0", "Stores the members that all sets have.", INTERSECTING)
         .arguments(STORE_ARGUMENTS),
@@ -72,6 +75,7 @@ pub(super) const ROWS: &[Spec] = &[
         .docs("set", "1.0.0", "Returns the members that any of the sets has.", UNITING)
         .arguments(&[KEY.multiple()]),
     row("sunionstore", -3, Run::Write(sunionstore), WRITE | DENYOOM)
+        .merges(Merging::Refused(Reason::Copies))
         .keys(STORED)
         .docs("set", "1.0.0", "Stores the members that any of the sets has.", UNITING)
         .arguments(STORE_ARGUMENTS),

@@ -3,6 +3,7 @@
 use alloc::vec::Vec;
 
 use crate::command::choice;
+use crate::command::eventual::{Merging, Reason};
 use crate::command::numbers::{integer, length, natural};
 use crate::command::run::{Apply, Done, Run, View};
 use crate::command::scan::{SCAN_ITEMS, scan_items};
@@ -23,6 +24,7 @@ pub(super) const fn row(name: &'static str, arity: i8, run: Run, flags: u32) -> 
 /// The rows, by name.
 pub(super) const ROWS: &[Spec] = &[
     row("sadd", -3, Run::Write(sadd), WRITE | DENYOOM | FAST)
+        .merges(Merging::Assign)
         .keys(&[KeySpec::one(1, RW | INSERT)])
         .docs(
             "set",
@@ -54,6 +56,7 @@ pub(super) const ROWS: &[Spec] = &[
         )
         .arguments(&[KEY, Argument::string("member").multiple()]),
     row("smove", 4, Run::Write(smove), WRITE | FAST)
+        .merges(Merging::Assign)
         .keys(&[KeySpec::one(1, RW | ACCESS | DELETE), KeySpec::one(2, RW | INSERT)])
         .docs("set", "1.0.0", "Moves a member from one set to another.", "O(1)")
         .arguments(&[
@@ -62,6 +65,7 @@ pub(super) const ROWS: &[Spec] = &[
             Argument::string("member"),
         ]),
     row("spop", -2, Run::Write(spop), WRITE | FAST)
+        .merges(Merging::Refused(Reason::Takes))
         .keys(&[KeySpec::one(1, RW | ACCESS | DELETE)])
         .tips(&["nondeterministic_output"])
         .docs(
@@ -82,6 +86,7 @@ pub(super) const ROWS: &[Spec] = &[
         )
         .arguments(&[KEY, Argument::integer("count").optional()]),
     row("srem", -3, Run::Write(srem), WRITE | FAST)
+        .merges(Merging::Assign)
         .keys(&[KeySpec::one(1, RW | DELETE)])
         .docs(
             "set",

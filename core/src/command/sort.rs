@@ -4,6 +4,7 @@ use alloc::borrow::Cow;
 use alloc::vec::Vec;
 use core::ops::Range;
 
+use crate::command::eventual::{Merging, Reason};
 use crate::command::numbers::{integer, parse_float};
 use crate::command::run::{Apply, Done, Keys, Run, Stop, View};
 use crate::command::spec::access::{ACCESS, OW, RO, UPDATE};
@@ -44,9 +45,14 @@ const ORDER: Argument =
         .optional();
 const ALPHA: Argument = Argument::word("sorting", "ALPHA").optional();
 
+fn merging_of_sort(args: &Args<'_>) -> Merging {
+    stored(args).map_or(Merging::Nothing, |_| Merging::RefusedWith("STORE", Reason::Copies))
+}
+
 /// The rows, by name.
 pub(super) const ROWS: &[Spec] = &[
     row("sort", Run::Write(sort), WRITE | DENYOOM)
+        .merges(Merging::Varies(merging_of_sort))
         .event("sortstore")
         .keys(&[SOURCE, FORMED, STORED])
         .docs(

@@ -7,6 +7,7 @@ use alloc::format;
 use alloc::string::String;
 use alloc::vec::Vec;
 
+use crate::command::eventual::Merging;
 use crate::command::run::Run;
 use crate::command::scope::Scope;
 use crate::command::table::CommandId;
@@ -24,6 +25,8 @@ pub struct Spec {
     pub run: Run,
     /// Which partitions it asks.
     pub scope: Scope,
+    /// How it merges in an eventual keyspace.
+    pub merging: Merging,
     /// Bits of [`flag`].
     pub flags: u32,
     /// Bits of [`category`], besides those that the flags imply.
@@ -65,6 +68,7 @@ impl Spec {
             arity,
             run,
             scope,
+            merging: Merging::Nothing,
             flags,
             categories: 0,
             keys: &[],
@@ -80,6 +84,10 @@ impl Spec {
     /// Asks other partitions than one.
     pub(super) const fn scope(self, scope: Scope) -> Self {
         Self { scope, ..self }
+    }
+
+    pub(super) const fn merges(self, merging: Merging) -> Self {
+        Self { merging, ..self }
     }
 
     pub(super) const fn categories(self, categories: u32) -> Self {

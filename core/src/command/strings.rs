@@ -1,5 +1,6 @@
 //! Strings as a whole: SET, GET and their relatives.
 
+use crate::command::eventual::{Merging, Reason};
 use crate::command::expiry::{DEADLINES, End, Unit, end_of};
 use crate::command::run::{Apply, Done, Keys, Run, Stop, View};
 use crate::command::scope::{Merge, Scope};
@@ -25,10 +26,12 @@ pub(super) const ROWS: &[Spec] = &[
         .docs("string", "1.0.0", "Returns the value of a key.", "O(1)")
         .arguments(&[KEY]),
     string("getdel", 2, Run::Write(getdel), WRITE | FAST)
+        .merges(Merging::Refused(Reason::Takes))
         .keys(&[KeySpec::one(1, RW | ACCESS | DELETE)])
         .docs("string", "6.2.0", "Returns the value of a key and deletes the key.", "O(1)")
         .arguments(&[KEY]),
     string("getset", 3, Run::Write(getset), WRITE | DENYOOM | FAST)
+        .merges(Merging::Assign)
         .event("set")
         .keys(CHANGE)
         .docs("string", "1.0.0", "Sets a key to a value and returns the old value.", "O(1)")
@@ -55,6 +58,7 @@ pub(super) const ROWS: &[Spec] = &[
         )
         .arguments(&[KEY.multiple()]),
     string("mset", -3, Run::Write(mset), WRITE | DENYOOM)
+        .merges(Merging::Assign)
         .scope(Scope::SplitWrite(Merge::AllOk))
         .event("set")
         .keys(&[KeySpec::rest(1, 2, OW | UPDATE)])
@@ -67,6 +71,7 @@ pub(super) const ROWS: &[Spec] = &[
         )
         .arguments(&[Argument::block("data", &[KEY, Argument::string("value")]).multiple()]),
     string("msetnx", -3, Run::Write(msetnx), WRITE | DENYOOM)
+        .merges(Merging::Refused(Reason::Claims))
         .event("set")
         .keys(&[KeySpec::rest(1, 2, OW | INSERT)])
         .docs(
@@ -77,6 +82,7 @@ pub(super) const ROWS: &[Spec] = &[
         )
         .arguments(&[Argument::block("data", &[KEY, Argument::string("value")]).multiple()]),
     string("psetex", 4, Run::Write(psetex), WRITE | DENYOOM)
+        .merges(Merging::Assign)
         .event("set")
         .keys(REPLACE)
         .docs(
@@ -88,6 +94,7 @@ pub(super) const ROWS: &[Spec] = &[
         .arguments(&[KEY, Argument::integer("milliseconds"), Argument::string("value")])
         .replaced("2.6.12", "`SET` with the `PX` argument"),
     string("set", -3, Run::Write(set), WRITE | DENYOOM)
+        .merges(Merging::Varies(merging_of_set))
         .keys(&[KeySpec::one(1, RW | ACCESS | UPDATE)
             .varies(|args| {
                 let get = args.iter().skip(3).any(|option| option.eq_ignore_ascii_case(b"get"));
@@ -117,12 +124,14 @@ pub(super) const ROWS: &[Spec] = &[
             .optional(),
         ]),
     string("setex", 4, Run::Write(setex), WRITE | DENYOOM)
+        .merges(Merging::Assign)
         .event("set")
         .keys(REPLACE)
         .docs("string", "2.0.0", "Sets a key to a value, with a time to live in seconds.", "O(1)")
         .arguments(&[KEY, Argument::integer("seconds"), Argument::string("value")])
         .replaced("2.6.12", "`SET` with the `EX` argument"),
     string("setnx", 3, Run::Write(setnx), WRITE | DENYOOM | FAST)
+        .merges(Merging::Refused(Reason::Claims))
         .event("set")
         .keys(ADD)
         .docs("string", "1.0.0", "Sets a key to a value if the key does not exist.", "O(1)")
@@ -333,6 +342,13 @@ impl SetOptions {
         }
         Ok(options)
     }
+}
+
+/// Only NX makes SET depend on other replicas.
+#[inline]
+fn merging_of_set(args: &Args<'_>) -> Merging {
+    let claims = args.len() > 3 && SetOptions::parse(args).is_ok_and(|options| options.only_new);
+    if claims { Merging::RefusedWith("NX", Reason::Claims) } else { Merging::Assign }
 }
 
 /// SET key value [NX | XX] [GET] [EX seconds | PX milliseconds | EXAT time | PXAT time | KEEPTTL].

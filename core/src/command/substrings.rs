@@ -3,6 +3,7 @@
 use alloc::vec;
 use alloc::vec::Vec;
 
+use crate::command::eventual::Merging;
 use crate::command::numbers::{integer, length};
 use crate::command::run::{Apply, Done, Keys, Run, Stop, View};
 use crate::command::spec::access::{ACCESS, INSERT, RO, RW, UPDATE};
@@ -22,6 +23,7 @@ const LONGEST: usize = 512 << 20;
 /// The rows, by name.
 pub(super) const ROWS: &[Spec] = &[
     string("append", 3, Run::Write(append), WRITE | DENYOOM | FAST)
+        .merges(Merging::Assign)
         .keys(&[KeySpec::one(1, RW | INSERT)])
         .docs(
             "string",
@@ -56,6 +58,7 @@ pub(super) const ROWS: &[Spec] = &[
             Argument::word("withmatchlen", "WITHMATCHLEN").optional(),
         ]),
     string("setrange", 4, Run::Write(setrange), WRITE | DENYOOM)
+        .merges(Merging::Assign)
         .keys(&[KeySpec::one(1, RW | UPDATE)])
         .docs(
             "string",

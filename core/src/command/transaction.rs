@@ -15,6 +15,7 @@ use alloc::vec::Vec;
 use core::cell::Cell;
 
 use crate::bytes::{Malformed, Reader, patch_u32, put_bytes, put_u8, put_u32, put_u64};
+use crate::command::eventual::{Merging, Reason};
 use crate::command::long::keys_of;
 use crate::command::operation::names_its_keys;
 use crate::command::run::{Apply, Applying, Done, Found, Keys, Reading, Refusal, Run, Stop, View};
@@ -50,6 +51,7 @@ pub(super) const ROWS: &[Spec] = &[
             "Depends on the commands of the transaction.",
         ),
     Spec::new("watch", -2, Run::Read(watch), NOSCRIPT | LOADING | STALE | FAST | ALLOW_BUSY)
+        .merges(Merging::Refused(Reason::Watches))
         .categories(TRANSACTION)
         .keys(&[KeySpec::rest(1, 1, RO)])
         .docs(

@@ -334,6 +334,64 @@ pub enum Bug {
     LogDroppedAfterSnapshot,
     /// A new leader sends entries to learners before its first commit.
     LearnerGetsNewTerm,
+    /// The actor of an eventual replica is the number of its node.
+    ActorIsNodeNumber,
+    /// An eventual replica keeps its actor after a restart.
+    ActorOutlivesRestart,
+    /// A replica takes each record that it lacks, even if it has seen its dot.
+    MissingIsNew,
+    /// The dot of a removed record stays out of `seen`.
+    RemovalForgotten,
+    /// A batch removes all records of a cell instead of those with its dots.
+    RemovedByName,
+    /// A batch adds all earlier dots of its actor to `seen`.
+    BatchClosesGap,
+    /// A record has the time of the wall clock, even if its key has later ones.
+    TimeFromClockAlone,
+    /// DEL removes the records that it sees, and leaves no tombstone.
+    NoTombstones,
+    /// A slot does not remove the earlier slots of its actor.
+    SlotsOfOneActorAddUp,
+    /// A key keeps records of several types.
+    TypesMix,
+    /// A summary counts as merged if `seen` covers it, whatever its digest is.
+    DigestIgnored,
+    /// A comparison removes each record that the source does not list.
+    MissingIsRemoved,
+    /// The `seen` of a summary is added before the comparison instead of after it.
+    SeenTakenAtStart,
+    /// A comparison adds the latest `seen` of the source instead of that of its summary.
+    SeenTakenFromEnd,
+    /// A piece of an earlier comparison is taken.
+    OldPieceTaken,
+    /// A comparison goes on although its source has restarted.
+    SourceRestartIgnored,
+    /// During a comparison, a batch is taken although the source has seen its records.
+    LateBatchTaken,
+    /// A replica sweeps by its own clock instead of the time up to which it is settled.
+    SweptUnsettled,
+    /// A tombstone is swept although a peer lacks it.
+    SweptUnseen,
+    /// A leaving replica is deleted without receipts.
+    LeavesAtOnce,
+    /// A receipt is sent before the merged records are on disk.
+    ReceiptBeforeSync,
+    /// A receipt of another epoch counts.
+    ReceiptOfAnyEpoch,
+    /// A leaving replica gets a receipt if `seen` covers its summary, without a comparison.
+    ReceiptBySeen,
+    /// A receipt counts although the leaving replica has taken a write since.
+    ReceiptOutlivesWrite,
+    /// After an accepted loss, an eventual replica keeps its `seen`.
+    SalvageKeepsSeen,
+    /// A forwarded increment that may have been taken is sent to a second replica.
+    TakenWriteRepeated,
+    /// An eventual replica answers reads before it is filled.
+    FillingReplicaAnswers,
+    /// A keyspace becomes eventual before all partitions have closed it.
+    KindBeforeClosed,
+    /// A node serves eventual keys without a stored copy of the users.
+    ServesWithoutUsers,
 }
 
 impl Bug {

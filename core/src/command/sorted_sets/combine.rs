@@ -3,6 +3,7 @@
 use alloc::vec::Vec;
 use core::ops::Range;
 
+use crate::command::eventual::{Merging, Reason};
 use crate::command::numbers::{integer, length, natural};
 use crate::command::run::{Apply, Done, Run, Stop, View};
 use crate::command::sorted_sets::score::parse_score;
@@ -43,6 +44,7 @@ pub(in crate::command) const ROWS: &[Spec] = &[
         )
         .arguments(&[NUMKEYS, KEY.multiple(), WITHSCORES]),
     row("zdiffstore", -4, Run::Write(zdiffstore), WRITE | DENYOOM)
+        .merges(Merging::Refused(Reason::Copies))
         .keys(STORE_KEYS)
         .docs(
             "sorted-set",
@@ -69,6 +71,7 @@ pub(in crate::command) const ROWS: &[Spec] = &[
             Argument::integer("limit").after("LIMIT").optional(),
         ]),
     row("zinterstore", -4, Run::Write(zinterstore), WRITE | DENYOOM)
+        .merges(Merging::Refused(Reason::Copies))
         .keys(STORE_KEYS)
         .docs("sorted-set", "2.0.0", "Stores the members that all sets have.", INTER_TIME)
         .arguments(&[DESTINATION, NUMKEYS, INPUTS, WEIGHTS, AGGREGATE]),
@@ -77,6 +80,7 @@ pub(in crate::command) const ROWS: &[Spec] = &[
         .docs("sorted-set", "6.2.0", "Returns the members that any of the sets has.", UNION_TIME)
         .arguments(&[NUMKEYS, KEY.multiple(), WEIGHTS, AGGREGATE, WITHSCORES]),
     row("zunionstore", -4, Run::Write(zunionstore), WRITE | DENYOOM)
+        .merges(Merging::Refused(Reason::Copies))
         .keys(STORE_KEYS)
         .docs("sorted-set", "2.0.0", "Stores the members that any of the sets has.", UNION_TIME)
         .arguments(&[DESTINATION, NUMKEYS, INPUTS, WEIGHTS, AGGREGATE]),

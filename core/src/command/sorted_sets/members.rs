@@ -3,6 +3,7 @@
 use alloc::vec::Vec;
 
 use crate::command::choice;
+use crate::command::eventual::Merging;
 use crate::command::numbers::{integer, length};
 use crate::command::run::{Apply, Done, Run, Stop, View};
 use crate::command::scan::{SCAN_ITEMS, scan_items};
@@ -18,6 +19,7 @@ use crate::store::{Edit, Items, Kind, Score, score_of};
 /// The rows, by name.
 pub(in crate::command) const ROWS: &[Spec] = &[
     row("zadd", -4, Run::Write(zadd), WRITE | DENYOOM | FAST)
+        .merges(Merging::Varies(merging_of_zadd))
         .keys(EDIT)
         .docs(
             "sorted-set",
@@ -46,6 +48,7 @@ pub(in crate::command) const ROWS: &[Spec] = &[
         .docs("sorted-set", "1.2.0", "Returns the number of members of a sorted set.", "O(1)")
         .arguments(ONLY_KEY),
     row("zincrby", 4, Run::Write(zincrby), WRITE | DENYOOM | FAST)
+        .merges(Merging::Add)
         .event("zincr")
         .keys(CHANGE)
         .docs(
@@ -87,6 +90,7 @@ pub(in crate::command) const ROWS: &[Spec] = &[
         )
         .arguments(RANK),
     row("zrem", -3, Run::Write(zrem), WRITE | FAST)
+        .merges(Merging::Assign)
         .keys(&[KeySpec::one(1, RW | DELETE)])
         .docs(
             "sorted-set",
@@ -218,6 +222,10 @@ fn add(
     }
     set.keep(item);
     Ok(done)
+}
+
+fn merging_of_zadd(args: &Args<'_>) -> Merging {
+    if Options::parse(args).0.increment { Merging::Add } else { Merging::Assign }
 }
 
 /// ZADD key [NX | XX] [GT | LT] [CH] [INCR] score member [score member ...].

@@ -1,5 +1,6 @@
 //! Taking members from either end: ZPOPMIN, ZPOPMAX, ZMPOP.
 
+use crate::command::eventual::{Merging, Reason};
 use crate::command::first_of::FirstOf;
 use crate::command::numbers::natural;
 use crate::command::run::{Apply, Done, Keys, Run};
@@ -20,6 +21,7 @@ const POP_TIME: &str = "O(log(N)) for each removed member, where N is the size o
 /// The rows, by name.
 pub(in crate::command) const ROWS: &[Spec] = &[
     row("zmpop", -4, Run::Write(zmpop), WRITE)
+        .merges(Merging::Refused(Reason::Takes))
         .keys(&[KeySpec::new(Places::Counted(1), POP)])
         .docs(
             "sorted-set",
@@ -34,6 +36,7 @@ pub(in crate::command) const ROWS: &[Spec] = &[
             Argument::integer("count").after("COUNT").optional(),
         ]),
     row("zpopmax", -2, Run::Write(zpopmax), WRITE | FAST)
+        .merges(Merging::Refused(Reason::Takes))
         .keys(&[KeySpec::one(1, POP)])
         .docs(
             "sorted-set",
@@ -43,6 +46,7 @@ pub(in crate::command) const ROWS: &[Spec] = &[
         )
         .arguments(&[KEY, Argument::integer("count").optional()]),
     row("zpopmin", -2, Run::Write(zpopmin), WRITE | FAST)
+        .merges(Merging::Refused(Reason::Takes))
         .keys(&[KeySpec::one(1, POP)])
         .docs(
             "sorted-set",

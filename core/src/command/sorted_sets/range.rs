@@ -2,6 +2,7 @@
 
 use core::ops::Range;
 
+use crate::command::eventual::{Merging, Reason};
 use crate::command::numbers::{integer, length};
 use crate::command::run::{Apply, Done, Run, View};
 use crate::command::sorted_sets::bounds::{Bounds, By};
@@ -61,6 +62,7 @@ pub(in crate::command) const ROWS: &[Spec] = &[
         .replaced("6.2.0", "`ZRANGE` with the `BYSCORE` argument")
         .arguments(&[KEY, Argument::double("min"), Argument::double("max"), WITHSCORES, LIMIT]),
     row("zrangestore", -5, Run::Write(zrangestore), WRITE | DENYOOM)
+        .merges(Merging::Refused(Reason::Copies))
         .keys(&[KeySpec::one(1, OW | UPDATE), KeySpec::one(2, RO | ACCESS)])
         .docs("sorted-set", "6.2.0", "Stores the members within a range in a key.", RANGE_TIME)
         .arguments(&[
@@ -73,14 +75,17 @@ pub(in crate::command) const ROWS: &[Spec] = &[
             LIMIT,
         ]),
     row("zremrangebylex", 4, Run::Write(zremrangebylex), WRITE)
+        .merges(Merging::Assign)
         .keys(CUT)
         .docs("sorted-set", "2.8.9", "Removes the members within a range of names.", RANGE_TIME)
         .arguments(&[KEY, Argument::string("min"), Argument::string("max")]),
     row("zremrangebyrank", 4, Run::Write(zremrangebyrank), WRITE)
+        .merges(Merging::Assign)
         .keys(CUT)
         .docs("sorted-set", "2.0.0", "Removes the members within a range of ranks.", RANGE_TIME)
         .arguments(&[KEY, Argument::integer("start"), Argument::integer("stop")]),
     row("zremrangebyscore", 4, Run::Write(zremrangebyscore), WRITE)
+        .merges(Merging::Assign)
         .keys(CUT)
         .docs("sorted-set", "1.2.0", "Removes the members within a range of scores.", RANGE_TIME)
         .arguments(&[KEY, Argument::double("min"), Argument::double("max")]),

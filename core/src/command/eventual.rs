@@ -1,0 +1,155 @@
+//! Commands in eventual keyspaces: how each write merges, or why it is refused.
+
+use crate::command::scope::Scope;
+use crate::command::spec::Spec;
+use crate::command::transaction::Transaction;
+use crate::resp::{Args, Reply};
+
+/// How a write merges with concurrent writes at other replicas of an eventual keyspace.
+#[derive(Clone, Copy, Debug)]
+pub enum Merging {
+    /// The command changes no key.
+    Nothing,
+    /// It sets or removes keys or elements.
+    Assign,
+    /// It adds to a number. Concurrent increments add up.
+    Add,
+    /// It changes deadlines, and leaves the values alone.
+    Deadline,
+    /// It is refused.
+    Refused(Reason),
+    /// It is refused because of this option.
+    RefusedWith(&'static str, Reason),
+    /// The arguments decide.
+    Varies(fn(&Args<'_>) -> Self),
+}
+
+/// Why a command needs a consensus keyspace.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Reason {
+    /// It promises that only one client creates a key or field.
+    Claims,
+    /// It promises that only one client gets an element.
+    Takes,
+    /// It promises to notice all writes.
+    Watches,
+    /// It changes a list.
+    Orders,
+    /// It writes a value that it has read from other keys.
+    Copies,
+    /// It reads the history of a partition.
+    Follows,
+}
+
+impl Reason {
+    const fn text(self) -> &'static str {
+        match self {
+            Self::Claims => "two nodes could both say yes",
+            Self::Takes => "two clients could get the same element",
+            Self::Watches => "it cannot see writes on other nodes",
+            Self::Orders => "the order of a list cannot be merged",
+            Self::Copies => "it copies a whole value",
+            Self::Follows => "replicas have no common order of changes",
+        }
+    }
+}
+
+/// A command that an eventual keyspace refuses.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Unmergeable {
+    name: &'static str,
+    option: Option<&'static str>,
+    reason: Reason,
+}
+
+impl Unmergeable {
+    /// Replies with an error that names the command and the reason.
+    #[cold]
+    pub fn put(&self, reply: &mut Reply<'_>) {
+        let (name, reason) = (self.name.to_ascii_uppercase(), self.reason.text());
+        let (space, option) = self.option.map_or(("", ""), |option| (" ", option));
+        reply.error_format(format_args!(
+            "ERR {name}{space}{option} is not available in an eventual keyspace: {reason}"
+        ));
+    }
+}
+
+impl Spec {
+    /// How the command merges with these arguments. Never [`Merging::Varies`].
+    #[inline]
+    pub fn merging_of(&self, args: &Args<'_>) -> Merging {
+        if let Merging::Varies(decide) = self.merging { decide(args) } else { self.merging }
+    }
+}
+
+/// Why an eventual keyspace refuses a command, if it does. For EXEC, that is the first refusal
+/// within the transaction.
+#[inline]
+pub fn refusal_in_eventual(spec: &'static Spec, args: &Args<'_>) -> Option<Unmergeable> {
+    let name = spec.name;
+    match spec.merging_of(args) {
+        Merging::Refused(reason) => Some(Unmergeable { name, option: None, reason }),
+        Merging::RefusedWith(option, reason) => {
+            Some(Unmergeable { name, option: Some(option), reason })
+        }
+        _ if spec.scope == Scope::Exec => refusal_within(args),
+        _ => None,
+    }
+}
+
+fn refusal_within(args: &Args<'_>) -> Option<Unmergeable> {
+    let Transaction { watched, commands } = Transaction::parse(args).ok()?;
+    if !watched.is_empty() {
+        return Some(Unmergeable { name: "watch", option: None, reason: Reason::Watches });
+    }
+    commands.iter().find_map(|command| refusal_in_eventual(command.spec, &command.args))
+}
+
+#[cfg(test)]
+mod tests {
+    use alloc::string::String;
+    use alloc::vec::Vec;
+
+    use super::*;
+    use crate::command::spec::flag::{ADMIN, WRITE};
+    use crate::command::table::{every, resolve};
+    use crate::resp::{ArgsBuffer, Proto};
+
+    fn refusal(line: &str) -> Option<String> {
+        let words: Vec<&[u8]> = line.split(' ').map(str::as_bytes).collect();
+        let (mut buffer, mut bytes, mut out) = (ArgsBuffer::default(), Vec::new(), Vec::new());
+        let args = buffer.compose(&mut bytes, &words);
+        let refusal = refusal_in_eventual(resolve(&args).expect("a command"), &args)?;
+        refusal.put(&mut Reply::new(&mut out, Proto::Resp2));
+        String::from_utf8(out).ok()
+    }
+
+    #[test]
+    fn every_write_of_keys_says_how_it_merges() {
+        for spec in every().filter(|spec| spec.has(WRITE) && !spec.has(ADMIN)) {
+            assert!(!matches!(spec.merging, Merging::Nothing), "{}", spec.name);
+        }
+    }
+
+    #[test]
+    fn refusals_name_the_command_and_the_reason() {
+        for (line, name, reason) in [
+            ("set k v ex 1 nx", "SET NX", "two nodes could both say yes"),
+            ("HSETNX k f v", "HSETNX", "two nodes could both say yes"),
+            ("BZPOPMIN k 0", "BZPOPMIN", "two clients could get the same element"),
+            ("WATCH k", "WATCH", "it cannot see writes on other nodes"),
+            ("BLPOP k 0", "BLPOP", "the order of a list cannot be merged"),
+            ("lpush k v", "LPUSH", "the order of a list cannot be merged"),
+            ("SORT k STORE d", "SORT STORE", "it copies a whole value"),
+            ("CHANGES 1 $", "CHANGES", "replicas have no common order of changes"),
+        ] {
+            let wanted = alloc::format!(
+                "-ERR {name} is not available in an eventual keyspace: {reason}\r\n"
+            );
+            assert_eq!(refusal(line), Some(wanted));
+        }
+        for line in ["SET nx nx", "SET k v XX", "SORT k BY store", "ZADD k NX 1 m", "LLEN k"] {
+            assert_eq!(refusal(line), None, "{line}");
+        }
+    }
+}
