@@ -9,6 +9,7 @@ pub mod cluster;
 pub mod command;
 pub mod config;
 mod context;
+pub mod crdt;
 pub mod dots;
 pub mod engine;
 mod entry;

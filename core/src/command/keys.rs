@@ -203,9 +203,9 @@ fn exists<'a>(args: &Args<'a>, view: &View<'_>, reply: &mut Reply<'_>) -> Done<'
 /// FLUSHALL [ASYNC | SYNC].
 fn flushall<'a>(args: &Args<'a>, apply: Apply<'_>, reply: &mut Reply<'_>) -> Done<'a> {
     check_flush(args)?;
-    let keys = apply.keys()?;
+    let mut keys = apply.keys()?;
     let only = planted!(None, keys.applying.bug, FlushMissesKeyspace => Some(Keyspace(0)));
-    keys.store.clear(only, keys.applying.version);
+    keys.flush(only);
     reply.ok();
     Ok(())
 }
@@ -213,8 +213,8 @@ fn flushall<'a>(args: &Args<'a>, apply: Apply<'_>, reply: &mut Reply<'_>) -> Don
 /// FLUSHDB [ASYNC | SYNC].
 fn flushdb<'a>(args: &Args<'a>, apply: Apply<'_>, reply: &mut Reply<'_>) -> Done<'a> {
     check_flush(args)?;
-    let keys = apply.keys()?;
-    keys.store.clear(Some(keys.keyspace), keys.applying.version);
+    let mut keys = apply.keys()?;
+    keys.flush(Some(keys.keyspace));
     reply.ok();
     Ok(())
 }

@@ -151,7 +151,7 @@ impl LongCommand {
                 let (steps, visited) = (usize::MAX, &Cell::new(0));
                 let applying = Applying { now, version, steps, visited, bug };
                 let Run::Write(run) = spec.run else { unreachable!("it was applied before") };
-                let keys = Keys { store: &mut store, keyspace, applying, spec };
+                let keys = Keys { store: &mut store, keyspace, applying, spec, notes: None };
                 if let Err(stop) = run(&words, Apply::to(keys), reply) {
                     Refusal { spec, stop }.put(reply);
                 }

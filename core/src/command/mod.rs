@@ -23,6 +23,7 @@ mod keys;
 mod lists;
 mod long;
 mod merge;
+mod notes;
 mod numbers;
 mod operation;
 mod planted;
@@ -54,6 +55,8 @@ pub use eventual::{Merging, Reason, Unmergeable, refusal_in_eventual};
 pub use import::{Import, Imported, RING_IMPORT};
 pub use long::{LongCommand, LongResult, keys_of};
 pub use merge::merge;
+pub(crate) use notes::{Note, Notes};
+pub(crate) use numbers::{decimal, parse_integer};
 pub use operation::{
     Applied, SEALED, apply, check, encode, encode_expire, encode_seal, is_import, items_for,
     verify, writes_users, written,
@@ -66,5 +69,6 @@ pub use scope::{Merge, Scope};
 pub use sort::{patterns, strays};
 pub use spec::Spec;
 pub use table::{CommandId, Unresolved, all, every, lookup, resolve, subcommand};
+pub(crate) use transaction::Queued;
 pub use transaction::{Collected, may_join};
 pub use users::kept_users;

@@ -77,7 +77,7 @@ pub(super) fn natural(text: &[u8]) -> Option<usize> {
 }
 
 /// Reads a whole number, as strictly as Redis: no plus sign, no leading zeros, no spaces.
-pub(super) fn parse_integer(text: &[u8]) -> Option<i64> {
+pub(crate) fn parse_integer(text: &[u8]) -> Option<i64> {
     let (negative, digits) = match text {
         [b'-', digits @ ..] => (true, digits),
         digits => (false, digits),
@@ -241,7 +241,7 @@ impl Decimal {
 }
 
 /// Writes a number to the end of the buffer, and returns its text.
-fn decimal(number: i64, digits: &mut [u8; INTEGER_MOST]) -> &[u8] {
+pub(crate) fn decimal(number: i64, digits: &mut [u8; INTEGER_MOST]) -> &[u8] {
     let mut rest = number.unsigned_abs();
     let mut at = digits.len();
     loop {

@@ -193,7 +193,7 @@ pub fn apply(
     let args = command.args(buffer)?;
     let Command { spec, keyspace, .. } = command;
     let Run::Write(run) = spec.run else { unreachable!("only writes have a code") };
-    let keys = Keys { store, keyspace, applying, spec };
+    let keys = Keys { store, keyspace, applying, spec, notes: None };
     let before = applying.visited.get();
     let affords = keys.afford(items_in(&args, op));
     let long = affords.is_err() && names_its_keys(spec, &args);

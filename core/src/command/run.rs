@@ -3,6 +3,7 @@
 use core::cell::Cell;
 
 use crate::command::connection::{Caller, Effect};
+use crate::command::notes::Notes;
 use crate::command::spec::Spec;
 use crate::command::texts;
 use crate::config::{Bug, planted};
@@ -146,6 +147,8 @@ pub(super) struct Keys<'s> {
     pub(super) keyspace: Keyspace,
     pub(super) applying: Applying<'s>,
     pub(super) spec: &'static Spec,
+    /// In an eventual keyspace: what the write has touched.
+    pub(super) notes: Option<&'s mut Notes>,
 }
 
 impl Keys<'_> {
@@ -190,6 +193,7 @@ impl Keys<'_> {
     #[inline]
     pub(super) fn set(&mut self, name: &[u8], value: &[u8], deadline: Option<WallTime>) {
         let key = self.key(name);
+        self.touch(key);
         if self.store.has_event_setting() {
             self.note_set(key);
         }
@@ -212,6 +216,7 @@ impl Keys<'_> {
     /// Removes a key, also one that has ended.
     pub(super) fn remove(&mut self, name: &[u8]) -> bool {
         let key = self.key(name);
+        self.touch(key);
         if self.store.has_event_setting() {
             self.note_removal(key);
         }
@@ -259,7 +264,10 @@ impl Keys<'_> {
         let (key, Applying { now, version, .. }) = (self.key(name), self.applying);
         let (mut edit, mut result) = (Some(edit), None);
         let mut run = |items: &mut Edit<'_>| result = edit.take().map(|edit| edit(items));
-        let mut edited = self.store.edit(key, kind, Some(now), version, &mut run);
+        let mut edited = match self.notes {
+            None => self.store.edit(key, kind, Some(now), version, &mut run),
+            Some(_) => self.edit_with_notes(key, kind, &mut run),
+        };
         if edited == Edited::Ended {
             self.remove(name);
             edited = self.store.edit(key, kind, None, version, &mut run);
@@ -282,6 +290,7 @@ impl Keys<'_> {
         deadline: Option<WallTime>,
     ) {
         let key = self.key(name);
+        self.touch(key);
         self.note(EventClass::String, self.spec.event, key);
         self.store.splice(key, start, part, deadline, self.applying.version);
     }
@@ -289,6 +298,7 @@ impl Keys<'_> {
     /// Gives a key another deadline, or none. A deadline that has passed removes the key.
     pub(super) fn end(&mut self, name: &[u8], deadline: Option<WallTime>) {
         let key = self.key(name);
+        self.touch(key);
         if self.store.has_event_setting() {
             self.note_end(key, deadline);
         }

@@ -17,6 +17,7 @@ use core::cell::Cell;
 use crate::bytes::{Malformed, Reader, patch_u32, put_bytes, put_u8, put_u32, put_u64};
 use crate::command::eventual::{Merging, Reason};
 use crate::command::long::keys_of;
+use crate::command::notes::Notes;
 use crate::command::operation::names_its_keys;
 use crate::command::run::{Apply, Applying, Done, Found, Keys, Reading, Refusal, Run, Stop, View};
 use crate::command::scope::Scope;
@@ -147,10 +148,10 @@ pub(super) struct Transaction<'a> {
 
 /// A command of a transaction.
 #[derive(Clone, Copy, Debug)]
-pub(super) struct Queued<'a> {
-    pub(super) spec: &'static Spec,
-    pub(super) keyspace: Keyspace,
-    pub(super) args: Args<'a>,
+pub(crate) struct Queued<'a> {
+    pub(crate) spec: &'static Spec,
+    pub(crate) keyspace: Keyspace,
+    pub(crate) args: Args<'a>,
 }
 
 impl<'a> Transaction<'a> {
@@ -228,6 +229,15 @@ impl<'a> Transaction<'a> {
         applying: Applying<'_>,
         reply: &mut Reply<'_>,
     ) -> Done<'static> {
+        self.each(reply, |command, place, reply| command.run(place, store, applying, None, reply))
+    }
+
+    /// Lets `run` carry out each command, with its place among them.
+    fn each(
+        &self,
+        reply: &mut Reply<'_>,
+        mut run: impl FnMut(&Queued<'_>, usize, &mut Reply<'_>) -> Done<'static>,
+    ) -> Done<'static> {
         reply.array(self.commands.len());
         let start = reply.bytes_len();
         for (place, command) in self.commands.iter().enumerate() {
@@ -235,7 +245,7 @@ impl<'a> Transaction<'a> {
             if reads && reply.bytes_len() - start > MOST_ANSWERED {
                 reply.error(TOO_LONG);
             } else if !(reads && reply.is_nowhere()) {
-                command.run(place, store, applying, reply)?;
+                run(command, place, reply)?;
             }
         }
         Ok(())
@@ -292,18 +302,35 @@ fn exec<'a>(args: &Args<'a>, apply: Apply<'_>, reply: &mut Reply<'_>) -> Done<'a
 }
 
 impl Queued<'_> {
+    /// Lets `run` carry out the command, or each command within it if it is EXEC. No command may
+    /// stop because it is long.
+    #[inline]
+    pub(crate) fn unfold(
+        &self,
+        reply: &mut Reply<'_>,
+        mut run: impl FnMut(&Queued<'_>, usize, &mut Reply<'_>) -> Done<'static>,
+    ) {
+        let done = match (self.spec.scope == Scope::Exec).then(|| Transaction::parse(&self.args)) {
+            None => run(self, 0, reply),
+            Some(Ok(transaction)) => transaction.each(reply, run),
+            Some(Err(Malformed)) => return reply.error(MALFORMED),
+        };
+        assert!(done.is_ok(), "the commands have no limit of steps");
+    }
+
     /// Carries out the command. An error takes the place of its answer.
-    fn run(
+    pub(crate) fn run(
         &self,
         place: usize,
         store: &mut Store,
         applying: Applying<'_>,
+        notes: Option<&mut Notes>,
         reply: &mut Reply<'_>,
     ) -> Done<'static> {
         let Self { spec, keyspace, ref args } = *self;
         let done = match spec.run {
             Run::Write(run) => {
-                run(args, Apply::to(Keys { store, keyspace, applying, spec }), reply)
+                run(args, Apply::to(Keys { store, keyspace, applying, spec, notes }), reply)
             }
             Run::Read(run) => {
                 let Applying { now, version, steps, bug, .. } = applying;

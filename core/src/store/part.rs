@@ -2,9 +2,11 @@
 
 use crate::ids::Key;
 use crate::store::changes::Changes;
+use crate::store::content::{Body, Content};
 use crate::store::events::EVENTS_SETTING;
 use crate::store::segment::Entry;
-use crate::store::{SEGMENT_ENTRIES, Store, Version};
+use crate::store::{SEGMENT_ENTRIES, Store, Text, Version};
+use crate::time::WallTime;
 
 impl Store {
     /// A store with only these keys. Large values are shared, not copied.
@@ -40,6 +42,22 @@ impl Store {
         }
         self.changes.append(&part.changes);
         self.events.append(&mut part.events);
+    }
+
+    /// Sets a key to the string that it has in another store. A long one shares its blocks, even if
+    /// it has only one.
+    pub(crate) fn share(
+        &mut self,
+        key: Key<'_>,
+        from: &Self,
+        expires_at: Option<WallTime>,
+        version: Version,
+    ) {
+        let content = match from.table(key.keyspace).and_then(|table| table.large_body(key.name)) {
+            Some(Body::Text(blocks)) => Content::Text(Text::Blocks(blocks)),
+            _ => from.get(key).expect("the other store has the key").content,
+        };
+        self.set_content(key, content, expires_at, version);
     }
 
     fn entry(&self, key: Key<'_>) -> Option<Entry<'_>> {

@@ -8,7 +8,7 @@ use alloc::vec::Vec;
 use crate::ids::Keyspace;
 use crate::store::Version;
 use crate::store::collection::{Collection, Edit, Layout};
-use crate::store::content::{Content, Kind};
+use crate::store::content::{Body, Content, Kind};
 use crate::store::deadline::Deadline;
 use crate::store::hash::Hasher;
 use crate::store::keyspace_snapshot::KeyspaceSnapshot;
@@ -173,6 +173,12 @@ impl Table {
         let segment = self.directory.segment(hash)?;
         let slot = segment.find(hash, key)?;
         Some(segment.entry(slot.offset))
+    }
+
+    /// The value of a key, unless it is stored in an arena.
+    pub(super) fn large_body(&self, key: &[u8]) -> Option<&Body> {
+        let place = self.find(key).ok()?;
+        self.directory.segments[place.at].large_body(place.slot.offset)
     }
 
     pub(super) fn set(&mut self, entry: Entry<'_>) {

@@ -22,6 +22,9 @@ pub enum Text<'a> {
 }
 
 impl<'a> Text<'a> {
+    /// Strings up to this length are contiguous.
+    pub(crate) const WHOLE_MOST: usize = BLOCK;
+
     /// The number of bytes.
     pub fn len(self) -> usize {
         match self {

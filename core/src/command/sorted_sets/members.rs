@@ -218,6 +218,8 @@ fn add(
             } else {
                 done.changed += 1;
             }
+        } else if new.is_some() {
+            set.touch(member);
         }
     }
     set.keep(item);

@@ -3,7 +3,7 @@
 use alloc::vec::Vec;
 use core::ops::Range;
 
-use crate::bytes::Malformed;
+use crate::bytes::{Malformed, put_short};
 use crate::store::collection::large::{Large, Named};
 use crate::store::collection::list::List;
 use crate::store::collection::{Collection, Form, Items, Layout, is_item, name_of, packed};
@@ -18,6 +18,8 @@ pub struct Edit<'c> {
     layout: Layout,
     waste: &'c mut Waste,
     changed: bool,
+    /// The names of the items that were put or removed, if somebody wants them.
+    names: Option<Vec<u8>>,
 }
 
 impl<'c> Edit<'c> {
@@ -26,7 +28,7 @@ impl<'c> Edit<'c> {
         layout: Layout,
         waste: &'c mut Waste,
     ) -> Self {
-        Self { collection, layout, waste, changed: false }
+        Self { collection, layout, waste, changed: false, names: None }
     }
 
     /// The items.
@@ -37,6 +39,22 @@ impl<'c> Edit<'c> {
     /// Whether anything has changed.
     pub(in crate::store) fn changed(&self) -> bool {
         self.changed
+    }
+
+    /// Runs `edit`, and appends the name of each item that it puts or removes to `names`, as
+    /// [`put_short`] does.
+    pub(crate) fn with_names(&mut self, names: &mut Vec<u8>, edit: &mut dyn FnMut(&mut Self)) {
+        self.names = Some(core::mem::take(names));
+        edit(self);
+        *names = self.names.take().unwrap_or_default();
+    }
+
+    /// Counts an item as put, although it stays as it is.
+    #[inline]
+    pub(crate) fn touch(&mut self, name: &[u8]) {
+        if let Some(names) = &mut self.names {
+            put_short(names, name);
+        }
     }
 
     /// An empty buffer for items. [`Edit::keep`] saves the next edit an allocation.
@@ -61,6 +79,9 @@ impl<'c> Edit<'c> {
     pub fn put_if(&mut self, item: &[u8], wanted: impl FnOnce(Option<&[u8]>) -> bool) {
         let kind = self.collection.kind;
         debug_assert!(is_item(kind, item), "an item has the form of its kind");
+        if self.names.is_some() {
+            self.touch(name_of(kind, item));
+        }
         if let Form::Packed(bytes) = &mut self.collection.form {
             let name = name_of(kind, item);
             let old = packed::fields(bytes).find(|(_, other)| name_of(kind, other) == name);
@@ -98,6 +119,9 @@ impl<'c> Edit<'c> {
             },
         };
         self.changed |= removed;
+        if removed {
+            self.touch(name);
+        }
         removed
     }
 
@@ -150,6 +174,12 @@ impl<'c> Edit<'c> {
     /// Removes a range of elements of a list or a sorted set.
     pub fn remove_at(&mut self, ranks: Range<usize>) {
         self.changed |= !ranks.is_empty();
+        if let Some(names) = &mut self.names {
+            let items = self.collection.items();
+            items
+                .range(ranks.clone())
+                .for_each(|item| put_short(names, name_of(items.kind(), item)));
+        }
         if let Form::Packed(bytes) = &mut self.collection.form {
             let range = packed::start_of(bytes, ranks.start)..packed::start_of(bytes, ranks.end);
             bytes.drain(range);

@@ -269,7 +269,7 @@ impl Named {
 
     /// The key of a name in the tree of the items.
     fn key(&self, name: &[u8]) -> u64 {
-        xxh3_64_with_seed(name, self.layout.seed) >> (u64::BITS - Hashed::KEY_BITS)
+        key_of(name, self.layout.seed)
     }
 
     /// Adds an item to the index if it has an order.
@@ -310,6 +310,12 @@ impl Named {
             assert_eq!(own.map(u64::to_be_bytes).as_ref().map(<[_; 8]>::as_slice), Some(order));
         }
     }
+}
+
+/// The hash that orders the names of a collection.
+#[inline]
+pub(super) fn key_of(name: &[u8], seed: u64) -> u64 {
+    xxh3_64_with_seed(name, seed) >> (u64::BITS - Hashed::KEY_BITS)
 }
 
 /// Searches an order and a name in an index.

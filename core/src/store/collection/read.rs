@@ -5,10 +5,10 @@ use core::ops::Range;
 
 use xxhash_rust::xxh3::xxh3_128;
 
-use crate::store::collection::large::Large;
+use crate::store::collection::large::{Large, key_of};
 use crate::store::collection::{Collection, Field, last_order, name_of, order_of, packed};
 use crate::store::content::Kind;
-use crate::store::tree::{self, Hashed, Keyed, Unkeyed};
+use crate::store::tree::{self, Hashed, Keyed, Sorted as _, Unkeyed};
 use crate::time::WallTime;
 
 /// The items of a collection.
@@ -153,6 +153,28 @@ impl<'a> Items<'a> {
         None
     }
 
+    /// The items in the order of the hashes of their names, from a hash on. For all but lists.
+    pub(in crate::store) fn by_hash(
+        self,
+        seed: u64,
+        from: u64,
+    ) -> impl Iterator<Item = (u64, &'a [u8])> {
+        let (mut sorted, mut walk) = (Vec::new(), None);
+        match self.form {
+            Form::Packed(bytes) => {
+                let hashed = |(_, item)| (key_of(name_of(self.kind, item), seed), item);
+                sorted.extend(packed::fields(bytes).map(hashed).filter(|(hash, _)| *hash >= from));
+                sorted.sort_unstable();
+            }
+            Form::Large(Large::Named(named)) if from >> Hashed::KEY_BITS == 0 => {
+                let items = named.items();
+                walk = Some(items.walk(items.rank_of(from)..items.len()));
+            }
+            Form::Large(_) => {}
+        }
+        sorted.into_iter().chain(walk.into_iter().flatten())
+    }
+
     /// Whether some fields of a hash may end. Quick for large hashes.
     pub fn may_end(self) -> bool {
         match self.form {
@@ -193,7 +215,7 @@ impl<'a> Items<'a> {
     }
 
     /// The names of at most `most` fields of a hash that have ended at this time.
-    pub(super) fn ended(self, now: WallTime, most: usize) -> Vec<Vec<u8>> {
+    pub(in crate::store) fn ended(self, now: WallTime, most: usize) -> Vec<Vec<u8>> {
         match self.form {
             Form::Packed(bytes) => {
                 let fields = packed::fields(bytes).map(|(_, item)| Field::of(item));

@@ -1,0 +1,270 @@
+//! Comparisons (R11). The receiver asks for one piece after the other, and the source keeps no
+//! state.
+//!
+//! | a request | content |
+//! |---|---|
+//! | 1 + 17 | the version, and the position |
+//! | 2 | the number of the range before which the request ends |
+//! | 1 + 10 n | the ranges before it that have records, at most 64: number (2) and sum (8) |
+//! | rest | `seen`, or a part of it |
+//!
+//! | a piece | content |
+//! |---|---|
+//! | 1 + 17 + 17 | the version, and the positions at which it begins and ends |
+//! | 2 | for each range that differs: its number |
+//! | 4 + 8 n | the hashes of the dots of its records that the receiver has seen |
+//! | 4 + n | deltas with its other records |
+//!
+//! The first and the last range of a piece may be incomplete. Empty ranges cost nothing, so small
+//! replicas need one request.
+
+use alloc::vec::Vec;
+use core::ops::Range;
+
+use crate::bytes::{Malformed, Reader, patch_u32, put_bytes, put_u8, put_u16, put_u32, put_u64};
+use crate::config::planted;
+use crate::crdt::delta::{Delta, Deltas, Dots};
+use crate::crdt::draft::hash_of;
+use crate::crdt::entry::{Entry, VERSION};
+use crate::crdt::position::{ALL_RANGES, Position};
+use crate::crdt::record::{Record, Records};
+use crate::crdt::rules::{Source, State};
+use crate::crdt::shelf::Shelf;
+use crate::dots::Seen;
+
+/// The most sums in a request.
+const SUMS: usize = 64;
+/// A request has at most this many runs of `seen`, besides the first run of each actor.
+const RUNS_MOST: usize = 256;
+/// The receiver visits at most this many records more than a piece lists: about a millisecond.
+const UNLISTED_MOST: usize = 1024;
+
+/// What a piece has done.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Taken {
+    /// Where the comparison goes on; `None` after the last piece.
+    pub next: Option<Position>,
+    /// Records that were new.
+    pub added: u64,
+    /// Records that went because the source has removed them.
+    pub removed: u64,
+}
+
+/// Appends the request for the piece at a position.
+pub(super) fn ask(shelf: &Shelf, seen: &Seen, at: Position, out: &mut Vec<u8>) {
+    let mut filled = shelf.sums_from(at.range());
+    let sums: Vec<_> = filled.by_ref().take(SUMS).collect();
+    put_u8(out, VERSION);
+    at.put(out);
+    put_u16(out, filled.next().map_or(ALL_RANGES, |(range, _)| range));
+    put_u8(out, sums.len() as u8);
+    for (range, sum) in sums {
+        put_u16(out, range);
+        put_u64(out, sum);
+    }
+    // Records that lose on arrival leave many short runs. Without them, the source only sends
+    // some records that are dropped here.
+    let (mut part, mut later) = (Seen::default(), 0);
+    for (first, last) in seen.runs() {
+        later += usize::from(first.sequence > 1);
+        if first.sequence == 1 || later <= RUNS_MOST {
+            part.insert_run(first, last);
+        }
+    }
+    part.put(out);
+}
+
+/// A request, of which every byte is checked.
+struct Request {
+    span: Range<Position>,
+    sums: Vec<(u16, u64)>,
+    seen: Seen,
+}
+
+impl Request {
+    fn decode(bytes: &[u8]) -> Result<Self, Malformed> {
+        let mut reader = Reader::new(bytes);
+        let (version, at, end) = (reader.u8()?, Position::take(&mut reader)?, reader.u16()?);
+        let sums = (0..reader.u8()?).map(|_| Ok((reader.u16()?, reader.u64()?)));
+        let sums = sums.collect::<Result<Vec<_>, _>>()?;
+        let seen = Seen::take(&mut reader)?;
+        reader.end()?;
+        let is_sound = version == VERSION
+            && (at.range() + 1..=ALL_RANGES).contains(&end)
+            && sums.is_sorted_by(|one, next| one.0 < next.0)
+            && sums.iter().all(|(range, _)| (at.range()..end).contains(range));
+        let span = at..Position::of_range(end.min(ALL_RANGES));
+        if is_sound { Ok(Self { span, sums, seen }) } else { Err(Malformed) }
+    }
+
+    /// The ranges whose sums differ from those of a shelf, in order.
+    fn differences(&self, shelf: &Shelf) -> impl Iterator<Item = u16> {
+        let (first, end) = (self.span.start.range(), self.span.end.range());
+        let mut ours = shelf.sums_from(first).take_while(move |sum| sum.0 < end).peekable();
+        let mut theirs = self.sums.iter().copied().peekable();
+        core::iter::from_fn(move || {
+            loop {
+                let range = ours.peek().into_iter().chain(theirs.peek()).min()?.0;
+                if ours.next_if(|sum| sum.0 == range) != theirs.next_if(|sum| sum.0 == range) {
+                    return Some(range);
+                }
+            }
+        })
+    }
+}
+
+/// Appends the piece that answers a request. It has about `most` bytes, and at least one cell.
+pub(super) fn answer(
+    shelf: &Shelf,
+    request: &[u8],
+    most: usize,
+    out: &mut Vec<u8>,
+) -> Result<(), Malformed> {
+    let request = Request::decode(request)?;
+    let (mut lists, mut end) = (Vec::new(), request.span.end);
+    for range in request.differences(shelf) {
+        let span = Position::within(&request.span, range);
+        let reached = list(shelf, span.clone(), &request.seen, most, &mut lists);
+        if reached < span.end || lists.len() >= most {
+            end = reached;
+            break;
+        }
+    }
+    put_u8(out, VERSION);
+    request.span.start.put(out);
+    end.put(out);
+    out.extend_from_slice(&lists);
+    Ok(())
+}
+
+/// Appends the list of a span within one range, until `out` has `most` bytes. Returns how far the
+/// list goes.
+fn list(
+    shelf: &Shelf,
+    span: Range<Position>,
+    seen: &Seen,
+    most: usize,
+    out: &mut Vec<u8>,
+) -> Position {
+    put_u16(out, span.start.range());
+    put_u32(out, 0);
+    let (start, mut deltas, mut unknown) = (out.len(), Vec::new(), Vec::new());
+    let reached = shelf.walk(span, |cell, records| {
+        unknown.clear();
+        for record in records {
+            if seen.contains(record.dot()) {
+                put_u64(out, hash_of(record.dot(), shelf.secret()));
+            } else {
+                shelf.put_whole(cell, record, &mut unknown);
+            }
+        }
+        if !unknown.is_empty() {
+            Delta { cell, removed: Dots::default(), added: Records(&unknown) }.put(&mut deltas);
+        }
+        out.len() + deltas.len() < most
+    });
+    let hashes = out.len() - start;
+    patch_u32(out, start - 4, hashes as u32);
+    put_bytes(out, &deltas);
+    reached
+}
+
+/// A piece, of which every byte is checked.
+pub(super) struct Piece<'a> {
+    span: Range<Position>,
+    lists: Vec<List<'a>>,
+}
+
+/// All records that the source has within one range of a piece.
+struct List<'a> {
+    span: Range<Position>,
+    hashes: &'a [[u8; 8]],
+    deltas: Deltas<'a>,
+}
+
+impl<'a> Piece<'a> {
+    pub(super) fn decode(bytes: &'a [u8]) -> Result<Self, Malformed> {
+        let mut reader = Reader::new(bytes);
+        let (version, mut lists) = (reader.u8()?, Vec::<List<'_>>::new());
+        let span = Position::take(&mut reader)?..Position::take(&mut reader)?;
+        if version != VERSION || span.is_empty() {
+            return Err(Malformed);
+        }
+        while !reader.is_empty() {
+            let span = Position::within(&span, reader.u16()?.min(ALL_RANGES));
+            let (hashes, rest) = reader.bytes()?.as_chunks();
+            let deltas = Deltas::checked(reader.bytes()?, |_| true)?;
+            let is_sound = !span.is_empty()
+                && lists.last().is_none_or(|last| last.span.end <= span.start)
+                && rest.is_empty()
+                && { deltas }.all(|delta| delta.removed.0.is_empty());
+            if !is_sound {
+                return Err(Malformed);
+            }
+            lists.push(List { span, hashes, deltas });
+        }
+        Ok(Self { span, lists })
+    }
+
+    pub(super) fn start(&self) -> Position {
+        self.span.start
+    }
+
+    /// Applies it. If it changes anything, appends the entry that does the same.
+    pub(super) fn apply(&self, state: &mut State, summary: &Seen, entry: &mut Vec<u8>) -> Taken {
+        let start = entry.len();
+        Entry::begin_repair(entry);
+        let (deltas, mut end, mut room) = (entry.len(), self.span.end, UNLISTED_MOST);
+        let mut removed = 0;
+        for list in &self.lists {
+            let reached = list.find_removed(state, summary, &mut room, &mut removed, entry);
+            entry.extend_from_slice(list.deltas.bytes());
+            if reached < list.span.end || room == 0 {
+                end = reached;
+                break;
+            }
+        }
+        let effect = state.apply(Deltas::trusted(&entry[deltas..]), Source::Piece);
+        if !effect.changed {
+            entry.truncate(start);
+        }
+        Taken { next: (end < Position::END).then_some(end), added: effect.added, removed }
+    }
+}
+
+impl List<'_> {
+    /// Appends deltas that remove the records that the source has seen and does not list, and
+    /// `counts` them. Stops once it has met `room` unlisted ones. Returns how far it has come.
+    fn find_removed(
+        &self,
+        state: &State,
+        summary: &Seen,
+        room: &mut usize,
+        count: &mut u64,
+        out: &mut Vec<u8>,
+    ) -> Position {
+        let hash = |dot| hash_of(dot, state.shelf.secret());
+        let whole = self.deltas.flat_map(|delta| delta.added).map(|record| hash(record.dot()));
+        let mut listed: Vec<u64> =
+            self.hashes.iter().copied().map(u64::from_le_bytes).chain(whole).collect();
+        listed.sort_unstable();
+        let mut dots = Vec::new();
+        state.shelf.walk(self.span.clone(), |cell, records| {
+            dots.clear();
+            for dot in records.map(Record::dot) {
+                if listed.binary_search(&hash(dot)).is_ok() {
+                    continue;
+                }
+                *room = room.saturating_sub(1);
+                if planted!(summary.contains(dot), state.bug, MissingIsRemoved => true) {
+                    dot.put(&mut dots);
+                    *count += 1;
+                }
+            }
+            if !dots.is_empty() {
+                Delta { cell, removed: Dots(&dots), added: Records::default() }.put(out);
+            }
+            *room > 0
+        })
+    }
+}

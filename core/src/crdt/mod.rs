@@ -1,0 +1,420 @@
+//! The data of one replica of an eventual partition: one conflict-free replicated data type for all
+//! types of keys. It knows no log, peer or client. `core/EVENTUAL.md` has the rules in full.
+//!
+//! # Records
+//!
+//! A replica holds immutable *records*, and the set of dots that it has `seen`. A record has a dot,
+//! a time and a *cell*: a keyspace, a key, or one element of a key. Its *rank* is its time, then
+//! its dot. **A dot that is in `seen` and has no record was removed.**
+//!
+//! | record | written by |
+//! |---|---|
+//! | value | SET and its relatives in the cell of the key; SADD, HSET and ZADD in that of an element |
+//! | slot: what one actor has added | INCR and its relatives, HINCRBY, ZINCRBY, ZADD INCR |
+//! | deadline | EXPIRE, PERSIST, GETEX, HEXPIRE, HPERSIST |
+//! | tombstone | DEL; FLUSHDB in the cell of the keyspace |
+//!
+//! # Rules
+//!
+//! | rule | in short | file |
+//! |---|---|---|
+//! | R2 | A replica takes a record unless it holds it, or has seen its dot. | `rules` |
+//! | R3 | The dot of a removed record enters `seen`. Removals name dots, never cells. | `history` |
+//! | R4 | A new record has the time of the clock, or else just above all of its key. | `write` |
+//! | R5 | A tombstone or string is a *floor*: it removes all lower records of its key. | `purge` |
+//! | R6 | An increment replaces the slot of its actor, and keeps the time of that slot. | `write` |
+//! | R7 | A key has one type. Another type wins if it is above the *top* of the key. | `rules` |
+//! | R8 | A cell shows its highest value, plus the slots and the deadline above it. | `view` |
+//! | R9 | A write removes what it replaces. A key that shows nothing gets a tombstone first. | `write` |
+//! | R11 | A comparison lists the ranges whose sums differ, piece by piece. | `compare` |
+//! | R12 | After the last piece, the `seen` of the summary is added. | here |
+//! | R14 | A sweep removes what has ended, and old tombstones that all peers have. | `sweep` |
+//! | R17 | A snapshot has the records and `seen` of one moment. | `snapshot` |
+//!
+//! An increment that no slot can express is written as a value. That happens to a counter that has
+//! saturated, and to a score that is infinite or would lose the increment to rounding.
+//!
+//! # The path of a write
+//!
+//! Commands run on an ordinary store, the *view*, and leave notes of the cells that they touch.
+//! Each note becomes a *delta* in the open batch. The replica applies that delta just as its peers
+//! will, and as it will itself when it replays its log. Each file describes its own bytes: `record`,
+//! `delta`, `entry`, `compare` and `snapshot` those that leave the process, `draft` and `shelf`
+//! those in memory.
+
+mod compare;
+mod delta;
+mod draft;
+mod entry;
+mod history;
+mod inspect;
+mod position;
+mod purge;
+mod record;
+mod rules;
+mod shelf;
+mod snapshot;
+mod sweep;
+#[cfg(test)]
+mod tests;
+mod view;
+mod write;
+
+use alloc::vec::Vec;
+use core::cell::Cell;
+
+pub use compare::Taken;
+pub use entry::actor_of_batch;
+pub use inspect::{RecordContent, RecordView};
+pub use position::Position;
+pub use sweep::{Sweep, Swept};
+
+use crate::bytes::Malformed;
+use crate::command::{Applying, Notes, Queued, Spec, items_for};
+use crate::config::{EngineConfig, planted};
+use crate::crdt::compare::Piece;
+use crate::crdt::entry::{Batch, Entry, OpenBatch};
+use crate::crdt::history::History;
+use crate::crdt::rules::{Source, State};
+use crate::crdt::sweep::Sweeper;
+use crate::crdt::write::Writer;
+use crate::dots::{Actor, Dot, Seen};
+use crate::ids::{Key, Keyspace};
+use crate::resp::{Args, Reply};
+use crate::store::Store;
+use crate::time::WallTime;
+
+/// The circumstances of a write.
+#[derive(Clone, Copy, Debug)]
+pub struct Writing<'a> {
+    /// The wall clock.
+    pub now: WallTime,
+    /// A bit for each keyspace that FLUSHALL clears.
+    pub keyspaces: u16,
+    /// Counts the cells that the writes of this turn have changed.
+    pub visited: &'a Cell<usize>,
+    /// The most cells that they should change. A write that has begun always runs to its end.
+    pub steps: usize,
+}
+
+/// The progress of [`Crdt::verify`].
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Verified {
+    /// The round goes on.
+    Going,
+    /// A round has ended, and the records are intact.
+    Round,
+    /// Faulty memory has changed records. The round has ended.
+    CorruptRecords,
+}
+
+/// The records of a replica, their view, and its writes since the last batch.
+///
+/// Entries must reach the log in the order in which their changes were made. So the caller closes
+/// the open batch before it takes a batch or a piece.
+#[derive(Debug)]
+pub struct Crdt {
+    state: State,
+    batch: OpenBatch,
+    notes: Notes,
+    /// Memory for the dots that a delta removes.
+    removed: Vec<u8>,
+    /// The store that [`Crdt::verify`] is reading: one of the shelf, or else the view.
+    verifying: usize,
+    /// The steps of freeing memory in a turn.
+    freed_pages: usize,
+}
+
+impl Crdt {
+    /// A replica without records.
+    pub fn new(config: &EngineConfig, actor: Actor) -> Self {
+        Self::with_state(config, actor, State::new(config, Seen::default()))
+    }
+
+    /// Loads a snapshot, whose header is the first chunk. An empty chunk stands for an unreadable
+    /// one. Then the replica has the readable records, and an empty `seen` (R17).
+    pub fn load(
+        config: &EngineConfig,
+        actor: Actor,
+        chunks: &[Vec<u8>],
+    ) -> Result<Self, Malformed> {
+        snapshot::load(config, chunks).map(|state| Self::with_state(config, actor, state))
+    }
+
+    fn with_state(config: &EngineConfig, actor: Actor, state: State) -> Self {
+        let limits = &config.limits;
+        let cut_every = (limits.entry_bytes.min(limits.chunk_bytes) / 16).max(1);
+        let batch = OpenBatch::new(actor, state.history.seen().last_of(actor), cut_every);
+        let (notes, removed, freed_pages) = (Notes::default(), Vec::new(), limits.freed_pages);
+        Self { state, batch, notes, removed, verifying: 0, freed_pages }
+    }
+
+    /// The actor of its writes.
+    pub fn actor(&self) -> Actor {
+        self.batch.actor()
+    }
+
+    /// Writes as another actor from now on, behind the dots of that actor in `seen`. No batch may
+    /// be open.
+    pub fn set_actor(&mut self, actor: Actor) {
+        self.batch.set_actor(actor, self.seen().last_of(actor));
+    }
+
+    /// The store on which reads run, with the wall clock as their time.
+    pub fn view(&self) -> &Store {
+        &self.state.view.store
+    }
+
+    /// The dots that it has seen. Those of the open batch are added when it closes.
+    pub fn seen(&self) -> &Seen {
+        self.state.history.seen()
+    }
+
+    /// The sum of the hashes of the dots of all records.
+    pub fn digest(&self) -> u64 {
+        self.state.shelf.tally().sum
+    }
+
+    /// The number of records.
+    pub fn len(&self) -> u64 {
+        self.state.shelf.tally().records
+    }
+
+    /// The number of tombstones.
+    pub fn tombstones(&self) -> u64 {
+        self.state.shelf.tally().tombstones
+    }
+
+    /// Whether it has no record, and has seen nothing.
+    pub fn is_empty(&self) -> bool {
+        self.len() == 0 && self.seen().is_empty() && !self.has_open_batch()
+    }
+
+    /// Bytes of memory.
+    pub fn memory(&self) -> usize {
+        self.state.shelf.memory() + self.view().memory() + self.batch.memory()
+    }
+
+    /// Whether a string or tombstone of the key, or a tombstone of its keyspace, hides all earlier
+    /// writes. Then this replica can answer for the key without the others.
+    pub fn has_floor(&self, key: Key<'_>) -> bool {
+        self.state.shelf.head(key).floor().or(self.state.shelf.floor(key.keyspace)).is_some()
+    }
+
+    /// Copies of all records, by keyspace, key, element and rank.
+    pub fn records(&self) -> Vec<RecordView> {
+        let (shelf, mut all) = (&self.state.shelf, Vec::new());
+        inspect::each_record(shelf, |cell, record| all.push(RecordView::of(cell, record, shelf)));
+        all.sort_unstable();
+        all
+    }
+
+    /// Runs a write or EXEC on the view, and adds its deltas to the open batch. The caller has
+    /// asked [`crate::command::check`] and [`crate::command::refusal_in_eventual`].
+    pub fn write(
+        &mut self,
+        spec: &'static Spec,
+        keyspace: Keyspace,
+        args: &Args<'_>,
+        at: Writing<'_>,
+        reply: &mut Reply<'_>,
+    ) {
+        self.state.finish_purges();
+        let Self { state, batch, notes, removed, .. } = self;
+        let (Writing { now, keyspaces, .. }, bug) = (at, state.bug);
+        let (mut writer, mut cells) = (Writer { state, batch, removed, now }, 0);
+        Queued { spec, keyspace, args: *args }.unfold(reply, |command, place, reply| {
+            let view = &mut writer.state.view;
+            view.version.0 += 1;
+            let (version, steps, visited) = (view.version, usize::MAX, &Cell::new(0));
+            let applying = Applying { now, version, steps, visited, bug };
+            let done = command.run(place, &mut view.store, applying, Some(notes), reply);
+            let merging = command.spec.merging_of(&command.args);
+            notes.drain(|note| {
+                writer.record(note, merging, keyspaces);
+                cells += 1;
+            });
+            done
+        });
+        at.visited.set(at.visited.get() + cells.max(1) + items_for(args.bytes_len()));
+    }
+
+    /// Removes what is due, into the open batch (R14).
+    pub fn sweep(&mut self, sweep: Sweep<'_>) -> Swept {
+        self.state.finish_purges();
+        let Self { state, batch, removed, .. } = self;
+        Sweeper::run(Writer { state, batch, removed, now: sweep.now }, sweep)
+    }
+
+    /// Whether a sweep will have something to do, now or later.
+    pub fn has_sweepable(&self) -> bool {
+        self.view().next_deadline().is_some() || self.state.shelf.has_leftovers()
+    }
+
+    /// Whether writes or sweeps have changed records since the last batch.
+    pub fn has_open_batch(&self) -> bool {
+        !self.batch.is_empty()
+    }
+
+    /// Ends the open batch, if there is one, and passes it to `each`. A large one is cut between
+    /// cells into batches of about `most_bytes`. The same bytes go to the log and to peers.
+    pub fn close_batch(&mut self, most_bytes: usize, each: &mut dyn FnMut(&[u8])) {
+        if self.has_open_batch() {
+            let (first, last) = self.batch.close(most_bytes, each);
+            self.state.history.add_run(first, last);
+        }
+    }
+
+    /// Takes a batch of a peer, unless one of its records has a dot in `unless` (R13). Returns
+    /// whether anything has changed; then the batch belongs into the log. An error changes nothing.
+    pub fn take_batch(&mut self, batch: &[u8], unless: Option<&Seen>) -> Result<bool, Malformed> {
+        let batch = Batch::decode(batch)?;
+        let mut records = batch.deltas.flat_map(|delta| delta.added);
+        let is_late = unless.is_some_and(|seen| records.any(|record| seen.contains(record.dot())));
+        Ok(!is_late && self.apply_batch(batch))
+    }
+
+    /// Applies an entry of its own log. An error changes nothing.
+    pub fn replay(&mut self, entry: &[u8]) -> Result<(), Malformed> {
+        let entry = Entry::decode(entry)?;
+        self.state.finish_purges();
+        match entry {
+            Entry::Batch(batch) => _ = self.apply_batch(batch),
+            Entry::Repair(deltas) => _ = self.state.apply(deltas, Source::Piece),
+            Entry::Merged(seen) => _ = self.state.history.add(&seen),
+        }
+        self.finish_work();
+        Ok(())
+    }
+
+    fn apply_batch(&mut self, Batch { first, last, deltas }: Batch<'_>) -> bool {
+        self.state.finish_purges();
+        let effect = self.state.apply(deltas, Source::Batch);
+        let first = planted!(first, self.state.bug, BatchClosesGap => Dot { sequence: 1, ..first });
+        self.state.history.add_run(first, last) | effect.changed
+    }
+
+    /// Appends the request for the piece at a position.
+    pub fn ask(&self, at: &Position, out: &mut Vec<u8>) {
+        compare::ask(&self.state.shelf, self.seen(), *at, out);
+    }
+
+    /// Appends the piece that answers a request. It ends with the cell that reaches `most_bytes`.
+    pub fn piece(&self, ask: &[u8], most_bytes: usize, out: &mut Vec<u8>) -> Result<(), Malformed> {
+        compare::answer(&self.state.shelf, ask, most_bytes, out)
+    }
+
+    /// Takes the piece that answers the request at a position (R11). `summary` is what the source
+    /// had seen before the comparison. Appends an entry for the log if anything has changed. An
+    /// error changes nothing, and neither does a piece of another position, which gives `None`.
+    pub fn take_piece(
+        &mut self,
+        at: &Position,
+        piece: &[u8],
+        summary: &Seen,
+        entry: &mut Vec<u8>,
+    ) -> Result<Option<Taken>, Malformed> {
+        let piece = Piece::decode(piece)?;
+        if piece.start() != *at {
+            return Ok(None);
+        }
+        self.state.finish_purges();
+        Ok(Some(piece.apply(&mut self.state, summary, entry)))
+    }
+
+    /// Adds the `seen` of a summary whose records it has (R12). Appends an entry for the log if
+    /// anything has changed.
+    pub fn merge_seen(&mut self, summary: &Seen, entry: &mut Vec<u8>) {
+        if self.state.history.add(summary) {
+            Entry::put_merged(summary, entry);
+        }
+    }
+
+    /// Empties `seen`, because records may be lost (R17). Takes time in proportion to the records.
+    pub fn forget_seen(&mut self) {
+        self.state.finish_purges();
+        let mut history = History::new(Seen::default(), self.state.bug);
+        inspect::each_record(&self.state.shelf, |_, record| history.note_held(record.dot()));
+        self.state.history = history;
+    }
+
+    /// Begins a snapshot of this moment, and appends its header. No batch may be open.
+    pub fn begin_snapshot(&mut self, header: &mut Vec<u8>) {
+        assert!(!self.has_open_batch(), "a snapshot has only records that are in the log");
+        self.state.finish_purges();
+        snapshot::begin(&mut self.state.shelf, self.state.history.seen(), header);
+    }
+
+    /// Appends the next chunk of the snapshot, of about `budget` bytes. Returns true after the
+    /// last one.
+    pub fn snapshot_chunk(&mut self, out: &mut Vec<u8>, budget: usize) -> bool {
+        snapshot::next_chunk(&mut self.state.shelf, out, budget)
+    }
+
+    /// Cancels the snapshot.
+    pub fn abort_snapshot(&mut self) {
+        self.state.shelf.stores_mut().into_iter().for_each(Store::abort_snapshot);
+    }
+
+    /// Whether a large removal is half done. The caller should then hold back commands, batches
+    /// and pieces, because each of them would finish it first.
+    pub fn is_busy(&self) -> bool {
+        !self.state.purges.is_empty()
+    }
+
+    /// Whether the records lag behind `seen`. The caller must then send no summary and no piece.
+    pub fn is_walking(&self) -> bool {
+        self.is_busy()
+    }
+
+    /// Whether [`Crdt::work`] has something to do.
+    pub fn has_work(&self) -> bool {
+        let mut stores = self.state.shelf.stores().into_iter();
+        self.is_busy() || self.view().has_waste() || stores.any(Store::has_waste)
+    }
+
+    /// Takes a large removal `steps` cells further, and frees some memory.
+    pub fn work(&mut self, steps: usize) {
+        self.state.purge(steps.max(1));
+        self.free(self.freed_pages);
+    }
+
+    /// Does all work at once.
+    pub fn finish_work(&mut self) {
+        self.state.finish_purges();
+        while self.has_work() {
+            self.free(usize::MAX);
+        }
+    }
+
+    fn free(&mut self, steps: usize) {
+        self.state.view.store.free(steps);
+        self.state.shelf.stores_mut().into_iter().for_each(|store| store.free(steps));
+    }
+
+    /// Compares about `bytes` of memory with its hashes. Rebuilds a corrupt view.
+    pub fn verify(&mut self, mut bytes: usize) -> Verified {
+        let State { shelf, view, .. } = &mut self.state;
+        while let Some(store) = shelf.stores_mut().into_iter().nth(self.verifying) {
+            let Some(is_intact) = store.verify(&mut bytes) else { return Verified::Going };
+            if !is_intact {
+                self.verifying = 0;
+                return Verified::CorruptRecords;
+            }
+            self.verifying += 1;
+        }
+        let Some(is_intact) = view.store.verify(&mut bytes) else { return Verified::Going };
+        if !is_intact {
+            self.state.finish_purges();
+            self.state.view.rebuild(&self.state.shelf);
+        }
+        self.verifying = 0;
+        Verified::Round
+    }
+
+    /// Corrupts the value of a key as failing memory does: in the view, or else the string in the
+    /// records. Returns whether there was a byte to corrupt. For tests and simulations.
+    pub fn spoil(&mut self, key: Key<'_>, in_view: bool) -> bool {
+        if in_view { self.state.view.store.spoil(key, false) } else { self.state.shelf.spoil(key) }
+    }
+}

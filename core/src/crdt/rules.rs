@@ -1,0 +1,260 @@
+//! The rules by which a replica takes and removes records (R2, R3, R5 to R7).
+//!
+//! **Invariant: every change of records goes through [`State::change`] or a purge.** Commands,
+//! batches, pieces, the log and snapshots all do, so they cannot come to different results.
+
+use alloc::vec::Vec;
+
+use crate::config::{Bug, EngineConfig, planted};
+use crate::crdt::delta::{Delta, Dots};
+use crate::crdt::draft::{Draft, Part};
+use crate::crdt::history::History;
+use crate::crdt::purge::{Doom, Purge};
+use crate::crdt::record::{Cell, Record};
+use crate::crdt::shelf::Shelf;
+use crate::crdt::view::View;
+use crate::dots::Seen;
+use crate::ids::{Key, Keyspace};
+
+/// Where a change comes from.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Source {
+    /// A command or a sweep of this replica, which has changed the view already.
+    Own,
+    /// A batch. Its dots enter `seen` at its end.
+    Batch,
+    /// A piece of a comparison.
+    Piece,
+    /// A snapshot, whose `seen` has come first.
+    Snapshot,
+}
+
+/// What changes have done.
+#[derive(Clone, Copy, Debug, Default)]
+pub(super) struct Effect {
+    /// Records or `seen` are different now.
+    pub(super) changed: bool,
+    /// New records that were kept.
+    pub(super) added: u64,
+}
+
+/// The records of a replica, and all that follows from them.
+#[derive(Debug)]
+pub(super) struct State {
+    pub(super) shelf: Shelf,
+    pub(super) view: View,
+    pub(super) history: History,
+    /// Removals that take several turns. The last one goes on first.
+    pub(super) purges: Vec<Purge>,
+    /// The key that is being changed.
+    pub(super) draft: Draft,
+    /// The cells that a purge visits before it waits for later turns.
+    pub(super) steps: usize,
+    pub(super) bug: Bug,
+}
+
+/// The cell in a draft that a change is about.
+pub(super) fn part_of(element: Option<&[u8]>) -> Part {
+    if element.is_some() { Part::Element } else { Part::Own }
+}
+
+impl State {
+    pub(super) fn new(config: &EngineConfig, seen: Seen) -> Self {
+        Self {
+            shelf: Shelf::new(config),
+            view: View::new(config),
+            history: History::new(seen, config.bug),
+            purges: Vec::new(),
+            draft: Draft::default(),
+            steps: config.limits.write_steps.max(1),
+            bug: config.bug,
+        }
+    }
+
+    /// Applies deltas in their order.
+    pub(super) fn apply<'a>(
+        &mut self,
+        deltas: impl Iterator<Item = Delta<'a>>,
+        source: Source,
+    ) -> Effect {
+        let mut effect = Effect::default();
+        for Delta { cell, removed, mut added } in deltas {
+            self.change(cell, removed, added.next(), source, &mut effect);
+            for record in added {
+                self.change(cell, Dots::default(), Some(record), source, &mut effect);
+            }
+        }
+        effect
+    }
+
+    /// Removes the records with these dots from a cell, then takes a new one if the rules allow.
+    pub(super) fn change(
+        &mut self,
+        cell: Cell<'_>,
+        removed: Dots<'_>,
+        new: Option<Record<'_>>,
+        source: Source,
+        effect: &mut Effect,
+    ) {
+        let (key, element) = match cell {
+            Cell::Keyspace(keyspace) => {
+                return self.change_keyspace(keyspace, removed, new, source, effect);
+            }
+            Cell::Key(key) => (key, None),
+            Cell::Element(key, name) => (key, Some(name)),
+        };
+        let part = part_of(element);
+        self.finish_purges_of(key);
+        self.shelf.open(key, element, &mut self.draft);
+        for dot in removed {
+            let by_name = planted!(RemovedByName, self.bug) && source == Source::Batch;
+            let by_name = by_name && part == Part::Element;
+            let was_held = self.remove(part, |record| record.dot() == dot || by_name);
+            effect.changed |= was_held || self.history.note_gone(dot);
+        }
+        let is_held = |new: Record<'_>| self.draft.records(part).any(|it| it.dot() == new.dot());
+        if let Some(new) = new.filter(|new| self.is_news(*new, source) && !is_held(*new)) {
+            effect.changed = true;
+            effect.added += u64::from(self.admit(key, element, new, source));
+        }
+        self.close(key, element, source);
+    }
+
+    /// Whether a record that is not held may be taken (R2).
+    #[inline]
+    fn is_news(&self, new: Record<'_>, source: Source) -> bool {
+        let was_removed = || self.history.seen().contains(new.dot());
+        matches!(source, Source::Own | Source::Snapshot)
+            || planted!(!was_removed(), self.bug, MissingIsNew => true)
+    }
+
+    /// Lets a new record meet those of the open key. Returns false if it loses at once.
+    #[inline]
+    fn admit(
+        &mut self,
+        key: Key<'_>,
+        element: Option<&[u8]>,
+        new: Record<'_>,
+        source: Source,
+    ) -> bool {
+        let (part, rank, bug) = (part_of(element), new.rank(), self.bug);
+        let continues = |later: Record<'_>, earlier: Record<'_>| planted!(later.continues(earlier), bug, SlotsOfOneActorAddUp => false);
+        let floor = self.draft.head().floor().max(self.shelf.floor(key.keyspace));
+        if floor > Some(rank) || self.draft.records(part).any(|held| continues(held, new)) {
+            self.history.note_gone(new.dot());
+            return false;
+        }
+        let doom = if new.is_floor() {
+            Some(Doom::Below(rank))
+        } else {
+            self.remove(part, |held| continues(new, held));
+            (self.clashes(new) && rank > self.draft.head().top()).then_some(Doom::Typed)
+        };
+        if let Some(doom) = doom
+            && !self.purge_at_once(key, doom)
+        {
+            self.begin_purge(key, element, doom, Some(new), source);
+            return true;
+        }
+        self.place(key, part, new, source)
+    }
+
+    /// Adds a record to the open key, after all that it replaces is gone. Returns false if a value
+    /// or slot of another type has survived (R7).
+    #[inline]
+    pub(super) fn place(
+        &mut self,
+        key: Key<'_>,
+        part: Part,
+        new: Record<'_>,
+        source: Source,
+    ) -> bool {
+        if self.clashes(new) {
+            self.history.note_gone(new.dot());
+            return false;
+        }
+        if matches!(source, Source::Piece | Source::Snapshot) {
+            self.history.note_held(new.dot());
+        }
+        self.shelf.insert(key, &mut self.draft, part, new);
+        true
+    }
+
+    /// Whether the open key has another type than a new record.
+    #[inline]
+    fn clashes(&self, new: Record<'_>) -> bool {
+        let kinds = new.kind().zip(self.draft.head().kind());
+        planted!(kinds.is_some_and(|(theirs, ours)| theirs != ours), self.bug, TypesMix => false)
+    }
+
+    /// Removes records of the open key (R3). Returns whether there were any.
+    #[inline]
+    pub(super) fn remove(&mut self, part: Part, goes: impl Fn(Record<'_>) -> bool) -> bool {
+        let mut any = false;
+        self.draft.remove(part, |record| {
+            let goes = goes(record);
+            if goes {
+                self.history.note_removed(record.dot());
+            }
+            any |= goes;
+            goes
+        });
+        any
+    }
+
+    /// Stores the open key, and shows what has changed.
+    #[inline]
+    pub(super) fn close(&mut self, key: Key<'_>, element: Option<&[u8]>, source: Source) {
+        let Self { shelf, view, draft, .. } = self;
+        let element = element.filter(|_| draft.has_changed(Part::Element));
+        if element.is_none() && !draft.has_changed(Part::Own) {
+            return;
+        }
+        shelf.store(key, element, draft);
+        if source == Source::Own {
+            return;
+        }
+        let show = |name| view.show_element(key, name, draft.records(Part::Element));
+        if element.is_some_and(show) || draft.has_changed(Part::Own) {
+            view.show_key(key, draft.head(), shelf);
+        }
+    }
+
+    /// The same as [`State::change`], for the tombstone of a keyspace.
+    #[cold]
+    fn change_keyspace(
+        &mut self,
+        keyspace: Keyspace,
+        removed: Dots<'_>,
+        new: Option<Record<'_>>,
+        source: Source,
+        effect: &mut Effect,
+    ) {
+        self.finish_purges();
+        for dot in removed {
+            if self.shelf.floor(keyspace).is_some_and(|floor| floor.dot == dot) {
+                self.shelf.set_floor(keyspace, None);
+                effect.changed = true;
+            }
+            effect.changed |= self.history.note_gone(dot);
+        }
+        let old = self.shelf.floor(keyspace);
+        let is_held = |new: Record<'_>| old.is_some_and(|old| old.dot == new.dot());
+        let Some(new) = new.filter(|new| self.is_news(*new, source) && !is_held(*new)) else {
+            return;
+        };
+        effect.changed = true;
+        if old > Some(new.rank()) {
+            self.history.note_gone(new.dot());
+            return;
+        }
+        if let Some(old) = old {
+            self.history.note_removed(old.dot);
+        }
+        self.purge_keyspace(keyspace, new, source);
+        if matches!(source, Source::Piece | Source::Snapshot) {
+            self.history.note_held(new.dot());
+        }
+        effect.added += 1;
+    }
+}

@@ -1,0 +1,257 @@
+//! From commands to records (R4, R6, R9).
+//!
+//! A command runs on the view and leaves notes of the cells that it has touched. For each note, the
+//! writer reads the outcome from the view, and writes the delta that makes the records show it.
+
+use alloc::vec::Vec;
+
+use crate::command::{Merging, Note, parse_integer};
+use crate::config::planted;
+use crate::crdt::delta::Dots;
+use crate::crdt::entry::OpenBatch;
+use crate::crdt::record::{Cell, Content, Form, Record};
+use crate::crdt::rules::{Effect, Source, State};
+use crate::crdt::view::Shown;
+use crate::dots::Actor;
+use crate::ids::{KEYSPACES, Key, Keyspace};
+use crate::store::{self, Field, Kind, Score, Store, Text};
+use crate::time::{Stamp, WallTime};
+
+/// A slot of a score may lose this part of the result to rounding.
+const ROUNDING_MOST: f64 = 1e-12;
+
+/// Adds deltas to the open batch, and applies them.
+#[derive(Debug)]
+pub(super) struct Writer<'a> {
+    pub(super) state: &'a mut State,
+    pub(super) batch: &'a mut OpenBatch,
+    /// The dots that the next delta removes.
+    pub(super) removed: &'a mut Vec<u8>,
+    pub(super) now: WallTime,
+}
+
+/// The new record of a delta.
+#[derive(Clone, Copy, Debug)]
+enum New {
+    Nothing,
+    /// The value that the view has.
+    Value(Stamp),
+    Other(Stamp, Content<'static>),
+}
+
+impl Writer<'_> {
+    /// Records what a command has done. FLUSHALL clears the `keyspaces` whose bits are set.
+    #[inline]
+    pub(super) fn record(&mut self, note: Note<'_>, merging: Merging, keyspaces: u16) {
+        match note {
+            Note::Key(key) => self.record_cell(key, None, merging),
+            Note::Element(key, name) => self.record_cell(key, Some(name), merging),
+            Note::Creation(key) => self.end_key(key),
+            Note::Flush(Some(keyspace)) => self.flush(keyspace),
+            Note::Flush(None) => {
+                let all = (0..KEYSPACES).filter(|number| keyspaces >> number & 1 == 1);
+                all.for_each(|number| self.flush(Keyspace(number)));
+            }
+        }
+    }
+
+    /// Removes the records of a key that shows nothing, by a tombstone just above them (R9). A
+    /// later write of another replica survives it.
+    pub(super) fn end_key(&mut self, key: Key<'_>) {
+        self.state.finish_purges_of(key);
+        if self.state.shelf.head(key).has_content() {
+            self.write(Cell::Key(key), New::Other(self.time_above(key), Content::Tombstone));
+        }
+    }
+
+    /// Removes the records of a cell for which `goes` returns true. Returns how many.
+    pub(super) fn remove(&mut self, cell: Cell<'_>, goes: impl Fn(Record<'_>) -> bool) -> u64 {
+        let count = self.mark(cell, goes);
+        if count > 0 {
+            self.write(cell, New::Nothing);
+        }
+        count
+    }
+
+    #[inline]
+    fn record_cell(&mut self, key: Key<'_>, element: Option<&[u8]>, merging: Merging) {
+        self.state.finish_purges_of(key);
+        let cell = Cell::of(key, element);
+        let deadline = deadline_in(&self.state.view.store, key, element);
+        match (deadline, merging) {
+            (None, _) if element.is_some() => _ = self.remove(cell, |_| true),
+            (None, _) => self.delete(key),
+            (Some(deadline), Merging::Deadline) => {
+                self.mark(cell, |record| record.form() == Form::Deadline);
+                self.write(cell, New::Other(self.time_for(key), Content::Deadline(deadline)));
+            }
+            (Some(_), Merging::Add) => self.add(key, element),
+            (Some(_), _) => self.assign(key, element),
+        }
+    }
+
+    #[inline]
+    fn assign(&mut self, key: Key<'_>, element: Option<&[u8]>) {
+        let cell = Cell::of(key, element);
+        // A string is a floor, which needs no list of what it replaces.
+        if element.is_some() {
+            self.mark(cell, |_| true);
+        }
+        self.write(cell, New::Value(self.time_for(key)));
+    }
+
+    fn delete(&mut self, key: Key<'_>) {
+        if planted!(NoTombstones, self.state.bug) {
+            let names = self.state.shelf.elements_from(key, 0).map(|(_, name, _)| name.to_vec());
+            for name in names.collect::<Vec<_>>() {
+                self.remove(Cell::Element(key, &name), |_| true);
+            }
+            self.remove(Cell::Key(key), |_| true);
+            return;
+        }
+        self.write(Cell::Key(key), New::Other(self.time_for(key), Content::Tombstone));
+    }
+
+    fn flush(&mut self, keyspace: Keyspace) {
+        // A record that waits for a purge does not count for the latest time yet.
+        self.state.finish_purges();
+        let time = self.not_before(after(self.state.shelf.latest(keyspace)));
+        self.write(Cell::Keyspace(keyspace), New::Other(time, Content::Tombstone));
+    }
+
+    /// Records an increment in the slot of this actor (R6).
+    fn add(&mut self, key: Key<'_>, element: Option<&[u8]>) {
+        let cell = Cell::of(key, element);
+        if !Shown::of(self.state.shelf.cell(cell)).is_live(self.now) {
+            if element.is_some() { _ = self.remove(cell, |_| true) } else { self.end_key(key) }
+        }
+        let records = self.state.shelf.cell(cell);
+        let shown = Shown::of(records);
+        let own = slot_of(self.batch.actor(), records, shown).map(Record::rank);
+        let others = Shown::of(records.filter(|record| Some(record.rank()) != own));
+        let Some(Content::Value(kind, result, _)) = value_in(&self.state.view.store, cell) else {
+            unreachable!("an increment leaves a value")
+        };
+        let result = result.whole().expect("a number is short");
+        let Some(amount) = amount_for(kind, result, shown, others) else {
+            return self.assign(key, element);
+        };
+        self.mark(cell, |record| Some(record.rank()) == own);
+        let time = own.map_or_else(|| self.time_for(key), |own| own.time);
+        self.write(cell, New::Other(time, Content::Slot(kind, amount)));
+        if kind == Kind::SortedSet {
+            // The sum in the order of rank may differ from the result in its last digit.
+            self.state.view.show(key, element, &self.state.shelf);
+        }
+    }
+
+    /// Lets the next delta remove some records of its cell. Returns how many.
+    fn mark(&mut self, cell: Cell<'_>, goes: impl Fn(Record<'_>) -> bool) -> u64 {
+        let going = self.state.shelf.cell(cell).filter(|record| goes(*record));
+        going.map(|record| record.dot().put(self.removed)).count() as u64
+    }
+
+    #[inline]
+    fn write(&mut self, cell: Cell<'_>, new: New) {
+        let new = match new {
+            New::Nothing => None,
+            New::Value(time) => value_in(&self.state.view.store, cell).map(|value| (time, value)),
+            New::Other(time, content) => Some((time, content)),
+        };
+        let (removed, mut effect) = (Dots(self.removed), Effect::default());
+        let record = self.batch.add(cell, removed, new).next();
+        self.state.change(cell, removed, record, Source::Own, &mut effect);
+        self.removed.clear();
+        let State { view, shelf, purges, .. } = self.state;
+        match (cell, record) {
+            // Only at the end of time is a new record not above the old ones.
+            (Cell::Key(key) | Cell::Element(key, _), Some(_)) if effect.added == 0 => {
+                view.rebuild_key(key, shelf);
+            }
+            (Cell::Key(key), Some(record)) if record.is_long() && purges.is_empty() => {
+                view.show(key, None, shelf);
+            }
+            _ => {}
+        }
+    }
+
+    /// The time of a new record (R4).
+    #[inline]
+    fn time_for(&self, key: Key<'_>) -> Stamp {
+        self.not_before(self.time_above(key))
+    }
+
+    #[inline]
+    fn not_before(&self, least: Stamp) -> Stamp {
+        let wall = Stamp::at(self.now);
+        planted!(wall.max(least), self.state.bug, TimeFromClockAlone => wall)
+    }
+
+    /// The time just above all records of a key, and the tombstone of its keyspace.
+    #[inline]
+    fn time_above(&self, key: Key<'_>) -> Stamp {
+        let floor = self.state.shelf.floor(key.keyspace).unwrap_or_default();
+        after(self.state.shelf.head(key).latest().max(floor.time))
+    }
+}
+
+fn after(time: Stamp) -> Stamp {
+    Stamp(time.0.saturating_add(1))
+}
+
+/// The slot of an actor, if it counts (R8).
+fn slot_of<'a>(
+    actor: Actor,
+    records: impl Iterator<Item = Record<'a>>,
+    shown: Shown<'_>,
+) -> Option<Record<'a>> {
+    let base = shown.value.map(Record::rank);
+    let mut counting = records.filter(|record| Some(record.rank()) > base);
+    counting.find(|record| record.form() == Form::Slot && record.dot().actor == actor)
+}
+
+/// The amount of the slot with which a cell shows `result`, beside its `others`. `None` if no slot
+/// expresses the increment: the cell was saturated, a score is infinite, or rounding loses it.
+fn amount_for(kind: Kind, result: &[u8], before: Shown<'_>, others: Shown<'_>) -> Option<i128> {
+    if kind != Kind::SortedSet {
+        i64::try_from(before.integer()?).ok()?;
+        return i128::from(parse_integer(result)?).checked_sub(others.integer()?);
+    }
+    let result = Score(u64::from_be_bytes(*result.first_chunk()?)).number();
+    let amount = result - others.score;
+    let is_close = (others.score + amount - result).abs() <= result.abs() * ROUNDING_MOST;
+    (amount.is_finite() && is_close).then_some(amount.to_bits().into())
+}
+
+/// The deadline of a key or element in the view; `None` if that does not exist.
+#[inline]
+#[expect(clippy::option_option, reason = "a cell may be missing, or have no deadline")]
+fn deadline_in(view: &Store, key: Key<'_>, element: Option<&[u8]>) -> Option<Option<WallTime>> {
+    let Some(name) = element else { return view.get(key).map(|value| value.expires_at) };
+    let Content::Value(_, _, deadline) = value_in(view, Cell::Element(key, name))? else {
+        unreachable!("the view has values")
+    };
+    Some(deadline)
+}
+
+/// The string or element that the view has in a cell.
+#[inline]
+fn value_in<'a>(view: &'a Store, cell: Cell<'_>) -> Option<Content<'a>> {
+    let (Cell::Key(key) | Cell::Element(key, _)) = cell else { return None };
+    let value = view.get(key)?;
+    match (value.content, cell) {
+        (store::Content::Text(text), Cell::Key(_)) => {
+            Some(Content::Value(Kind::String, text, value.expires_at))
+        }
+        (store::Content::Items(items), Cell::Element(_, name)) => {
+            let item = items.get(name)?;
+            let (bytes, deadline) = match items.kind() {
+                Kind::Hash => (Field::of(item).value, Field::of(item).expires_at),
+                // A score precedes the name, and a member of a set is only its name.
+                _ => (&item[..item.len() - name.len()], None),
+            };
+            Some(Content::Value(items.kind(), Text::Whole(bytes), deadline))
+        }
+        _ => None,
+    }
+}
