@@ -5,7 +5,7 @@ use std::process::Child;
 use std::time::{Duration, Instant};
 
 use driftless::net;
-use driftless::settings::{Flags, Settings, Value as _, find};
+use driftless::settings::{EventualKeyspaces, Flags, Settings, Value as _, find};
 use driftless_core::config::Fsync;
 use indicatif::ProgressFinish;
 use tokio::runtime::{Builder, Runtime};
@@ -37,6 +37,9 @@ pub(crate) struct Start {
     partitions: Option<u32>,
     #[arg(long, value_name = "E", help = find("engines").help())]
     engines: Option<u8>,
+    #[arg(long, env = find("eventual").variable, value_name = find("eventual").value)]
+    #[arg(help = find("eventual").help(), value_parser = EventualKeyspaces::parser())]
+    eventual: Option<EventualKeyspaces>,
     #[arg(long, value_name = "WHEN", help = find("fsync").help(), value_parser = Fsync::parser())]
     fsync: Option<Fsync>,
     #[command(flatten)]
@@ -161,6 +164,7 @@ fn plan(wanted: &Start) -> Result<LocalCluster, Failure> {
         replication_factor: settings.shared.replication_factor,
         partitions: settings.shared.partitions,
         engines: settings.shared.engines,
+        eventual: wanted.eventual.unwrap_or_default(),
         fsync: settings.own.fsync.show(),
         tls: wanted.tls.absolute()?,
         founders: nodes,
@@ -216,6 +220,14 @@ fn agree(mut before: LocalCluster, wanted: &Start) -> Result<LocalCluster, Failu
                 format!("setting {name}: the cluster in this data-dir has {before}, not {wanted}");
             return Err(format!("{text}: use {before}, or choose another --data-dir").into());
         }
+    }
+    if let Some(given) = wanted.eventual.filter(|given| *given != before.eventual) {
+        let first = given.0.iter().find(|keyspace| !before.eventual.0.has(*keyspace));
+        eprintln!(
+            "ignores eventual = {}, because the cluster exists: use `driftless ring set kind.{} eventual`",
+            given.show(),
+            first.map_or_else(|| "N".to_owned(), |keyspace| keyspace.0.to_string())
+        );
     }
     Ok(before)
 }

@@ -7,6 +7,7 @@ use std::process::{Child, Command, Stdio};
 use std::time::{Duration, Instant};
 
 use driftless::disk::CLUSTER_FILE;
+use driftless::settings::{EventualKeyspaces, Value as _};
 use rustix::process::{Pid, Signal, kill_process};
 use serde::{Deserialize, Serialize};
 
@@ -32,6 +33,9 @@ pub(crate) struct LocalCluster {
     pub(crate) partitions: u32,
     /// Engines of a node.
     pub(crate) engines: u8,
+    /// The keyspaces that the founders have made eventual.
+    #[serde(default, skip_serializing_if = "EventualKeyspaces::is_empty")]
+    pub(crate) eventual: EventualKeyspaces,
     /// When writes are forced to disk.
     pub(crate) fsync: String,
     /// Files for TLS, if the nodes use it.
@@ -128,6 +132,7 @@ impl LocalCluster {
         // Later the ring has the factor, and it may change.
         if node <= self.founders && !this.data_dir.join("node.toml").exists() {
             flag("replication-factor", self.replication_factor.to_string());
+            flag("eventual", self.eventual.show());
         }
         flag("partitions", self.partitions.to_string());
         flag("engines", self.engines.to_string());

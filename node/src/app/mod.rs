@@ -35,7 +35,7 @@ use clap::{Parser, Subcommand};
 use driftless::disk::{self, Claim};
 use driftless::link::Newcomer;
 use driftless::node::Recovered;
-use driftless::settings::{Flags, Settings};
+use driftless::settings::{Flags, RingSummary, Settings, find};
 use driftless::tls::Tls;
 use driftless::{NodeError, log, net, node};
 use rustix::process::{Resource, getrlimit, setrlimit};
@@ -179,14 +179,14 @@ fn serve(flags: Flags, check: bool, interactive: bool, accept_loss: bool) -> Res
         .enable_all()
         .build()
         .map_err(NodeError::system("starting"))?;
-    let settings = if let Some((flags, membership)) = kept {
+    let (settings, joined) = if let Some((flags, membership)) = kept {
         let settings = Settings { membership, accept_loss, ..Settings::check(&flags)? };
         set_up(&settings)?;
-        settings
+        (settings, None)
     } else {
         let newcomer = Newcomer::new(&flags)?;
         set_up(&newcomer.settings)?;
-        runtime.block_on(newcomer.settle())?
+        runtime.block_on(newcomer.settle_with_ring())?
     };
     let claim = Claim::new(&settings).holding(lock);
     runtime.block_on(node::run(settings, claim, net::stop_signal(), |settings, recovered| {
@@ -195,8 +195,20 @@ fn serve(flags: Flags, check: bool, interactive: bool, accept_loss: bool) -> Res
                 tracing::warn!(setting, given, now, "ignores an outdated setting");
             }
         }
+        advise(&joined.unwrap_or(recovered.ring), &flags, interactive);
         announce(settings, recovered);
     }))
+}
+
+/// Logs where the kinds of keyspaces may differ from what the operator expects.
+fn advise(ring: &RingSummary, flags: &Flags, interactive: bool) {
+    if let Some(warning) = ring.ignored_kinds(flags) {
+        tracing::warn!("{warning}");
+    }
+    let by_variable = std::env::var_os(find("replication-factor").variable).is_some();
+    if let Some(notice) = ring.consensus_notice(interactive || by_variable) {
+        tracing::info!("{notice}");
+    }
 }
 
 /// Prepares the process for a node.

@@ -9,7 +9,9 @@ use std::fs::{self, File, OpenOptions, TryLockError};
 use std::io::{self, Write as _};
 use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
+use std::sync::{Mutex, PoisonError};
 
+use driftless_core::ring::Level;
 use driftless_core::{EngineId, NodeId};
 use serde::{Deserialize, Serialize};
 
@@ -18,8 +20,9 @@ use super::{Directory, Disk, Disks, Found};
 use crate::error::NodeError;
 use crate::settings::{Flags, MOST_NODES, Membership, Settings, Shared, node_dir};
 
-/// Version of the directory's layout.
-const FORMAT: u32 = 4;
+/// Version of the directory's layout, at level 0 of the protocol. Each level adds one, so that a
+/// release refuses a directory with rings and entries that it cannot read.
+const FIRST_FORMAT: u32 = 4;
 const LOCK: &str = "lock";
 const IDENTITY: &str = "node.toml";
 /// The number and address of other nodes, one a line.
@@ -57,13 +60,18 @@ impl Identity {
             problem(format!("cannot read {IDENTITY}: {}", error.message()))
         };
         let Layout { format } = toml::from_str(&text).map_err(unreadable)?;
-        if format != FORMAT {
+        let last = format_of(Level::SPOKEN);
+        if !(FIRST_FORMAT..=last).contains(&format) {
             return Err(problem(format!(
-                "its format is {format}, but this version uses {FORMAT}: copy the keys with \
-                 `driftless cli --save` and `--load`"
+                "its format is {format}, but this version uses {FIRST_FORMAT} to {last}: copy the \
+                 keys with `driftless cli --save` and `--load`"
             )));
         }
         toml::from_str(&text).map(Some).map_err(unreadable)
+    }
+
+    fn write(&self, path: &Path) -> io::Result<()> {
+        replace(path, IDENTITY, &toml::to_string(self).map_err(io::Error::other)?)
     }
 
     /// The stored settings by name, as text.
@@ -120,6 +128,16 @@ pub fn vacant_directory(flags: &Flags) -> Option<(u32, File)> {
     })
 }
 
+/// Gives a data directory the format of a level, unless it has that or a later one.
+pub(super) fn raise_format(path: &Path, level: Level) -> io::Result<()> {
+    /// All engines of a node do this at about the same time.
+    static RAISING: Mutex<()> = Mutex::new(());
+    let _alone = RAISING.lock().unwrap_or_else(PoisonError::into_inner);
+    let (identity, format) = (Identity::read(path).map_err(io::Error::other)?, format_of(level));
+    let older = identity.filter(|identity| identity.format < format);
+    older.map_or(Ok(()), |identity| Identity { format, ..identity }.write(path))
+}
+
 /// A claim on a data directory, held until it is dropped.
 #[derive(Debug)]
 pub struct Claim {
@@ -131,8 +149,10 @@ pub struct Claim {
 impl Claim {
     /// A claim that does not hold the directory yet.
     pub fn new(settings: &Settings) -> Self {
+        let level =
+            if settings.shared.eventual.is_empty() { Level::FIRST } else { Level::EVENTUAL };
         let identity = Identity {
-            format: FORMAT,
+            format: format_of(level),
             node: settings.node.0,
             instance: 0,
             membership: settings.membership,
@@ -197,23 +217,6 @@ impl Claim {
         self.identity.instance = theirs.instance;
         Ok(true)
     }
-
-    fn write_identity(&self) -> io::Result<()> {
-        let text = toml::to_string(&self.identity).map_err(io::Error::other)?;
-        self.replace(IDENTITY, &text)
-    }
-
-    /// Writes a file, so that a crash leaves its old content or the new one.
-    fn replace(&self, name: &str, text: &str) -> io::Result<()> {
-        let draft = self.path.join(format!("{name}.new"));
-        let mut file = File::create(&draft)?;
-        let written = file.write_all(text.as_bytes()).and_then(|()| file.sync_all());
-        if let Err(error) = written.and_then(|()| fs::rename(&draft, self.path.join(name))) {
-            let _ = fs::remove_file(&draft);
-            return Err(error);
-        }
-        File::open(&self.path)?.sync_all()
-    }
 }
 
 impl Disks for Claim {
@@ -241,7 +244,7 @@ impl Disks for Claim {
         if self.check_identity()? {
             return Ok(());
         }
-        self.write_identity().map_err(self.failed("cannot write to it"))
+        self.identity.write(&self.path).map_err(self.failed("cannot write to it"))
     }
 
     fn open(&mut self, engine: EngineId) -> Result<Box<dyn Disk>, NodeError> {
@@ -260,8 +263,24 @@ impl Disks for Claim {
 
     fn keep_addresses(&mut self, addresses: &BTreeMap<NodeId, SocketAddr>) -> io::Result<()> {
         let lines = addresses.iter().map(|(node, at)| format!("{} {at}\n", node.0));
-        self.replace(ADDRESSES, &lines.collect::<Vec<_>>().concat())
+        replace(&self.path, ADDRESSES, &lines.collect::<Vec<_>>().concat())
     }
+}
+
+fn format_of(level: Level) -> u32 {
+    FIRST_FORMAT + u32::from(level.0)
+}
+
+/// Writes a file of a directory, so that a crash leaves its old content or the new one.
+fn replace(path: &Path, name: &str, text: &str) -> io::Result<()> {
+    let draft = path.join(format!("{name}.new"));
+    let mut file = File::create(&draft)?;
+    let written = file.write_all(text.as_bytes()).and_then(|()| file.sync_all());
+    if let Err(error) = written.and_then(|()| fs::rename(&draft, path.join(name))) {
+        let _ = fs::remove_file(&draft);
+        return Err(error);
+    }
+    File::open(path)?.sync_all()
 }
 
 /// A random number that fits into TOML.

@@ -8,10 +8,12 @@ use std::ops::Range;
 use std::os::unix::fs::FileExt as _;
 use std::path::{Path, PathBuf};
 
+use driftless_core::ring::Level;
 use driftless_core::{FileContent, FileId};
 use rustix::fs::statvfs;
 
 use super::Disk;
+use super::claim::raise_format;
 use super::names::{file_name, parse_name};
 
 /// Files that are open at a time.
@@ -99,6 +101,10 @@ impl Disk for Directory {
         let from = self.dirty.entry(file).or_insert(offset);
         *from = offset.min(*from);
         self.file(file)?.write_all_at(bytes, offset)
+    }
+
+    fn raise_level(&mut self, level: Level) -> io::Result<()> {
+        self.path.parent().map_or(Ok(()), |data_dir| raise_format(data_dir, level))
     }
 
     fn start_writeback(&mut self, file: FileId, range: Range<u64>) {

@@ -11,6 +11,7 @@ use std::net::SocketAddr;
 use std::ops::Range;
 use std::time::Duration;
 
+use driftless_core::ring::Level;
 use driftless_core::{EngineId, FileContent, FileId, NodeId};
 
 pub use claim::{Claim, recall, vacant_directory};
@@ -42,6 +43,10 @@ pub trait Disk: Send {
     fn cut_unsynced(&mut self);
     /// Deletes a file, if it exists.
     fn remove(&mut self, file: FileId) -> io::Result<()>;
+    /// Notes durably that the files may hold data of a level. A simulated disk need not.
+    fn raise_level(&mut self, _level: Level) -> io::Result<()> {
+        Ok(())
+    }
     /// Bytes that all files together may take.
     fn room(&mut self) -> io::Result<u64> {
         Ok(u64::MAX)

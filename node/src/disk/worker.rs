@@ -3,11 +3,12 @@
 
 use std::collections::VecDeque;
 use std::io;
-use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU8, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Instant;
 
 use driftless_core::latency::Histogram;
+use driftless_core::ring::Level;
 use driftless_core::{DiskBatch, DiskOp, FileId, Span, SyncToken};
 use tokio::sync::Notify;
 
@@ -31,6 +32,8 @@ pub struct DiskQueue {
     work: Notify,
     /// Whether writes were reported without a sync, by `--fsync interval` or `never`.
     reports_unsynced: AtomicBool,
+    /// The last level that the disk was raised to.
+    level: AtomicU8,
 }
 
 #[derive(Debug, Default)]
@@ -47,8 +50,19 @@ struct State {
 impl DiskQueue {
     /// An empty queue.
     pub fn new(disk: Box<dyn Disk>) -> Arc<Self> {
-        let (state, work, reports_unsynced) = Default::default();
-        Arc::new(Self { disk: Mutex::new(disk), state, work, reports_unsynced })
+        let (state, work, reports_unsynced, level) = Default::default();
+        Arc::new(Self { disk: Mutex::new(disk), state, work, reports_unsynced, level })
+    }
+
+    /// Prepares the disk for requests with data of a level. If the level is new, the calling thread
+    /// waits for the disk.
+    #[inline]
+    pub fn allow(&self, level: Level) -> io::Result<()> {
+        if level.0 > self.level.load(Ordering::Relaxed) {
+            self.disk()?.raise_level(level)?;
+            self.level.store(level.0, Ordering::Relaxed);
+        }
+        Ok(())
     }
 
     /// Takes the requests out of `batch`.

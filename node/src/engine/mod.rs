@@ -477,7 +477,8 @@ impl Driver {
             self.runtime_settings.set(name, &value);
             self.clients.set_limits(self.runtime_settings.client_limits());
         }
-        if let Err(error) = self.disk.submit(&mut self.out.disk, &mut self.inputs.synced) {
+        let submit = |()| self.disk.submit(&mut self.out.disk, &mut self.inputs.synced);
+        if let Err(error) = self.disk.allow(self.engine.stored_level()).and_then(submit) {
             self.disk_error = Some(error);
         }
         self.out.sends.drain(|node, bytes| {

@@ -3,6 +3,9 @@
 //!
 //! On the wire: magic `DRFT`, version (u16), length of the body (u16), the body, CRC-32C of all
 //! before. All numbers are little-endian.
+//!
+//! Once a cluster is above level 0, the body ends with its level and its eventual keyspaces. Nodes
+//! of level 0 cannot read such a body, so they never connect to that cluster.
 
 use std::io;
 use std::net::SocketAddr;
@@ -10,6 +13,8 @@ use std::net::SocketAddr;
 use driftless_core::bytes::{
     Malformed, Reader, checksum, patch_u32, put_bytes, put_u8, put_u16, put_u32, put_u64,
 };
+use driftless_core::placement::KeyspaceSet;
+use driftless_core::ring::Level;
 use driftless_core::{EngineId, NodeId};
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 
@@ -74,6 +79,9 @@ pub enum HelloError {
     /// The other node uses another version.
     #[error("the other node has protocol version {0}, this one has {VERSION}")]
     Version(u16),
+    /// The other node's cluster uses features that this release lacks.
+    #[error("its cluster has level {} of the protocol, this node speaks {}: upgrade it", .0.0, Level::SPOKEN.0)]
+    Level(Level),
 }
 
 impl From<Malformed> for HelloError {
@@ -126,6 +134,10 @@ impl Hello {
         put_u32(buffer, self.admission.number);
         put_u8(buffer, u8::from(self.admission.refused));
         put_bytes(buffer, text_of(&self.shared).as_bytes());
+        if self.ring.level > Level::FIRST {
+            put_u8(buffer, self.ring.level.0);
+            put_u16(buffer, self.ring.eventual.0);
+        }
         let length = buffer.len() - HEAD_BYTES;
         assert!(length <= MOST_BODY_BYTES, "the settings have a limited length");
         buffer[6..8].copy_from_slice(&(length as u16).to_le_bytes());
@@ -145,7 +157,7 @@ impl Hello {
             return Err(HelloError::Foreign);
         }
         let mut reader = Reader::new(&content[HEAD_BYTES..]);
-        let hello = Self {
+        let mut hello = Self {
             node: NodeId(reader.u32()?),
             engine: Some(reader.u8()?).filter(|&engine| engine != NO_ENGINE).map(EngineId),
             instance: reader.u64()?,
@@ -165,6 +177,7 @@ impl Hello {
                 grace_s: reader.u32()?,
                 last_node: reader.u32()?,
                 has_first: take_bool(&mut reader)?,
+                ..RingSummary::default()
             },
             admission: Admission {
                 proof: reader.u64()?,
@@ -173,8 +186,20 @@ impl Hello {
             },
             shared: settings(&take_text(&mut reader)?)?,
         };
+        if !reader.is_empty() {
+            hello.ring.level = take_level(&mut reader)?;
+            hello.ring.eventual = KeyspaceSet(reader.u16()?);
+        }
         reader.end()?;
         Ok(hello)
+    }
+}
+
+fn take_level(reader: &mut Reader<'_>) -> Result<Level, HelloError> {
+    match Level(reader.u8()?) {
+        Level::FIRST => Err(HelloError::Foreign),
+        level if level > Level::SPOKEN => Err(HelloError::Level(level)),
+        level => Ok(level),
     }
 }
 
@@ -245,6 +270,8 @@ mod tests {
                 grace_s: 10,
                 last_node: 4,
                 has_first: true,
+                level: Level::EVENTUAL,
+                eventual: KeyspaceSet(9),
             },
             admission: Admission { proof: 6, number: 7, refused: false },
             shared,
@@ -261,6 +288,19 @@ mod tests {
         bytes.clear();
         question.put(&mut bytes);
         assert_eq!(Hello::take(&bytes).unwrap(), question);
+    }
+
+    #[test]
+    fn only_a_cluster_above_the_first_level_names_its_level() {
+        let encoded = |level| {
+            let mut bytes = Vec::new();
+            Hello { ring: RingSummary { level, ..hello().ring }, ..hello() }.put(&mut bytes);
+            bytes
+        };
+        let first = encoded(Level::FIRST);
+        assert!(first[..first.len() - 4].ends_with(b"grace-s = 300\n"));
+        let later = Hello::take(&encoded(Level(Level::SPOKEN.0 + 1)));
+        assert!(matches!(later, Err(HelloError::Level(_))), "{later:?}");
     }
 
     #[test]

@@ -4,7 +4,7 @@
 
 use std::io;
 use std::net::SocketAddr;
-use std::sync::Arc;
+use std::sync::{Arc, Once};
 use std::time::{Duration, Instant};
 
 use futures_util::future::join_all;
@@ -12,10 +12,10 @@ use tokio::net::lookup_host;
 use tokio::time::{sleep, timeout};
 
 use super::admit::{self, NO_NUMBER};
-use super::{Admission, Hello, exchange};
+use super::{Admission, Hello, HelloError, exchange};
 use crate::clock;
 use crate::error::NodeError;
-use crate::settings::{Flags, Membership, RingSummary, Settings};
+use crate::settings::{EventualKeyspaces, Flags, Membership, RingSummary, Settings, Shared};
 use crate::tls::Tls;
 
 /// Pause before the peers are asked again.
@@ -32,6 +32,8 @@ pub struct Newcomer {
     /// Settings that are good enough to ask the peers and to write the log.
     pub settings: Settings,
     tls: Arc<Tls>,
+    /// Logs that a cluster needs a later release.
+    too_old: Once,
 }
 
 impl Newcomer {
@@ -44,11 +46,16 @@ impl Newcomer {
             }
             checked => checked,
         }?;
-        Ok(Self { flags: flags.clone(), tls: Tls::new(&settings)?, settings })
+        Ok(Self { flags: flags.clone(), tls: Tls::new(&settings)?, settings, too_old: Once::new() })
     }
 
     /// Returns the settings to run with. A node that cannot be a founder waits for its peers.
     pub async fn settle(&self) -> Result<Settings, NodeError> {
+        self.settle_with_ring().await.map(|(settings, _)| settings)
+    }
+
+    /// The same, and the ring of the cluster if the node joins one.
+    pub async fn settle_with_ring(&self) -> Result<(Settings, Option<RingSummary>), NodeError> {
         let peers = &self.settings.own.peers;
         let (begun, mut warn_after) = (Instant::now(), FIRST_WARNING);
         loop {
@@ -56,10 +63,10 @@ impl Newcomer {
             let members = answers.iter().filter(|(_, it)| it.serving && it.ring.epoch > 0);
             if let Some((at, theirs)) = members.max_by_key(|(_, it)| it.ring.epoch) {
                 if let Some(settings) = self.join(*at, theirs).await? {
-                    return Ok(settings);
+                    return Ok((settings, Some(theirs.ring)));
                 }
             } else if self.is_founder(&answers) {
-                return self.found();
+                return Ok((self.found()?, None));
             }
             if begun.elapsed() >= warn_after {
                 warn_after *= 2;
@@ -179,10 +186,20 @@ impl Newcomer {
             origin: 0,
             ring: RingSummary::default(),
             admission: Admission { proof: admit::proof(&self.settings), number, refused: false },
-            shared: self.settings.shared.clone(),
+            // A peer of release 0.1 could not read the question otherwise.
+            shared: Shared {
+                eventual: EventualKeyspaces::default(),
+                ..self.settings.shared.clone()
+            },
         };
         let answer = exchange(&self.tls, at, &question, self.limit()).await;
-        let answer = answer.inspect_err(|error| tracing::debug!(%at, %error, "cannot ask a peer"));
+        let answer = answer.inspect_err(|error| {
+            if matches!(error, HelloError::Level(_)) {
+                self.too_old.call_once(|| tracing::error!(%at, %error, "cannot join a peer"));
+            } else {
+                tracing::debug!(%at, %error, "cannot ask a peer");
+            }
+        });
         answer.ok().map(|(_, theirs)| (at, theirs))
     }
 

@@ -122,6 +122,7 @@ pub(super) fn first_ring(settings: &Settings, placement: &Placement) -> Ring {
     let factor = (replication_factor != total_nodes.min(3)).then_some(replication_factor as usize);
     let kept = ring::Settings { factor, grace_s, ..ring::Settings::default() };
     let first = Ring::found(placement, (1..=total_nodes).map(founder).collect(), kept);
+    let first = first.with_eventual(settings.shared.eventual.0);
     if settings.membership.joined { first.for_newcomer() } else { first }
 }
 

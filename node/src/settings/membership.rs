@@ -1,7 +1,8 @@
 //! What a node knows of its cluster before it has read the ring.
 
 use driftless_core::NodeId;
-use driftless_core::ring::Ring;
+use driftless_core::placement::KeyspaceSet;
+use driftless_core::ring::{Level, Ring};
 use serde::{Deserialize, Serialize};
 
 use super::Flags;
@@ -33,6 +34,10 @@ pub struct RingSummary {
     pub last_node: u32,
     /// Whether node 1 is a member.
     pub has_first: bool,
+    /// See [`Ring::level`].
+    pub level: Level,
+    /// See [`Ring::eventual_keyspaces`].
+    pub eventual: KeyspaceSet,
 }
 
 impl RingSummary {
@@ -46,6 +51,8 @@ impl RingSummary {
             grace_s: ring.settings().grace_s,
             last_node: ring.members().last().map_or(0, |(member, _)| member.node.0),
             has_first: ring.nodes().next() == Some(NodeId(1)),
+            level: ring.level(),
+            eventual: ring.eventual_keyspaces(),
         }
     }
 
@@ -65,6 +72,12 @@ impl Flags {
     /// These flags without the settings that the ring can change.
     #[must_use]
     pub fn without_ring_settings(&self) -> Self {
-        Self { replication_factor: None, partitions: None, grace_s: None, ..self.clone() }
+        Self {
+            replication_factor: None,
+            partitions: None,
+            grace_s: None,
+            eventual: None,
+            ..self.clone()
+        }
     }
 }

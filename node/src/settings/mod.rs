@@ -1,5 +1,6 @@
 //! The settings of a node: given as [`Flags`], checked once, and then known to fit together.
 
+mod advice;
 mod file;
 mod membership;
 mod row;
@@ -21,7 +22,7 @@ pub use membership::{Membership, RingSummary};
 pub use row::Row;
 pub use table::{Flags, MOST_NODES, Own, ROWS, Shared, find};
 pub use tls::{TlsFiles, TlsSettings};
-pub use value::{Keyspaces, Value};
+pub use value::{EventualKeyspaces, Keyspaces, Value};
 
 use crate::error::NodeError;
 use crate::log;
@@ -95,7 +96,9 @@ impl Shared {
 
     /// All these settings in one number, which gossip compares.
     pub fn fingerprint(&self) -> u64 {
-        xxh3_64(format!("{:?}", self.listed()).as_bytes())
+        let mut listed = self.listed();
+        listed.retain(|(name, _)| *name != "eventual" || !self.eventual.is_empty());
+        xxh3_64(format!("{listed:?}").as_bytes())
     }
 
     /// The first setting that differs: its name, the value here, and the other value.
@@ -343,6 +346,7 @@ fn check_timing(own: &Own) -> Result<Timing, NodeError> {
         patience: Span::millis(own.patience_ms),
         max_staleness: Span::millis(own.max_staleness_ms),
         disk_stall: Span::millis(own.disk_stall_ms),
+        scrub_every: Span::millis(own.anti_entropy_ms),
         ..Timing::default()
     })
 }

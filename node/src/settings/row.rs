@@ -133,12 +133,14 @@ pub(super) use with_default;
 /// ```
 ///
 /// The default is optional, and so is everything behind the unit. A default may use the values of
-/// the rows above. It may also use the given settings, by the name in front of the table.
+/// the rows above. It may also use the given settings, by the name in front of the table. An
+/// attribute of `serde` may follow the help text.
 macro_rules! settings {
     ($flags:ident => $(
         $(#[$about:meta])*
         $Section:ident {$(
             $(#[doc = $help:literal])+
+            $(#[serde $serde:tt])?
             $field:ident: $type:ty $(= $default:expr $(=> $formula:literal)?)?,
             env $variable:literal, value $value:literal
             $(, in $range:expr)? $(, redis $redis:literal)? $(, secret $secret:literal)?;
@@ -165,7 +167,11 @@ macro_rules! settings {
         $(
             $(#[$about])*
             pub struct $Section {
-                $($(#[doc = $help])+ pub $field: with_default!(type $type $(, $default)?),)*
+                $(
+                    $(#[doc = $help])+
+                    $(#[serde $serde])?
+                    pub $field: with_default!(type $type $(, $default)?),
+                )*
             }
 
             impl $Section {

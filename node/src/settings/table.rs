@@ -14,7 +14,7 @@ use driftless_core::ring::{self, MOST_COPIES, NodeRole};
 use serde::{Deserialize, Serialize};
 
 use super::row::{self, Row, name_of, settings, with_default};
-use super::value::{Keyspaces, Value};
+use super::value::{EventualKeyspaces, Keyspaces, Value};
 use super::{ClientCertificates, Followers, count_nodes, node_dir, other_nodes};
 use crate::error::NodeError;
 use crate::log::LogFormat;
@@ -75,6 +75,11 @@ Shared {
     /// set grace-s` changes it later
     grace_s: u32 = ring::Settings::default().grace_s,
         env "DRIFTLESS_GRACE_S", value "SECONDS", in 1..=1_000_000_000;
+    /// Keyspaces that stay writable with one copy and let the last write win, such as 0 or 0,8-15;
+    /// later, use `driftless ring set kind.N eventual`
+    #[serde(default, skip_serializing_if = "EventualKeyspaces::is_empty")]
+    eventual: EventualKeyspaces = EventualKeyspaces::default(),
+        env "DRIFTLESS_EVENTUAL", value "0-15";
 }
 
 /// Settings of one node.
@@ -212,6 +217,9 @@ Own {
     /// Milliseconds that a disk sync may take before this node gives up its leaderships
     disk_stall_ms: u64 = Timing::default().disk_stall.as_millis(),
         env "DRIFTLESS_DISK_STALL_MS", value "MS", in MS;
+    /// Milliseconds between two comparisons of the replicas of a partition
+    anti_entropy_ms: u64 = Timing::default().scrub_every.as_millis(),
+        env "DRIFTLESS_ANTI_ENTROPY_MS", value "MS", in MS;
     /// Milliseconds after which an attempt to connect to a node is given up
     connect_timeout_ms: u64 = 1_000,
         env "DRIFTLESS_CONNECT_TIMEOUT_MS", value "MS", in MS;

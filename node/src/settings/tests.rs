@@ -209,6 +209,35 @@ fn secrets_are_not_shown() {
 }
 
 #[test]
+fn eventual_keyspaces_include_the_first() {
+    assert_eq!(EventualKeyspaces::read("9,0,8-15").unwrap().show(), "0,8-15");
+    for wrong in ["16", "8-5", "x", ""] {
+        let expected = format!("{wrong:?} is not a range of keyspaces from 0 to 15");
+        assert_eq!(EventualKeyspaces::read(wrong), Err(expected));
+    }
+}
+
+#[test]
+fn without_eventual_keyspaces_the_shared_settings_are_those_of_the_first_release() {
+    let shared = Settings::check(&Flags::default()).unwrap().shared;
+    let released = [
+        ("cluster", "driftless"),
+        ("total-nodes", "1"),
+        ("replication-factor", "1"),
+        ("partitions", "1"),
+        ("whole-keyspaces", "1-15"),
+        ("engines", "1"),
+        ("zones", ""),
+        ("grace-s", "300"),
+    ];
+    assert_eq!(shared.fingerprint(), xxh3_64(format!("{released:?}").as_bytes()));
+    let text = toml::to_string(&shared).unwrap();
+    assert!(text.ends_with("grace-s = 300\n") && text.lines().count() == released.len(), "{text}");
+    let eventual = Shared { eventual: EventualKeyspaces::read("0").unwrap(), ..shared.clone() };
+    assert_ne!(eventual.fingerprint(), shared.fingerprint());
+}
+
+#[test]
 fn keyspaces_are_numbers_and_ranges() {
     for (text, shown) in [("1-15", "1-15"), ("3, 1,2,7", "1-3,7"), ("15", "15"), ("none", "none")] {
         assert_eq!(Keyspaces::read(text).unwrap().show(), shown);

@@ -179,27 +179,11 @@ impl Keyspaces {
 
 impl Value for Keyspaces {
     fn read(text: &str) -> Result<Self, String> {
-        let wrong = || format!("{text:?} is not a range of keyspaces from 1 to 15");
-        let number = |text: &str| text.trim().parse().ok().filter(|at| (1..KEYSPACES).contains(at));
-        let mut set = 0;
-        for part in text.split(',').filter(|_| text != "none") {
-            let (first, last) = part.split_once('-').unwrap_or((part, part));
-            let (first, last) = number(first).zip(number(last)).ok_or_else(wrong)?;
-            (first..=last).for_each(|at| set |= 1 << at);
-        }
-        Ok(Self(KeyspaceSet(set)))
+        read_keyspaces(text, 1).map(Self)
     }
 
     fn show(&self) -> String {
-        let has = |at: &u8| self.0.has(Keyspace(*at));
-        let mut ranges = Vec::new();
-        let mut at = 1;
-        while let Some(first) = (at..KEYSPACES).find(has) {
-            let last = (first..KEYSPACES).take_while(has).last().unwrap_or(first);
-            ranges.push(if first == last { first.to_string() } else { format!("{first}-{last}") });
-            at = last + 1;
-        }
-        if ranges.is_empty() { "none".to_owned() } else { ranges.join(",") }
+        show_keyspaces(self.0)
     }
 }
 
@@ -215,6 +199,75 @@ impl TryFrom<String> for Keyspaces {
     fn try_from(text: String) -> Result<Self, String> {
         Self::read(&text)
     }
+}
+
+/// Some of the keyspaces 0 to 15, written as [`Keyspaces`] are.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(into = "String", try_from = "String")]
+pub struct EventualKeyspaces(pub KeyspaceSet);
+
+impl EventualKeyspaces {
+    /// Whether there are none. Then files and handshakes leave the setting out, so that nodes of
+    /// release 0.1 can read them.
+    pub fn is_empty(&self) -> bool {
+        self.0.is_empty()
+    }
+}
+
+impl Value for EventualKeyspaces {
+    fn read(text: &str) -> Result<Self, String> {
+        read_keyspaces(text, 0).map(Self)
+    }
+
+    fn show(&self) -> String {
+        show_keyspaces(self.0)
+    }
+
+    fn parser() -> ValueParser {
+        // The error is the same line for a flag, a variable and a file.
+        ValueParser::new(|text: &str| Self::read(text).map_err(|why| format!("eventual: {why}")))
+    }
+}
+
+impl From<EventualKeyspaces> for String {
+    fn from(keyspaces: EventualKeyspaces) -> Self {
+        keyspaces.show()
+    }
+}
+
+impl TryFrom<String> for EventualKeyspaces {
+    type Error = String;
+
+    fn try_from(text: String) -> Result<Self, String> {
+        Self::read(&text)
+    }
+}
+
+/// Reads keyspaces from `least` on.
+fn read_keyspaces(text: &str, least: u8) -> Result<KeyspaceSet, String> {
+    let wrong = || format!("{text:?} is not a range of keyspaces from {least} to 15");
+    let number = |text: &str| text.trim().parse().ok().filter(|at| (least..KEYSPACES).contains(at));
+    let mut set = KeyspaceSet::default();
+    for part in text.split(',').filter(|_| text != "none") {
+        let (first, last) = part.split_once('-').unwrap_or((part, part));
+        // `whole-keyspaces` has always taken a falling range for an empty one.
+        let rises = |(first, last): &(u8, u8)| first <= last || least > 0;
+        let (first, last) = number(first).zip(number(last)).filter(rises).ok_or_else(wrong)?;
+        set = (first..=last).map(Keyspace).fold(set, KeyspaceSet::with);
+    }
+    Ok(set)
+}
+
+fn show_keyspaces(set: KeyspaceSet) -> String {
+    let has = |at: &u8| set.has(Keyspace(*at));
+    let mut ranges = Vec::new();
+    let mut at = 0;
+    while let Some(first) = (at..KEYSPACES).find(has) {
+        let last = (first..KEYSPACES).take_while(has).last().unwrap_or(first);
+        ranges.push(if first == last { first.to_string() } else { format!("{first}-{last}") });
+        at = last + 1;
+    }
+    if ranges.is_empty() { "none".to_owned() } else { ranges.join(",") }
 }
 
 /// A setting without a default.

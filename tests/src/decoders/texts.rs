@@ -3,9 +3,10 @@
 use std::path::Path;
 
 use driftless::link::{Admission, Hello};
-use driftless::settings::{Flags, RingSummary, Settings};
+use driftless::settings::{EventualKeyspaces, Flags, RingSummary, Settings, Value as _};
 use driftless_core::bytes::checksum;
 use driftless_core::resp::{Value, decode};
+use driftless_core::ring::Level;
 use driftless_core::{EngineId, NodeId};
 use driftless_sim::scenario;
 
@@ -77,7 +78,11 @@ pub(super) fn greeting_samples() -> Vec<Vec<u8>> {
             uptime_ms: 99,
             serving: true,
             origin: 5,
-            ring: RingSummary::default(),
+            ring: RingSummary {
+                level: Level(flags.eventual.is_some().into()),
+                eventual: shared.eventual.0,
+                ..RingSummary::default()
+            },
             admission: Admission::default(),
             shared,
         };
@@ -88,6 +93,7 @@ pub(super) fn greeting_samples() -> Vec<Vec<u8>> {
     let zones = ["east", "west"].map(str::to_owned).to_vec();
     vec![
         sample(&Flags::default()),
+        sample(&Flags { eventual: EventualKeyspaces::read("0,8-15").ok(), ..Flags::default() }),
         sample(&Flags { total_nodes: Some(2), zones: Some(zones), ..Flags::default() }),
     ]
 }

@@ -25,7 +25,7 @@ use crate::ids::{EngineId, Epoch, Index, NodeId, PartitionId, Term};
 use crate::message::{self, Message};
 use crate::outputs::Outputs;
 use crate::replica::Replica;
-use crate::ring::{Change, Member, Ring, Silent};
+use crate::ring::{Change, Level, Member, Ring, Silent};
 use crate::time::{Instant, Span};
 use crate::wal::RecoveredPartition;
 
@@ -231,6 +231,13 @@ pub(super) fn pass_on(ring: &Ring, context: &mut Context<'_>) {
 }
 
 impl Engine {
+    /// The level of the newest ring that this engine has written, or asks to write. A driver that
+    /// marks its files with the level does so before it carries out the disk work of a turn.
+    #[inline]
+    pub fn stored_level(&self) -> Level {
+        self.ring.saving.as_ref().unwrap_or(&self.shared.ring).level()
+    }
+
     /// A ring is on disk: the engine follows it from now on.
     pub(super) fn adopt_ring(&mut self, out: &mut Outputs) {
         let ring = self.ring.saving.take().expect("a ring was written");

@@ -10,6 +10,7 @@ use std::time::{Duration, Instant};
 
 use driftless::net;
 use driftless::ports::free_port;
+use driftless::settings::EventualKeyspaces;
 
 use super::super::Failure;
 use super::super::local::{LocalCluster, LocalNode};
@@ -227,6 +228,7 @@ fn plan(dir: &Path) -> Result<LocalCluster, Failure> {
         replication_factor: COPIES,
         partitions: PARTITIONS,
         engines: 1,
+        eventual: EventualKeyspaces::default(),
         fsync: "always".to_owned(),
         tls: LocalFiles::default(),
         nodes,
