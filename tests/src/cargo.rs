@@ -10,7 +10,7 @@ pub fn root() -> PathBuf {
 }
 
 /// The cargo that runs this test.
-fn cargo() -> Command {
+pub fn cargo() -> Command {
     let mut command = Command::new(std::env::var_os("CARGO").unwrap_or_else(|| "cargo".into()));
     command.current_dir(root());
     // Removes variables that cargo sets for the crate under test. Build scripts that read them,

@@ -9,6 +9,8 @@ use std::sync::OnceLock;
 use std::sync::atomic::{AtomicU32, Ordering};
 use std::time::{Duration, Instant};
 
+use rustix::process::{Pid, Signal, kill_process};
+
 use crate::cargo::build;
 
 /// The time limit of every wait. It is generous, because test machines are busy.
@@ -30,6 +32,8 @@ pub struct Cluster {
 #[derive(Debug)]
 struct Node {
     process: Option<Child>,
+    /// The program, if it is not that of this checkout.
+    program: Option<PathBuf>,
     host: Ipv4Addr,
     port: u16,
     gossip_port: u16,
@@ -44,6 +48,7 @@ impl Node {
     fn new() -> Self {
         Self {
             process: None,
+            program: None,
             host: Ipv4Addr::LOCALHOST,
             port: free_port(),
             gossip_port: free_port(),
@@ -64,6 +69,20 @@ impl Cluster {
 
     /// The same, with data directories in an existing directory.
     pub fn start_on(data: Option<&Path>, nodes: usize, arguments: &[&str]) -> Self {
+        Self::found(None, data, nodes, arguments)
+    }
+
+    /// Like [`Cluster::start`], with another program, such as that of an older release.
+    pub fn start_program(program: &Path, nodes: usize, arguments: &[&str]) -> Self {
+        Self::found(Some(program), None, nodes, arguments)
+    }
+
+    fn found(
+        program: Option<&Path>,
+        data: Option<&Path>,
+        nodes: usize,
+        arguments: &[&str],
+    ) -> Self {
         static NEXT: AtomicU32 = AtomicU32::new(0);
         let number = NEXT.fetch_add(1, Ordering::Relaxed);
         let name = format!("driftless-test-{}-{number}", std::process::id());
@@ -80,6 +99,7 @@ impl Cluster {
             let number = (at + 1).to_string();
             let founder = ["--node-num", &number, "--total-nodes", &total, "--peers", &peers];
             node.arguments = founder.iter().chain(arguments).map(ToString::to_string).collect();
+            node.program = program.map(Path::to_owned);
         }
         for at in 0..nodes {
             cluster.spawn(at);
@@ -125,6 +145,11 @@ impl Cluster {
     /// Replaces the arguments of a node for its next start. Its ports and its directory stay.
     pub fn set_arguments(&mut self, at: usize, arguments: &[&str]) {
         self.nodes[at].arguments = arguments.iter().map(ToString::to_string).collect();
+    }
+
+    /// Replaces the program of a node for its next start.
+    pub fn set_program(&mut self, at: usize, program: &Path) {
+        self.nodes[at].program = Some(program.to_owned());
     }
 
     /// The nodes that were started, and not killed or stopped.
@@ -219,9 +244,10 @@ impl Cluster {
 
     /// Sends SIGTERM to a node, and does not wait.
     pub fn begin_stop(&self, at: usize) {
-        let id = self.process(at).to_string();
-        let status = Command::new("kill").args(["-TERM", &id]).status().expect("`kill` runs");
-        assert!(status.success(), "a child can be signalled");
+        // The end of a `kill` program could interrupt the reads of other threads with its SIGCHLD.
+        let process =
+            Pid::from_raw(self.process(at).cast_signed()).expect("a process has a number");
+        kill_process(process, Signal::TERM).expect("a child can be signalled");
     }
 
     /// Stops a node by SIGTERM, as a service manager does. Returns its exit code.
@@ -248,7 +274,7 @@ impl Cluster {
         let log = log.expect("the directory can be written to");
         let node = &mut self.nodes[at];
         assert!(node.process.is_none(), "a node runs once");
-        let mut command = Command::new(binary());
+        let mut command = Command::new(node.program.as_deref().unwrap_or_else(|| binary()));
         command
             .arg("serve")
             .args(["--port", &node.port.to_string()])

@@ -39,6 +39,8 @@ struct Ledger {
     keys: Vec<Written>,
     acknowledged: u64,
     longest_gap: Duration,
+    /// The first error, be it an answer or a broken connection.
+    error: Option<String>,
 }
 
 /// The writes to one key. All values of a writer are numbered in the order of sending, and each is
@@ -112,6 +114,11 @@ impl Ledgers {
         self.0.iter().map(|ledger| ledger.longest_gap).max().unwrap_or_default()
     }
 
+    /// The first error of each writer that had one. A broken connection counts too.
+    pub fn errors(&self) -> Vec<String> {
+        self.0.iter().filter_map(|ledger| ledger.error.clone()).collect()
+    }
+
     /// Reads every key through a node, and compares it with the records.
     pub fn compare(&self, url: &str) -> Wrong {
         let mut wrong = Wrong::default();
@@ -131,7 +138,7 @@ impl Ledgers {
 impl Ledger {
     fn new(name: String) -> Self {
         let keys = vec![Written::default(); KEYS];
-        Self { name, keys, acknowledged: 0, longest_gap: Duration::ZERO }
+        Self { name, keys, acknowledged: 0, longest_gap: Duration::ZERO, error: None }
     }
 
     fn key(&self, key: usize) -> String {
@@ -160,7 +167,8 @@ impl Ledger {
                     answer
                 }
             };
-            if answer.is_err() {
+            if let Err(error) = answer {
+                self.error.get_or_insert_with(|| error.to_string());
                 connection = None;
                 node = (node + 1) % urls.len();
                 std::thread::park_timeout(PAUSE);

@@ -1,4 +1,4 @@
-//! Measurements of real processes that take too long for a test: see `tests/MEASURED.md`.
+//! Measurements of real processes that take too long for a test: see `docs/measured.md`.
 #![allow(clippy::cast_precision_loss, reason = "times and counts stay far below 2^52")]
 
 mod beside_redis;
@@ -20,6 +20,7 @@ mod redis_server;
 mod same_as_redis;
 mod table;
 mod types;
+mod upgrade;
 
 use std::process::ExitCode;
 
@@ -42,6 +43,8 @@ enum Command {
     Counters(counters::Counters),
     /// Nodes join, are drained and die while clients count. Planned changes may cause no error.
     Elastic(elastic::Elastic),
+    /// Replaces three nodes of the last release one by one. Writers may get no error.
+    Upgrade(upgrade::Upgrade),
     /// Publishes to many subscribers, also while a leader dies. Each message must arrive once.
     Channels(channels::Channels),
     /// Cuts the power of a volume while nodes write to it, and checks the promise of each `--fsync`
@@ -81,6 +84,7 @@ fn main() -> ExitCode {
         Command::Crashes(arguments) => crashes::run(&arguments),
         Command::Counters(arguments) => counters::run(&arguments),
         Command::Elastic(arguments) => elastic::run(&arguments),
+        Command::Upgrade(arguments) => upgrade::run(&arguments),
         Command::Channels(arguments) => channels::run(&arguments),
         Command::PowerCuts(arguments) => power_cuts::run(&arguments),
         Command::BesideRedis(arguments) => beside_redis::run(&arguments),
