@@ -14,7 +14,10 @@ const SKIPPED: [&str; 3] = [".git", "data", "target"];
 /// flags with their help.
 const NODE: [&str; 2] = ["cargo run --release -- ", "driftless "];
 const SIMULATOR: [&str; 2] = ["cargo run --release -p driftless-sim -- ", "driftless-sim "];
-const MEASURE: [&str; 1] = ["cargo run --release -p driftless-tests -- "];
+const MEASURE: [&str; 2] =
+    ["cargo run --release -p driftless-tests -- ", "cargo run -p driftless-tests -- "];
+/// The README is a front page. All else belongs into the manual.
+const README_LINES: usize = 105;
 
 /// A Markdown file of the repository.
 struct Document {
@@ -59,10 +62,10 @@ impl Document {
         code.iter().map(|code| code.split_whitespace().collect::<Vec<_>>().join(" ")).collect()
     }
 
-    /// The targets of links to files, from the folder of the document.
+    /// The targets of links to files and headings, from the folder of the document.
     fn links(&self) -> impl Iterator<Item = &str> {
         let targets = self.text.split("](").skip(1).filter_map(|rest| rest.split(')').next());
-        targets.filter(|target| !target.contains("://") && !target.starts_with('#'))
+        targets.filter(|target| !target.contains("://"))
     }
 }
 
@@ -145,7 +148,8 @@ fn packages_and_tests_of_cargo_commands_exist() {
 
 #[test]
 fn files_and_links_exist() {
-    const FOLDERS: [&str; 7] = ["core/", "node/", "sim/", "tests/", "scenarios/", "fuzz/", ".ci/"];
+    const FOLDERS: [&str; 8] =
+        ["core/", "docs/", "node/", "sim/", "tests/", "scenarios/", "fuzz/", ".ci/"];
     for document in documents() {
         let place = document.path.display();
         let folder = root().join(document.path.parent().unwrap_or(Path::new("")));
@@ -155,9 +159,40 @@ fn files_and_links_exist() {
             assert!(!is_path || exists(), "{place}: there is no `{word}`");
         }
         for link in document.links() {
-            let file = link.split('#').next().unwrap_or(link);
-            assert!(folder.join(file).exists(), "{place}: {link} leads nowhere");
+            let (file, anchor) = link.split_once('#').unwrap_or((link, ""));
+            let file =
+                if file.is_empty() { root().join(&document.path) } else { folder.join(file) };
+            assert!(file.exists(), "{place}: {link} leads nowhere");
+            assert!(
+                anchor.is_empty() || has_heading(&file, anchor),
+                "{place}: {link}: no such heading"
+            );
         }
+    }
+}
+
+/// Whether a document has a heading with this anchor, as GitHub makes them.
+fn has_heading(file: &Path, anchor: &str) -> bool {
+    let text = fs::read_to_string(file).expect("a document is text");
+    let headings = text.lines().filter(|line| line.starts_with('#'));
+    headings.map(|line| line.trim_start_matches(['#', ' ']).to_lowercase()).any(|heading| {
+        let words = heading.replace(' ', "-");
+        words.chars().filter(|c| c.is_alphanumeric() || *c == '-').eq(anchor.chars())
+    })
+}
+
+#[test]
+fn the_readme_is_short_and_lists_the_manual() {
+    let documents = documents();
+    let readme = documents.iter().find(|document| document.path == Path::new("README.md"));
+    let readme = readme.expect("there is a README");
+    let lines = readme.text.lines().count();
+    assert!(lines <= README_LINES, "the README has {lines} lines, at most {README_LINES}");
+    let pages: Vec<_> = documents.iter().filter(|page| page.path.starts_with("docs")).collect();
+    assert!(pages.len() >= 10, "there is a manual");
+    for page in pages {
+        let is_listed = readme.links().any(|link| page.path == Path::new(link));
+        assert!(is_listed, "the README does not list {}", page.path.display());
     }
 }
 

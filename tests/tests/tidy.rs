@@ -247,7 +247,7 @@ const OLD_WORDS: &[(&str, &str, &[&str])] = &[
     ("board", "status", &[]),
     ("desk", "context", &[]),
     ("gate", "local client", &[]),
-    ("group", "partition or replica", &["core/src/command/"]),
+    ("group", "partition or replica", &["core/src/command/", "tests/tests/manual.rs"]),
     ("house", "context", &[]),
     ("image", "snapshot", &["tests/tests/packaging.rs"]),
     ("intake", "receiver", &[]),

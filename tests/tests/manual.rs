@@ -1,0 +1,135 @@
+//! The tables of commands, settings and metrics in `docs/` are those of the code. This writes them
+//! anew: `UPDATE_MANUAL=1 cargo test -p driftless-tests --test manual`.
+#![cfg(not(madsim))]
+
+use std::collections::BTreeMap;
+use std::fs;
+use std::process::Command;
+
+use driftless_core::command::spec::Argument;
+use driftless_core::command::{self, Merging, Spec};
+use driftless_core::resp::ArgsBuffer;
+use driftless_tests::cargo::root;
+use driftless_tests::cluster::{Cluster, binary, until};
+use driftless_tests::http::get;
+
+/// The line of a page after which its tables begin.
+const MARK: &str =
+    "<!-- The rest of this page comes from the code: see tests/tests/manual.rs. -->\n";
+
+/// The families of commands in the order of the page: the name in `COMMAND DOCS`, and the heading.
+const FAMILIES: [(&str, &str); 11] = [
+    ("string", "Strings"),
+    ("hash", "Hashes"),
+    ("list", "Lists"),
+    ("set", "Sets"),
+    ("sorted-set", "Sorted sets"),
+    ("generic", "Keys of any type"),
+    ("transactions", "Transactions"),
+    ("pubsub", "Channels"),
+    ("connection", "Connections"),
+    ("server", "Server"),
+    ("cluster", "Cluster"),
+];
+
+#[test]
+fn the_manual_lists_all_commands() {
+    let mut families: BTreeMap<&str, Vec<String>> = BTreeMap::new();
+    for spec in command::every().filter(|spec| spec.subcommands().is_empty()) {
+        families.entry(spec.docs.group).or_default().push(command_row(spec));
+    }
+    let tables = FAMILIES.map(|(family, heading)| {
+        let rows = families.remove(family).unwrap_or_else(|| panic!("{family} has no commands"));
+        format!("## {heading}\n\n| command | effect | eventual |\n|---|---|---|\n{}", rows.concat())
+    });
+    assert!(families.is_empty(), "FAMILIES lacks {:?}", families.keys());
+    compare("commands.md", &tables.join("\n"));
+}
+
+fn command_row(spec: &Spec) -> String {
+    let name = spec.name.replace('|', " ").to_uppercase();
+    format!("| `{name}` | {} | {} |\n", spec.docs.summary, eventual_cell(spec))
+}
+
+/// How a command merges in an eventual keyspace, and which of its options change that.
+fn eventual_cell(spec: &Spec) -> String {
+    let merging_with = |arguments: &[&str]| {
+        let words = [spec.name, "key"].into_iter().chain(arguments.iter().copied());
+        let words: Vec<&[u8]> = words.map(str::as_bytes).collect();
+        let (mut buffer, mut bytes) = (ArgsBuffer::default(), Vec::new());
+        match spec.merging_of(&buffer.compose(&mut bytes, &words)) {
+            Merging::Nothing => "yes",
+            Merging::Assign => "assigns",
+            Merging::Add => "adds",
+            Merging::Deadline => "deadline",
+            Merging::Refused(_) | Merging::RefusedWith(..) => "refused",
+            Merging::Varies(_) => unreachable!("the arguments have decided"),
+        }
+    };
+    let usual = merging_with(&["1"]);
+    let mut parts = vec![usual.to_owned()];
+    for option in options(spec.docs.arguments) {
+        // An option follows the key, or the key and a value.
+        let mergings = [merging_with(&[option, "1", "1"]), merging_with(&["1", option])];
+        if let Some(other) = mergings.into_iter().find(|merging| *merging != usual) {
+            parts.push(format!("with `{option}` {other}"));
+        }
+    }
+    parts.join("; ")
+}
+
+fn options(arguments: &[Argument]) -> Vec<&'static str> {
+    let within =
+        |argument: &Argument| argument.token.into_iter().chain(options(argument.arguments));
+    arguments.iter().flat_map(within).collect()
+}
+
+#[test]
+fn the_manual_lists_all_settings() {
+    let output = Command::new(binary()).args(["config", "list"]).output().expect("it starts");
+    assert!(output.status.success(), "{output:?}");
+    compare("settings.md", &String::from_utf8(output.stdout).expect("the table is text"));
+}
+
+#[test]
+fn the_manual_lists_all_metrics() {
+    let cluster = Cluster::start(1, &[]);
+    let page = until("the node shows its metrics", || {
+        let response = get(cluster.http_address(0), "/metrics?partitions=true");
+        (response.status == 200).then_some(response.body)
+    });
+    let page = String::from_utf8(page).expect("metrics are text");
+    let comments = |start: &str| -> BTreeMap<&str, &str> {
+        page.lines().filter_map(|line| line.strip_prefix(start)?.split_once(' ')).collect()
+    };
+    let kinds = comments("# TYPE ");
+    let row = |(name, help)| format!("| `{name}` | {} | {help} |\n", kinds[name]);
+    let rows: Vec<String> = comments("# HELP ").into_iter().map(row).collect();
+    compare(
+        "metrics.md",
+        &format!("| metric | type | meaning |\n|---|---|---|\n{}", rows.concat()),
+    );
+}
+
+/// Compares the end of a page with the tables of the code, or replaces it.
+fn compare(name: &str, tables: &str) {
+    let path = root().join("docs").join(name);
+    let page = fs::read_to_string(&path).expect("the manual has this page");
+    let (head, _) = page.split_once(MARK).expect("the page marks the start of its tables");
+    let wanted = format!("{head}{MARK}\n{tables}");
+    if std::env::var_os("UPDATE_MANUAL").is_some() {
+        fs::write(&path, wanted).expect("the page can be written");
+        return;
+    }
+    let only_in = |one: &str, other: &str| {
+        let lacking = one.lines().filter(|line| other.lines().all(|known| known != *line));
+        lacking.collect::<Vec<_>>().join("\n")
+    };
+    assert!(
+        page == wanted,
+        "docs/{name} differs from the code; run this test with UPDATE_MANUAL=1\n\
+         only in the page:\n{}\nonly in the code:\n{}",
+        only_in(&page, &wanted),
+        only_in(&wanted, &page),
+    );
+}
