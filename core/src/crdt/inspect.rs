@@ -2,6 +2,8 @@
 
 use alloc::vec::Vec;
 
+use crate::bytes::Malformed;
+use crate::crdt::entry::Batch;
 use crate::crdt::position::{ALL_RANGES, Position};
 use crate::crdt::record::{Cell, Form, Record};
 use crate::crdt::shelf::{RANGES, Shelf};
@@ -55,6 +57,33 @@ pub enum RecordContent {
     Tombstone,
 }
 
+/// A copy of a batch.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct BatchView {
+    /// The first dot of its run.
+    pub first: Dot,
+    /// The last sequence number of its run.
+    pub last: u64,
+    /// Its records, in the order in which they were written.
+    pub added: Vec<RecordView>,
+    /// The dots that it removes. Floors remove more.
+    pub removed: Vec<Dot>,
+}
+
+impl BatchView {
+    /// Reads a batch.
+    pub fn decode(batch: &[u8]) -> Result<Self, Malformed> {
+        let Batch { first, last, deltas } = Batch::decode(batch)?;
+        let mut view = Self { first, last, added: Vec::new(), removed: Vec::new() };
+        for delta in deltas {
+            let copy = |record| RecordView::of(delta.cell, record, || record.value().to_vec());
+            view.added.extend(delta.added.map(copy));
+            view.removed.extend(delta.removed);
+        }
+        Ok(view)
+    }
+}
+
 /// Visits all records.
 pub(super) fn each_record(shelf: &Shelf, mut visit: impl FnMut(Cell<'_>, Record<'_>)) {
     for first in (0..ALL_RANGES).step_by(RANGES) {
@@ -67,7 +96,8 @@ pub(super) fn each_record(shelf: &Shelf, mut visit: impl FnMut(Cell<'_>, Record<
 }
 
 impl RecordView {
-    pub(super) fn of(cell: Cell<'_>, record: Record<'_>, shelf: &Shelf) -> Self {
+    /// Copies a record. `text` returns the bytes of a value.
+    pub(super) fn of(cell: Cell<'_>, record: Record<'_>, text: impl FnOnce() -> Vec<u8>) -> Self {
         let (keyspace, key, element) = match cell {
             Cell::Keyspace(keyspace) => (keyspace, Vec::new(), None),
             Cell::Key(key) => (key.keyspace, key.name.to_vec(), None),
@@ -75,9 +105,7 @@ impl RecordView {
         };
         let (kind, deadline) = (record.kind().unwrap_or(Kind::String), record.deadline());
         let content = match record.form() {
-            Form::Value => {
-                RecordContent::Value { kind, bytes: shelf.text(cell, record).to_vec(), deadline }
-            }
+            Form::Value => RecordContent::Value { kind, bytes: text(), deadline },
             Form::Slot => RecordContent::Slot { kind, amount: record.amount() },
             Form::Deadline => RecordContent::Deadline(deadline),
             Form::Tombstone => RecordContent::Tombstone,

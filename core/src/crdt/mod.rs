@@ -65,7 +65,7 @@ use core::cell::Cell;
 
 pub use compare::Taken;
 pub use entry::actor_of_batch;
-pub use inspect::{RecordContent, RecordView};
+pub use inspect::{BatchView, RecordContent, RecordView};
 pub use position::Position;
 pub use sweep::{Sweep, Swept};
 
@@ -204,7 +204,9 @@ impl Crdt {
     /// Copies of all records, by keyspace, key, element and rank.
     pub fn records(&self) -> Vec<RecordView> {
         let (shelf, mut all) = (&self.state.shelf, Vec::new());
-        inspect::each_record(shelf, |cell, record| all.push(RecordView::of(cell, record, shelf)));
+        inspect::each_record(shelf, |cell, record| {
+            all.push(RecordView::of(cell, record, || shelf.text(cell, record).to_vec()));
+        });
         all.sort_unstable();
         all
     }

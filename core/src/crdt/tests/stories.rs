@@ -179,7 +179,7 @@ fn a_large_batch_is_cut_and_each_lost_part_leaves_a_gap() {
     for batch in batches.iter().rev() {
         assert_eq!(actor_of_batch(batch), Ok(Actor(1)));
         // Later parts remove the records of this one, but do not have its last dot.
-        let end = Batch::decode(batch).expect("a sound batch").last;
+        let end = BatchView::decode(batch).expect("a sound batch").last;
         assert!(!b.crdt.seen().contains(Dot { actor: Actor(1), sequence: end }));
         assert_eq!([(); 2].map(|()| b.crdt.take_batch(batch, None)), [Ok(true), Ok(false)]);
     }
