@@ -24,9 +24,14 @@ impl Touched {
     #[inline]
     pub(super) fn note(&mut self, name: &[u8], index: Index) {
         if self.buckets.is_empty() {
-            self.buckets = vec![Index(0); BUCKETS];
+            self.allocate();
         }
         self.buckets[bucket_of(name)] = index;
+    }
+
+    #[cold]
+    fn allocate(&mut self) {
+        self.buckets = vec![Index(0); BUCKETS];
     }
 
     /// The entry at `index` may change any key.
