@@ -1,8 +1,11 @@
 //! The surroundings of a partition during a turn: clocks, log, other nodes, and clients.
 
 mod channels;
+mod receiver;
 mod request;
+mod scan;
 mod work;
+mod written;
 
 use alloc::sync::Arc;
 use alloc::vec::Vec;
@@ -22,13 +25,19 @@ use crate::resp::{Proto, Reply};
 use crate::ring::Ring;
 use crate::rng::Chance;
 use crate::session::Sessions;
-use crate::time::{Instant, Now};
+use crate::time::{Instant, Now, Span};
 use crate::wal::Wal;
 
-pub(crate) use request::{Origin, Request, writes};
+pub(crate) use receiver::{Arrival, Receiver};
+pub(crate) use request::{Origin, Request, always_answers_ok, writes};
+pub(crate) use scan::{cursor_of, is_within_partition, partition_of_cursor, scan};
 pub(crate) use work::{Done, open_apart};
+pub(crate) use written::Written;
 
 use work::free_apart;
+
+/// How far the chunks of moves may fall behind their schedule and catch up. Timers are not exact.
+const PACE_SLACK: Span = Span::millis(20);
 
 /// The surroundings of a partition during a turn.
 pub(crate) struct Context<'a> {
@@ -178,6 +187,16 @@ impl Context<'_> {
     /// Whether this turn may copy more bytes for snapshots.
     pub(crate) fn may_copy(&self) -> bool {
         *self.copied < self.config.limits.chunk_bytes
+    }
+
+    /// Counts a chunk against this engine's share of the speed of moves. Returns when the next is
+    /// due.
+    pub(crate) fn pace(&mut self, bytes: usize) -> Instant {
+        let nanoseconds = bytes as u64 * 1_000 * u64::from(self.config.engines);
+        let takes = Span(nanoseconds / u64::from(self.ring.settings().move_mb));
+        let earliest = Instant(self.now.mono.0.saturating_sub(PACE_SLACK.0));
+        *self.next_chunk = earliest.max(*self.next_chunk).plus(takes);
+        *self.next_chunk
     }
 
     /// Whether too many bytes wait for a node to take more of its commands. Long commands of this

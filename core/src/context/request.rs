@@ -35,6 +35,20 @@ pub(crate) fn writes(spec: &Spec) -> bool {
     )
 }
 
+/// Whether the answer to a write depends neither on its keys nor on its stamp.
+pub(crate) fn always_answers_ok(spec: &Spec, args: &Args<'_>) -> bool {
+    // A very long time to live is refused only once the stamp is known.
+    let modest = |at| args.at(at).len() < 12;
+    let expires =
+        |word: &[u8]| word.eq_ignore_ascii_case(b"ex") || word.eq_ignore_ascii_case(b"px");
+    match (spec.name, args.len()) {
+        ("set", 3) | ("mset", _) => true,
+        ("set", 5) => expires(args.at(3)) && modest(4),
+        ("setex" | "psetex", _) => modest(2),
+        _ => false,
+    }
+}
+
 /// The receiver of an answer.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Origin {

@@ -9,7 +9,7 @@ use crate::answer_budget::AnswerBudget;
 use crate::command::spec::flag;
 use crate::command::{self, LongCommand, LongResult, Outcome, Reading, Scope, Spec};
 use crate::config::{self, planted};
-use crate::context::{Context, Origin, Request};
+use crate::context::{Context, Origin, Request, scan};
 use crate::ids::{Index, Keyspace};
 use crate::message::Fate;
 use crate::replica::Replica;
@@ -307,7 +307,7 @@ impl Replica {
             Outcome::Done
         } else if spec.scope == Scope::Scan {
             let partitioning = context.ring.partitioning_of(self.id);
-            super::scan::scan(self, *keyspace, args, reading, partitioning, &mut reply)
+            scan(self.id, &self.store, *keyspace, args, reading, partitioning, &mut reply)
         } else {
             command::read(spec, *keyspace, args, reading, &self.store, &mut reply)
         };

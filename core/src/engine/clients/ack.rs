@@ -5,13 +5,12 @@
 
 use alloc::collections::BTreeSet;
 
-use crate::command::{self, Scope, Spec};
-use crate::context::Context;
+use crate::command::{self, Scope};
+use crate::context::{Context, always_answers_ok};
 use crate::engine::clients::{Asked, Clients};
 use crate::engine::partitions::Partitions;
 use crate::ids::PartitionId;
 use crate::peers::Peers;
-use crate::resp::Args;
 use crate::ring::Ack;
 
 impl Clients {
@@ -50,20 +49,6 @@ fn refuse(asked: &Asked<'_>, silent: u32, context: &mut Context<'_>) {
     context.reply(asked.ticket, asked.proto, |reply| {
         reply.error_format(format_args!("NOREPLICAS node {silent} is not heard; nothing was done"));
     });
-}
-
-/// Whether the answer to a write depends neither on its keys nor on its stamp.
-fn always_answers_ok(spec: &Spec, args: &Args<'_>) -> bool {
-    // A very long time to live is refused only once the stamp is known.
-    let modest = |at| args.at(at).len() < 12;
-    let expires =
-        |word: &[u8]| word.eq_ignore_ascii_case(b"ex") || word.eq_ignore_ascii_case(b"px");
-    match (spec.name, args.len()) {
-        ("set", 3) | ("mset", _) => true,
-        ("set", 5) => expires(args.at(3)) && modest(4),
-        ("setex" | "psetex", _) => modest(2),
-        _ => false,
-    }
 }
 
 /// The partitions that a command writes.

@@ -6,16 +6,16 @@ use alloc::vec::Vec;
 use crate::command::connection::NodeAddress;
 use crate::command::spec::flag;
 use crate::command::{self, Merge, Scope, Spec, Unresolved};
-use crate::context::{Context, Origin, Request, writes};
+use crate::context::{
+    Context, Origin, Request, cursor_of, is_within_partition, partition_of_cursor, writes,
+};
 use crate::engine::clients::notices::Notices;
 use crate::engine::clients::{Asked, channels};
 use crate::engine::partitions::Partitions;
 use crate::ids::{Key, Keyspace, NodeId, PartitionId};
 use crate::message::{self, Agreed, Handoff, Message, Ticket};
 use crate::placement::Partitioning;
-use crate::replica::{
-    cursor_of, forwarding, is_within_partition, partition_of_changes, partition_of_cursor,
-};
+use crate::replica::{forwarding, partition_of_changes};
 use crate::resp::{Args, ArgsBuffer};
 
 pub(super) const CROSS_SLOT: &str = "CROSSSLOT Keys in request don't hash to the same slot: give them one {hash tag}, \

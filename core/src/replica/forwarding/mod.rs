@@ -5,8 +5,9 @@
 //!
 //! **Invariant: a leader takes a prefix of each attempt, and each command in it once.**
 //!
-//! [`Receiver`] checks this at the leader. The first command that is refused or lost ends the
-//! attempt, and the next attempt begins with that command. So no write overtakes an earlier one.
+//! [`Receiver`](crate::context::Receiver) checks this at the leader. The first command that is
+//! refused or lost ends the attempt, and the next attempt begins with that command. So no write
+//! overtakes an earlier one.
 //!
 //! A write that a leader may have taken keeps its number in later attempts. All replicas keep the
 //! [`Answers`] to numbered writes, as in RIFL (SOSP 2015). So a repeated write is applied once, and
@@ -19,12 +20,11 @@
 mod answers;
 mod outbox;
 mod queue;
-mod receiver;
 
 use crate::bytes::Malformed;
 use crate::command;
 use crate::config::planted;
-use crate::context::{Context, Origin, Request, writes};
+use crate::context::{Arrival, Context, Origin, Request, writes};
 use crate::entry::Forwarded;
 use crate::ids::{NodeId, PartitionId, Term};
 use crate::message::{Fate, Forward};
@@ -34,9 +34,6 @@ use crate::resp::{Args, ArgsBuffer};
 pub(crate) use answers::{Answers, Verdict};
 pub(crate) use outbox::Outbox;
 pub(crate) use queue::OVERTAKEN;
-pub(crate) use receiver::Receiver;
-
-use receiver::Arrival;
 
 /// Takes a command of this node's client. If the replica here cannot run it, the outbox sends it to
 /// the leader.
@@ -97,7 +94,7 @@ pub(crate) fn receive(
     };
     let (term, leader) = (replica.raft.term(), replica.raft.leader());
     let receiver = replica.receivers.entry(from).or_default();
-    match receiver.arrive(forward, context.config.bug) {
+    match receiver.arrive((life, attempt), forward.place, context.config.bug) {
         Arrival::Next if fate == Fate::Done => receiver.take(id),
         Arrival::Next => {
             receiver.refuse();

@@ -5,13 +5,13 @@ use alloc::vec::Vec;
 use crate::answer_budget::AnswerBudget;
 use crate::command;
 use crate::config::{EngineConfig, Timing, planted};
-use crate::context::{Context, Origin, Request, writes};
+use crate::context::{Context, Origin, Request, Written, writes};
 use crate::entry::Forwarded;
 use crate::ids::{Life, NodeId, PartitionId, Term};
 use crate::message::{Answer, Fate, Forward, Sequence};
 use crate::raft::Raft;
 use crate::replica::Replica;
-use crate::replica::forwarding::queue::{Queue, Written};
+use crate::replica::forwarding::queue::Queue;
 use crate::resp::{ArgsBuffer, Proto};
 use crate::time::{Instant, Span};
 

@@ -1,14 +1,14 @@
 //! The commands of an outbox, in order, with their state. Positions in the queue move only over
 //! changed commands, so no turn visits all of them.
 
-use alloc::collections::{BTreeSet, VecDeque};
+use alloc::collections::VecDeque;
 use alloc::vec::Vec;
 
 use crate::bytes::BufferPool;
-use crate::command::{Scope, Spec, written};
-use crate::context::{Origin, Request, writes};
-use crate::ids::{ClientId, EngineId, Keyspace};
-use crate::resp::{Args, ArgsBuffer, Proto};
+use crate::command::{Scope, Spec};
+use crate::context::{Origin, Request, Written, writes};
+use crate::ids::Keyspace;
+use crate::resp::{ArgsBuffer, Proto};
 use crate::time::Instant;
 
 /// The answer to a read that cannot be repeated, because its client may have written the key since.
@@ -299,7 +299,11 @@ impl Queue {
             let item = &self.items[(id - self.first) as usize];
             let Some(client) = item.origin.client() else { continue };
             if item.writes && item.number.is_some() {
-                written.add(client, item, &mut buffer);
+                written.add(
+                    client,
+                    item.spec,
+                    &buffer.decode(&item.args).expect("it was encoded here"),
+                );
             } else if item.may_be_published() {
                 refused.push((id, item.proto, PERHAPS_PUBLISHED));
             } else if !item.writes && !item.done {
@@ -319,7 +323,11 @@ impl Queue {
         let (mut written, mut buffer) = (Written::default(), ArgsBuffer::default());
         for item in self.items.iter().filter(|item| item.writes) {
             if let Some(client) = item.origin.client() {
-                written.add(client, item, &mut buffer);
+                written.add(
+                    client,
+                    item.spec,
+                    &buffer.decode(&item.args).expect("it was encoded here"),
+                );
             }
         }
         written
@@ -354,31 +362,6 @@ impl Queue {
     fn item(&self, id: u64) -> Option<&Item> {
         self.items.get(id.checked_sub(self.first)? as usize)
     }
-}
-
-type Client = (Option<EngineId>, ClientId, u32);
-
-/// Clients and the hashes of the keys that they have written.
-#[derive(Debug, Default)]
-pub(crate) struct Written(BTreeSet<(Client, u64)>);
-
-impl Written {
-    fn add(&mut self, client: Client, item: &Item, buffer: &mut ArgsBuffer) {
-        let args = buffer.decode(&item.args).expect("it was encoded here");
-        written(item.spec, &args, |name| {
-            self.0.extend(name.map(|name| (client, xxhash_rust::xxh3::xxh3_64(name))));
-        });
-    }
-
-    /// Whether a client has written a key that a command names.
-    pub(crate) fn by(&self, client: Client, spec: &Spec, args: &Args<'_>) -> bool {
-        !self.0.is_empty() && keys_of(spec, args).any(|key| self.0.contains(&(client, key)))
-    }
-}
-
-/// Hashes of the keys that a command names.
-fn keys_of<'a>(spec: &Spec, args: &'a Args<'_>) -> impl Iterator<Item = u64> + use<'a> {
-    spec.keys_in(args).map(|(at, _)| xxhash_rust::xxh3::xxh3_64(args.at(at)))
 }
 
 #[cfg(test)]

@@ -12,10 +12,6 @@ use crate::ids::{Index, NodeId};
 use crate::message::{self, InstallSnapshot, InstallSnapshotReply, Message};
 use crate::replica::Replica;
 use crate::replica::changes::version_of;
-use crate::time::{Instant, Span};
-
-/// How far the chunks of moves may fall behind their schedule and catch up. Timers are not exact.
-const PACE_SLACK: Span = Span::millis(20);
 
 impl Replica {
     /// Requests a snapshot for the disk, so that the old part of the log can be deleted. Returns
@@ -176,7 +172,7 @@ impl Replica {
             if making.unpaced < 2 * self.raft.log.bytes_after(making.index) {
                 making.unpaced += chunk.len() as u64;
             } else if !self.raft.config().is_voter(to) {
-                making.paced_until = pace(chunk.len(), context);
+                making.paced_until = context.pace(chunk.len());
             }
             self.send_chunk(making, chunk, context);
         }
@@ -269,13 +265,4 @@ impl Replica {
             (making.moved_at, making.taken_at) = (context.now.mono, context.now.mono);
         }
     }
-}
-
-/// Counts a chunk against this engine's share of the speed of moves. Returns when the next is due.
-pub(crate) fn pace(bytes: usize, context: &mut Context<'_>) -> Instant {
-    let nanoseconds = bytes as u64 * 1_000 * u64::from(context.config.engines);
-    let takes = Span(nanoseconds / u64::from(context.ring.settings().move_mb));
-    let earliest = Instant(context.now.mono.0.saturating_sub(PACE_SLACK.0));
-    *context.next_chunk = earliest.max(*context.next_chunk).plus(takes);
-    *context.next_chunk
 }

@@ -4,8 +4,6 @@
 mod make;
 mod take;
 
-pub(crate) use make::pace;
-
 use alloc::boxed::Box;
 use alloc::collections::{BTreeMap, VecDeque};
 use alloc::vec::Vec;

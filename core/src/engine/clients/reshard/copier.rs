@@ -16,7 +16,7 @@ use crate::engine::partitions::Partitions;
 use crate::ids::{Epoch, KEYSPACES, Key, Keyspace, PartitionId, Term};
 use crate::message::{Agreed, Ticket};
 use crate::placement::Partitioning;
-use crate::replica::{Replica, pace};
+use crate::replica::Replica;
 use crate::resp::{ArgsBuffer, Proto};
 use crate::ring::{Phase, Reshard};
 use crate::session::ENGINE;
@@ -163,7 +163,7 @@ impl Copier {
             self.queued += cost;
             self.pass.cost += cost;
             *context.copied += cost;
-            pace(cost, context);
+            context.pace(cost);
         }
     }
 

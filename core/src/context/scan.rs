@@ -6,8 +6,8 @@ use alloc::vec::Vec;
 use crate::command::{self, Outcome, PLACE_BITS, Reading, ScanOptions, Scanned, scan_cursor};
 use crate::ids::{Keyspace, PartitionId};
 use crate::placement::Partitioning;
-use crate::replica::Replica;
 use crate::resp::{Args, Reply, put_decimal};
+use crate::store::Store;
 
 /// The partition in a client's cursor; 0 stands for the first.
 pub(crate) fn partition_of_cursor(text: &[u8]) -> Option<PartitionId> {
@@ -28,8 +28,9 @@ pub(crate) fn cursor_of(partition: PartitionId) -> Vec<u8> {
 }
 
 /// Answers one step of a scan from this partition's keys.
-pub(super) fn scan(
-    replica: &Replica,
+pub(crate) fn scan(
+    id: PartitionId,
+    store: &Store,
     keyspace: Keyspace,
     args: &Args<'_>,
     reading: Reading<'_>,
@@ -49,15 +50,13 @@ pub(super) fn scan(
     };
     let place = cursor & ((1 << PLACE_BITS) - 1);
     let mut names = Vec::new();
-    let step = command::scan(&replica.store, keyspace, place, &options, reading, &mut names);
+    let step = command::scan(store, keyspace, place, &options, reading, &mut names);
     let Scanned::Names { count, next } = step else {
         return Outcome::Overdue;
     };
     let next = match next {
-        Some(place) => u64::from(replica.id.0) << PLACE_BITS | place,
-        None if replica.id.0 + 1 < partitioning.end().0 => {
-            u64::from(replica.id.0 + 1) << PLACE_BITS
-        }
+        Some(place) => u64::from(id.0) << PLACE_BITS | place,
+        None if id.0 + 1 < partitioning.end().0 => u64::from(id.0 + 1) << PLACE_BITS,
         None => 0,
     };
     reply.array(2);

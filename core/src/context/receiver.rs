@@ -1,8 +1,8 @@
-//! Decides which forwarded commands a leader takes: a prefix of each attempt.
+//! Decides which forwarded commands a replica takes: a prefix of each attempt.
 
 use crate::config::{Bug, planted};
 use crate::ids::Life;
-use crate::message::{Forward, Sequence};
+use crate::message::Sequence;
 
 /// The progress of the latest attempt of one node.
 #[derive(Debug, Default)]
@@ -30,22 +30,22 @@ pub(crate) enum Arrival {
 }
 
 impl Receiver {
-    pub(crate) fn arrive(&mut self, forward: &Forward<'_>, bug: Bug) -> Arrival {
-        let attempt = (forward.life, forward.attempt);
+    /// A command has arrived, at this place of an attempt.
+    pub(crate) fn arrive(&mut self, attempt: (Life, u64), place: u64, bug: Bug) -> Arrival {
         if attempt < (self.life, self.attempt) {
             return Arrival::Late;
         }
         if attempt > (self.life, self.attempt) {
             *self = Self { life: attempt.0, attempt: attempt.1, ..Self::default() };
         }
-        if planted!(RefusalForgotten, bug) && forward.place >= self.next {
-            self.next = forward.place;
+        if planted!(RefusalForgotten, bug) && place >= self.next {
+            self.next = place;
             return Arrival::Next;
         }
-        if self.refused || forward.place < self.next {
+        if self.refused || place < self.next {
             return Arrival::Late;
         }
-        if forward.place > self.next {
+        if place > self.next {
             self.refused = true;
             return Arrival::Gap(self.taken);
         }
@@ -73,26 +73,11 @@ impl Receiver {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::ids::{Keyspace, PartitionId, Term};
-    use crate::resp::Proto;
 
     fn arrive(receiver: &mut Receiver, (life, attempt, place): (u64, u64, u64)) -> Arrival {
-        let forward = Forward {
-            local: false,
-            partition: PartitionId(1),
-            term: Term(1),
-            life: Life(life),
-            attempt,
-            place,
-            id: 10 + place,
-            write: None,
-            proto: Proto::Resp2,
-            keyspace: Keyspace(0),
-            args: b"",
-        };
-        let arrival = receiver.arrive(&forward, Bug::None);
+        let arrival = receiver.arrive((Life(life), attempt), place, Bug::None);
         if arrival == Arrival::Next && place != 3 {
-            receiver.take(forward.id);
+            receiver.take(10 + place);
         } else if arrival == Arrival::Next {
             receiver.refuse();
         }
