@@ -206,6 +206,11 @@ pub struct Limits {
     pub changes_bytes: usize,
     /// Up to this number of nodes, all exchange heartbeats. Beyond, only nodes in contact do.
     pub mesh_nodes: usize,
+    /// Bytes of log that an eventual replica takes while a peer is silent. Beyond, it sweeps
+    /// without that peer.
+    pub unsettled_bytes: u64,
+    /// Tombstones in the eventual replicas of an engine. Beyond, the oldest are swept early.
+    pub tombstones: u64,
 }
 
 impl Default for Limits {
@@ -239,6 +244,8 @@ impl Default for Limits {
             write_steps: 256,
             changes_bytes: 32 << 20,
             mesh_nodes: 16,
+            unsettled_bytes: 64 << 20,
+            tombstones: 1_000_000,
         }
     }
 }
@@ -270,7 +277,8 @@ pub struct Timing {
     pub sync_every: Span,
     /// How long a node must be healthy before it gets back the leadership of its partitions.
     pub rebalance_after: Span,
-    /// How often the replicas of a changed partition compare their digests.
+    /// How often the replicas of a changed partition compare their digests, and how often eventual
+    /// replicas send each other a summary.
     pub scrub_every: Span,
     /// The greatest staleness of reads by READONLY clients. The answer includes all writes that
     /// were acknowledged earlier than this. With 0, leaders answer such reads.

@@ -3,6 +3,7 @@
 
 use core::net::SocketAddr;
 
+use crate::dots::Actor;
 use crate::ids::{ClientId, Epoch, Index, Life, NodeId, PartitionId, Term};
 use crate::outputs::FileId;
 use crate::time::WallTime;
@@ -70,6 +71,21 @@ pub enum Event {
     Corrupt { partition: PartitionId },
     /// No other replica can replace corrupt keys, so this one keeps them.
     CorruptionKept { partition: PartitionId },
+    /// An eventual replica has the records of a filled one, or no node has any. It serves now.
+    Filled { partition: PartitionId },
+    /// This node reaches no filled replica of an eventual partition, and runs commands on its own.
+    StandsIn { partition: PartitionId },
+    /// The target has all records of the eventual replica here, and the replica is gone.
+    HandedOver { partition: PartitionId },
+    /// An eventual replica has merged the summary that a node sent with this actor and last entry.
+    /// It is `whole` if the records were equal or were compared.
+    Merged { partition: PartitionId, node: NodeId, actor: Actor, last: Index, whole: bool },
+    /// An eventual replica differed from that of a node. It has added and removed records, and the
+    /// comparison took `bytes`.
+    Mismatch { partition: PartitionId, node: NodeId, added: u64, removed: u64, bytes: u64 },
+    /// An eventual replica has swept what ended before `settled`. It is `early` if a limit of
+    /// memory did not let it wait for all peers.
+    Swept { partition: PartitionId, settled: WallTime, early: bool },
     /// This node's clock runs too far ahead of a majority's clocks, so it uses theirs; or it no
     /// longer does.
     ClockAhead { ahead: bool, wall: WallTime },

@@ -14,6 +14,7 @@ pub mod dots;
 pub mod engine;
 mod entry;
 pub mod event;
+mod eventual;
 pub mod ids;
 pub mod latency;
 mod message;
@@ -33,7 +34,7 @@ pub mod time;
 pub mod wal;
 
 pub use config::VERSION;
-pub use engine::{Admission, Engine, Recovery, ReplicaView, Role, Turn};
+pub use engine::{Admission, Engine, EventualView, Recovery, ReplicaView, Role, Turn};
 pub use event::{Event, Liveness};
 pub use ids::{
     ClientId, ClusterId, EngineId, Epoch, Index, Key, Keyspace, Life, NodeId, PartitionId, Term,

@@ -85,7 +85,7 @@ events! {
         WARN "a loss of power took acknowledged writes from most replicas: this replica takes over the \
               leader's state" partition leader;
     Event::Diverged { partition, node, index } =>
-        ERROR "the keys of a replica differ from the leader's and are replaced" partition node index;
+        ERROR "[anti-entropy] MISMATCH: the keys of a replica differ from the leader's and are replaced" partition node index;
     Event::Contradicted { partition, node, index } =>
         ERROR "another node has committed other entries than this leader, so two clusters have written to \
                one: empty the data directory of the wrong one and start it again" partition node index;
@@ -95,6 +95,17 @@ events! {
     Event::CorruptionKept { partition } =>
         ERROR "keys changed in memory without a write, and no replica can replace them: check the memory of \
                this machine, and restore a backup" partition;
+
+    // Eventual replicas.
+    Event::Mismatch { partition, node, added, removed, bytes } =>
+        WARN "[anti-entropy] MISMATCH with another replica is repaired" partition node added removed bytes;
+    Event::Merged { partition, node, .. } => DEBUG "[anti-entropy] merged a summary" partition node;
+    Event::Filled { partition } => DEBUG "an eventual replica is filled" partition;
+    Event::StandsIn { partition } =>
+        WARN "reaches no replica of an eventual partition: this node takes its writes, and hands them \
+              over later" partition;
+    Event::HandedOver { partition } => INFO "handed an eventual replica over" partition;
+    Event::Swept { partition, .. } => DEBUG "swept ended keys or old tombstones" partition;
 
     // This machine.
     Event::ClockAhead { ahead: true, .. } =>

@@ -110,6 +110,12 @@ pub fn describe(event: &Event) -> String {
         Event::OtherVoters { partition: p } => format!("p{} has unexpected voters", p.0),
         Event::Corrupt { partition } => format!("p{} finds wrong keys", partition.0),
         Event::CorruptionKept { partition } => format!("p{} keeps wrong keys", partition.0),
+        Event::Filled { .. }
+        | Event::StandsIn { .. }
+        | Event::HandedOver { .. }
+        | Event::Merged { .. }
+        | Event::Mismatch { .. }
+        | Event::Swept { .. } => describe_eventual(event),
         Event::ClockAhead { ahead: true, .. } => "uses the clocks of other nodes".into(),
         Event::ClockAhead { ahead: false, .. } => "uses its own clock again".into(),
         Event::DiskStalled { stalled: true } => "disk stalls".into(),
@@ -129,6 +135,23 @@ pub fn describe(event: &Event) -> String {
         Event::DatagramMalformed { .. } => "drops a malformed datagram".into(),
         Event::DuplicateNode { node } => format!("finds another process with id n{}", node.0),
         Event::ForeignCluster => "refuses a datagram of another cluster".into(),
+    }
+}
+
+fn describe_eventual(event: &Event) -> String {
+    match *event {
+        Event::Filled { partition } => format!("p{} is filled", partition.0),
+        Event::StandsIn { partition } => format!("p{} stands in", partition.0),
+        Event::HandedOver { partition } => format!("p{} is handed over", partition.0),
+        Event::Merged { partition, node, .. } => {
+            format!("p{} merges the summary of n{}", partition.0, node.0)
+        }
+        Event::Mismatch { partition: p, node, added, removed, .. } => {
+            format!("p{} differs from n{}: adds {added} records, removes {removed}", p.0, node.0)
+        }
+        Event::Swept { partition, early: false, .. } => format!("p{} sweeps", partition.0),
+        Event::Swept { partition, early: true, .. } => format!("p{} sweeps early", partition.0),
+        _ => unreachable!("{event:?} concerns no eventual replica"),
     }
 }
 

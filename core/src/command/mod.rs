@@ -69,6 +69,6 @@ pub use scope::{Merge, Scope};
 pub use sort::{patterns, strays};
 pub use spec::Spec;
 pub use table::{CommandId, Unresolved, all, every, lookup, resolve, subcommand};
-pub(crate) use transaction::Queued;
 pub use transaction::{Collected, may_join};
+pub(crate) use transaction::{Queued, queued_in};
 pub use users::kept_users;

@@ -252,6 +252,11 @@ impl<'a> Transaction<'a> {
     }
 }
 
+/// The commands in the arguments of EXEC.
+pub(crate) fn queued_in<'a>(args: &Args<'a>) -> Result<Vec<Queued<'a>>, Malformed> {
+    Transaction::parse(args).map(|transaction| transaction.commands)
+}
+
 /// Whether a command can be part of the write: it reads or changes keys of one partition.
 pub fn may_join(spec: &Spec) -> bool {
     match spec.scope {

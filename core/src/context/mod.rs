@@ -15,7 +15,8 @@ use crate::bytes::BufferPool;
 use crate::config::{EngineConfig, planted};
 use crate::ids::{Life, NodeId, PartitionId, Term};
 use crate::message::{
-    self, Answer, Fate, Finding, Forward, Handback, Lines, Message, QueryReply, Ticket, UserList,
+    self, Answer, Eventual, Fate, Finding, Forward, Handback, Lines, Message, QueryReply, Ticket,
+    UserList,
 };
 use crate::outputs::{Outputs, Work, WorkDone};
 use crate::peers::Peers;
@@ -101,6 +102,33 @@ pub struct Counts {
     pub malformed: u64,
     /// Changes of the ring that came too late or twice.
     pub void_changes: u64,
+    /// The counters of eventual keyspaces.
+    pub eventual: EventualCounts,
+}
+
+/// Counters of the eventual replicas of an engine.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct EventualCounts {
+    /// Rounds of anti-entropy: summaries that other replicas have sent.
+    pub rounds: u64,
+    /// Rounds that needed a comparison.
+    pub comparisons: u64,
+    /// Comparisons that have repaired a difference: see [`crate::Event::Mismatch`].
+    pub mismatches: u64,
+    /// Records that comparisons have added.
+    pub added: u64,
+    /// Records that comparisons have removed.
+    pub removed: u64,
+    /// Bytes of the requests and pieces of these comparisons.
+    pub bytes: u64,
+    /// How often this node began to stand in for a partition.
+    pub stand_ins: u64,
+    /// Replicas that have handed their records over, and are gone.
+    pub handovers: u64,
+    /// Tombstones that were swept.
+    pub swept: u64,
+    /// Sweeps that could not wait for all peers.
+    pub early_sweeps: u64,
 }
 
 impl Journal for Wal {
@@ -237,6 +265,23 @@ impl Context<'_> {
             self.lines.push(to, &message);
         } else {
             message::send(&mut self.out.sends, to.0, &message);
+        }
+    }
+
+    /// Sends a message of an eventual partition. Commands keep their order, as in
+    /// [`Context::forward`].
+    pub(crate) fn send_eventual(&mut self, to: NodeId, id: PartitionId, message: Eventual<'_>) {
+        let follows = matches!(message, Eventual::Command(_)) && self.lines.unsent(to) > 0;
+        let length = if follows { usize::MAX } else { message.long_part() };
+        self.send_any_length(to, &Message::Eventual(id, message), length);
+    }
+
+    /// Sends a message of about `length` bytes: in pieces if it is long.
+    pub(crate) fn send_any_length(&mut self, to: NodeId, message: &Message<'_>, length: usize) {
+        if length > self.config.limits.chunk_bytes {
+            self.lines.push(to, message);
+        } else {
+            message::send(&mut self.out.sends, to.0, message);
         }
     }
 

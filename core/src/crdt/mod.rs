@@ -394,24 +394,30 @@ impl Crdt {
         self.state.shelf.stores_mut().into_iter().for_each(|store| store.free(steps));
     }
 
-    /// Compares about `bytes` of memory with its hashes. Rebuilds a corrupt view.
-    pub fn verify(&mut self, mut bytes: usize) -> Verified {
+    /// Compares about `bytes` of memory with its hashes, and leaves the rest of them. Rebuilds a
+    /// corrupt view.
+    pub fn verify(&mut self, bytes: &mut usize) -> Verified {
         let State { shelf, view, .. } = &mut self.state;
         while let Some(store) = shelf.stores_mut().into_iter().nth(self.verifying) {
-            let Some(is_intact) = store.verify(&mut bytes) else { return Verified::Going };
+            let Some(is_intact) = store.verify(bytes) else { return Verified::Going };
             if !is_intact {
                 self.verifying = 0;
                 return Verified::CorruptRecords;
             }
             self.verifying += 1;
         }
-        let Some(is_intact) = view.store.verify(&mut bytes) else { return Verified::Going };
+        let Some(is_intact) = view.store.verify(bytes) else { return Verified::Going };
         if !is_intact {
             self.state.finish_purges();
             self.state.view.rebuild(&self.state.shelf);
         }
         self.verifying = 0;
         Verified::Round
+    }
+
+    /// Takes corrupt records as they are, because no other replica can replace them.
+    pub fn accept_records(&mut self) {
+        self.state.shelf.stores_mut().into_iter().for_each(Store::accept_keys);
     }
 
     /// Corrupts the value of a key as failing memory does: in the view, or else the string in the

@@ -42,6 +42,12 @@ impl Engine {
         let context = &mut shared.context(out);
         partitions.finish(context, |partition, context| {
             self.ring.settle(partition, context);
+            if let Some(eventual) = &mut partition.eventual {
+                if eventual.take_lost_writer() {
+                    clients.waits.announce_lost_writer(partition.id, context);
+                }
+                return;
+            }
             if let Some(leaders) = partition.new_leader() {
                 strays.note(partition, context);
                 heartbeats.leads.note(partition.id, leaders);

@@ -5,6 +5,7 @@
 
 mod clients;
 mod disk;
+mod eventual;
 mod finish;
 mod partitions;
 mod peers;
@@ -36,14 +37,16 @@ use partitions::{Partitions, rebalance, verify};
 use peers::heartbeats;
 use ring::planner;
 
-pub use crate::context::Counts;
+pub use crate::context::{Counts, EventualCounts};
 pub use crate::message::{frames, kind_of_frame};
 pub use crate::quorum::Config;
 pub use crate::raft::Role;
 pub use crate::session::Kind;
 pub use recovery::Recovery;
 pub use turn::{Admission, Turn};
-pub use view::{ReplicaView, describe_frames, longest_frame, part_of_batch, stamp_of};
+pub use view::{
+    EventualView, ReplicaView, describe_frames, longest_frame, part_of_batch, stamp_of,
+};
 
 /// A set of partitions, their keys, the log they share and their clients.
 #[derive(Debug)]
@@ -192,7 +195,7 @@ impl Engine {
 
     /// Whether commands of this engine's clients wait for the leader of a partition.
     pub fn forwards(&self, partition: PartitionId) -> bool {
-        self.partitions.get(partition).is_some_and(|partition| !partition.outbox.is_empty())
+        self.partitions.get(partition).is_some_and(partitions::Partition::has_commands)
     }
 
     /// Whether clients that were sent to another node may still be connected, to this or another

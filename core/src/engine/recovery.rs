@@ -11,6 +11,7 @@ use crate::command::connection::Settings;
 use crate::config::EngineConfig;
 use crate::context::Counts;
 use crate::engine::clients::Clients;
+use crate::engine::clients::users_copy::UsersCopy;
 use crate::engine::disk::Disk;
 use crate::engine::partitions::rebalance::Strays;
 use crate::engine::partitions::verify::Verifying;
@@ -18,7 +19,7 @@ use crate::engine::partitions::{Partition, Partitions};
 use crate::engine::peers::heartbeats::Heartbeats;
 use crate::engine::ring::RingFollower;
 use crate::engine::ring::planner::Planner;
-use crate::engine::{Engine, Shared};
+use crate::engine::{Engine, Shared, eventual};
 use crate::event::Event;
 use crate::ids::{Epoch, Life, NodeId, PartitionId, Term};
 use crate::message::Lines;
@@ -124,8 +125,14 @@ impl Recovery {
         wal.flush(now.mono, &mut out.disk);
         out.events.append(&mut found.events);
         let ring = ring_on_disk(&found).unwrap_or(first);
-        let mut partitions = Vec::new();
-        for (id, row) in ring.rows() {
+        let users = UsersCopy::recover(&mut found);
+        let mut partitions = eventual::recover(
+            &ring,
+            &mut found,
+            (&config, wal.life(), &mut chance),
+            &mut out.events,
+        )?;
+        for (id, row) in ring.rows().filter(|(id, _)| !ring.is_eventual(*id)) {
             if id.engine(config.engines) != config.engine || row.target.is_empty() {
                 continue;
             }
@@ -144,12 +151,13 @@ impl Recovery {
             }
             partitions.extend(replica.map(|replica| Partition::new(id, Some(replica))));
         }
+        partitions.sort_by_key(|partition| partition.id);
         found.partitions.retain(|id, own| *id != PartitionId::RING_COPY && has_data(own));
         let mut follower = RingFollower::new(me, found.partitions);
         if config.accept_loss && ring.epoch() > Epoch(0) {
             follower.save_again(ring.clone());
         }
-        Ok(assemble(config, (ring, follower), chance, partitions, wal, now))
+        Ok(assemble(config, (ring, follower, users), chance, partitions, wal, now))
     }
 }
 
@@ -185,7 +193,7 @@ fn has_data(own: &RecoveredPartition) -> bool {
 
 fn assemble(
     config: EngineConfig,
-    (ring, follower): (Ring, RingFollower),
+    (ring, follower, users): (Ring, RingFollower, UsersCopy),
     chance: Chance,
     partitions: Vec<Partition>,
     wal: Wal,
@@ -203,7 +211,7 @@ fn assemble(
         strays: Strays::default(),
         verifying: Verifying::default(),
         disk: Disk::default(),
-        clients: Clients::new(&config, settings, now.mono),
+        clients: Clients::new(&config, settings, users, now.mono),
         clock_ahead: false,
         started: false,
         wake: now.mono,

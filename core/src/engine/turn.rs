@@ -14,8 +14,8 @@ use crate::engine::{Engine, ring};
 use crate::event::{Event, Liveness};
 use crate::ids::{ClientId, EngineId, Life, NodeId, PartitionId};
 use crate::message::{
-    self, AppendEntries, AppendRefused, AppendReply, Handback, Handoff, Heartbeat, InstallSnapshot,
-    InstallSnapshotReply, Message, RequestVote, RequestVoteReply,
+    self, AppendEntries, AppendRefused, AppendReply, Eventual, Handback, Handoff, Heartbeat,
+    InstallSnapshot, InstallSnapshotReply, Message, RequestVote, RequestVoteReply,
 };
 use crate::outputs::{Outputs, SecretOutcome, SyncToken, WorkDone};
 use crate::resp::{Args, ArgsBuffer};
@@ -200,6 +200,10 @@ impl Turn<'_> {
             Message::Ring(bytes) => ring.receive(bytes, context)?,
             Message::RingChanges(bytes) => planner.take(Change::decode(bytes)?),
             Message::AskUsers => clients.users.answer(from, context),
+            Message::StoredUsers(bytes) => clients.users.take_stored(bytes)?,
+            Message::Eventual(id, message) => {
+                partitions.on_eventual((from, id), &message, context)?
+            }
             Message::Query(query) => partitions.on_query(from, &query, context),
             Message::QueryReply(reply) => partitions.on_query_reply(from, &reply, context),
             Message::Piece(piece) => match context.lines.arrive(from, &piece) {
@@ -247,6 +251,8 @@ impl Turn<'_> {
         match message::decode(&frame)? {
             Some((
                 message @ (Message::Forward(_)
+                | Message::Eventual(..)
+                | Message::StoredUsers(_)
                 | Message::QueryReply(_)
                 | Message::Subscribers(_)
                 | Message::Published(_)),
@@ -269,7 +275,9 @@ impl Turn<'_> {
         let context = &mut shared.context(self.out);
         match done.result() {
             Done::Command { partition: id, number, result } => {
-                if let Some(partition) = partitions.get_mut(id)
+                if let Some(eventual) = partitions.touch_eventual(id) {
+                    eventual.on_done(number, *result, context);
+                } else if let Some(partition) = partitions.get_mut(id)
                     && let Some(replica) = &mut partition.replica
                 {
                     replica.on_done(number, result, &mut partition.outbox, context);
@@ -280,7 +288,9 @@ impl Turn<'_> {
                 context.answer_long(Origin::Client(ticket), bytes);
             }
             Done::Opened { answer: Ok((answer, bytes)), .. } => {
-                if let Some(partition) = partitions.get_mut(answer.partition) {
+                if let Some(eventual) = partitions.touch_eventual(answer.partition) {
+                    eventual.on_answer(&answer, Some(bytes), context);
+                } else if let Some(partition) = partitions.get_mut(answer.partition) {
                     partition.outbox.on_long_answer(&answer, bytes, context);
                     partitions.touch(answer.partition);
                 }
@@ -332,6 +342,9 @@ impl Turn<'_> {
                 }
                 Message::Published(published) => {
                     shared.context(self.out).deliver(&published);
+                }
+                Message::Eventual(id, Eventual::WriterLost) => {
+                    clients.waits.lose_writer(id, &mut shared.context(self.out));
                 }
                 Message::MessagesLost => {
                     shared.context(self.out).close_subscribers();

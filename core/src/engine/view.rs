@@ -4,6 +4,8 @@ use alloc::string::String;
 use alloc::vec::Vec;
 
 use crate::command::connection::Measured;
+use crate::crdt::Crdt;
+use crate::engine::partitions::Partition;
 use crate::engine::{Engine, Shared};
 use crate::entry;
 use crate::ids::{Index, KEYSPACES, Key, Keyspace, NodeId, PartitionId, Term};
@@ -138,6 +140,55 @@ impl Engine {
     }
 }
 
+/// A view of an eventual replica from outside.
+#[derive(Clone, Copy, Debug)]
+pub struct EventualView<'e> {
+    /// The partition.
+    pub partition: PartitionId,
+    /// Its records, and the keys that follow from them.
+    pub crdt: &'e Crdt,
+    /// Whether it has got the records of a filled replica.
+    pub filled: bool,
+    /// Whether it hands its records over.
+    pub leaving: bool,
+    /// The last entry of its log.
+    pub last: Index,
+    /// The last entry on its disk.
+    pub durable: Index,
+    /// The node that it compares its records with.
+    pub comparing: Option<NodeId>,
+    /// For checkers, and only with the feature `planted`: its batches of the last turn that had any.
+    pub batches: &'e [Vec<u8>],
+}
+
+impl Engine {
+    /// A view of the replica of an eventual partition, if this engine holds one.
+    pub fn eventual_view(&self, partition: PartitionId) -> Option<EventualView<'_>> {
+        let replica = self.partitions.eventual(partition)?.replica()?;
+        Some(EventualView {
+            partition,
+            crdt: replica.crdt(),
+            filled: replica.is_filled(),
+            leaving: replica.is_leaving(),
+            last: replica.log().last(),
+            durable: replica.log().durable(),
+            comparing: replica.comparing(),
+            batches: replica.log().own_batches(),
+        })
+    }
+
+    /// Views of all eventual replicas that this engine holds, in order.
+    pub fn eventual_views(&self) -> impl Iterator<Item = EventualView<'_>> {
+        self.partitions.iter().filter_map(|partition| self.eventual_view(partition.id))
+    }
+
+    /// Whether it takes commands on eventual keys. That needs the ring of a founded cluster, and a
+    /// copy of its users.
+    pub fn serves_eventual(&self) -> bool {
+        self.clients.users.admits_eventual(&self.shared.ring, &self.shared.config)
+    }
+}
+
 impl Engine {
     /// All partitions with keys of this engine, in order, whether or not it holds a replica.
     pub fn known_partitions(&self) -> impl Iterator<Item = PartitionId> {
@@ -147,11 +198,9 @@ impl Engine {
 
     /// Keys in all replicas that are held here.
     pub fn keys(&self) -> u64 {
-        let keyspaces = || (0..KEYSPACES).map(Keyspace);
-        self.partitions
-            .with_keys(self.shared.ring.partitioning())
-            .flat_map(|replica| keyspaces().map(|it| replica.store.len(it)))
-            .sum()
+        let stores = self.partitions.with_keys(self.shared.ring.partitioning()).map(|it| &it.store);
+        let stores = stores.chain(self.eventual_views().map(|view| view.crdt.view()));
+        stores.flat_map(|store| (0..KEYSPACES).map(|it| store.len(Keyspace(it)))).sum()
     }
 
     /// Entries of their logs that are not applied to them yet.
@@ -200,11 +249,14 @@ pub fn stamp_of(entry: &[u8]) -> Option<Stamp> {
 }
 
 impl Engine {
-    /// Changes the value of a key in a replica here: see [`Store::spoil`].
+    /// Changes the value of a key in a replica here: see [`Store::spoil`]. In an eventual replica,
+    /// `follows` chooses the view instead of the records.
     pub fn spoil(&mut self, partition: PartitionId, key: Key<'_>, follows: bool) -> bool {
-        let partition = self.partitions.get_mut(partition);
-        let replica = partition.and_then(|partition| partition.replica.as_mut());
-        replica.is_some_and(|replica| replica.store.spoil(key, follows))
+        match self.partitions.get_mut(partition) {
+            Some(Partition { replica: Some(replica), .. }) => replica.store.spoil(key, follows),
+            Some(Partition { eventual: Some(eventual), .. }) => eventual.spoil(key, follows),
+            Some(_) | None => false,
+        }
     }
 }
 

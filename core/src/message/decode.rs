@@ -4,13 +4,13 @@ use alloc::vec::Vec;
 
 use super::{
     ANSWER, APPEND_ENTRIES, APPEND_REFUSED, APPEND_REPLY, ASK_LEADS, ASK_RING, ASK_SUBSCRIBERS,
-    ASK_USERS, Agreed, Answer, AppendEntries, AppendRefused, AppendReply, BLANK, DIGEST,
+    ASK_USERS, Agreed, Answer, AppendEntries, AppendRefused, AppendReply, BLANK, DIGEST, EVENTUAL,
     EventPlace, FORWARD, Fate, Forward, HANDBACK, HANDOFF, HEADER, HEARTBEAT, Handback, Handoff,
     Heartbeat, INSTALL_SNAPSHOT, INSTALL_SNAPSHOT_REPLY, InstallSnapshot, InstallSnapshotReply,
     LEADS, LED, MESSAGES_LOST, MOST, Message, PIECE, PUBLISHED, Piece, Published, QUERY,
     QUERY_REPLY, RELAY, REQUEST_VOTE, REQUEST_VOTE_REPLY, RESIGNED, RING, RING_CHANGES, Relay,
-    RequestVote, RequestVoteReply, SUBSCRIBERS, Sequence, SubscriberList, TIMEOUT_NOW, Ticket,
-    check, query,
+    RequestVote, RequestVoteReply, STORED_USERS, SUBSCRIBERS, Sequence, SubscriberList,
+    TIMEOUT_NOW, Ticket, check, eventual, query,
 };
 use crate::bytes::{Malformed, Reader};
 use crate::ids::{ClientId, Epoch, Index, KEYSPACES, Keyspace, Life, NodeId, PartitionId, Term};
@@ -75,6 +75,8 @@ fn decode_body(kind: u8, reader: Reader<'_>) -> Result<Message<'_>, Malformed> {
         RELAY => Message::Relay(take_relay(&mut reader)?),
         ASK_LEADS => Message::AskLeads,
         ASK_USERS => Message::AskUsers,
+        STORED_USERS => Message::StoredUsers(reader.bytes()?),
+        EVENTUAL => eventual::take(&mut reader)?,
         ASK_RING => Message::AskRing,
         RING => Message::Ring(reader.bytes()?),
         RING_CHANGES => Message::RingChanges(reader.bytes()?),
@@ -241,15 +243,12 @@ pub(super) fn take_leader(reader: &mut Reader<'_>) -> Result<Option<NodeId>, Mal
 }
 
 fn take_agreed(reader: &mut Reader<'_>) -> Result<Agreed, Malformed> {
-    match reader.u8()? {
-        bits @ 0..8 => {
-            Ok(Agreed { moves: bits & 1 != 0, stale: bits & 2 != 0, local: bits & 4 != 0 })
-        }
-        _ => Err(Malformed),
-    }
+    let bits = reader.u8()?;
+    let eventual = (bits >> 3).checked_sub(1).map(eventual::level_of).transpose()?;
+    Ok(Agreed { moves: bits & 1 != 0, stale: bits & 2 != 0, local: bits & 4 != 0, eventual })
 }
 
-fn take_keyspace(reader: &mut Reader<'_>) -> Result<Keyspace, Malformed> {
+pub(super) fn take_keyspace(reader: &mut Reader<'_>) -> Result<Keyspace, Malformed> {
     let number = reader.u8()?;
     if number < KEYSPACES { Ok(Keyspace(number)) } else { Err(Malformed) }
 }

@@ -8,8 +8,8 @@ use super::{
     Fate, Forward, HANDBACK, HANDOFF, HEADER, HEARTBEAT, Handoff, Heartbeat, INSTALL_SNAPSHOT,
     INSTALL_SNAPSHOT_REPLY, InstallSnapshot, InstallSnapshotReply, LEADS, LED, MESSAGES_LOST,
     Message, PIECE, PUBLISHED, Piece, Published, RELAY, REQUEST_VOTE, REQUEST_VOTE_REPLY, RESIGNED,
-    RING, RING_CHANGES, Relay, RequestVote, RequestVoteReply, SUBSCRIBERS, Sequence,
-    SubscriberList, TIMEOUT_NOW, Ticket, check, query,
+    RING, RING_CHANGES, Relay, RequestVote, RequestVoteReply, STORED_USERS, SUBSCRIBERS, Sequence,
+    SubscriberList, TIMEOUT_NOW, Ticket, check, eventual, query,
 };
 use crate::bytes::{patch_u32, put_bytes, put_u8, put_u16, put_u32, put_u64, put_u128};
 use crate::ids::{Index, NodeId, PartitionId, Term};
@@ -100,6 +100,8 @@ pub(crate) fn put(buffer: &mut Vec<u8>, message: &Message<'_>) {
         Message::RingChanges(bytes) => put_opaque(buffer, RING_CHANGES, bytes),
         Message::AskLeads => begin(buffer, ASK_LEADS),
         Message::AskUsers => begin(buffer, ASK_USERS),
+        Message::StoredUsers(bytes) => put_opaque(buffer, STORED_USERS, bytes),
+        Message::Eventual(partition, message) => eventual::put(buffer, *partition, message),
         Message::Query(question) => query::put_query(buffer, question),
         Message::QueryReply(reply) => query::put_query_reply(buffer, reply),
         Message::Leads { life, pairs } => {
@@ -339,8 +341,9 @@ fn put_handoff(buffer: &mut Vec<u8>, handoff: &Handoff<'_>) -> usize {
     put_ticket(buffer, handoff.ticket);
     put_proto(buffer, handoff.proto);
     put_u8(buffer, handoff.keyspace.0);
-    let Agreed { moves, stale, local } = handoff.agreed;
-    put_u8(buffer, u8::from(moves) | u8::from(stale) << 1 | u8::from(local) << 2);
+    let Agreed { moves, stale, local, eventual } = handoff.agreed;
+    let level = eventual.map_or(0, |level| level as u8 + 1);
+    put_u8(buffer, u8::from(moves) | u8::from(stale) << 1 | u8::from(local) << 2 | level << 3);
     put_bytes(buffer, handoff.args);
     start
 }

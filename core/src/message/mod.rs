@@ -7,6 +7,7 @@
 
 mod decode;
 mod encode;
+mod eventual;
 mod pieces;
 mod query;
 #[cfg(test)]
@@ -21,10 +22,12 @@ use xxhash_rust::xxh3::xxh3_64;
 use crate::bytes::Reader;
 use crate::ids::{ClientId, Epoch, Index, Keyspace, Life, NodeId, PartitionId, Term};
 use crate::resp::Proto;
+use crate::ring::Ack;
 use crate::time::{Span, WallTime};
 
 pub(crate) use decode::{decode, is_answer, open_answer, take_entry, take_proto, take_sequence};
 pub(crate) use encode::{begin_append, finish, push_entry, put, put_proto, put_sequence, send};
+pub(crate) use eventual::{Command, Eventual, Receipt, Summary, SummaryHead};
 pub(crate) use pieces::Lines;
 pub(crate) use query::{Finding, Query, QueryReply, Question, UserList};
 
@@ -47,6 +50,8 @@ pub(crate) enum Message<'a> {
     AskLeads,
     /// Asks for the receiver's copy of the users, because the sender reaches no leader.
     AskUsers,
+    /// The copy of the users on the sender's disk. No leader has confirmed it lately.
+    StoredUsers(&'a [u8]),
     /// Asks for [`Message::Ring`]: the receiver has a later epoch.
     AskRing,
     /// [`crate::ring::Ring::encode`].
@@ -96,6 +101,7 @@ pub(crate) enum Message<'a> {
     Forward(Forward<'a>),
     Answer(Answer<'a>),
     Piece(Piece<'a>),
+    Eventual(PartitionId, Eventual<'a>),
     Handoff(Handoff<'a>),
     Handback(Handback<'a>),
     /// From a leader: which channels of the partition have subscribers at the receiver?
@@ -309,10 +315,11 @@ pub(crate) struct Sequence {
 pub(crate) enum Fate {
     /// The command is done, and the bytes are its reply.
     Done,
-    /// The leader took the command, but lost its leadership before it was applied.
+    /// The leader took the command, but lost its leadership before it was applied. From an eventual
+    /// replica: it has applied the write, and too few peers have reported it.
     Overwritten,
-    /// The attempt ends before this command: the node does not lead in that term. The answer names
-    /// the leader if it is known.
+    /// The attempt ends before this command: the node does not lead in that term, or has no filled
+    /// eventual replica. The answer names the leader if it is known.
     NotLeader,
     /// The attempt ends before this command: the leader is busy.
     Busy,
@@ -360,6 +367,8 @@ pub(crate) struct Agreed {
     pub(crate) stale: bool,
     /// It accepts OK once the leader has the write on disk.
     pub(crate) local: bool,
+    /// The keyspace is eventual, so any replica may answer. A write waits for this level.
+    pub(crate) eventual: Option<Ack>,
 }
 
 /// The answer to [`Message::AskSubscribers`].
@@ -449,6 +458,8 @@ const MESSAGES_LOST: u8 = 28;
 const ASK_RING: u8 = 29;
 const RING: u8 = 30;
 const RING_CHANGES: u8 = 31;
+const EVENTUAL: u8 = 32;
+const STORED_USERS: u8 = 33;
 
 /// Splits whole frames between engines.
 pub fn frames(mut bytes: &[u8]) -> impl Iterator<Item = &[u8]> {
@@ -466,8 +477,10 @@ pub fn kind_of_frame(bytes: &[u8]) -> String {
         }
     }
     let mut name = Name(String::new());
-    if let Ok(Some((message, _))) = decode(bytes) {
-        _ = write!(name, "{message:?}");
+    match decode(bytes) {
+        Ok(Some((Message::Eventual(_, message), _))) => _ = write!(name, "{message:?}"),
+        Ok(Some((message, _))) => _ = write!(name, "{message:?}"),
+        Ok(None) | Err(_) => {}
     }
     name.0
 }

@@ -4,7 +4,7 @@
 use alloc::collections::{BTreeMap, VecDeque};
 use alloc::vec::Vec;
 
-use super::{Message, Piece, decode::length_of, encode::put, send};
+use super::{Eventual, Message, Piece, decode::length_of, encode::put, send};
 use crate::bytes::BufferPool;
 use crate::ids::NodeId;
 use crate::outputs::Buffers;
@@ -51,6 +51,7 @@ fn long_part(message: &Message<'_>) -> usize {
         Message::Forward(forward) => forward.args.len(),
         Message::Answer(answer) => answer.bytes.len(),
         Message::Published(published) => published.message.len(),
+        Message::Eventual(_, message) => message.long_part(),
         _ => 0,
     }
 }
@@ -132,7 +133,9 @@ impl Lines {
         // Otherwise the frame would be copied while it grows.
         let mut frame = self.pool.take(BESIDE + long_part(message));
         put(&mut frame, message);
-        self.line(to).push(frame, matches!(message, Message::Forward(_)));
+        let command =
+            matches!(message, Message::Forward(_) | Message::Eventual(_, Eventual::Command(_)));
+        self.line(to).push(frame, command);
         self.waiting += 1;
     }
 

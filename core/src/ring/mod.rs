@@ -353,7 +353,7 @@ impl State {
 }
 
 impl Ack {
-    const ALL: [Self; 3] = [Self::Local, Self::Majority, Self::All];
+    pub(crate) const ALL: [Self; 3] = [Self::Local, Self::Majority, Self::All];
 
     /// The name for people.
     pub fn name(self) -> &'static str {

@@ -16,8 +16,8 @@ use crate::event::Event;
 use crate::ids::{ClientId, PartitionId};
 use crate::message::Ticket;
 use crate::outputs::{Buffers, Outputs};
-use crate::placement::Partitioning;
 use crate::resp::Proto;
+use crate::ring::Ring;
 use crate::session::gather::Gather;
 use crate::time::Instant;
 
@@ -95,6 +95,8 @@ pub(crate) struct Client {
     written: Vec<u64>,
     /// The number of leaders lost before its first write of level `local`.
     pub(crate) unconfirmed_since: Option<u64>,
+    /// An eventual replica has run some of its writes, and runs them no longer.
+    pub(crate) has_lost_writer: bool,
     /// Further commands of the client wait while one of its passwords is checked, or an answer is
     /// caught.
     pub(crate) held: bool,
@@ -113,6 +115,8 @@ struct Slot {
     begun: Instant,
     /// Its answer is the next part of the one before it.
     continues: bool,
+    /// It goes to eventual partitions only.
+    is_eventual: bool,
     state: State,
 }
 
@@ -155,6 +159,7 @@ impl Sessions {
             answer_budget: AnswerBudget::new(budget, FIRST_OPEN),
             written: Vec::new(),
             unconfirmed_since: None,
+            has_lost_writer: false,
             held: false,
             closing: false,
         });
@@ -207,8 +212,9 @@ impl Sessions {
         let begun = self.tally.now();
         let state = self.client_mut(client).expect("only a client that is open asks");
         let sequence = state.first + state.slots.len() as u64;
-        let (continues, waiting) = (false, State::Waiting);
-        state.slots.push_back(Slot { mute, command, kind, begun, continues, state: waiting });
+        let (continues, is_eventual, waiting) = (false, false, State::Waiting);
+        let slot = Slot { mute, command, kind, begun, continues, is_eventual, state: waiting };
+        state.slots.push_back(slot);
         state.reads += usize::from(kind == Kind::Read);
         Ticket { client, generation: state.generation, sequence, part: 0 }
     }
@@ -392,6 +398,13 @@ impl Sessions {
         }
     }
 
+    /// A command goes to eventual partitions only, so no resharding waits for it.
+    pub(crate) fn note_eventual(&mut self, ticket: Ticket) {
+        if let Some(slot) = self.slot(ticket) {
+            slot.is_eventual = true;
+        }
+    }
+
     /// Whether all earlier commands of the client are answered.
     pub(crate) fn is_first(&self, ticket: Ticket) -> bool {
         let client = self.client(ticket.client);
@@ -443,9 +456,10 @@ impl Client {
         self.slots.len()
     }
 
-    /// The number of open commands without an answer.
+    /// The number of open commands without an answer, except those on eventual keys.
     pub(crate) fn unanswered(&self) -> usize {
-        self.slots.len() - self.stashed
+        let is_open = |slot: &&Slot| !matches!(slot.state, State::Ready(..) | State::Long(_));
+        self.slots.iter().filter(is_open).filter(|slot| !slot.is_eventual).count()
     }
 
     /// Whether its newest command is this one, and has no answer.
@@ -477,11 +491,18 @@ impl Client {
         self.written[at] |= 1 << (partition.0 % 64);
     }
 
-    /// The keys that it has written may be in any of these partitions now.
-    pub(crate) fn wrote_anywhere(&mut self, partitioning: &Partitioning) {
-        if !core::mem::take(&mut self.written).is_empty() {
-            partitioning.each_partition().for_each(|partition| self.wrote(partition));
-        }
+    pub(crate) fn has_written(&self, partition: PartitionId) -> bool {
+        let bits = self.written.get(partition.0 as usize / 64);
+        bits.is_some_and(|bits| bits >> (partition.0 % 64) & 1 == 1)
+    }
+
+    /// After a resharding, the keys that it has written may be in any of the new partitions.
+    pub(crate) fn wrote_anywhere(&mut self, ring: &Ring) {
+        let (kept, replaced): (Vec<_>, Vec<_>) =
+            self.written().partition(|id| ring.is_eventual(*id));
+        self.written.clear();
+        let new = ring.partitioning().each_partition().filter(|_| !replaced.is_empty());
+        new.chain(kept).for_each(|partition| self.wrote(partition));
     }
 
     /// The partitions that it has written, in order.

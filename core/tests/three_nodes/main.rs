@@ -4,6 +4,7 @@ mod blocking;
 mod channels;
 mod cluster_mode;
 mod events;
+mod eventual;
 mod histories;
 mod large;
 mod leaders;

@@ -8,6 +8,7 @@ use driftless_core::engine::describe_frames;
 use driftless_core::outputs::{DiskOp, FileId};
 use driftless_core::placement::{KeyspaceSet, Placement, Site};
 use driftless_core::resp::ArgsBuffer;
+use driftless_core::ring::{Member, Ring};
 use driftless_core::rng::Seed;
 use driftless_core::{
     Admission, ClientId, ClusterId, Engine, Event, Instant, NodeId, Now, Outputs, Recovery,
@@ -61,6 +62,7 @@ pub(crate) struct Three {
     /// The duration of a long command.
     pub(crate) work_takes: u64,
     limits: Limits,
+    eventual: KeyspaceSet,
 }
 
 impl Three {
@@ -74,14 +76,25 @@ impl Three {
 
     /// Starts a cluster with `factor` replicas of each partition, and at least three nodes.
     pub(crate) fn with_factor(partitions: u32, limits: Limits, factor: usize) -> Self {
+        Self::with_eventual(partitions, limits, factor, KeyspaceSet(0))
+    }
+
+    /// The same, with eventual keyspaces.
+    pub(crate) fn with_eventual(
+        partitions: u32,
+        limits: Limits,
+        factor: usize,
+        eventual: KeyspaceSet,
+    ) -> Self {
         let count = factor.max(3);
         let sites: Vec<Site> =
             (1..=count as u32).map(|id| Site { node: NodeId(id), weight: 100, zone: 0 }).collect();
         let placement = Placement::first(&sites, partitions, factor).with_whole(KeyspaceSet(!1));
         let placement = Arc::new(placement);
-        let start = |at| Node::start(at, BTreeMap::new(), &placement, &limits, (1, 0));
+        let start = |at| Node::start(at, BTreeMap::new(), (&placement, eventual), &limits, (1, 0));
         let nodes = (0..count).map(start).collect();
-        let mut three = Self { now: MS, nodes, placement, sync_takes: 0, work_takes: 0, limits };
+        let mut three =
+            Self { now: MS, nodes, placement, sync_takes: 0, work_takes: 0, limits, eventual };
         for at in 0..count {
             three.turn(at, |turn| turn.client_opened(ClientId(0)));
         }
@@ -97,8 +110,13 @@ impl Three {
     pub(crate) fn start(&mut self, at: usize) {
         let files = std::mem::take(&mut self.nodes[at].files);
         let wall_ahead = self.nodes[at].wall_ahead;
-        self.nodes[at] =
-            Node::start(at, files, &self.placement, &self.limits, (self.now, wall_ahead));
+        self.nodes[at] = Node::start(
+            at,
+            files,
+            (&self.placement, self.eventual),
+            &self.limits,
+            (self.now, wall_ahead),
+        );
         self.turn(at, |turn| turn.client_opened(ClientId(0)));
     }
 
@@ -255,7 +273,7 @@ impl Node {
     fn start(
         at: usize,
         files: Files,
-        placement: &Arc<Placement>,
+        (placement, eventual): (&Arc<Placement>, KeyspaceSet),
         limits: &Limits,
         (mono, wall_ahead): (u64, i64),
     ) -> Self {
@@ -265,7 +283,9 @@ impl Node {
         let seed = Seed::from_number(u64::from(id));
         let listing: Vec<_> =
             files.iter().map(|(file, bytes)| (*file, bytes.len() as u64)).collect();
-        let mut recovery = Recovery::new(config, placement, seed, &listing);
+        let ring = Ring::fixed(placement).with_eventual(eventual);
+        let mut recovery = Recovery::new(config, placement, seed, &listing)
+            .with_ring(ring, Member::new(NodeId(id)));
         while let Some(file) = recovery.wants() {
             recovery.feed(files[&file].as_slice()).expect("the files belong to the node");
         }

@@ -34,6 +34,10 @@ pub struct Transaction {
     pub keyspace: Keyspace,
     /// The partition of all its keys, once it has some.
     pub partition: Option<PartitionId>,
+    /// The keyspace of its first key, if that is eventual.
+    pub eventual: Option<Keyspace>,
+    /// Whether its keys lie in several eventual partitions. Then its commands run one by one.
+    pub spread: bool,
     /// The watched keys, and the commands on keys.
     pub collected: Collected,
     /// The other commands, which run behind the write.
@@ -87,6 +91,21 @@ impl Transaction {
         self.others_bytes += bytes.len();
         self.others.push(Other { place: self.commands(), spec, args: bytes });
         Ok(())
+    }
+
+    /// Makes all its commands [`Transaction::others`], in their order.
+    pub fn spread_out(&mut self) {
+        let mut others = core::mem::take(&mut self.others).into_iter().peekable();
+        core::mem::take(&mut self.collected).each(|spec, _, args| {
+            while let Some(other) = others.next_if(|other| other.place == self.others.len()) {
+                self.others.push(other);
+            }
+            let mut bytes = Vec::new();
+            args.put(&mut bytes);
+            self.others.push(Other { place: self.others.len(), spec, args: bytes });
+        });
+        self.others.extend(others);
+        self.partition = None;
     }
 }
 

@@ -285,7 +285,7 @@ fn verification_rebuilds_a_corrupt_view_and_reports_corrupt_records() {
     let (mut replica, key) = (varied(1), Key { keyspace: Keyspace(0), name: b"s" });
     let round = |crdt: &mut Crdt| {
         crdt.finish_work();
-        core::iter::repeat_with(|| crdt.verify(100)).find(|it| *it != Verified::Going)
+        core::iter::repeat_with(|| crdt.verify(&mut 100)).find(|it| *it != Verified::Going)
     };
     assert!(replica.crdt.spoil(key, true));
     assert_eq!(replica.run("GET s"), "$1 w");

@@ -18,7 +18,8 @@ use crate::context::{Context, Origin, Request};
 use crate::engine::clients::Asked;
 use crate::engine::clients::router::Router;
 use crate::engine::partitions::Partitions;
-use crate::ids::{EngineId, NodeId, PartitionId};
+use crate::eventual::is_first;
+use crate::ids::{EngineId, Keyspace, NodeId, PartitionId};
 use crate::message::{self, Message, Query, Question};
 use crate::placement::slot_of;
 use crate::resp::{Args, Reply};
@@ -73,8 +74,12 @@ impl Router {
         *self.leaders.get(partition.0 as usize)?
     }
 
-    /// Whether this node leads a partition, as far as it knows.
+    /// Whether this node leads a partition, as far as it knows. Of the nodes of an eventual one,
+    /// the first stands for a leader.
     pub(super) fn leads_here(&self, partition: PartitionId, context: &Context<'_>) -> bool {
+        if context.ring.is_eventual(partition) {
+            return is_first(partition, context);
+        }
         self.leader(partition) == Some(context.config.node)
     }
 
@@ -197,6 +202,8 @@ impl Router {
                 _ => slots.push((first, last, leader)),
             }
         }
+        // Clients in cluster mode use the first keyspace.
+        whole |= context.ring.eventual_keyspaces().has(Keyspace(0));
         let epoch = partitions.replicas().map(|replica| replica.raft().term().0).max().unwrap_or(0);
         ClusterFacts { cluster: context.config.cluster, own, epoch, whole, nodes, slots }
     }

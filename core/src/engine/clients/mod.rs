@@ -5,6 +5,7 @@ mod blocking;
 mod change_ring;
 mod channels;
 mod cluster_mode;
+mod eventual;
 mod facts;
 mod idle;
 mod login;
@@ -17,6 +18,7 @@ mod router;
 mod shared_settings;
 mod transaction;
 pub(super) mod users;
+pub(super) mod users_copy;
 mod wait;
 
 use alloc::vec;
@@ -36,6 +38,7 @@ use crate::engine::clients::reshard::Resharding;
 use crate::engine::clients::router::Router;
 use crate::engine::clients::shared_settings::names_shared_setting;
 use crate::engine::clients::users::{Bar, Users};
+use crate::engine::clients::users_copy::UsersCopy;
 use crate::engine::clients::wait::Waits;
 use crate::engine::partitions::Partitions;
 use crate::ids::{ClientId, Keyspace, PartitionId};
@@ -66,6 +69,8 @@ struct Checked {
     spec: &'static Spec,
     /// The partition of its only key.
     home: Option<PartitionId>,
+    /// Its level, if its keyspace is eventual.
+    eventual: Option<Ack>,
     /// Whether it waits for EXEC.
     queues: bool,
     /// Why its client may not run it.
@@ -98,9 +103,14 @@ pub(super) struct Clients {
 }
 
 impl Clients {
-    pub(super) fn new(config: &EngineConfig, settings: Settings, now: Instant) -> Self {
+    pub(super) fn new(
+        config: &EngineConfig,
+        settings: Settings,
+        users: UsersCopy,
+        now: Instant,
+    ) -> Self {
         Self {
-            users: Users::new(now, config),
+            users: Users::new(now, users, config),
             logins: Logins::default(),
             waits: Waits::default(),
             blocked: Blocked::default(),
@@ -166,21 +176,27 @@ impl Clients {
                 return Admission::Taken;
             }
         };
-        if self.users.hold_up(spec, args, now.mono) {
+        let eventual = eventual::level_of(spec, &state.connection, context.ring);
+        let ready =
+            self.users.admits((spec, args), eventual.is_some(), context.ring, context.config);
+        if !ready && self.users.may_come(now.mono) {
             return Admission::Busy;
         }
         let transaction = state.connection.transaction.as_ref();
         let watched = transaction.and_then(|transaction| transaction.partition);
         let keyspace = state.connection.keyspace;
         let queues = state.connection.queues(spec);
-        let bar = self.users.bar(state, spec, args, context.config);
+        let bar = self.users.bar(state, (spec, args), ready, context.config).or_else(|| {
+            eventual::refusal(spec, args, &state.connection, context.ring).map(Bar::Unmergeable)
+        });
         if !state.connection.authenticated && bar.is_none() {
             self.users.keep_in(state, context.config);
         }
         let paused = self.pause.is_some_and(|pause| pause.holds(spec, now.mono))
-            || self.resharding.holds(spec, args, now.mono);
-        let home = router::home_of_only_key(spec, args, keyspace, context.partitioning);
-        let place = (keyspace, home.or(watched));
+            || (self.resharding.holds(spec, args, now.mono) && eventual.is_none());
+        let partitioning = router::partitioning_for(eventual, context);
+        let home = router::home_of_only_key(spec, args, keyspace, partitioning);
+        let place = (keyspace, partitioning, home.or(watched));
         let runs = bar.is_none() && !queues;
         if runs && (paused || router::is_busy(spec, args, place, partitions, context)) {
             return Admission::Busy;
@@ -191,7 +207,7 @@ impl Clients {
         } else {
             self.calls[spec.id.at()] += 1;
         }
-        let checked = Checked { spec, home, queues, bar };
+        let checked = Checked { spec, home, eventual, queues, bar };
         self.run(client, args, checked, partitions, context);
         Admission::Taken
     }
@@ -202,7 +218,7 @@ impl Clients {
         &mut self,
         client: ClientId,
         args: &Args<'_>,
-        Checked { spec, home, queues, bar }: Checked,
+        Checked { spec, home, eventual, queues, bar }: Checked,
         partitions: &mut Partitions,
         context: &mut Context<'_>,
     ) {
@@ -210,6 +226,10 @@ impl Clients {
         let answers = state.connection.begin(spec, args, context.now);
         let (proto, keyspace) = (state.connection.proto, state.connection.keyspace);
         let mut agreed = agreed(&state.connection, spec, context.config.timing.max_staleness);
+        if eventual.is_some() {
+            // Any node serves such keys, so no client is sent to another one.
+            agreed = Agreed { eventual, ..Agreed::default() };
+        }
         // The slots of such keys say nothing about their partition.
         if agreed.moves && keyspace != Keyspace(0) {
             agreed.moves = context.partitioning.whole(keyspace).is_none();
@@ -246,7 +266,7 @@ impl Clients {
         if spec.name == "reset" {
             self.leave_channels(client, partitions, context);
         }
-        if kind == Kind::Write {
+        if kind == Kind::Write && eventual.is_none() {
             let level = ack.unwrap_or(context.ring.settings().ack[usize::from(keyspace.0)]);
             if level != Ack::Majority {
                 return self.start_at_level(level, asked, partitions, context);
@@ -381,6 +401,7 @@ fn agreed(connection: &Connection, spec: &Spec, max_staleness: Span) -> Agreed {
     let to_shard = spec.scope == Scope::Publish && !spec.keys.is_empty();
     Agreed {
         local: false,
+        eventual: None,
         moves: connection.in_cluster_mode && (reads || writes || to_shard),
         stale: connection.read_only
             && reads

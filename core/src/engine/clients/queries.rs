@@ -20,6 +20,9 @@ impl Partitions {
             let handoffs = &mut context.out.handoffs;
             return message::send(handoffs, engine.0.into(), &Message::Query(*query));
         }
+        if let Some(eventual) = self.touch_eventual(id) {
+            return eventual.ask(query, context);
+        }
         let Some(partition) = self.open(id, context) else { return };
         let leader = match &mut partition.replica {
             Some(replica) if replica.raft().leads() || !query.question.needs_leader() => {
@@ -42,6 +45,9 @@ impl Partitions {
         context: &mut Context<'_>,
     ) {
         let id = query.partition;
+        if let Some(eventual) = self.touch_eventual(id) {
+            return eventual.on_query(from, query, context);
+        }
         let Some(replica) = self.replica_mut(id) else {
             // The partition has moved. Without an answer, the sender would ask here for ever.
             let finding =

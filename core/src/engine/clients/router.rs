@@ -9,6 +9,7 @@ use crate::command::{self, Merge, Scope, Spec, Unresolved};
 use crate::context::{
     Context, Origin, Request, cursor_of, is_within_partition, partition_of_cursor, writes,
 };
+use crate::engine::clients::eventual::FLUSHALL;
 use crate::engine::clients::notices::Notices;
 use crate::engine::clients::{Asked, channels};
 use crate::engine::partitions::Partitions;
@@ -17,6 +18,7 @@ use crate::message::{self, Agreed, Handoff, Message, Ticket};
 use crate::placement::Partitioning;
 use crate::replica::{forwarding, partition_of_changes};
 use crate::resp::{Args, ArgsBuffer};
+use crate::ring::{Ack, Ring};
 
 pub(super) const CROSS_SLOT: &str = "CROSSSLOT Keys in request don't hash to the same slot: give them one {hash tag}, \
                           or use a keyspace of --whole-keyspaces, such as SELECT 1";
@@ -89,15 +91,11 @@ impl Router {
         context: &mut Context<'_>,
     ) {
         let args = &asked.args;
-        match partition_of(asked.spec, args, asked.keyspace, context.partitioning) {
-            Ok(id) => self.ask(
-                id.unwrap_or(context.partitioning.first()),
-                asked,
-                0,
-                args,
-                partitions,
-                context,
-            ),
+        let partitioning = partitioning_for(asked.agreed.eventual, context);
+        match partition_of(asked.spec, args, asked.keyspace, partitioning) {
+            Ok(id) => {
+                self.ask(id.unwrap_or(partitioning.first()), asked, 0, args, partitions, context)
+            }
             Err(text) => context.reply(asked.ticket, asked.proto, |reply| reply.error(text)),
         }
     }
@@ -111,8 +109,9 @@ impl Router {
         context: &mut Context<'_>,
     ) {
         let Asked { spec, args, ticket, proto, .. } = *asked;
+        let partitioning = partitioning_for(asked.agreed.eventual, context);
         // By partition: its part, once it has one.
-        let mut known = vec![None; context.partitioning.partitions() as usize];
+        let mut known = vec![None; partitioning.partitions() as usize];
         let mut parts: Vec<(PartitionId, Vec<&[u8]>)> = Vec::new();
         let mut order = Vec::with_capacity(args.len());
         for (at, keys) in spec.keys_in(&args) {
@@ -122,8 +121,8 @@ impl Router {
                     .reply(ticket, proto, |reply| Unresolved::Arity(spec).put(&args, reply));
             }
             let key = Key { keyspace: asked.keyspace, name: args.at(at) };
-            let partition = context.partitioning.home_of(key);
-            let place = context.partitioning.place_of(partition).expect("it has the key");
+            let partition = partitioning.home_of(key);
+            let place = partitioning.place_of(partition).expect("it has the key");
             let part = *known[place].get_or_insert_with(|| {
                 parts.push((partition, vec![args.at(0)]));
                 parts.len() as u16 - 1
@@ -153,9 +152,10 @@ impl Router {
         context: &mut Context<'_>,
     ) {
         let part = asks_for_part(asked, context);
-        let mut ids: Vec<PartitionId> = context
-            .partitioning
-            .each_partition()
+        let own = partitioning_for(asked.agreed.eventual, context).each_partition();
+        let also = context.ring.eventual_partitioning().filter(|_| asked.spec.id == FLUSHALL);
+        let mut ids: Vec<PartitionId> = own
+            .chain(also.into_iter().flat_map(Partitioning::each_partition))
             .filter(|id| !part || self.leads_here(*id, context))
             .collect();
         match ids[..] {
@@ -173,24 +173,33 @@ impl Router {
         let start = context.chance.up_to(ids.len() as u64 - 1) as usize;
         ids.rotate_left(start);
         for (number, id) in ids.into_iter().enumerate() {
-            self.ask(id, asked, number as u16, &asked.args, partitions, context);
+            let level = context.ring.is_eventual(id).then_some(Ack::Local);
+            let agreed = Agreed { eventual: asked.agreed.eventual.or(level), ..asked.agreed };
+            self.ask(
+                id,
+                &Asked { agreed, ..*asked },
+                number as u16,
+                &asked.args,
+                partitions,
+                context,
+            );
         }
     }
 
     /// Asks for a step of a scan, from the partition in the cursor. A client in cluster mode skips
     /// the partitions of other leaders.
     fn scan(&self, asked: &Asked<'_>, partitions: &mut Partitions, context: &mut Context<'_>) {
-        let (named, first) = (partition_of_cursor(asked.args.at(1)), context.partitioning.first());
+        let partitioning = partitioning_for(asked.agreed.eventual, context);
+        let (named, first) = (partition_of_cursor(asked.args.at(1)), partitioning.first());
         // A scan goes on in its partition, whichever node leads that now. The partition also
         // refuses malformed cursors.
         let begun = named.is_none() || is_within_partition(asked.args.at(1));
         let named = named.filter(|id| id.0 > 0).unwrap_or(first);
         // The cursor may come from a node with another ring. Then the scan begins again.
-        let foreign =
-            !context.partitioning.has(named) && (named < first || context.ring.has(named));
+        let foreign = !partitioning.has(named) && (named < first || context.ring.has(named));
         let part = asks_for_part(asked, context) && (foreign || !begun);
         let from = if foreign { first } else { named };
-        let mut rest = (from.0..context.partitioning.end().0).map(PartitionId);
+        let mut rest = (from.0..partitioning.end().0).map(PartitionId);
         match rest.find(|id| !part || self.leads_here(*id, context)) {
             Some(id) if id == named => self.ask(id, asked, 0, &asked.args, partitions, context),
             Some(id) => {
@@ -228,6 +237,9 @@ impl Router {
         {
             client.wrote(id);
         }
+        if agreed.eventual.is_some() && spec.id != FLUSHALL {
+            context.sessions.note_eventual(ticket);
+        }
         let engine = id.engine(context.config.engines);
         if engine == context.config.engine {
             let (origin, args) = (Origin::Client(ticket), *args);
@@ -261,6 +273,9 @@ impl Router {
         partitions: &mut Partitions,
         context: &mut Context<'_>,
     ) {
+        if let Some(level) = agreed.eventual {
+            return partitions.open_eventual(id).dispatch(request, level, context);
+        }
         if let Scope::Subscribe(kind) = request.spec.scope {
             return channels::count_subscribers(id, kind, request, partitions, context);
         }
@@ -289,6 +304,16 @@ pub(super) fn pass(
         // The engine of the client has another ring.
         context.answer(id, request.origin, request.proto, |reply| reply.error(command::SEALED));
     }
+}
+
+/// The partitions of a command, by its [`Agreed::eventual`].
+#[inline(always)]
+pub(super) fn partitioning_for<'a>(
+    eventual: Option<Ack>,
+    context: &Context<'a>,
+) -> &'a Partitioning {
+    let ring: &'a Ring = context.ring;
+    eventual.and_then(|_| ring.eventual_partitioning()).unwrap_or(context.partitioning)
 }
 
 /// The partition of the key, if the command has exactly one, always in the same place.
@@ -331,16 +356,18 @@ pub(super) fn partition_of(
 pub(super) fn is_busy(
     spec: &Spec,
     args: &Args<'_>,
-    (keyspace, home): (Keyspace, Option<PartitionId>),
+    (keyspace, partitioning, home): (Keyspace, &Partitioning, Option<PartitionId>),
     partitions: &Partitions,
     context: &Context<'_>,
 ) -> bool {
-    let (config, partitioning) = (context.config, context.partitioning);
+    let config = context.config;
     let full = |id: PartitionId| {
         let Some(partition) = partitions.get(id) else { return false };
-        let replica = partition.replica.as_ref();
         partition.outbox.busy(config)
-            || replica.is_some_and(|replica| replica.busy(config, writes(spec)))
+            || match &partition.replica {
+                Some(replica) => replica.busy(config, writes(spec)),
+                None => partition.eventual.as_ref().is_some_and(|it| it.is_full(config)),
+            }
     };
     match spec.scope {
         Scope::Connection | Scope::Wait => false,
@@ -353,7 +380,12 @@ pub(super) fn is_busy(
         | Scope::RandomKey
         | Scope::Scan
         | Scope::Subscribe(_)
-        | Scope::Unsubscribe(_) => partitions.iter().any(|partition| full(partition.id)),
+        | Scope::Unsubscribe(_) => {
+            let is_eventual = |id| context.ring.is_eventual(id);
+            let asks =
+                |id| spec.id == FLUSHALL || is_eventual(id) == is_eventual(partitioning.first());
+            partitions.iter().any(|partition| asks(partition.id) && full(partition.id))
+        }
         _ if spec.only_key().is_some() && home.is_some() => home.is_some_and(full),
         _ => {
             let mut named = false;

@@ -5,28 +5,35 @@
 //!
 //! Some commands of a transaction use no keys, such as PING and SELECT. They run once the others
 //! are applied, each with a place of its own in the order of answers. The answers leave one behind
-//! the other, so together they are the array that EXEC returns.
+//! the other, so together they are the array that EXEC returns. All commands run that way if their
+//! keys lie in several eventual partitions.
 
 use alloc::vec;
 use alloc::vec::Vec;
 
-use crate::command::connection::{CLIENT_REPLY, Connection, MOST_BYTES, Other, TOO_LONG};
+use crate::command::connection::{
+    CLIENT_REPLY, Connection, MOST_BYTES, Other, TOO_LONG, Transaction,
+};
 use crate::command::spec::flag::NO_MULTI;
 use crate::command::{Scope, Spec, may_join};
 use crate::context::Context;
 use crate::engine::clients::blocking::put_nothing;
+use crate::engine::clients::eventual::{FLUSHALL, level_of};
 use crate::engine::clients::router::{CROSS_SLOT, partition_of};
 use crate::engine::clients::{Asked, Clients, WATCH, kind_of};
 use crate::engine::partitions::Partitions;
+use crate::eventual::uses_keys;
 use crate::ids::{Key, Keyspace, PartitionId};
 use crate::message::{Agreed, Ticket};
-use crate::placement::Partitioning;
 use crate::resp::{Args, ArgsBuffer, Proto, Reply, Value, decode};
+use crate::ring::Ring;
 use crate::session::{Client, ENGINE, Kind};
 
 const ARITY: &str = "ERR wrong number of arguments for 'exec' command";
 const ABORTED_BY_ARITY: &str =
     "EXECABORT Transaction discarded because of: wrong number of arguments for 'exec' command";
+const BOTH_KINDS: &str =
+    "CROSSSLOT A transaction cannot use both a consensus keyspace and an eventual one";
 const ABORTED: &str = "EXECABORT Transaction discarded because of previous errors.";
 
 impl Clients {
@@ -34,22 +41,17 @@ impl Clients {
     pub(super) fn queue(&self, asked: &Asked<'_>, context: &mut Context<'_>) {
         let Asked { spec, ref args, ticket, proto, .. } = *asked;
         let keyspace = connection(ticket, context).transaction.as_ref().map(|own| own.keyspace);
-        let home = home_of(spec, args, keyspace.unwrap_or(asked.keyspace), context.partitioning);
-        if let Ok(Some(home)) = home
+        let keyspace = keyspace.unwrap_or(asked.keyspace);
+        let home = home_of(spec, args, keyspace, context.ring);
+        if let Ok(Home::Consensus(home)) = home
             && self.router.redirect_queued(home, asked, context)
         {
             return connection(ticket, context).fail_transaction();
         }
         let transaction = connection(ticket, context).transaction.as_mut();
         let transaction = transaction.expect("the command belongs to it");
-        let known = transaction.partition;
-        let added = home.and_then(|home| {
-            if known.is_some() && home.is_some() && home != known {
-                return Err(CROSS_SLOT);
-            }
-            transaction.partition = known.or(home);
-            transaction.add(spec, args)
-        });
+        let added = home.and_then(|home| home.join(keyspace, transaction));
+        let added = added.and_then(|()| transaction.add(spec, args));
         transaction.failed |= added.is_err();
         context.reply(ticket, proto, |reply| match added {
             Ok(()) => reply.simple("QUEUED"),
@@ -103,6 +105,9 @@ impl Clients {
         }
         if transaction.outdated {
             return context.reply(ticket, proto, put_nothing);
+        }
+        if transaction.spread {
+            transaction.spread_out();
         }
         let Some(home) = transaction.partition else {
             return self.run_others(ticket, &transaction.others, b"*0\r\n", partitions, context);
@@ -184,7 +189,9 @@ impl Clients {
             let mut buffer = ArgsBuffer::default();
             let args = buffer.decode(&other.args).expect("it was encoded here");
             let Connection { keyspace, proto, .. } = *connection(ticket, context);
-            let (spec, agreed) = (other.spec, Agreed::default());
+            let (spec, ring) = (other.spec, context.ring);
+            let eventual = level_of(spec, connection(ticket, context), ring);
+            let agreed = Agreed { eventual, ..Agreed::default() };
             self.start(
                 &Asked { spec, args, ticket, keyspace, proto, agreed, home: None },
                 partitions,
@@ -195,15 +202,19 @@ impl Clients {
 }
 
 /// Finds the new partition of a client's transaction. Versions of keys mean nothing there.
-pub(super) fn switch(client: &mut Client, partitioning: &Partitioning) {
+pub(super) fn switch(client: &mut Client, ring: &Ring) {
     if client.awaits(WATCH) {
         client.connection.transaction.get_or_insert_default().outdated = true;
     }
-    let Some(transaction) = client.connection.transaction.as_deref_mut() else { return };
+    let transaction = client.connection.transaction.as_deref_mut();
+    let Some(transaction) = transaction.filter(|it| it.eventual.is_none()) else { return };
     transaction.outdated |= transaction.collected.watched() > 0;
     transaction.partition = None;
     transaction.collected.each(|spec, keyspace, args| {
-        let home = home_of(spec, args, keyspace, partitioning).ok().flatten();
+        let home = match home_of(spec, args, keyspace, ring) {
+            Ok(Home::Consensus(home)) => Some(home),
+            Ok(Home::Anywhere | Home::Eventual(_)) | Err(_) => None,
+        };
         transaction.partition = transaction.partition.or(home);
         transaction.failed |= home.is_none() || home != transaction.partition;
     });
@@ -230,29 +241,72 @@ fn connection<'c>(ticket: Ticket, context: &'c mut Context<'_>) -> &'c mut Conne
     &mut client.expect("its command is open").connection
 }
 
-/// The partition of a queued command; `None` if it uses no keys. `Err` is the error to reply with.
+/// Where a queued command runs.
+#[derive(Clone, Copy, Debug)]
+enum Home {
+    /// It uses no keys.
+    Anywhere,
+    Consensus(PartitionId),
+    /// In one eventual partition, or else in several.
+    Eventual(Option<PartitionId>),
+}
+
+impl Home {
+    /// Adds the partition to those of a transaction. `Err` is the error to reply with.
+    fn join(self, keyspace: Keyspace, transaction: &mut Transaction) -> Result<(), &'static str> {
+        let (known, is_eventual) = (transaction.partition, transaction.eventual.is_some());
+        match self {
+            Self::Anywhere => {}
+            Self::Consensus(_) if is_eventual => return Err(BOTH_KINDS),
+            Self::Consensus(home) if known.is_some_and(|known| known != home) => {
+                return Err(CROSS_SLOT);
+            }
+            Self::Consensus(home) => transaction.partition = Some(home),
+            Self::Eventual(_) if known.is_some() && !is_eventual => return Err(BOTH_KINDS),
+            Self::Eventual(home) => {
+                transaction.eventual.get_or_insert(keyspace);
+                transaction.partition = known.or(home);
+                transaction.spread |= home.is_none() || home != transaction.partition;
+            }
+        }
+        Ok(())
+    }
+}
+
+/// Where a queued command runs. `Err` is the error to reply with.
 fn home_of(
     spec: &Spec,
     args: &Args<'_>,
     keyspace: Keyspace,
-    partitioning: &Partitioning,
-) -> Result<Option<PartitionId>, &'static str> {
+    ring: &Ring,
+) -> Result<Home, &'static str> {
     if !may_join(spec) {
         let never = matches!(
             spec.scope,
             Scope::Wait | Scope::Changes | Scope::Subscribe(_) | Scope::Unsubscribe(_)
         ) || spec.has(NO_MULTI)
             || spec.id == CLIENT_REPLY;
-        return if never { Err("ERR Command not allowed inside a transaction") } else { Ok(None) };
+        return if never {
+            Err("ERR Command not allowed inside a transaction")
+        } else {
+            Ok(Home::Anywhere)
+        };
     }
-    match partition_of(spec, args, keyspace, partitioning) {
-        // It uses all keys of its keyspace, or of all keyspaces.
-        Ok(None) => {
-            let one = partitioning.partitions() == 1;
-            let all = spec.name == "flushall" || spec.scope == Scope::Scan;
-            let home = partitioning.whole(keyspace).filter(|_| one || !all);
-            home.map(Some).ok_or(CROSS_SLOT)
-        }
-        home => home,
+    if spec.id == FLUSHALL && !ring.eventual_keyspaces().is_empty() {
+        return Err(BOTH_KINDS);
+    }
+    let is_eventual = ring.eventual_keyspaces().has(keyspace) && uses_keys(spec);
+    let partitioning =
+        if is_eventual { ring.partitioning_for(keyspace) } else { ring.partitioning() };
+    let home = partition_of(spec, args, keyspace, partitioning).and_then(|home| {
+        // Without keys, it uses all keys of its keyspace, or of all keyspaces.
+        let one = partitioning.partitions() == 1;
+        let all = spec.id == FLUSHALL || spec.scope == Scope::Scan;
+        home.or(partitioning.whole(keyspace).filter(|_| one || !all)).ok_or(CROSS_SLOT)
+    });
+    match spec.scope {
+        _ if !is_eventual => home.map(Home::Consensus),
+        Scope::Read | Scope::Write => home.map(|home| Home::Eventual(Some(home))),
+        _ => Ok(Home::Eventual(home.ok())),
     }
 }

@@ -4,6 +4,9 @@
 //! leader has confirmed its copy, an engine runs no command that needs rights. Its disk may lack
 //! the removal of a user. If no leader can be asked for long, the engine uses the copy of another
 //! node. It assumes that there are no users only if no node within reach knows of any.
+//!
+//! Eventual keyspaces cannot wait for a leader. For them, the engine falls back to the newest copy
+//! that it or another node has stored, and never assumes anything.
 
 use alloc::vec::Vec;
 use core::hint::cold_path;
@@ -11,19 +14,21 @@ use core::hint::cold_path;
 use crate::bytes::{Malformed, Reader};
 use crate::command::access::{self, Denied, User};
 use crate::command::connection::put_denied;
-use crate::command::{self, Scope, Spec, kept_users};
+use crate::command::{self, Scope, Spec, Unmergeable, kept_users};
 use crate::config::{EngineConfig, planted};
 use crate::context::Context;
 use crate::engine::clients::channels;
 use crate::engine::clients::router::Router;
+use crate::engine::clients::users_copy::{Stored, UsersCopy};
 use crate::engine::partitions::{Partition, Partitions};
 use crate::engine::peers::neighbours;
 use crate::event::Event;
+use crate::eventual::is_founded;
 use crate::ids::{Index, Keyspace, NodeId, PartitionId};
 use crate::message::{self, Finding, Message, Query, Question, UserList};
 use crate::replica::{Replica, put_users};
 use crate::resp::{Args, Reply};
-use crate::ring::Change;
+use crate::ring::{Change, Ring};
 use crate::session::Client;
 use crate::time::{Instant, Span};
 
@@ -37,7 +42,7 @@ const HEARSAY_TAKES: Span = Span::millis(1_000);
 const LOST_AFTER: Span = Span::millis(250);
 
 /// Names and rules of users, as the first partition keeps them.
-type Kept = Vec<(Vec<u8>, Vec<u8>)>;
+pub(super) type Kept = Vec<(Vec<u8>, Vec<u8>)>;
 
 /// Why a command is not run.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -48,6 +53,8 @@ pub(super) enum Bar {
     Loading,
     /// Its user lacks the right.
     Denied(Denied),
+    /// An eventual keyspace refuses it.
+    Unmergeable(Unmergeable),
 }
 
 impl Bar {
@@ -59,6 +66,7 @@ impl Bar {
                 reply.error("LOADING the users of the cluster are not known yet: try again later");
             }
             Self::Denied(denied) => put_denied(spec, denied, user, reply),
+            Self::Unmergeable(refusal) => refusal.put(reply),
         }
     }
 }
@@ -99,10 +107,13 @@ pub(in crate::engine) struct Users {
     pub(super) urgent: bool,
     /// When a leader should have answered.
     loaded_by: Instant,
+    stored: UsersCopy,
+    /// Whether the copy in use is from a disk. Any answer of a leader replaces it.
+    uses_stored: bool,
 }
 
 impl Users {
-    pub(super) fn new(now: Instant, config: &EngineConfig) -> Self {
+    pub(super) fn new(now: Instant, stored: UsersCopy, config: &EngineConfig) -> Self {
         Self {
             accounts: access::Users::default(),
             kept: Vec::new(),
@@ -122,13 +133,16 @@ impl Users {
             opened: false,
             urgent: false,
             loaded_by: now.plus(config.timing.patience),
+            stored,
+            uses_stored: false,
         }
     }
 
     /// The engine begins: checks whether the disk here knows of users.
     pub(in crate::engine) fn begin(&mut self, partitions: &Partitions, context: &mut Context<'_>) {
         self.on_disk =
-            partitions.replica(context.partitioning.first()).is_some_and(Replica::may_have_users);
+            partitions.replica(context.partitioning.first()).is_some_and(Replica::may_have_users)
+                || self.stored.has_users();
         context.peers.has_users = self.exist();
     }
 
@@ -159,9 +173,35 @@ impl Users {
         self.loaded_by.plus(HEARSAY_TAKES)
     }
 
-    /// Whether a command has to wait until the users are known.
-    pub(super) fn hold_up(&self, spec: &Spec, args: &Args<'_>, now: Instant) -> bool {
-        !self.ready() && !is_harmless(spec, args) && now < self.given_up_at()
+    /// Whether the copy comes from a leader, another node or a disk, and is no assumption.
+    fn has_copy(&self) -> bool {
+        self.known || self.as_of.0 != PartitionId::RING
+    }
+
+    /// Whether commands on eventual keys may run.
+    pub(in crate::engine) fn admits_eventual(&self, ring: &Ring, config: &EngineConfig) -> bool {
+        is_founded(ring) && planted!(self.has_copy(), config.bug, ServesWithoutUsers => true)
+    }
+
+    /// Whether the engine knows the users well enough for a command.
+    #[inline]
+    pub(super) fn admits(
+        &self,
+        (spec, args): (&Spec, &Args<'_>),
+        is_eventual: bool,
+        ring: &Ring,
+        config: &EngineConfig,
+    ) -> bool {
+        if is_eventual {
+            return self.admits_eventual(ring, config);
+        }
+        let has_eventual = || !ring.eventual_keyspaces().is_empty() && self.has_copy();
+        self.ready() || is_harmless(spec, args) || (is_login(spec, args) && has_eventual())
+    }
+
+    /// Whether commands should wait for the users instead of failing.
+    pub(super) fn may_come(&self, now: Instant) -> bool {
+        now < self.given_up_at() || (self.stored.has_news() && !self.has_copy())
     }
 
     /// Whether commands are refused because the users are still unknown.
@@ -175,16 +215,15 @@ impl Users {
         client.connection.authenticated |= open;
     }
 
-    /// The reason why a client may not run a command, if there is one.
+    /// The reason why a client may not run a command, if there is one. `ready` is [`Self::admits`].
     pub(super) fn bar(
         &self,
         client: &Client,
-        spec: &Spec,
-        args: &Args<'_>,
+        (spec, args): (&Spec, &Args<'_>),
+        ready: bool,
         config: &EngineConfig,
     ) -> Option<Bar> {
         let (accounts, connection) = (&self.accounts, &client.connection);
-        let ready = self.ready() || is_harmless(spec, args);
         if spec.has(command::spec::flag::NO_AUTH) {
             return (!ready).then_some(Bar::Loading);
         }
@@ -283,12 +322,43 @@ impl Users {
         if self.asks_others {
             self.ask_others(context);
         }
+        if !context.ring.eventual_keyspaces().is_empty() {
+            self.keep_copy(context);
+        }
         let as_in_ring = context.peers.large && context.ring.users() == self.digest;
         self.polls = !self.follows(keeper) || !(as_in_ring || partitions.replica(keeper).is_some());
         // After an answer, held clients go on.
         self.urgent |= self.heard.is_some();
         context.peers.has_users = self.exist();
         self.heard.take()
+    }
+
+    /// Stores the users. While no leader answers, it falls back to the newest stored copy.
+    fn keep_copy(&mut self, context: &mut Context<'_>) {
+        let now = context.now.mono;
+        if !self.known && now >= self.loaded_by {
+            self.stored.ask(context);
+            // Other nodes get half of the time that is left to answer.
+            let is_due = now.since(self.loaded_by).0 >= HEARSAY_TAKES.0 / 2;
+            if let Some(stored) = is_due.then(|| self.stored.take_news()).flatten()
+                && stored.as_of > self.as_of
+            {
+                // An assumption that there are no users may have been wrong.
+                self.hearsay &= self.has_copy() || stored.kept.is_empty();
+                self.load(stored.as_of, stored.digest, stored.kept);
+                self.follow(context);
+                (self.uses_stored, self.urgent) = (true, true);
+            }
+        }
+        if self.as_of.0 != PartitionId::RING && self.stored.lacks(self.digest, context) {
+            let Self { as_of, digest, .. } = *self;
+            self.stored.save(Stored { as_of, digest, kept: self.kept.clone() }, context);
+        }
+    }
+
+    /// Takes the copy from the disk of another node.
+    pub(in crate::engine) fn take_stored(&mut self, bytes: &[u8]) -> Result<(), Malformed> {
+        if self.known { Ok(()) } else { self.stored.receive(bytes) }
     }
 
     /// No leader could be asked for long: asks other nodes for their copies. If none knows of any
@@ -327,12 +397,15 @@ impl Users {
         self.hearsay && !self.known
     }
 
-    /// Answers a node that has no leader to ask, if a leader has confirmed the copy here.
+    /// Answers a node that has no leader to ask: with the copy that a leader has confirmed, or else
+    /// with the stored one.
     pub(in crate::engine) fn answer(&self, to: NodeId, context: &mut Context<'_>) {
         if let Some(peer) = context.peers.peer(to).filter(|_| self.known) {
             let (engine, life) = (context.config.engine, peer.life);
             let question = Question::Users { known: None };
             self.tell(to, &Query { partition: self.as_of.0, engine, life, question }, context);
+        } else {
+            self.stored.tell(to, context);
         }
     }
 
@@ -359,6 +432,9 @@ impl Users {
         let Ok(users) = list.users.map(pairs).transpose() else { return };
         self.opened |= !self.ready();
         if list.confirmed {
+            if core::mem::take(&mut self.uses_stored) {
+                self.as_of = (PartitionId::RING, Index(0));
+            }
             self.known = true;
             self.heard = self.asked_at.take().or(self.heard);
             self.ask_at = context.now.mono.plus(ASK_EVERY);
@@ -430,7 +506,7 @@ pub(in crate::engine) fn news(partitions: &Partitions, context: &Context<'_>) ->
 }
 
 /// Reads the names and rules in a [`UserList`].
-fn pairs(bytes: &[u8]) -> Result<Kept, Malformed> {
+pub(super) fn pairs(bytes: &[u8]) -> Result<Kept, Malformed> {
     let (mut reader, mut pairs) = (Reader::new(bytes), Vec::new());
     while !reader.is_empty() {
         pairs.push((reader.bytes()?.to_vec(), reader.bytes()?.to_vec()));
@@ -446,9 +522,11 @@ fn has_same_login(one: &User, other: &User) -> bool {
 /// Whether a command may run before the users are known: it reveals no keys and changes only its
 /// own connection.
 fn is_harmless(spec: &Spec, args: &Args<'_>) -> bool {
-    let logs_in = spec.name == "auth" || (spec.name == "hello" && args.len() > 2);
-    // Shared connections learn by ECHO whether a login has succeeded.
-    let shows = matches!(spec.name, "echo" | "memory|stats");
     let own = spec.scope == Scope::Connection && !spec.has(command::spec::flag::ADMIN);
-    own && !logs_in && !shows
+    own && !is_login(spec, args) && spec.name != "memory|stats"
+}
+
+/// Whether a command logs in. Shared connections learn by ECHO whether that has succeeded.
+fn is_login(spec: &Spec, args: &Args<'_>) -> bool {
+    matches!(spec.name, "auth" | "echo") || (spec.name == "hello" && args.len() > 2)
 }

@@ -9,7 +9,7 @@ use crate::context::Context;
 use crate::engine::clients::Asked;
 use crate::engine::partitions::Partitions;
 use crate::ids::{ClientId, PartitionId};
-use crate::message::{Query, Question, Ticket};
+use crate::message::{self, Eventual, Message, Query, Question, Ticket};
 use crate::resp::Proto;
 use crate::time::{Instant, Span};
 
@@ -73,8 +73,38 @@ impl Waits {
     pub(super) fn switch(&mut self, context: &Context<'_>) {
         let part = |partition| Written { partition, reached: 0, ask_at: context.now.mono };
         for wait in self.counting.iter_mut().chain(&mut self.unanswered) {
-            wait.written = context.partitioning.each_partition().map(part).collect();
+            let before = wait.written.len();
+            wait.written.retain(|written| context.ring.is_eventual(written.partition));
+            if wait.written.len() < before {
+                wait.written.extend(context.partitioning.each_partition().map(part));
+            }
             self.due = Some(context.now.mono);
+        }
+    }
+
+    /// Another replica runs the writes of this node to an eventual partition from now on. Tells all
+    /// engines.
+    #[cold]
+    pub(in crate::engine) fn announce_lost_writer(
+        &mut self,
+        id: PartitionId,
+        context: &mut Context<'_>,
+    ) {
+        for engine in (0..context.config.engines).filter(|it| *it != context.config.engine.0) {
+            let message = Message::Eventual(id, Eventual::WriterLost);
+            message::send(&mut context.out.handoffs, engine.into(), &message);
+        }
+        self.lose_writer(id, context);
+    }
+
+    /// No replica can count the copies of earlier writes to an eventual partition any more.
+    pub(in crate::engine) fn lose_writer(&mut self, id: PartitionId, context: &mut Context<'_>) {
+        for (_, client) in context.sessions.iter_mut() {
+            client.has_lost_writer |= client.has_written(id);
+        }
+        let counts = |wait: &mut Wait| wait.written.iter().any(|written| written.partition == id);
+        for wait in self.counting.extract_if(.., counts) {
+            wait.end_with_count(context);
         }
     }
 
@@ -126,7 +156,7 @@ impl Waits {
         };
         let now = context.now.mono;
         let state = context.sessions.client(ticket.client).expect("it has just asked");
-        let unconfirmed_since = state.unconfirmed_since;
+        let (unconfirmed_since, has_lost_writer) = (state.unconfirmed_since, state.has_lost_writer);
         let part = |partition| Written { partition, reached: 0, ask_at: now };
         let written: Vec<Written> = state.written().map(part).collect();
         let until = (timeout > 0).then(|| now.plus(Span::millis(timeout)));
@@ -134,7 +164,7 @@ impl Waits {
         let wait = Wait { ticket, aof, proto, wanted, written, until, unconfirmed_since };
         if wait.written.is_empty() {
             wait.end(i64::from(context.ring.factor().saturating_sub(1) as u32), context);
-        } else if wanted <= 0 {
+        } else if wanted <= 0 || has_lost_writer {
             wait.end(0, context);
         } else {
             self.counting.push(wait);

@@ -14,6 +14,9 @@ use crate::wal::Durable;
 impl Partition {
     /// A node has been silent for too long.
     pub(in crate::engine) fn peer_lost(&mut self, node: NodeId, context: &mut Context<'_>) -> bool {
+        if let Some(eventual) = &mut self.eventual {
+            return eventual.link_reset(node, context);
+        }
         self.with_replica(context, |replica, context| replica.peer_lost(node, context))
     }
 
@@ -24,6 +27,9 @@ impl Partition {
         node: NodeId,
         context: &mut Context<'_>,
     ) -> bool {
+        if let Some(eventual) = &mut self.eventual {
+            return eventual.link_reset(node, context);
+        }
         self.outbox.peer_reset(node);
         self.replica.as_mut().is_some_and(|it| it.peer_heard(context)) || self.has_commands()
     }
@@ -34,6 +40,9 @@ impl Partition {
         node: NodeId,
         context: &mut Context<'_>,
     ) -> bool {
+        if let Some(eventual) = &mut self.eventual {
+            return eventual.link_reset(node, context);
+        }
         self.outbox.peer_reset(node);
         self.replica.as_mut().is_some_and(|it| it.peer_restarted(node, context))
             || self.has_commands()
@@ -49,12 +58,18 @@ impl Partition {
     }
 
     /// A node does not hear this one any more.
-    pub(in crate::engine) fn peer_deaf(&mut self, context: &mut Context<'_>) -> bool {
+    pub(in crate::engine) fn peer_deaf(&mut self, node: NodeId, context: &mut Context<'_>) -> bool {
+        if let Some(eventual) = &mut self.eventual {
+            return eventual.peer_changed(node);
+        }
         self.with_replica(context, Replica::peer_deaf)
     }
 
     /// A node hears this one again.
-    pub(in crate::engine) fn peer_cured(&self) -> bool {
+    pub(in crate::engine) fn peer_cured(&mut self, node: NodeId) -> bool {
+        if let Some(eventual) = &mut self.eventual {
+            return eventual.peer_changed(node);
+        }
         self.replica.as_ref().is_some_and(|it| it.raft().leads()) || self.has_commands()
     }
 
@@ -66,10 +81,14 @@ impl Partition {
         context: &mut Context<'_>,
     ) -> bool {
         self.with_replica(context, |replica, context| replica.probe_learner(node, context))
+            || self.eventual.as_ref().is_some_and(|it| it.has_commands())
     }
 
     /// What was in flight to a node may be lost, and has to be sent again.
-    pub(super) fn link_reset(&mut self, node: NodeId, context: &Context<'_>) -> bool {
+    pub(super) fn link_reset(&mut self, node: NodeId, context: &mut Context<'_>) -> bool {
+        if let Some(eventual) = &mut self.eventual {
+            return eventual.link_reset(node, context);
+        }
         self.outbox.peer_reset(node);
         self.replica.as_mut().is_some_and(|it| it.link_reset(node, context)) || self.has_commands()
     }
@@ -83,7 +102,7 @@ impl Partition {
         self.with_replica(context, |replica, context| {
             replica.note_durable(news, context);
             true
-        })
+        }) || self.eventual.as_mut().map(|it| it.note_durable(news, context)).is_some()
     }
 
     /// A sync does not return.
@@ -114,6 +133,12 @@ impl Partition {
             replica.begin(context);
             true
         })
+    }
+
+    /// The node begins another life. Forwarded commands bear numbers of the one that ends.
+    pub(in crate::engine) fn rise(&mut self, context: &mut Context<'_>) -> bool {
+        self.outbox.lose_all(self.id, context);
+        self.eventual.as_mut().map(|eventual| eventual.rise(context)).is_some()
     }
 
     /// The node is about to stop.

@@ -6,11 +6,13 @@ mod partition;
 pub(super) mod rebalance;
 pub(super) mod verify;
 
+use alloc::boxed::Box;
 use alloc::collections::BTreeSet;
 use alloc::vec::Vec;
 
 use crate::bytes::Malformed;
 use crate::context::Context;
+use crate::eventual::EventualPartition;
 use crate::ids::{NodeId, PartitionId};
 use crate::message::{Answer, Forward};
 use crate::placement::Partitioning;
@@ -60,11 +62,37 @@ impl Partitions {
 
     #[cold]
     fn add(&mut self, id: PartitionId, context: &Context<'_>) {
-        if context.has_partition(id) {
-            let place = self.list.partition_point(|other| other.id < id);
-            self.list.insert(place, Partition::new(id, None));
-            self.note_places(place);
+        if context.has_partition(id) && !context.ring.is_eventual(id) {
+            self.insert(id);
         }
+    }
+
+    #[cold]
+    fn insert(&mut self, id: PartitionId) {
+        let place = self.list.partition_point(|other| other.id < id);
+        self.list.insert(place, Partition::new(id, None));
+        self.note_places(place);
+    }
+
+    /// An eventual partition of this engine, which will finish at the end of this turn. Another
+    /// engine of this node may know of it before the ring here does.
+    #[inline]
+    pub(super) fn open_eventual(&mut self, id: PartitionId) -> &mut EventualPartition {
+        if self.get(id).is_none() {
+            self.insert(id);
+        }
+        self.touch(id);
+        let partition = self.get_mut(id).expect("it was just inserted");
+        partition.eventual.get_or_insert_with(|| Box::new(EventualPartition::new(id)))
+    }
+
+    pub(super) fn eventual(&self, id: PartitionId) -> Option<&EventualPartition> {
+        self.get(id)?.eventual.as_deref()
+    }
+
+    /// An eventual partition that is open already. It will finish at the end of this turn.
+    pub(super) fn touch_eventual(&mut self, id: PartitionId) -> Option<&mut EventualPartition> {
+        self.eventual(id).is_some().then(|| self.open_eventual(id))
     }
 
     fn note_places(&mut self, from: usize) {
@@ -93,10 +121,12 @@ impl Partitions {
 
     /// Takes out the partitions that the ring no longer has.
     pub(super) fn take_dropped(&mut self, context: &Context<'_>) -> Vec<Partition> {
-        let dropped: Vec<_> = self.list.extract_if(.., |it| !context.ring.has(it.id)).collect();
+        let is_dropped = |it: &mut Partition| !context.ring.has(it.id) && it.eventual.is_none();
+        let dropped: Vec<_> = self.list.extract_if(.., is_dropped).collect();
         if !dropped.is_empty() {
-            self.timers.retain(|(_, id)| context.ring.has(*id));
-            self.touched.retain(|id| context.ring.has(*id));
+            let stays = |id: &PartitionId| dropped.binary_search_by_key(id, |it| it.id).is_err();
+            self.timers.retain(|(_, id)| stays(id));
+            self.touched.retain(stays);
             self.places.clear();
             self.note_places(0);
         }
@@ -208,7 +238,9 @@ impl Partitions {
 
     /// Takes the outcome of a command that was forwarded from here.
     pub(super) fn on_answer(&mut self, answer: &Answer<'_>, context: &mut Context<'_>) {
-        if let Some(partition) = self.get_mut(answer.partition)
+        if let Some(eventual) = self.touch_eventual(answer.partition) {
+            eventual.on_answer(answer, None, context);
+        } else if let Some(partition) = self.get_mut(answer.partition)
             && partition.outbox.on_answer(answer, context)
         {
             self.touch(answer.partition);
@@ -297,7 +329,10 @@ impl Partitions {
     /// Tells a partition what is now on disk.
     pub(super) fn note_durable(&mut self, news: &Durable, context: &mut Context<'_>) {
         match *news {
-            Durable::Begun => self.ask_if_blank(None, context),
+            Durable::Begun => {
+                self.ask_if_blank(None, context);
+                self.each(context, |partition, _| partition.eventual.is_some());
+            }
             Durable::Entry { partition: id, .. }
             | Durable::HardState { partition: id, .. }
             | Durable::Snapshot { partition: id, .. }
@@ -327,7 +362,10 @@ impl Partitions {
         let usual = limits.wal_bytes.max(context.wal.snapshot_bytes());
         let most = usual.min(limits.volume_bytes / 3);
         let Some(id) = context.wal.wants_snapshot(most) else { return };
-        if let Some(replica) = self.replica_mut(id)
+        let eventual = self.get_mut(id).and_then(|partition| partition.eventual.as_mut());
+        if eventual.is_some_and(|eventual| eventual.want_snapshot()) {
+            self.arm(id, Some(Instant(context.now.mono.0 + 1)));
+        } else if let Some(replica) = self.replica_mut(id)
             && replica.want_snapshot()
         {
             replica.continue_snapshot(context);

@@ -1,9 +1,12 @@
 //! One partition of an engine: its replica, if this node holds one, and the commands that wait for
 //! its leader.
 
+use alloc::boxed::Box;
+
 use crate::config::planted;
 use crate::context::Context;
 use crate::engine::partitions::leads::Leadership;
+use crate::eventual::EventualPartition;
 use crate::ids::{Epoch, NodeId, PartitionId};
 use crate::replica::{Outbox, Replica};
 use crate::time::{Instant, Span};
@@ -16,6 +19,8 @@ const MOST_DOUBLINGS: u32 = 6;
 pub(in crate::engine) struct Partition {
     pub(in crate::engine) id: PartitionId,
     pub(in crate::engine) replica: Option<Replica>,
+    /// If it is eventual, this has its replica and its commands, and all other fields are unused.
+    pub(in crate::engine) eventual: Option<Box<EventualPartition>>,
     pub(in crate::engine) outbox: Outbox,
     pub(in crate::engine) home: Home,
     /// Its leader when the sums in heartbeats were last updated.
@@ -40,6 +45,7 @@ impl Partition {
         Self {
             id,
             replica,
+            eventual: None,
             outbox,
             home,
             known: None,
@@ -50,6 +56,10 @@ impl Partition {
             deadline: None,
             timer: None,
         }
+    }
+
+    pub(in crate::engine) fn of_eventual(id: PartitionId, eventual: EventualPartition) -> Self {
+        Self { eventual: Some(Box::new(eventual)), ..Self::new(id, None) }
     }
 
     /// Its leader, as far as this engine knows.
@@ -78,9 +88,9 @@ impl Partition {
         [core::mem::replace(&mut self.known, now.clone()), now]
     }
 
-    /// Whether commands wait for its leader.
-    pub(super) fn has_commands(&self) -> bool {
-        !self.outbox.is_empty()
+    /// Whether commands wait for its leader, or for an eventual replica.
+    pub(in crate::engine) fn has_commands(&self) -> bool {
+        !self.outbox.is_empty() || self.eventual.as_ref().is_some_and(|it| it.has_commands())
     }
 
     /// Lets its replica act, and returns the result. Without a replica, it returns false.
@@ -99,6 +109,8 @@ impl Partition {
     pub(super) fn finish(&mut self, context: &mut Context<'_>) -> Option<Instant> {
         if let Some(replica) = &mut self.replica {
             replica.finish(&mut self.outbox, context);
+        } else if let Some(eventual) = &mut self.eventual {
+            return eventual.finish(context);
         }
         if planted!(context.begun, context.config.bug, LifeReused => true) {
             self.outbox.flush(self.id, self.replica.as_ref(), context);

@@ -4,7 +4,7 @@
 //! nothing, and a large one at most a thousandth of a core.
 
 use crate::context::Context;
-use crate::engine::partitions::Partitions;
+use crate::engine::partitions::{Partition, Partitions};
 use crate::replica::VERIFIED_A_TURN;
 use crate::time::Instant;
 
@@ -36,16 +36,22 @@ impl Verifying {
                 self.place = None;
                 return;
             };
-            let partition = partitions.get_mut(id);
-            if let Some(replica) = partition.and_then(|partition| partition.replica.as_mut()) {
-                let complete = replica.verify_keys(&mut budget, context);
-                // Verified values leave references, which the partition drops when it finishes.
-                if replica.is_corrupt() || replica.store.has_waste() {
-                    partitions.touch(id);
+            // Verified values leave references, which the partition drops when it finishes.
+            let (complete, has_work) = match partitions.get_mut(id) {
+                Some(Partition { replica: Some(replica), .. }) => {
+                    let complete = replica.verify_keys(&mut budget, context);
+                    (complete, replica.is_corrupt() || replica.store.has_waste())
                 }
-                if !complete {
-                    return;
+                Some(Partition { eventual: Some(eventual), .. }) => {
+                    eventual.verify(&mut budget, context)
                 }
+                Some(_) | None => (true, false),
+            };
+            if has_work {
+                partitions.touch(id);
+            }
+            if !complete {
+                return;
             }
             budget = budget.saturating_sub(PARTITION_COST);
             self.place = Some(place + 1);

@@ -4,8 +4,8 @@
 use core::hint::cold_path;
 
 use crate::context::Context;
+use crate::engine::partitions::Partitions;
 use crate::engine::partitions::leads::LeadSums;
-use crate::engine::partitions::{Partition, Partitions};
 use crate::event::Event;
 use crate::ids::{Life, NodeId};
 use crate::message::{self, Heartbeat, Message};
@@ -247,14 +247,14 @@ impl Heartbeats {
             partitions.each(context, |partition, context| partition.peer_unfit(from, context));
         }
         if deaf {
-            partitions.each(context, Partition::peer_deaf);
+            partitions.each(context, |partition, context| partition.peer_deaf(from, context));
         }
         if has_new_ring {
             partitions
                 .each(context, |partition, context| partition.peer_has_new_ring(from, context));
         }
         if cured {
-            partitions.each(context, |partition, _| partition.peer_cured());
+            partitions.each(context, |partition, _| partition.peer_cured(from));
         }
         self.leads.compare(from, heartbeat.leads, partitions, context);
     }

@@ -4,6 +4,7 @@
 //! engine begins a life above that one.
 
 use crate::engine::Engine;
+use crate::engine::partitions::Partition;
 use crate::event::Event;
 use crate::ids::{Life, NodeId};
 use crate::outputs::Outputs;
@@ -57,9 +58,6 @@ impl Engine {
         shared.wal.raise_life(above, salt, damaged);
         shared.life = shared.wal.life();
         shared.begun = false;
-        self.partitions.each(&mut shared.context(out), |partition, context| {
-            partition.outbox.lose_all(partition.id, context);
-            false
-        });
+        self.partitions.each(&mut shared.context(out), Partition::rise);
     }
 }

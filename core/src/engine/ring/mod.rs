@@ -139,7 +139,8 @@ impl RingFollower {
     /// At each heartbeat: repeats what may have been lost, and tries again what had to wait.
     pub(super) fn tick(&mut self, partitions: &mut Partitions, context: &mut Context<'_>) {
         let (ring, me) = (context.ring, context.config.node);
-        let useless = |id| (ring.has_dropped(id) || ring.has(id)) && !ring.holds(me, id);
+        let is_known = |id| ring.has_dropped(id) || (ring.has(id) && !ring.is_eventual(id));
+        let useless = |id| is_known(id) && !ring.holds(me, id);
         let idle = self.leftovers.extract_if(.., |id, _| useless(*id) && context.wal.is_idle(*id));
         for (id, _) in idle.collect::<Vec<_>>() {
             context.wal.clear(id, &mut context.out.disk);
@@ -162,6 +163,15 @@ impl RingFollower {
         }
         cold_path();
         let row = context.ring.row(id);
+        if let Some(eventual) = &partition.eventual {
+            let report = eventual.report(context).filter(|it| context.ring.is_changed_by(it));
+            if row.reached {
+                self.unsettled.remove(&id);
+            } else if report.is_some() && partition.reported.replace(row.epoch) != Some(row.epoch) {
+                self.reports.extend(report);
+            }
+            return;
+        }
         match &mut partition.replica {
             None if context.ring.holds(context.config.node, id) => {
                 if context.begun && context.wal.is_idle(id) {
@@ -250,6 +260,8 @@ impl Engine {
     /// Finds the nodes and partitions that are new in the ring.
     pub(super) fn compare_with_ring(&mut self, before: Option<&Ring>, out: &mut Outputs) {
         let ring = Arc::clone(&self.shared.ring);
+        let context = &mut self.shared.context(out);
+        self.partitions.follow_eventual_rows(&mut self.ring.leftovers, context);
         if ring.is_fixed() {
             return;
         }
@@ -264,6 +276,10 @@ impl Engine {
         let resharded = before.and_then(Ring::reshard) != ring.reshard();
         partitions.each(context, |partition, context| {
             let (id, row) = (partition.id, ring.row(partition.id));
+            if partition.eventual.is_some() {
+                follower.unsettled.insert(id);
+                return true;
+            }
             let same = before.is_some_and(|before| before.row(id) == row);
             if same && ring.holds(me, id) == partition.replica.is_some() {
                 return resharded

@@ -106,10 +106,9 @@ impl Clients {
 
     /// Points all state of the clients at the new partitions.
     fn switch(&mut self, context: &mut Context<'_>) {
-        let partitioning = context.partitioning;
         for (_, client) in context.sessions.iter_mut() {
-            client.wrote_anywhere(partitioning);
-            transaction::switch(client, partitioning);
+            client.wrote_anywhere(context.ring);
+            transaction::switch(client, context.ring);
         }
         self.router.leaders_lost += 1;
         self.waits.switch(context);

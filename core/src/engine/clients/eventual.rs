@@ -1,0 +1,55 @@
+//! Finds the commands of clients that belong to an eventual keyspace, and those that it refuses.
+
+use crate::command::connection::Connection;
+use crate::command::{self, CommandId, Scope, Spec, Unmergeable};
+use crate::eventual::uses_keys;
+use crate::ids::Keyspace;
+use crate::resp::Args;
+use crate::ring::{Ack, Ring};
+
+/// It clears keyspaces of both kinds.
+pub(super) const FLUSHALL: CommandId = CommandId::named("flushall");
+/// Its second key may be in another keyspace.
+const COPY: CommandId = CommandId::named("copy");
+
+/// The keyspace of a command. Within a transaction, an earlier SELECT has not run yet.
+fn keyspace_of(connection: &Connection) -> Keyspace {
+    let transaction = connection.transaction.as_ref().filter(|transaction| transaction.open);
+    transaction.map_or(connection.keyspace, |transaction| transaction.keyspace)
+}
+
+/// If a command needs no consensus partition because its keyspace is eventual: its level.
+#[inline]
+pub(super) fn level_of(spec: &Spec, connection: &Connection, ring: &Ring) -> Option<Ack> {
+    if ring.eventual_keyspaces().is_empty() {
+        return None;
+    }
+    let keyspace = match (spec.scope, &connection.transaction) {
+        (Scope::Exec, Some(it)) if it.partition.is_some() || it.eventual.is_some() => it.eventual?,
+        (Scope::Exec | Scope::Wait, _) => keyspace_of(connection),
+        _ if uses_keys(spec) && spec.id != FLUSHALL => keyspace_of(connection),
+        _ => return None,
+    };
+    let level = connection.ack.unwrap_or(ring.settings().ack[usize::from(keyspace.0)]);
+    ring.eventual_keyspaces().has(keyspace).then_some(level)
+}
+
+/// The refusal of a command that touches an eventual keyspace, and cannot be merged.
+#[inline]
+pub(super) fn refusal(
+    spec: &'static Spec,
+    args: &Args<'_>,
+    connection: &Connection,
+    ring: &Ring,
+) -> Option<Unmergeable> {
+    let eventual = ring.eventual_keyspaces();
+    if eventual.is_empty() {
+        return None;
+    }
+    let keyspace = keyspace_of(connection);
+    let copies_into = || {
+        spec.id == COPY
+            && command::keys_of(spec, args, keyspace).any(|key| eventual.has(key.keyspace))
+    };
+    (eventual.has(keyspace) || copies_into()).then(|| command::refusal_in_eventual(spec, args))?
+}

@@ -1,0 +1,98 @@
+//! The eventual partitions of an engine: it opens them by the ring, and passes their messages on.
+
+use alloc::collections::BTreeMap;
+use alloc::vec::Vec;
+
+use crate::bytes::Malformed;
+use crate::config::EngineConfig;
+use crate::context::Context;
+use crate::engine::partitions::{Partition, Partitions};
+use crate::event::Event;
+use crate::eventual::{EventualPartition, is_founded};
+use crate::ids::{Life, NodeId, PartitionId};
+use crate::message::Eventual;
+use crate::ring::Ring;
+use crate::rng::Chance;
+use crate::wal::{Recovered, RecoveredPartition, WalError};
+
+impl Partitions {
+    /// Takes a message of an eventual partition. Without the ring of its sender, it is dropped.
+    pub(super) fn on_eventual(
+        &mut self,
+        (from, id): (NodeId, PartitionId),
+        message: &Eventual<'_>,
+        context: &mut Context<'_>,
+    ) -> Result<(), Malformed> {
+        if is_founded(context.ring) && context.ring.is_eventual(id) && context.has_partition(id) {
+            self.open_eventual(id).receive(from, message, context)?;
+        }
+        Ok(())
+    }
+
+    /// Opens the eventual partitions whose row names this node, and those with data in `leftovers`.
+    pub(super) fn follow_eventual_rows(
+        &mut self,
+        leftovers: &mut BTreeMap<PartitionId, RecoveredPartition>,
+        context: &mut Context<'_>,
+    ) {
+        let (ring, config) = (context.ring, context.config);
+        let Some(partitioning) = ring.eventual_partitioning().filter(|_| is_founded(ring)) else {
+            return;
+        };
+        for (id, found) in leftovers.extract_if(.., |id, _| ring.is_eventual(*id)) {
+            self.open_eventual(id).recover(&found, config, (context.life, context.chance));
+        }
+        let is_here = |id: &_| ring.row(*id).has(config.node) && context.has_partition(*id);
+        let here: Vec<PartitionId> = partitioning.each_partition().filter(is_here).collect();
+        for id in &here {
+            self.open_eventual(*id);
+        }
+        let most_tombstones = config.limits.tombstones / here.len().max(1) as u64;
+        self.each(context, |partition, context| {
+            let eventual = partition.eventual.as_mut();
+            eventual.map(|it| it.follow_ring(most_tombstones, context)).is_some()
+        });
+    }
+}
+
+/// Makes the eventual partitions that the disk has data of, and takes that data out of `found`.
+/// Damage to an only copy is an error, unless the operator accepts the loss.
+pub(super) fn recover(
+    ring: &Ring,
+    found: &mut Recovered,
+    (config, life, chance): (&EngineConfig, Life, &mut Chance),
+    events: &mut Vec<Event>,
+) -> Result<Vec<Partition>, WalError> {
+    let Some(partitioning) = ring.eventual_partitioning().filter(|_| is_founded(ring)) else {
+        return Ok(Vec::new());
+    };
+    // The log also calls a replica damaged while it is filling.
+    let has_new_damage = events.iter().any(|event| matches!(event, Event::Damaged { .. }));
+    let mut partitions = Vec::new();
+    for id in partitioning.each_partition().filter(|id| id.engine(config.engines) == config.engine)
+    {
+        let own = found.partitions.remove(&id);
+        let is_damaged = own.as_ref().map_or(found.damaged, |own| own.damaged);
+        if has_new_damage && is_damaged && ring.holds_alone(config.node, id) {
+            if !config.accept_loss {
+                return Err(WalError::Lost(id));
+            }
+            let (entries, chunks) = own.as_ref().map_or((0, 0), count_gaps);
+            events.push(Event::LossAccepted { partition: id, entries, chunks });
+        }
+        if let Some(own) = own {
+            let mut eventual = EventualPartition::new(id);
+            eventual.recover(&own, config, (life, chance));
+            partitions.push(Partition::of_eventual(id, eventual));
+        }
+    }
+    Ok(partitions)
+}
+
+/// The numbers of entries and of snapshot chunks that cannot be read.
+fn count_gaps(own: &RecoveredPartition) -> (u64, u32) {
+    let (before, chunks) = own.snapshot.as_ref().map_or((0, &[][..]), |it| (it.0.0, &it.2));
+    let read = before + (own.entries.len() + own.beyond.len()) as u64;
+    let entries = own.beyond.iter().last().map_or(0, |(_, last, _)| last.0 - read);
+    (entries, chunks.iter().filter(|chunk| chunk.is_empty()).count() as u32)
+}

@@ -1,0 +1,71 @@
+//! Chooses the replica that gets the commands of this node, if the one here does not serve.
+
+use alloc::vec::Vec;
+
+use crate::context::Context;
+use crate::ids::{Epoch, NodeId, PartitionId};
+use crate::time::{Instant, Span};
+
+/// What this node knows of the replicas of a partition on other nodes.
+#[derive(Debug, Default)]
+pub(super) struct Choice {
+    /// The node that got the last commands. It gets the next ones too, so a client reads its own
+    /// writes.
+    chosen: Option<NodeId>,
+    /// Nodes without a filled replica, and when to try them again.
+    refused: Vec<(NodeId, Instant)>,
+    /// Since when commands have found no replica.
+    deserted_since: Option<Instant>,
+    /// An epoch whose ring has the partition. Nodes with an older ring may ignore commands.
+    known_at: Option<Epoch>,
+}
+
+impl Choice {
+    /// A node that may serve: in the own zone if possible, and a newcomer only as the last one.
+    pub(super) fn node(&mut self, id: PartitionId, context: &mut Context<'_>) -> Option<NodeId> {
+        let (ring, me, now) = (context.ring, context.config.node, context.now.mono);
+        let row = ring.row(id);
+        row.nodes().for_each(|node| context.need(node));
+        self.refused.retain(|(_, until)| now < *until);
+        let known_at = *self.known_at.get_or_insert(ring.epoch());
+        let may_serve = |node: &NodeId| {
+            row.has(*node)
+                && context.peers.connected(*node)
+                && context
+                    .peers
+                    .peer(*node)
+                    .is_some_and(|peer| !peer.stalled && peer.life.0 != 0 && peer.epoch >= known_at)
+                && self.refused.iter().all(|(refused, _)| refused != node)
+        };
+        let zone = |node| ring.member(node).map(|(member, _)| &member.zone);
+        // Nodes begin at different places of the row, so that its replicas share the work.
+        let rank = |(place, node): &(usize, NodeId)| {
+            let turn = (place + me.0 as usize) % row.target.len();
+            (!row.voters().contains(node), zone(*node) != zone(me), turn)
+        };
+        let best = || row.nodes().filter(may_serve).enumerate().min_by_key(rank).map(|it| it.1);
+        self.chosen = self.chosen.filter(may_serve).or_else(best);
+        self.chosen
+    }
+
+    /// A node has no filled replica.
+    pub(super) fn note_refusal(&mut self, node: NodeId, context: &Context<'_>) {
+        self.refused.push((node, context.now.mono.plus(context.config.timing.resend_every)));
+    }
+
+    /// A replica serves, here or on another node.
+    pub(super) fn note_service(&mut self) {
+        self.deserted_since = None;
+    }
+
+    /// No node may serve now. Returns whether that has lasted long enough to go on without one. A
+    /// new contact or a new replica needs a moment.
+    pub(super) fn is_deserted(&mut self, id: PartitionId, context: &Context<'_>) -> bool {
+        let (now, peers) = (context.now.mono, &*context.peers);
+        let moment = Span(2 * context.config.timing.election_timeout.0);
+        let is_gone = |node| !peers.connected(node) && peers.steady(node, now, moment);
+        let mut others = context.ring.row(id).nodes().filter(|node| *node != context.config.node);
+        now.since(*self.deserted_since.get_or_insert(now)) >= moment
+            || others.clone().next().is_some() && others.all(is_gone)
+    }
+}

@@ -1,0 +1,187 @@
+//! One comparison, at the replica that learns (R11 to R13). It asks the source for one piece after
+//! the other. The source keeps no state.
+
+use alloc::vec::Vec;
+
+use crate::bytes::Malformed;
+use crate::config::planted;
+use crate::context::Context;
+use crate::crdt::{Crdt, Position};
+use crate::dots::Actor;
+use crate::event::Event;
+use crate::eventual::log::Log;
+use crate::eventual::rounds::Offer;
+use crate::ids::{NodeId, PartitionId};
+use crate::message::Eventual;
+use crate::time::Instant;
+
+/// A comparison with the replica that sent a summary.
+#[derive(Debug)]
+pub(super) struct Comparison {
+    /// Random, so that no piece of an earlier process fits.
+    number: u64,
+    offer: Offer,
+    /// `None` after the last piece.
+    position: Option<Position>,
+    ask_at: Instant,
+    /// It ends then, unless the source answers first.
+    until: Instant,
+    /// Records that it has added and removed, and bytes of all requests and pieces.
+    added: u64,
+    removed: u64,
+    bytes: u64,
+}
+
+impl Comparison {
+    pub(super) fn begin(offer: Offer, context: &mut Context<'_>) -> Self {
+        context.counts.eventual.comparisons += 1;
+        let now = context.now.mono;
+        Self {
+            number: context.chance.bits(),
+            offer,
+            position: Some(Position::default()),
+            ask_at: now,
+            until: now.plus(context.config.timing.patience),
+            added: 0,
+            removed: 0,
+            bytes: 0,
+        }
+    }
+
+    /// The summary that began it.
+    pub(super) fn offer(&self) -> &Offer {
+        &self.offer
+    }
+
+    pub(super) fn is_complete(&self) -> bool {
+        self.position.is_none()
+    }
+
+    /// Whether the source is gone, or has not answered for too long.
+    pub(super) fn has_failed(&self, context: &Context<'_>) -> bool {
+        self.until <= context.now.mono || !context.peers.connected(self.offer.from)
+    }
+
+    pub(super) fn deadline(&self) -> Instant {
+        self.ask_at.min(self.until)
+    }
+
+    /// Asks for the next piece if that is due, or asks again. It waits for a disk that falls behind.
+    pub(super) fn ask(
+        &mut self,
+        id: PartitionId,
+        crdt: &Crdt,
+        log: &Log,
+        context: &mut Context<'_>,
+    ) {
+        let (now, config) = (context.now.mono, context.config);
+        let Some(position) = self.position.as_ref().filter(|_| self.ask_at <= now) else { return };
+        self.ask_at = now.plus(config.timing.resend_every);
+        if !log.has_room(config.limits.snapshot_bytes) {
+            return self.wait_longer(context);
+        }
+        let mut ask = Vec::new();
+        crdt.ask(position, &mut ask);
+        self.count_bytes(ask.len(), context);
+        let (comparison, source) = (self.number, self.offer.head.actor);
+        context.send_eventual(
+            self.offer.from,
+            id,
+            Eventual::AskPiece { comparison, source, ask: &ask },
+        );
+    }
+
+    /// Whether a message of the source belongs to this comparison.
+    pub(super) fn is_named(&self, from: NodeId, number: u64, context: &Context<'_>) -> bool {
+        from == self.offer.from
+            && planted!(number == self.number, context.config.bug, OldPieceTaken => true)
+    }
+
+    /// One of the two replicas is busy, so the silence until now does not count.
+    pub(super) fn wait_longer(&mut self, context: &Context<'_>) {
+        self.until = context.now.mono.plus(context.config.timing.patience);
+    }
+
+    /// Takes a piece. Nothing changes if it is malformed, or is not the next one.
+    pub(super) fn take(
+        &mut self,
+        piece: &[u8],
+        crdt: &mut Crdt,
+        log: &mut Log,
+        context: &mut Context<'_>,
+    ) -> Result<(), Malformed> {
+        let Some(position) = &self.position else { return Ok(()) };
+        let mut entry = Vec::new();
+        let Some(taken) = crdt.take_piece(position, piece, &self.offer.seen, &mut entry)? else {
+            return Ok(());
+        };
+        if !entry.is_empty() {
+            log.append(&entry, context);
+        }
+        self.position = taken.next;
+        self.added += taken.added;
+        self.removed += taken.removed;
+        context.counts.eventual.added += taken.added;
+        context.counts.eventual.removed += taken.removed;
+        self.count_bytes(piece.len(), context);
+        self.ask_at = context.pace(piece.len());
+        self.until = self.ask_at.max(context.now.mono).plus(context.config.timing.patience);
+        Ok(())
+    }
+
+    fn count_bytes(&mut self, bytes: usize, context: &mut Context<'_>) {
+        self.bytes += bytes as u64;
+        context.counts.eventual.bytes += bytes as u64;
+    }
+
+    /// Ends a complete comparison. Returns its summary, and whether it has changed records.
+    pub(super) fn end(self, partition: PartitionId, context: &mut Context<'_>) -> (Offer, bool) {
+        assert!(self.is_complete(), "`seen` is added only behind the last piece");
+        let Self { offer, added, removed, bytes, .. } = self;
+        let has_changed = added + removed > 0;
+        if has_changed && !offer.is_routine {
+            context.counts.eventual.mismatches += 1;
+            let node = offer.from;
+            context.out.events.push(Event::Mismatch { partition, node, added, removed, bytes });
+        }
+        (offer, has_changed)
+    }
+}
+
+/// A request for a piece, at the source.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct Asked<'a> {
+    pub(super) from: NodeId,
+    pub(super) comparison: u64,
+    pub(super) source: Actor,
+    pub(super) ask: &'a [u8],
+}
+
+impl Asked<'_> {
+    /// Sends the piece, if `crdt` is still the replica of the summary (R13).
+    pub(super) fn answer(
+        self,
+        id: PartitionId,
+        crdt: Option<&Crdt>,
+        context: &mut Context<'_>,
+    ) -> Result<(), Malformed> {
+        let Self { from, comparison, source, ask } = self;
+        let (most, bug) = (context.config.limits.chunk_bytes, context.config.bug);
+        let is_source =
+            |crdt: &&Crdt| planted!(crdt.actor() == source, bug, SourceRestartIgnored => true);
+        let mut piece = Vec::new();
+        let answer = match crdt.filter(is_source) {
+            None => Eventual::NoPiece { comparison, ever: true },
+            // A long piece may still be on its way, and must not be sent once more.
+            Some(crdt) if crdt.is_walking() || context.lines.unsent_answers(from) > most => {
+                Eventual::NoPiece { comparison, ever: false }
+            }
+            Some(crdt) => {
+                crdt.piece(ask, most, &mut piece)?;
+                Eventual::PieceOfRange { comparison, piece: &piece }
+            }
+        };
+        context.send_eventual(from, id, answer);
+        Ok(())
+    }
+}

@@ -1,0 +1,109 @@
+//! The entries of one eventual replica in the log of its engine, and the messages that wait until
+//! those are on disk.
+//!
+//! No entry stays in memory: peers get what they lack from the records, by anti-entropy.
+
+use alloc::collections::VecDeque;
+use alloc::vec::Vec;
+
+use crate::context::Context;
+use crate::ids::{Index, NodeId, PartitionId, Term};
+use crate::message::Eventual;
+use crate::time::Instant;
+
+/// The term of all entries and snapshots. Eventual partitions have no elections.
+pub(super) const TERM: Term = Term(1);
+
+/// The end of the log, in memory and on disk.
+#[derive(Debug)]
+pub(crate) struct Log {
+    id: PartitionId,
+    last: Index,
+    durable: Index,
+    /// Bytes of all entries since the replica was opened, and of those on disk.
+    bytes: u64,
+    durable_bytes: u64,
+    /// For each entry that is not on disk: `bytes` after it.
+    ends: VecDeque<u64>,
+    /// Messages that promise the log up to an index, oldest first.
+    promises: VecDeque<(Index, NodeId, Eventual<'static>)>,
+    /// For the simulator's checkers: the own batches of one turn, and its time.
+    own: (Instant, Vec<Vec<u8>>),
+}
+
+impl Log {
+    /// A log that is on disk up to `last`.
+    pub(super) fn new(id: PartitionId, last: Index) -> Self {
+        let (ends, promises, own) = <_>::default();
+        Self { id, last, durable: last, bytes: 0, durable_bytes: 0, ends, promises, own }
+    }
+
+    pub(crate) fn last(&self) -> Index {
+        self.last
+    }
+
+    pub(crate) fn durable(&self) -> Index {
+        self.durable
+    }
+
+    /// Bytes of all entries since the replica was opened.
+    pub(super) fn bytes(&self) -> u64 {
+        self.bytes
+    }
+
+    /// Whether fewer than `most` bytes wait for the disk.
+    pub(super) fn has_room(&self, most: usize) -> bool {
+        self.bytes - self.durable_bytes < most as u64
+    }
+
+    pub(super) fn append(&mut self, entry: &[u8], context: &mut Context<'_>) {
+        self.last = self.last.next();
+        self.bytes += entry.len() as u64;
+        self.ends.push_back(self.bytes);
+        context.wal.entry(self.id, TERM, self.last, entry);
+    }
+
+    /// Appends a batch of this replica.
+    pub(super) fn append_own(&mut self, batch: &[u8], context: &mut Context<'_>) {
+        self.append(batch, context);
+        if cfg!(feature = "planted") {
+            if core::mem::replace(&mut self.own.0, context.now.mono) != context.now.mono {
+                self.own.1.clear();
+            }
+            self.own.1.push(batch.to_vec());
+        }
+    }
+
+    pub(crate) fn own_batches(&self) -> &[Vec<u8>] {
+        &self.own.1
+    }
+
+    /// Appends an empty entry that waits for a sync, with every setting of `fsync`.
+    pub(super) fn sync(&mut self, context: &mut Context<'_>) {
+        self.append(&[], context);
+        context.wal.sync_last_entry();
+    }
+
+    /// The entries up to `index` are on disk.
+    pub(super) fn note_durable(&mut self, index: Index) {
+        assert!(index <= self.last, "only an entry that was written gets to the disk");
+        while self.durable < index {
+            self.durable = self.durable.next();
+            self.durable_bytes = self.ends.pop_front().expect("each entry has an end");
+        }
+    }
+
+    /// Sends a message once all entries of this moment are on disk.
+    pub(super) fn promise(&mut self, to: NodeId, message: Eventual<'static>) {
+        self.promises.push_back((self.last, to, message));
+    }
+
+    /// Sends the messages that are true now.
+    pub(super) fn keep_promises(&mut self, context: &mut Context<'_>) {
+        while context.begun
+            && let Some((_, to, message)) = self.promises.pop_front_if(|it| it.0 <= self.durable)
+        {
+            context.send_eventual(to, self.id, message);
+        }
+    }
+}

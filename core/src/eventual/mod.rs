@@ -1,0 +1,45 @@
+#![doc = include_str!("../../EVENTUAL.md")]
+
+mod backlog;
+mod choice;
+mod comparison;
+mod handover;
+mod log;
+mod outbox;
+mod partition;
+mod peers;
+mod reads;
+mod recover;
+mod replica;
+mod rounds;
+mod snapshot;
+mod stand_in;
+mod sweep;
+mod waiters;
+
+use crate::command::spec::flag::ADMIN;
+use crate::command::{self, Spec};
+use crate::context::Context;
+use crate::ids::PartitionId;
+use crate::ring::Ring;
+
+pub(crate) use partition::EventualPartition;
+pub(crate) use replica::EventualReplica;
+
+/// Whether nodes may act on the eventual rows of a ring. Before partition 0 has stored it, the ring
+/// is only what the settings of one node say.
+pub(crate) fn is_founded(ring: &Ring) -> bool {
+    ring.epoch().0 > 0 || ring.is_fixed()
+}
+
+/// Whether a command reads or changes the keys of its keyspace.
+pub(crate) fn uses_keys(spec: &Spec) -> bool {
+    command::may_join(spec) && !spec.has(ADMIN)
+}
+
+/// Whether this node is the first one of a target that it hears. That node sweeps the partition,
+/// and counts its keys for clients that add up all nodes.
+pub(crate) fn is_first(id: PartitionId, context: &Context<'_>) -> bool {
+    let (me, mut target) = (context.config.node, context.ring.row(id).target.iter());
+    target.find(|node| **node == me || context.seems_fit(**node)) == Some(&me)
+}

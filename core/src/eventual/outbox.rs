@@ -1,0 +1,327 @@
+//! The commands of this node's clients that cannot run at once: they wait here, or are on their
+//! way to a replica on another node.
+//!
+//! Commands leave in attempts, of which a replica takes a prefix (see
+//! [`Receiver`](crate::context::Receiver)). The next attempt begins only when none is on its way.
+//! So commands take effect in their order.
+//!
+//! **Invariant: a write that a replica may have taken is sent again only if a second run changes
+//! neither its effect nor its answer.** Replicas do not share their answers, so the client of any
+//! other such write is closed.
+
+use alloc::collections::{BTreeSet, VecDeque};
+use alloc::vec::Vec;
+
+use crate::answer_budget::AnswerBudget;
+use crate::command::Spec;
+use crate::config::{EngineConfig, planted};
+use crate::context::{Context, Origin, Request, Written, always_answers_ok, writes};
+use crate::ids::{Keyspace, Life, NodeId, PartitionId};
+use crate::message::{Answer, Command, Eventual, Fate};
+use crate::resp::{ArgsBuffer, Proto};
+use crate::ring::Ack;
+use crate::time::{Instant, Span};
+
+/// Commands that may always be on their way, whatever the expected size of their answers.
+const LEAST_FLYING: usize = 16;
+/// The expected size of the first answers, in bytes.
+const FIRST_ANSWERS: usize = 64 << 10;
+
+const NO_REPLICA: &str = "CLUSTERDOWN No replica of the partition is reachable; nothing was done";
+const OVERTAKEN: &str = "TRYAGAIN The replica was lost before it answered, and the key was written since: read it again";
+
+/// A command of a client.
+#[derive(Debug)]
+pub(super) struct Item {
+    origin: Origin,
+    spec: &'static Spec,
+    keyspace: Keyspace,
+    proto: Proto,
+    pub(super) level: Ack,
+    /// [`crate::resp::Args::put`].
+    args: Vec<u8>,
+    /// It fails then, unless it is on its way.
+    until: Instant,
+    /// It is a write that a replica may have taken in an earlier attempt.
+    is_in_doubt: bool,
+    is_done: bool,
+}
+
+impl Item {
+    pub(super) fn request<'a>(&'a self, buffer: &'a mut ArgsBuffer) -> Request<'a> {
+        let Self { origin, spec, keyspace, proto, .. } = *self;
+        let args = buffer.decode(&self.args).expect("it was encoded here");
+        Request { origin, spec, keyspace, proto, args, forwarded: None, local: false }
+    }
+
+    /// No replica can run it.
+    pub(super) fn fail(&self, id: PartitionId, context: &mut Context<'_>) {
+        if self.is_in_doubt {
+            context.lose(id, self.origin);
+        } else {
+            context.answer(id, self.origin, self.proto, |reply| reply.error(NO_REPLICA));
+        }
+    }
+}
+
+/// The commands that are sent to one life of one node.
+#[derive(Clone, Copy, Debug)]
+struct Attempt {
+    node: NodeId,
+    life: Life,
+    /// The number of its commands so far.
+    place: u64,
+    /// Its receiver has refused a command, and ignores all later ones.
+    is_over: bool,
+}
+
+/// The waiting commands of one partition, in the order of their arrival.
+#[derive(Debug)]
+pub(super) struct Outbox {
+    /// Their ids are consecutive. The first one is not done.
+    items: VecDeque<Item>,
+    first: u64,
+    /// The number of items at the front that the attempt has passed, and of those not done.
+    sent: usize,
+    flying: usize,
+    bytes: usize,
+    attempt: Option<Attempt>,
+    attempts: u64,
+    /// A command was lost or overtaken, so the next one travels alone.
+    is_alone: bool,
+    /// When the oldest command on its way was last heard of.
+    quiet_since: Instant,
+    /// A busy replica gets no command before then.
+    pause_until: Instant,
+    answer_budget: AnswerBudget,
+}
+
+impl Default for Outbox {
+    fn default() -> Self {
+        Self {
+            items: VecDeque::new(),
+            first: 0,
+            sent: 0,
+            flying: 0,
+            bytes: 0,
+            attempt: None,
+            attempts: 0,
+            is_alone: false,
+            quiet_since: Instant(0),
+            pause_until: Instant(0),
+            answer_budget: AnswerBudget::new(FIRST_ANSWERS, 1),
+        }
+    }
+}
+
+impl Outbox {
+    pub(super) fn is_empty(&self) -> bool {
+        self.items.is_empty()
+    }
+
+    /// Whether its limits are reached.
+    pub(super) fn is_full(&self, config: &EngineConfig) -> bool {
+        self.items.len() >= config.limits.outbox || self.bytes >= config.limits.outbox_bytes
+    }
+
+    pub(super) fn push(&mut self, request: &Request<'_>, level: Ack, context: &Context<'_>) {
+        let Request { origin, spec, keyspace, proto, .. } = *request;
+        let mut args = Vec::with_capacity(request.args.encoded_len());
+        request.args.put(&mut args);
+        self.bytes += args.len();
+        let until = context.now.mono.plus(context.config.timing.patience);
+        let (is_in_doubt, is_done) = (false, false);
+        self.items.push_back(Item {
+            origin,
+            spec,
+            keyspace,
+            proto,
+            level,
+            args,
+            until,
+            is_in_doubt,
+            is_done,
+        });
+    }
+
+    /// The oldest command, if none is on its way to another node.
+    pub(super) fn front(&self) -> Option<&Item> {
+        self.items.front().filter(|_| self.flying == 0)
+    }
+
+    /// Takes out [`Self::front`].
+    pub(super) fn pop(&mut self) -> Option<Item> {
+        self.front()?;
+        let item = self.remove_first();
+        self.remove_done();
+        item
+    }
+
+    /// Sends commands to a node, as long as there is room for their answers. Returns whether a
+    /// write is among them.
+    pub(super) fn send(
+        &mut self,
+        id: PartitionId,
+        (node, life): (NodeId, Life),
+        context: &mut Context<'_>,
+    ) -> bool {
+        let goes_on = |it: Attempt| (it.node, it.life) == (node, life) && !it.is_over;
+        if !self.attempt.is_some_and(goes_on) {
+            if self.flying > 0 || context.now.mono < self.pause_until {
+                return false;
+            }
+            self.attempt = Some(Attempt { node, life, place: 0, is_over: false });
+            self.attempts += 1;
+        }
+        let (budget, mut has_write) = (context.config.limits.forwarded_bytes, false);
+        while !(self.is_alone && self.flying > 0)
+            && self.answer_budget.fits(self.flying, 0, budget)
+            && let (Some(item), Some(attempt)) = (self.items.get(self.sent), &mut self.attempt)
+        {
+            if !item.is_done {
+                let Item { level, proto, keyspace, ref args, .. } = *item;
+                let command = Command {
+                    receiver: life,
+                    life: context.life,
+                    attempt: self.attempts,
+                    place: attempt.place,
+                    id: self.first + self.sent as u64,
+                    level,
+                    proto,
+                    keyspace,
+                    args,
+                };
+                context.send_eventual(node, id, Eventual::Command(command));
+                context.counts.forwarded += 1;
+                if self.flying == 0 {
+                    self.quiet_since = context.now.mono;
+                }
+                (attempt.place, self.flying) = (attempt.place + 1, self.flying + 1);
+                has_write |= writes(item.spec);
+            }
+            self.sent += 1;
+        }
+        has_write
+    }
+
+    /// The receiver of the attempt that an answer belongs to, unless that attempt was given up.
+    pub(super) fn sender_of(&self, answer: &Answer<'_>, context: &Context<'_>) -> Option<NodeId> {
+        let is_current = answer.life == context.life && answer.attempt == self.attempts;
+        self.attempt.filter(|_| is_current).map(|attempt| attempt.node)
+    }
+
+    /// A command has an outcome, with an answer of `length` bytes. Returns its origin unless it
+    /// had one before.
+    pub(super) fn complete(
+        &mut self,
+        id: u64,
+        length: usize,
+        context: &Context<'_>,
+    ) -> Option<Origin> {
+        let at = usize::try_from(id.checked_sub(self.first)?).ok().filter(|at| *at < self.sent)?;
+        let item = Some(&mut self.items[at]).filter(|item| !item.is_done)?;
+        let origin = item.origin;
+        (item.is_done, self.is_alone) = (true, false);
+        self.flying -= 1;
+        if at == 0 {
+            self.quiet_since = context.now.mono;
+        }
+        self.answer_budget.note(length.min(context.config.limits.forwarded_bytes / LEAST_FLYING));
+        self.remove_done();
+        Some(origin)
+    }
+
+    /// The replica still works on a command.
+    pub(super) fn note_running(&mut self, id: u64, now: Instant) {
+        if id == self.first {
+            self.quiet_since = now;
+        }
+    }
+
+    /// The replica has taken no command from `id` on, so they wait again.
+    pub(super) fn take_back(&mut self, id: u64, fate: Fate, context: &Context<'_>) {
+        let kept = usize::try_from(id.saturating_sub(self.first))
+            .map_or(self.sent, |at| at.min(self.sent));
+        self.flying -= self.items.range(kept..self.sent).filter(|item| !item.is_done).count();
+        self.sent = kept;
+        self.attempt.iter_mut().for_each(|attempt| attempt.is_over = true);
+        self.is_alone |= fate == Fate::Gap;
+        if fate == Fate::Busy {
+            let pause = Span(context.config.timing.resend_every.0 / 4);
+            self.pause_until = context.now.mono.plus(pause);
+        }
+    }
+
+    /// Whether the attempt goes to a node.
+    pub(super) fn sends_to(&self, node: NodeId) -> bool {
+        self.attempt.is_some_and(|attempt| attempt.node == node)
+    }
+
+    /// Gives up an attempt whose receiver is gone or silent, and commands that have found no
+    /// replica for too long.
+    pub(super) fn watch(&mut self, id: PartitionId, context: &mut Context<'_>) {
+        if let Some(Attempt { node, life, .. }) = self.attempt.filter(|_| self.flying > 0) {
+            let is_there = context.peers.connected(node)
+                && context.peers.peer(node).is_some_and(|peer| peer.life == life && !peer.stalled);
+            let way = context.config.way_of(2 * (self.bytes + context.peers.unsent(node)) as u64);
+            let usual = Span(4 * context.config.timing.resend_every.0 + way.0);
+            if !is_there || context.now.mono.since(self.quiet_since) >= usual {
+                self.give_up_attempt(id, context);
+            }
+        }
+    }
+
+    /// Fails the commands that have found no replica for too long.
+    pub(super) fn fail_overdue(&mut self, id: PartitionId, context: &mut Context<'_>) {
+        while self.front().is_some_and(|item| item.until <= context.now.mono) {
+            self.pop().expect("it was just looked at").fail(id, context);
+        }
+    }
+
+    /// The commands on their way or their answers may be lost. Keeps those that can be sent again.
+    pub(super) fn give_up_attempt(&mut self, id: PartitionId, context: &mut Context<'_>) {
+        // The keys that later writes of the attempt may have changed, and surely have.
+        let (mut perhaps, mut surely) = (Written::default(), Written::default());
+        let (mut closed, mut buffer) = (BTreeSet::new(), ArgsBuffer::default());
+        let until = context.now.mono.plus(context.config.timing.patience);
+        for item in self.items.range_mut(..self.sent).rev() {
+            let Item { origin, spec, proto, .. } = *item;
+            let client = origin.client().expect("only commands of clients come here");
+            let args = buffer.decode(&item.args).expect("it was encoded here");
+            if writes(spec) {
+                let is_harmless = item.level == Ack::Local && always_answers_ok(spec, &args);
+                let repeats = planted!(is_harmless, context.config.bug, TakenWriteRepeated => true);
+                if item.is_done {
+                    surely.add(client, spec, &args);
+                } else if (!repeats || surely.by(client, spec, &args)) && closed.insert(client) {
+                    context.lose(id, origin);
+                }
+                perhaps.add(client, spec, &args);
+                item.is_in_doubt = true;
+            } else if !item.is_done && perhaps.by(client, spec, &args) {
+                context.answer(id, origin, proto, |reply| reply.error(OVERTAKEN));
+                item.is_done = true;
+            }
+            item.until = item.until.max(until);
+        }
+        // Later commands of a closed client must not run without the earlier ones.
+        for item in &mut self.items {
+            item.is_done |= item.origin.client().is_some_and(|client| closed.contains(&client));
+        }
+        (self.attempt, self.sent, self.flying) = (None, 0, 0);
+        self.remove_done();
+    }
+
+    fn remove_done(&mut self) {
+        while self.items.front().is_some_and(|item| item.is_done) {
+            self.remove_first();
+        }
+    }
+
+    fn remove_first(&mut self) -> Option<Item> {
+        let item = self.items.pop_front()?;
+        self.bytes -= item.args.len();
+        (self.first, self.sent) = (self.first + 1, self.sent.saturating_sub(1));
+        Some(item)
+    }
+}

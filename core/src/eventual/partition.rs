@@ -1,0 +1,539 @@
+//! An eventual partition at one node: its replica, if the node holds one, and the way of commands
+//! to a replica that serves.
+
+use alloc::collections::BTreeMap;
+use alloc::vec::Vec;
+
+use crate::bytes::Malformed;
+use crate::command::{self, LongResult, Scope};
+use crate::config::EngineConfig;
+use crate::context::{Arrival, Context, Origin, Receiver, Request, writes};
+use crate::event::Event;
+use crate::eventual::choice::Choice;
+use crate::eventual::comparison::Asked;
+use crate::eventual::outbox::Outbox;
+use crate::eventual::reads::LongReads;
+use crate::eventual::{EventualReplica, is_founded, stand_in, uses_keys};
+use crate::ids::{Key, Life, NodeId, PartitionId, Term};
+use crate::message::{self, Answer, Command, Eventual, Fate, Message, Query};
+use crate::resp::ArgsBuffer;
+use crate::ring::{Ack, Change};
+use crate::rng::Chance;
+use crate::time::{Instant, Span};
+use crate::wal::{Durable, RecoveredPartition};
+
+/// An eventual partition of an engine.
+#[derive(Debug)]
+pub(crate) struct EventualPartition {
+    id: PartitionId,
+    replica: Option<EventualReplica>,
+    outbox: Outbox,
+    choice: Choice,
+    /// By node that forwards commands here. They outlast the replica, so no command runs twice.
+    receivers: BTreeMap<NodeId, Receiver>,
+    /// When to tell those nodes that their commands still run.
+    report_at: Option<Instant>,
+    long_reads: LongReads,
+    /// The node that runs the writes of this node's clients. Only it can count their copies.
+    writer: Option<(NodeId, Life)>,
+    has_lost_writer: bool,
+    /// Whether the replica has run a command without serving, since it last served.
+    stands_in: bool,
+    /// The share of its replica in [`crate::config::Limits::tombstones`].
+    most_tombstones: u64,
+}
+
+/// Where the commands of this node go.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum Way {
+    Here,
+    To(NodeId),
+    /// No replica serves, and that has lasted for a while.
+    Deserted,
+    Unknown,
+}
+
+/// Commands.
+impl EventualPartition {
+    /// Takes a command of this node's client.
+    pub(crate) fn dispatch(
+        &mut self,
+        request: &Request<'_>,
+        level: Ack,
+        context: &mut Context<'_>,
+    ) {
+        if refuse(self.id, request, context) {
+            return;
+        }
+        let runs = |it: &EventualReplica| it.serves(context.config) && it.has_time(context.config);
+        if self.outbox.is_empty()
+            && !context.peers.stalled
+            && self.replica.as_ref().is_some_and(runs)
+        {
+            self.run_own(request, level, context);
+        } else {
+            self.outbox.push(request, level, context);
+        }
+    }
+
+    /// Whether further commands of clients have to wait.
+    pub(crate) fn is_full(&self, config: &EngineConfig) -> bool {
+        self.outbox.is_full(config)
+    }
+
+    /// Whether commands of this node's clients wait here.
+    pub(crate) fn has_commands(&self) -> bool {
+        !self.outbox.is_empty()
+    }
+
+    fn run_own(&mut self, request: &Request<'_>, level: Ack, context: &mut Context<'_>) {
+        if writes(request.spec) {
+            self.note_writer((context.config.node, context.life));
+        }
+        self.run(request, level, context);
+    }
+
+    fn run(&mut self, request: &Request<'_>, level: Ack, context: &mut Context<'_>) {
+        let replica = self.replica.as_mut().expect("a command runs at a replica");
+        if let Some(long) = replica.run(request, level, context) {
+            self.long_reads.begin(self.id, (long, request.origin), context);
+        }
+    }
+
+    /// A read has run outside of turns.
+    pub(crate) fn on_done(&mut self, number: u64, result: LongResult, context: &mut Context<'_>) {
+        self.long_reads.end(number, result, context);
+    }
+
+    fn way(&mut self, context: &mut Context<'_>) -> Way {
+        if !self.is_in_ring(context) {
+            return Way::Unknown;
+        }
+        let serves = self.replica.as_ref().is_some_and(|it| it.serves(context.config));
+        // Another node answers sooner than a disk that hangs.
+        let looks = context.begun && (!serves || context.peers.stalled);
+        match looks.then(|| self.choice.node(self.id, context)).flatten() {
+            Some(node) => Way::To(node),
+            None if serves => Way::Here,
+            None if looks && self.choice.is_deserted(self.id, context) => Way::Deserted,
+            None => Way::Unknown,
+        }
+    }
+
+    /// Runs or sends the commands that wait. Returns whether the rest waits only for the replica here.
+    fn serve_outbox(&mut self, context: &mut Context<'_>) -> bool {
+        self.outbox.watch(self.id, context);
+        let (way, mut buffer) = (self.way(context), ArgsBuffer::default());
+        match way {
+            Way::Here => {
+                while self.has_time(context.config)
+                    && let Some(item) = self.outbox.pop()
+                {
+                    self.run_own(&item.request(&mut buffer), item.level, context);
+                }
+            }
+            Way::To(node) => {
+                let life = context.peers.peer(node).expect("a node that was chosen is known").life;
+                if self.outbox.send(self.id, (node, life), context) {
+                    self.note_writer((node, life));
+                }
+            }
+            Way::Deserted => self.stand_in(context),
+            Way::Unknown => {}
+        }
+        if way != Way::Here {
+            self.outbox.fail_overdue(self.id, context);
+        }
+        matches!(way, Way::Here | Way::Deserted) && self.outbox.front().is_some()
+    }
+
+    fn has_time(&self, config: &EngineConfig) -> bool {
+        self.replica.as_ref().is_some_and(|replica| replica.has_time(config))
+    }
+
+    /// Runs the commands that need no filled replica, and fails the others.
+    #[cold]
+    fn stand_in(&mut self, context: &mut Context<'_>) {
+        let mut buffer = ArgsBuffer::default();
+        while let Some(item) = self.outbox.front() {
+            let records = self.replica.as_ref().and_then(EventualReplica::trusted);
+            let runs = stand_in::may_stand_in(context)
+                && stand_in::can_run(&item.request(&mut buffer), records);
+            if runs {
+                self.create_replica(context);
+                if !self.has_time(context.config) {
+                    return;
+                }
+            }
+            let item = self.outbox.pop().expect("it was just looked at");
+            if !runs {
+                item.fail(self.id, context);
+                continue;
+            }
+            if !core::mem::replace(&mut self.stands_in, true) {
+                context.counts.eventual.stand_ins += 1;
+                context.out.events.push(Event::StandsIn { partition: self.id });
+            }
+            self.run_own(&item.request(&mut buffer), item.level, context);
+        }
+    }
+
+    /// Takes a command of another node's client, or refuses it.
+    fn on_command(
+        &mut self,
+        from: NodeId,
+        command: &Command<'_>,
+        context: &mut Context<'_>,
+    ) -> Result<(), Malformed> {
+        let Command { life, attempt, place, id, level, proto, keyspace, .. } = *command;
+        let mut buffer = ArgsBuffer::default();
+        let args = buffer.decode(command.args)?;
+        let spec = command::resolve(&args).map_err(|_| Malformed)?;
+        let origin = Origin::Peer { node: from, life, attempt, id };
+        let request =
+            Request { origin, spec, keyspace, proto, args, forwarded: None, local: false };
+        verify(&request)?;
+        if command.receiver != context.life {
+            return Ok(());
+        }
+        let fate = match self.replica.as_ref().filter(|it| it.serves(context.config)) {
+            None => Fate::NotLeader,
+            Some(replica) if !replica.has_room(context.config) || context.clogged(from) => {
+                Fate::Busy
+            }
+            Some(_) => Fate::Done,
+        };
+        let receiver = self.receivers.entry(from).or_default();
+        match receiver.arrive((life, attempt), place, context.config.bug) {
+            Arrival::Next if fate == Fate::Done => {
+                receiver.take(id);
+                self.report_at
+                    .get_or_insert(context.now.mono.plus(context.config.timing.resend_every));
+                if !refuse(self.id, &request, context) {
+                    self.run(&request, level, context);
+                }
+            }
+            Arrival::Next => {
+                receiver.refuse();
+                context.not_taken(self.id, origin, fate, Term(0), None);
+            }
+            Arrival::Gap(id) => {
+                let origin = Origin::Peer { node: from, life, attempt, id };
+                context.not_taken(self.id, origin, Fate::Gap, Term(0), None);
+            }
+            Arrival::Late => {}
+        }
+        Ok(())
+    }
+
+    /// Tells each node now and then that its oldest command here is not lost.
+    fn report_running(&mut self, context: &mut Context<'_>) {
+        if self.report_at.take_if(|at| *at <= context.now.mono).is_none() {
+            return;
+        }
+        let mut oldest = BTreeMap::new();
+        let waiting = self.replica.iter().flat_map(EventualReplica::waiting);
+        for origin in waiting.chain(self.long_reads.origins()) {
+            if let Origin::Peer { node, life, attempt, id } = origin {
+                let known = oldest.entry((node, life, attempt)).or_insert(id);
+                *known = id.min(*known);
+            }
+        }
+        for ((node, life, attempt), id) in oldest {
+            let origin = Origin::Peer { node, life, attempt, id };
+            context.not_taken(self.id, origin, Fate::Running, Term(0), None);
+            self.report_at = Some(context.now.mono.plus(context.config.timing.resend_every));
+        }
+    }
+
+    /// Takes the outcome of a command that was forwarded from here. `long` has the bytes of a long
+    /// answer, which are not copied.
+    pub(crate) fn on_answer(
+        &mut self,
+        answer: &Answer<'_>,
+        long: Option<Vec<u8>>,
+        context: &mut Context<'_>,
+    ) {
+        let Some(node) = self.outbox.sender_of(answer, context) else { return };
+        match answer.fate {
+            Fate::Done => {
+                self.choice.note_service();
+                let length = long.as_ref().map_or(answer.bytes.len(), Vec::len);
+                match (self.outbox.complete(answer.id, length, context), long) {
+                    (Some(origin), Some(bytes)) => context.answer_long(origin, bytes),
+                    (Some(origin), None) => context.answer_bytes(self.id, origin, answer.bytes),
+                    (None, _) => {}
+                }
+            }
+            Fate::Overwritten | Fate::Outlived => {
+                if let Some(origin) = self.outbox.complete(answer.id, 0, context) {
+                    context.lose(self.id, origin);
+                }
+            }
+            Fate::Running => self.outbox.note_running(answer.id, context.now.mono),
+            Fate::NotLeader => {
+                self.choice.note_refusal(node, context);
+                self.outbox.take_back(answer.id, answer.fate, context);
+            }
+            Fate::Busy | Fate::Gap => self.outbox.take_back(answer.id, answer.fate, context),
+        }
+    }
+}
+
+/// WAIT.
+impl EventualPartition {
+    /// Sends a query of this node to the replica that has run its writes.
+    pub(crate) fn ask(&mut self, query: &Query<'_>, context: &mut Context<'_>) {
+        self.check_writer(context);
+        match (self.writer, &mut self.replica) {
+            (Some((node, _)), Some(replica)) if node == context.config.node => {
+                replica.on_query(node, query, context);
+            }
+            (Some((node, _)), _) => {
+                context.need(node);
+                let query = Query { life: context.life, ..*query };
+                message::send(&mut context.out.sends, node.0, &Message::Query(query));
+            }
+            (None, _) => {}
+        }
+    }
+
+    /// Takes the query of another node. Only the life that has run its writes can answer.
+    pub(crate) fn on_query(&mut self, from: NodeId, query: &Query<'_>, context: &mut Context<'_>) {
+        if let Some(replica) = self.replica.as_mut().filter(|_| self.receivers.contains_key(&from))
+        {
+            replica.on_query(from, query, context);
+        }
+    }
+
+    fn note_writer(&mut self, writer: (NodeId, Life)) {
+        self.has_lost_writer |= self.writer.replace(writer).is_some_and(|before| before != writer);
+    }
+
+    /// Forgets a writer that is gone. So a client that connects later is not affected.
+    fn check_writer(&mut self, context: &Context<'_>) {
+        let is_gone = |&mut (node, life): &mut (NodeId, Life)| {
+            if node == context.config.node {
+                self.replica.is_none() || life != context.life
+            } else {
+                !context.seems_alive(node)
+                    || context.peers.peer(node).is_none_or(|it| it.life != life)
+            }
+        };
+        self.has_lost_writer |= self.writer.take_if(is_gone).is_some();
+    }
+
+    /// Whether a replica has stopped running the writes of this node, since the last call. Then no
+    /// replica can count the copies of earlier writes.
+    pub(crate) fn take_lost_writer(&mut self) -> bool {
+        core::mem::take(&mut self.has_lost_writer)
+    }
+}
+
+/// The replica.
+impl EventualPartition {
+    /// A partition without a replica.
+    pub(crate) fn new(id: PartitionId) -> Self {
+        Self {
+            id,
+            replica: None,
+            outbox: Outbox::default(),
+            choice: Choice::default(),
+            receivers: BTreeMap::new(),
+            report_at: None,
+            long_reads: LongReads::default(),
+            writer: None,
+            has_lost_writer: false,
+            stands_in: false,
+            most_tombstones: u64::MAX,
+        }
+    }
+
+    /// Makes the replica from the data on disk, whatever the ring says: no ring is a reason to
+    /// delete records.
+    pub(crate) fn recover(
+        &mut self,
+        found: &RecoveredPartition,
+        config: &EngineConfig,
+        run: (Life, &mut Chance),
+    ) {
+        assert!(self.replica.is_none(), "a new replica would have cleared the data");
+        self.replica = EventualReplica::recover(self.id, found, config, run);
+    }
+
+    pub(crate) fn replica(&self) -> Option<&EventualReplica> {
+        self.replica.as_ref()
+    }
+
+    fn is_in_ring(&self, context: &Context<'_>) -> bool {
+        is_founded(context.ring) && context.ring.is_eventual(self.id)
+    }
+
+    /// Makes an empty replica if there is none, once the log has finished with the last one.
+    fn create_replica(&mut self, context: &mut Context<'_>) {
+        if self.replica.is_none() && context.begun && context.wal.is_idle(self.id) {
+            let replica = self.replica.insert(EventualReplica::create(self.id, context));
+            replica.allow_tombstones(self.most_tombstones);
+            replica.follow_row(context);
+        }
+    }
+
+    /// The engine follows a new ring, in which a replica may keep this many tombstones.
+    pub(crate) fn follow_ring(&mut self, most_tombstones: u64, context: &mut Context<'_>) {
+        self.most_tombstones = most_tombstones;
+        if let Some(replica) = &mut self.replica {
+            replica.allow_tombstones(most_tombstones);
+            replica.follow_row(context);
+        }
+    }
+
+    /// The step of a move that this node can report to the ring.
+    pub(crate) fn report(&self, context: &Context<'_>) -> Option<Change> {
+        let (row, me) = (context.ring.row(self.id), context.config.node);
+        match &self.replica {
+            None if !row.target.contains(&me) => Some(Change::Left(self.id, row.epoch, me)),
+            Some(replica) if row.target.contains(&me) && replica.is_target_filled(context) => {
+                Some(Change::Reached(self.id, row.epoch))
+            }
+            Some(_) | None => None,
+        }
+    }
+
+    /// Takes a message from another node.
+    pub(crate) fn receive(
+        &mut self,
+        from: NodeId,
+        message: &Eventual<'_>,
+        context: &mut Context<'_>,
+    ) -> Result<(), Malformed> {
+        match (*message, &mut self.replica) {
+            (Eventual::WriterLost, _) => return Err(Malformed),
+            (Eventual::Command(command), _) => self.on_command(from, &command, context)?,
+            (Eventual::AskPiece { comparison, source, ask }, replica) => {
+                let crdt = replica.as_mut().map(|replica| replica.as_source(from, context));
+                Asked { from, comparison, source, ask }.answer(self.id, crdt, context)?;
+            }
+            (_, None) => {}
+            (Eventual::Batch(batch), Some(replica)) => replica.on_batch(from, batch, context)?,
+            (Eventual::BatchReply { actor, through }, Some(replica)) => {
+                replica.on_batch_reply(from, actor, through);
+            }
+            (Eventual::Summary(summary), Some(replica)) => {
+                replica.on_summary(from, &summary, context)?
+            }
+            (Eventual::PieceOfRange { comparison, piece }, Some(replica)) => {
+                replica.on_piece((from, comparison), piece, context)?;
+            }
+            (Eventual::NoPiece { comparison, ever }, Some(replica)) => {
+                replica.on_no_piece(from, comparison, ever, context);
+            }
+            (Eventual::Receipt(receipt), Some(replica)) => replica.on_receipt(from, receipt),
+        }
+        Ok(())
+    }
+
+    /// A node is heard or silent, or has reported something new. Returns whether the partition has
+    /// to finish in this turn.
+    pub(crate) fn peer_changed(&mut self, node: NodeId) -> bool {
+        self.replica.as_mut().is_some_and(|replica| replica.doubt(node))
+            || self.writer.is_some_and(|(writer, _)| writer == node)
+            || self.has_commands()
+    }
+
+    /// The bytes on their way to and from a node may be lost.
+    pub(crate) fn link_reset(&mut self, node: NodeId, context: &mut Context<'_>) -> bool {
+        if self.outbox.sends_to(node) {
+            self.outbox.give_up_attempt(self.id, context);
+        }
+        self.peer_changed(node)
+    }
+
+    /// The life of this node has risen. Other nodes ignore what bears the old one.
+    pub(crate) fn rise(&mut self, context: &mut Context<'_>) {
+        self.outbox.give_up_attempt(self.id, context);
+        self.receivers.clear();
+        self.replica.iter_mut().for_each(|replica| replica.change_actor(context));
+    }
+
+    pub(crate) fn note_durable(&mut self, news: &Durable, context: &mut Context<'_>) {
+        self.replica.iter_mut().for_each(|replica| replica.note_durable(news, context));
+    }
+
+    /// Asks for a snapshot, so that the log gets shorter. Returns whether that is news.
+    pub(crate) fn want_snapshot(&mut self) -> bool {
+        self.replica.as_mut().is_some_and(EventualReplica::want_snapshot)
+    }
+
+    /// Verifies a part of the replica's memory. Returns whether that was the last part, and whether
+    /// the partition has to finish in this turn.
+    pub(crate) fn verify(&mut self, budget: &mut usize, context: &mut Context<'_>) -> (bool, bool) {
+        let Some(replica) = &mut self.replica else { return (true, false) };
+        (replica.verify(budget, context), replica.has_work())
+    }
+
+    /// Corrupts a key of the replica, for tests and simulations.
+    pub(crate) fn spoil(&mut self, key: Key<'_>, in_view: bool) -> bool {
+        self.replica.as_mut().is_some_and(|replica| replica.spoil(key, in_view))
+    }
+
+    /// Finishes its turn. Returns when it needs the next one.
+    pub(crate) fn finish(&mut self, context: &mut Context<'_>) -> Option<Instant> {
+        let is_wanted = self.is_in_ring(context)
+            && context.ring.row(self.id).target.contains(&context.config.node);
+        if is_wanted {
+            self.create_replica(context);
+        }
+        if let Some(replica) = &mut self.replica {
+            replica.catch_up(context);
+            if replica.serves(context.config) {
+                self.stands_in = false;
+                self.choice.note_service();
+            }
+        }
+        let waits_here = self.has_commands() && self.serve_outbox(context);
+        self.replica.iter_mut().for_each(|replica| replica.finish(context));
+        self.delete_if_handed_over(context);
+        self.report_running(context);
+        self.check_writer(context);
+        let (now, config) = (context.now.mono, context.config);
+        if waits_here && self.has_time(config) {
+            return Some(Instant(now.0 + 1));
+        }
+        // No event says that a pause is over, or that the log has finished with a replica.
+        let polls = self.has_commands() || (is_wanted && context.begun && self.replica.is_none());
+        let poll = polls.then(|| now.plus(Span(config.timing.resend_every.0 / 4)));
+        let replica = self.replica.as_ref().map(|replica| replica.deadline(context));
+        [poll, replica, self.report_at].into_iter().flatten().min()
+    }
+
+    fn delete_if_handed_over(&mut self, context: &mut Context<'_>) {
+        let may_go =
+            |it: &mut EventualReplica| it.is_handed_over(context) && context.wal.is_idle(self.id);
+        if let Some(replica) = self.replica.take_if(may_go) {
+            context.wal.clear(self.id, &mut context.out.disk);
+            context.drop_apart(replica);
+            context.counts.eventual.handovers += 1;
+            context.out.events.push(Event::HandedOver { partition: self.id });
+            self.stands_in = false;
+        }
+    }
+}
+
+/// Answers a write whose arguments are wrong. Returns whether it did.
+fn refuse(id: PartitionId, request: &Request<'_>, context: &mut Context<'_>) -> bool {
+    let checked = writes(request.spec).then(|| command::check(request.spec, &request.args));
+    let Some(Err(refusal)) = checked else { return false };
+    context.answer(id, request.origin, request.proto, |reply| refusal.put(reply));
+    true
+}
+
+/// Checks that another node has forwarded only what an eventual keyspace allows.
+fn verify(request: &Request<'_>) -> Result<(), Malformed> {
+    let Request { spec, ref args, .. } = *request;
+    let has_only_keys = match spec.scope {
+        Scope::Exec => command::queued_in(args)?.iter().all(|queued| uses_keys(queued.spec)),
+        _ => uses_keys(spec),
+    };
+    let is_allowed = has_only_keys && command::refusal_in_eventual(spec, args).is_none();
+    if is_allowed { Ok(()) } else { Err(Malformed) }
+}

@@ -1,0 +1,234 @@
+//! What a replica knows of the other nodes of its row, and when it sends them its summary.
+//!
+//! Each peer gets a summary once a round. It gets one at once if messages to it may have been lost,
+//! and again and again while the replica waits for something from it.
+
+use alloc::vec::Vec;
+
+use crate::context::Context;
+use crate::dots::Seen;
+use crate::ids::{Epoch, NodeId};
+use crate::message::SummaryHead;
+use crate::ring::{Ack, Row, State};
+use crate::time::{Instant, Span, WallTime};
+
+/// How long a replica waits for a peer before it repeats its summary. Each repetition doubles it.
+const FIRST_REPEAT: Span = Span::millis(1_000);
+const MOST_DOUBLINGS: u32 = 3;
+/// Every so many summaries of a peer are compared, even if `seen` shows no reason (R10).
+const THOROUGH_EVERY: u32 = 20;
+
+/// The other nodes of the row.
+#[derive(Debug, Default)]
+pub(super) struct RowPeers {
+    list: Vec<RowPeer>,
+    /// The epoch of the row.
+    epoch: Epoch,
+}
+
+/// Another node of the row.
+#[derive(Debug)]
+pub(super) struct RowPeer {
+    node: NodeId,
+    /// Its latest summary, unless the node or the row has changed since.
+    said: Option<SummaryHead>,
+    summaries: u32,
+    merged: Option<Merged>,
+    /// It has all dots of the actor here on disk, up to this one.
+    has: u64,
+    /// It gets a summary as soon as it is reached.
+    is_owed: bool,
+    /// When to repeat the summary, and how often that was done in vain.
+    repeat_at: Option<Instant>,
+    repeats: u32,
+}
+
+/// The last summary of a peer that is merged here.
+#[derive(Debug)]
+pub(super) struct Merged {
+    pub(super) wall: WallTime,
+    pub(super) seen: Seen,
+    /// [`super::log::Log::bytes`] at that time.
+    pub(super) log_bytes: u64,
+}
+
+impl RowPeer {
+    fn new(node: NodeId) -> Self {
+        let (said, merged, repeat_at) = (None, None, None);
+        Self { node, said, summaries: 0, merged, has: 0, is_owed: true, repeat_at, repeats: 0 }
+    }
+
+    pub(super) fn node(&self) -> NodeId {
+        self.node
+    }
+
+    pub(super) fn merged(&self) -> Option<&Merged> {
+        self.merged.as_ref()
+    }
+
+    pub(super) fn is_filled(&self) -> bool {
+        self.said.is_some_and(|said| said.filled)
+    }
+
+    pub(super) fn is_leaving(&self) -> bool {
+        self.said.is_some_and(|said| said.leaving)
+    }
+
+    /// Whether it has reported the dots of the actor here, up to this one.
+    pub(super) fn has(&self, sequence: u64) -> bool {
+        self.has >= sequence
+    }
+
+    fn hasten(&mut self) {
+        (self.is_owed, self.repeat_at, self.repeats) = (true, None, 0);
+    }
+
+    /// Whether the levels `majority` and `all` count it. A newcomer counts once it is filled.
+    fn counts(&self, row: Row<'_>) -> bool {
+        let in_target = row.target.contains(&self.node);
+        match (row.voters().contains(&self.node), in_target) {
+            (true, true) => true,
+            (true, false) => !self.is_leaving(),
+            (false, _) => in_target && self.is_filled(),
+        }
+    }
+}
+
+impl RowPeers {
+    pub(super) fn iter(&self) -> impl Iterator<Item = &RowPeer> + Clone {
+        self.list.iter()
+    }
+
+    pub(super) fn len(&self) -> usize {
+        self.list.len()
+    }
+
+    pub(super) fn at(&self, place: usize) -> &RowPeer {
+        &self.list[place]
+    }
+
+    fn get_mut(&mut self, node: NodeId) -> Option<&mut RowPeer> {
+        self.list.iter_mut().find(|peer| peer.node == node)
+    }
+
+    /// Takes the nodes of a row. After a new target, all have to say again how far they are.
+    pub(super) fn follow(&mut self, row: Row<'_>, me: NodeId) {
+        self.list.retain(|peer| row.has(peer.node));
+        for node in row.nodes().filter(|node| *node != me) {
+            if self.get_mut(node).is_none() {
+                self.list.push(RowPeer::new(node));
+            }
+        }
+        if core::mem::replace(&mut self.epoch, row.epoch) != row.epoch {
+            self.list.iter_mut().for_each(|peer| peer.said = None);
+            self.hasten_all();
+        }
+    }
+
+    /// Messages to or from a node may be lost. Returns whether the node is in the row.
+    pub(super) fn doubt(&mut self, node: NodeId) -> bool {
+        let Some(peer) = self.get_mut(node) else { return false };
+        peer.said = None;
+        peer.hasten();
+        true
+    }
+
+    /// Makes a summary due for all peers.
+    pub(super) fn hasten_all(&mut self) {
+        self.list.iter_mut().for_each(RowPeer::hasten);
+    }
+
+    /// The replica here writes as another actor from now on.
+    pub(super) fn forget_reports(&mut self) {
+        self.list.iter_mut().for_each(|peer| peer.has = 0);
+        self.hasten_all();
+    }
+
+    /// Takes a summary. Returns whether it is one of those that are compared in any case.
+    pub(super) fn note_summary(&mut self, from: NodeId, head: SummaryHead, filled: bool) -> bool {
+        let Some(peer) = self.get_mut(from) else { return false };
+        let before = peer.said.replace(head);
+        // The peer may have dropped earlier summaries, or it needs one to be filled.
+        peer.is_owed |= before.is_none_or(|it| it.actor != head.actor) || (filled && !head.filled);
+        if !head.filled {
+            peer.has = 0;
+        }
+        peer.summaries += 1;
+        peer.summaries % THOROUGH_EVERY == 0
+    }
+
+    pub(super) fn note_merged(&mut self, from: NodeId, merged: Merged) {
+        if let Some(peer) = self.get_mut(from) {
+            peer.merged = Some(merged);
+        }
+    }
+
+    /// A peer has the dots of the actor here on disk, up to `through`.
+    pub(super) fn note_report(&mut self, from: NodeId, through: u64) {
+        if let Some(peer) = self.get_mut(from).filter(|peer| peer.has < through) {
+            (peer.has, peer.repeat_at, peer.repeats) = (through, None, 0);
+        }
+    }
+
+    /// The peer at a place of the list, if it gets a summary now. `awaits` says whether the replica
+    /// waits for something from it.
+    pub(super) fn take_due(
+        &mut self,
+        at: usize,
+        awaits: bool,
+        context: &Context<'_>,
+    ) -> Option<NodeId> {
+        let (peer, now) = (&mut self.list[at], context.now.mono);
+        if !context.peers.connected(peer.node) {
+            peer.repeat_at = None;
+            return None;
+        }
+        if peer.repeat_at.take_if(|at| *at <= now).is_some() && awaits {
+            (peer.is_owed, peer.repeats) = (true, (peer.repeats + 1).min(MOST_DOUBLINGS));
+        }
+        let is_due = peer.is_owed && !context.clogged(peer.node);
+        peer.is_owed &= !is_due;
+        if awaits || peer.is_owed {
+            peer.repeat_at.get_or_insert(now.plus(Span(FIRST_REPEAT.0 << peer.repeats)));
+        } else {
+            (peer.repeat_at, peer.repeats) = (None, 0);
+        }
+        is_due.then_some(peer.node)
+    }
+
+    /// When the next summary has to be repeated.
+    pub(super) fn deadline(&self) -> Option<Instant> {
+        self.list.iter().filter_map(|peer| peer.repeat_at).min()
+    }
+
+    /// Whether all other nodes of the target have said that they are filled.
+    pub(super) fn is_target_filled(&self, row: Row<'_>) -> bool {
+        self.list.iter().all(|peer| peer.is_filled() || !row.target.contains(&peer.node))
+    }
+
+    /// Whether no other node can fill a replica: each is filling itself, away or out (R15).
+    pub(super) fn are_all_filling(&self, context: &Context<'_>) -> bool {
+        self.list.iter().all(|peer| match peer.said {
+            Some(said) => !said.filled,
+            None => matches!(context.ring.member(peer.node), Some((_, State::Away | State::Out))),
+        })
+    }
+
+    /// The peers that a level counts, and how many of them it needs. `is_copy` says whether the
+    /// replica here counts too.
+    pub(super) fn quorum(
+        &self,
+        level: Ack,
+        row: Row<'_>,
+        is_copy: bool,
+    ) -> (impl Iterator<Item = &RowPeer> + Clone, usize) {
+        let counted = self.list.iter().filter(move |peer| peer.counts(row));
+        let (others, own) = (counted.clone().count(), usize::from(is_copy));
+        let needed = match level {
+            Ack::Local => 0,
+            Ack::Majority => usize::midpoint(others, own) + 1 - own,
+            Ack::All => others,
+        };
+        (counted, needed)
+    }
+}

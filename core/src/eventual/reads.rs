@@ -1,0 +1,87 @@
+//! Reads of an eventual replica. They see its view at once, and keys end by the wall clock here.
+
+use alloc::boxed::Box;
+use alloc::vec::Vec;
+use core::cell::Cell;
+
+use crate::command::{self, Found, LongCommand, LongResult, Outcome, Reading, Scope};
+use crate::context::{Context, Done, Origin, Request, scan};
+use crate::ids::PartitionId;
+use crate::outputs::Work;
+use crate::resp::Reply;
+use crate::store::Store;
+
+/// Answers a read, or returns it if it takes longer than a turn may.
+pub(super) fn read(
+    id: PartitionId,
+    view: &Store,
+    request: &Request<'_>,
+    context: &mut Context<'_>,
+) -> Option<Box<LongCommand>> {
+    let Request { origin, spec, keyspace, proto, ref args, .. } = *request;
+    let (found, now) = (Cell::new(Found::default()), context.now.wall);
+    let (steps, bug) = (context.config.limits.steps, context.config.bug);
+    let chance = context.chance.bits();
+    let reading = Reading { log: now, clock: now, chance, found: &found, steps, bug };
+    let mut bytes = core::mem::take(context.scratch);
+    bytes.clear();
+    let reply = &mut Reply::new(&mut bytes, proto);
+    let outcome = if spec.scope == Scope::Scan {
+        scan(id, view, keyspace, args, reading, context.ring.partitioning_of(id), reply)
+    } else {
+        command::read(spec, keyspace, args, reading, view, reply)
+    };
+    assert_ne!(outcome, Outcome::Overdue, "there is only one clock");
+    if outcome == Outcome::Done {
+        count(found.get(), context);
+        context.answer_bytes(id, origin, &bytes);
+    }
+    *context.scratch = bytes;
+    let long = || Box::new(LongCommand::read(spec, keyspace, proto, args, reading, view));
+    (outcome == Outcome::Long).then(long)
+}
+
+fn count(found: Found, context: &mut Context<'_>) {
+    context.counts.hits += found.hits;
+    context.counts.misses += found.misses;
+}
+
+/// The reads of a partition that run outside of turns. They may outlast its replica.
+#[derive(Debug, Default)]
+pub(super) struct LongReads {
+    running: Vec<(u64, Origin)>,
+    /// The number of the latest one.
+    last: u64,
+}
+
+impl LongReads {
+    /// Lets another thread run a read and prepare its answer.
+    pub(super) fn begin(
+        &mut self,
+        partition: PartitionId,
+        (command, origin): (Box<LongCommand>, Origin),
+        context: &mut Context<'_>,
+    ) {
+        self.last += 1;
+        let number = self.last;
+        self.running.push((number, origin));
+        context.counts.long += 1;
+        context.out.work.push(Work::new(move || {
+            let mut result = command.run();
+            result.reply = result.reply.map(|reply| origin.prepare(partition, reply));
+            Done::Command { partition, number, result: Box::new(result) }
+        }));
+    }
+
+    /// Answers a read that has run.
+    pub(super) fn end(&mut self, number: u64, result: LongResult, context: &mut Context<'_>) {
+        let at = self.running.iter().position(|(running, _)| *running == number);
+        let (_, origin) = self.running.remove(at.expect("each read ends once"));
+        count(result.found, context);
+        context.answer_long(origin, result.reply.expect("there is only one clock"));
+    }
+
+    pub(super) fn origins(&self) -> impl Iterator<Item = Origin> {
+        self.running.iter().map(|(_, origin)| *origin)
+    }
+}

@@ -1,0 +1,623 @@
+//! One replica of an eventual partition. It joins the records with the log, the peers, and the
+//! commands that wait for them.
+
+use alloc::boxed::Box;
+use alloc::vec::Vec;
+use core::cell::Cell;
+
+use crate::bytes::{Malformed, Reader};
+use crate::command::LongCommand;
+use crate::config::{EngineConfig, planted};
+use crate::context::{Context, Origin, Request, writes};
+use crate::crdt::{Crdt, Verified, Writing, actor_of_batch};
+use crate::dots::{Actor, Seen};
+use crate::event::Event;
+use crate::eventual::backlog::Backlog;
+use crate::eventual::handover::Receipts;
+use crate::eventual::log::Log;
+use crate::eventual::peers::{Merged, RowPeer, RowPeers};
+use crate::eventual::reads;
+use crate::eventual::recover::Recovered;
+use crate::eventual::rounds::{Outcome, Rounds};
+use crate::eventual::snapshot::Snapshots;
+use crate::eventual::sweep::Sweeper;
+use crate::eventual::waiters::{Wait, Waiters};
+use crate::ids::{Key, Life, NodeId, PartitionId, Term};
+use crate::message::{Eventual, Query, Question, Receipt, Summary, SummaryHead};
+use crate::resp::Reply;
+use crate::ring::Ack;
+use crate::rng::Chance;
+use crate::time::{Instant, Span};
+use crate::wal::{Durable, RecoveredPartition};
+
+/// The longest time that a query may wait here. Its sender repeats it anyway.
+const MOST_HOLD: Span = Span::millis(1_000);
+
+const NO_MAJORITY: &str = "CLUSTERDOWN No majority of the replicas is reachable; nothing was done";
+
+/// One replica.
+#[derive(Debug)]
+pub(crate) struct EventualReplica {
+    id: PartitionId,
+    crdt: Crdt,
+    log: Log,
+    snapshots: Snapshots,
+    peers: RowPeers,
+    rounds: Rounds,
+    /// When all peers get a summary again.
+    round_at: Instant,
+    backlog: Backlog,
+    waiters: Waiters,
+    /// Cells that the writes of this turn have changed.
+    visited: Cell<usize>,
+    sweeper: Sweeper,
+    receipts: Receipts,
+    /// False until it has the records of a filled replica (R15).
+    is_filled: bool,
+    /// It takes no batches, and hands its records over (R16).
+    is_leaving: bool,
+    /// Its records have changed in memory. It leaves, and its node makes a new replica.
+    is_corrupt: bool,
+}
+
+/// Its beginning and its state.
+impl EventualReplica {
+    /// Makes an empty replica. The log must have no data of the partition.
+    pub(super) fn create(id: PartitionId, context: &mut Context<'_>) -> Self {
+        // The log now calls the partition damaged, until it is filled.
+        context.wal.clear(id, &mut context.out.disk);
+        let actor = new_actor(context.config, (context.life, context.chance));
+        if planted!(ActorOutlivesRestart, context.config.bug) {
+            context.wal.hard_state(id, Term(actor.0), None);
+        }
+        context.out.events.push(Event::ReplicaCreated { partition: id });
+        Self::with(id, Recovered::empty(context.config, actor))
+    }
+
+    /// Makes a replica from the data on disk, if there is any.
+    pub(super) fn recover(
+        id: PartitionId,
+        found: &RecoveredPartition,
+        config: &EngineConfig,
+        run: (Life, &mut Chance),
+    ) -> Option<Self> {
+        let actor = new_actor(config, run);
+        let actor =
+            planted!(actor, config.bug, ActorOutlivesRestart => Actor(found.hard_state.0.0));
+        Recovered::read(config, actor, found).map(|read| Self::with(id, read))
+    }
+
+    fn with(id: PartitionId, Recovered { crdt, last, is_filled, snapshots }: Recovered) -> Self {
+        Self {
+            id,
+            crdt,
+            log: Log::new(id, last),
+            snapshots,
+            peers: RowPeers::default(),
+            rounds: Rounds::default(),
+            round_at: Instant(0),
+            backlog: Backlog::default(),
+            waiters: Waiters::default(),
+            visited: Cell::new(0),
+            sweeper: Sweeper::default(),
+            receipts: Receipts::default(),
+            is_filled,
+            is_leaving: false,
+            is_corrupt: false,
+        }
+    }
+
+    pub(crate) fn crdt(&self) -> &Crdt {
+        &self.crdt
+    }
+
+    pub(crate) fn is_filled(&self) -> bool {
+        self.is_filled
+    }
+
+    pub(crate) fn is_leaving(&self) -> bool {
+        self.is_leaving
+    }
+
+    pub(crate) fn log(&self) -> &Log {
+        &self.log
+    }
+
+    /// The source of its comparison.
+    pub(crate) fn comparing(&self) -> Option<NodeId> {
+        self.rounds.compared().map(|offer| offer.from)
+    }
+
+    /// Whether it answers for all keys of the partition.
+    pub(super) fn serves(&self, config: &EngineConfig) -> bool {
+        planted!(self.is_filled, config.bug, FillingReplicaAnswers => true) && !self.is_leaving
+    }
+
+    /// Its records, unless they are corrupt.
+    pub(super) fn trusted(&self) -> Option<&Crdt> {
+        (!self.is_corrupt).then_some(&self.crdt)
+    }
+
+    /// Whether it takes a command or a batch now. Otherwise a large change or the disk is behind.
+    pub(super) fn has_room(&self, config: &EngineConfig) -> bool {
+        !self.crdt.is_busy()
+            && !self.snapshots.is_salvage()
+            && self.log.has_room(config.limits.uncommitted_bytes)
+    }
+
+    /// Whether this turn may also run a command of this node's clients.
+    pub(super) fn has_time(&self, config: &EngineConfig) -> bool {
+        self.has_room(config) && self.visited.get() < steps_of(config)
+    }
+
+    /// Whether the whole target is filled, as far as this replica has heard.
+    pub(super) fn is_target_filled(&self, context: &Context<'_>) -> bool {
+        self.serves(context.config) && self.peers.is_target_filled(context.ring.row(self.id))
+    }
+
+    /// The receivers of the answers that it holds back.
+    pub(super) fn waiting(&self) -> impl Iterator<Item = Origin> {
+        self.waiters.origins()
+    }
+}
+
+/// Commands.
+impl EventualReplica {
+    /// Runs a command that has passed [`super::refuse`]. Returns a read that is too long for a turn.
+    pub(super) fn run(
+        &mut self,
+        request: &Request<'_>,
+        level: Ack,
+        context: &mut Context<'_>,
+    ) -> Option<Box<LongCommand>> {
+        assert!(self.has_room(context.config), "commands wait behind a large change");
+        if !writes(request.spec) {
+            return reads::read(self.id, self.crdt.view(), request, context);
+        }
+        if level == Ack::Local || self.reaches(level, request, context) {
+            let Request { origin, spec, keyspace, proto, ref args, .. } = *request;
+            let writing = Writing {
+                now: context.now.wall,
+                keyspaces: context.ring.eventual_keyspaces().with(keyspace).0,
+                visited: &self.visited,
+                steps: steps_of(context.config),
+            };
+            self.waiters.add(origin, level, |answer| {
+                self.crdt.write(spec, keyspace, args, writing, &mut Reply::new(answer, proto));
+            });
+        }
+        None
+    }
+
+    /// Whether enough peers are heard for a level. If not, it refuses the write.
+    #[cold]
+    fn reaches(&self, level: Ack, request: &Request<'_>, context: &mut Context<'_>) -> bool {
+        let (counted, needed) =
+            self.peers.quorum(level, context.ring.row(self.id), !self.is_leaving);
+        let counted = counted.map(RowPeer::node);
+        let silent: Vec<NodeId> =
+            counted.clone().filter(|it| !context.peers.connected(*it)).collect();
+        let reaches = counted.count() - silent.len() >= needed;
+        if !reaches {
+            context.answer(self.id, request.origin, request.proto, |reply| match silent.first() {
+                Some(NodeId(node)) if level == Ack::All => reply.error_format(format_args!(
+                    "NOREPLICAS node {node} is not heard; nothing was done"
+                )),
+                Some(_) | None => reply.error(NO_MAJORITY),
+            });
+        }
+        reaches
+    }
+
+    /// Counts the peers that have all writes of this replica, for WAIT.
+    pub(super) fn on_query(&mut self, from: NodeId, query: &Query<'_>, context: &mut Context<'_>) {
+        let Question::Replicas { ticket, wanted, hold } = query.question else { return };
+        self.close_batch(context);
+        let query = Query { question: Question::Replicas { ticket, wanted, hold }, ..*query };
+        let (sequence, until) = (self.sequence(), context.now.mono.plus(hold.min(MOST_HOLD)));
+        let wait = Wait { from, query, ticket, wanted, sequence, until };
+        self.waiters.add_wait(wait, context.config.limits.waiting_reads);
+    }
+
+    /// The last dot of its last batch.
+    fn sequence(&self) -> u64 {
+        self.crdt.seen().without_gap(self.crdt.actor())
+    }
+
+    /// Logs the writes since the last call, and sends them to all peers that can take them.
+    /// Anti-entropy brings them to the others.
+    fn close_batch(&mut self, context: &mut Context<'_>) {
+        let Self { id, crdt, log, peers, .. } = self;
+        if crdt.has_open_batch() {
+            crdt.close_batch(context.config.limits.chunk_bytes, &mut |batch| {
+                log.append_own(batch, context);
+                for node in peers.iter().map(RowPeer::node) {
+                    if context.begun && context.peers.connected(node) && !context.clogged(node) {
+                        context.send_eventual(node, *id, Eventual::Batch(batch));
+                    }
+                }
+            });
+        }
+        if self.waiters.has_open() {
+            self.waiters.close(self.log.last(), self.sequence());
+        }
+    }
+}
+
+/// Messages of other replicas.
+impl EventualReplica {
+    pub(super) fn on_batch(
+        &mut self,
+        from: NodeId,
+        batch: &[u8],
+        context: &mut Context<'_>,
+    ) -> Result<(), Malformed> {
+        if self.is_leaving {
+            return Ok(());
+        }
+        if self.backlog.is_empty() && self.has_room(context.config) {
+            return self.take_batch(from, batch, context);
+        }
+        self.backlog.push(from, batch, context.config.limits.uncommitted_bytes);
+        Ok(())
+    }
+
+    fn take_batch(
+        &mut self,
+        from: NodeId,
+        batch: &[u8],
+        context: &mut Context<'_>,
+    ) -> Result<(), Malformed> {
+        // The log has the changes in the order in which the records got them.
+        self.close_batch(context);
+        let compared = self.rounds.compared().map(|offer| &offer.seen);
+        if self
+            .crdt
+            .take_batch(batch, planted!(compared, context.config.bug, LateBatchTaken => None))?
+        {
+            self.log.append(batch, context);
+        }
+        self.backlog.report(from, actor_of_batch(batch)?);
+        Ok(())
+    }
+
+    pub(super) fn on_batch_reply(&mut self, from: NodeId, actor: Actor, through: u64) {
+        if actor == self.crdt.actor() {
+            self.peers.note_report(from, through);
+        }
+    }
+
+    pub(super) fn on_summary(
+        &mut self,
+        from: NodeId,
+        summary: &Summary<'_>,
+        context: &mut Context<'_>,
+    ) -> Result<(), Malformed> {
+        let mut reader = Reader::new(summary.seen);
+        let seen = Seen::take(&mut reader)?;
+        reader.end()?;
+        let is_thorough = self.peers.note_summary(from, summary.head, self.serves(context.config));
+        if !self.is_leaving {
+            self.rounds.offer((from, summary.head, seen), is_thorough, !self.is_filled, context);
+        }
+        Ok(())
+    }
+
+    /// Its records, as a piece for another replica has to list them: without an open batch.
+    pub(super) fn as_source(&mut self, to: NodeId, context: &mut Context<'_>) -> &Crdt {
+        self.close_batch(context);
+        if planted!(SeenTakenFromEnd, context.config.bug) {
+            self.send_summary(to, context);
+        }
+        &self.crdt
+    }
+
+    pub(super) fn on_piece(
+        &mut self,
+        comparison: (NodeId, u64),
+        piece: &[u8],
+        context: &mut Context<'_>,
+    ) -> Result<(), Malformed> {
+        self.close_batch(context);
+        self.rounds.on_piece(comparison, piece, (&mut self.crdt, &mut self.log), context)
+    }
+
+    pub(super) fn on_no_piece(
+        &mut self,
+        from: NodeId,
+        number: u64,
+        ever: bool,
+        context: &Context<'_>,
+    ) {
+        self.rounds.on_no_piece(from, number, ever, context);
+    }
+
+    pub(super) fn on_receipt(&mut self, from: NodeId, receipt: Receipt) {
+        self.receipts.take(from, receipt);
+    }
+
+    /// A summary is merged: tells its sender, and perhaps is filled by it.
+    fn on_merged(&mut self, outcome: Outcome, context: &mut Context<'_>) {
+        let Outcome { offer, is_whole, has_changed } = outcome;
+        let (from, SummaryHead { actor, last, wall, filled, leaving, .. }) =
+            (offer.from, offer.head);
+        let (row, bug) = (context.ring.row(self.id), context.config.bug);
+        let event = Event::Merged { partition: self.id, node: from, actor, last, whole: is_whole };
+        context.out.events.push(event);
+        self.peers
+            .note_merged(from, Merged { wall, seen: offer.seen, log_bytes: self.log.bytes() });
+        self.backlog.report(from, actor);
+        self.sweeper.make_due();
+        if has_changed {
+            // Other peers may lack the same records.
+            self.peers.hasten_all();
+        }
+        if leaving && row.target.contains(&context.config.node) {
+            assert!(is_whole || planted!(ReceiptBySeen, bug), "a leaving replica is compared");
+            let receipt = Eventual::Receipt(Receipt { epoch: row.epoch, actor, last });
+            if planted!(ReceiptBeforeSync, bug) {
+                context.send_eventual(from, self.id, receipt);
+            }
+            self.log.sync(context);
+            self.log.promise(from, receipt);
+        }
+        // A node outside the row may have been away for any time.
+        if filled && is_whole && row.has(from) {
+            self.become_filled(context);
+        }
+    }
+
+    fn become_filled(&mut self, context: &mut Context<'_>) {
+        if !core::mem::replace(&mut self.is_filled, true) {
+            context.wal.repaired(self.id);
+            context.out.events.push(Event::Filled { partition: self.id });
+            self.peers.hasten_all();
+        }
+    }
+
+    fn send_summary(&self, to: NodeId, context: &mut Context<'_>) {
+        assert!(!self.crdt.has_open_batch(), "the digest and `seen` are of one moment");
+        let head = SummaryHead {
+            actor: self.crdt.actor(),
+            last: self.log.last(),
+            digest: self.crdt.digest(),
+            wall: context.now.wall,
+            filled: self.is_filled,
+            leaving: self.is_leaving,
+        };
+        let mut seen = Vec::new();
+        self.crdt.seen().put(&mut seen);
+        context.send_eventual(to, self.id, Eventual::Summary(Summary { head, seen: &seen }));
+    }
+}
+
+/// Events of the engine.
+impl EventualReplica {
+    /// Follows the row in the ring: a replica outside the target leaves once it is not needed.
+    pub(super) fn follow_row(&mut self, context: &mut Context<'_>) {
+        let (row, me) = (context.ring.row(self.id), context.config.node);
+        self.peers.follow(row, me);
+        let has_heirs = self.peers.iter().any(|peer| self.is_heir(peer, context));
+        if self.is_corrupt && !has_heirs && row.target.iter().min() == Some(&me) {
+            self.is_corrupt = false;
+            self.crdt.accept_records();
+            context.out.events.push(Event::CorruptionKept { partition: self.id });
+        }
+        let is_needed = || self.is_filled && row.has(me) && !self.peers.is_target_filled(row);
+        let leaves = self.is_corrupt || !(row.target.contains(&me) || is_needed());
+        if core::mem::replace(&mut self.is_leaving, leaves) != leaves {
+            self.rounds.clear();
+            self.backlog = Backlog::default();
+            self.peers.hasten_all();
+        }
+    }
+
+    /// Whether a leaving replica needs the receipt of a peer. Corrupt replicas give each other none.
+    fn is_heir(&self, peer: &RowPeer, context: &Context<'_>) -> bool {
+        let target = context.ring.row(self.id).target;
+        target.contains(&peer.node())
+            && !(peer.is_leaving() && target.contains(&context.config.node))
+    }
+
+    fn lacks_receipt(&self, peer: &RowPeer, context: &Context<'_>) -> bool {
+        let epoch = context.ring.row(self.id).epoch;
+        let needed = Receipt { epoch, actor: self.crdt.actor(), last: self.log.last() };
+        self.is_heir(peer, context) && !self.receipts.has(peer.node(), needed, context.config.bug)
+    }
+
+    /// Whether the target has all its records, and no answer waits here.
+    pub(super) fn is_handed_over(&self, context: &Context<'_>) -> bool {
+        let has_receipts = || {
+            self.peers.iter().any(|peer| self.is_heir(peer, context))
+                && !self.peers.iter().any(|peer| self.lacks_receipt(peer, context))
+        };
+        self.is_leaving
+            && self.waiters.is_empty()
+            && planted!(has_receipts(), context.config.bug, LeavesAtOnce => true)
+    }
+
+    /// Messages to or from a node may be lost. Returns whether that concerns this replica.
+    pub(super) fn doubt(&mut self, node: NodeId) -> bool {
+        self.peers.doubt(node)
+    }
+
+    pub(super) fn allow_tombstones(&mut self, most: u64) {
+        self.sweeper.allow_tombstones(most);
+    }
+
+    /// The life of this node has risen. An earlier copy of this process may have used its dots (R1).
+    pub(super) fn change_actor(&mut self, context: &mut Context<'_>) {
+        self.crdt.finish_work();
+        self.close_batch(context);
+        self.waiters.lose_reports(self.id, context);
+        if !planted!(ActorOutlivesRestart, context.config.bug) {
+            self.crdt.set_actor(new_actor(context.config, (context.life, context.chance)));
+        }
+        self.peers.forget_reports();
+    }
+
+    pub(super) fn note_durable(&mut self, news: &Durable, context: &mut Context<'_>) {
+        match *news {
+            Durable::Entry { index, .. } => self.log.note_durable(index),
+            Durable::Snapshot { index, .. } => self.snapshots.note_durable(self.id, index, context),
+            Durable::Begun
+            | Durable::HardState { .. }
+            | Durable::Chunks { .. }
+            | Durable::Repaired { .. } => {}
+        }
+    }
+
+    /// Asks for a snapshot, so that the log gets shorter. Returns whether that is news.
+    pub(super) fn want_snapshot(&mut self) -> bool {
+        !self.is_corrupt && self.snapshots.want(self.log.last())
+    }
+
+    /// Verifies a part of its memory. Returns whether that was the last part.
+    pub(super) fn verify(&mut self, budget: &mut usize, context: &mut Context<'_>) -> bool {
+        if self.is_corrupt {
+            return true;
+        }
+        let verified = self.crdt.verify(budget);
+        if verified == Verified::CorruptRecords {
+            self.is_corrupt = true;
+            self.snapshots.abort(self.id, &mut self.crdt, context);
+            context.out.events.push(Event::Corrupt { partition: self.id });
+        }
+        verified != Verified::Going
+    }
+
+    /// See [`Crdt::spoil`].
+    pub(super) fn spoil(&mut self, key: Key<'_>, in_view: bool) -> bool {
+        self.crdt.spoil(key, in_view)
+    }
+
+    /// Whether it has something to do at the end of this turn, after [`Self::verify`].
+    pub(super) fn has_work(&self) -> bool {
+        self.crdt.has_work() || (self.is_corrupt && !self.is_leaving)
+    }
+}
+
+/// The end of a turn. Waiting commands run between its two steps.
+impl EventualReplica {
+    /// Takes in what other replicas have sent.
+    pub(super) fn catch_up(&mut self, context: &mut Context<'_>) {
+        self.follow_row(context);
+        if self.round_at <= context.now.mono {
+            // The first round comes early, so that the rounds of many partitions spread out.
+            let every = context.config.timing.scrub_every.0;
+            let is_first = self.round_at == Instant(0);
+            let wait = if is_first { context.chance.between(every / 2, every) } else { every };
+            self.round_at = context.now.mono.plus(Span(wait));
+            self.peers.hasten_all();
+            self.sweeper.make_due();
+        }
+        while self.has_room(context.config)
+            && let Some((from, batch)) = self.backlog.pop()
+        {
+            if self.take_batch(from, &batch, context).is_err() {
+                context.counts.malformed += 1;
+                context.out.events.push(Event::PeerMalformed { from });
+            }
+        }
+        if self.is_leaving || self.snapshots.is_salvage() {
+            return;
+        }
+        if !self.rounds.is_empty() {
+            self.close_batch(context);
+            while let Some(outcome) =
+                self.rounds.next_merged(self.id, (&mut self.crdt, &mut self.log), context)
+            {
+                self.on_merged(outcome, context);
+            }
+        }
+        if !self.is_filled && self.peers.are_all_filling(context) {
+            self.become_filled(context);
+        }
+    }
+
+    /// Sweeps, logs, sends and answers, each once.
+    pub(super) fn finish(&mut self, context: &mut Context<'_>) {
+        let (id, config) = (self.id, context.config);
+        self.visited.set(0);
+        self.crdt.work(config.limits.write_steps);
+        self.close_batch(context);
+        if !self.serves(config) {
+            self.sweeper.cancel();
+        } else if self.has_room(config) && !self.crdt.is_walking() {
+            self.sweeper.sweep(id, &mut self.crdt, (&self.peers, self.log.bytes()), context);
+            self.close_batch(context);
+        }
+        for (to, actor) in self.backlog.reports() {
+            let through = self.crdt.seen().without_gap(actor);
+            self.log.promise(to, Eventual::BatchReply { actor, through });
+        }
+        self.log.keep_promises(context);
+        self.answer(context);
+        self.send_summaries(context);
+        self.snapshots.advance(id, &mut self.crdt, self.log.last(), context);
+    }
+
+    fn answer(&mut self, context: &mut Context<'_>) {
+        let Self { id, waiters, peers, is_leaving, .. } = self;
+        let row = context.ring.row(*id);
+        let is_copied = |level, sequence| {
+            let (counted, needed) = peers.quorum(level, row, !*is_leaving);
+            counted.filter(|peer| peer.has(sequence)).count() >= needed
+        };
+        waiters.answer_synced(*id, self.log.durable(), context);
+        waiters.answer_copied(*id, is_copied, context);
+        waiters
+            .answer_waits(|sequence| peers.iter().filter(|it| it.has(sequence)).count(), context);
+    }
+
+    fn send_summaries(&mut self, context: &mut Context<'_>) {
+        if self.is_leaving {
+            // In a large cluster, the target may not be among the neighbours.
+            context.ring.row(self.id).target.iter().for_each(|node| context.need(*node));
+        }
+        if !context.begun || self.crdt.is_walking() {
+            return;
+        }
+        let is_unsettled = !self.is_filled || context.ring.row(self.id).is_moving();
+        let sequence = self.sequence();
+        for at in 0..self.peers.len() {
+            let peer = self.peers.at(at);
+            let awaits = if self.is_leaving {
+                self.lacks_receipt(peer, context)
+            } else {
+                is_unsettled || !(peer.has(sequence) || peer.is_leaving())
+            };
+            if let Some(node) = self.peers.take_due(at, awaits, context) {
+                self.send_summary(node, context);
+            }
+        }
+    }
+
+    /// When it needs a turn even if nothing arrives.
+    pub(super) fn deadline(&self, context: &Context<'_>) -> Instant {
+        let (now, config) = (context.now.mono, context.config);
+        let has_room = self.has_room(config);
+        let goes_on = self.crdt.has_work()
+            || self.snapshots.has_work(self.id, context)
+            || has_room && (self.sweeper.is_due() || !self.backlog.is_empty());
+        if goes_on {
+            return Instant(now.0 + 1);
+        }
+        // The log may still have records on their way, and contacts end by themselves.
+        let leaving = self.is_leaving.then(|| now.plus(config.timing.resend_every));
+        let rounds = self.rounds.deadline().filter(|_| !self.snapshots.is_salvage());
+        let others = [leaving, rounds, self.peers.deadline(), self.waiters.deadline()];
+        others.into_iter().flatten().fold(self.round_at, Instant::min)
+    }
+}
+
+/// The cells that a turn may change. Further writes have to be copied into the outbox, so the limit
+/// is higher than that of a consensus partition, whose writes wait in the log anyway.
+fn steps_of(config: &EngineConfig) -> usize {
+    8 * config.limits.write_steps
+}
+
+/// The identity of a writer (R1). The life keeps it new even if a driver repeats its seed.
+fn new_actor(config: &EngineConfig, (life, chance): (Life, &mut Chance)) -> Actor {
+    Actor(planted!(chance.bits() ^ life.0, config.bug, ActorIsNodeNumber => config.node.0.into()))
+}

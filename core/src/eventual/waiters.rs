@@ -1,0 +1,188 @@
+//! Writes whose answers wait for the disk here, then for the reports of peers; and WAIT.
+//!
+//! **Invariant: a write is answered only once its batch is on the disk here, and on as many others
+//! as its level asks for.**
+
+use alloc::collections::VecDeque;
+use alloc::vec::Vec;
+
+use crate::context::{Context, Origin};
+use crate::ids::{Index, NodeId, PartitionId, Term};
+use crate::message::{Fate, Finding, Query, Ticket};
+use crate::ring::Ack;
+use crate::time::Instant;
+
+/// The buffer for the answers of a turn is kept up to this capacity.
+const KEPT_BYTES: usize = 16 << 10;
+
+/// The commands that wait at one replica.
+#[derive(Debug, Default)]
+pub(super) struct Waiters {
+    /// The writes of the open batch.
+    open: Group,
+    /// Those of closed batches, oldest first.
+    syncing: VecDeque<Group>,
+    spare: Group,
+    /// Writes of the levels `majority` and `all` that are on the disk here, oldest first.
+    copying: [VecDeque<Copying>; 2],
+    waits: Vec<Wait>,
+}
+
+/// The writes of one batch.
+#[derive(Debug, Default)]
+struct Group {
+    /// The last entry of the batch.
+    index: Index,
+    /// Its last dot, unless the replica has another actor by now.
+    sequence: Option<u64>,
+    /// Each write with its level, and the end of its answer.
+    writes: Vec<(Origin, Ack, usize)>,
+    answers: Vec<u8>,
+}
+
+/// A write that waits for peers.
+#[derive(Debug)]
+struct Copying {
+    origin: Origin,
+    sequence: u64,
+    answer: Vec<u8>,
+    until: Instant,
+}
+
+/// A query for WAIT.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct Wait {
+    pub(super) from: NodeId,
+    pub(super) query: Query<'static>,
+    pub(super) ticket: Ticket,
+    /// It is answered once this many peers have the dots up to `sequence`, or else at `until`.
+    pub(super) wanted: i64,
+    pub(super) sequence: u64,
+    pub(super) until: Instant,
+}
+
+impl Waiters {
+    /// Whether no write waits.
+    pub(super) fn is_empty(&self) -> bool {
+        !self.has_open() && self.syncing.is_empty() && self.copying.iter().all(VecDeque::is_empty)
+    }
+
+    /// Whether the open batch has writes.
+    pub(super) fn has_open(&self) -> bool {
+        !self.open.writes.is_empty()
+    }
+
+    /// Adds a write to the open batch. `run` carries it out, and appends its answer.
+    pub(super) fn add(&mut self, origin: Origin, level: Ack, run: impl FnOnce(&mut Vec<u8>)) {
+        run(&mut self.open.answers);
+        self.open.writes.push((origin, level, self.open.answers.len()));
+    }
+
+    /// The open batch has ended with this entry and dot.
+    pub(super) fn close(&mut self, index: Index, sequence: u64) {
+        let group = core::mem::replace(&mut self.open, core::mem::take(&mut self.spare));
+        self.syncing.push_back(Group { index, sequence: Some(sequence), ..group });
+    }
+
+    /// Answers the writes of level `local` up to the entry `durable`. The others wait for peers.
+    pub(super) fn answer_synced(
+        &mut self,
+        id: PartitionId,
+        durable: Index,
+        context: &mut Context<'_>,
+    ) {
+        while let Some(mut group) = self.syncing.pop_front_if(|group| group.index <= durable) {
+            let mut start = 0;
+            for (origin, level, end) in group.writes.drain(..) {
+                let answer = &group.answers[core::mem::replace(&mut start, end)..end];
+                match (level, group.sequence) {
+                    (Ack::Local, _) => context.answer_bytes(id, origin, answer),
+                    (_, None) => lose(id, origin, context),
+                    (_, Some(sequence)) => {
+                        let until = context.now.mono.plus(context.config.timing.patience);
+                        let copying = Copying { origin, sequence, answer: answer.to_vec(), until };
+                        self.copying[usize::from(level == Ack::All)].push_back(copying);
+                    }
+                }
+            }
+            group.answers.clear();
+            group.answers.shrink_to(KEPT_BYTES);
+            self.spare = group;
+        }
+    }
+
+    /// Answers the writes that enough peers have. A write that has waited too long is applied, so
+    /// neither its answer nor an error would be true.
+    pub(super) fn answer_copied(
+        &mut self,
+        id: PartitionId,
+        is_copied: impl Fn(Ack, u64) -> bool,
+        context: &mut Context<'_>,
+    ) {
+        for (level, queue) in [Ack::Majority, Ack::All].into_iter().zip(&mut self.copying) {
+            while let Some(write) = queue.front() {
+                if is_copied(level, write.sequence) {
+                    context.answer_bytes(id, write.origin, &write.answer);
+                } else if write.until <= context.now.mono {
+                    lose(id, write.origin, context);
+                } else {
+                    break;
+                }
+                queue.pop_front();
+            }
+        }
+    }
+
+    /// Keeps a query for WAIT, unless too many are here. Its sender repeats it.
+    pub(super) fn add_wait(&mut self, wait: Wait, most: usize) {
+        if self.waits.len() < most {
+            self.waits.push(wait);
+        }
+    }
+
+    /// Answers the queries that have counted enough peers, or have waited long enough.
+    pub(super) fn answer_waits(
+        &mut self,
+        copies_of: impl Fn(u64) -> usize,
+        context: &mut Context<'_>,
+    ) {
+        self.waits.retain(|&Wait { from, query, ticket, wanted, sequence, until }| {
+            let reached = i64::from(copies_of(sequence) as u32);
+            let waits = reached < wanted && context.now.mono < until;
+            if !waits {
+                context.answer_query(from, &query.reply(Finding::Replicas { ticket, reached }));
+            }
+            waits
+        });
+    }
+
+    /// The replica has another actor, so no peer will report the dots of waiting writes.
+    pub(super) fn lose_reports(&mut self, id: PartitionId, context: &mut Context<'_>) {
+        assert!(!self.has_open(), "a batch has one actor");
+        self.syncing.iter_mut().for_each(|group| group.sequence = None);
+        self.waits.clear();
+        for write in self.copying.iter_mut().flat_map(core::mem::take) {
+            lose(id, write.origin, context);
+        }
+    }
+
+    /// The receivers of all answers that are held back.
+    pub(super) fn origins(&self) -> impl Iterator<Item = Origin> {
+        let syncing = self.syncing.iter().flat_map(|group| &group.writes).map(|write| write.0);
+        syncing.chain(self.copying.iter().flatten().map(|write| write.origin))
+    }
+
+    /// When the first command has waited long enough.
+    pub(super) fn deadline(&self) -> Option<Instant> {
+        let writes = self.copying.iter().filter_map(|queue| Some(queue.front()?.until));
+        writes.chain(self.waits.iter().map(|wait| wait.until)).min()
+    }
+}
+
+/// Gives up the answer to a write that was applied. The connection of its client is closed.
+fn lose(id: PartitionId, origin: Origin, context: &mut Context<'_>) {
+    match origin {
+        Origin::Peer { .. } => context.not_taken(id, origin, Fate::Overwritten, Term(0), None),
+        Origin::None | Origin::Client(_) | Origin::Engine(..) => context.lose(id, origin),
+    }
+}

@@ -1,0 +1,235 @@
+//! The messages of eventual partitions. They share one kind of frame, whose body begins with
+//! `version u8 | partition u32 | kind u8`.
+
+use alloc::vec::Vec;
+
+use super::decode::{flag, take_keyspace, take_proto};
+use super::encode::{begin, put_proto};
+use super::{EVENTUAL, Message};
+use crate::bytes::{Malformed, Reader, put_bytes, put_u8, put_u32, put_u64};
+use crate::dots::Actor;
+use crate::ids::{Epoch, Index, Keyspace, Life, PartitionId};
+use crate::resp::Proto;
+use crate::ring::Ack;
+use crate::time::WallTime;
+
+const VERSION: u8 = 1;
+
+/// A message about one eventual partition.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Eventual<'a> {
+    /// Its answer is a [`super::Answer`].
+    Command(Command<'a>),
+    /// The writes of a turn, as [`crate::crdt`] encodes them.
+    Batch(&'a [u8]),
+    /// The sender has all dots of an actor on disk, up to a sequence number.
+    BatchReply {
+        actor: Actor,
+        through: u64,
+    },
+    Summary(Summary<'a>),
+    /// Asks the replica that sent a summary as `source` for the next piece of a comparison.
+    AskPiece {
+        comparison: u64,
+        source: Actor,
+        ask: &'a [u8],
+    },
+    PieceOfRange {
+        comparison: u64,
+        piece: &'a [u8],
+    },
+    /// The source cannot send the piece now, or not `ever`.
+    NoPiece {
+        comparison: u64,
+        ever: bool,
+    },
+    Receipt(Receipt),
+    /// From another engine of this node: the replica that ran its writes runs them no longer.
+    WriterLost,
+}
+
+/// A command for a replica of an eventual partition. See [`super::Forward`] for its numbers.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) struct Command<'a> {
+    /// The life of the receiver. A later one would not know which commands it has taken.
+    pub(crate) receiver: Life,
+    pub(crate) life: Life,
+    pub(crate) attempt: u64,
+    pub(crate) place: u64,
+    pub(crate) id: u64,
+    pub(crate) level: Ack,
+    pub(crate) proto: Proto,
+    pub(crate) keyspace: Keyspace,
+    /// [`crate::resp::Args::put`].
+    pub(crate) args: &'a [u8],
+}
+
+/// The state of a replica at one moment. It begins a round of anti-entropy.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) struct Summary<'a> {
+    pub(crate) head: SummaryHead,
+    /// [`crate::dots::Seen::put`].
+    pub(crate) seen: &'a [u8],
+}
+
+/// A summary without its `seen`.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) struct SummaryHead {
+    pub(crate) actor: Actor,
+    /// The last entry of its log.
+    pub(crate) last: Index,
+    pub(crate) digest: u64,
+    pub(crate) wall: WallTime,
+    pub(crate) filled: bool,
+    pub(crate) leaving: bool,
+}
+
+/// From a node of the target: all that a leaving replica had at its summary is on disk here.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) struct Receipt {
+    /// The epoch of the row at the sender.
+    pub(crate) epoch: Epoch,
+    /// As in the summary.
+    pub(crate) actor: Actor,
+    pub(crate) last: Index,
+}
+
+const COMMAND: u8 = 1;
+const BATCH: u8 = 2;
+const BATCH_REPLY: u8 = 3;
+const SUMMARY: u8 = 4;
+const ASK_PIECE: u8 = 5;
+const PIECE_OF_RANGE: u8 = 6;
+const NO_PIECE: u8 = 7;
+const RECEIPT: u8 = 8;
+const WRITER_LOST: u8 = 9;
+
+impl Eventual<'_> {
+    /// The length of the part that may make the message long.
+    pub(crate) fn long_part(&self) -> usize {
+        match *self {
+            Self::Command(Command { args: bytes, .. })
+            | Self::Batch(bytes)
+            | Self::Summary(Summary { seen: bytes, .. })
+            | Self::AskPiece { ask: bytes, .. }
+            | Self::PieceOfRange { piece: bytes, .. } => bytes.len(),
+            Self::BatchReply { .. }
+            | Self::NoPiece { .. }
+            | Self::Receipt(_)
+            | Self::WriterLost => 0,
+        }
+    }
+}
+
+pub(super) fn put(buffer: &mut Vec<u8>, partition: PartitionId, message: &Eventual<'_>) -> usize {
+    let start = begin(buffer, EVENTUAL);
+    put_u8(buffer, VERSION);
+    put_u32(buffer, partition.0);
+    match *message {
+        Eventual::Command(command) => put_command(buffer, &command),
+        Eventual::Batch(batch) => {
+            put_u8(buffer, BATCH);
+            put_bytes(buffer, batch);
+        }
+        Eventual::BatchReply { actor, through } => {
+            put_numbers(buffer, BATCH_REPLY, &[actor.0, through]);
+        }
+        Eventual::Summary(Summary { head, seen }) => {
+            put_numbers(buffer, SUMMARY, &[head.actor.0, head.last.0, head.digest, head.wall.0]);
+            buffer.extend([u8::from(head.filled), u8::from(head.leaving)]);
+            put_bytes(buffer, seen);
+        }
+        Eventual::AskPiece { comparison, source, ask } => {
+            put_numbers(buffer, ASK_PIECE, &[comparison, source.0]);
+            put_bytes(buffer, ask);
+        }
+        Eventual::PieceOfRange { comparison, piece } => {
+            put_numbers(buffer, PIECE_OF_RANGE, &[comparison]);
+            put_bytes(buffer, piece);
+        }
+        Eventual::NoPiece { comparison, ever } => {
+            put_numbers(buffer, NO_PIECE, &[comparison]);
+            put_u8(buffer, ever.into());
+        }
+        Eventual::Receipt(Receipt { epoch, actor, last }) => {
+            put_numbers(buffer, RECEIPT, &[epoch.0, actor.0, last.0]);
+        }
+        Eventual::WriterLost => put_u8(buffer, WRITER_LOST),
+    }
+    start
+}
+
+fn put_command(buffer: &mut Vec<u8>, command: &Command<'_>) {
+    let Command { receiver, life, attempt, place, id, .. } = *command;
+    put_numbers(buffer, COMMAND, &[receiver.0, life.0, attempt, place, id]);
+    put_u8(buffer, command.level as u8);
+    put_proto(buffer, command.proto);
+    put_u8(buffer, command.keyspace.0);
+    put_bytes(buffer, command.args);
+}
+
+fn put_numbers(buffer: &mut Vec<u8>, kind: u8, numbers: &[u64]) {
+    put_u8(buffer, kind);
+    for number in numbers {
+        put_u64(buffer, *number);
+    }
+}
+
+pub(super) fn take<'a>(reader: &mut Reader<'a>) -> Result<Message<'a>, Malformed> {
+    if reader.u8()? != VERSION {
+        return Err(Malformed);
+    }
+    let partition = PartitionId(reader.u32()?);
+    let message = match reader.u8()? {
+        COMMAND => Eventual::Command(take_command(reader)?),
+        BATCH => Eventual::Batch(reader.bytes()?),
+        BATCH_REPLY => Eventual::BatchReply { actor: Actor(reader.u64()?), through: reader.u64()? },
+        SUMMARY => Eventual::Summary(Summary { head: take_head(reader)?, seen: reader.bytes()? }),
+        ASK_PIECE => Eventual::AskPiece {
+            comparison: reader.u64()?,
+            source: Actor(reader.u64()?),
+            ask: reader.bytes()?,
+        },
+        PIECE_OF_RANGE => {
+            Eventual::PieceOfRange { comparison: reader.u64()?, piece: reader.bytes()? }
+        }
+        NO_PIECE => Eventual::NoPiece { comparison: reader.u64()?, ever: flag(reader.u8()?)? },
+        RECEIPT => Eventual::Receipt(Receipt {
+            epoch: Epoch(reader.u64()?),
+            actor: Actor(reader.u64()?),
+            last: Index(reader.u64()?),
+        }),
+        WRITER_LOST => Eventual::WriterLost,
+        _ => return Err(Malformed),
+    };
+    Ok(Message::Eventual(partition, message))
+}
+
+fn take_command<'a>(reader: &mut Reader<'a>) -> Result<Command<'a>, Malformed> {
+    Ok(Command {
+        receiver: Life(reader.u64()?),
+        life: Life(reader.u64()?),
+        attempt: reader.u64()?,
+        place: reader.u64()?,
+        id: reader.u64()?,
+        level: level_of(reader.u8()?)?,
+        proto: take_proto(reader)?,
+        keyspace: take_keyspace(reader)?,
+        args: reader.bytes()?,
+    })
+}
+
+pub(super) fn level_of(byte: u8) -> Result<Ack, Malformed> {
+    Ack::ALL.get(usize::from(byte)).copied().ok_or(Malformed)
+}
+
+fn take_head(reader: &mut Reader<'_>) -> Result<SummaryHead, Malformed> {
+    Ok(SummaryHead {
+        actor: Actor(reader.u64()?),
+        last: Index(reader.u64()?),
+        digest: reader.u64()?,
+        wall: WallTime(reader.u64()?),
+        filled: flag(reader.u8()?)?,
+        leaving: flag(reader.u8()?)?,
+    })
+}
