@@ -68,7 +68,8 @@ impl Keyspace {
     /// The keyspace in which each partition stores the settings of the cluster. Clients cannot
     /// select it.
     pub const SETTINGS: Self = Self(KEYSPACES + 1);
-    /// The hidden keyspace in which a new partition notes what it has got from the old ones.
+    /// The hidden keyspace in which a new partition notes what it has got from the old ones. Any
+    /// partition also notes there which keyspaces it has closed.
     pub const IMPORTS: Self = Self(KEYSPACES + 2);
     /// The hidden keyspace in which an old partition notes its seal. It is the last one.
     pub const SEAL: Self = Self(KEYSPACES + 3);

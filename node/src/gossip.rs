@@ -7,6 +7,7 @@ use std::time::{Duration, Instant};
 
 use driftless_core::cluster::{Cluster, ClusterOutputs};
 use driftless_core::command::connection::NodeAddress;
+use driftless_core::ring::Level;
 use driftless_core::{Event, NodeId};
 use tokio::sync::{mpsc, oneshot, watch};
 use tokio::time::sleep_until;
@@ -53,7 +54,7 @@ impl Gossip {
         let mut received: Option<(usize, SocketAddr)> = None;
         let mut leaving = false;
         let (mut seed, mut updated) = (None, None);
-        let mut sent = Vec::new();
+        let (mut sent, mut levels) = (Vec::new(), Vec::new());
         loop {
             out.clear();
             let mut turn = self.cluster.turn(clock.now(), &mut out);
@@ -76,6 +77,7 @@ impl Gossip {
                 updated = Some(Instant::now());
                 self.status.update_members(&self.cluster);
                 self.send_addresses(&mut sent);
+                self.send_levels(&mut levels);
             }
             if leaving {
                 return;
@@ -115,6 +117,25 @@ impl Gossip {
         }
     }
 
+    /// Sends the engines the levels of all nodes, unless `sent` holds the same ones.
+    fn send_levels(&self, sent: &mut Vec<(NodeId, Level)>) {
+        let members = self.cluster.members();
+        let levels: Vec<_> = members.map(|it| (it.node, announced_level(&it.about))).collect();
+        if levels == *sent {
+            return;
+        }
+        let needed = self.status.ring().level();
+        for (node, level) in levels.iter().filter(|it| it.1 < needed && !sent.contains(it)) {
+            let (node, speaks, needed) = (node.0, level.0, needed.0);
+            tracing::warn!(node, speaks, needed, "a node is too old for the level of the cluster");
+        }
+        let shared: Arc<[_]> = levels.as_slice().into();
+        *sent = levels;
+        for engine in &self.engines {
+            engine.push(Note::Levels(shared.clone()));
+        }
+    }
+
     async fn carry_out(&mut self, out: &ClusterOutputs) {
         for (to, range) in &out.datagrams {
             self.socket.send(*to, &out.bytes[range.start as usize..range.end as usize]).await;
@@ -145,5 +166,30 @@ impl Gossip {
             }
             changed
         });
+    }
+}
+
+/// What this node tells the others about itself. Each release skips the words that it does not know.
+pub(crate) fn about(ports: DoorPorts) -> Vec<u8> {
+    [ports.to_bytes(), format!(" level={}", Level::SPOKEN.0).into_bytes()].concat()
+}
+
+/// The level in the words of [`about`].
+fn announced_level(about: &[u8]) -> Level {
+    let text = String::from_utf8_lossy(about);
+    let number = text.split_whitespace().find_map(|word| word.strip_prefix("level=")?.parse().ok());
+    number.map_or(Level::FIRST, Level)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_node_that_announces_no_level_speaks_the_first() {
+        let ports = DoorPorts { clients: 6_379, ..DoorPorts::default() };
+        assert_eq!(announced_level(&ports.to_bytes()), Level::FIRST);
+        assert_eq!(announced_level(&about(ports)), Level::SPOKEN);
+        assert_eq!(DoorPorts::from_bytes(&about(ports)).clients, ports.clients);
     }
 }

@@ -9,6 +9,7 @@ mod blocking;
 mod changes;
 mod channels;
 mod choice;
+mod closed;
 pub mod connection;
 mod events;
 mod eventual;
@@ -51,6 +52,7 @@ pub use changes::ChangesOptions;
 pub use channels::{
     ByChannel, ChannelKind, Subscribers, encode_message, is_of_events, put_subscription,
 };
+pub use closed::{CLOSED, meets_closed};
 pub use eventual::{Merging, Reason, Unmergeable, refusal_in_eventual};
 pub use import::{Import, Imported, RING_IMPORT};
 pub use long::{LongCommand, LongResult, keys_of};
@@ -58,11 +60,11 @@ pub use merge::merge;
 pub(crate) use notes::{Note, Notes};
 pub(crate) use numbers::{decimal, parse_integer};
 pub use operation::{
-    Applied, SEALED, apply, check, encode, encode_expire, encode_seal, is_import, items_for,
-    verify, writes_users, written,
+    Applied, SEALED, apply, check, encode, encode_close, encode_expire, encode_seal, is_import,
+    items_for, verify, writes_users, written,
 };
 pub use planted::{half_of, spoil};
-pub use ring::{RING_APPLY, named_node, stored_ring};
+pub use ring::{RING_APPLY, named_node, needs_its_level, stored_ring};
 pub use run::{Applying, Found, Outcome, Reading, Refusal, read};
 pub use scan::{PLACE_BITS, ScanOptions, Scanned, scan, scan_cursor};
 pub use scope::{Merge, Scope};

@@ -5,6 +5,7 @@
 //! | `1`, keyspace u8, code u32, then each argument as [`put_short`] writes it | a command |
 //! | `2`, most u32 | remove at most `most` keys and fields that have ended |
 //! | `3`, epoch u64, sealed u8 | [`Store::set_seal`] |
+//! | `4`, epoch u64, keyspaces u16 | [`Store::close`], from level 1 on |
 //!
 //! The log holds the arguments as the client sent them, without the name: the code stands for it
 //! (see [`table`]). The function of a command depends on the store, the arguments, the stamp of the
@@ -12,8 +13,9 @@
 
 use alloc::vec::Vec;
 
-use crate::bytes::{Malformed, Reader, put_short, put_u8, put_u32, put_u64};
+use crate::bytes::{Malformed, Reader, put_short, put_u8, put_u16, put_u32, put_u64};
 use crate::command::RING_IMPORT;
+use crate::command::closed::{CLOSED, meets_closed};
 use crate::command::run::{Apply, Applying, Keys, Refusal, Run, Stop};
 use crate::command::scope::Scope;
 use crate::command::sort::patterns;
@@ -23,6 +25,7 @@ use crate::command::table;
 use crate::command::transaction::Transaction;
 use crate::config::planted;
 use crate::ids::{Epoch, KEYSPACES, Keyspace};
+use crate::placement::KeyspaceSet;
 use crate::resp::{Args, ArgsBuffer, Reply};
 use crate::store::Store;
 
@@ -32,6 +35,7 @@ const SHORT: usize = 4;
 const COMMAND: u8 = 1;
 const EXPIRE: u8 = 2;
 const SEAL: u8 = 3;
+const CLOSE: u8 = 4;
 
 /// The answer to a command whose partition is sealed or gone.
 pub const SEALED: &str = "TRYAGAIN The keys move to other partitions; nothing was done";
@@ -44,6 +48,7 @@ enum Operation<'a> {
     Command(Command<'a>),
     Expire { most: u32 },
     Seal { epoch: Epoch, sealed: bool },
+    Close { epoch: Epoch, keyspaces: KeyspaceSet },
 }
 
 /// A command of a client, borrowed from the log.
@@ -96,6 +101,13 @@ pub fn encode_seal(epoch: Epoch, sealed: bool, op: &mut Vec<u8>) {
     put_u8(op, sealed.into());
 }
 
+/// Appends the operation that closes some keyspaces, and opens the others, to `op`.
+pub fn encode_close(epoch: Epoch, keyspaces: KeyspaceSet, op: &mut Vec<u8>) {
+    put_u8(op, CLOSE);
+    put_u64(op, epoch.0);
+    put_u16(op, keyspaces.0);
+}
+
 /// Visits the names of the keys that a write may change. `None` stands for every key.
 #[inline]
 pub fn written(spec: &Spec, args: &Args<'_>, mut visit: impl FnMut(Option<&[u8]>)) {
@@ -127,7 +139,7 @@ pub fn verify(op: &[u8]) -> Result<(), Malformed> {
             Transaction::parse(&command.args(&mut places)?).map(drop)
         }
         Operation::Command(command) => command.walk(|_, _| ()),
-        Operation::Expire { .. } | Operation::Seal { .. } => Ok(()),
+        Operation::Expire { .. } | Operation::Seal { .. } | Operation::Close { .. } => Ok(()),
     }
 }
 
@@ -185,6 +197,10 @@ pub fn apply(
             store.set_seal(epoch, sealed, applying.version);
             return Ok(Applied::Whole(0));
         }
+        Operation::Close { epoch, keyspaces } => {
+            store.close(epoch, keyspaces, applying.version);
+            return Ok(Applied::Whole(0));
+        }
     };
     if store.is_sealed() && planted!(true, applying.bug, WritesAfterSeal => false) {
         reply.error(SEALED);
@@ -192,6 +208,10 @@ pub fn apply(
     }
     let args = command.args(buffer)?;
     let Command { spec, keyspace, .. } = command;
+    if meets_closed(spec, keyspace, &args, store) {
+        reply.error(CLOSED);
+        return Ok(Applied::Whole(0));
+    }
     let Run::Write(run) = spec.run else { unreachable!("only writes have a code") };
     let keys = Keys { store, keyspace, applying, spec, notes: None };
     let before = applying.visited.get();
@@ -226,6 +246,11 @@ impl<'a> Operation<'a> {
                 let (epoch, sealed) = (Epoch(reader.u64()?), reader.u8()? != 0);
                 reader.end()?;
                 Ok(Self::Seal { epoch, sealed })
+            }
+            CLOSE => {
+                let (epoch, keyspaces) = (Epoch(reader.u64()?), KeyspaceSet(reader.u16()?));
+                reader.end()?;
+                Ok(Self::Close { epoch, keyspaces })
             }
             _ => Err(Malformed),
         }

@@ -17,12 +17,13 @@ use crate::command::spec::{Argument, Spec};
 use crate::command::table::CommandId;
 use crate::ids::{Key, Keyspace, NodeId, PartitionId};
 use crate::resp::{Args, Reply};
-use crate::ring::{Ack, Change, Ring, Setting, State};
+use crate::ring::{Ack, Change, Kind, Level, Ring, Setting, State};
 use crate::store::Store;
 
 /// The command by which the leader of partition 0 changes the ring. Nobody else may send it.
 pub const RING_APPLY: CommandId = CommandId::named("ring|apply");
 
+const SET: CommandId = CommandId::named("ring|set");
 const KEY: Key<'_> = Key { keyspace: Keyspace(0), name: b"ring" };
 const NODE: &[Argument] = &[Argument::integer("node")];
 const COST: &str = "O(N) where N is the number of partitions.";
@@ -79,6 +80,7 @@ pub(super) const ROWS: &[Spec] = &[
     )
     .arguments(NODE),
     write("ring|set", 4, Run::Write(set), "Changes a setting of the cluster.")
+        .level(Level::EVENTUAL)
         .arguments(&[Argument::string("name"), Argument::string("value")]),
     read("ring|status", Run::Answer(status), "Shows the settings and moves of the cluster."),
     write(
@@ -98,6 +100,16 @@ pub fn stored_ring(store: &Store) -> Option<Ring> {
 /// The node that DRAIN, UNDRAIN or REMOVE names.
 pub fn named_node(args: &Args<'_>) -> Option<NodeId> {
     core::str::from_utf8(args.at(2)).ok()?.parse().ok().map(NodeId)
+}
+
+/// Whether a command with these arguments needs the level of its row. RING SET does only if it
+/// closes a keyspace.
+pub fn needs_its_level(spec: &Spec, args: &Args<'_>, ring: &Ring) -> bool {
+    let closes = |setting| match setting {
+        Setting::Kind(keyspace, Kind::Eventual) => ring.would_close(keyspace) == Ok(true),
+        _ => false,
+    };
+    spec.level > Level::FIRST && (spec.id != SET || setting(args).is_ok_and(closes))
 }
 
 /// RING APPLY ring changes. A ring is given if none is stored, or if damage has left an older one.
@@ -125,8 +137,12 @@ fn set_state<'a>(
 
 /// RING SET name value.
 fn set<'a>(args: &Args<'a>, apply: Apply<'_>, reply: &mut Reply<'_>) -> Done<'a> {
+    change(apply, reply, |ring| ring.set(setting(args)?))
+}
+
+fn setting(args: &Args<'_>) -> Result<Setting, String> {
     let [name, value] = [2, 3].map(|at| String::from_utf8_lossy(args.at(at)));
-    change(apply, reply, |ring| ring.set(Setting::parse(&name.to_ascii_lowercase(), &value)?))
+    Setting::parse(&name.to_ascii_lowercase(), &value)
 }
 
 fn change(
@@ -136,7 +152,9 @@ fn change(
 ) -> Done<'static> {
     let mut keys = apply.keys()?;
     let mut ring = stored_ring(keys.store).ok_or(NO_RING)?;
+    let before = ring.epoch();
     match edit(&mut ring) {
+        Ok(()) if ring.epoch() == before => reply.count(before.0),
         Ok(()) => store(&ring, &mut keys, reply),
         Err(why) => reply.error_bytes(&[b"ERR ", why.as_bytes()]),
     }
@@ -173,12 +191,15 @@ fn status(_: &Args<'_>, caller: &mut Caller<'_, '_>, reply: &mut Reply<'_>) {
         ("moved", ring.moved()),
         ("grace-s", settings.grace_s.into()),
         ("move-mb", settings.move_mb.into()),
+        ("level", ring.level().0.into()),
     ];
     let list = |nodes: &[NodeId]| {
         nodes.iter().map(|node| node.0.to_string()).collect::<Vec<_>>().join(",")
     };
     let moves = ring.rows().filter(|(_, row)| row.is_moving()).map(|(id, row)| {
-        format!("partition {} from {} to {}", id.0, list(row.source), list(row.target))
+        let kind = if ring.is_eventual(id) { "eventual " } else { "" };
+        let source = if row.source.is_empty() { "none".into() } else { list(row.source) };
+        format!("{kind}partition {} from {source} to {}", id.0, list(row.target))
     });
     let texts = [
         ("state", if ring.is_settled() { "settled" } else { "changing" }),
@@ -186,8 +207,18 @@ fn status(_: &Args<'_>, caller: &mut Caller<'_, '_>, reply: &mut Reply<'_>) {
     ];
     let unusual = settings.ack.iter().enumerate().filter(|(_, ack)| **ack != Ack::Majority);
     let acks = unusual.map(|(keyspace, ack)| format!("ack.{keyspace} {}", ack.name()));
-    let lists =
-        [("moves", moves.collect()), ("ack", acks.collect()), ("notes", ring.notes(silent))];
+    let kinds = ring.eventual_keyspaces().iter().map(|it| format!("kind.{} eventual", it.0));
+    let eventual = ring.eventual_partitioning().map(|all| {
+        let live = all.each_partition().map(|id| heard(ring.row(id).voters())).min().unwrap_or(0);
+        format!("partitions {} to {}, live-copies {live}", all.first().0, all.end().0 - 1)
+    });
+    let lists = [
+        ("moves", moves.collect()),
+        ("ack", acks.collect()),
+        ("kinds", kinds.collect()),
+        ("eventual", eventual.into_iter().collect()),
+        ("notes", ring.notes(silent)),
+    ];
     reply.map(numbers.len() + texts.len() + lists.len());
     put_fields(&numbers, &texts, reply);
     for (name, lines) in lists {

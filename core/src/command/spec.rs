@@ -11,6 +11,7 @@ use crate::command::eventual::Merging;
 use crate::command::run::Run;
 use crate::command::scope::Scope;
 use crate::command::table::CommandId;
+use crate::ring::Level;
 pub use keys::{KeySpec, KeysIn, Places};
 
 /// One row of the command table: a command, or a subcommand of a container.
@@ -27,6 +28,8 @@ pub struct Spec {
     pub scope: Scope,
     /// How it merges in an eventual keyspace.
     pub merging: Merging,
+    /// The level that the cluster needs for it.
+    pub level: Level,
     /// Bits of [`flag`].
     pub flags: u32,
     /// Bits of [`category`], besides those that the flags imply.
@@ -69,6 +72,7 @@ impl Spec {
             run,
             scope,
             merging: Merging::Nothing,
+            level: Level::FIRST,
             flags,
             categories: 0,
             keys: &[],
@@ -88,6 +92,10 @@ impl Spec {
 
     pub(super) const fn merges(self, merging: Merging) -> Self {
         Self { merging, ..self }
+    }
+
+    pub(super) const fn level(self, level: Level) -> Self {
+        Self { level, ..self }
     }
 
     pub(super) const fn categories(self, categories: u32) -> Self {

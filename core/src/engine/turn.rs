@@ -19,7 +19,7 @@ use crate::message::{
 };
 use crate::outputs::{Outputs, SecretOutcome, SyncToken, WorkDone};
 use crate::resp::{Args, ArgsBuffer};
-use crate::ring::Change;
+use crate::ring::{Change, Level};
 use crate::time::Span;
 use crate::wal::Durable;
 
@@ -87,6 +87,12 @@ impl Turn<'_> {
         } else if !shared.peers.large {
             self.engine.meet(node);
         }
+    }
+
+    /// Replaces the levels of the protocol that nodes have announced. The driver gives all that it
+    /// knows. The level of the cluster does not rise while a member is missing.
+    pub fn levels(&mut self, levels: &[(NodeId, Level)]) {
+        self.engine.shared.peers.set_levels(levels);
     }
 
     /// The number of bytes that wait to be sent to a node, until the next call. The engine sends

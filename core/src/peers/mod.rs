@@ -10,6 +10,7 @@ use alloc::vec::Vec;
 
 use crate::bytes::put_u32;
 use crate::ids::{Epoch, Life, NodeId};
+use crate::ring::Level;
 use crate::time::{Instant, Now, Span, WallTime};
 
 use contact::Contact;
@@ -102,6 +103,8 @@ pub(crate) struct Peers {
     pub(crate) needs_all: bool,
     /// By node.
     up_by_gossip: Vec<bool>,
+    /// The levels that nodes have announced, in the order of the nodes.
+    levels: Vec<(NodeId, Level)>,
     /// See [`Peers::hasten`].
     urgent: Vec<NodeId>,
 }
@@ -322,6 +325,17 @@ impl Peers {
     /// Alive, and its disk answers: fit to lead.
     pub(crate) fn fit(&self, node: NodeId) -> bool {
         self.peer(node).is_some_and(|peer| peer.alive && !peer.stalled)
+    }
+
+    /// The level of the protocol that a node speaks, if the gossip knows the node.
+    pub(crate) fn level(&self, node: NodeId) -> Option<Level> {
+        let place = self.levels.binary_search_by_key(&node, |(node, _)| *node).ok()?;
+        Some(self.levels[place].1)
+    }
+
+    pub(crate) fn set_levels(&mut self, levels: &[(NodeId, Level)]) {
+        self.levels = levels.to_vec();
+        self.levels.sort_unstable();
     }
 }
 

@@ -6,6 +6,7 @@ mod apply;
 mod blocking;
 mod changes;
 mod channels;
+mod closing;
 mod events;
 pub(crate) mod forwarding;
 mod freshness;
@@ -85,6 +86,8 @@ pub(crate) struct Replica {
     expiry: Index,
     /// The term and epoch of the last seal, or end of a seal, that was proposed here.
     seal_proposed: (Term, Epoch),
+    /// The same for the last operation that closes keyspaces.
+    close_proposed: (Term, Epoch),
     pub(crate) snapshot: snapshot::Snapshots,
     scrub: scrub::Scrub,
     /// The data lost to damage, until a snapshot of the rest is on disk.
@@ -127,6 +130,7 @@ impl Replica {
             touched: Touched::default(),
             expiry: Index(0),
             seal_proposed: (Term(0), Epoch(0)),
+            close_proposed: (Term(0), Epoch(0)),
             snapshot: snapshot::Snapshots::default(),
             scrub: scrub::Scrub::default(),
             loss: None,
@@ -277,6 +281,7 @@ impl Replica {
         if self.raft.leads() {
             self.follow_ring(context);
             self.follow_reshard(context);
+            self.follow_closing(context);
         }
         self.raft.acknowledge(&mut context.raft());
         self.raft.has_readers = self.reads.needs_leader();

@@ -105,7 +105,9 @@ impl Replica {
         if spec.id == command::RING_IMPORT {
             self.expect_import(args, context);
         }
-        let local = request.local && self.is_surely_unsealed(context.config.bug);
+        let local = request.local
+            && self.is_surely_unsealed(context.config.bug)
+            && !command::meets_closed(spec, *keyspace, args, &self.store);
         self.batch.waiters.push((request.origin, request.proto, local));
     }
 
@@ -156,6 +158,20 @@ impl Replica {
         encode(entry);
         entry::finish_operation(entry, start);
         self.batch.waiters.push((Origin::None, Proto::Resp2, false));
+    }
+
+    /// Proposes an operation that may refuse later commands, in an entry that is always synced.
+    /// Reads wait for it, and no write is answered early until it is applied.
+    pub(super) fn propose_barrier(
+        &mut self,
+        encode: impl FnOnce(&mut Vec<u8>),
+        context: &mut Context<'_>,
+    ) {
+        self.propose_whole(context);
+        self.push_operation(encode);
+        self.touched.note_all(self.batch_index());
+        self.batch.synced = true;
+        self.propose_whole(context);
     }
 
     /// Removes keys that have expired by the clock.

@@ -305,6 +305,9 @@ impl Replica {
         let outcome = if self.store.is_sealed() && spec.scope != Scope::Changes {
             reply.error(command::SEALED);
             Outcome::Done
+        } else if command::meets_closed(spec, *keyspace, args, &self.store) {
+            reply.error(command::CLOSED);
+            Outcome::Done
         } else if spec.scope == Scope::Scan {
             let partitioning = context.ring.partitioning_of(self.id);
             scan(self.id, &self.store, *keyspace, args, reading, partitioning, &mut reply)

@@ -54,12 +54,8 @@ impl Replica {
         {
             return;
         }
-        self.propose_whole(context);
-        self.push_operation(|entry| command::encode_seal(epoch, sealed, entry));
-        self.touched.note_all(self.batch_index());
+        self.propose_barrier(|entry| command::encode_seal(epoch, sealed, entry), context);
         self.seal_proposed = proposal;
-        self.batch.synced = true;
-        self.propose_whole(context);
     }
 
     /// The time of the log, once the seal of this epoch is applied and all events are published.

@@ -4,7 +4,7 @@ use alloc::format;
 use alloc::string::String;
 use alloc::vec::Vec;
 
-use super::{Ack, MOST_COPIES, Member, NodeRole, Ring, Row, State, Step};
+use super::{Ack, Failure, Kind, Level, MOST_COPIES, Member, NodeRole, Ring, Row, State, Step};
 use crate::config::{Bug, planted};
 use crate::ids::{EngineId, Epoch, KEYSPACES, Keyspace, NodeId, PartitionId};
 use crate::placement::SLOTS;
@@ -26,10 +26,15 @@ pub enum Change {
     /// voters so far. Other nodes can delete their replicas, even if the move waits for a dead
     /// node.
     Voters(PartitionId, Epoch, Vec<NodeId>),
-    /// For the planner alone: the phase of a resharding that began at this epoch may end.
+    /// For the planner alone: the phase of a resharding that began at this epoch may end, or a
+    /// partition has closed the keyspace of the [`super::Closing`] of this epoch.
     Ready(Epoch, Participant),
     /// From the planner. The step is void at any other epoch.
     Reshard(Epoch, Step),
+    /// Ends the [`super::Closing`] of this epoch. Only the planner may report a success.
+    EndClosing(Epoch, Result<(), Failure>),
+    /// From a node that knows that all members of the ring of this epoch speak the level.
+    Raise(Epoch, Level),
     /// From the leader of the first partition: see [`Ring::users`].
     Users(u128),
     /// From the planner. An empty plan says that the ring is settled.
@@ -46,7 +51,7 @@ pub enum Change {
 /// What a phase of a resharding waits for.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Participant {
-    /// An old partition, which copies its keys.
+    /// An old partition, which copies its keys. Or a partition that closes a keyspace.
     Source(PartitionId),
     /// An engine, which pauses its clients.
     Engine(NodeId, EngineId),
@@ -62,6 +67,7 @@ pub enum Setting {
     LeadersZone(Option<String>),
     MoveMb(u32),
     Ack(Keyspace, Ack),
+    Kind(Keyspace, Kind),
 }
 
 impl Setting {
@@ -77,6 +83,14 @@ impl Setting {
                 .ok_or_else(|| format!("{name} must be local, majority or all"))?;
             return Ok(Self::Ack(Keyspace(keyspace), level));
         }
+        if let Some(number) = name.strip_prefix("kind.") {
+            let keyspace = number.parse().ok().filter(|number| *number < KEYSPACES);
+            let keyspace = keyspace
+                .ok_or_else(|| format!("unknown setting {name:?}: use kind.0 to kind.15"))?;
+            let kind = Kind::parse(value)
+                .ok_or_else(|| format!("{name} must be consensus or eventual"))?;
+            return Ok(Self::Kind(Keyspace(keyspace), kind));
+        }
         Ok(match name {
             "factor" if value == "auto" => Self::Factor(None),
             "factor" => Self::Factor(Some(number(MOST_COPIES as u32)? as usize)),
@@ -86,7 +100,8 @@ impl Setting {
             "partitions" if value == "auto" => Self::Partitions(None),
             "partitions" => Self::Partitions(Some(number(SLOTS.into())?)),
             _ => {
-                let known = "ack.0 to ack.15, factor, grace-s, leaders-zone, move-mb or partitions";
+                let known = "ack.0 to ack.15, factor, grace-s, kind.0 to kind.15, leaders-zone, \
+                             move-mb or partitions";
                 return Err(format!("unknown setting {name:?}: use {known}"));
             }
         })
@@ -139,6 +154,7 @@ impl Ring {
                 let most = PartitionId::MOST.0;
                 return Err(format!("partitions: a cluster can create only {most} in its life"));
             }
+            Setting::Kind(keyspace, kind) => return self.set_kind(keyspace, kind),
             Setting::Partitions(count) => self.settings.partitions = count,
             Setting::Factor(factor) => self.settings.factor = factor,
             Setting::GraceS(seconds) => self.settings.grace_s = seconds,
@@ -181,6 +197,8 @@ impl Ring {
             }
             Change::Ready(..) => false,
             Change::Reshard(epoch, step) => *epoch == self.epoch && self.allows(step),
+            Change::EndClosing(since, _) => self.closing().is_some_and(|it| it.since == *since),
+            Change::Raise(epoch, level) => *epoch == self.epoch && *level > self.level,
             Change::Users(digest) => *digest != self.users,
             Change::Plan { epoch, away, targets } => {
                 let mut nodes = targets.iter().flat_map(|(_, target)| target).chain(away);
@@ -211,6 +229,8 @@ impl Ring {
             Change::Left(id, _, node) => self.note_left(*id, *node),
             Change::Voters(id, _, voters) => self.note_voters(*id, voters, false),
             Change::Ready(..) => unreachable!("it changes nothing"),
+            Change::EndClosing(_, outcome) => self.end_closing(*outcome),
+            Change::Raise(_, level) => self.level = *level,
             Change::Reshard(_, step) => self.take_step(step),
             Change::Plan { away, targets, .. } => {
                 if away.is_empty() && targets.is_empty() {

@@ -2,8 +2,9 @@
 //! is a u16, and so is the length of a list of nodes.
 //!
 //! * ring: `id u64 | epoch u64 | settled u64 | moved u64 | users u128 | settings | partitions |
-//!   members | rows`. Above level 0, `level u8 | eventual` follows.
+//!   members | rows`. Above level 0, `level u8 | eventual | list of at most one closing` follows.
 //! * eventual: `keyspaces u16`, and unless there are none, `partitioning | rows`
+//! * closing: `keyspace u8 | since u64 | failure u8`, with 0 for no failure
 //! * partitions: `partitioning | unused u32 | paused nodes | list of at most one resharding`
 //! * resharding: `partitioning | phase u8 | since u64 | failures u8`
 //! * members: `list of (member | state u8)`
@@ -19,11 +20,11 @@ use super::eventual::Eventual;
 use super::reshard::MOST_DOUBLINGS;
 use super::rows::Rows;
 use super::{
-    Ack, Change, Level, MOST_COPIES, Member, NodeRole, Participant, Phase, Reshard, Ring, Row,
-    Settings, State, Step, ZONE_BYTES,
+    Ack, Change, Closing, Failure, Level, MOST_COPIES, Member, NodeRole, Participant, Phase,
+    Reshard, Ring, Row, Settings, State, Step, ZONE_BYTES,
 };
 use crate::bytes::{Malformed, Reader, put_bytes, put_u8, put_u16, put_u32, put_u64, put_u128};
-use crate::ids::{EngineId, Epoch, NodeId, PartitionId};
+use crate::ids::{EngineId, Epoch, KEYSPACES, Keyspace, NodeId, PartitionId};
 use crate::placement::{KeyspaceSet, Partitioning, SLOTS, WEIGHT_MAX};
 
 /// About as many bytes as a row or a member takes.
@@ -38,6 +39,8 @@ const SOURCE_READY: u8 = 6;
 const ENGINE_READY: u8 = 7;
 const RESHARD: u8 = 8;
 const LEFT: u8 = 9;
+const END_CLOSING: u8 = 10;
+const RAISE: u8 = 11;
 
 impl Ring {
     /// Encodes the ring.
@@ -73,6 +76,11 @@ impl Ring {
         if self.level > Level::FIRST {
             put_u8(&mut bytes, self.level.0);
             put_eventual(&mut bytes, &self.eventual);
+            put_list(&mut bytes, self.closing.as_slice(), |bytes, closing| {
+                put_u8(bytes, closing.keyspace.0);
+                put_u64(bytes, closing.since.0);
+                put_failure(bytes, closing.failure);
+            });
         }
         bytes
     }
@@ -95,11 +103,13 @@ impl Ring {
             rows: Rows::take(reader)?,
             level: Level::FIRST,
             eventual: Eventual::default(),
+            closing: None,
             outdated: false,
         };
         if !reader.is_empty() {
             ring.level = take_level(reader)?;
             ring.eventual = take_eventual(reader)?;
+            ring.closing = take_option(reader, take_closing)?;
         }
         let last = ring.members.iter().map(|(member, _)| member.node.0 as usize).max();
         let mut is_member = alloc::vec![false; last.map_or(0, |last| last + 1)];
@@ -120,6 +130,11 @@ impl Ring {
             require(apart(old) && new.is_none_or(apart) && eventual.end() <= ring.unused)?;
             require(ring.eventual.rows.iter().all(fits))?;
         }
+        if let Some(Closing { keyspace, since, failure }) = ring.closing {
+            let has_ids = ring.eventual.partitioning.or(ring.next_partitioning(old.partitions()));
+            require(since <= ring.epoch && !ring.eventual_keyspaces().has(keyspace))?;
+            require(failure.is_some() || (new.is_none() && has_ids.is_some()))?;
+        }
         Ok(ring)
     }
 }
@@ -128,7 +143,12 @@ impl Change {
     /// Encodes some changes.
     pub fn encode(changes: &[Self]) -> Vec<u8> {
         let mut bytes = Vec::new();
-        put_list(&mut bytes, changes, |bytes, change| match change {
+        put_list(&mut bytes, changes, |bytes, change| change.put(bytes));
+        bytes
+    }
+
+    fn put(&self, bytes: &mut Vec<u8>) {
+        match self {
             Self::Join(member) => {
                 put_u8(bytes, JOIN);
                 put_member(bytes, member);
@@ -166,6 +186,16 @@ impl Change {
                 put_u64(bytes, epoch.0);
                 put_step(bytes, step);
             }
+            Self::EndClosing(since, outcome) => {
+                put_u8(bytes, END_CLOSING);
+                put_u64(bytes, since.0);
+                put_failure(bytes, outcome.err());
+            }
+            Self::Raise(epoch, level) => {
+                put_u8(bytes, RAISE);
+                put_u64(bytes, epoch.0);
+                put_u8(bytes, level.0);
+            }
             Self::Users(digest) => {
                 put_u8(bytes, USERS);
                 put_u128(bytes, *digest);
@@ -179,8 +209,7 @@ impl Change {
                     put_nodes(bytes, target);
                 });
             }
-        });
-        bytes
+        }
     }
 
     /// Decodes some changes.
@@ -192,6 +221,11 @@ impl Change {
             LEFT => {
                 Ok(Self::Left(PartitionId(reader.u32()?), Epoch(reader.u64()?), take_node(reader)?))
             }
+            END_CLOSING => Ok(Self::EndClosing(
+                Epoch(reader.u64()?),
+                take_failure(reader)?.map_or(Ok(()), Err),
+            )),
+            RAISE => Ok(Self::Raise(Epoch(reader.u64()?), take_level(reader)?)),
             VOTERS => Ok(Self::Voters(
                 PartitionId(reader.u32()?),
                 Epoch(reader.u64()?),
@@ -253,6 +287,10 @@ fn put_eventual(bytes: &mut Vec<u8>, eventual: &Eventual) {
     }
 }
 
+fn put_failure(bytes: &mut Vec<u8>, failure: Option<Failure>) {
+    put_u8(bytes, failure.map_or(0, |failure| failure as u8 + 1));
+}
+
 fn put_step(bytes: &mut Vec<u8>, step: &Step) {
     match step {
         Step::Begin(table) => {
@@ -296,6 +334,17 @@ fn take_eventual(reader: &mut Reader<'_>) -> Result<Eventual, Malformed> {
     let (partitioning, rows) = (Partitioning::take(reader)?, Rows::take(reader)?);
     require(rows.len() == partitioning.partitions() as usize)?;
     Ok(Eventual { keyspaces, partitioning: Some(partitioning), rows })
+}
+
+fn take_closing(reader: &mut Reader<'_>) -> Result<Closing, Malformed> {
+    let (keyspace, since) = (Keyspace(reader.u8()?), Epoch(reader.u64()?));
+    require(keyspace.0 < KEYSPACES)?;
+    Ok(Closing { keyspace, since, failure: take_failure(reader)? })
+}
+
+fn take_failure(reader: &mut Reader<'_>) -> Result<Option<Failure>, Malformed> {
+    let Some(place) = reader.u8()?.checked_sub(1) else { return Ok(None) };
+    Failure::ALL.get(usize::from(place)).copied().map(Some).ok_or(Malformed)
 }
 
 fn take_reshard(reader: &mut Reader<'_>) -> Result<Reshard, Malformed> {

@@ -1,10 +1,9 @@
 //! The levels of the protocol. They let nodes of several releases share a cluster.
 //!
 //! Each node announces the highest level that it speaks. The ring holds the level of the cluster.
-//! It rises when a feature first needs that, and only once all members speak the new level.
+//! It rises when a command first needs that, and only once all members speak the new level.
 //!
-//! **Invariant: nothing of a level enters a log, a ring or a message before the ring has that
-//! level.**
+//! **Invariant: nothing of a level enters a log or a message before the ring has that level.**
 
 /// What each level adds, from level 1 on. A new level is one more row.
 const FEATURES: &[&str] = &["eventual keyspaces"];
@@ -16,8 +15,22 @@ pub struct Level(pub u8);
 impl Level {
     /// The level of release 0.1.
     pub const FIRST: Self = Self(0);
-    /// The level that brought eventual keyspaces.
-    pub const EVENTUAL: Self = Self(1);
     /// The highest level that this release speaks.
     pub const SPOKEN: Self = Self(FEATURES.len() as u8);
+    /// The level that the ring needs for eventual keyspaces.
+    pub const EVENTUAL: Self = Self::of("eventual keyspaces");
+
+    /// The level that adds a feature. A wrong name in a constant does not compile.
+    pub const fn of(feature: &str) -> Self {
+        let mut row = 0;
+        while !FEATURES[row].eq_ignore_ascii_case(feature) {
+            row += 1;
+        }
+        Self(row as u8 + 1)
+    }
+
+    /// What this level adds, for errors. Panics for level 0 and for unknown levels.
+    pub fn feature(self) -> &'static str {
+        FEATURES[usize::from(self.0) - 1]
+    }
 }

@@ -9,6 +9,7 @@
 mod change;
 mod codec;
 mod eventual;
+mod kind;
 mod level;
 mod plan;
 mod reshard;
@@ -23,6 +24,7 @@ use crate::ids::{Epoch, KEYSPACES, NodeId, PartitionId};
 use crate::placement::{Partitioning, Placement};
 
 pub use change::{Change, Participant, Setting};
+pub use kind::{Closing, Failure, Kind};
 pub use level::Level;
 pub use plan::Silent;
 pub use reshard::{Phase, Reshard, Step};
@@ -56,6 +58,7 @@ pub struct Ring {
     rows: Rows,
     level: Level,
     eventual: Eventual,
+    closing: Option<Closing>,
     moved: u64,
     users: u128,
     /// The last epoch at which the planner had nothing left to do.
@@ -163,6 +166,7 @@ impl Ring {
             rows,
             level: Level::FIRST,
             eventual: Eventual::default(),
+            closing: None,
             partitioning: *placement.partitioning(),
             reshard: None,
             unused: placement.partitioning().end(),
@@ -204,6 +208,7 @@ impl Ring {
     }
 
     /// The level of the protocol that all members speak, and that the cluster may use.
+    #[inline]
     pub fn level(&self) -> Level {
         self.level
     }

@@ -8,7 +8,7 @@ use alloc::format;
 use alloc::string::String;
 use alloc::vec::Vec;
 
-use super::{Change, Member, Ring, Row, State, Step};
+use super::{Change, Closing, Member, Ring, Row, State, Step};
 use crate::config::{Bug, planted};
 use crate::ids::{NodeId, PartitionId};
 use crate::placement::{self, Site};
@@ -65,13 +65,14 @@ impl Ring {
         let mut table = alloc::vec![self.choose_voters(silent)];
         table.extend([old, new, eventual].into_iter().flat_map(|rows| self.fair_table(rows, bug)));
         let done = rows.iter().zip(&table).all(|(row, it)| row.reached && row.target == *it)
-            && !self.wants_reshard();
+            && !self.wants_reshard()
+            && self.closing().is_none();
         let targets = self.next_targets(table, silent);
         let news = !targets.is_empty() || (done && !self.is_settled());
         news.then_some(Change::Plan { epoch: self.epoch, away, targets })
     }
 
-    fn wants_reshard(&self) -> bool {
+    pub(super) fn wants_reshard(&self) -> bool {
         let wanted = self.wanted_partitions();
         let possible = self.reshard.is_some() || self.next_partitioning(wanted).is_some();
         wanted != self.partitioning.partitions() && possible
@@ -93,7 +94,8 @@ impl Ring {
         let all_heard =
             self.factor() > 0 && self.stores().all(|it| !silent.nodes.contains(&it.node));
         let empty = || alloc::vec![Row::new(&[]); wanted as usize];
-        (self.wants_reshard() && all_heard).then(|| Step::Begin(self.fair_table(&empty(), bug)))
+        let begins = self.wants_reshard() && all_heard && self.closing().is_none();
+        begins.then(|| Step::Begin(self.fair_table(&empty(), bug)))
     }
 
     /// What an operator should know, one sentence each.
@@ -125,6 +127,7 @@ impl Ring {
         notes.extend(silent.nodes.iter().filter(leaves).map(|NodeId(node)| {
             format!("node {node} has not handed over its eventual keys: start it, or remove it")
         }));
+        notes.extend(self.closing.and_then(Closing::note));
         let wanted = self.wanted_partitions();
         let spare = stores.saturating_sub(factor * wanted as usize);
         if spare > 0 {

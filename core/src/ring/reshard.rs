@@ -127,6 +127,7 @@ impl Ring {
         match step {
             Step::Begin(table) => {
                 phase.is_none()
+                    && self.closing().is_none()
                     && self.next_partitioning(table.len() as u32).is_some()
                     && table.iter().flatten().all(|node| self.member(*node).is_some())
             }

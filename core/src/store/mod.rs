@@ -6,6 +6,7 @@
 
 mod changes;
 mod check;
+mod closed;
 mod collection;
 mod content;
 mod deadline;
@@ -34,6 +35,7 @@ use alloc::vec;
 use alloc::vec::Vec;
 
 pub use changes::{Change, ChangeKind, Changes};
+pub use closed::CLOSED;
 pub use collection::{Collection, Edit, Field, Items, Layout, Score, score_of};
 pub use content::{Content, Kind, WrongType};
 pub use events::{EVENTS, EVENTS_SETTING, EventClass, EventClasses, KeyEvent};

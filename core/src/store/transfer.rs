@@ -12,7 +12,7 @@ use crate::bytes::{Malformed, Reader, patch_u32, put_short, put_u8, put_u32};
 use crate::ids::{Epoch, Key, Keyspace};
 use crate::store::collection::is_item;
 use crate::store::deadline::Deadline;
-use crate::store::{Content, Kind, Store, Version};
+use crate::store::{CLOSED, Content, Kind, Store, Version};
 
 /// The work for one item or key, in bytes that take as long to copy.
 pub const ITEM_COST: usize = 128;
@@ -80,7 +80,7 @@ impl Store {
             let deadline = reader.take(6)?.try_into().map_err(|_| Malformed)?;
             let (deadline, body) = (Deadline::from_bytes(deadline).time(), reader.bytes()?);
             match kind {
-                _ if key.keyspace > Keyspace::SETTINGS => return Err(Malformed),
+                _ if key.keyspace > Keyspace::SETTINGS && key != CLOSED => return Err(Malformed),
                 Kind::String if first => self.set(key, body, deadline, version),
                 Kind::String => {
                     let text = self.get(key).and_then(|value| value.text().ok());

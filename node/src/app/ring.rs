@@ -55,7 +55,8 @@ enum Action {
     /// Remove a node that has stopped for good
     Remove { node: u32 },
     /// Change factor (1 to 15, or auto), partitions (1 to 16384, or auto), grace-s, leaders-zone (a
-    /// zone, or any), move-mb, or ack.KEYSPACE (local, majority or all)
+    /// zone, or any), move-mb, ack.KEYSPACE (local, majority or all), or kind.KEYSPACE (eventual,
+    /// while it is empty)
     Set { name: String, value: String },
 }
 

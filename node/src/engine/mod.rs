@@ -15,6 +15,7 @@ use std::task::{Context, Poll, Waker};
 use std::time::Duration;
 
 use driftless_core::command::connection::{Measured, NodeAddress, Process};
+use driftless_core::ring::Level;
 use driftless_core::{
     ClientId, Engine, EngineId, Event, Instant as Moment, Liveness, NodeId, Now, Outputs,
     SecretOutcome, Span, SyncToken, WorkDone,
@@ -137,6 +138,7 @@ struct Inputs {
     worked: Vec<WorkDone>,
     /// New addresses of the nodes.
     addresses: Option<Arc<[NodeAddress]>>,
+    levels: Option<Arc<[(NodeId, Level)]>>,
     /// The node is about to stop. The engine may transfer leaderships for this long.
     retire: Option<Span>,
 }
@@ -332,6 +334,7 @@ impl Driver {
                     }
                 }
                 Note::Addresses(addresses) => self.inputs.addresses = Some(addresses),
+                Note::Levels(levels) => self.inputs.levels = Some(levels),
                 Note::Liveness(node, liveness) => {
                     if liveness == Liveness::Left {
                         self.left.insert(node);
@@ -429,6 +432,9 @@ impl Driver {
         }
         if let Some(addresses) = self.inputs.addresses.take() {
             turn.addresses(&addresses);
+        }
+        if let Some(levels) = self.inputs.levels.take() {
+            turn.levels(&levels);
         }
         for (number, outcomes) in self.inputs.secrets.drain(..) {
             turn.secrets_done(number, outcomes.as_deref());

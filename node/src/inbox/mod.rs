@@ -7,6 +7,7 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, PoisonError};
 
 use driftless_core::command::connection::NodeAddress;
+use driftless_core::ring::Level;
 use driftless_core::{EngineId, Liveness, NodeId, SecretOutcome, SyncToken, WorkDone};
 use tokio::io::DuplexStream;
 use tokio::sync::{OwnedSemaphorePermit, oneshot};
@@ -44,6 +45,8 @@ pub enum Note {
     },
     /// The known addresses of all nodes, for clients in cluster mode.
     Addresses(Arc<[NodeAddress]>),
+    /// The levels of the protocol that all known nodes speak.
+    Levels(Arc<[(NodeId, Level)]>),
     /// Gossip has changed its verdict on a node.
     Liveness(NodeId, Liveness),
     /// Bytes from another engine of this node.

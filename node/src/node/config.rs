@@ -14,7 +14,7 @@ use crate::error::NodeError;
 use crate::link::resolve;
 use crate::settings::{Settings, Shared};
 use crate::status::DoorPorts;
-use crate::{clock, net};
+use crate::{clock, gossip, net};
 
 pub(super) fn engine(settings: &Settings, server: &Server, engine: EngineId) -> EngineConfig {
     EngineConfig {
@@ -71,7 +71,7 @@ pub(super) async fn cluster(settings: &Settings) -> ClusterConfig {
         node: settings.node,
         address: settings.advertised,
         fingerprint: settings.shared.fingerprint() ^ settings.membership.origin,
-        about: door_ports(settings).to_bytes(),
+        about: gossip::about(door_ports(settings)),
         seeds,
         incarnation: clock::wall().0,
         timing: settings.gossip.clone(),

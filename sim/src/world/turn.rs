@@ -8,6 +8,7 @@ use driftless_core::command::connection::NodeAddress;
 use driftless_core::engine::longest_frame;
 use driftless_core::event::MoveStep;
 use driftless_core::resp::ArgsBuffer;
+use driftless_core::ring::Level;
 use driftless_core::{Admission, ClientId, Engine, EngineId, Event, NodeId, Outputs, Turn};
 
 use super::node::Input;
@@ -443,6 +444,8 @@ impl Player<'_, '_> {
             Input::Addresses => {
                 self.hash.number(tag::INPUT, 9 << 56);
                 self.turn.addresses(self.addresses);
+                let levels = self.addresses.iter().map(|address| (address.node, Level::SPOKEN));
+                self.turn.levels(&levels.collect::<Vec<_>>());
             }
             Input::Request(client, bytes) => {
                 self.hash.bytes(tag::BYTES_IN, (2, client.0), &bytes);

@@ -1,9 +1,11 @@
 //! The ring and its changes: decoded, applied and planned on.
 
 use driftless_core::config::Bug;
-use driftless_core::ids::Epoch;
+use driftless_core::ids::{Epoch, Keyspace};
 use driftless_core::placement::{KeyspaceSet, Placement, Site};
-use driftless_core::ring::{Change, Member, Participant, Ring, Settings, Silent, Step};
+use driftless_core::ring::{
+    Change, Failure, Kind, Level, Member, Participant, Ring, Setting, Settings, Silent, Step,
+};
 use driftless_core::{EngineId, NodeId, PartitionId};
 
 const EVENTUAL: KeyspaceSet = KeyspaceSet(0b1001);
@@ -30,17 +32,27 @@ pub(super) fn ring_samples() -> Vec<Vec<u8>> {
     let rings = (0..=story.len()).map(|count| after(&story[..count]));
     let handover = handover();
     let eventual = (0..=handover.len()).map(|count| founded_with(EVENTUAL, &handover[..count]));
-    rings.chain(eventual).map(|ring| ring.encode()).collect()
+    rings.chain(eventual).chain([closing()]).map(|ring| ring.encode()).collect()
 }
 
 pub(super) fn changes_samples() -> Vec<Vec<u8>> {
     let story = story();
+    let endings = [
+        Change::Raise(Epoch(0), Level::EVENTUAL),
+        Change::EndClosing(Epoch(2), Err(Failure::HasKeys)),
+        Change::EndClosing(Epoch(2), Ok(())),
+    ];
     let beginnings = (1..=story.len()).map(|count| Change::encode(&story[..count]));
-    beginnings.chain([Change::encode(&handover())]).collect()
+    beginnings.chain([&handover()[..], &endings].map(Change::encode)).collect()
 }
 
 /// Plans with and without a dead node. Other nodes must be able to read the results.
 fn plan_on(mut ring: Ring) {
+    if let Some(since) = ring.closing().map(|closing| closing.since) {
+        let mut closed = ring.clone();
+        closed.apply(&Change::EndClosing(since, Ok(())), Bug::None);
+        plan_on(closed);
+    }
     let dead = Silent { nodes: vec![NodeId(2)], overdue: vec![NodeId(2)] };
     for silent in [&Silent::default(), &dead, &dead] {
         ring.notes(silent);
@@ -99,4 +111,11 @@ fn handover() -> Vec<Change> {
     story.extend(row.leavers().map(|node| Change::Left(id, row.epoch, node)));
     story.push(Change::Reached(id, row.epoch));
     story
+}
+
+/// A ring that has begun to make a keyspace eventual.
+fn closing() -> Ring {
+    let mut ring = after(&[Change::Raise(Epoch(0), Level::EVENTUAL)]);
+    ring.set(Setting::Kind(Keyspace(3), Kind::Eventual)).expect("nothing is in its way");
+    ring
 }

@@ -7,6 +7,7 @@ mod channels;
 mod cluster_mode;
 mod eventual;
 mod facts;
+mod gate;
 mod idle;
 mod login;
 pub(super) mod node_wide;
@@ -31,6 +32,7 @@ use crate::config::EngineConfig;
 use crate::context::{Context, writes};
 use crate::engine::Admission;
 use crate::engine::clients::blocking::Blocked;
+use crate::engine::clients::gate::Gate;
 use crate::engine::clients::idle::Idle;
 use crate::engine::clients::login::{Logins, Looked, Next};
 use crate::engine::clients::node_wide::Pause;
@@ -84,6 +86,7 @@ pub(super) struct Clients {
     pub(super) logins: Logins,
     pub(super) waits: Waits,
     pub(super) blocked: Blocked,
+    pub(super) gate: Gate,
     pub(super) idle: Idle,
     pub(super) router: Router,
     pub(super) resharding: Resharding,
@@ -114,6 +117,7 @@ impl Clients {
             logins: Logins::default(),
             waits: Waits::default(),
             blocked: Blocked::default(),
+            gate: Gate::default(),
             idle: Idle::new(&settings, now),
             router: Router::default(),
             resharding: Resharding::default(),
@@ -191,6 +195,12 @@ impl Clients {
         });
         if !state.connection.authenticated && bar.is_none() {
             self.users.keep_in(state, context.config);
+        }
+        if spec.level > context.ring.level()
+            && bar.is_none()
+            && let Some(admission) = self.gate.stop(client, spec, args, context)
+        {
+            return admission;
         }
         let paused = self.pause.is_some_and(|pause| pause.holds(spec, now.mono))
             || (self.resharding.holds(spec, args, now.mono) && eventual.is_none());

@@ -6,6 +6,7 @@
 //! **Invariant: an engine follows a ring only once that is on its disk.** So no restart takes it
 //! back to a ring that knows nothing of its replicas, or that takes old partitions for new ones.
 
+mod closing;
 mod coordinator;
 pub(super) mod planner;
 
@@ -149,6 +150,10 @@ impl RingFollower {
             partitions.get_mut(id).expect("it is of this engine").reported = None;
             partitions.touch(id);
         }
+        if ring.closing().is_some() {
+            let consensus = partitions.with_keys(ring.partitioning());
+            self.reports.extend(consensus.filter_map(|replica| replica.closing_report(ring)));
+        }
         let join = Change::Join(self.me.clone());
         if context.config.engine == FIRST && context.ring.is_changed_by(&join) {
             self.reports.push(join);
@@ -274,6 +279,7 @@ impl Engine {
             partitions.open(id, context);
         }
         let resharded = before.and_then(Ring::reshard) != ring.reshard();
+        let closes = before.and_then(Ring::wanted_closed) != ring.wanted_closed();
         partitions.each(context, |partition, context| {
             let (id, row) = (partition.id, ring.row(partition.id));
             if partition.eventual.is_some() {
@@ -283,6 +289,7 @@ impl Engine {
             let same = before.is_some_and(|before| before.row(id) == row);
             if same && ring.holds(me, id) == partition.replica.is_some() {
                 return resharded
+                    || closes
                     || partition.replica.as_ref().is_some_and(|it| it.store.is_sealed());
             }
             if let Some(replica) = &mut partition.replica {

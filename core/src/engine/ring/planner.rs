@@ -11,13 +11,14 @@ use crate::command::{self, stored_ring};
 use crate::config::{Bug, planted};
 use crate::context::{Context, Done, Origin, Request};
 use crate::engine::partitions::Partitions;
+use crate::engine::ring::closing::ClosingTally;
 use crate::engine::ring::coordinator::Coordinator;
 use crate::engine::ring::silent;
 use crate::ids::{Epoch, Index, Keyspace, PartitionId};
 use crate::outputs::Work;
 use crate::replica::Replica;
 use crate::resp::{ArgsBuffer, Proto};
-use crate::ring::{Change, Ring, Silent};
+use crate::ring::{Change, Member, Ring, Silent};
 
 /// Changes that wait to be proposed, at most. Senders repeat the others.
 const MOST_CHANGES: usize = 65_536;
@@ -31,6 +32,7 @@ pub(in crate::engine) struct Planner {
     /// Requests of nodes, and the last plan.
     changes: Vec<Change>,
     coordinator: Coordinator,
+    closing: ClosingTally,
     /// What the last plan was made from.
     planned: Option<(Epoch, Silent)>,
     /// Whether another thread makes a plan.
@@ -46,9 +48,12 @@ impl Planner {
     pub(in crate::engine) fn take(&mut self, changes: Vec<Change>) {
         self.due |= !changes.is_empty();
         let room = MOST_CHANGES.saturating_sub(self.changes.len());
-        let asked = changes
-            .into_iter()
-            .filter(|change| !matches!(change, Change::Plan { .. } | Change::Reshard(..)));
+        let asked = changes.into_iter().filter(|change| {
+            !matches!(
+                change,
+                Change::Plan { .. } | Change::Reshard(..) | Change::EndClosing(_, Ok(()))
+            )
+        });
         self.changes.extend(asked.take(room));
     }
 
@@ -93,6 +98,7 @@ impl Planner {
         let Some(replica) = partitions.replica(PartitionId::RING).filter(|it| it.accepts()) else {
             self.changes.clear();
             self.coordinator = Coordinator::default();
+            self.closing = ClosingTally::default();
             self.planned = None;
             return;
         };
@@ -104,9 +110,17 @@ impl Planner {
         let ring = stored.as_ref().unwrap_or(context.ring);
         let mut changes = core::mem::take(&mut self.changes);
         let bug = context.config.bug;
+        self.closing.follow(ring, context.now.mono);
         changes.retain(|change| match *change {
             Change::Ready(since, participant) => {
                 self.coordinator.take(ring, since, participant, bug);
+                self.closing.take(ring, since, participant);
+                false
+            }
+            // Such a node could read neither the ring nor the logs.
+            Change::Join(Member { node, .. })
+                if context.peers.level(node).is_some_and(|level| level < ring.level()) =>
+            {
                 false
             }
             Change::Plan { .. } if planted!(OldPlanApplied, bug) => true,
@@ -118,6 +132,7 @@ impl Planner {
         });
         let step = self.coordinator.next_step(ring, context);
         changes.splice(..0, step.map(|step| Change::Reshard(ring.epoch(), step)));
+        changes.extend(self.closing.outcome(ring, context));
         if stored.is_none() || !changes.is_empty() {
             let first = stored.is_none().then(|| ring.with_id(context.chance.bits()).encode());
             let first = first.unwrap_or_default();

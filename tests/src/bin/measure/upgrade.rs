@@ -10,6 +10,7 @@ use driftless_tests::cluster::{Cluster, SEVERAL, binary, until};
 use driftless_tests::http::get;
 use driftless_tests::info::{Info, connect};
 use driftless_tests::load::{Ledgers, Load, Wrong};
+use driftless_tests::ring;
 use redis::cmd;
 
 use crate::Failure;
@@ -73,6 +74,9 @@ pub(crate) fn run(arguments: &Upgrade) -> Result<(), Failure> {
         if wrong > 0 {
             return Err(format!("{wrong} keys lack an acknowledged write").into());
         }
+        if at + 1 < NODES {
+            expect_old_node(&cluster, at)?;
+        }
         table.step();
     }
     drop(table);
@@ -80,6 +84,23 @@ pub(crate) fn run(arguments: &Upgrade) -> Result<(), Failure> {
         cmd("AUTH").arg(&["alice", "swordfish"]).exec(&mut connect(&cluster.url(at))?)?;
     }
     println!("no error and nothing lost; the user of the old nodes logs in at each new one");
+    until("the kind is accepted", || ring::command(&cluster, &["set", "kind.3", "eventual"]).ok());
+    let is_eventual = |status: &String| status.contains("kind.3 eventual");
+    until("the kind changes", || ring::command(&cluster, &["status"]).ok().filter(is_eventual));
+    println!("eventual keyspaces were refused while an old node ran, and are accepted now");
+    Ok(())
+}
+
+/// Asks a new node for an eventual keyspace. It must refuse, and name the next old node.
+fn expect_old_node(cluster: &Cluster, at: usize) -> Result<(), Failure> {
+    let mut client = connect(&cluster.url(at))?;
+    let answer = until("the new node hears all others", || {
+        let answer = cmd("RING").arg(&["SET", "kind.3", "eventual"]).exec(&mut client);
+        Some(format!("{answer:?}")).filter(|answer| !answer.contains("is silent"))
+    });
+    if !answer.contains(&format!("node {} speaks level 0", at + 2)) {
+        return Err(format!("with old nodes, `ring set kind.3 eventual` gave {answer}").into());
+    }
     Ok(())
 }
 

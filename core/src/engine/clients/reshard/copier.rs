@@ -20,7 +20,7 @@ use crate::replica::Replica;
 use crate::resp::{ArgsBuffer, Proto};
 use crate::ring::{Phase, Reshard};
 use crate::session::ENGINE;
-use crate::store::{EVENTS_SETTING, KeySet, Store};
+use crate::store::{CLOSED, EVENTS_SETTING, KeySet, Store};
 use crate::time::{Instant, Span, Stamp};
 
 /// Keys that the scan finds at a time.
@@ -244,6 +244,9 @@ impl Copier {
                 let mut last = Batch { seal, ..Batch::default() };
                 if context.partitioning.partition_of_slot(self.to.slots_of(*id).0) == self.source {
                     replica.store.export(EVENTS_SETTING, 0, usize::MAX, &mut last.records);
+                    if replica.store.get(CLOSED).is_some() {
+                        replica.store.export(CLOSED, 0, usize::MAX, &mut last.records);
+                    }
                 }
                 stream.batches.push_back(last);
             }

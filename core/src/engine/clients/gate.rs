@@ -1,0 +1,87 @@
+//! The gate for commands that need a higher [`Level`] than the cluster has.
+//!
+//! If all members speak that level, the command waits while the ring rises to it. Otherwise its
+//! error names a member that does not. So no log gets an entry that one of its replicas cannot read.
+
+use alloc::format;
+use alloc::string::String;
+
+use crate::command::{self, Spec};
+use crate::context::Context;
+use crate::engine::Admission;
+use crate::ids::{ClientId, NodeId};
+use crate::resp::Args;
+use crate::ring::{Change, Level};
+use crate::session::Kind;
+use crate::time::Instant;
+
+const RING_STUCK: &str =
+    "TRYAGAIN The ring cannot raise the level of the cluster; nothing was done";
+
+/// The commands of one engine that wait for a level.
+#[derive(Debug, Default)]
+pub(in crate::engine) struct Gate {
+    /// The highest level that a command has asked for since the last heartbeat.
+    wanted: Level,
+    /// The heartbeat at which commands began to wait.
+    since: Option<Instant>,
+}
+
+impl Gate {
+    /// Holds a command back or refuses it. `None`: it needs no higher level after all.
+    #[cold]
+    pub(super) fn stop(
+        &mut self,
+        client: ClientId,
+        spec: &Spec,
+        args: &Args<'_>,
+        context: &mut Context<'_>,
+    ) -> Option<Admission> {
+        if !command::needs_its_level(spec, args, context.ring) || context.ring.is_fixed() {
+            return None;
+        }
+        let waited = self.since.map(|since| context.now.mono.since(since));
+        let stuck = waited >= Some(context.config.timing.patience);
+        let Some(refusal) = obstacle(spec.level, context).or(stuck.then(|| RING_STUCK.into()))
+        else {
+            self.wanted = self.wanted.max(spec.level);
+            return Some(Admission::Busy);
+        };
+        let connection = &mut context.sessions.client_mut(client)?.connection;
+        let (answers, proto) = (connection.begin_unknown(context.now), connection.proto);
+        connection.fail_transaction();
+        let ticket = context.sessions.begin(client, !answers, Kind::Other, None);
+        context.sessions.tally.reject(spec.id);
+        context.reply(ticket, proto, |reply| reply.error(&refusal));
+        Some(Admission::Taken)
+    }
+
+    /// At each heartbeat: the change to ask for, while commands wait.
+    pub(in crate::engine) fn tick(&mut self, context: &Context<'_>) -> Option<Change> {
+        let wanted = core::mem::take(&mut self.wanted);
+        let waits = wanted > context.ring.level();
+        self.since = waits.then(|| self.since.unwrap_or(context.now.mono));
+        // The ring may have got another member since the command was held back.
+        let possible = waits && obstacle(wanted, context).is_none();
+        possible.then(|| Change::Raise(context.ring.epoch(), wanted))
+    }
+}
+
+/// The error that names a member which is silent, or too old for a level.
+pub(super) fn obstacle(level: Level, context: &Context<'_>) -> Option<String> {
+    let mut others = context.ring.nodes().filter(|node| *node != context.config.node);
+    others.find_map(|node| {
+        let (NodeId(number), feature) = (node, level.feature());
+        match context.peers.level(node).filter(|_| context.seems_fit(node)) {
+            None => Some(format!(
+                "ERR node {number} is silent, and {feature} need all members: start it, or remove it"
+            )),
+            Some(Level(spoken)) if spoken < level.0 => Some(format!(
+                "ERR node {number} speaks level {spoken} of the protocol, and {feature} need level \
+                 {}: upgrade it",
+                level.0
+            )),
+            Some(_) => None,
+        }
+    })
+}

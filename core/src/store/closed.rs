@@ -1,0 +1,43 @@
+//! The keyspaces that a consensus partition has closed, because they are eventual or about to be.
+//!
+//! They are noted in a hidden key, so snapshots and digests cover them.
+//!
+//! **Invariant: a closed keyspace is empty.**
+
+use crate::bytes::Reader;
+use crate::ids::{Epoch, Key, Keyspace};
+use crate::placement::KeyspaceSet;
+use crate::store::{Store, Version};
+
+/// The key with `epoch u64 | keyspaces u16`. Writes look into the other hidden keyspaces once those
+/// have a key, but never into this one.
+pub const CLOSED: Key<'_> = Key { keyspace: Keyspace::IMPORTS, name: b"closed" };
+
+impl Store {
+    /// Whether any keyspace may be closed. This takes one comparison.
+    #[inline]
+    pub fn may_have_closed(&self) -> bool {
+        self.table(CLOSED.keyspace).is_some()
+    }
+
+    /// The epoch of the last [`Store::close`], and the keyspaces that are closed.
+    #[cold]
+    pub fn closed(&self) -> (Epoch, KeyspaceSet) {
+        let read = || {
+            let mut reader = Reader::new(self.get(CLOSED)?.text().ok()?.whole()?);
+            Some((Epoch(reader.u64().ok()?), KeyspaceSet(reader.u16().ok()?)))
+        };
+        read().unwrap_or_default()
+    }
+
+    /// Closes those of some keyspaces that are empty, and opens all others, unless the ring of a
+    /// later epoch has decided that.
+    pub fn close(&mut self, epoch: Epoch, wanted: KeyspaceSet, version: Version) {
+        if epoch > self.closed().0 {
+            let empty = wanted.iter().filter(|keyspace| self.len(*keyspace) == 0);
+            let closed = empty.fold(KeyspaceSet::default(), KeyspaceSet::with);
+            let value = [&epoch.0.to_le_bytes()[..], &closed.0.to_le_bytes()].concat();
+            self.set(CLOSED, &value, None, version);
+        }
+    }
+}
