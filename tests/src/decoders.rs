@@ -445,7 +445,9 @@ fn ops_samples() -> Vec<Vec<u8>> {
     command::encode_expire(16, &mut expire);
     let mut seal = Vec::new();
     command::encode_seal(Epoch(3), true, &mut seal);
-    samples.extend([expire, seal, import_sample()]);
+    let mut close = Vec::new();
+    command::encode_close(Epoch(3), KeyspaceSet(9), &mut close);
+    samples.extend([expire, seal, close, import_sample()]);
     samples
 }
 

@@ -117,7 +117,7 @@ impl Ring {
                 notes.push("with two copies, writes need both nodes".into());
             }
             2 => {
-                notes.push("with two copies, writes to consensus keyspaces need both nodes".into())
+                notes.push("with two copies, writes to consensus keyspaces need both nodes".into());
             }
             _ => {}
         }
