@@ -2,6 +2,7 @@
 //! a function of bytes, so that fuzzers and seeded tests can run the same code. Each has samples of
 //! valid input.
 
+mod crdt;
 mod entries;
 mod ring;
 mod texts;
@@ -29,6 +30,7 @@ use driftless_core::{
 };
 use xxhash_rust::xxh3::xxh3_64;
 
+pub use crdt::{batches, comparisons, records};
 pub use entries::entries;
 pub use ring::{changes, ring};
 pub use texts::{answers, greeting, settings, stories};
@@ -37,7 +39,7 @@ pub use texts::{answers, greeting, settings, stories};
 pub type Decoder = (&'static str, fn(&[u8]), fn() -> Vec<Vec<u8>>);
 
 /// All decoders.
-pub const DECODERS: [Decoder; 16] = [
+pub const DECODERS: [Decoder; 19] = [
     ("resp", resp, resp_samples),
     ("arguments", arguments, arguments_samples),
     ("frames", frames, frames_samples),
@@ -50,6 +52,9 @@ pub const DECODERS: [Decoder; 16] = [
     ("entries", entries, entries::samples),
     ("ring", ring, ring::ring_samples),
     ("changes", changes, ring::changes_samples),
+    ("batches", batches, crdt::batches_samples),
+    ("comparisons", comparisons, crdt::comparisons_samples),
+    ("records", records, crdt::records_samples),
     ("answers", answers, texts::answers_samples),
     ("greeting", greeting, texts::greeting_samples),
     ("settings", settings, texts::settings_samples),

@@ -81,6 +81,21 @@ fn arguments_of_forwarded_commands() {
 }
 
 #[test]
+fn batches_and_entries_of_eventual_partitions() {
+    check("batches");
+}
+
+#[test]
+fn requests_and_pieces_of_comparisons() {
+    check("comparisons");
+}
+
+#[test]
+fn snapshots_of_eventual_partitions() {
+    check("records");
+}
+
+#[test]
 fn frames_of_other_nodes() {
     check("frames");
 }

@@ -3,6 +3,7 @@
 mod blocking;
 mod changes;
 mod events;
+mod eventual;
 mod field_expiry;
 mod hash_model;
 mod hashes;
@@ -21,6 +22,7 @@ use alloc::vec::Vec;
 use core::cell::Cell;
 
 use crate::command::run::Run;
+use crate::command::tests::eventual::Mirror;
 use crate::command::{
     Applied, Applying, Found, LongCommand, LongResult, Outcome, Reading, apply, check, encode,
     read, resolve,
@@ -138,19 +140,22 @@ impl Leader {
         out
     }
 
-    /// A line of words; `''` is an empty one.
     fn line(&mut self, line: &str) -> String {
-        let words = line.split(' ').map(|word| if word == "''" { "" } else { word });
-        let parts: Vec<&[u8]> = words.map(str::as_bytes).collect();
-        self.run(&parts)
+        self.run(&words_of(line))
     }
+}
+
+/// A line of words; `''` is an empty one.
+fn words_of(line: &str) -> Vec<&[u8]> {
+    line.split(' ').map(|word| if word == "''" { "" } else { word }.as_bytes()).collect()
 }
 
 /// Runs lines of `command -> answer` one after the other.
 fn check_in(leader: &mut Leader, story: &str) {
+    let mut mirror = Mirror::new();
     for line in story.lines().map(str::trim).filter(|line| !line.is_empty()) {
         let (command, answer) = line.split_once(" -> ").expect("a command and its answer");
-        assert_eq!(leader.line(command), answer, "{command}");
+        assert_eq!(mirror.run(leader, &words_of(command)), answer, "{command}");
         leader.store.check();
     }
 }

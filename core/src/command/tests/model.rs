@@ -9,6 +9,7 @@ use core::cell::Cell;
 
 use crate::command::tests::Leader;
 use crate::command::tests::carry_out;
+use crate::command::tests::eventual::Mirror;
 use crate::command::{Applying, encode_expire};
 use crate::config::Bug;
 use crate::rng::{Chance, Seed};
@@ -230,6 +231,7 @@ fn reload(leader: &mut Leader, chance: &mut Chance) -> Store {
 pub(super) fn play(seed: u64, mut next: impl FnMut(&mut Chance, u64) -> (Vec<String>, String)) {
     let mut chance = Chance::new(Seed::from_number(seed), 0);
     let (mut leader, mut replica) = (Leader::new(), Store::with_segments_of(7, 1000));
+    let mut mirror = Mirror::new();
     for step in 0..4000 {
         leader = {
             let now = leader.log + chance.up_to(5);
@@ -239,7 +241,11 @@ pub(super) fn play(seed: u64, mut next: impl FnMut(&mut Chance, u64) -> (Vec<Str
         words.retain(|word| !word.is_empty());
         let parts: Vec<&[u8]> = words.iter().map(String::as_bytes).collect();
         leader.op.clear();
-        assert_eq!(leader.run(&parts), expected, "seed {seed}, step {step}: {words:?}");
+        assert_eq!(
+            mirror.run(&mut leader, &parts),
+            expected,
+            "seed {seed}, step {step}: {words:?}"
+        );
         if !leader.op.is_empty() {
             follow(&leader, &mut replica, chance.up_to(9) as usize);
         }

@@ -2,6 +2,8 @@
 
 mod model;
 mod pairs;
+#[cfg(feature = "planted")]
+mod planted;
 mod stories;
 
 use alloc::collections::BTreeMap;

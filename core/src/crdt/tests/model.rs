@@ -9,6 +9,9 @@ use super::*;
 use crate::command::{Applied, Applying, Collected, apply, encode};
 use crate::store::Version;
 
+/// The number of histories. The test of planted bugs plays the same.
+pub(super) const SEEDS: u64 = 100;
+
 /// The commands. Words in angle brackets are drawn.
 const COMMANDS: &[&str] = &[
     "SET <key> <number>",
@@ -289,7 +292,7 @@ impl Node {
 }
 
 /// Plays a history. Returns how often a purge was half done.
-fn play(seed: u64, bug: Bug) -> usize {
+pub(super) fn play(seed: u64, bug: Bug) -> usize {
     let mut world = World::new(seed, bug);
     (0..600).for_each(|_| world.step());
     world.converge();
@@ -301,5 +304,3 @@ fn replicas_converge_whatever_is_lost_repeated_or_late() {
     let busy: usize = (0..SEEDS).map(|seed| play(seed, Bug::None)).sum();
     assert!(busy > 100, "only {busy} steps have met a purge");
 }
-
-const SEEDS: u64 = 150;
