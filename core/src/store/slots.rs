@@ -14,6 +14,10 @@ use alloc::vec::Vec;
 const OFFSET_BITS: u32 = 24;
 const OFFSET_MASK: u64 = (1 << OFFSET_BITS) - 1;
 
+/// A search halves the rest of a longer run. Such runs arise while keys arrive in the order of
+/// their hashes, from a snapshot or from another replica.
+const PROBES_MOST: usize = 32;
+
 /// Offsets must be below this limit.
 pub(super) const OFFSET_LIMIT: usize = OFFSET_MASK as usize;
 
@@ -76,17 +80,31 @@ impl Slots {
     /// Finds the entry with this hash for whose offset `matches` returns true.
     pub(super) fn find(&self, hash: u64, mut matches: impl FnMut(usize) -> bool) -> Option<Slot> {
         let wanted = prefix(hash);
-        let run = self.cells.get(self.home(wanted)..)?;
-        for (step, &cell) in run.iter().enumerate() {
-            if cell == 0 || prefix(cell) > wanted {
-                return None;
-            }
-            if prefix(cell) == wanted && matches(offset(cell)) {
-                let index = self.home(wanted) + step;
+        let mut index = self.place_of(wanted);
+        while let Some(&cell) = self.cells.get(index).filter(|cell| prefix(**cell) == wanted) {
+            if cell != 0 && matches(offset(cell)) {
                 return Some(Slot { index, hash: wanted, offset: offset(cell) });
             }
+            index += 1;
         }
         None
+    }
+
+    /// The first cell from the home of a prefix on that has no smaller one.
+    #[inline]
+    fn place_of(&self, wanted: u64) -> usize {
+        // An empty cell wraps around, and so counts as the largest.
+        let is_before = |cell: &u64| cell.wrapping_sub(1) < wanted;
+        let mut index = self.home(wanted);
+        let far = index + PROBES_MOST;
+        while self.cells.get(index).is_some_and(is_before) {
+            index += 1;
+            if index == far {
+                core::hint::cold_path();
+                return index + self.cells[index..].partition_point(is_before);
+            }
+        }
+        index
     }
 
     /// Adds an entry, which must not exist yet.
@@ -96,7 +114,7 @@ impl Slots {
             self.rebuild(buckets_for(self.len + 1));
         }
         let mut carried = prefix(hash) | (offset as u64 + 1);
-        let mut index = self.home(prefix(hash));
+        let mut index = self.place_of(prefix(hash));
         while self.cells.get(index).is_some_and(|&cell| cell != 0 && prefix(cell) <= prefix(hash)) {
             index += 1;
         }
