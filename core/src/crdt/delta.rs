@@ -50,7 +50,7 @@ impl<'a> Delta<'a> {
         put_short(out, removed.0);
     }
 
-    #[inline]
+    #[inline(always)]
     fn take(reader: &mut Reader<'a>) -> Result<Self, Malformed> {
         let keyspace = Keyspace(reader.u8()?);
         let cell = match reader.u8()? {

@@ -90,7 +90,7 @@ pub(super) struct Head<'a> {
 }
 
 impl<'a> Head<'a> {
-    #[inline]
+    #[inline(always)]
     pub(super) fn decode(bytes: &'a [u8]) -> Option<Self> {
         let (&first, rest) = bytes.split_first()?;
         if first == 0 {
@@ -108,17 +108,21 @@ impl<'a> Head<'a> {
     #[inline]
     pub(super) fn put(self, out: &mut Vec<u8>) {
         let Elements { tally, latest, kind } = self.elements;
-        let is_plain = tally.records == 0 && self.highest().is_none_or(|rank| rank == self.top());
-        if is_plain {
-            put_u8(out, 0);
-        } else {
-            put_u8(out, 1 + kind.unwrap_or(Kind::String) as u8);
-            self.top().put(out);
-            for number in [latest.0, tally.records, tally.typed, tally.tombstones, tally.sum] {
-                put_u64(out, number);
-            }
+        if tally.records == 0 && self.highest().is_none_or(|rank| rank == self.top()) {
+            return Self::put_plain(self.own, out);
+        }
+        put_u8(out, 1 + kind.unwrap_or(Kind::String) as u8);
+        self.top().put(out);
+        for number in [latest.0, tally.records, tally.typed, tally.tombstones, tally.sum] {
+            put_u64(out, number);
         }
         out.extend_from_slice(self.own.0);
+    }
+
+    #[inline]
+    pub(super) fn put_plain(own: Records<'_>, out: &mut Vec<u8>) {
+        put_u8(out, 0);
+        out.extend_from_slice(own.0);
     }
 
     /// The type of the key, if it has a value or slot.

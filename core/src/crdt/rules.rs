@@ -100,6 +100,10 @@ impl State {
             Cell::Keyspace(keyspace) => {
                 return self.change_keyspace(keyspace, removed, new, source, effect);
             }
+            Cell::Key(key) if removed.0.is_empty() && self.set_string(key, new, source) => {
+                *effect = Effect { changed: true, added: effect.added + 1 };
+                return;
+            }
             Cell::Key(key) => (key, None),
             Cell::Element(key, name) => (key, Some(name)),
         };
@@ -118,6 +122,22 @@ impl State {
             effect.added += u64::from(self.admit(key, element, new, source));
         }
         self.close(key, element, source);
+    }
+
+    /// A shortcut for the most frequent change: a short string is above all records of a key
+    /// without elements. Returns false, and changes nothing, in any other case.
+    #[inline]
+    fn set_string(&mut self, key: Key<'_>, new: Option<Record<'_>>, source: Source) -> bool {
+        let Some(new) = new.filter(|new| new.is_string() && !new.is_long()) else { return false };
+        let is_set = matches!(source, Source::Own | Source::Batch)
+            && self.purges.is_empty()
+            && self.history.covers_records()
+            && self.is_news(new, source)
+            && self.shelf.replace_all(key, new);
+        if is_set && source != Source::Own {
+            self.view.store.set(key, new.value(), new.deadline(), self.view.version);
+        }
+        is_set
     }
 
     /// Whether a record that is not held may be taken (R2).

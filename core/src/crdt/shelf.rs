@@ -111,7 +111,7 @@ impl Shelf {
         self.cell(Cell::Keyspace(keyspace)).next().map(Record::rank)
     }
 
-    #[inline]
+    #[inline(always)]
     pub(super) fn head(&self, key: Key<'_>) -> Head<'_> {
         self.heads.get(key).and_then(head_in).and_then(Head::decode).unwrap_or_default()
     }
@@ -217,9 +217,30 @@ impl Shelf {
         if self.long.len(key.keyspace) > 0 && !{ head.own }.any(Record::is_apart) {
             self.long.remove(key, self.version);
         }
-        let range = self.heads.cursor_of(key) >> (Store::CURSOR_BITS - RANGE_BITS);
         let (change, latest) = draft.change();
-        self.keyspaces[usize::from(key.keyspace.0)].add(range as usize, change, latest);
+        self.count(key, change, latest);
+    }
+
+    /// Makes a short string the only record of a key, without a draft. Returns false, and changes
+    /// nothing, unless it is above all records, and these are all in the head.
+    #[inline]
+    pub(super) fn replace_all(&mut self, key: Key<'_>, new: Record<'_>) -> bool {
+        let (head, rank) = (self.head(key), new.rank());
+        if head.elements.tally.records > 0 || self.floor(key.keyspace) > Some(rank) {
+            return false;
+        }
+        let mut change = Tally::of(new, self.secret);
+        for old in head.own {
+            if old.rank() >= rank || old.is_apart() {
+                return false;
+            }
+            change.subtract(Tally::of(old, self.secret));
+        }
+        self.buffer.clear();
+        Head::put_plain(Records(new.bytes()), &mut self.buffer);
+        self.heads.set(key, &self.buffer, None, self.version);
+        self.count(key, change, rank.time);
+        true
     }
 
     /// Removes all elements of the key of a draft at once.
@@ -297,6 +318,13 @@ impl Shelf {
             Some(record) if !record.value().is_empty() => self.heads.spoil(key, false),
             _ => false,
         }
+    }
+
+    /// Adds a change of a key to the totals of its keyspace.
+    #[inline]
+    fn count(&mut self, key: Key<'_>, change: Tally, latest: Stamp) {
+        let range = self.heads.cursor_of(key) >> (Store::CURSOR_BITS - RANGE_BITS);
+        self.keyspaces[usize::from(key.keyspace.0)].add(range as usize, change, latest);
     }
 
     #[inline]

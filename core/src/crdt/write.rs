@@ -34,8 +34,8 @@ pub(super) struct Writer<'a> {
 #[derive(Clone, Copy, Debug)]
 enum New {
     Nothing,
-    /// The value that the view has.
-    Value(Stamp),
+    /// The value that the view has. If it has none, a key gets a tombstone, and an element nothing.
+    AsInView(Stamp),
     Other(Stamp, Content<'static>),
 }
 
@@ -76,32 +76,17 @@ impl Writer<'_> {
     #[inline]
     fn record_cell(&mut self, key: Key<'_>, element: Option<&[u8]>, merging: Merging) {
         self.state.finish_purges_of(key);
-        let cell = Cell::of(key, element);
-        let deadline = deadline_in(&self.state.view.store, key, element);
-        match (deadline, merging) {
-            (None, _) if element.is_some() => _ = self.remove(cell, |_| true),
-            (None, _) => self.delete(key),
-            (Some(deadline), Merging::Deadline) => {
-                self.mark(cell, |record| record.form() == Form::Deadline);
-                self.write(cell, New::Other(self.time_for(key), Content::Deadline(deadline)));
-            }
-            (Some(_), Merging::Add) => self.add(key, element),
-            (Some(_), _) => self.assign(key, element),
+        match merging {
+            Merging::Add => self.add(key, element),
+            Merging::Deadline => self.set_deadline(key, element),
+            _ => self.assign(key, element),
         }
     }
 
+    /// Records the value that the view has in a cell, or that it has none.
     #[inline]
     fn assign(&mut self, key: Key<'_>, element: Option<&[u8]>) {
-        let cell = Cell::of(key, element);
-        // A string is a floor, which needs no list of what it replaces.
-        if element.is_some() {
-            self.mark(cell, |_| true);
-        }
-        self.write(cell, New::Value(self.time_for(key)));
-    }
-
-    fn delete(&mut self, key: Key<'_>) {
-        if planted!(NoTombstones, self.state.bug) {
+        if planted!(NoTombstones, self.state.bug) && self.state.view.store.get(key).is_none() {
             let names = self.state.shelf.elements_from(key, 0).map(|(_, name, _)| name.to_vec());
             for name in names.collect::<Vec<_>>() {
                 self.remove(Cell::Element(key, &name), |_| true);
@@ -109,7 +94,24 @@ impl Writer<'_> {
             self.remove(Cell::Key(key), |_| true);
             return;
         }
-        self.write(Cell::Key(key), New::Other(self.time_for(key), Content::Tombstone));
+        let cell = Cell::of(key, element);
+        // In the cell of a key, the new record is a floor. It needs no list of what it replaces.
+        if element.is_some() {
+            self.mark(cell, |_| true);
+        }
+        self.write(cell, New::AsInView(self.time_for(key)));
+    }
+
+    fn set_deadline(&mut self, key: Key<'_>, element: Option<&[u8]>) {
+        let (cell, view) = (Cell::of(key, element), &self.state.view.store);
+        let deadline = match (element, view.get(key), value_in(view, cell)) {
+            (None, Some(value), _) => value.expires_at,
+            (Some(_), _, Some(Content::Value(_, _, deadline))) => deadline,
+            // A deadline in the past has removed it.
+            _ => return self.assign(key, element),
+        };
+        self.mark(cell, |record| record.form() == Form::Deadline);
+        self.write(cell, New::Other(self.time_for(key), Content::Deadline(deadline)));
     }
 
     fn flush(&mut self, keyspace: Keyspace) {
@@ -155,7 +157,10 @@ impl Writer<'_> {
     fn write(&mut self, cell: Cell<'_>, new: New) {
         let new = match new {
             New::Nothing => None,
-            New::Value(time) => value_in(&self.state.view.store, cell).map(|value| (time, value)),
+            New::AsInView(time) => {
+                let missing = matches!(cell, Cell::Key(_)).then_some(Content::Tombstone);
+                value_in(&self.state.view.store, cell).or(missing).map(|content| (time, content))
+            }
             New::Other(time, content) => Some((time, content)),
         };
         let (removed, mut effect) = (Dots(self.removed), Effect::default());
@@ -221,17 +226,6 @@ fn amount_for(kind: Kind, result: &[u8], before: Shown<'_>, others: Shown<'_>) -
     let amount = result - others.score;
     let is_close = (others.score + amount - result).abs() <= result.abs() * ROUNDING_MOST;
     (amount.is_finite() && is_close).then_some(amount.to_bits().into())
-}
-
-/// The deadline of a key or element in the view; `None` if that does not exist.
-#[inline]
-#[expect(clippy::option_option, reason = "a cell may be missing, or have no deadline")]
-fn deadline_in(view: &Store, key: Key<'_>, element: Option<&[u8]>) -> Option<Option<WallTime>> {
-    let Some(name) = element else { return view.get(key).map(|value| value.expires_at) };
-    let Content::Value(_, _, deadline) = value_in(view, Cell::Element(key, name))? else {
-        unreachable!("the view has values")
-    };
-    Some(deadline)
 }
 
 /// The string or element that the view has in a cell.
