@@ -41,6 +41,8 @@ pub(crate) struct EventualPartition {
     stands_in: bool,
     /// The share of its replica in [`crate::config::Limits::tombstones`].
     most_tombstones: u64,
+    /// The node is about to stop, and takes no more commands of other nodes.
+    is_retiring: bool,
 }
 
 /// Where the commands of this node go.
@@ -196,7 +198,8 @@ impl EventualPartition {
         if command.receiver != context.life {
             return Ok(());
         }
-        let fate = match self.replica.as_ref().filter(|it| it.serves(context.config)) {
+        let takes = |it: &&EventualReplica| it.serves(context.config) && !self.is_retiring;
+        let fate = match self.replica.as_ref().filter(takes) {
             None => Fate::NotLeader,
             Some(replica) if !replica.has_room(context.config) || context.clogged(from) => {
                 Fate::Busy
@@ -346,6 +349,7 @@ impl EventualPartition {
             has_lost_writer: false,
             stands_in: false,
             most_tombstones: u64::MAX,
+            is_retiring: false,
         }
     }
 
@@ -453,6 +457,12 @@ impl EventualPartition {
         self.outbox.give_up_attempt(self.id, context);
         self.receivers.clear();
         self.replica.iter_mut().for_each(|replica| replica.change_actor(context));
+    }
+
+    /// The node is about to stop. Other nodes turn to another replica, because they could not repeat
+    /// a write that stays unanswered here.
+    pub(crate) fn retire(&mut self) {
+        self.is_retiring = true;
     }
 
     pub(crate) fn note_durable(&mut self, news: &Durable, context: &mut Context<'_>) {
