@@ -12,6 +12,7 @@ use alloc::vec::Vec;
 use core::cell::Cell;
 
 use crate::bytes::BufferPool;
+use crate::command::connection::EventualCounts;
 use crate::config::{EngineConfig, planted};
 use crate::ids::{Life, NodeId, PartitionId, Term};
 use crate::message::{
@@ -106,31 +107,6 @@ pub struct Counts {
     pub eventual: EventualCounts,
 }
 
-/// Counters of the eventual replicas of an engine.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub struct EventualCounts {
-    /// Rounds of anti-entropy: summaries that other replicas have sent.
-    pub rounds: u64,
-    /// Rounds that needed a comparison.
-    pub comparisons: u64,
-    /// Comparisons that have repaired a difference: see [`crate::Event::Mismatch`].
-    pub mismatches: u64,
-    /// Records that comparisons have added.
-    pub added: u64,
-    /// Records that comparisons have removed.
-    pub removed: u64,
-    /// Bytes of the requests and pieces of these comparisons.
-    pub bytes: u64,
-    /// How often this node began to stand in for a partition.
-    pub stand_ins: u64,
-    /// Replicas that have handed their records over, and are gone.
-    pub handovers: u64,
-    /// Tombstones that were swept.
-    pub swept: u64,
-    /// Sweeps that could not wait for all peers.
-    pub early_sweeps: u64,
-}
-
 impl Journal for Wal {
     fn entry(
         &mut self,
@@ -200,8 +176,7 @@ impl Context<'_> {
 
     /// Whether it also hears this node, and its disk answers.
     pub(crate) fn seems_fit(&self, node: NodeId) -> bool {
-        self.peers
-            .seems(node, self.now.mono, |peers, node| peers.connected(node) && peers.fit(node))
+        self.peers.seems_fit(node, self.now.mono)
     }
 
     /// Lets another thread free something large.

@@ -37,7 +37,8 @@ use partitions::{Partitions, rebalance, verify};
 use peers::heartbeats;
 use ring::planner;
 
-pub use crate::context::{Counts, EventualCounts};
+pub use crate::command::connection::{EventualCounts, EventualFacts, EventualState};
+pub use crate::context::Counts;
 pub use crate::message::{frames, kind_of_frame};
 pub use crate::quorum::Config;
 pub use crate::raft::Role;

@@ -3,11 +3,12 @@
 use alloc::string::String;
 use alloc::vec::Vec;
 
-use crate::command::connection::Measured;
+use crate::command::connection::{EventualFacts, Measured};
 use crate::crdt::Crdt;
 use crate::engine::partitions::Partition;
 use crate::engine::{Engine, Shared};
 use crate::entry;
+use crate::eventual::first_of;
 use crate::ids::{Index, KEYSPACES, Key, Keyspace, NodeId, PartitionId, Term};
 use crate::latency::Histogram;
 use crate::message;
@@ -180,6 +181,25 @@ impl Engine {
     /// Views of all eventual replicas that this engine holds, in order.
     pub fn eventual_views(&self) -> impl Iterator<Item = EventualView<'_>> {
         self.partitions.iter().filter_map(|partition| self.eventual_view(partition.id))
+    }
+
+    /// The facts about the replica of an eventual partition, as INFO shows them.
+    pub fn eventual_facts(&self, partition: PartitionId) -> Option<EventualFacts> {
+        Some(self.partitions.eventual(partition)?.replica()?.facts())
+    }
+
+    /// All eventual partitions of this engine, in order, whether or not it holds a replica.
+    pub fn eventual_partitions(&self) -> impl Iterator<Item = PartitionId> {
+        let Shared { ring, config, .. } = &self.shared;
+        let all = ring.eventual_partitioning().into_iter().flat_map(|it| it.each_partition());
+        all.filter(|id| id.engine(config.engines) == config.engine)
+    }
+
+    /// The first node of an eventual partition that this engine hears. It counts the keys, as the
+    /// leader of a consensus partition does.
+    pub fn first_of(&self, partition: PartitionId) -> Option<NodeId> {
+        let Shared { ring, config, peers, now, .. } = &self.shared;
+        first_of(ring.row(partition), config.node, peers, now.mono)
     }
 
     /// Whether it takes commands on eventual keys. That needs the ring of a founded cluster, and a

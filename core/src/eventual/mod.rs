@@ -20,8 +20,10 @@ mod waiters;
 use crate::command::spec::flag::ADMIN;
 use crate::command::{self, Spec};
 use crate::context::Context;
-use crate::ids::PartitionId;
-use crate::ring::Ring;
+use crate::ids::{NodeId, PartitionId};
+use crate::peers::Peers;
+use crate::ring::{Ring, Row};
+use crate::time::Instant;
 
 pub(crate) use partition::EventualPartition;
 pub(crate) use replica::EventualReplica;
@@ -40,6 +42,11 @@ pub(crate) fn uses_keys(spec: &Spec) -> bool {
 /// Whether this node is the first one of a target that it hears. That node sweeps the partition,
 /// and counts its keys for clients that add up all nodes.
 pub(crate) fn is_first(id: PartitionId, context: &Context<'_>) -> bool {
-    let (me, mut target) = (context.config.node, context.ring.row(id).target.iter());
-    target.find(|node| **node == me || context.seems_fit(**node)) == Some(&me)
+    let me = context.config.node;
+    first_of(context.ring.row(id), me, context.peers, context.now.mono) == Some(me)
+}
+
+/// The first node of a target that the node `me` hears, or is.
+pub(crate) fn first_of(row: Row<'_>, me: NodeId, peers: &Peers, now: Instant) -> Option<NodeId> {
+    row.target.iter().copied().find(|node| *node == me || peers.seems_fit(*node, now))
 }

@@ -7,6 +7,7 @@ use core::cell::Cell;
 
 use crate::bytes::{Malformed, Reader};
 use crate::command::LongCommand;
+use crate::command::connection::{EventualFacts, EventualState};
 use crate::config::{EngineConfig, planted};
 use crate::context::{Context, Origin, Request, writes};
 use crate::crdt::{Crdt, Verified, Writing, actor_of_batch};
@@ -117,6 +118,17 @@ impl EventualReplica {
 
     pub(crate) fn is_leaving(&self) -> bool {
         self.is_leaving
+    }
+
+    pub(crate) fn facts(&self) -> EventualFacts {
+        let state = match (self.is_leaving, self.is_filled) {
+            (true, _) => EventualState::Leaving,
+            (false, true) => EventualState::Filled,
+            (false, false) => EventualState::Filling,
+        };
+        let (digest, records) = (self.crdt.digest(), self.crdt.len());
+        let tombstones = self.crdt.tombstones();
+        EventualFacts { partition: self.id, state, digest, records, tombstones }
     }
 
     pub(crate) fn log(&self) -> &Log {

@@ -125,6 +125,11 @@ impl Peers {
         test(self, node) || (!self.peer(node).is_some_and(sure) && self.is_up_by_gossip(node))
     }
 
+    /// Whether a node runs, hears this one, and has a disk that answers.
+    pub(crate) fn seems_fit(&self, node: NodeId, now: Instant) -> bool {
+        self.seems(node, now, |peers, node| peers.connected(node) && peers.fit(node))
+    }
+
     fn edit_contact(&mut self, node: NodeId, now: Instant, edit: impl FnOnce(&mut Contact)) {
         if self.peer(node).is_none() {
             self.add(node, Contact::default(), now);

@@ -7,8 +7,10 @@ use crate::command::access::Users;
 use crate::command::connection::acl::Refusals;
 use crate::command::connection::cluster::ClusterFacts;
 use crate::command::connection::config::Settings;
+use crate::command::connection::eventual::{EventualCounts, EventualFacts};
 use crate::ids::{KEYSPACES, NodeId};
 use crate::latency::Times;
+use crate::placement::KeyspaceSet;
 use crate::ring::{Ring, Silent};
 use crate::time::Span;
 
@@ -105,7 +107,7 @@ pub struct Facts<'a> {
     /// Failed logins.
     pub logins_failed: u64,
     /// Keys of each keyspace in the partitions that this node leads, so that each key is counted at
-    /// one node.
+    /// one node. Eventual keys count at the first node of their partition.
     pub keyspaces: [KeyspaceFacts; KEYSPACES as usize],
     /// Whether the client is in cluster mode: it sends commands to leaders.
     pub in_cluster_mode: bool,
@@ -134,6 +136,12 @@ pub struct Facts<'a> {
     pub replicas: Vec<ReplicaFacts>,
     /// Bytes of log on the disk.
     pub log_bytes: u64,
+    /// The keyspaces that are eventual.
+    pub eventual_keyspaces: KeyspaceSet,
+    /// The eventual replicas that this node holds.
+    pub eventual: Vec<EventualFacts>,
+    /// Their counters.
+    pub eventual_counts: EventualCounts,
 }
 
 /// The facts of INFO and ROLE about a node that follows in partitions of this leader.
@@ -211,6 +219,9 @@ impl<'a> Facts<'a> {
             log_offset: 0,
             replicas: Vec::new(),
             log_bytes: 0,
+            eventual_keyspaces: KeyspaceSet::default(),
+            eventual: Vec::new(),
+            eventual_counts: EventualCounts::default(),
         }
     }
 }

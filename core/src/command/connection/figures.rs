@@ -36,6 +36,11 @@ const SUMMED: &[&str] = &[
     "driftless_messages_received",
 ];
 
+/// Whether a figure is a sum over the engines.
+fn is_summed(name: &str) -> bool {
+    SUMMED.contains(&name) || (name.starts_with("eventual_") && name != "eventual_keyspaces")
+}
+
 /// Readable forms of a figure, each behind that figure.
 const SHOWN: &[(&str, &str)] = &[("used_memory_human", "used_memory")];
 
@@ -45,6 +50,7 @@ const COMPOSED: &[(&str, &str)] = &[
     ("slave", "connected_slaves:"),
     ("cmdstat_", "# Commandstats"),
     ("errorstat_", "# Errorstats"),
+    ("partition", "eventual_replicas:"),
     ("db", "# Keyspace"),
 ];
 
@@ -61,7 +67,7 @@ pub fn merge_info(parts: &[&str]) -> String {
     {
         if let Some(line) = Line::of(name) {
             composed.entry(line).or_default().add(value);
-        } else if SUMMED.contains(&name) {
+        } else if is_summed(name) {
             *sums.entry(name).or_default() += value.parse().unwrap_or(0);
         }
     }
@@ -162,5 +168,20 @@ mod tests {
                      # Commandstats\r\ncmdstat_get:calls=5,usec=40,usec_per_call=8.00\r\ncmdstat_set:calls=1,usec=7,usec_per_call=7.00\r\n\r\n\
                      # Keyspace\r\ndb0:keys=5,expires=1\r\ndb2:keys=7,expires=0\r\ndb10:keys=1,expires=0\r\n";
         assert_eq!(merge_info(&[one, two]), whole);
+    }
+
+    #[test]
+    fn eventual_replicas_of_all_engines_are_listed_in_order() {
+        let section = |rounds: u32, partitions: &[u32]| {
+            let mut text = String::from("# Eventual\r\neventual_keyspaces:3\r\n");
+            put(&mut text, format_args!("eventual_rounds:{rounds}"));
+            put(&mut text, format_args!("eventual_replicas:{}", partitions.len()));
+            for id in partitions {
+                put(&mut text, format_args!("partition{id}:state=filled,digest=00{id},records=2"));
+            }
+            text
+        };
+        let parts = [section(1, &[]), section(2, &[10]), section(4, &[9, 11])];
+        assert_eq!(merge_info(&parts.each_ref().map(String::as_str)), section(7, &[9, 10, 11]));
     }
 }

@@ -4,7 +4,7 @@ use alloc::string::String;
 use core::fmt::{self, Write as _};
 
 use crate::command::connection::facts::ReplicaFacts;
-use crate::command::connection::{Caller, Facts, VERSION};
+use crate::command::connection::{Caller, Facts, VERSION, eventual};
 use crate::command::run::Run;
 use crate::command::spec::category::DANGEROUS;
 use crate::command::spec::flag::{LOADING, STALE};
@@ -31,6 +31,7 @@ const SECTIONS: &[(&str, &str, bool, Option<Write>)] = &[
     ("commandstats", "Commandstats", false, Some(commands)),
     ("errorstats", "Errorstats", true, Some(errors)),
     ("cluster", "Cluster", true, Some(cluster)),
+    ("eventual", "Eventual", true, Some(eventual::section)),
     ("keyspace", "Keyspace", true, Some(keyspace)),
 ];
 

@@ -7,7 +7,9 @@ use crate::command::connection::{Facts, Measured, ReplicaFacts};
 use crate::context::Context;
 use crate::engine::clients::Clients;
 use crate::engine::partitions::Partitions;
+use crate::eventual::is_first;
 use crate::ids::{Keyspace, NodeId};
+use crate::store::Store;
 
 impl Clients {
     /// All facts except those of the partitions.
@@ -42,6 +44,7 @@ impl Clients {
             messages: context.counts.messages,
             max_staleness: config.timing.max_staleness,
             log_bytes: context.wal.bytes(),
+            eventual_keyspaces: context.ring.eventual_keyspaces(),
             ..Facts::new(config.node, &self.settings, &self.users.accounts, &self.refusals)
         }
     }
@@ -82,11 +85,9 @@ impl Clients {
             for (node, matched) in &leading.matched {
                 *behind.entry(*node).or_default() += commit.saturating_sub(matched.0);
             }
-            for (number, keyspace) in facts.keyspaces.iter_mut().enumerate() {
-                keyspace.keys += replica.store.len(Keyspace(number as u8));
-                keyspace.expiring += replica.store.len_expiring(Keyspace(number as u8));
-            }
+            count_keys(facts, &replica.store);
         }
+        add_eventual(facts, partitions, context);
         for (node, behind) in behind {
             let Some(address) = self.router.anywhere(node) else { continue };
             facts.replicas.push(ReplicaFacts {
@@ -96,5 +97,25 @@ impl Clients {
                 offset: facts.log_offset - behind,
             });
         }
+    }
+}
+
+/// Adds the facts of the eventual replicas.
+fn add_eventual(facts: &mut Facts<'_>, partitions: &Partitions, context: &Context<'_>) {
+    facts.eventual_counts = context.counts.eventual;
+    for replica in partitions.iter().filter_map(|it| it.eventual.as_ref()?.replica()) {
+        let own = replica.facts();
+        facts.memory += replica.crdt().memory() as u64;
+        if is_first(own.partition, context) {
+            count_keys(facts, replica.crdt().view());
+        }
+        facts.eventual.push(own);
+    }
+}
+
+fn count_keys(facts: &mut Facts<'_>, store: &Store) {
+    for (number, keyspace) in facts.keyspaces.iter_mut().enumerate() {
+        keyspace.keys += store.len(Keyspace(number as u8));
+        keyspace.expiring += store.len_expiring(Keyspace(number as u8));
     }
 }
