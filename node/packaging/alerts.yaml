@@ -15,7 +15,7 @@ groups:
         labels: {severity: critical}
         annotations:
           summary: "{{ $value }} partitions have no leader"
-          description: "Their keys can be neither read nor written. Start the nodes that are down."
+          description: "Their keys can be neither read nor written. Eventual keyspaces need no leader. Start the nodes that are down."
       - alert: DriftlessDamaged
         expr: driftless_partitions_damaged > 0
         for: 10m
@@ -63,6 +63,33 @@ groups:
         annotations:
           summary: "replicas of {{ $labels.instance }} differed"
           description: "The node has repaired them, but this should never happen: check the memory of the machine."
+      - alert: DriftlessEventualUnreachable
+        expr: driftless_eventual_partitions_unreachable > 0
+        for: 30s
+        labels: {severity: critical}
+        annotations:
+          summary: "{{ $labels.instance }} reaches no replica of {{ $value }} eventual partitions"
+          description: "It cannot read their keys, and keeps the only copy of their new writes. Check the network, and start the nodes that are down."
+      - alert: DriftlessEventualReplicaWaits
+        expr: driftless_eventual_replicas{state!="filled"} > 0
+        for: 30m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $value }} eventual replicas of {{ $labels.instance }} are still {{ $labels.state }}"
+          description: "They need the other nodes of their partitions. Run `driftless status`, and keep the data directory of a leaving replica."
+      - alert: DriftlessEarlySweeps
+        expr: increase(driftless_eventual_early_sweeps_total[10m]) > 0
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.instance }} sweeps tombstones or ended keys early"
+          description: "Writes of an absent replica may survive a later DEL. Start or remove the nodes that are down. If all are up, lower grace-s."
+      - alert: DriftlessConstantRepairs
+        expr: increase(driftless_eventual_mismatches_total[10m]) > 0
+        for: 1h
+        labels: {severity: warning}
+        annotations:
+          summary: "anti-entropy keeps repairing the eventual replicas of {{ $labels.instance }}"
+          description: "Repairs are normal after a restart or a split. If they go on, the node misses writes: check its network and its disk."
       - alert: DriftlessFilesRunOut
         expr: process_open_fds{job="driftless"} / process_max_fds > 0.9
         for: 5m

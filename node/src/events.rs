@@ -48,6 +48,10 @@ events! {
     Event::Repaired { partition, index } => DEBUG "repaired the replica" partition index;
     Event::ReplicaCreated { partition } => DEBUG "created a replica" partition;
     Event::ReplicaDeleted { partition } => DEBUG "deleted a replica" partition;
+    Event::Filled { partition } => DEBUG "an eventual replica is filled" partition;
+    Event::StandsIn { partition } => DEBUG "stands in for an eventual partition" partition;
+    Event::HandedOver { partition } => DEBUG "handed an eventual replica over" partition;
+    Event::Swept { partition, .. } => DEBUG "swept ended keys or old tombstones" partition;
 
     // Moves.
     Event::RingChanged { epoch } => DEBUG "follows a newer ring" epoch;
@@ -100,12 +104,6 @@ events! {
     Event::Mismatch { partition, node, added, removed, bytes } =>
         WARN "[anti-entropy] MISMATCH with another replica is repaired" partition node added removed bytes;
     Event::Merged { partition, node, .. } => DEBUG "[anti-entropy] merged a summary" partition node;
-    Event::Filled { partition } => DEBUG "an eventual replica is filled" partition;
-    Event::StandsIn { partition } =>
-        WARN "reaches no replica of an eventual partition: this node takes its writes, and hands them \
-              over later" partition;
-    Event::HandedOver { partition } => INFO "handed an eventual replica over" partition;
-    Event::Swept { partition, .. } => DEBUG "swept ended keys or old tombstones" partition;
 
     // This machine.
     Event::ClockAhead { ahead: true, .. } =>
@@ -217,6 +215,8 @@ impl Field for StepDown {
 
 /// How long changes are gathered.
 const TOGETHER: Span = Span::millis(1_000);
+/// Least time between two warnings of early sweeps. A replica may sweep in every turn.
+const SWEEPS_APART: Span = Span::millis(60_000);
 
 /// A change of a partition on this node.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -227,15 +227,50 @@ enum Change {
     Repaired,
     Created,
     Deleted,
+    Filled,
+    StandsIn,
+    HandedOver,
+    SweptEarly,
+}
+
+impl Change {
+    fn text(self) -> &'static str {
+        match self {
+            Self::Leads => "this node leads",
+            Self::Lost(_) => "this node no longer leads",
+            Self::Installed => "this node has installed snapshots of leaders",
+            Self::Repaired => "this node has repaired its replicas",
+            Self::Created => "this node gets new replicas",
+            Self::Deleted => "this node has deleted replicas that moved away",
+            Self::Filled => "this node has filled its eventual replicas",
+            Self::StandsIn => {
+                "this node reaches no eventual replica: it takes writes itself, and hands them \
+                 over later"
+            }
+            Self::HandedOver => "this node has handed eventual replicas over",
+            Self::SweptEarly => {
+                "a limit of memory makes this node sweep early: writes that it has not seen may \
+                 survive a later DEL, or expire too soon"
+            }
+        }
+    }
+
+    /// Whether the log must show it behind an earlier change of the same partition. The others
+    /// often follow the creation of a replica at once, and would give each partition its own lines.
+    fn keeps_order(self) -> bool {
+        !matches!(self, Self::Filled | Self::StandsIn | Self::SweptEarly)
+    }
 }
 
 /// Changes that many partitions undergo at once, such as elections at a start. One line reports all
 /// partitions with the same change.
 #[derive(Debug, Default)]
 pub struct PartitionChanges {
-    /// The partitions of each change. A partition is in the list once at most.
+    /// The partitions of each change.
     gathered: Vec<(Change, Vec<PartitionId>)>,
     since: Instant,
+    /// Early sweeps are not reported before this time.
+    quiet_until: Instant,
 }
 
 impl PartitionChanges {
@@ -248,19 +283,27 @@ impl PartitionChanges {
             Event::Repaired { partition, .. } => (partition, Change::Repaired),
             Event::ReplicaCreated { partition } => (partition, Change::Created),
             Event::ReplicaDeleted { partition } => (partition, Change::Deleted),
+            Event::Filled { partition } => (partition, Change::Filled),
+            Event::StandsIn { partition } => (partition, Change::StandsIn),
+            Event::HandedOver { partition } => (partition, Change::HandedOver),
+            Event::Swept { partition, early: true, .. } if now >= self.quiet_until => {
+                (partition, Change::SweptEarly)
+            }
             _ => return,
         };
         // Operators know only the partitions with keys.
         if partition == PartitionId::RING {
             return;
         }
-        if self.gathered.iter().any(|(_, partitions)| partitions.contains(&partition)) {
+        let has_changed = || self.gathered.iter().any(|(_, all)| all.contains(&partition));
+        if change.keeps_order() && has_changed() {
             self.report(engine, status);
         }
         if self.gathered.is_empty() {
             self.since = now;
         }
         match self.gathered.iter_mut().find(|(other, _)| *other == change) {
+            Some((_, partitions)) if partitions.contains(&partition) => {}
             Some((_, partitions)) => partitions.push(partition),
             None => self.gathered.push((change, vec![partition])),
         }
@@ -278,17 +321,18 @@ impl PartitionChanges {
         let engine = engine.0;
         for (change, partitions) in self.gathered.drain(..) {
             let partitions = ranges(partitions);
-            let (text, why) = match change {
-                Change::Leads => ("this node leads", None),
-                Change::Lost(why) => ("this node no longer leads", Some(why.shown())),
-                Change::Installed => ("this node has installed snapshots of leaders", None),
-                Change::Repaired => ("this node has repaired its replicas", None),
-                Change::Created => ("this node gets new replicas", None),
-                Change::Deleted => ("this node has deleted replicas that moved away", None),
-            };
+            let text = change.text();
+            let why = if let Change::Lost(why) = change { Some(why.shown()) } else { None };
             let reason = why.as_ref().map(|why| format!(": {why}")).unwrap_or_default();
             status.record_event(format!("{text}, partitions {partitions}{reason}"));
-            tracing::info!(engine, partitions, why, "{text}");
+            if matches!(change, Change::StandsIn | Change::SweptEarly) {
+                tracing::warn!(engine, partitions, "{text}");
+            } else {
+                tracing::info!(engine, partitions, why, "{text}");
+            }
+            if change == Change::SweptEarly {
+                self.quiet_until = self.since.plus(SWEEPS_APART);
+            }
         }
     }
 }
@@ -415,5 +459,38 @@ mod tests {
             "this node has repaired its replicas, partitions 22-24,29",
         ];
         assert_eq!(notes, wanted);
+    }
+
+    #[test]
+    fn stand_ins_and_early_sweeps_are_few_lines() {
+        let engine = EngineId(0);
+        let (lines, _) = reported(|status| {
+            let mut changes = PartitionChanges::default();
+            for partition in (17..=32).map(PartitionId) {
+                for event in [Event::ReplicaCreated { partition }, Event::StandsIn { partition }] {
+                    changes.gather(engine, Instant(0), &event, status);
+                }
+            }
+            let (partition, settled) = (PartitionId(17), driftless_core::WallTime(0));
+            for tenth in 1..1_000 {
+                let now = Instant(0).plus(Span::millis(100 * tenth));
+                let event = Event::Swept { partition, settled, early: true };
+                changes.gather(engine, now, &event, status);
+                changes.report_in_time(engine, now, status);
+            }
+        });
+        let wanted = [
+            ("INFO this node gets new replicas", "17-32"),
+            ("WARN this node reaches no eventual replica", "17-32"),
+            ("WARN a limit of memory makes this node sweep early", "17"),
+            ("WARN a limit of memory makes this node sweep early", "17"),
+        ];
+        assert_eq!(lines.len(), wanted.len(), "{lines:?}");
+        for (line, (start, partitions)) in lines.iter().zip(wanted) {
+            assert!(
+                line.starts_with(start) && line.ends_with(&format!("\"{partitions}\"")),
+                "{line}"
+            );
+        }
     }
 }

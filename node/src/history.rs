@@ -25,7 +25,7 @@ pub struct Sample {
     pub commands: u64,
     /// Errors sent to clients.
     pub errors: u64,
-    /// Keys at the end, in partitions that the node led.
+    /// Keys at the end, as far as the node counted them.
     pub keys: u64,
     /// Reads by their duration, in the buckets of a [`Histogram`].
     pub read: [u64; BUCKETS],
@@ -48,7 +48,7 @@ impl History {
             at,
             commands: engines.iter().map(|engine| engine.counts.commands).sum(),
             errors: engines.iter().map(EngineFacts::all_errors).sum(),
-            keys: status::led(engines).map(|(_, replica)| replica.keys).sum(),
+            keys: status::counted_keys(engines).all,
             read: counts(engines, Kind::Read),
             write: counts(engines, Kind::Write),
         };

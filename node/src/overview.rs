@@ -15,6 +15,22 @@ pub struct Overview {
     pub problems: Vec<String>,
     /// All nodes, by number.
     pub nodes: Vec<NodeOverview>,
+    /// The eventual keyspaces, if there are any.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub eventual: Option<EventualOverview>,
+}
+
+/// The eventual keyspaces of a cluster.
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+pub struct EventualOverview {
+    /// Their numbers.
+    pub keyspaces: Vec<u8>,
+    /// Number of their partitions.
+    pub partitions: u64,
+    /// Partitions with a filled replica on a node that is up.
+    pub served: u64,
+    /// Partitions whose filled replicas report equal digests. Writes on their way lower it.
+    pub equal: u64,
 }
 
 /// A node of the cluster.
@@ -48,10 +64,34 @@ pub struct NodeFacts {
     pub damaged: u64,
     /// Entries that it lacks, according to the leaders of its partitions.
     pub lag_entries: Option<u64>,
-    /// Keys in the partitions that it leads.
+    /// Keys in the partitions that it leads, or whose first node it is.
     pub keys: u64,
     /// Bytes of keys and values.
     pub memory_bytes: u64,
     /// The 99th percentile of its disk syncs, in microseconds.
     pub sync_p99_us: Option<u64>,
+    /// Its eventual replicas, if the cluster has eventual keyspaces.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub eventual: Option<EventualNodeFacts>,
+}
+
+/// The facts that a node reports about its eventual replicas.
+#[derive(Clone, Copy, Debug, PartialEq, Serialize, Deserialize)]
+pub struct EventualNodeFacts {
+    /// Whether it takes commands on eventual keys.
+    pub serves: bool,
+    /// Replicas that serve.
+    pub filled: u64,
+    /// Replicas that wait for the records of a filled one.
+    pub filling: u64,
+    /// Replicas that hand their records over.
+    pub leaving: u64,
+    /// Filling replicas that are not part of a move.
+    pub damaged: u64,
+    /// Records of all its replicas.
+    pub records: u64,
+    /// Tombstones among them.
+    pub tombstones: u64,
+    /// Differences that anti-entropy has repaired here.
+    pub mismatches: u64,
 }

@@ -1,6 +1,8 @@
 //! The status of this node and of the cluster, as its doors report it. The owners of the facts copy
 //! them here from time to time, so a reader never delays an engine.
 
+mod eventual;
+
 use std::collections::{BTreeMap, VecDeque};
 use std::net::SocketAddr;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
@@ -17,10 +19,18 @@ use driftless_core::{
 };
 use tokio::sync::watch;
 
+pub use eventual::{
+    EventualPartitionFacts, EventualReplicaFacts, eventual_counts, eventual_partitions,
+    eventual_replicas,
+};
+
 use crate::clock;
 
 /// Greatest age of an engine's facts while the engine takes turns.
 pub const UPDATE_EVERY: Span = Span::millis(200);
+
+/// The keyspace of HTTP, gRPC and lines.
+pub const KEYSPACE_OF_DOORS: Keyspace = Keyspace(0);
 
 /// Events that are kept.
 const MOST_EVENTS: usize = 200;
@@ -55,6 +65,10 @@ pub struct RecentEvent {
 pub struct EngineFacts {
     /// All its partitions, in order. Those without a replica on this node have only a leader.
     pub partitions: Vec<PartitionFacts>,
+    /// All its eventual partitions, in order.
+    pub eventual: Vec<EventualPartitionFacts>,
+    /// Whether it takes commands on eventual keys.
+    pub serves_eventual: bool,
     /// Entries that each follower lacks of the partitions led here.
     pub behind: BTreeMap<NodeId, u64>,
     /// Connected clients.
@@ -111,6 +125,17 @@ pub struct ReplicaFacts {
     pub memory: u64,
     /// Whether damage has destroyed data that the replica had acknowledged.
     pub damaged: bool,
+}
+
+/// Numbers of keys.
+#[derive(Clone, Copy, Debug, Default)]
+pub struct KeyCounts {
+    /// All keys.
+    pub all: u64,
+    /// Keys by [`store::Kind`].
+    pub by_type: [u64; store::Kind::ALL.len()],
+    /// Keys with a deadline.
+    pub expiring: u64,
 }
 
 /// The facts about a member of the cluster.
@@ -223,8 +248,14 @@ impl NodeStatus {
             .known_partitions()
             .map(|partition| facts_of(engine, partition, self.node))
             .collect();
+        let eventual = engine
+            .eventual_partitions()
+            .map(|partition| EventualPartitionFacts::of(engine, partition, self.node))
+            .collect();
         *lock(&self.engines[usize::from(id.0)]) = EngineFacts {
             partitions,
+            eventual,
+            serves_eventual: engine.serves_eventual(),
             behind: behind(engine),
             clients: engine.clients(),
             log_bytes: engine.log_bytes(),
@@ -313,11 +344,29 @@ impl NodeStatus {
         Some(facts.partitions[at])
     }
 
-    /// The leader of a key's partition. If it is unknown, the node that the ring prefers.
+    /// Whether the keyspace of the doors is eventual.
+    pub fn has_eventual_doors(&self) -> bool {
+        lock(&self.ring).eventual_keyspaces().has(KEYSPACE_OF_DOORS)
+    }
+
+    /// The leader of a key's partition, or the first node of an eventual one. If it is unknown, the
+    /// node that the ring prefers.
     pub fn server_of(&self, key: &[u8]) -> NodeId {
-        let partition = self.partitioning().partition_of(key);
-        let leader = self.partition(partition).and_then(|facts| facts.leader);
-        leader.unwrap_or_else(|| self.ring().row(partition).nodes().next().unwrap_or(self.node))
+        let ring = self.ring();
+        let partition = ring.partitioning_for(KEYSPACE_OF_DOORS).partition_of(key);
+        let server = if ring.is_eventual(partition) {
+            self.first_of(partition)
+        } else {
+            self.partition(partition).and_then(|facts| facts.leader)
+        };
+        server.or_else(|| ring.row(partition).nodes().next()).unwrap_or(self.node)
+    }
+
+    fn first_of(&self, partition: PartitionId) -> Option<NodeId> {
+        let engine = partition.engine(self.engines.len() as u8);
+        let facts = lock(&self.engines[usize::from(engine.0)]);
+        let at = facts.eventual.binary_search_by_key(&partition, |facts| facts.partition).ok()?;
+        facts.eventual[at].first
     }
 }
 
@@ -351,6 +400,32 @@ pub fn led(engines: &[EngineFacts]) -> impl Iterator<Item = (PartitionId, Replic
     replicas(engines).filter(|(_, replica)| replica.role == Role::Leader)
 }
 
+/// The keys that this node counts, so that the sum over all nodes has each key once. A leader
+/// counts them, or the first node of an eventual partition.
+pub fn counted_keys(engines: &[EngineFacts]) -> KeyCounts {
+    let led = led(engines).map(|(_, replica)| replica.key_counts());
+    let first = eventual_replicas(engines).filter(|replica| replica.is_first);
+    led.chain(first.map(|replica| replica.keys)).fold(KeyCounts::default(), KeyCounts::plus)
+}
+
+impl KeyCounts {
+    fn of(store: &store::Store) -> Self {
+        Self {
+            all: keyspaces().map(|keyspace| store.len(keyspace)).sum(),
+            by_type: store::Kind::ALL.map(|kind| store.len_of(kind)),
+            expiring: keyspaces().map(|keyspace| store.len_expiring(keyspace)).sum(),
+        }
+    }
+
+    fn plus(self, other: Self) -> Self {
+        Self {
+            all: self.all + other.all,
+            by_type: std::array::from_fn(|kind| self.by_type[kind] + other.by_type[kind]),
+            expiring: self.expiring + other.expiring,
+        }
+    }
+}
+
 impl EngineFacts {
     /// Errors in answers to clients.
     pub fn all_errors(&self) -> u64 {
@@ -359,6 +434,11 @@ impl EngineFacts {
 }
 
 impl ReplicaFacts {
+    /// The numbers of its keys.
+    pub fn key_counts(&self) -> KeyCounts {
+        KeyCounts { all: self.keys, by_type: self.keys_by_type, expiring: self.expiring }
+    }
+
     /// Entries in its log that are not applied yet.
     pub fn lag(&self) -> u64 {
         self.last.saturating_sub(self.applied)
@@ -379,16 +459,17 @@ fn behind(engine: &Engine) -> BTreeMap<NodeId, u64> {
 fn facts_of(engine: &Engine, partition: PartitionId, node: NodeId) -> PartitionFacts {
     // A new replica begins like a damaged one, but it has lost nothing.
     let votes = engine.ring().row(partition).voters().contains(&node);
-    let replica = engine.view(partition).map(|view| ReplicaFacts {
+    let held = engine.view(partition).map(|view| (view, KeyCounts::of(view.store())));
+    let replica = held.map(|(view, keys)| ReplicaFacts {
         role: view.role,
         term: view.term.0,
         commits: view.commits(),
         commit: view.commit.0,
         applied: view.applied.0,
         last: view.last.0,
-        keys: keyspaces().map(|keyspace| view.store().len(keyspace)).sum(),
-        keys_by_type: store::Kind::ALL.map(|kind| view.store().len_of(kind)),
-        expiring: keyspaces().map(|keyspace| view.store().len_expiring(keyspace)).sum(),
+        keys: keys.all,
+        keys_by_type: keys.by_type,
+        expiring: keys.expiring,
         memory: view.store().memory() as u64,
         damaged: view.damaged && votes,
     });

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
-use driftless::overview::{NodeOverview, Overview};
+use driftless::overview::{EventualNodeFacts, EventualOverview, NodeOverview, Overview};
 
 use super::Failure;
 use super::login::Login;
@@ -105,12 +105,42 @@ fn show(overview: &Overview, output: &Output) {
     say!("{count}, {partitions}, {copies} of each key\n");
     let rows: Vec<_> = nodes.iter().map(row).collect();
     say!("{}", status::table(&HEADINGS, &rows));
+    if let Some(eventual) = &overview.eventual {
+        show_eventual(eventual, nodes);
+    }
     if problems.is_empty() {
         say!("{}", output.paint("32", "no problems"));
     }
     for problem in problems {
         say!("{}", output.paint("31", problem));
     }
+}
+
+fn show_eventual(eventual: &EventualOverview, nodes: &[NodeOverview]) {
+    let EventualOverview { keyspaces, partitions, served, equal } = eventual;
+    let keyspaces: Vec<_> = keyspaces.iter().map(u8::to_string).collect();
+    say!(
+        "eventual keyspaces {}: {served} of {partitions} partitions are served, {equal} have equal \
+         digests\n",
+        keyspaces.join(", ")
+    );
+    let row = |node: &NodeOverview| {
+        let facts = node.facts.as_ref().and_then(|facts| facts.eventual);
+        let cell = |number: fn(EventualNodeFacts) -> u64| {
+            facts.map_or_else(|| "-".to_owned(), |facts| number(facts).to_string())
+        };
+        [
+            node.node.to_string(),
+            cell(|facts| facts.filled),
+            cell(|facts| facts.filling),
+            cell(|facts| facts.leaving),
+            cell(|facts| facts.records),
+            cell(|facts| facts.tombstones),
+            cell(|facts| facts.mismatches),
+        ]
+    };
+    let headings = ["node", "filled", "filling", "leaving", "records", "tombstones", "repairs"];
+    say!("{}", status::table(&headings, &nodes.iter().map(row).collect::<Vec<_>>()));
 }
 
 const HEADINGS: [&str; 10] = [

@@ -4,6 +4,7 @@
 mod cluster;
 mod command;
 mod data;
+mod eventual;
 mod gossip;
 mod key;
 mod live;

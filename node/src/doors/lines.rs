@@ -111,12 +111,12 @@ impl Client {
     }
 
     /// The node that serves a key. Fails with that node if this one neither leads the key nor
-    /// forwards commands.
+    /// forwards commands. Every node takes eventual keys.
     fn server_of(&self, key: &str) -> Result<NodeId, NodeId> {
         let server = self.context.status.server_of(key.as_bytes());
         let followers = self.context.settings.own.followers;
         let ours = server == self.context.node || followers == Followers::Forward;
-        if ours { Ok(server) } else { Err(server) }
+        if ours || self.context.status.has_eventual_doors() { Ok(server) } else { Err(server) }
     }
 
     /// Checks that the client is authenticated. Commands that need no engine require this.

@@ -530,6 +530,8 @@ impl Driver {
                 self.status.update_ring(self.engine.ring());
                 (self.status_stale, self.status_due) = (true, Moment(0));
             }
+            // Another node may be the first one of an eventual partition now.
+            self.status_stale |= matches!(event, Event::PeerSilent { .. });
             if let Event::PeerMalformed { from } = event {
                 self.peers.lose(from);
             }
@@ -569,8 +571,10 @@ impl Driver {
             self.clients.stopped = true;
             self.retire_by = Some(by.min(now.mono.plus(LAST_ANSWERS)));
         }
-        // Clients of other engines may wait for this one.
-        let idle = || self.engines.len() == 1 && !self.engine.owes_answers();
+        // Clients of other engines may wait for this one. Other nodes learn only from a refusal that
+        // an eventual replica takes no more commands.
+        let is_alone = || self.engines.len() == 1 && self.engine.eventual_views().next().is_none();
+        let idle = || is_alone() && !self.engine.owes_answers();
         by <= now.mono || (self.clients.stopped && idle())
     }
 

@@ -149,6 +149,10 @@ impl Watch {
                 {
                     (one.here, one.more) = (!one.here, true);
                 }
+                if status.has_eventual_doors() {
+                    // No change would come any more. The next request gets the refusal.
+                    partitions.iter_mut().for_each(|one| one.more = true);
+                }
             }
             if partitions.iter().any(|one| one.may_have_changes(status)) {
                 return;

@@ -2,11 +2,13 @@
 
 use std::sync::Arc;
 
+use driftless_core::{NodeId, PartitionId};
 use tonic::{Request, Response, Status};
 
 use super::{sessions, status};
 use crate::doors::context::Context;
 use crate::proto::{self, Node, Partition, StatusRequest, StatusResponse};
+use crate::status::KEYSPACE_OF_DOORS;
 
 #[derive(Clone, Debug)]
 pub(super) struct Cluster(pub(super) Arc<Context>);
@@ -33,16 +35,20 @@ impl proto::cluster_server::Cluster for Cluster {
             grpc_port: member.ports.grpc.into(),
             redis_cluster_port: member.ports.cluster.into(),
         });
-        let mut partitions: Vec<_> = status
-            .engines()
-            .iter()
-            .flat_map(|engine| &engine.partitions)
-            .map(|facts| Partition {
-                partition: facts.partition.0,
-                leader: facts.leader.map_or(0, |leader| leader.0),
-                replicas: ring.row(facts.partition).voters().iter().map(|node| node.0).collect(),
-            })
-            .collect();
+        let partition = |id: PartitionId, leader: Option<NodeId>| Partition {
+            partition: id.0,
+            leader: leader.map_or(0, |leader| leader.0),
+            replicas: ring.row(id).voters().iter().map(|node| node.0).collect(),
+        };
+        // Clients find the nodes of their keys by this list.
+        let engines = status.engines();
+        let mut partitions: Vec<_> = if ring.eventual_keyspaces().has(KEYSPACE_OF_DOORS) {
+            let all = engines.iter().flat_map(|engine| &engine.eventual);
+            all.map(|facts| partition(facts.partition, facts.first)).collect()
+        } else {
+            let all = engines.iter().flat_map(|engine| &engine.partitions);
+            all.map(|facts| partition(facts.partition, facts.leader)).collect()
+        };
         partitions.sort_unstable_by_key(|partition| partition.partition);
         Ok(Response::new(StatusResponse {
             node: context.node.0,

@@ -15,17 +15,19 @@ use driftless_core::placement::SLOTS;
 use driftless_core::{Liveness, NodeId, PartitionId, store};
 use serde_json::{Map, Value, json};
 
-use super::{Authenticated, key};
+use super::{Authenticated, eventual, key};
 use crate::doors::context::Context;
 use crate::history::Sample;
-use crate::status::{self, EngineFacts, MemberFacts, PartitionFacts, ReplicaFacts};
+use crate::status::{
+    self, EngineFacts, KEYSPACE_OF_DOORS, MemberFacts, PartitionFacts, ReplicaFacts,
+};
 
 /// The name of a node in this API.
 pub(super) fn name(node: NodeId) -> String {
     format!("node-{}", node.0)
 }
 
-fn names(nodes: &[NodeId]) -> Vec<String> {
+pub(super) fn names(nodes: &[NodeId]) -> Vec<String> {
     nodes.iter().copied().map(name).collect()
 }
 
@@ -128,21 +130,21 @@ pub(super) async fn node_of_key(
 ) -> Json<Value> {
     let key = key::from_path(&uri, "/nodes/");
     let status = &context.status;
-    let partition = status.partitioning().partition_of(&key);
+    let ring = status.ring();
+    let partition = ring.partitioning_for(KEYSPACE_OF_DOORS).partition_of(&key);
     let server = status.server_of(&key);
     let members = status.members();
     let facts = |node: NodeId| match members.get(&node) {
         Some(member) => node_facts(node, member),
         None => json!({"node_id": name(node)}),
     };
-    let replicas: Vec<_> =
-        status.ring().row(partition).voters().iter().map(|node| name(*node)).collect();
     Json(json!({
         "key": key::to_json(&key),
         "slot": driftless_core::placement::slot_of(&key),
         "partition": partition.0,
+        "kind": if ring.is_eventual(partition) { "eventual" } else { "consensus" },
         "node": facts(server),
-        "replicas": replicas,
+        "replicas": names(ring.row(partition).voters()),
     }))
 }
 
@@ -167,7 +169,7 @@ pub(super) async fn ring_status(
     let moves = ring.rows().filter(|(_, row)| row.is_moving()).map(
         |(id, row)| json!({"partition": id.0, "from": names(row.source), "to": names(row.target)}),
     );
-    Json(json!({
+    let mut shown = json!({
         "epoch": ring.epoch().0,
         "state": if ring.is_settled() { "settled" } else { "changing" },
         "members": members.collect::<Value>(),
@@ -178,7 +180,11 @@ pub(super) async fn ring_status(
         "replication_factor": ring.factor(),
         "partition_count": status.partitioning().partitions(),
         "partitions": partitions(&context),
-    }))
+    });
+    if let Some(layout) = eventual::layout(&ring) {
+        shown["eventual"] = layout;
+    }
+    Json(shown)
 }
 
 /// Each partition with its leader and its replicas.
@@ -227,7 +233,10 @@ pub(super) fn own_stats(context: &Context) -> Value {
     let sum = |count: fn(&EngineFacts) -> u64| engines.iter().map(count).sum::<u64>();
     let calls = |command| status::calls(&engines, command);
     let replicas = || status::replicas(&engines).map(|(_, replica)| replica);
-    let led = || status::led(&engines).map(|(_, replica)| replica);
+    let eventual = || status::eventual_replicas(&engines);
+    let keys = status::counted_keys(&engines);
+    let held = replicas().map(|it| it.keys).chain(eventual().map(|it| it.keys.all));
+    let memory = replicas().map(|it| it.memory).chain(eventual().map(|it| it.memory));
     let mut leads: Vec<_> = status::led(&engines).collect();
     leads.sort_unstable_by_key(|(partition, _)| *partition);
     let claim = |(partition, replica): &(PartitionId, ReplicaFacts)| json!({"partition": partition.0, "term": replica.term});
@@ -236,10 +245,8 @@ pub(super) fn own_stats(context: &Context) -> Value {
     for (node, entries) in engines.iter().flat_map(|engine| &engine.behind) {
         *behind.entry(name(*node)).or_default() += entries;
     }
-    let by_type = store::Kind::ALL.map(|kind| {
-        (kind.name(), led().map(|replica| replica.keys_by_type[kind as usize]).sum::<u64>())
-    });
-    json!({
+    let by_type = store::Kind::ALL.map(|kind| (kind.name(), keys.by_type[kind as usize]));
+    let mut stats = json!({
         "node_id": name(context.node),
         "version": driftless_core::VERSION,
         "total_requests": sum(|engine| engine.counts.commands),
@@ -251,20 +258,24 @@ pub(super) fn own_stats(context: &Context) -> Value {
         "misses": sum(|engine| engine.counts.misses),
         "expired": sum(|engine| engine.counts.expired),
         "clients": engines.iter().map(|engine| engine.clients).sum::<usize>(),
-        "keys": led().map(|replica| replica.keys).sum::<u64>(),
+        "keys": keys.all,
         "keys_by_type": Value::from_iter(by_type),
-        "keys_with_ttl": led().map(|replica| replica.expiring).sum::<u64>(),
-        "keys_held": replicas().map(|replica| replica.keys).sum::<u64>(),
-        "memory_bytes": replicas().map(|replica| replica.memory).sum::<u64>(),
+        "keys_with_ttl": keys.expiring,
+        "keys_held": held.sum::<u64>(),
+        "memory_bytes": memory.sum::<u64>(),
         "log_bytes": sum(|engine| engine.log_bytes),
-        "partitions_led": led().count(),
+        "partitions_led": leads.len(),
         "partitions_held": replicas().count(),
         "partitions_damaged": replicas().filter(|replica| replica.damaged).count(),
         "followers_behind": behind,
         "leads": leads,
         "lag_entries": replicas().map(|replica| replica.lag()).sum::<u64>(),
         "latency": latency(&engines),
-    })
+    });
+    if !context.status.ring().eventual_keyspaces().is_empty() {
+        stats["eventual"] = eventual::own_stats(&engines);
+    }
+    stats
 }
 
 /// The duration of commands and syncs, by kind. Each histogram counts durations between powers of
@@ -285,15 +296,20 @@ pub(super) async fn alive(State(context): State<Arc<Context>>) -> Json<Value> {
 }
 
 /// `GET /health`, `GET /health/ready`: whether this node can serve any key. That needs a leader
-/// that can commit writes in every partition with a replica here.
+/// that can commit writes in every partition with a replica here. If the keyspace of the doors is
+/// eventual, only that keyspace counts, and it needs no leader.
 pub(super) async fn health(State(context): State<Arc<Context>>) -> Response {
     context.local_clients.refresh_status().await;
-    let facts = partition_facts(&context.status.engines());
-    let mut leaderless = without_commits(&facts);
+    let engines = context.status.engines();
+    let mut leaderless = without_commits(&partition_facts(&engines));
     // A replica that comes or goes may hear no leader. The node forwards its commands.
     leaderless.retain(|partition| context.status.keeps(*partition));
     let has_ring = !context.settings.membership.joined || context.status.ring().epoch().0 > 0;
-    let ready = leaderless.is_empty() && has_ring;
+    let ready = if context.status.has_eventual_doors() {
+        engines.iter().all(|engine| engine.serves_eventual)
+    } else {
+        leaderless.is_empty() && has_ring
+    };
     let body = json!({
         "status": if ready { "ok" } else { "not ready" },
         "node_id": name(context.node),

@@ -10,7 +10,7 @@ use axum::http::header;
 use axum::http::request::Parts;
 use axum::response::{IntoResponse, Response};
 use driftless_core::command;
-use driftless_core::engine::Kind;
+use driftless_core::engine::{EventualFacts, EventualState, Kind};
 use driftless_core::latency::Histogram;
 use driftless_core::{Liveness, NodeId, Role, Span};
 use ring::digest::{SHA256, digest};
@@ -18,7 +18,7 @@ use ring::digest::{SHA256, digest};
 use super::Authenticated;
 use super::problem::Problem;
 use crate::doors::context::Context;
-use crate::status::{self, EngineFacts, ReplicaFacts};
+use crate::status::{self, EngineFacts, KeyCounts, ReplicaFacts};
 use crate::usage;
 
 const TEXT: &str = "text/plain; version=0.0.4; charset=utf-8";
@@ -81,6 +81,7 @@ pub(super) async fn metrics(
     latency_metrics(&mut page, &engines);
     key_metrics(&mut page, &engines);
     replica_metrics(&mut page, &engines);
+    eventual_metrics(&mut page, &engines);
     if query.partitions {
         partition_metrics(&mut page, &engines);
     }
@@ -174,20 +175,22 @@ fn command_metrics(page: &mut Page, engines: &[EngineFacts]) {
 }
 
 fn key_metrics(page: &mut Page, engines: &[EngineFacts]) {
-    page.family("keys", "gauge", "Keys in the replicas on this node, by role.");
-    page.family_of_roles("keys", engines, |replica| replica.keys);
+    let help = "Keys in the replicas on this node, by role. The first live node of an eventual \
+                partition counts as its leader.";
+    page.family("keys", "gauge", help);
+    page.family_of_roles("keys", engines, |keys, _| keys.all);
     page.family(
         "keys_expiring",
         "gauge",
         "Keys with a deadline in the replicas on this node, by role.",
     );
-    page.family_of_roles("keys_expiring", engines, |replica| replica.expiring);
+    page.family_of_roles("keys_expiring", engines, |keys, _| keys.expiring);
     page.family(
         "store_bytes",
         "gauge",
         "Bytes of keys, values and tables in the replicas on this node, by role.",
     );
-    page.family_of_roles("store_bytes", engines, |replica| replica.memory);
+    page.family_of_roles("store_bytes", engines, |_, memory| memory);
     let expired: u64 = engines.iter().map(|engine| engine.counts.expired).sum();
     page.single("expired_keys_total", "counter", "Keys that have expired.", expired);
 }
@@ -197,12 +200,14 @@ impl Page {
         &mut self,
         name: &str,
         engines: &[EngineFacts],
-        number: fn(&ReplicaFacts) -> u64,
+        number: fn(KeyCounts, u64) -> u64,
     ) {
         for (role, leads) in [("leader", true), ("follower", false)] {
             let own = status::replicas(engines)
                 .filter(|(_, replica)| (replica.role == Role::Leader) == leads);
-            let total: u64 = own.map(|(_, replica)| number(&replica)).sum();
+            let own = own.map(|(_, replica)| number(replica.key_counts(), replica.memory));
+            let eventual = status::eventual_replicas(engines).filter(|it| it.is_first == leads);
+            let total: u64 = own.chain(eventual.map(|it| number(it.keys, it.memory))).sum();
             self.sample(name, &[("role", &role)], total);
         }
     }
@@ -238,6 +243,47 @@ fn replica_metrics(page: &mut Page, engines: &[EngineFacts]) {
     }
     for (node, entries) in behind {
         page.sample("follower_lag_entries", &[("follower", &node.0)], entries);
+    }
+}
+
+/// The counters of eventual replicas: the name in INFO, and the help.
+const EVENTUAL_COUNTERS: [(&str, &str); 10] = [
+    ("rounds", "Rounds of anti-entropy: summaries that other eventual replicas have sent."),
+    ("comparisons", "Rounds of anti-entropy that compared ranges of keys."),
+    ("mismatches", "Comparisons that have repaired a difference and logged it."),
+    ("records_added", "Records that comparisons have added."),
+    ("records_removed", "Records that comparisons have removed."),
+    ("compared_bytes", "Bytes that the comparisons of this node have sent and received."),
+    (
+        "stand_ins",
+        "Times that this node took writes of a partition whose replicas it did not reach.",
+    ),
+    ("handovers", "Eventual replicas that have handed their records over."),
+    ("tombstones_swept", "Tombstones that this node has swept."),
+    ("early_sweeps", "Sweeps that a limit of memory did not let wait for all replicas."),
+];
+
+/// The sums over all eventual replicas on this node.
+fn eventual_metrics(page: &mut Page, engines: &[EngineFacts]) {
+    let replicas = || status::eventual_replicas(engines).map(|replica| replica.facts);
+    page.family("eventual_replicas", "gauge", "Eventual replicas on this node, by state.");
+    for state in EventualState::ALL {
+        let count = replicas().filter(|replica| replica.state == state).count();
+        page.sample("eventual_replicas", &[("state", &state.name())], count);
+    }
+    let sum = |number: fn(EventualFacts) -> u64| replicas().map(number).sum::<u64>();
+    let help = "Records in the eventual replicas on this node, tombstones included.";
+    page.single("eventual_records", "gauge", help, sum(|replica| replica.records));
+    let help = "Tombstones in the eventual replicas on this node.";
+    page.single("eventual_tombstones", "gauge", help, sum(|replica| replica.tombstones));
+    let help = "Eventual partitions of which this node hears no replica, and holds none.";
+    let partitions = engines.iter().flat_map(|engine| &engine.eventual);
+    let unreachable = partitions.filter(|partition| partition.first.is_none()).count();
+    page.single("eventual_partitions_unreachable", "gauge", help, unreachable);
+    let counts = status::eventual_counts(engines);
+    for ((name, count), (described, help)) in counts.into_iter().zip(EVENTUAL_COUNTERS) {
+        assert_eq!(name, described, "each counter has its own help");
+        page.single(&format!("eventual_{name}_total"), "counter", help, count);
     }
 }
 

@@ -11,11 +11,11 @@ use driftless_core::{Liveness, NodeId};
 use futures_util::future::join_all;
 use serde_json::{Value, json};
 
-use super::{Authenticated, cluster, peers};
+use super::{Authenticated, cluster, eventual, peers};
 use crate::clock;
 use crate::doors::context::Context;
 use crate::history::Sample;
-use crate::overview::{NodeFacts, NodeOverview, Overview};
+use crate::overview::{EventualOverview, NodeFacts, NodeOverview, Overview};
 use crate::status::MemberFacts;
 
 /// `GET /status`
@@ -53,6 +53,7 @@ pub(super) async fn gather(context: &Context, headers: &HeaderMap) -> Value {
         "version": driftless_core::VERSION,
         "replication_factor": status.ring().factor(),
         "bounds_us": bounds_us(),
+        "eventual": eventual::overview(&status.ring(), &nodes),
         "nodes": nodes,
         "partitions": partitions,
     })
@@ -109,12 +110,16 @@ fn overview(state: &Value, own: NodeId, members: &BTreeMap<NodeId, MemberFacts>)
             facts: facts(&told["stats"], behind.get(&cluster::name(*node)).copied()),
         })
         .collect();
+    let eventual = serde_json::from_value(state["eventual"].clone()).unwrap_or_default();
+    let mut problems = problems(&nodes, partitions, members);
+    problems.extend(eventual_problems(&nodes, Option::as_ref(&eventual)));
     Overview {
         seen_from: own.0,
         replication_factor: state["replication_factor"].as_u64().unwrap_or_default(),
         partitions: partitions.len() as u64,
-        problems: problems(&nodes, partitions, members),
+        problems,
         nodes,
+        eventual,
     }
 }
 
@@ -154,6 +159,7 @@ fn facts(stats: &Value, lag_entries: Option<u64>) -> Option<NodeFacts> {
         keys: number("keys")?,
         memory_bytes: number("memory_bytes")?,
         sync_p99_us: p99_us(&stats["latency"]["fsync"]),
+        eventual: eventual::node_facts(&stats["eventual"]),
     })
 }
 
@@ -205,6 +211,26 @@ fn problems(
     if versions.len() > 1 {
         let versions: Vec<_> = versions.into_iter().collect();
         problems.push(format!("nodes run different versions: {}", versions.join(", ")));
+    }
+    problems
+}
+
+/// The problems of eventual partitions. Digests that differ are none, because writes are on their
+/// way.
+fn eventual_problems(nodes: &[NodeOverview], eventual: Option<&EventualOverview>) -> Vec<String> {
+    let mut problems = Vec::new();
+    if let Some(&EventualOverview { partitions, served, .. }) = eventual
+        && served < partitions
+    {
+        let lacking = partitions - served;
+        problems.push(format!("{lacking} of {partitions} eventual partitions have no replica up"));
+    }
+    for (id, facts) in nodes.iter().filter_map(|it| Some((it.node, it.facts.as_ref()?.eventual?))) {
+        if !facts.serves {
+            problems.push(format!("node {id} serves no eventual keys: it waits for other nodes"));
+        } else if facts.damaged > 0 {
+            problems.push(format!("node {id} is filling {} eventual replicas", facts.damaged));
+        }
     }
     problems
 }

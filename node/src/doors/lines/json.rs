@@ -143,15 +143,15 @@ async fn stats(client: &Client) -> String {
     client.context.local_clients.refresh_status().await;
     let engines = client.context.status.engines();
     let calls = |command| status::calls(&engines, command);
-    let led = || status::led(&engines).map(|(_, replica)| replica);
+    let keys = status::counted_keys(&engines);
     let stats = json!({
         "total_requests": engines.iter().map(|engine| engine.counts.commands).sum::<u64>(),
         "GET": status::gets(&engines),
         "SET": calls(CommandId::named("set")),
         "DELETE": calls(CommandId::named("del")),
         "EXPIRE": calls(CommandId::named("expire")) + calls(CommandId::named("pexpire")),
-        "total_keys": led().map(|replica| replica.keys).sum::<u64>(),
-        "keys_with_ttl": led().map(|replica| replica.expiring).sum::<u64>(),
+        "total_keys": keys.all,
+        "keys_with_ttl": keys.expiring,
     });
     success(client.context.node, json!({"stats": stats}))
 }
