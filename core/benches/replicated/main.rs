@@ -9,14 +9,15 @@
 //! commands a turn and 5,000 rounds.
 //!
 //! `get` is GET, `select` is SELECT, and `mset` is MSET of eight keys of any partitions. `forward`
-//! is SET at a node that does not lead the partition. With `--toggle-collect='*rounds*'`, callgrind
-//! counts only these rounds.
+//! is SET at a node that does not lead the partition. `eventual` is SET in an eventual keyspace.
+//! With `--toggle-collect='*rounds*'`, callgrind counts only these rounds.
 
 mod world;
 
 use std::time::Duration;
 
 use cpu_time::ProcessTime;
+use driftless_core::placement::KeyspaceSet;
 use stats_alloc::{INSTRUMENTED_SYSTEM, Region, StatsAlloc};
 use world::World;
 
@@ -69,11 +70,11 @@ fn main() {
 
 /// Runs one cell of the table for a number of rounds.
 fn play(kind: &str, partitions: u32, count: u32, rounds: u32) {
-    let mut world = World::new(partitions);
+    let mut world = World::with_eventual(partitions, KeyspaceSet((kind == "eventual").into()));
     let load = Load::new(&world);
     load.fill(&mut world);
     let commands = match kind {
-        "set" => &load.sets,
+        "set" | "eventual" => &load.sets,
         "get" => &load.gets,
         "forward" => &load.forwards,
         "mset" => &load.multiple_sets,

@@ -3,8 +3,9 @@
 use std::sync::Arc;
 
 use driftless_core::config::EngineConfig;
-use driftless_core::placement::{Placement, Site};
+use driftless_core::placement::{KeyspaceSet, Placement, Site};
 use driftless_core::resp::{ArgsBuffer, Parsed, parse};
+use driftless_core::ring::{Member, Ring};
 use driftless_core::rng::Seed;
 use driftless_core::{
     Admission, ClientId, ClusterId, DiskOp, Engine, Instant, NodeId, Now, Outputs, PartitionId,
@@ -37,14 +38,22 @@ pub(crate) struct World {
 impl World {
     /// Starts three nodes, and runs until the preferred replicas lead all partitions.
     pub(crate) fn new(partitions: u32) -> Self {
+        Self::with_eventual(partitions, KeyspaceSet(0))
+    }
+
+    /// The same, with eventual keyspaces.
+    pub(crate) fn with_eventual(partitions: u32, eventual: KeyspaceSet) -> Self {
         let site = |node| Site { node: NodeId(node), weight: 100, zone: 0 };
         let sites: Vec<Site> = (1..=NODES).map(site).collect();
         let placement = Arc::new(Placement::first(&sites, partitions, NODES as usize));
         let now = Now { mono: Instant(1), wall: WallTime(1_800_000_000_000) };
-        let nodes = (1..=NODES).map(|node| Node::new(node, &placement, now)).collect();
+        let nodes = (1..=NODES).map(|node| Node::new(node, &placement, eventual, now)).collect();
         let mut world = Self { nodes, placement, now, args: ArgsBuffer::default() };
         for _ in 0..200_000 {
-            if world.leaders().is_some_and(|leaders| world.as_placed(&leaders)) {
+            let is_filled = |node: &Node| node.engine.eventual_views().all(|view| view.filled);
+            if world.leaders().is_some_and(|leaders| world.as_placed(&leaders))
+                && world.nodes.iter().all(is_filled)
+            {
                 return world;
             }
             world.advance(Span::millis(1));
@@ -138,9 +147,14 @@ impl World {
 }
 
 impl Node {
-    fn new(node: u32, placement: &Arc<Placement>, now: Now) -> Self {
+    fn new(node: u32, placement: &Arc<Placement>, eventual: KeyspaceSet, now: Now) -> Self {
         let config = EngineConfig::new(ClusterId(7), NodeId(node));
-        let recovery = Recovery::new(config, placement, Seed::from_number(u64::from(node)), &[]);
+        let mut recovery =
+            Recovery::new(config, placement, Seed::from_number(u64::from(node)), &[]);
+        if !eventual.is_empty() {
+            let ring = Ring::fixed(placement).with_eventual(eventual);
+            recovery = recovery.with_ring(ring, Member::new(NodeId(node)));
+        }
         assert_eq!(recovery.wants(), None, "an empty disk has nothing to read");
         let mut out = Outputs::default();
         let mut engine = recovery.finish(now, &mut out).expect("an empty disk is valid");

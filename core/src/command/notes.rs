@@ -29,6 +29,9 @@ pub(crate) struct Notes {
     bytes: Vec<u8>,
     /// The names that the current edit has touched.
     names: Vec<u8>,
+    /// The bytes that are passed on: of whole notes, and of the names of the next one.
+    done: usize,
+    names_done: usize,
 }
 
 const KEY: u8 = 0;
@@ -41,28 +44,49 @@ const FLUSH_ALL: u8 = 4;
 const KEPT: usize = 16 << 10;
 
 impl Notes {
-    /// Passes each note on, and forgets them.
+    /// Whether all notes are passed on.
     #[inline]
-    pub(crate) fn drain(&mut self, mut visit: impl FnMut(Note<'_>)) {
-        let mut reader = Reader::new(&self.bytes);
+    pub(crate) fn is_empty(&self) -> bool {
+        self.bytes.is_empty()
+    }
+
+    /// Passes the next notes on, at most `most`. Returns how many.
+    #[inline]
+    pub(crate) fn drain(&mut self, most: usize, mut visit: impl FnMut(Note<'_>)) -> usize {
+        let (mut reader, mut count) = (Reader::new(&self.bytes[self.done..]), 0);
         while let (Ok(&[tag, keyspace]), Ok(name)) = (reader.take(2), reader.short()) {
             let key = Key { keyspace: Keyspace(keyspace), name };
-            match tag {
-                KEY => visit(Note::Key(key)),
-                CREATION => visit(Note::Creation(key)),
-                ELEMENTS => {
-                    let mut names = Reader::new(reader.short().expect("names follow the key"));
-                    while let Ok(element) = names.short() {
-                        visit(Note::Element(key, element));
-                    }
+            if tag == ELEMENTS {
+                let all = reader.short().expect("names follow the key");
+                let mut names = Reader::new(&all[self.names_done..]);
+                while count < most
+                    && let Ok(element) = names.short()
+                {
+                    visit(Note::Element(key, element));
+                    count += 1;
                 }
-                _ => visit(Note::Flush((tag == FLUSH).then_some(key.keyspace))),
+                self.names_done = all.len() - names.len();
+                if !names.is_empty() {
+                    return count;
+                }
+            } else if count < most {
+                visit(match tag {
+                    KEY => Note::Key(key),
+                    CREATION => Note::Creation(key),
+                    _ => Note::Flush((tag == FLUSH).then_some(key.keyspace)),
+                });
+                count += 1;
+            } else {
+                return count;
             }
+            (self.done, self.names_done) = (self.bytes.len() - reader.len(), 0);
         }
+        self.done = 0;
         for buffer in [&mut self.bytes, &mut self.names] {
             buffer.clear();
             buffer.shrink_to(KEPT);
         }
+        count
     }
 
     #[inline(never)]

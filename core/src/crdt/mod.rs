@@ -38,9 +38,13 @@
 //!
 //! Commands run on an ordinary store, the *view*, and leave notes of the cells that they touch.
 //! Each note becomes a *delta* in the open batch. The replica applies that delta just as its peers
-//! will, and as it will itself when it replays its log. Each file describes its own bytes: `record`,
-//! `delta`, `entry`, `compare` and `snapshot` those that leave the process, `draft` and `shelf`
-//! those in memory.
+//! will, and as it will itself when it replays its log.
+//!
+//! A command always runs to its end in the view. If it has touched many cells, its notes become
+//! deltas over several turns. Removals of many records do likewise: see [`Crdt::is_busy`].
+//!
+//! Each file describes its own bytes: `record`, `delta`, `entry`, `compare` and `snapshot` those
+//! that leave the process, `draft` and `shelf` those in memory.
 
 mod compare;
 mod delta;
@@ -70,7 +74,7 @@ pub use position::Position;
 pub use sweep::{Sweep, Swept};
 
 use crate::bytes::Malformed;
-use crate::command::{Applying, Notes, Queued, Spec, items_for};
+use crate::command::{Applying, Merging, Notes, Queued, Spec, items_for};
 use crate::config::{EngineConfig, planted};
 use crate::crdt::compare::Piece;
 use crate::crdt::entry::{Batch, Entry, OpenBatch};
@@ -93,8 +97,16 @@ pub struct Writing<'a> {
     pub keyspaces: u16,
     /// Counts the cells that the writes of this turn have changed.
     pub visited: &'a Cell<usize>,
-    /// The most cells that they should change. A write that has begun always runs to its end.
+    /// The most cells of one write that get their deltas at once. [`Crdt::work`] does the rest.
     pub steps: usize,
+}
+
+/// What the notes of a command need to become deltas.
+#[derive(Clone, Copy, Debug)]
+struct Noted {
+    merging: Merging,
+    now: WallTime,
+    keyspaces: u16,
 }
 
 /// The progress of [`Crdt::verify`].
@@ -117,6 +129,7 @@ pub struct Crdt {
     state: State,
     batch: OpenBatch,
     notes: Notes,
+    noted: Noted,
     /// Memory for the dots that a delta removes.
     removed: Vec<u8>,
     /// The store that [`Crdt::verify`] is reading: one of the shelf, or else the view.
@@ -146,7 +159,8 @@ impl Crdt {
         let cut_every = (limits.entry_bytes.min(limits.chunk_bytes) / 16).max(1);
         let batch = OpenBatch::new(actor, state.history.seen().last_of(actor), cut_every);
         let (notes, removed, freed_pages) = (Notes::default(), Vec::new(), limits.freed_pages);
-        Self { state, batch, notes, removed, verifying: 0, freed_pages }
+        let noted = Noted { merging: Merging::Nothing, now: WallTime(0), keyspaces: 0 };
+        Self { state, batch, notes, noted, removed, verifying: 0, freed_pages }
     }
 
     /// The actor of its writes.
@@ -221,29 +235,42 @@ impl Crdt {
         at: Writing<'_>,
         reply: &mut Reply<'_>,
     ) {
-        self.state.finish_purges();
-        let Self { state, batch, notes, removed, .. } = self;
-        let (Writing { now, keyspaces, .. }, bug) = (at, state.bug);
-        let (mut writer, mut cells) = (Writer { state, batch, removed, now }, 0);
+        self.finish_change();
+        let (Writing { now, keyspaces, .. }, mut cells) = (at, 0);
         Queued { spec, keyspace, args: *args }.unfold(reply, |command, place, reply| {
-            let view = &mut writer.state.view;
+            // The notes of a command refer to the view as that command has left it.
+            cells += self.record(usize::MAX);
+            self.noted = Noted { merging: command.spec.merging_of(&command.args), now, keyspaces };
+            let State { view, bug, .. } = &mut self.state;
             view.version.0 += 1;
             let (version, steps, visited) = (view.version, usize::MAX, &Cell::new(0));
-            let applying = Applying { now, version, steps, visited, bug };
-            let done = command.run(place, &mut view.store, applying, Some(notes), reply);
-            let merging = command.spec.merging_of(&command.args);
-            notes.drain(|note| {
-                writer.record(note, merging, keyspaces);
-                cells += 1;
-            });
-            done
+            let applying = Applying { now, version, steps, visited, bug: *bug };
+            command.run(place, &mut view.store, applying, Some(&mut self.notes), reply)
         });
+        cells += self.record(at.steps);
         at.visited.set(at.visited.get() + cells.max(1) + items_for(args.bytes_len()));
+    }
+
+    /// Whether the last write is in the view, but not all of it in the records yet. Its answer must
+    /// wait for the batch with its end.
+    pub fn is_writing(&self) -> bool {
+        !self.notes.is_empty()
+    }
+
+    /// Makes deltas of the next notes. Returns how many.
+    #[inline]
+    fn record(&mut self, most: usize) -> usize {
+        if self.notes.is_empty() {
+            return 0;
+        }
+        let Self { state, batch, removed, notes, noted, .. } = self;
+        let mut writer = Writer { state, batch, removed, now: noted.now };
+        notes.drain(most, |note| writer.record(note, noted.merging, noted.keyspaces))
     }
 
     /// Removes what is due, into the open batch (R14).
     pub fn sweep(&mut self, sweep: Sweep<'_>) -> Swept {
-        self.state.finish_purges();
+        self.finish_change();
         let Self { state, batch, removed, .. } = self;
         Sweeper::run(Writer { state, batch, removed, now: sweep.now }, sweep)
     }
@@ -279,7 +306,7 @@ impl Crdt {
     /// Applies an entry of its own log. An error changes nothing.
     pub fn replay(&mut self, entry: &[u8]) -> Result<(), Malformed> {
         let entry = Entry::decode(entry)?;
-        self.state.finish_purges();
+        self.finish_change();
         match entry {
             Entry::Batch(batch) => _ = self.apply_batch(batch),
             Entry::Repair(deltas) => _ = self.state.apply(deltas, Source::Piece),
@@ -290,7 +317,7 @@ impl Crdt {
     }
 
     fn apply_batch(&mut self, Batch { first, last, deltas }: Batch<'_>) -> bool {
-        self.state.finish_purges();
+        self.finish_change();
         let effect = self.state.apply(deltas, Source::Batch);
         let first = planted!(first, self.state.bug, BatchClosesGap => Dot { sequence: 1, ..first });
         self.state.history.add_run(first, last) | effect.changed
@@ -320,7 +347,7 @@ impl Crdt {
         if piece.start() != *at {
             return Ok(None);
         }
-        self.state.finish_purges();
+        self.finish_change();
         Ok(Some(piece.apply(&mut self.state, summary, entry)))
     }
 
@@ -334,7 +361,7 @@ impl Crdt {
 
     /// Empties `seen`, because records may be lost (R17). Takes time in proportion to the records.
     pub fn forget_seen(&mut self) {
-        self.state.finish_purges();
+        self.finish_change();
         let mut history = History::new(Seen::default(), self.state.bug);
         inspect::each_record(&self.state.shelf, |_, record| history.note_held(record.dot()));
         self.state.history = history;
@@ -342,8 +369,8 @@ impl Crdt {
 
     /// Begins a snapshot of this moment, and appends its header. No batch may be open.
     pub fn begin_snapshot(&mut self, header: &mut Vec<u8>) {
+        self.finish_change();
         assert!(!self.has_open_batch(), "a snapshot has only records that are in the log");
-        self.state.finish_purges();
         snapshot::begin(&mut self.state.shelf, self.state.history.seen(), header);
     }
 
@@ -358,13 +385,13 @@ impl Crdt {
         self.state.shelf.stores_mut().into_iter().for_each(Store::abort_snapshot);
     }
 
-    /// Whether a large removal is half done. The caller should then hold back commands, batches
+    /// Whether a large write or removal is half done. The caller should then hold back commands, batches
     /// and pieces, because each of them would finish it first.
     pub fn is_busy(&self) -> bool {
-        !self.state.purges.is_empty()
+        self.is_writing() || !self.state.purges.is_empty()
     }
 
-    /// Whether the records lag behind `seen`. The caller must then send no summary and no piece.
+    /// Whether the records lag behind `seen` or the view. The caller must then send no summary and no piece.
     pub fn is_walking(&self) -> bool {
         self.is_busy()
     }
@@ -375,18 +402,25 @@ impl Crdt {
         self.is_busy() || self.view().has_waste() || stores.any(Store::has_waste)
     }
 
-    /// Takes a large removal `steps` cells further, and frees some memory.
+    /// Takes a large change `steps` cells further, and frees some memory.
     pub fn work(&mut self, steps: usize) {
-        self.state.purge(steps.max(1));
+        let recorded = self.record(steps.max(1));
+        self.state.purge(steps.max(1) - recorded);
         self.free(self.freed_pages);
     }
 
     /// Does all work at once.
     pub fn finish_work(&mut self) {
-        self.state.finish_purges();
+        self.finish_change();
         while self.has_work() {
             self.free(usize::MAX);
         }
+    }
+
+    #[inline]
+    fn finish_change(&mut self) {
+        self.record(usize::MAX);
+        self.state.finish_purges();
     }
 
     fn free(&mut self, steps: usize) {
@@ -408,7 +442,7 @@ impl Crdt {
         }
         let Some(is_intact) = view.store.verify(bytes) else { return Verified::Going };
         if !is_intact {
-            self.state.finish_purges();
+            self.finish_change();
             self.state.view.rebuild(&self.state.shelf);
         }
         self.verifying = 0;

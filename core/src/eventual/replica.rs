@@ -250,7 +250,7 @@ impl EventualReplica {
                 }
             });
         }
-        if self.waiters.has_open() {
+        if self.waiters.has_open() && !self.crdt.is_writing() {
             self.waiters.close(self.log.last(), self.sequence());
         }
     }

@@ -54,6 +54,21 @@ fn every_node_serves_every_eventual_key() {
 }
 
 #[test]
+fn a_large_write_takes_many_turns_and_is_answered_after_the_last() {
+    let mut three = start(1, 3, Limits { write_steps: 2, ..Limits::default() });
+    three.sync_takes = 0;
+    let records = |three: &Three| three.nodes[0].engine.eventual_views().next().unwrap().crdt.len();
+    let members: Vec<String> = (0..500).map(|at| at.to_string()).collect();
+    let words = ["SADD", "k"].into_iter().chain(members.iter().map(String::as_str));
+    three.command(0, &words.collect::<Vec<_>>());
+    three.run_while(1_000 * MS, |three| records(three) < 490);
+    assert!((490..500).contains(&records(&three)));
+    assert_eq!(three.answers(0), "");
+    assert_eq!(ask(&mut three, 0, "SCARD k"), ":500 :500");
+    assert_eq!(ask(&mut three, 1, "SCARD k"), ":500");
+}
+
+#[test]
 fn a_scan_visits_all_eventual_partitions() {
     let mut three = start(4, 2, Limits::default());
     ask(&mut three, 0, "MSET a 1 b 2 c 3 d 4 e 5");

@@ -43,6 +43,8 @@ struct Replica {
     config: EngineConfig,
     now: u64,
     keyspace: Keyspace,
+    /// The cells of a write that get their deltas at once.
+    steps: usize,
     log: Vec<Vec<u8>>,
 }
 
@@ -72,7 +74,7 @@ fn keys_in(store: &Store, now: u64) -> Keys {
 impl Replica {
     fn new(actor: u64, config: &EngineConfig) -> Self {
         let (crdt, config) = (Crdt::new(config, Actor(actor)), config.clone());
-        Self { crdt, config, now: START, keyspace: Keyspace(0), log: Vec::new() }
+        Self { crdt, config, now: START, keyspace: Keyspace(0), steps: usize::MAX, log: Vec::new() }
     }
 
     /// Runs a command, and returns its answer in one line.
@@ -95,7 +97,7 @@ impl Replica {
         } else if let Err(refusal) = check(spec, args) {
             refusal.put(reply);
         } else {
-            let at = Writing { now, keyspaces: 0b11, visited: &Cell::new(0), steps: 1 };
+            let at = Writing { now, keyspaces: 0b11, visited: &Cell::new(0), steps: self.steps };
             self.crdt.write(spec, self.keyspace, args, at, reply);
         }
         String::from_utf8_lossy(&out).trim_end().replace("\r\n", " ")

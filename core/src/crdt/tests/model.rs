@@ -145,7 +145,7 @@ impl World {
         let applied = apply(&operation, applying, &mut plain, &mut ArgsBuffer::default(), reply);
         assert!(matches!(applied, Ok(Applied::Whole(0))));
 
-        let writing = Writing { now, keyspaces: 0b11, visited, steps };
+        let writing = Writing { now, keyspaces: 0b11, visited, steps: 1 + self.draws as usize % 4 };
         replica.crdt.write(
             spec,
             keyspace,
@@ -158,6 +158,14 @@ impl World {
     }
 
     fn send_batches(&mut self, at: usize) {
+        while self.nodes[at].replica.crdt.is_writing() {
+            self.send_open_batch(at);
+            self.nodes[at].replica.crdt.work(1);
+        }
+        self.send_open_batch(at);
+    }
+
+    fn send_open_batch(&mut self, at: usize) {
         for batch in self.nodes[at].replica.close() {
             for to in (0..self.nodes.len()).filter(|to| *to != at) {
                 for _ in 0..[0, 1, 1, 1, 1, 2][self.below(6)] {

@@ -169,6 +169,27 @@ fn a_floor_below_a_later_element_takes_many_short_steps() {
 }
 
 #[test]
+fn a_large_write_gets_its_records_over_many_turns() {
+    let [mut a, mut b] = pair(&roomy());
+    a.steps = 10;
+    for (command, left) in [("SADD k", 95), ("SREM k", 0), ("DEL", 95)] {
+        assert_eq!(
+            a.play(&with_many(command, "m", 0..95)),
+            if command == "DEL" { ":0" } else { ":95" }
+        );
+        let mut turns = 1;
+        while a.crdt.is_writing() {
+            assert!(a.crdt.is_busy());
+            a.send_to(&mut b);
+            a.crdt.work(10);
+            turns += 1;
+        }
+        exchange(&mut a, &mut b);
+        assert_eq!((turns, b.crdt.len()), (10, left));
+    }
+}
+
+#[test]
 fn a_large_batch_is_cut_and_each_lost_part_leaves_a_gap() {
     let [mut a, mut b] = pair(&tight());
     a.play(&with_many("SADD k", "m", 0..100));
