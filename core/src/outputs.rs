@@ -45,6 +45,10 @@ pub struct Outputs {
     /// When to take the next turn even if nothing arrives, and why. Replaces the time from earlier
     /// turns.
     pub wake_at: Option<(Instant, &'static str)>,
+    /// Copies of the batches that eventual replicas have written, for the checkers of the
+    /// simulator. A record that comes and goes within one turn shows nowhere else.
+    #[cfg(feature = "planted")]
+    pub batches: Vec<(PartitionId, Vec<u8>)>,
 }
 
 impl Outputs {
@@ -70,6 +74,8 @@ impl Outputs {
         self.disk.clear();
         self.events.clear();
         self.wake_at = None;
+        #[cfg(feature = "planted")]
+        self.batches.clear();
         if self.has_rare_work() {
             self.settings.clear();
             self.secrets.clear();

@@ -225,6 +225,14 @@ impl Crdt {
         all
     }
 
+    /// The dots of all records, in order.
+    pub fn dots(&self) -> Vec<Dot> {
+        let mut all = Vec::with_capacity(self.len() as usize);
+        inspect::each_record(&self.state.shelf, |_, record| all.push(record.dot()));
+        all.sort_unstable();
+        all
+    }
+
     /// Runs a write or EXEC on the view, and adds its deltas to the open batch. The caller has
     /// asked [`crate::command::check`] and [`crate::command::refusal_in_eventual`].
     pub fn write(

@@ -17,7 +17,7 @@ use crate::raft::{Leading, Role};
 use crate::replica::Replica;
 use crate::session::Kind;
 use crate::store::Store;
-use crate::time::{Span, Stamp};
+use crate::time::{Span, Stamp, WallTime};
 
 /// A view of a replica from outside.
 #[derive(Clone, Copy, Debug)]
@@ -158,8 +158,6 @@ pub struct EventualView<'e> {
     pub durable: Index,
     /// The node that it compares its records with.
     pub comparing: Option<NodeId>,
-    /// For checkers, and only with the feature `planted`: its batches of the last turn that had any.
-    pub batches: &'e [Vec<u8>],
 }
 
 impl Engine {
@@ -174,7 +172,6 @@ impl Engine {
             last: replica.log().last(),
             durable: replica.log().durable(),
             comparing: replica.comparing(),
-            batches: replica.log().own_batches(),
         })
     }
 
@@ -200,6 +197,11 @@ impl Engine {
     pub fn first_of(&self, partition: PartitionId) -> Option<NodeId> {
         let Shared { ring, config, peers, now, .. } = &self.shared;
         first_of(ring.row(partition), config.node, peers, now.mono)
+    }
+
+    /// The wall clock of its last turn. If that was far ahead, the clocks of other nodes limit it.
+    pub fn wall(&self) -> WallTime {
+        self.shared.now.wall
     }
 
     /// Whether it takes commands on eventual keys. That needs the ring of a founded cluster, and a

@@ -4,12 +4,10 @@
 //! No entry stays in memory: peers get what they lack from the records, by anti-entropy.
 
 use alloc::collections::VecDeque;
-use alloc::vec::Vec;
 
 use crate::context::Context;
 use crate::ids::{Index, NodeId, PartitionId, Term};
 use crate::message::Eventual;
-use crate::time::Instant;
 
 /// The term of all entries and snapshots. Eventual partitions have no elections.
 pub(super) const TERM: Term = Term(1);
@@ -27,15 +25,13 @@ pub(crate) struct Log {
     ends: VecDeque<u64>,
     /// Messages that promise the log up to an index, oldest first.
     promises: VecDeque<(Index, NodeId, Eventual<'static>)>,
-    /// For the simulator's checkers: the own batches of one turn, and its time.
-    own: (Instant, Vec<Vec<u8>>),
 }
 
 impl Log {
     /// A log that is on disk up to `last`.
     pub(super) fn new(id: PartitionId, last: Index) -> Self {
-        let (ends, promises, own) = <_>::default();
-        Self { id, last, durable: last, bytes: 0, durable_bytes: 0, ends, promises, own }
+        let (ends, promises) = <_>::default();
+        Self { id, last, durable: last, bytes: 0, durable_bytes: 0, ends, promises }
     }
 
     pub(crate) fn last(&self) -> Index {
@@ -66,16 +62,8 @@ impl Log {
     /// Appends a batch of this replica.
     pub(super) fn append_own(&mut self, batch: &[u8], context: &mut Context<'_>) {
         self.append(batch, context);
-        if cfg!(feature = "planted") {
-            if core::mem::replace(&mut self.own.0, context.now.mono) != context.now.mono {
-                self.own.1.clear();
-            }
-            self.own.1.push(batch.to_vec());
-        }
-    }
-
-    pub(crate) fn own_batches(&self) -> &[Vec<u8>] {
-        &self.own.1
+        #[cfg(feature = "planted")]
+        context.out.batches.push((self.id, batch.to_vec()));
     }
 
     /// Appends an empty entry that waits for a sync, with every setting of `fsync`.
