@@ -68,11 +68,31 @@ pub enum Situation {
     RingChangeVoid,
     /// A client ignores `SMIGRATED`, and gets `MOVED`.
     NoticeIgnored,
+    /// A run ends with an eventual keyspace.
+    EventualKeyspace,
+    /// A consensus keyspace becomes eventual.
+    KindChanged,
+    /// An eventual replica is deleted, because its target has its records.
+    HandedOver,
+    /// A node that reaches no filled replica runs a command itself.
+    StandIn,
+    /// A comparison repairs an eventual replica.
+    Mismatch,
+    /// A replica removes ended keys or old tombstones, after it has heard all peers.
+    Sweep,
+    /// A replica does so without them, at a limit of its memory.
+    EarlySweep,
+    /// A node with eventual replicas starts from an old copy of its disk.
+    DiskRestored,
+    /// A node takes an eventual write while the cluster is split.
+    WrittenInSplit,
+    /// An eventual write runs alone in its turn, and is compared with the model.
+    CommandAsInRedis,
 }
 
 impl Situation {
     /// All situations, in the order of their declaration.
-    pub const ALL: [Self; 32] = [
+    pub const ALL: [Self; 42] = [
         Self::LeaseNearlyOver,
         Self::ReadBeforeFirstCommit,
         Self::TransferOrdered,
@@ -105,12 +125,28 @@ impl Situation {
         Self::SwitchPutOff,
         Self::RingChangeVoid,
         Self::NoticeIgnored,
+        Self::EventualKeyspace,
+        Self::KindChanged,
+        Self::HandedOver,
+        Self::StandIn,
+        Self::Mismatch,
+        Self::Sweep,
+        Self::EarlySweep,
+        Self::DiskRestored,
+        Self::WrittenInSplit,
+        Self::CommandAsInRedis,
     ];
 }
 
 /// How often each situation was reached.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Coverage([u64; Situation::ALL.len()]);
+
+impl Default for Coverage {
+    fn default() -> Self {
+        Self([0; _])
+    }
+}
 
 impl Coverage {
     /// Counts a situation.

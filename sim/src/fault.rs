@@ -149,6 +149,9 @@ faults! {
     /// Triggered: a node that just took a step of a move loses power, or its messages are held.
     /// Or it returns to a partition, and its old replies arrive again.
     BreakMove = "break-move",
+    /// Triggered: batches and pieces arrive late, during a comparison. Or a receipt does, after a
+    /// write or a new ring has made it void.
+    LateMessages = "late-messages",
 }
 
 /// Number of faults.

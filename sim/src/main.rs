@@ -15,6 +15,7 @@ use std::process::ExitCode;
 
 use clap::{Parser, Subcommand};
 use driftless_sim::check::planted::Planted;
+use driftless_sim::coverage::Situation;
 use driftless_sim::fault::Fault;
 use driftless_sim::options::Options;
 use driftless_sim::queue::SECOND;
@@ -327,6 +328,15 @@ fn print_sum(sum: &Summary, cpu: f64, peak: f64) {
         sum.commands.1,
         sum.faults,
         sum.hash
+    );
+    let count = |situation| sum.coverage.count(situation);
+    say!(
+        "{} seeds with eventual keyspaces: {} handovers, {} stand-ins, {} early sweeps, {} restored disks",
+        count(Situation::EventualKeyspace),
+        count(Situation::HandedOver),
+        count(Situation::StandIn),
+        count(Situation::EarlySweep),
+        count(Situation::DiskRestored),
     );
     say!(
         "the search for a linearization gave up {:.2} % of {} operations",

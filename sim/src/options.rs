@@ -3,6 +3,7 @@
 use driftless_core::NodeId;
 use driftless_core::cluster::GossipTiming;
 use driftless_core::config::{Bug, Fsync, Limits, Reads, Timing};
+use driftless_core::placement::KeyspaceSet;
 use driftless_core::ring::{Ack, Member, NodeRole};
 
 use crate::fault::{FAULTS, Fault};
@@ -25,6 +26,8 @@ pub struct Options {
     pub factor: usize,
     /// Number of partitions.
     pub partitions: u32,
+    /// The keyspaces that the founders make eventual.
+    pub eventual: KeyspaceSet,
     /// Engines of each node.
     pub engines: u8,
     /// Limits of the engines.
@@ -82,7 +85,7 @@ pub struct Elastic {
     pub grace_s: u32,
     /// Whether there is no operator, and no node is replaced.
     pub only_joins: bool,
-    /// The mean time between two commands of the operator.
+    /// The mean time between two commands of the operator; 0 if it sends none.
     pub gap: Time,
     /// Whether there are no faults, so that clients may get no errors.
     pub calm: bool,
@@ -208,6 +211,31 @@ pub struct Workload {
     pub lost_answers: u64,
     /// How long a client waits for an answer before it disconnects.
     pub patience: Time,
+    /// What further clients do in eventual keyspaces, if there are any.
+    pub eventual: Option<EventualWorkload>,
+}
+
+/// The workload in eventual keyspaces.
+#[derive(Clone, Copy, Debug)]
+pub struct EventualWorkload {
+    /// Number of clients.
+    pub clients: usize,
+    /// The longest pause between bursts, in nanoseconds.
+    pub think: Time,
+    /// Number of keys of each type, and of elements in each.
+    pub keys: u64,
+    /// Commands in 100 that use a key of another type.
+    pub wrong_type: u64,
+    /// Commands in 1,000 that are FLUSHDB, in the second keyspace.
+    pub flushes: u64,
+    /// Commands in 100 that set or remove a deadline.
+    pub deadlines: u64,
+    /// Values in 100 that are longer than a block.
+    pub long_values: u64,
+    /// Connections in 100 whose level is `majority` or `all`.
+    pub levels: u64,
+    /// Whether the operator makes keyspaces eventual, one of them while a client writes there.
+    pub changes_kind: bool,
 }
 
 /// Which faults happen, and how often.
@@ -244,6 +272,11 @@ pub struct Phases {
     /// Whether datagrams between two nodes are lost in one direction at the end, after all else has
     /// healed.
     pub datagram_loss: bool,
+    /// Whether the faults end with a split that lasts, in which every node has to take eventual
+    /// writes.
+    pub long_split: bool,
+    /// Whether a disk is restored from an old copy after the heal.
+    pub restores_disk: bool,
 }
 
 impl Options {
@@ -255,6 +288,7 @@ impl Options {
             elastic: None,
             factor: nodes.min(3),
             partitions: 1,
+            eventual: KeyspaceSet::default(),
             engines: 1,
             limits: Limits::default(),
             timing: Timing::default(),
@@ -293,6 +327,8 @@ impl Options {
                 broken_links: false,
                 restarts: false,
                 datagram_loss: false,
+                long_split: false,
+                restores_disk: false,
             },
             recover_every: 64,
             trace: false,
@@ -349,6 +385,7 @@ impl Workload {
             mixed_commands: false,
             lost_answers: 0,
             patience: 8 * SECOND,
+            eventual: None,
         }
     }
 }

@@ -171,7 +171,9 @@ fn describe_relay(node: NodeId, relay: Option<NodeId>) -> String {
     }
 }
 
-/// The same, but nothing for what every engine does at each change of the ring.
+/// The same, but nothing for what engines do at each change of the ring, or in each round.
 pub fn describe_unless_routine(event: &Event) -> Option<String> {
-    (!matches!(event, Event::RingChanged { .. })).then(|| describe(event))
+    let is_routine =
+        matches!(event, Event::RingChanged { .. } | Event::Merged { .. } | Event::Swept { .. });
+    (!is_routine).then(|| describe(event))
 }

@@ -331,7 +331,8 @@ impl ClusterView {
         for id in self.partitions.len() as u32..end.0 {
             self.partitions.push(Partition::new(PartitionId(id), &all, true));
         }
-        for partition in self.partitions.iter_mut().filter(|it| ring.has_dropped(it.id)) {
+        let is_foreign = |id| ring.has_dropped(id) || ring.is_eventual(id);
+        for partition in self.partitions.iter_mut().filter(|it| is_foreign(it.id)) {
             *partition = Partition::new(partition.id, &[], true);
         }
     }

@@ -4,6 +4,7 @@
 //! replica in a [`cluster_view`], and compare only what has changed.
 
 pub mod cluster_view;
+pub mod eventual;
 pub mod history;
 pub mod observe;
 pub mod planted;

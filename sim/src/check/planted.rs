@@ -1,7 +1,9 @@
 //! For each planted bug, the checkers that can find it and what brings it out.
 //! `driftless-sim planted` compares this with the checker that did find it.
 
+mod eventual;
 mod moves;
+mod scenarios;
 
 use driftless_core::config::Bug;
 
@@ -60,6 +62,10 @@ pub const MESSAGE_SIZE: &str = "MessageSizeBound";
 /// there after the next start.
 pub const RECOVERED_STAYS: &str = "RecoveredStays";
 
+/// Name of a check that `world` makes itself: a few seconds after the last change of faults, every
+/// running node that may stand in takes eventual writes.
+pub const AVAILABLE: &str = "AlwaysWritable";
+
 /// A planted bug and how to find it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Planted {
@@ -85,8 +91,9 @@ pub fn all() -> Vec<Planted> {
         LEASES,
         SEVERAL_KEYS,
         COMMANDS,
-        IN_SCENARIOS,
+        scenarios::IN_SCENARIOS,
         moves::MOVES,
+        eventual::EVENTUAL,
     ];
     let mut all = tables.concat();
     all.sort_by_key(|planted| planted.bug);
@@ -96,43 +103,6 @@ pub fn all() -> Vec<Planted> {
 const fn planted(bug: Bug, finders: &'static [&'static str], helped_by: &'static str) -> Planted {
     Planted { bug, finders, helped_by, scenario: None }
 }
-
-/// A bug, and the name of the scenario that fails with it.
-macro_rules! in_scenario {
-    ($bug:ident, $name:literal) => {{
-        let scenario = Some(include_str!(concat!("../../../scenarios/", $name, ".scn")));
-        Planted { bug: Bug::$bug, finders: &[], helped_by: "", scenario }
-    }};
-}
-
-const IN_SCENARIOS: &[Planted] = &[
-    in_scenario!(TimeoutsIgnoreBytes, "large_entries_on_a_slow_link"),
-    in_scenario!(ViewsComparedAtRandom, "a_restart_behind_a_single_node"),
-    in_scenario!(CommandsClog, "two_leaders_send_each_other_long_commands"),
-    in_scenario!(HeldUpEventsLost, "events_held_up_by_a_long_write"),
-    in_scenario!(HelperForgotten, "all_links_but_those_of_one_node"),
-    in_scenario!(OverruledVotes, "an_overruled_replica_keeps_its_promise"),
-    in_scenario!(DeafSubscriberWaits, "a_deaf_node_subscribes"),
-    in_scenario!(DeafNodeAsked, "a_deaf_replica_is_not_asked"),
-    in_scenario!(UsersReadWithinEntry, "users_are_read_between_entries"),
-    in_scenario!(RepairedTwice, "one_repair_is_enough"),
-    in_scenario!(OldKeysRefusedSilently, "the_answer_to_a_repair_is_lost"),
-    in_scenario!(OldLeaderNotAwaited, "publish_during_a_transfer"),
-    in_scenario!(FormerLeaderAsked, "a_client_waits_while_its_partition_moves"),
-    in_scenario!(LongReadDropped, "a_long_read_during_a_handover"),
-    in_scenario!(OldRingsReplayed, "a_wiped_founder_replays_old_rings"),
-    in_scenario!(RingOnlyToNeighbours, "an_idle_node_learns_the_ring"),
-    in_scenario!(WritesAfterSeal, "a_node_never_pauses"),
-    in_scenario!(LateImportApplied, "a_sealed_partition_gets_a_new_leader"),
-    in_scenario!(VotersNotReported, "a_second_move_waits_for_a_dead_node"),
-    in_scenario!(PauseRepeated, "a_new_partition_dies"),
-    in_scenario!(NewPartitionExpires, "a_key_expires_in_two_partitions"),
-    in_scenario!(LocalBehindSeal, "a_local_write_behind_a_seal"),
-    in_scenario!(ContactsKnowAllUsers, "no_contact_knows_the_users"),
-    in_scenario!(LogDroppedAfterSnapshot, "one_snapshot_is_enough"),
-    in_scenario!(RepeatedQuestionCounts, "a_repeated_question_hides_no_lost_one"),
-    in_scenario!(OvertakenAgain, "short_commands_overtake_a_long_one"),
-];
 
 const ELECTIONS: &[Planted] = &[
     planted(

@@ -28,7 +28,7 @@ impl Checkers {
                 }
             }
             Event::Truncated { partition, .. } => self.promises.replaced(node, partition),
-            Event::ReplicaCreated { partition } => {
+            Event::ReplicaCreated { partition } if !engine.ring().is_eventual(partition) => {
                 let view = engine.view(partition).expect("it was just created");
                 self.deleted(partition, node, false);
                 self.started(node, id, engine.life(), &Observed::of(&view));

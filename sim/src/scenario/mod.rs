@@ -3,6 +3,7 @@
 
 mod parse;
 mod play;
+mod settings;
 mod syntax;
 
 use std::fmt;

@@ -1,18 +1,15 @@
 //! Parses the text of a scenario. An error names its line.
 
 use driftless_core::Liveness;
-use driftless_core::config::{Fsync, Reads};
-use driftless_core::time::Span;
 
-use super::Error;
 use super::syntax::{Action, Expectation, Line, Side, Target};
+use super::{Error, settings};
 use crate::disk::Damage;
 use crate::network::MOST_NODES;
-use crate::options::{Elastic, MOST_ENGINES, Options};
-use crate::planted;
 use crate::queue::{MS, SECOND, Time};
+use crate::world::Stock;
 
-type Parsed<T> = Result<T, String>;
+pub(super) type Parsed<T> = Result<T, String>;
 
 /// The longest wait for an expectation, unless the scenario sets another one.
 const PATIENCE: Time = 10 * SECOND;
@@ -65,10 +62,18 @@ impl Parser<'_> {
     fn line(mut self, text: &str) -> Parsed<Action> {
         let verb = self.word()?;
         let action = match verb.as_str() {
-            "cluster" => Action::Cluster(Box::new(self.cluster()?)),
+            "cluster" => {
+                return Ok(Action::Cluster(Box::new(settings::options(&self.words[1..])?)));
+            }
             "client" | "send" => return self.command(text, verb == "client"),
             "cluster-mode" => Action::ClusterMode { client: self.word()? },
+            "repeat" => return self.repeat(text),
             "fill" => self.fill()?,
+            "delete" => {
+                let (client, count) = (self.word()?, number(&self.word()?)?);
+                self.expect("keys")?;
+                Action::Delete { client, count }
+            }
             "name" => {
                 let name = self.word()?;
                 self.expect("=")?;
@@ -124,40 +129,35 @@ impl Parser<'_> {
         })
     }
 
-    fn cluster(&mut self) -> Parsed<Options> {
-        let mut options = Options::quiet(1, 3);
-        while self.at < self.words.len() {
-            let word = self.word()?;
-            let (name, value) =
-                word.split_once('=').ok_or_else(|| format!("`{word}` is not name=value"))?;
-            setting(&mut options, name, value)?;
-        }
-        if options.founders() > options.nodes {
-            return Err("a cluster has no more founders than nodes".into());
-        }
-        if options.elastic.is_some() {
-            options.factor = options.factor.min(3);
-        }
-        options.factor = options.factor.min(options.founders());
-        Ok(options)
-    }
-
     fn command(mut self, text: &str, waits: bool) -> Parsed<Action> {
-        let (head, command) = text.split_once(':').ok_or("expected `:` before the command")?;
-        self.words = tokens(head);
-        self.at = 1;
+        let words = self.take_command(text)?;
         let client = self.word()?;
         let at = if self.optional("at") { Some(self.target()?) } else { None };
         self.end()?;
-        let words: Vec<_> = command.split_whitespace().map(repeated).collect();
-        if words.is_empty() {
-            return Err("expected a command after `:`".into());
-        }
         Ok(if waits {
             Action::Ask { client, at, words }
         } else {
             Action::Send { client, at, words }
         })
+    }
+
+    fn repeat(mut self, text: &str) -> Parsed<Action> {
+        let words = self.take_command(text)?;
+        let (client, count) = (self.word()?, number(&self.word()?)?);
+        self.expect("times")?;
+        self.expect("every")?;
+        let every = span(&self.word()?)?;
+        let within = if self.optional("within") { span(&self.word()?)? } else { PATIENCE };
+        self.end()?;
+        Ok(Action::Repeat { client, count, every, within, words })
+    }
+
+    /// The words behind the colon. Only those before it remain to be parsed.
+    fn take_command(&mut self, text: &str) -> Parsed<Vec<String>> {
+        let (head, command) = text.split_once(':').ok_or("expected `:` before the command")?;
+        (self.words, self.at) = (tokens(head), 1);
+        let words: Vec<_> = command.split_whitespace().map(repeated).collect();
+        if words.is_empty() { Err("expected a command after `:`".into()) } else { Ok(words) }
     }
 
     fn fill(&mut self) -> Parsed<Action> {
@@ -167,7 +167,11 @@ impl Parser<'_> {
         self.expect("of")?;
         let bytes = number(&self.word()?)? as usize;
         self.expect("bytes")?;
-        Ok(Action::Fill { client, count, bytes })
+        let at_once = self.optional("at");
+        if at_once {
+            self.expect("once")?;
+        }
+        Ok(Action::Fill { client, count, bytes, at_once })
     }
 
     fn sides(&mut self) -> Parsed<Vec<Side>> {
@@ -233,6 +237,7 @@ impl Parser<'_> {
         let word = self.word()?;
         let what = match word.as_str() {
             "converged" => Expectation::Converged,
+            "copies" => Expectation::Copies(number(&self.word()?)? as usize),
             "leader" => {
                 let partition = self.partition().unwrap_or(1);
                 let target = if self.optional("is") {
@@ -255,6 +260,13 @@ impl Parser<'_> {
             client if self.peek() == Some("waits") => {
                 self.at += 1;
                 Expectation::Waits(client.to_string())
+            }
+            _ if self.peek() == Some("has") => {
+                self.at -= 1;
+                let target = if self.optional("each") { None } else { Some(self.target()?) };
+                self.at += 1;
+                let (count, stock) = (number(&self.word()?)?, stock(&self.word()?)?);
+                Expectation::Has { target, count, stock }
             }
             _ => {
                 self.at -= 1;
@@ -343,91 +355,14 @@ impl Parser<'_> {
     }
 }
 
-fn setting(options: &mut Options, name: &str, value: &str) -> Parsed<()> {
-    let limits = &mut options.limits;
-    let timing = &mut options.timing;
-    let nanos = || span(value).map(Span);
-    match name {
-        "nodes" => {
-            options.nodes = number(value)? as usize;
-            options.factor = options.nodes;
-            if !(1..=MOST_NODES).contains(&options.nodes) {
-                return Err(format!("a cluster has 1 to {MOST_NODES} nodes"));
-            }
-        }
-        "founders" => options.elastic = Some(Elastic::new(number(value)?.max(1) as usize)),
-        "zones" => {
-            let elastic = options.elastic.as_mut().ok_or("`founders` must come before `zones`")?;
-            elastic.zones = number(value)?.clamp(1, 8) as u32;
-        }
-        "seed" => options.seed = number(value)?,
-        "factor" => options.factor = number(value)?.max(1) as usize,
-        "partitions" => options.partitions = number(value)?.max(1) as u32,
-        "engines" => options.engines = number(value)?.clamp(1, MOST_ENGINES as u64) as u8,
-        "reads" => {
-            options.reads = match value {
-                "lease" => Reads::Lease,
-                "quorum" => Reads::Quorum,
-                other => return Err(format!("reads are lease or quorum, not `{other}`")),
-            };
-        }
-        "mesh_nodes" => limits.mesh_nodes = number(value)? as usize,
-        "waiting_reads" => limits.waiting_reads = number(value)? as usize,
-        "append_bytes" => limits.append_bytes = number(value)? as usize,
-        "segment_bytes" => limits.segment_bytes = number(value)?,
-        "wal_bytes" => limits.wal_bytes = number(value)?,
-        "log_bytes" => limits.log_bytes = number(value)? as usize,
-        "snapshot_bytes" => limits.snapshot_bytes = number(value)? as usize,
-        "peer_bytes" => limits.peer_bytes = number(value)? as usize,
-        "chunk_bytes" => limits.chunk_bytes = number(value)? as usize,
-        "entry_bytes" => limits.entry_bytes = number(value)? as usize,
-        "in_flight_bytes" => limits.in_flight_bytes = number(value)? as usize,
-        "election_spread" => timing.election_spread = nanos()?,
-        "patience" => timing.patience = nanos()?,
-        "max_staleness" => timing.max_staleness = nanos()?,
-        "disk_stall" => timing.disk_stall = nanos()?,
-        "scrub_every" => timing.scrub_every = nanos()?,
-        "rebalance_after" => timing.rebalance_after = nanos()?,
-        "clock_error" => timing.clock_error_ms = nanos()?.as_millis(),
-        "probe_every" => options.gossip.probe_every = nanos()?,
-        "probe_timeout" => options.gossip.probe_timeout = nanos()?,
-        "work_takes" => options.work_takes = span(value)?,
-        "steps" => {
-            limits.steps = number(value)? as usize;
-            limits.write_steps = limits.steps;
-        }
-        "latency" => options.network.latency = span(value)?,
-        "jitter" => options.network.spread = span(value)?,
-        "link_bytes" => options.network.bytes = number(value)?,
-        "slow_bytes" => timing.slow_bytes = number(value)?,
-        "fsync" => options.fsync = fsync(value)?,
-        "disk_latency" => options.disk.latency = span(value)?,
-        "bug" => {
-            let known = planted::select(Some(value));
-            options.bug = known.first().ok_or_else(|| format!("unknown bug `{value}`"))?.bug;
-        }
-        other => return Err(format!("unknown setting `{other}`")),
-    }
-    Ok(())
-}
-
 /// A word of a command: `x*5000` stands for 5,000 times x.
 fn repeated(word: &str) -> String {
     let count = word.strip_prefix("x*").and_then(|count| count.parse().ok());
     count.map_or_else(|| word.to_owned(), |count| "x".repeat(count))
 }
 
-fn number(word: &str) -> Parsed<u64> {
+pub(super) fn number(word: &str) -> Parsed<u64> {
     word.parse().map_err(|_| format!("`{word}` is not a number"))
-}
-
-fn fsync(word: &str) -> Parsed<Fsync> {
-    match word {
-        "always" => Ok(Fsync::Always),
-        "interval" => Ok(Fsync::Interval),
-        "never" => Ok(Fsync::Never),
-        other => Err(format!("expected always, interval or never instead of `{other}`")),
-    }
 }
 
 fn percent(word: &str) -> Parsed<u64> {
@@ -444,14 +379,23 @@ fn on_off(word: &str) -> Parsed<bool> {
     }
 }
 
-fn span(word: &str) -> Parsed<Time> {
-    let units = [("ms", MS), ("us", 1_000), ("s", SECOND)];
+pub(super) fn span(word: &str) -> Parsed<Time> {
+    let units = [("ms", MS), ("us", 1_000), ("s", SECOND), ("h", 3_600 * SECOND)];
     units
         .iter()
         .find_map(|(unit, length)| {
             word.strip_suffix(unit)?.parse::<u64>().ok()?.checked_mul(*length)
         })
         .ok_or_else(|| format!("`{word}` is not a duration such as 250ms or 6s"))
+}
+
+fn stock(word: &str) -> Parsed<Stock> {
+    match word {
+        "replicas" => Ok(Stock::Replicas),
+        "keys" => Ok(Stock::Keys),
+        "tombstones" => Ok(Stock::Tombstones),
+        other => Err(format!("expected replicas, keys or tombstones instead of `{other}`")),
+    }
 }
 
 fn liveness(word: &str) -> Parsed<Liveness> {
@@ -466,6 +410,8 @@ fn liveness(word: &str) -> Parsed<Liveness> {
 
 #[cfg(test)]
 mod tests {
+    use driftless_core::time::Span;
+
     use super::*;
 
     #[test]
@@ -480,6 +426,13 @@ mod tests {
         check("cluster nodes=9", 1, "a cluster has 1 to 8 nodes");
         check("cluster nodes", 1, "`nodes` is not name=value");
         check("cluster size=3", 1, "unknown setting `size`");
+        check("cluster eventual=0", 1, "`eventual` needs `founders`");
+        check("cluster eventual=0,8-5", 1, "`8-5` is not a range of keyspaces from 0 to 15");
+        check(
+            "cluster\nexpect n1 has 2 cats",
+            2,
+            "expected replicas, keys or tombstones instead of `cats`",
+        );
         check("cluster\nrun 6", 2, "`6` is not a duration such as 250ms or 6s");
         check("cluster\ncrash x1", 2, "`x1` is not a node");
         check("cluster\ncrash n0", 2, "nodes count from n1");

@@ -10,12 +10,15 @@ use crate::check::Moment;
 use crate::network::Links;
 use crate::options::Options;
 use crate::queue::{MS, SECOND, Time};
-use crate::world::{Stop, World};
+use crate::world::{Stock, Stop, World};
 
 /// The longest wait for the answer to a `client` line. After it the scenario goes on.
 const ANSWER_WAIT: Time = SECOND;
 /// The longest time until each partition has a leader.
 const START: Time = 20 * SECOND;
+
+/// The keys of one command, where a line writes many at once.
+const AT_ONCE: usize = 1_000;
 
 type Failed = Option<String>;
 
@@ -46,12 +49,18 @@ pub(super) fn play(lines: &[Line], world: &mut Option<World>) -> Result<Failed, 
     Ok(None)
 }
 
-/// Starts a cluster and waits until each of its partitions has a leader.
+/// Commands of one name, with these arguments.
+fn named<'a>(name: &str, arguments: impl Iterator<Item = &'a [String]>) -> Vec<Vec<String>> {
+    arguments.map(|arguments| [&[name.to_owned()], arguments].concat()).collect()
+}
+
+/// Starts a cluster and waits until each of its partitions has a leader, or its filled replicas.
 fn begin(world: &mut Option<World>, options: &Options) -> bool {
     let world = world.insert(World::new(Options { trace: true, ..options.clone() }));
     world.start_all();
     let led = |world: &World| world.partitions().all(|partition| world.leader(partition).is_some());
-    let there = world.run_while(START, led);
+    let filled = |world: &World| world.fewest_copies().is_none_or(|it| it >= options.factor);
+    let there = world.run_while(START, |world| led(world) && filled(world));
     world.run_until(world.now() + 100 * MS);
     there
 }
@@ -73,7 +82,9 @@ impl Runner<'_> {
                 let client = self.world.named_client(client);
                 self.world.in_cluster_mode(client);
             }
-            Action::Fill { client, count, bytes } => return self.fill(client, *count, *bytes),
+            Action::Fill { .. } | Action::Delete { .. } | Action::Repeat { .. } => {
+                return self.many_commands(action);
+            }
             Action::Name { name, target } => {
                 let node = self.node(target)?;
                 self.names.insert(name.clone(), node);
@@ -277,25 +288,58 @@ impl Runner<'_> {
         Ok(())
     }
 
-    fn fill(&mut self, name: &str, count: u64, bytes: usize) -> Result<Failed, String> {
-        let client = self.world.named_client(name);
+    fn many_commands(&mut self, action: &Action) -> Result<Failed, String> {
+        let key = |number: u64| format!("fill{number}");
+        let pair = |number: u64, bytes: usize| [key(number), format!("{number:0>bytes$}")];
+        let (client, commands, pace) = match action {
+            Action::Fill { client, count, bytes, at_once } => {
+                let words: Vec<_> = (0..*count).flat_map(|number| pair(number, *bytes)).collect();
+                let (name, keys) = if *at_once { ("MSET", AT_ONCE) } else { ("SET", 1) };
+                (client, named(name, words.chunks(2 * keys)), None)
+            }
+            Action::Delete { client, count } => {
+                let words: Vec<_> = (0..*count).map(key).collect();
+                (client, named("DEL", words.chunks(AT_ONCE)), None)
+            }
+            Action::Repeat { client, count, every, within, words } => {
+                let numbered = |number: u64| {
+                    words.iter().map(|word| word.replace('$', &number.to_string())).collect()
+                };
+                (client, (0..*count).map(numbered).collect(), Some((*every, *within)))
+            }
+            _ => unreachable!("only actions with many commands come here"),
+        };
+        let client = self.world.named_client(client);
         let node = self.world.connection(client).unwrap_or(self.any_up()?);
         if !self.world.connect(client, node) {
             return Ok(Some("no node accepts the connection".into()));
         }
         self.world.trace.set_quiet(true);
-        let mut answered = true;
-        for number in 0..count {
-            let value = format!("{number:0>bytes$}");
-            self.world.send_words(client, &["SET", &format!("fill{number}"), &value]);
-            let until = self.world.now() + 10 * SECOND;
-            answered &= self.world.run_while(until, |world| !world.waits(client));
-            if !answered {
-                break;
-            }
-        }
+        let failed = commands.iter().find_map(|words| self.one_of_many(client, words, pace));
         self.world.trace.set_quiet(false);
-        Ok((!answered).then(|| "a write was not answered".into()))
+        Ok(failed)
+    }
+
+    /// Sends a command and waits for its answer. `pace`: the time until the next command, and the
+    /// time within which this one has to succeed.
+    fn one_of_many(
+        &mut self,
+        client: usize,
+        words: &[String],
+        pace: Option<(Time, Time)>,
+    ) -> Failed {
+        let (sent, (every, within)) = (self.world.now(), pace.unwrap_or((0, 10 * SECOND)));
+        self.world.take_answer(client);
+        self.world.send_words(client, &words.iter().map(String::as_str).collect::<Vec<_>>());
+        if !self.world.run_while(sent + within, |world| !world.waits(client)) {
+            return Some(format!("{} was not answered", words[0]));
+        }
+        let answer = self.world.last_answer(client);
+        if pace.is_some() && answer.as_ref().is_none_or(|answer| answer.starts_with('-')) {
+            return Some(format!("the answer to {} is {answer:?}", words[0]));
+        }
+        self.world.run_until(sent + every);
+        None
     }
 
     fn sides(&mut self, sides: &[Side]) -> Result<Links, String> {
@@ -329,7 +373,19 @@ impl Runner<'_> {
         Ok(match what {
             Expectation::Converged => {
                 self.world.run_while(until, |world| world.unsettled().is_none());
-                self.world.unsettled()
+                let unsettled = self.world.unsettled();
+                if unsettled.is_none() {
+                    self.world.check_eventual();
+                }
+                unsettled
+            }
+            Expectation::Has { target, count, stock } => {
+                self.await_stock(target.as_ref(), (*count, *stock), until)?
+            }
+            Expectation::Copies(count) => {
+                let there =
+                    self.world.run_while(until, |world| world.fewest_copies() >= Some(*count));
+                (!there).then(|| format!("a partition has {:?}", self.world.fewest_copies()))
             }
             Expectation::Leader { partition, target } => {
                 let wanted = match target {
@@ -371,6 +427,23 @@ impl Runner<'_> {
                 (has(self.world) != *seen).then(|| "the trace does not match".to_string())
             }
         })
+    }
+
+    fn await_stock(
+        &mut self,
+        target: Option<&Target>,
+        (count, stock): (u64, Stock),
+        until: Time,
+    ) -> Result<Failed, String> {
+        let chosen = target.map(|target| self.node(target)).transpose()?;
+        let other = |world: &World| {
+            let counts = |node: &usize| chosen.map_or(world.is_up(*node), |chosen| chosen == *node);
+            let mut nodes = (0..world.options.nodes).filter(counts);
+            nodes.find(|node| !world.is_up(*node) || world.stock(*node, stock) != count)
+        };
+        self.world.run_while(until, |world| other(world).is_none());
+        Ok(other(self.world)
+            .map(|node| format!("n{} has {}", node + 1, self.world.stock(node, stock))))
     }
 
     fn node(&mut self, target: &Target) -> Result<usize, String> {

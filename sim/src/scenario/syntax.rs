@@ -5,6 +5,7 @@ use driftless_core::Liveness;
 use crate::disk::Damage;
 use crate::options::Options;
 use crate::queue::Time;
+use crate::world::Stock;
 
 /// A line that does something.
 #[derive(Clone, Debug)]
@@ -60,11 +61,25 @@ pub(super) enum Action {
     ClusterMode {
         client: String,
     },
-    /// Writes this number of keys, one after the other.
+    /// Writes this number of keys, one after the other or many with each command.
     Fill {
         client: String,
         count: u64,
         bytes: usize,
+        at_once: bool,
+    },
+    /// Deletes this number of those keys, many with each command.
+    Delete {
+        client: String,
+        count: u64,
+    },
+    /// Sends a command again and again. Each one has to succeed in time.
+    Repeat {
+        client: String,
+        count: u64,
+        every: Time,
+        within: Time,
+        words: Vec<String>,
     },
     Name {
         name: String,
@@ -144,6 +159,10 @@ pub(super) enum Expectation {
     Waits(String),
     /// A node considers another one to be in this state.
     Sees { target: Target, other: Target, liveness: Liveness },
+    /// The eventual replicas of a node, or of each running one, have this number of something.
+    Has { target: Option<Target>, count: u64, stock: Stock },
+    /// Running nodes have at least this number of filled replicas of each eventual partition.
+    Copies(usize),
     /// The trace so far has a line with this text, or has none.
     Seen { text: String, seen: bool },
 }

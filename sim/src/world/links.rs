@@ -68,7 +68,7 @@ impl World {
             self.pool.give(bytes);
             return;
         }
-        let message = Message {
+        let mut message = Message {
             from: from as u8,
             to: to as u8,
             thread: thread as u8,
@@ -80,6 +80,10 @@ impl World {
             chain: self.nodes[from].threads[thread].chain,
         };
         self.keep_replies(&message);
+        self.keep_late(&mut message);
+        if message.bytes.is_empty() {
+            return;
+        }
         let length = message.bytes.len();
         let leaves = self.now.max(self.leaves_at);
         match self.network.send((from, to), length, leaves, &mut self.chances.network) {
@@ -95,7 +99,6 @@ impl World {
                 self.plan_delivery(at, Message { split, sum: None, ..message });
             }
             Fate::Corrupt(place, at) => {
-                let mut message = message;
                 message.bytes[place] ^= 0x5A;
                 message.sum = None;
                 self.plan_delivery(at, message);

@@ -3,6 +3,7 @@
 mod clients;
 mod disks;
 mod durable_state;
+mod eventual;
 mod faults;
 mod gossip;
 mod links;
@@ -25,6 +26,7 @@ use driftless_core::resp::ArgsBuffer;
 use driftless_core::rng::{Chance, Seed};
 use driftless_core::{NodeId, Outputs, PartitionId, Role, SyncToken};
 
+use crate::check::eventual::EventualCheckers;
 use crate::check::heard::Heard;
 use crate::check::popped::Popped;
 use crate::check::rings::Rings;
@@ -42,7 +44,10 @@ use crate::queue::{Queue, SECOND, Time};
 use crate::trace::Trace;
 
 use clients::Client;
+pub use clients::eventual::KEYSPACES as EVENTUAL_KEYSPACES;
+pub use eventual::Stock;
 use faults::effects::ActiveEffect;
+use faults::late_messages::LateMessages;
 use faults::late_replies::LateReplies;
 use links::Message;
 use node::Node;
@@ -103,6 +108,28 @@ struct Chances {
     queues: Chance,
     collections: Chance,
     operator: Chance,
+    eventual: Chance,
+}
+
+impl Chances {
+    /// `clocks` has drawn the clocks of the nodes already.
+    fn new(root: Seed, clocks: Chance) -> Self {
+        Self {
+            network: Chance::new(root, stream::NETWORK),
+            disk: Chance::new(root, stream::DISK),
+            plan: Chance::new(root, stream::PLAN),
+            clocks,
+            triggers: Chance::new(root, stream::TRIGGERS),
+            workload: Chance::new(root, stream::WORKLOAD + 1_000),
+            lease_ends: Chance::new(root, stream::LEASE_ENDS + 1_000),
+            extras: Chance::new(root, stream::EXTRA_CHOICES),
+            channels: Chance::new(root, stream::CHANNEL_CHOICES),
+            queues: Chance::new(root, stream::QUEUE_CHOICES),
+            collections: Chance::new(root, stream::COLLECTION_CHOICES),
+            operator: Chance::new(root, stream::OPERATOR),
+            eventual: Chance::new(root, stream::EVENTUAL_CHOICES),
+        }
+    }
 }
 
 /// Statistics of a run.
@@ -156,6 +183,7 @@ pub struct World {
     free: Vec<u32>,
     held: Vec<Message>,
     late_replies: LateReplies,
+    late_messages: LateMessages,
     /// Number of connections made between each pair of nodes. Bytes of earlier connections are
     /// void.
     epochs: Vec<u32>,
@@ -194,6 +222,7 @@ pub struct World {
     args: ArgsBuffer,
     /// The checkers.
     pub checkers: Checkers,
+    eventual: EventualCheckers,
     /// Hash of all inputs and outputs.
     pub hash: TraceHash,
     /// The trace.
@@ -222,6 +251,7 @@ impl World {
             free: Vec::new(),
             held: Vec::new(),
             late_replies: LateReplies::default(),
+            late_messages: LateMessages::default(),
             epochs: vec![0; options.nodes * options.nodes],
             drop_kind: links::DropKind::Off,
             checkers: Checkers::new(setup(&options, &placement)),
@@ -247,20 +277,8 @@ impl World {
             heard: Heard::default(),
             has_events: false,
             popped: Popped::default(),
-            chances: Chances {
-                network: Chance::new(root, stream::NETWORK),
-                disk: Chance::new(root, stream::DISK),
-                plan: Chance::new(root, stream::PLAN),
-                clocks,
-                triggers: Chance::new(root, stream::TRIGGERS),
-                workload: Chance::new(root, stream::WORKLOAD + 1_000),
-                lease_ends: Chance::new(root, stream::LEASE_ENDS + 1_000),
-                extras: Chance::new(root, stream::EXTRA_CHOICES),
-                channels: Chance::new(root, stream::CHANNEL_CHOICES),
-                queues: Chance::new(root, stream::QUEUE_CHOICES),
-                collections: Chance::new(root, stream::COLLECTION_CHOICES),
-                operator: Chance::new(root, stream::OPERATOR),
-            },
+            chances: Chances::new(root, clocks),
+            eventual: EventualCheckers::default(),
             args: ArgsBuffer::default(),
             hash: TraceHash::new(),
             trace: Trace::new(options.trace),
@@ -281,6 +299,7 @@ impl World {
                 self.start_watching(client);
             }
         }
+        self.add_eventual_clients();
         for _ in 0..subscribers {
             let client = self.add_client();
             self.start_listening(client);
@@ -335,7 +354,8 @@ impl World {
 
     /// The first violation that the checkers or the simulation itself found.
     pub fn violation(&self) -> Option<&Violation> {
-        self.checkers.violations().first().or(self.own_violation.as_ref())
+        let found = self.checkers.violations().first().or(self.eventual.violations().first());
+        found.or(self.own_violation.as_ref())
     }
 
     /// The node that leads a partition: with the highest term, if there are several. Nodes count

@@ -20,11 +20,14 @@ impl World {
         self.start_all();
         self.run_until(self.options.phases.warm_up);
         self.let_faults_in();
-        self.run_until(self.now + self.options.phases.faults);
+        let copied = self.copy_some_disk();
+        self.run_until(self.options.phases.warm_up + self.options.phases.faults);
+        self.split_for_long();
         if self.violation().is_some() {
             return;
         }
         self.heal();
+        copied.inspect(|node| self.restore_disk(*node));
         self.run_until(self.now + LAST_COMMANDS);
         self.settle();
         self.accept_loss();
@@ -36,18 +39,14 @@ impl World {
         self.queue.push(self.now + 1, SimEvent::Fault);
         self.schedule_node_loss();
         self.schedule_changes();
+        self.begin_late_messages();
     }
 
     /// Ends all faults: everywhere, or in a core with a majority while the rest stays broken.
     pub fn heal(&mut self) {
         self.trace.note(self.now, format_args!("heal"));
-        self.faulty = false;
-        self.quiet_until = 0;
-        self.notice_repairs();
-        self.end_effects();
-        self.network.heal();
-        self.drop_kind = DropKind::Off;
-        self.options.disk.hiccups = 0;
+        self.end_faults();
+        self.end_late_messages();
         let damaged = self.nodes.iter().any(|machine| machine.damaged);
         let begun = self.all_have_begun();
         if self.options.phases.core_only && begun && !damaged {
@@ -71,7 +70,18 @@ impl World {
         self.play_ready();
     }
 
-    fn heal_node(&mut self, node: usize) {
+    /// Ends the faults of links, and lets no new faults begin.
+    pub(super) fn end_faults(&mut self) {
+        self.faulty = false;
+        self.quiet_until = 0;
+        self.notice_repairs();
+        self.end_effects();
+        self.network.heal();
+        self.drop_kind = DropKind::Off;
+        self.options.disk.hiccups = 0;
+    }
+
+    pub(super) fn heal_node(&mut self, node: usize) {
         let (now, settings) = (self.now, &self.options.clocks);
         let off = self.chances.clocks.up_to(settings.offset_ms * 2) as i64;
         let off = off - settings.offset_ms as i64;
@@ -133,7 +143,7 @@ impl World {
     pub(super) fn abandon(&mut self, node: usize) -> bool {
         self.nodes[node].abandoned = true;
         let works = |partition| self.has_core_majority(partition) && self.has_right_copy(partition);
-        if !self.all_partitions().all(works) {
+        if !self.all_partitions().all(works) || !self.has_eventual_copies() {
             self.nodes[node].abandoned = false;
             return false;
         }
@@ -233,8 +243,12 @@ impl World {
         }
         if let Some(what) = self.unsettled() {
             let moves = self.ring_unsettled().as_ref() == Some(&what);
-            self.report_violation(if moves { rings::AT_REST } else { liveness::LIVENESS }, what);
-        } else if let Some(what) = self.await_truncation() {
+            let eventual = self.eventual_unsettled().filter(|(_, why)| *why == what);
+            let usual = if moves { rings::AT_REST } else { liveness::LIVENESS };
+            return self.report_violation(eventual.map_or(usual, |(checker, _)| checker), what);
+        }
+        self.check_eventual();
+        if let Some(what) = self.await_truncation() {
             self.report_violation(liveness::LOG_GROWTH, what);
         } else if let Some(what) = self.await_silence() {
             self.report_violation(rings::SILENT, what);
@@ -301,6 +315,7 @@ impl World {
             if self.options.workload.clients > 0
                 && !client.listens
                 && !client.works
+                && client.eventual.is_none()
                 && client.name().is_none()
                 && let Some(partition) = self.not_served(client)
             {
@@ -316,6 +331,7 @@ impl World {
         let corrupted = || self.still_corrupted();
         self.all_partitions()
             .find_map(|partition| self.unsettled_partition(partition))
+            .or_else(|| Some(self.eventual_unsettled()?.1))
             .or_else(|| self.ring_unsettled())
             .or_else(corrupted)
     }

@@ -117,6 +117,7 @@ impl World {
             Ok(engine) => {
                 let (at, id) = (Moment(self.now), NodeId(node as u32 + 1));
                 self.checkers.recovered(at, id, EngineId(thread as u8), &engine);
+                self.eventual.recovered(at, id, &engine);
                 // The last process may have written a ring, and ended before it followed it.
                 let unseen = engine.ring().epoch() > self.rings.newest().epoch();
                 state.engine = Some(engine);
@@ -198,6 +199,7 @@ impl World {
             self.reset_all(node);
         }
         self.checkers.crashed(NodeId(node as u32 + 1));
+        self.eventual_stopped(node, how);
         self.server_stopped(node, how != Stop::PowerCut);
     }
 

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use driftless_core::placement::Placement;
-use driftless_core::ring::{Member, NodeRole, Ring, Settings, Silent, State};
+use driftless_core::ring::{Member, NodeRole, Ring, Row, Settings, Silent, State};
 use driftless_core::{Engine, NodeId, PartitionId, ReplicaView};
 
 use super::clients::other_commands::OnAnswer;
@@ -20,13 +20,16 @@ const NOT_SERVED: [&[u8]; 5] =
 
 /// The rings of a cluster that has not started.
 pub(super) fn first_rings(options: &Options, placement: &Placement) -> Rings {
-    let Some(elastic) = &options.elastic else { return Rings::new(Ring::fixed(placement), false) };
+    let Some(elastic) = &options.elastic else {
+        assert!(options.eventual.is_empty(), "eventual keyspaces need a founded ring");
+        return Rings::new(Ring::fixed(placement), false);
+    };
     // As in real clusters, founders know each other's zones and nothing else.
     let founder = |&node| Member { zone: elastic.member(node).zone, ..Member::new(node) };
     let settings = Settings { factor: elastic.factor, grace_s: elastic.grace_s, ..<_>::default() };
     let ring = Ring::found(placement, placement.nodes().iter().map(founder).collect(), settings);
     let alike = elastic.zones == 1 && !elastic.unequal;
-    Rings::new(ring, alike && elastic.only_joins)
+    Rings::new(ring.with_eventual(options.eventual), alike && elastic.only_joins)
 }
 
 impl World {
@@ -35,7 +38,7 @@ impl World {
         self.nodes[node].threads[self.engine_of(partition)].engine.as_ref()?.view(partition)
     }
 
-    /// All partitions, with partition 0 if there is one.
+    /// All consensus partitions, with partition 0 if there is one.
     pub(super) fn all_partitions(&self) -> impl Iterator<Item = PartitionId> + use<> {
         let new = self.rings.newest().reshard().map(|reshard| reshard.to.each_partition());
         let ring = self.options.elastic.as_ref().map(|_| PartitionId::RING);
@@ -45,7 +48,7 @@ impl World {
     /// Schedules the starts of the nodes that join, and the operator's first command.
     pub(super) fn schedule_changes(&mut self) {
         let Some(elastic) = &self.options.elastic else { return };
-        if !elastic.only_joins {
+        if !elastic.only_joins && elastic.gap > 0 {
             self.queue.push(self.now + 1, SimEvent::FaultStep { step: FaultStep::Operate });
         }
         for node in elastic.founders..self.nodes.len() {
@@ -110,7 +113,8 @@ impl World {
         for (id, row) in ring.rows().filter(|(id, row)| row.target != before.row(*id).target) {
             let nodes: Vec<u32> = row.target.iter().map(|node| node.0).collect();
             self.trace.note(self.now, format_args!("ring: p{} belongs on {nodes:?}", id.0));
-            if let Some(node) = before.row(id).target.iter().find(|it| !row.target.contains(it)) {
+            let leaver = before.row(id).target.iter().find(|it| !row.target.contains(it));
+            if let Some(node) = leaver.filter(|_| !ring.is_eventual(id)) {
                 self.trigger_on_leaving(node.0 as usize - 1, id);
             }
         }
@@ -133,6 +137,7 @@ impl World {
         if ring.factor() != before.factor() {
             self.counts.coverage.reach(Situation::FactorChanged);
         }
+        self.note_kinds(&before, &ring);
     }
 
     /// Notes each running engine whose planner has dropped a change.
@@ -225,7 +230,12 @@ impl World {
             return Some(format!("the resharding is still {}", reshard.phase.name()));
         }
         let broken = |node: &NodeId| self.nodes[node.0 as usize - 1].abandoned;
-        let mut rows = ring.rows().filter(|(_, row)| !row.target.iter().any(broken));
+        // An eventual row also waits for the nodes that have to hand over.
+        let is_stuck = |(id, row): &(PartitionId, Row<'_>)| {
+            row.target.iter().any(broken)
+                || ring.is_eventual(*id) && row.nodes().any(|it| broken(&it))
+        };
+        let mut rows = ring.rows().filter(|row| !is_stuck(row));
         if let Some((id, row)) = rows.find(|(_, row)| !row.reached) {
             return Some(format!("partition {} has not reached its target: {row:?}", id.0));
         }

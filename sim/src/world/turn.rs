@@ -121,7 +121,8 @@ impl World {
         }
         let time = machine.turn_time(now);
         let cost = machine.turn_cost;
-        let state = &mut machine.threads[thread];
+        let lone = self.lone_write(node, thread);
+        let state = &mut self.nodes[node].threads[thread];
         let Some(engine) = &mut state.engine else { return };
         self.counts.turns += 1;
         state.turns += 1;
@@ -169,6 +170,8 @@ impl World {
         self.leaves_at = now + moved * MS / self.options.turn_bytes;
         self.nodes[node].threads[thread].busy_until = self.leaves_at + cost;
         self.after_turn(node, thread, &out);
+        self.after_eventual_turn((node, thread), lone, &out);
+        self.deliver_late_receipts(node, thread, &out);
         self.extend_chain(node, thread, &out);
         self.carry_out(node, thread, &mut out);
         self.nodes[node].threads[thread].chain = Chain::default();
@@ -336,7 +339,7 @@ impl World {
                 Event::DiskFailed => self.disk_failed(node),
                 Event::Corrupt { partition } => self.corruption_found(node, partition),
                 Event::CorruptionKept { partition } => self.corruption_kept(partition),
-                _ => {}
+                _ => self.count_eventual(event),
             }
             self.trigger_fault(node, event);
         }
@@ -370,6 +373,7 @@ impl World {
 fn works_on(engine: &Engine) -> bool {
     let mut views = engine.partitions().filter_map(|partition| engine.view(partition));
     views.any(|view| view.applied < view.commit || view.store().has_waste())
+        || engine.eventual_views().any(|view| view.crdt.has_work())
 }
 
 /// Plays inputs into a turn.

@@ -77,8 +77,11 @@ impl Rings {
         if early && ring.members().iter().any(|(_, state)| *state == State::Away) {
             return Some((FEW_MOVES, format!("epoch {epoch} replaces a node too early")));
         }
-        let (moved, partitions) = (ring.moved() as usize, ring.rows().count() - 1);
-        let share = |nodes: usize| (partitions * ring.factor().min(nodes)).div_ceil(nodes);
+        let (moved, partitions) =
+            (ring.moved() as usize, ring.partitioning().partitions() as usize);
+        // Eventual partitions have a table of their own.
+        let tables = 1 + usize::from(ring.eventual_partitioning().is_some());
+        let share = |nodes: usize| tables * (partitions * ring.factor().min(nodes)).div_ceil(nodes);
         let most = (self.first().members().len() + 1..=ring.members().len()).map(share).sum();
         (self.only_joins && moved > most)
             .then(|| (FEW_MOVES, format!("{moved} replicas have moved, and {most} were enough")))

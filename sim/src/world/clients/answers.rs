@@ -1,6 +1,7 @@
 //! Answers to clients, and how clients react.
 
 use driftless_core::command::connection::NodeAddress;
+use driftless_core::resp::decode;
 use driftless_core::ring::Ack;
 
 use super::Pending;
@@ -14,7 +15,12 @@ use crate::world::clients::reply::{self, Answer};
 impl World {
     /// Bytes leave a node for a client.
     pub(in crate::world) fn answer(&mut self, client: usize, bytes: &[u8]) {
+        let mut whole = std::mem::take(&mut self.clients[client].partial);
         let mut rest = bytes;
+        if !whole.is_empty() {
+            whole.extend_from_slice(bytes);
+            rest = &whole;
+        }
         while !rest.is_empty() {
             match reply::take(rest) {
                 Ok((_, _, used)) if self.take_message(client, &rest[..used]) => {
@@ -24,6 +30,10 @@ impl World {
                     self.handle_unrecorded(client, &rest[..used]);
                     self.answered(client, answer, failed, &rest[..used]);
                     rest = &rest[used..];
+                }
+                // The commands of a transaction across eventual partitions answer one by one.
+                Err(_) if rest[0] == b'*' && matches!(decode(rest), Ok(None)) => {
+                    return rest.clone_into(&mut self.clients[client].partial);
                 }
                 Err(what) => {
                     return self.report_violation("Protocol", format!("client {client}: {what}"));
@@ -83,8 +93,8 @@ impl World {
         }
         if !failed {
             self.counts.answers += 1;
-            if let Some(users) = pending.users.filter(|_| count > 0) {
-                self.check_permissions(client, users, first);
+            if let Some(users) = pending.users {
+                self.check_permissions(client, users, &pending);
             }
             self.clients[client].served.extend(pending.partition);
             self.note_read(client, pending.operations, pending.partition, true);

@@ -4,6 +4,7 @@
 use driftless_core::resp::{Value, decode};
 use driftless_core::ring::Ack;
 
+use crate::check::eventual::CommandId;
 use crate::check::watch_guarantees::ChangesRequest;
 use crate::check::{Moment, OperationId};
 use crate::coverage::Situation;
@@ -47,6 +48,10 @@ pub(in crate::world) enum OnAnswer {
     Items,
     /// Check the deadline of a field that was just set.
     FieldSet,
+    /// The connection may be used in its eventual keyspace, if this was its last preparation.
+    Prepared,
+    /// The checkers of eventual keyspaces know the command.
+    Eventual { id: CommandId, writes: bool },
 }
 
 impl World {
@@ -129,6 +134,8 @@ impl World {
             OnAnswer::Together => self.read_whole(client, answer),
             OnAnswer::Items => self.check_bounded(answer),
             OnAnswer::FieldSet => self.check_field(answer),
+            OnAnswer::Prepared => self.prepared(client, failed),
+            OnAnswer::Eventual { id, .. } => self.eventual_answered(client, id, answer),
             OnAnswer::Popped => self.take_element(client, answer),
             OnAnswer::LoggedIn(_)
             | OnAnswer::Published(_)

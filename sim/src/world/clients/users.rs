@@ -2,9 +2,10 @@
 
 use driftless_core::{ClientId, Index, PartitionId};
 
+use super::Pending;
 use super::other_commands::OnAnswer;
+use crate::check::Moment;
 use crate::check::acl_enforced::CarriedOut;
-use crate::check::{Moment, OperationId};
 use crate::coverage::Situation;
 use crate::world::World;
 
@@ -55,15 +56,19 @@ impl World {
         &mut self,
         client: usize,
         sent_under: UsersInForce,
-        first: OperationId,
+        command: &Pending,
     ) {
+        let writes = match (command.on_answer, command.operations) {
+            (OnAnswer::Eventual { writes, .. }, _) => writes,
+            (_, (_, 0)) => return,
+            (_, (first, _)) => !self.checkers.history().operation(first).kind.is_read(),
+        };
         let Some(number) = self.clients[client].user else { return };
         if self.users_in_force(client) != Some(sent_under) {
             // The users have changed meanwhile, so either set may have applied. (Their digest may
             // be the same again.)
             return;
         }
-        let writes = !self.checkers.history().operation(first).kind.is_read();
         let (client, user) = (client as u32, &name_of(number));
         let command = CarriedOut { client, user, writes, digest: sent_under.1 };
         self.checkers.carried_out(Moment(self.now), &command);

@@ -3,11 +3,14 @@
 mod accepted_loss;
 pub(super) mod effects;
 mod forgotten_vote;
+pub(super) mod late_messages;
 pub(super) mod late_replies;
 mod lease_end;
+mod long_split;
 mod lost_nodes;
 pub(super) mod memory_corruption;
 mod nemesis;
 mod repairs;
+mod restored_disk;
 mod suspend;
 pub(super) mod triggers;

@@ -106,6 +106,7 @@ impl World {
             | Fault::BreakSnapshot
             | Fault::CutRepaired
             | Fault::BreakMove
+            | Fault::LateMessages
             | Fault::CutOffOldLeader => unreachable!("triggered faults are not planned"),
         }
     }
@@ -246,7 +247,7 @@ impl World {
     }
 
     /// Whether all nodes hold good copies.
-    pub(super) fn may_damage(&mut self) -> bool {
+    pub(in crate::world) fn may_damage(&mut self) -> bool {
         self.notice_repairs();
         let unfit = |machine: &Node| machine.damaged || machine.abandoned || machine.alone;
         !self.nodes.iter().any(unfit) && self.all_have_begun() && self.has_spare_copies()
@@ -264,6 +265,7 @@ impl World {
         let Some((file, at)) = disk.damage(how, &mut self.chances.disk) else { return };
         self.nodes[node].damaged = true;
         self.checkers.disk_damaged(NodeId(node as u32 + 1));
+        self.eventual_disk_lost(node);
         let line = format_args!("n{} disk: {} in {file:?} at {at}", node + 1, how.name());
         self.trace.note(self.now, line);
     }
@@ -281,6 +283,7 @@ impl World {
             disks.for_each(Disk::put_back);
             self.checkers.put_back(name);
         }
+        self.eventual_disk_lost(node);
         self.nodes[node].damaged = true;
         self.trace.note(self.now, format_args!("n{} disk: {}", node + 1, how.name()));
     }

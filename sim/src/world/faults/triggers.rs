@@ -105,7 +105,10 @@ impl World {
                 };
                 (Fault::BreakSnapshot, step)
             }
-            Event::Reconfigured { .. } | Event::ReplicaDeleted { .. } => {
+            Event::Reconfigured { .. }
+            | Event::ReplicaDeleted { .. }
+            | Event::HandedOver { .. }
+            | Event::StandsIn { .. } => {
                 let steps =
                     [FaultStep::PowerCut { node: target }, FaultStep::Hold { node: target }];
                 (Fault::BreakMove, steps[self.chances.triggers.up_to(1) as usize])

@@ -2,6 +2,8 @@
 //! absent in about half of the seeds. A fault that always happens would hide the effects of the
 //! others.
 
+mod eventual;
+
 use driftless_core::cluster::GossipTiming;
 use driftless_core::config::{Bug, EngineConfig, Fsync, Limits, Reads, Timing};
 use driftless_core::ring::Ack;
@@ -69,6 +71,10 @@ pub mod stream {
     pub const ACK: u64 = 29;
     /// When nodes join, and what the operator does.
     pub const OPERATOR: u64 = 28;
+    /// Whether there are eventual keyspaces, and what clients do there.
+    pub const EVENTUAL: u64 = 30;
+    /// The random choices of those clients.
+    pub const EVENTUAL_CHOICES: u64 = 31;
     /// Settings of each run of a node, from this number on.
     pub const SETTINGS: u64 = 1 << 32;
 }
@@ -123,6 +129,7 @@ pub fn draw(seed: u64) -> Options {
         broken_links: options.nodes >= 3 && faults.chance(1, 3),
         restarts: faults.chance(1, 8),
         datagram_loss: options.nodes >= 3 && draw_datagram_loss(members, &options.gossip),
+        ..options.phases
     };
     draw_large(&mut Chance::new(root, stream::LARGE), &mut options);
     draw_lease_ends(&mut Chance::new(root, stream::LEASE_ENDS), &mut options);
@@ -133,6 +140,7 @@ pub fn draw(seed: u64) -> Options {
     draw_collections(&mut Chance::new(root, stream::COLLECTIONS), &mut options);
     draw_elastic(&mut Chance::new(root, stream::ELASTIC), &mut options);
     draw_ack(&mut Chance::new(root, stream::ACK), &mut options);
+    eventual::draw(&mut Chance::new(root, stream::EVENTUAL), &mut options);
     options.recover_every = draw_recover_every(&mut Chance::new(root, stream::CHECKS));
     options
 }
@@ -370,7 +378,9 @@ fn draw_clocks(chance: &mut Chance, reads: Reads, timing: &Timing) -> ClockSetti
 
 fn draw_faults(chance: &mut Chance, nodes: usize) -> FaultSettings {
     let mut settings = FaultSettings::none();
-    for fault in Fault::ALL.into_iter().filter(|it| !it.drawn_apart() && *it != Fault::BreakMove) {
+    // These two are drawn with the clusters that can have them.
+    let is_general = |fault: &Fault| !matches!(fault, Fault::BreakMove | Fault::LateMessages);
+    for fault in Fault::ALL.into_iter().filter(|it| !it.drawn_apart()).filter(is_general) {
         let weight = pick(chance, &[1, 2, 4, 10]);
         let there = chance.chance(1, 2);
         // Damage is fair only where other replicas hold good copies.
@@ -412,6 +422,7 @@ fn draw_workload(chance: &mut Chance, options: &Options) -> Workload {
         read_only: pick(chance, &[0, 0, 50, 100]),
         ack: Ack::Majority,
         mixed_commands: false,
+        eventual: None,
     }
 }
 
@@ -524,9 +535,14 @@ mod tests {
     fn each_fault_is_absent_in_about_half_of_the_seeds() {
         let worlds: Vec<_> = (0..400).map(draw).collect();
         for fault in Fault::ALL {
-            let there = worlds.iter().filter(|world| world.may(fault)).count();
-            // These two belong to one kind of cluster each.
-            let there = there << u8::from(matches!(fault, Fault::StartAlone | Fault::BreakMove));
+            // These belong to one kind of cluster each.
+            let fit = worlds.iter().filter(|world| match fault {
+                Fault::StartAlone => world.elastic.is_none(),
+                Fault::BreakMove => world.elastic.is_some(),
+                Fault::LateMessages => world.workload.eventual.is_some(),
+                _ => true,
+            });
+            let there = 400 * fit.clone().filter(|world| world.may(fault)).count() / fit.count();
             assert!((130..270).contains(&there), "{}: in {there} of 400", fault.name());
         }
     }

@@ -1,0 +1,50 @@
+//! **`ExpiryIsInformed`**: a replica that sweeps what has ended before some time knows all writes
+//! from before that time (R14). One of them may have extended a key. That holds without moves,
+//! stand-ins, lost disks and early sweeps.
+//!
+//! Finds: `SweptUnsettled`.
+
+use driftless_core::{NodeId, WallTime};
+
+use super::ledger::Written;
+use super::partition::Partition;
+use crate::check::cluster_view::Violations;
+
+/// The name in violations.
+pub const NAME: &str = "ExpiryIsInformed";
+
+/// A replica has swept what ended before a time.
+pub(super) fn check(
+    partition: &Partition,
+    node: NodeId,
+    settled: WallTime,
+    found: &mut Violations,
+) {
+    let Some(sweeper) = partition.sure_state(node, found.at) else { return };
+    let is_earlier = |it: &&Written| it.synced_by_writer && it.clock < settled;
+    let mut earlier = partition.ledger.all().filter(is_earlier);
+    if partition.is_calm
+        && let Some(unknown) = earlier.find(|written| !sweeper.knows(written.dot()))
+    {
+        found.report(NAME, || format!("{}: sweeps without {unknown}", partition.who(node)));
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::check::eventual::fixture::Fixture;
+
+    #[test]
+    fn a_sweep_that_misses_an_earlier_write_is_found() {
+        let mut fixture = Fixture::new(2);
+        fixture.set(2, "k", "extended");
+        fixture.merge_all();
+        fixture.sweep(1, None, false);
+        fixture.clean();
+        fixture.set(2, "k", "extended again");
+        fixture.sync(2);
+        fixture.sweep(1, None, false);
+        fixture.violates(NAME);
+    }
+}

@@ -1,0 +1,251 @@
+//! Checkers of eventual keyspaces. `core/EVENTUAL.md` has the rules R1 to R17 that they cite.
+//!
+//! They read every batch where it is written, and keep its records in a ledger. For each replica
+//! they keep all states that it has had, and know which one is on its disk. So most promises are
+//! checked in the turn in which they are made.
+
+pub mod as_in_redis;
+pub mod expiry_is_informed;
+pub mod handed_over;
+pub mod last_write_wins;
+pub mod merge_is_complete;
+pub mod no_false_miss;
+pub mod no_resurrection;
+pub mod nothing_lost;
+pub mod one_type;
+pub mod sums;
+
+mod commands;
+mod converged;
+mod copies;
+#[cfg(test)]
+mod fixture;
+mod kind_change;
+mod ledger;
+mod observe;
+mod partition;
+mod replica;
+mod shown;
+
+use std::collections::BTreeMap;
+
+use driftless_core::crdt::BatchView;
+use driftless_core::dots::Dot;
+use driftless_core::placement::{KeyspaceSet, Partitioning};
+use driftless_core::store::Store;
+use driftless_core::{Engine, Event, Key, NodeId, Outputs, PartitionId, WallTime};
+
+use super::cluster_view::Violations;
+use super::{Moment, Violation};
+use crate::network::MOST_NODES;
+use commands::Commands;
+use ledger::{Kept, Place};
+use observe::{Observed, row_of};
+use partition::{Clock, Partition};
+use replica::RowState;
+use sums::Sums;
+
+pub use commands::{CommandId, KEPT, OPEN, Sender, UNIQUE};
+pub use shown::Shown;
+
+/// All checkers of eventual keyspaces. Each hook says when to call it.
+#[derive(Debug, Default)]
+pub struct EventualCheckers {
+    found: Violations,
+    /// The eventual keyspaces of the newest ring, and their partitions.
+    keyspaces: KeyspaceSet,
+    partitioning: Option<Partitioning>,
+    partitions: BTreeMap<PartitionId, Partition>,
+    clocks: [Clock; MOST_NODES],
+    commands: Commands,
+    sums: Sums,
+}
+
+impl EventualCheckers {
+    /// All violations so far, in order.
+    pub fn violations(&self) -> &[Violation] {
+        self.found.list()
+    }
+
+    /// An engine has been recovered, and has not taken a turn yet.
+    pub fn recovered(&mut self, at: Moment, node: NodeId, engine: &Engine) {
+        self.begin(at, node, engine);
+        for view in engine.eventual_views() {
+            let new = Observed::of(&view, engine.ring(), &<_>::default(), at);
+            self.started(view.partition, node, new);
+        }
+    }
+
+    /// An engine has finished a turn, and its outputs have not been carried out yet.
+    pub fn after_turn(&mut self, at: Moment, node: NodeId, engine: &Engine, out: &Outputs) {
+        if !self.begin(at, node, engine) {
+            return;
+        }
+        let mut removed = Vec::new();
+        for (id, batch) in &out.batches {
+            let batch = BatchView::decode(batch).expect("a replica encodes its batches correctly");
+            removed.extend_from_slice(&batch.removed);
+            self.wrote(*id, node, batch);
+        }
+        for event in &out.events {
+            if let Event::HandedOver { partition } = *event {
+                self.handed_over(partition, node, row_of(engine.ring(), partition));
+            }
+        }
+        for view in engine.eventual_views() {
+            let before = self.partitions[&view.partition].replica(node).now();
+            self.look(view.partition, node, Observed::of(&view, engine.ring(), before, at));
+        }
+        for event in &out.events {
+            self.on_event(event, node, &removed);
+        }
+    }
+
+    /// A command has run alone in a turn, and has turned its first key from one value into another.
+    pub fn ran(
+        &mut self,
+        id: CommandId,
+        now: WallTime,
+        before: Option<Shown>,
+        after: &Option<Shown>,
+    ) {
+        let (line, before) = (self.line(id).to_owned(), before.and_then(|shown| shown.at(now)));
+        let words: Vec<_> = line.split(' ').collect();
+        as_in_redis::check_command(&words, now, (&before, after), &mut self.found);
+    }
+
+    /// A node's process has ended, for any reason.
+    pub fn stopped(&mut self, at: Moment, node: NodeId) {
+        for partition in self.partitions.values_mut() {
+            partition.replica_mut(node).stop(at);
+        }
+    }
+
+    /// A fault has taken bytes that a node had reported as durable, or the node never returns.
+    pub fn disk_lost(&mut self, at: Moment, node: NodeId) {
+        for partition in self.partitions.values_mut() {
+            partition.lose_disk(node, at);
+        }
+    }
+
+    /// The faults have ended, and the target of a partition should have converged. `target`: its
+    /// running nodes, each with its view.
+    pub fn at_end(&mut self, at: Moment, id: PartitionId, target: &[(NodeId, &Store)]) {
+        self.found.at = at;
+        let (Some(partition), Some(&(node, view))) = (self.partitions.get(&id), target.first())
+        else {
+            return;
+        };
+        let (end, found) = (partition.replica(node).now(), &mut self.found);
+        converged::check(partition, target, found);
+        nothing_lost::at_end(partition, end, found);
+        no_resurrection::at_end(partition, end, found);
+        last_write_wins::at_end(partition, end, found);
+        let counters: Vec<String> = self.sums.counters().collect();
+        let is_counter = |key: &Key<'_>| counters.iter().any(|name| name.as_bytes() == key.name);
+        for key in partition.ledger.keys().filter(is_counter) {
+            let is_whole =
+                partition.ledger.at(&Place::of_key(key)).all(|it| it.itself != Kept::Excused);
+            let shown = Shown::in_view(view, key, WallTime(0));
+            self.sums.check((key.name, shown.as_ref()), is_whole, found);
+        }
+    }
+
+    /// The run is over. Checks the writes of keyspaces whose kind has changed.
+    pub fn check_kinds(&mut self) {
+        for set in self.commands.open.iter().filter(|set| self.keyspaces.has(set.place.keyspace)) {
+            for id in self.partitions_of(&set.place) {
+                kind_change::check(&self.partitions[&id], set, &mut self.found);
+            }
+        }
+    }
+
+    /// Follows the clock and the ring of an engine. Returns whether it has eventual keyspaces.
+    fn begin(&mut self, at: Moment, node: NodeId, engine: &Engine) -> bool {
+        self.found.at = at;
+        let (clock, wall) = (&mut self.clocks[node.0 as usize - 1], engine.wall());
+        *clock = Clock { now: wall, latest: clock.latest.max(wall) };
+        let ring = engine.ring();
+        if let Some(partitioning) = ring.eventual_partitioning()
+            && ring.eventual_keyspaces() != self.keyspaces
+        {
+            self.follow(ring.eventual_keyspaces(), *partitioning);
+        }
+        self.partitioning.is_some()
+    }
+
+    fn follow(&mut self, keyspaces: KeyspaceSet, partitioning: Partitioning) {
+        self.keyspaces = keyspaces.iter().fold(self.keyspaces, KeyspaceSet::with);
+        if self.partitioning.replace(partitioning).is_none() {
+            self.partitions =
+                partitioning.each_partition().map(|id| (id, Partition::new(id))).collect();
+        }
+    }
+
+    fn partition(&mut self, id: PartitionId) -> &mut Partition {
+        self.partitions.get_mut(&id).expect("a ring has had it")
+    }
+
+    /// The partition of a key, or all partitions of a keyspace.
+    fn partitions_of(&self, place: &Place) -> Vec<PartitionId> {
+        match (&self.partitioning, &place.name) {
+            (None, _) => Vec::new(),
+            (Some(partitioning), Some(name)) => vec![partitioning.partition_of(name)],
+            (Some(partitioning), None) => partitioning.each_partition().collect(),
+        }
+    }
+
+    /// A replica was recovered. All that it has is on its disk.
+    fn started(&mut self, id: PartitionId, node: NodeId, new: Observed<'_>) {
+        let Some(state) = &new.state else { return };
+        nothing_lost::recovered(&self.partitions[&id], node, state, &mut self.found);
+        let durable = state.last;
+        self.look(id, node, Observed { durable, ..new });
+    }
+
+    fn wrote(&mut self, id: PartitionId, node: NodeId, batch: BatchView) {
+        let partition = self.partitions.get_mut(&id).expect("a ring has had it");
+        partition.wrote((node, self.clocks[node.0 as usize - 1]), batch, &mut self.found);
+    }
+
+    fn look(&mut self, id: PartitionId, node: NodeId, new: Observed<'_>) {
+        let partition = self.partitions.get_mut(&id).expect("a ring has had it");
+        let (now, found) = (self.clocks[node.0 as usize - 1].now, &mut self.found);
+        if new.is_busy {
+            partition.replica_mut(node).unsure_at = Some(found.at);
+        }
+        if let Some(state) = new.state {
+            for (place, shown) in partition.changed((node, now), state, new.view, found) {
+                self.sums.check((&place.name.unwrap_or_default(), shown.as_ref()), false, found);
+            }
+        }
+        partition.synced(node, new.durable);
+    }
+
+    /// Checks an event of a turn, whose own batches have removed these dots.
+    fn on_event(&mut self, event: &Event, node: NodeId, removed: &[Dot]) {
+        let found = &mut self.found;
+        match *event {
+            Event::Merged { partition, node: source, actor, last, whole: true } => {
+                let summary = (source, actor, last);
+                merge_is_complete::check(&self.partitions[&partition], node, summary, found);
+            }
+            Event::Swept { partition, early: true, .. } => {
+                self.partition(partition).is_calm = false
+            }
+            Event::Swept { partition, settled, .. } => {
+                expiry_is_informed::check(&self.partitions[&partition], node, settled, found);
+                last_write_wins::swept(&self.partitions[&partition], node, removed, found);
+            }
+            _ => {}
+        }
+    }
+
+    fn handed_over(&mut self, id: PartitionId, node: NodeId, row: RowState) {
+        handed_over::check(&self.partitions[&id], node, row, &mut self.found);
+        let at = self.found.at;
+        let replica = self.partition(id).replica_mut(node);
+        replica.clear(at);
+        replica.handed_over = Some((at, row.epoch));
+    }
+}

@@ -1,0 +1,50 @@
+//! **`NoFalseMiss`**: only a filled replica, or one with a floor for the key, says that a key is
+//! missing (R15). It is checked on keys that are never deleted, which have no such floor. So some
+//! filled replica must have lacked the key while the client waited.
+//!
+//! Finds: `FillingReplicaAnswers`.
+
+use super::ledger::Place;
+use super::partition::Partition;
+use super::replica::State;
+use crate::check::Moment;
+use crate::check::cluster_view::Violations;
+
+/// The name in violations.
+pub const NAME: &str = "NoFalseMiss";
+
+/// A read of a key that is never deleted was sent at some moment, and has found nothing.
+pub(super) fn check(partition: &Partition, place: &Place, sent: Moment, found: &mut Violations) {
+    let lacks = |state: &State| !partition.ledger.at(place).any(|it| state.holds(it.dot()));
+    let may_miss = partition.replicas.iter().any(|replica| {
+        // The read may have run within any turn since, between the states before and after it.
+        let mut turns = replica.states().windows(2).rev().take_while(|turn| turn[1].since >= sent);
+        (replica.now().filled && lacks(replica.now()))
+            || replica.unsure_at >= Some(sent)
+            || turns.any(|turn| turn.iter().any(|it| it.filled) && lacks(&turn[0]))
+    });
+    if !may_miss {
+        let (id, name) = (partition.id.0, place.name.as_deref().unwrap_or_default().escape_ascii());
+        found.report(NAME, || format!("partition {id}: no filled replica has lacked \"{name}\""));
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::check::Reply;
+    use crate::check::eventual::fixture::Fixture;
+
+    #[test]
+    fn a_miss_needs_a_filled_replica_without_the_key() {
+        for filled in [true, false] {
+            let mut fixture = Fixture::new(2);
+            fixture.set(1, "kept0", "v");
+            fixture.model(2).filled = filled;
+            fixture.show(2);
+            let command = fixture.sends("GET kept0");
+            fixture.answers(command, &Reply::Nil);
+            if filled { fixture.clean() } else { fixture.violates(NAME) }
+        }
+    }
+}

@@ -1,0 +1,122 @@
+//! The fault of late messages between eventual replicas. Some links keep back batches and receipts,
+//! and duplicate pieces. These arrive at the moment when they would do the most harm.
+
+use driftless_core::engine::{frames, kind_of_frame};
+use driftless_core::{Event, Outputs};
+
+use crate::fault::Fault;
+use crate::network::Links;
+use crate::world::World;
+use crate::world::links::Message;
+
+/// The most messages that are kept. The oldest one is lost.
+const MOST: usize = 64;
+
+/// The links with this fault, and their messages.
+#[derive(Debug, Default)]
+pub(in crate::world) struct LateMessages {
+    links: Links,
+    kept: Vec<(Late, Message)>,
+}
+
+/// What a kept message is.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum Late {
+    /// It arrives during a comparison.
+    Batch,
+    /// It arrives again during a later comparison with its sender.
+    Piece,
+    /// It arrives after its receiver has written again.
+    Receipt,
+    /// Its sender has deleted a replica since. It also arrives when a new ring may need it.
+    StaleReceipt,
+}
+
+impl World {
+    /// Chooses the links, if this fault may happen.
+    pub(in crate::world) fn begin_late_messages(&mut self) {
+        if self.options.may(Fault::LateMessages) {
+            self.late_messages.links = Links(self.chances.eventual.bits());
+        }
+    }
+
+    /// Ends the fault. The kept messages are lost.
+    pub(in crate::world) fn end_late_messages(&mut self) {
+        self.late_messages = LateMessages::default();
+    }
+
+    /// Takes frames out of a message that is being sent, and delivers those that it makes harmful.
+    pub(in crate::world) fn keep_late(&mut self, message: &mut Message) {
+        let (from, to, thread) = (message.from, message.to, message.thread);
+        if self.late_messages.links.is_empty() {
+            return;
+        }
+        let (is_late, mut rest) =
+            (self.late_messages.links.has(from.into(), to.into()), Vec::new());
+        for frame in frames(&message.bytes) {
+            let (late, goes_on) = match kind_of_frame(frame).as_str() {
+                "Batch" if is_late && self.chances.eventual.chance(1, 3) => {
+                    (Some(Late::Batch), false)
+                }
+                "Receipt" if is_late => (Some(Late::Receipt), false),
+                "PieceOfRange" if is_late => (Some(Late::Piece), true),
+                "AskPiece" if self.chances.eventual.chance(1, 4) => {
+                    self.deliver_late((from, thread), |late, sender| {
+                        late == Late::Batch || (late, sender) == (Late::Piece, to)
+                    });
+                    (None, true)
+                }
+                _ => (None, true),
+            };
+            let kept = &mut self.late_messages.kept;
+            kept.extend(late.map(|late| (late, message.with_bytes(frame.to_vec()))));
+            kept.drain(..kept.len().saturating_sub(MOST));
+            rest.extend_from_slice(if goes_on { frame } else { &[] });
+        }
+        if rest.len() < message.bytes.len() {
+            *message = message.with_bytes(rest);
+        }
+    }
+
+    /// Delivers the receipts that a turn has made void.
+    pub(in crate::world) fn deliver_late_receipts(
+        &mut self,
+        node: usize,
+        thread: usize,
+        out: &Outputs,
+    ) {
+        if self.late_messages.kept.is_empty() {
+            return;
+        }
+        let place = (node as u8, thread as u8);
+        for event in &out.events {
+            match event {
+                Event::HandedOver { .. } => {
+                    for (late, message) in &mut self.late_messages.kept {
+                        if *late == Late::Receipt && (message.from, message.thread) == place {
+                            *late = Late::StaleReceipt;
+                        }
+                    }
+                }
+                Event::RingChanged { .. } => {
+                    self.deliver_late(place, |late, _| late == Late::StaleReceipt)
+                }
+                _ => {}
+            }
+        }
+        if !out.batches.is_empty() {
+            self.deliver_late(place, |late, _| late == Late::Receipt);
+        }
+    }
+
+    /// Delivers the messages for an engine that `is_due` chooses by their kind and their sender.
+    fn deliver_late(&mut self, place: (u8, u8), is_due: impl Fn(Late, u8) -> bool) {
+        let due = |(late, message): &mut (Late, Message)| {
+            (message.to, message.thread) == place && is_due(*late, message.from)
+        };
+        for (_, message) in self.late_messages.kept.extract_if(.., due).collect::<Vec<_>>() {
+            self.counts.faults += 1;
+            self.plan_delivery(self.now + 1, message);
+        }
+    }
+}

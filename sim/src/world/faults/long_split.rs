@@ -1,0 +1,89 @@
+//! A split of the cluster that lasts, with some nodes down. Every node that may stand in has to
+//! take eventual writes in it.
+
+use driftless_core::ring::{NodeRole, State};
+use driftless_core::{Engine, NodeId};
+
+use super::effects::Effect;
+use crate::check::planted::AVAILABLE;
+use crate::coverage::Situation;
+use crate::network::Links;
+use crate::queue::{MS, SECOND, Time};
+use crate::world::process::Stop;
+use crate::world::{EVENTUAL_KEYSPACES, World};
+
+/// The time without faults before the split.
+const CALM: Time = SECOND;
+/// How long the split lasts before the first probe.
+const SETTLES: Time = 3 * SECOND;
+/// By then, each node has taken a write. One that has restarted waits 6 s for the users first.
+const SERVES: Time = 9 * SECOND;
+
+impl World {
+    /// Ends all other faults and splits the cluster, if the options ask for it.
+    pub(in crate::world) fn split_for_long(&mut self) {
+        if !self.options.phases.long_split || self.violation().is_some() {
+            return;
+        }
+        self.end_faults();
+        // Only the clients of eventual keyspaces go on.
+        self.quiet_until = Time::MAX;
+        for node in self.core().collect::<Vec<_>>() {
+            self.heal_node(node);
+        }
+        self.run_until(self.now + CALM);
+        let mut probed: Vec<usize> = self.core().filter(|node| self.knows_users(*node)).collect();
+        self.run_until(self.now + CALM / 4);
+        self.trace.note(self.now, format_args!("a long split begins"));
+        for _ in 0..2 {
+            let links = Links::between(self.chances.eventual.bits() as u8, self.nodes.len());
+            self.begin(Effect::Cut(links), Time::MAX / 4);
+        }
+        for node in 0..self.nodes.len() {
+            match self.chances.eventual.up_to(7) {
+                0 => self.stop_for(node, Stop::Killed, 100 * MS),
+                1 => self.stop(node, Stop::Killed),
+                _ => {}
+            }
+        }
+        self.run_until(self.now + SETTLES);
+        probed.retain(|node| self.nodes[*node].up);
+        for node in probed {
+            self.await_write(node);
+        }
+    }
+
+    /// Tries to write through a node until that succeeds.
+    fn await_write(&mut self, node: usize) {
+        let most = self.now + SERVES;
+        while self.violation().is_none() && self.may_stand_in(node) {
+            if self.probe(node, most) {
+                return self.counts.coverage.reach(Situation::WrittenInSplit);
+            }
+            if self.now >= most {
+                return self
+                    .report_violation(AVAILABLE, format!("node {} takes no write", node + 1));
+            }
+            self.run_until(self.now + 100 * MS);
+        }
+    }
+
+    fn knows_users(&self, node: usize) -> bool {
+        self.all_engines(node, Engine::serves_eventual)
+    }
+
+    /// Whether a node has the keyspace in a founded ring, and is neither a gateway nor draining.
+    fn may_stand_in(&self, node: usize) -> bool {
+        self.all_engines(node, |engine| {
+            let ring = engine.ring();
+            let stores = ring.member(NodeId(node as u32 + 1)).is_some_and(|(member, state)| {
+                member.role != NodeRole::Gateway && matches!(state, State::In | State::Away)
+            });
+            stores && ring.epoch().0 > 0 && ring.eventual_keyspaces().has(EVENTUAL_KEYSPACES[0])
+        })
+    }
+
+    fn all_engines(&self, node: usize, holds: impl Fn(&Engine) -> bool) -> bool {
+        self.nodes[node].threads.iter().all(|thread| thread.engine.as_ref().is_some_and(&holds))
+    }
+}

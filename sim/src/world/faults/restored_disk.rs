@@ -1,0 +1,46 @@
+//! A disk is copied while faults go on, and restored from that copy after the heal. It brings back
+//! records that were removed long ago, and lacks dots that its node has used since.
+
+use crate::coverage::Situation;
+use crate::disk::Damage;
+use crate::queue::{SECOND, Time};
+use crate::world::World;
+use crate::world::process::Stop;
+
+/// The longest wait until all nodes hold good copies.
+const RECOVERS: Time = 5 * SECOND;
+
+impl World {
+    /// Lets time pass, and copies the disks of a node, if the options ask for it. Returns that node.
+    pub(in crate::world) fn copy_some_disk(&mut self) -> Option<usize> {
+        if !self.options.phases.restores_disk {
+            return None;
+        }
+        let chance = &mut self.chances.eventual;
+        let (pause, node) = (chance.up_to(self.options.phases.faults), chance.bits() as usize);
+        self.run_until(self.now + pause);
+        let node = Some(node % self.nodes.len()).filter(|node| !self.nodes[*node].damaged)?;
+        self.copy_disk(node);
+        Some(node)
+    }
+
+    /// Restores that copy. Consensus replicas are safe only if the other nodes know a later life of
+    /// the node. So it restarts first, and they all run and hear it.
+    pub(in crate::world) fn restore_disk(&mut self, node: usize) {
+        if self.core().count() < self.nodes.len() || !self.network.cut.is_empty() {
+            return;
+        }
+        self.run_until(self.now + SECOND);
+        self.stop(node, Stop::Killed);
+        self.start(node);
+        self.run_until(self.now + SECOND);
+        let is_at_rest =
+            self.run_while(self.now + RECOVERS, |world| world.ring_unsettled().is_none());
+        if is_at_rest && self.may_damage() && self.nodes.len() > 1 {
+            self.stop(node, Stop::PowerCut);
+            self.damage_disk(node, Damage::PutBack);
+            self.start(node);
+            self.counts.coverage.reach(Situation::DiskRestored);
+        }
+    }
+}
