@@ -169,7 +169,7 @@ impl Gossip {
     }
 }
 
-/// What this node tells the others about itself. Each release skips the words that it does not know.
+/// What this node tells the others about itself. Each release skips unknown words.
 pub(crate) fn about(ports: DoorPorts) -> Vec<u8> {
     [ports.to_bytes(), format!(" level={}", Level::SPOKEN.0).into_bytes()].concat()
 }

@@ -18,7 +18,7 @@ impl Engine {
             self.ring.tick(partitions, context);
             neighbours::spread_ring(context);
             self.ring.reports.extend(users::news(partitions, context));
-            self.ring.reports.extend(clients.gate.tick(context));
+            self.ring.reports.extend(clients.raising.tick(context));
             clients.resharding.repeat_reports();
             self.planner.due = true;
         }

@@ -238,6 +238,18 @@ fn without_eventual_keyspaces_the_shared_settings_are_those_of_the_first_release
 }
 
 #[test]
+fn the_notice_is_for_two_copies_and_for_more_that_were_chosen() {
+    let notice = |factor, eventual, chosen| {
+        let eventual = EventualKeyspaces::read(eventual).unwrap().0;
+        RingSummary { factor, eventual, ..RingSummary::default() }.consensus_notice(chosen)
+    };
+    assert!(notice(2, "1", false).is_some_and(|text| text.contains("needs 2 of its 2 copies")));
+    assert!(notice(5, "none", true).is_some_and(|text| text.contains("needs 3 of its 5 copies")));
+    let silent = [notice(3, "none", false), notice(1, "none", true), notice(2, "0", true)];
+    assert_eq!(silent, [None, None, None]);
+}
+
+#[test]
 fn keyspaces_are_numbers_and_ranges() {
     for (text, shown) in [("1-15", "1-15"), ("3, 1,2,7", "1-3,7"), ("15", "15"), ("none", "none")] {
         assert_eq!(Keyspaces::read(text).unwrap().show(), shown);

@@ -2,7 +2,7 @@
 
 use crate::command::{self, CommandId, named_node};
 use crate::context::Context;
-use crate::engine::clients::{Asked, Clients, gate};
+use crate::engine::clients::{Asked, Clients, raising};
 use crate::engine::partitions::Partitions;
 use crate::ids::PartitionId;
 
@@ -20,7 +20,7 @@ impl Clients {
         let runs = |node: &_| *node == context.config.node || context.seems_alive(*node);
         // A partition with a silent replica might keep the keyspace closed until the ring gives up.
         let closes = command::needs_its_level(spec, args, context.ring);
-        let obstacle = closes.then(|| gate::obstacle(spec.level, context)).flatten();
+        let obstacle = closes.then(|| raising::obstacle(spec.level, context)).flatten();
         let refusal = match named_node(args).filter(runs) {
             _ if context.ring.is_fixed() => "ERR the nodes of this cluster are fixed".into(),
             _ if spec.id == command::RING_APPLY => "ERR only nodes use RING APPLY".into(),

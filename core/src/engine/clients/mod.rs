@@ -7,13 +7,13 @@ mod channels;
 mod cluster_mode;
 mod eventual;
 mod facts;
-mod gate;
 mod idle;
 mod login;
 pub(super) mod node_wide;
 pub(super) mod notices;
 mod queries;
 mod questions;
+mod raising;
 mod reshard;
 mod router;
 mod shared_settings;
@@ -32,10 +32,10 @@ use crate::config::EngineConfig;
 use crate::context::{Context, writes};
 use crate::engine::Admission;
 use crate::engine::clients::blocking::Blocked;
-use crate::engine::clients::gate::Gate;
 use crate::engine::clients::idle::Idle;
 use crate::engine::clients::login::{Logins, Looked, Next};
 use crate::engine::clients::node_wide::Pause;
+use crate::engine::clients::raising::Raising;
 use crate::engine::clients::reshard::Resharding;
 use crate::engine::clients::router::Router;
 use crate::engine::clients::shared_settings::names_shared_setting;
@@ -86,7 +86,7 @@ pub(super) struct Clients {
     pub(super) logins: Logins,
     pub(super) waits: Waits,
     pub(super) blocked: Blocked,
-    pub(super) gate: Gate,
+    pub(super) raising: Raising,
     pub(super) idle: Idle,
     pub(super) router: Router,
     pub(super) resharding: Resharding,
@@ -117,7 +117,7 @@ impl Clients {
             logins: Logins::default(),
             waits: Waits::default(),
             blocked: Blocked::default(),
-            gate: Gate::default(),
+            raising: Raising::default(),
             idle: Idle::new(&settings, now),
             router: Router::default(),
             resharding: Resharding::default(),
@@ -198,7 +198,7 @@ impl Clients {
         }
         if spec.level > context.ring.level()
             && bar.is_none()
-            && let Some(admission) = self.gate.stop(client, spec, args, context)
+            && let Some(admission) = self.raising.stop(client, spec, args, context)
         {
             return admission;
         }

@@ -1,7 +1,7 @@
-//! The gate for commands that need a higher [`Level`] than the cluster has.
+//! Commands that need a higher [`Level`] than the cluster has.
 //!
 //! If all members speak that level, the command waits while the ring rises to it. Otherwise its
-//! error names a member that does not. So no log gets an entry that one of its replicas cannot read.
+//! error names a member that does not. So no log gets an entry that a replica cannot read.
 
 use alloc::format;
 use alloc::string::String;
@@ -20,14 +20,14 @@ const RING_STUCK: &str =
 
 /// The commands of one engine that wait for a level.
 #[derive(Debug, Default)]
-pub(in crate::engine) struct Gate {
+pub(in crate::engine) struct Raising {
     /// The highest level that a command has asked for since the last heartbeat.
     wanted: Level,
     /// The heartbeat at which commands began to wait.
     since: Option<Instant>,
 }
 
-impl Gate {
+impl Raising {
     /// Holds a command back or refuses it. `None`: it needs no higher level after all.
     #[cold]
     pub(super) fn stop(
