@@ -284,7 +284,7 @@ fn commands_and_their_answers_come_back() {
         ticket: TICKET,
         proto: Proto::Resp2,
         keyspace: Keyspace(15),
-        agreed: Agreed { local: true, moves: false, stale: true },
+        agreed: Agreed { local: true, moves: false, stale: true, eventual: None },
         args: b"abc",
     }));
     check(&Message::Led { partition: PARTITION, leader: None });

@@ -367,6 +367,7 @@ impl Queue {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::ids::ClientId;
     use crate::message::Ticket;
 
     fn push(queue: &mut Queue, words: &[&[u8]]) {
