@@ -25,6 +25,15 @@ fn the_demonstration_succeeds_and_a_pipe_gets_plain_text() {
     assert!(output.status.success(), "{said}{complaints}");
     assert!(!said.contains(['\x1b', '\r']) && complaints.is_empty(), "{said}{complaints}");
     assert!(said.contains("\n  lost writes: 0\n"), "{said}");
+    for line in [
+        "[1]> SADD fruit plum         (integer) 1",
+        "[0]> SCARD fruit             (error) CLUSTERDOWN",
+        ": [anti-entropy] MISMATCH with another replica is repaired",
+        "[1]> SMISMEMBER fruit apple pear plum [0,1,1]",
+        "all replicas have equal digests again",
+    ] {
+        assert!(said.contains(line), "{line:?} is not in\n{said}");
+    }
     assert_eq!(said.matches(" transferred its leaderships and stopped: ").count(), 5, "{said}");
     // This fails unless the directory is empty.
     fs::remove_dir(directory).expect("nothing is left");

@@ -1,7 +1,8 @@
 //! `driftless demo`: starts a cluster, uses it, kills a node under load, and brings it back.
-//! Then a node joins, and another one leaves.
+//! An eventual keyspace outlives two dead nodes. Then a node joins, and another one leaves.
 
 mod cluster;
+mod eventual;
 mod load;
 mod map;
 
@@ -72,6 +73,7 @@ impl Demo<'_> {
         let victim = self.kill_under_load()?;
         output.heading("It comes back");
         self.bring_back(victim)?;
+        eventual::show(&mut self.cluster, &self.map, output)?;
         output.heading("A sixth node joins and the first one leaves, while four clients write");
         self.replace_first()?;
         output.heading("The end");

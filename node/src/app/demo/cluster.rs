@@ -11,6 +11,8 @@ use std::time::{Duration, Instant};
 use driftless::net;
 use driftless::ports::free_port;
 use driftless::settings::EventualKeyspaces;
+use driftless_core::Keyspace;
+use driftless_core::placement::KeyspaceSet;
 
 use super::super::Failure;
 use super::super::local::{LocalCluster, LocalNode};
@@ -26,6 +28,8 @@ pub(super) const NEWCOMER: u32 = NODES + 1;
 pub(super) const COPIES: u32 = 3;
 /// Number of partitions.
 pub(super) const PARTITIONS: u32 = 16;
+/// The keyspace that is eventual.
+pub(super) const EVENTUAL: Keyspace = Keyspace(1);
 /// Time limit for each step.
 const PATIENCE: Duration = Duration::from_secs(15);
 /// Pause between two checks.
@@ -164,6 +168,12 @@ impl DemoCluster {
         self.cluster.nodes[node as usize - 1].http_port
     }
 
+    /// The log of a node so far.
+    pub(super) fn log(&self, node: u32) -> String {
+        let path = self.resources.dir.join(format!("node{node}.log"));
+        std::fs::read_to_string(path).unwrap_or_default()
+    }
+
     /// Shows the end of each node's log after a failure. After an interruption, it waits for the
     /// end of the program instead: stopped nodes are no failure.
     pub(super) fn print_logs(&self) {
@@ -171,8 +181,7 @@ impl DemoCluster {
             std::thread::park();
         }
         for node in 1..=NEWCOMER {
-            let path = self.resources.dir.join(format!("node{node}.log"));
-            let text = std::fs::read_to_string(path).unwrap_or_default();
+            let text = self.log(node);
             let lines: Vec<_> = text.lines().collect();
             for line in &lines[lines.len().saturating_sub(LAST_LINES)..] {
                 eprintln!("node {node}: {line}");
@@ -228,7 +237,7 @@ fn plan(dir: &Path) -> Result<LocalCluster, Failure> {
         replication_factor: COPIES,
         partitions: PARTITIONS,
         engines: 1,
-        eventual: EventualKeyspaces::default(),
+        eventual: EventualKeyspaces(KeyspaceSet::default().with(EVENTUAL)),
         fsync: "always".to_owned(),
         tls: LocalFiles::default(),
         nodes,
