@@ -459,8 +459,8 @@ impl EventualPartition {
         self.replica.iter_mut().for_each(|replica| replica.change_actor(context));
     }
 
-    /// The node is about to stop. Other nodes turn to another replica, because they could not repeat
-    /// a write that stays unanswered here.
+    /// The node is about to stop. Other nodes turn to another replica, because they could not
+    /// repeat a write that stays unanswered here.
     pub(crate) fn retire(&mut self) {
         self.is_retiring = true;
     }

@@ -135,7 +135,7 @@ pub enum State {
 pub struct Partition {
     /// Its number, from 1.
     pub partition: u32,
-    /// The node that leads it, if that is known. In an eventual keyspace, its first node that is up.
+    /// The node that leads it, if that is known. In an eventual keyspace, its first live node.
     pub leader: Option<u32>,
     /// The nodes that hold it.
     pub replicas: Vec<u32>,

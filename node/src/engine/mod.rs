@@ -571,8 +571,8 @@ impl Driver {
             self.clients.stopped = true;
             self.retire_by = Some(by.min(now.mono.plus(LAST_ANSWERS)));
         }
-        // Clients of other engines may wait for this one. Other nodes learn only from a refusal that
-        // an eventual replica takes no more commands.
+        // Clients of other engines may wait for this one. Other nodes learn only from a refusal
+        // that an eventual replica takes no more commands.
         let is_alone = || self.engines.len() == 1 && self.engine.eventual_views().next().is_none();
         let idle = || is_alone() && !self.engine.owes_answers();
         by <= now.mono || (self.clients.stopped && idle())

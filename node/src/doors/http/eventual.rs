@@ -49,8 +49,8 @@ fn keyspaces(ring: &Ring) -> Vec<u8> {
     ring.eventual_keyspaces().iter().map(|keyspace| keyspace.0).collect()
 }
 
-/// Compares the replicas that `nodes` report, each with its name and its `stats`. A node that is
-/// alive without a report may have a closed HTTP door, and is taken to serve its partitions.
+/// Compares the replicas that `nodes` report, each with its name and its `stats`. A live node
+/// without an HTTP door cannot report, and is taken to serve its partitions.
 pub(super) fn overview(ring: &Ring, nodes: &[Value]) -> Option<EventualOverview> {
     let partitioning = ring.eventual_partitioning()?;
     let mut digests: BTreeMap<u64, Vec<&Value>> = BTreeMap::new();
@@ -60,7 +60,7 @@ pub(super) fn overview(ring: &Ring, nodes: &[Value]) -> Option<EventualOverview>
         }
     }
     let may_serve = |node: &NodeId| {
-        let is_mute = |it: &Value| it["status"] == "alive" && it["stats"].is_null();
+        let is_mute = |it: &Value| it["status"] == "alive" && it["ports"]["http"] == 0;
         nodes.iter().any(|it| is_mute(it) && it["node_id"] == name(*node))
     };
     let is_served = |id: &PartitionId| {
