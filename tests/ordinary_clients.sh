@@ -1,6 +1,7 @@
 #!/usr/bin/env bash
 # Runs ordinary clients on a cluster of three nodes: redis-py with workers that wait in BRPOP, the
 # cache of Django, ioredis, and the adapter of socket.io. None of them knows that it is a cluster.
+# Keyspace 1 is eventual. There, the answers of a pipeline are compared with those of redis-server.
 #
 # First run `tests/ordinary_clients.sh --install`, which installs the libraries in target/clients.
 set -euo pipefail
@@ -17,6 +18,11 @@ elif [[ ! -x $installed/python/bin/python || ! -d $installed/node_modules/ioredi
     exit 1
 fi
 
+if ! command -v redis-server >/dev/null; then
+    echo "This needs redis-server. On Debian and Ubuntu: apt install redis-server" >&2
+    exit 1
+fi
+
 cargo build --release --bin driftless
 driftless=target/release/driftless
 data=$(mktemp -d)
@@ -26,7 +32,7 @@ stop() {
     rm -rf "$data"
 }
 trap stop EXIT
-"$driftless" cluster start --nodes 3 --first-port "$port" --data-dir "$data" --detach >/dev/null
+"$driftless" cluster start --nodes 3 --first-port "$port" --data-dir "$data" --eventual 1 --detach >/dev/null
 
 "$installed/python/bin/python" tests/ordinary_clients/clients.py "$port"
 NODE_PATH=$installed/node_modules node tests/ordinary_clients/clients.cjs "$port"

@@ -1,7 +1,11 @@
 """redis-py, the cache of Django, and a queue with workers."""
 
+import os
+import subprocess
 import sys
+import tempfile
 import threading
+import time
 
 import redis
 
@@ -34,6 +38,37 @@ def redis_py():
     assert client.publish("news", "hello") == 1
     assert listener.get_message(timeout=5)["data"] == "hello"
     print("redis-py: pipelines, transactions with WATCH, and channels")
+
+
+def hundred_keys(client):
+    with client.pipeline() as pipeline:
+        for number in range(20):
+            text, count, fields, members, scores = (f"{kind}:{number}" for kind in "tchsz")
+            pipeline.set(text, number, ex=600).append(text, "!").get(text).persist(text)
+            pipeline.incrby(count, number).decr(count).delete(count).exists(count)
+            pipeline.hset(fields, mapping={"a": 1, "b": 2}).hincrby(fields, "a", 4).hgetall(fields)
+            pipeline.sadd(members, "a", "b").srem(members, "a", "c").smembers(members)
+            pipeline.zadd(scores, {"a": 1, "b": 2}).zincrby(scores, 2.5, "a")
+            pipeline.zrange(scores, 0, -1, withscores=True)
+        return pipeline.execute()
+
+
+def eventual():
+    with tempfile.TemporaryDirectory() as directory:
+        socket = f"{directory}/socket"
+        command = ["redis-server", "--port", "0", "--unixsocket", socket, "--save", ""]
+        server = subprocess.Popen(command, stdout=subprocess.DEVNULL)
+        try:
+            while not os.path.exists(socket):
+                assert server.poll() is None, "redis-server has ended"
+                time.sleep(0.05)
+            wanted = hundred_keys(redis.Redis(unix_socket_path=socket))
+        finally:
+            server.terminate()
+            server.wait()
+    answers = hundred_keys(redis.Redis(host="127.0.0.1", port=first, db=1))
+    assert answers == wanted, [pair for pair in zip(answers, wanted) if pair[0] != pair[1]]
+    print(f"redis-py in an eventual keyspace: {len(answers)} answers for 100 keys, as in Redis")
 
 
 def django():
@@ -79,5 +114,6 @@ def worker():
 
 
 redis_py()
+eventual()
 django()
 worker()

@@ -15,9 +15,10 @@ use rustix::process::{Pid, Resource, Signal, getrlimit, kill_process, setrlimit}
 use serde_json::{Value, json};
 
 /// The rows that need tests.
-const ROWS: [&str; 30] = [
-    "A2", "A3", "A8", "A10", "A11", "A12", "A13", "B2", "B3", "B5", "B6", "B7", "B8", "C1", "C2",
-    "C3", "C4", "C5", "C6", "C7", "C8", "C9", "D1", "D2", "D3", "D4", "D5", "D6", "D7", "D8",
+const ROWS: [&str; 34] = [
+    "A2", "A3", "A4", "A5", "A7", "A8", "A10", "A11", "A12", "A13", "B2", "B3", "B5", "B6", "B7",
+    "B8", "C1", "C2", "C3", "C4", "C5", "C6", "C7", "C8", "C9", "D1", "D2", "D3", "D4", "D5", "D6",
+    "D7", "D8", "E2",
 ];
 /// Number of concurrent clients.
 const CLIENTS: usize = 3_000;
