@@ -138,14 +138,17 @@ pub(super) async fn node_of_key(
         Some(member) => node_facts(node, member),
         None => json!({"node_id": name(node)}),
     };
-    Json(json!({
+    let mut place = json!({
         "key": key::to_json(&key),
         "slot": driftless_core::placement::slot_of(&key),
         "partition": partition.0,
-        "kind": if ring.is_eventual(partition) { "eventual" } else { "consensus" },
         "node": facts(server),
         "replicas": names(ring.row(partition).voters()),
-    }))
+    });
+    if ring.is_eventual(partition) {
+        place["kind"] = "eventual".into();
+    }
+    Json(place)
 }
 
 /// `GET /ring/status`
