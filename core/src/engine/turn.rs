@@ -208,7 +208,7 @@ impl Turn<'_> {
             Message::AskUsers => clients.users.answer(from, context),
             Message::StoredUsers(bytes) => clients.users.take_stored(bytes)?,
             Message::Eventual(id, message) => {
-                partitions.on_eventual((from, id), &message, context)?
+                partitions.on_eventual((from, id), &message, context)?;
             }
             Message::Query(query) => partitions.on_query(from, &query, context),
             Message::QueryReply(reply) => partitions.on_query_reply(from, &reply, context),

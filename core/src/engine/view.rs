@@ -167,8 +167,8 @@ impl Engine {
         Some(EventualView {
             partition,
             crdt: replica.crdt(),
-            filled: replica.is_filled(),
-            leaving: replica.is_leaving(),
+            filled: replica.standing().is_filled(),
+            leaving: replica.standing().is_leaving(),
             last: replica.log().last(),
             durable: replica.log().durable(),
             comparing: replica.comparing(),

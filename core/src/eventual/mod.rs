@@ -3,7 +3,7 @@
 mod backlog;
 mod choice;
 mod comparison;
-mod handover;
+mod inbox;
 mod log;
 mod outbox;
 mod partition;
@@ -14,8 +14,10 @@ mod replica;
 mod rounds;
 mod snapshot;
 mod stand_in;
+mod standing;
 mod sweep;
 mod waiters;
+mod writer;
 
 use crate::command::spec::flag::ADMIN;
 use crate::command::{self, Spec};

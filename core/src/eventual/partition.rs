@@ -1,20 +1,22 @@
 //! An eventual partition at one node: its replica, if the node holds one, and the way of commands
 //! to a replica that serves.
 
-use alloc::collections::BTreeMap;
 use alloc::vec::Vec;
 
 use crate::bytes::Malformed;
-use crate::command::{self, LongResult, Scope};
+use crate::command::{self, LongResult};
 use crate::config::EngineConfig;
-use crate::context::{Arrival, Context, Origin, Receiver, Request, writes};
+use crate::context::{Context, Request, writes};
 use crate::event::Event;
 use crate::eventual::choice::Choice;
 use crate::eventual::comparison::Asked;
+use crate::eventual::inbox::{self, Inbox};
 use crate::eventual::outbox::Outbox;
 use crate::eventual::reads::LongReads;
-use crate::eventual::{EventualReplica, is_founded, stand_in, uses_keys};
-use crate::ids::{Key, Life, NodeId, PartitionId, Term};
+use crate::eventual::recover::Recovered;
+use crate::eventual::writer::Writer;
+use crate::eventual::{EventualReplica, is_founded, stand_in};
+use crate::ids::{Key, Life, NodeId, PartitionId};
 use crate::message::{self, Answer, Command, Eventual, Fate, Message, Query};
 use crate::resp::ArgsBuffer;
 use crate::ring::{Ack, Change};
@@ -29,14 +31,9 @@ pub(crate) struct EventualPartition {
     replica: Option<EventualReplica>,
     outbox: Outbox,
     choice: Choice,
-    /// By node that forwards commands here. They outlast the replica, so no command runs twice.
-    receivers: BTreeMap<NodeId, Receiver>,
-    /// When to tell those nodes that their commands still run.
-    report_at: Option<Instant>,
+    inbox: Inbox,
     long_reads: LongReads,
-    /// The node that runs the writes of this node's clients. Only it can count their copies.
-    writer: Option<(NodeId, Life)>,
-    has_lost_writer: bool,
+    writer: Writer,
     /// Whether the replica has run a command without serving, since it last served.
     stands_in: bool,
     /// The share of its replica in [`crate::config::Limits::tombstones`].
@@ -90,7 +87,7 @@ impl EventualPartition {
 
     fn run_own(&mut self, request: &Request<'_>, level: Ack, context: &mut Context<'_>) {
         if writes(request.spec) {
-            self.note_writer((context.config.node, context.life));
+            self.writer.note((context.config.node, context.life));
         }
         self.run(request, level, context);
     }
@@ -137,16 +134,17 @@ impl EventualPartition {
             Way::To(node) => {
                 let life = context.peers.peer(node).expect("a node that was chosen is known").life;
                 if self.outbox.send(self.id, (node, life), context) {
-                    self.note_writer((node, life));
+                    self.writer.note((node, life));
                 }
             }
             Way::Deserted => self.stand_in(context),
             Way::Unknown => {}
         }
-        if way != Way::Here {
+        let waits_here = way == Way::Here || (way == Way::Deserted && self.replica.is_some());
+        if !waits_here {
             self.outbox.fail_overdue(self.id, context);
         }
-        matches!(way, Way::Here | Way::Deserted) && self.outbox.front().is_some()
+        waits_here && self.outbox.front().is_some()
     }
 
     fn has_time(&self, config: &EngineConfig) -> bool {
@@ -158,6 +156,9 @@ impl EventualPartition {
     fn stand_in(&mut self, context: &mut Context<'_>) {
         let mut buffer = ArgsBuffer::default();
         while let Some(item) = self.outbox.front() {
+            if self.replica.is_some() && !self.has_time(context.config) {
+                return;
+            }
             let records = self.replica.as_ref().and_then(EventualReplica::trusted);
             let runs = stand_in::may_stand_in(context)
                 && stand_in::can_run(&item.request(&mut buffer), records);
@@ -187,66 +188,20 @@ impl EventualPartition {
         command: &Command<'_>,
         context: &mut Context<'_>,
     ) -> Result<(), Malformed> {
-        let Command { life, attempt, place, id, level, proto, keyspace, .. } = *command;
-        let mut buffer = ArgsBuffer::default();
-        let args = buffer.decode(command.args)?;
-        let spec = command::resolve(&args).map_err(|_| Malformed)?;
-        let origin = Origin::Peer { node: from, life, attempt, id };
-        let request =
-            Request { origin, spec, keyspace, proto, args, forwarded: None, local: false };
-        verify(&request)?;
-        if command.receiver != context.life {
-            return Ok(());
-        }
-        let takes = |it: &&EventualReplica| it.serves(context.config) && !self.is_retiring;
+        let (config, mut buffer) = (context.config, ArgsBuffer::default());
+        let request = inbox::open(from, command, &mut buffer)?;
+        let takes = |replica: &&EventualReplica| replica.serves(config) && !self.is_retiring;
         let fate = match self.replica.as_ref().filter(takes) {
             None => Fate::NotLeader,
-            Some(replica) if !replica.has_room(context.config) || context.clogged(from) => {
-                Fate::Busy
-            }
-            Some(_) => Fate::Done,
+            Some(replica) if replica.has_room(config) && !context.clogged(from) => Fate::Done,
+            Some(_) => Fate::Busy,
         };
-        let receiver = self.receivers.entry(from).or_default();
-        match receiver.arrive((life, attempt), place, context.config.bug) {
-            Arrival::Next if fate == Fate::Done => {
-                receiver.take(id);
-                self.report_at
-                    .get_or_insert(context.now.mono.plus(context.config.timing.resend_every));
-                if !refuse(self.id, &request, context) {
-                    self.run(&request, level, context);
-                }
-            }
-            Arrival::Next => {
-                receiver.refuse();
-                context.not_taken(self.id, origin, fate, Term(0), None);
-            }
-            Arrival::Gap(id) => {
-                let origin = Origin::Peer { node: from, life, attempt, id };
-                context.not_taken(self.id, origin, Fate::Gap, Term(0), None);
-            }
-            Arrival::Late => {}
+        if self.inbox.admits((from, self.id), command, fate, context)
+            && !refuse(self.id, &request, context)
+        {
+            self.run(&request, command.level, context);
         }
         Ok(())
-    }
-
-    /// Tells each node now and then that its oldest command here is not lost.
-    fn report_running(&mut self, context: &mut Context<'_>) {
-        if self.report_at.take_if(|at| *at <= context.now.mono).is_none() {
-            return;
-        }
-        let mut oldest = BTreeMap::new();
-        let waiting = self.replica.iter().flat_map(EventualReplica::waiting);
-        for origin in waiting.chain(self.long_reads.origins()) {
-            if let Origin::Peer { node, life, attempt, id } = origin {
-                let known = oldest.entry((node, life, attempt)).or_insert(id);
-                *known = id.min(*known);
-            }
-        }
-        for ((node, life, attempt), id) in oldest {
-            let origin = Origin::Peer { node, life, attempt, id };
-            context.not_taken(self.id, origin, Fate::Running, Term(0), None);
-            self.report_at = Some(context.now.mono.plus(context.config.timing.resend_every));
-        }
     }
 
     /// Takes the outcome of a command that was forwarded from here. `long` has the bytes of a long
@@ -287,12 +242,12 @@ impl EventualPartition {
 impl EventualPartition {
     /// Sends a query of this node to the replica that has run its writes.
     pub(crate) fn ask(&mut self, query: &Query<'_>, context: &mut Context<'_>) {
-        self.check_writer(context);
-        match (self.writer, &mut self.replica) {
-            (Some((node, _)), Some(replica)) if node == context.config.node => {
+        self.writer.check(self.replica.is_some(), context);
+        match (self.writer.node(), &mut self.replica) {
+            (Some(node), Some(replica)) if node == context.config.node => {
                 replica.on_query(node, query, context);
             }
-            (Some((node, _)), _) => {
+            (Some(node), _) => {
                 context.need(node);
                 let query = Query { life: context.life, ..*query };
                 message::send(&mut context.out.sends, node.0, &Message::Query(query));
@@ -303,33 +258,15 @@ impl EventualPartition {
 
     /// Takes the query of another node. Only the life that has run its writes can answer.
     pub(crate) fn on_query(&mut self, from: NodeId, query: &Query<'_>, context: &mut Context<'_>) {
-        if let Some(replica) = self.replica.as_mut().filter(|_| self.receivers.contains_key(&from))
-        {
+        if let Some(replica) = self.replica.as_mut().filter(|_| self.inbox.knows(from)) {
             replica.on_query(from, query, context);
         }
-    }
-
-    fn note_writer(&mut self, writer: (NodeId, Life)) {
-        self.has_lost_writer |= self.writer.replace(writer).is_some_and(|before| before != writer);
-    }
-
-    /// Forgets a writer that is gone. So a client that connects later is not affected.
-    fn check_writer(&mut self, context: &Context<'_>) {
-        let is_gone = |&mut (node, life): &mut (NodeId, Life)| {
-            if node == context.config.node {
-                self.replica.is_none() || life != context.life
-            } else {
-                !context.seems_alive(node)
-                    || context.peers.peer(node).is_none_or(|it| it.life != life)
-            }
-        };
-        self.has_lost_writer |= self.writer.take_if(is_gone).is_some();
     }
 
     /// Whether a replica has stopped running the writes of this node, since the last call. Then no
     /// replica can count the copies of earlier writes.
     pub(crate) fn take_lost_writer(&mut self) -> bool {
-        core::mem::take(&mut self.has_lost_writer)
+        self.writer.take_loss()
     }
 }
 
@@ -342,11 +279,9 @@ impl EventualPartition {
             replica: None,
             outbox: Outbox::default(),
             choice: Choice::default(),
-            receivers: BTreeMap::new(),
-            report_at: None,
+            inbox: Inbox::default(),
             long_reads: LongReads::default(),
-            writer: None,
-            has_lost_writer: false,
+            writer: Writer::default(),
             stands_in: false,
             most_tombstones: u64::MAX,
             is_retiring: false,
@@ -362,7 +297,8 @@ impl EventualPartition {
         run: (Life, &mut Chance),
     ) {
         assert!(self.replica.is_none(), "a new replica would have cleared the data");
-        self.replica = EventualReplica::recover(self.id, found, config, run);
+        self.replica =
+            Recovered::read(found, config, run).map(|it| EventualReplica::new(self.id, it));
     }
 
     pub(crate) fn replica(&self) -> Option<&EventualReplica> {
@@ -376,7 +312,9 @@ impl EventualPartition {
     /// Makes an empty replica if there is none, once the log has finished with the last one.
     fn create_replica(&mut self, context: &mut Context<'_>) {
         if self.replica.is_none() && context.begun && context.wal.is_idle(self.id) {
-            let replica = self.replica.insert(EventualReplica::create(self.id, context));
+            let replica = self
+                .replica
+                .insert(EventualReplica::new(self.id, Recovered::create(self.id, context)));
             replica.allow_tombstones(self.most_tombstones);
             replica.follow_row(context);
         }
@@ -423,7 +361,7 @@ impl EventualPartition {
                 replica.on_batch_reply(from, actor, through);
             }
             (Eventual::Summary(summary), Some(replica)) => {
-                replica.on_summary(from, &summary, context)?
+                replica.on_summary(from, &summary, context)?;
             }
             (Eventual::PieceOfRange { comparison, piece }, Some(replica)) => {
                 replica.on_piece((from, comparison), piece, context)?;
@@ -440,7 +378,7 @@ impl EventualPartition {
     /// to finish in this turn.
     pub(crate) fn peer_changed(&mut self, node: NodeId) -> bool {
         self.replica.as_mut().is_some_and(|replica| replica.doubt(node))
-            || self.writer.is_some_and(|(writer, _)| writer == node)
+            || self.writer.node() == Some(node)
             || self.has_commands()
     }
 
@@ -455,7 +393,7 @@ impl EventualPartition {
     /// The life of this node has risen. Other nodes ignore what bears the old one.
     pub(crate) fn rise(&mut self, context: &mut Context<'_>) {
         self.outbox.give_up_attempt(self.id, context);
-        self.receivers.clear();
+        self.inbox = Inbox::default();
         self.replica.iter_mut().for_each(|replica| replica.change_actor(context));
     }
 
@@ -503,8 +441,9 @@ impl EventualPartition {
         let waits_here = self.has_commands() && self.serve_outbox(context);
         self.replica.iter_mut().for_each(|replica| replica.finish(context));
         self.delete_if_handed_over(context);
-        self.report_running(context);
-        self.check_writer(context);
+        let waiting = self.replica.iter().flat_map(EventualReplica::waiting);
+        self.inbox.report_running(self.id, waiting.chain(self.long_reads.origins()), context);
+        self.writer.check(self.replica.is_some(), context);
         let (now, config) = (context.now.mono, context.config);
         if waits_here && self.has_time(config) {
             return Some(Instant(now.0 + 1));
@@ -513,7 +452,7 @@ impl EventualPartition {
         let polls = self.has_commands() || (is_wanted && context.begun && self.replica.is_none());
         let poll = polls.then(|| now.plus(Span(config.timing.resend_every.0 / 4)));
         let replica = self.replica.as_ref().map(|replica| replica.deadline(context));
-        [poll, replica, self.report_at].into_iter().flatten().min()
+        [poll, replica, self.inbox.deadline()].into_iter().flatten().min()
     }
 
     fn delete_if_handed_over(&mut self, context: &mut Context<'_>) {
@@ -535,15 +474,4 @@ fn refuse(id: PartitionId, request: &Request<'_>, context: &mut Context<'_>) -> 
     let Some(Err(refusal)) = checked else { return false };
     context.answer(id, request.origin, request.proto, |reply| refusal.put(reply));
     true
-}
-
-/// Checks that another node has forwarded only what an eventual keyspace allows.
-fn verify(request: &Request<'_>) -> Result<(), Malformed> {
-    let Request { spec, ref args, .. } = *request;
-    let has_only_keys = match spec.scope {
-        Scope::Exec => command::queued_in(args)?.iter().all(|queued| uses_keys(queued.spec)),
-        _ => uses_keys(spec),
-    };
-    let is_allowed = has_only_keys && command::refusal_in_eventual(spec, args).is_none();
-    if is_allowed { Ok(()) } else { Err(Malformed) }
 }

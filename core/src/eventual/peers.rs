@@ -5,9 +5,9 @@
 
 use alloc::vec::Vec;
 
-use crate::context::Context;
+use crate::context::{Context, Request};
 use crate::dots::Seen;
-use crate::ids::{Epoch, NodeId};
+use crate::ids::{Epoch, NodeId, PartitionId};
 use crate::message::SummaryHead;
 use crate::ring::{Ack, Row, State};
 use crate::time::{Instant, Span, WallTime};
@@ -15,8 +15,10 @@ use crate::time::{Instant, Span, WallTime};
 /// How long a replica waits for a peer before it repeats its summary. Each repetition doubles it.
 const FIRST_REPEAT: Span = Span::millis(1_000);
 const MOST_DOUBLINGS: u32 = 3;
-/// Every so many summaries of a peer are compared, even if `seen` shows no reason (R10).
+/// One in this number of summaries is compared, even if `seen` shows no reason (R10).
 const THOROUGH_EVERY: u32 = 20;
+
+const NO_MAJORITY: &str = "CLUSTERDOWN No majority of the replicas is reachable; nothing was done";
 
 /// The other nodes of the row.
 #[derive(Debug, Default)]
@@ -212,6 +214,30 @@ impl RowPeers {
             Some(said) => !said.filled,
             None => matches!(context.ring.member(peer.node), Some((_, State::Away | State::Out))),
         })
+    }
+
+    /// Whether enough peers are heard for the level of a write. If not, it refuses the write.
+    #[cold]
+    pub(super) fn reaches(
+        &self,
+        id: PartitionId,
+        level: Ack,
+        is_copy: bool,
+        request: &Request<'_>,
+        context: &mut Context<'_>,
+    ) -> bool {
+        let (counted, needed) = self.quorum(level, context.ring.row(id), is_copy);
+        let (heard, silent): (Vec<_>, Vec<_>) =
+            counted.map(RowPeer::node).partition(|node| context.peers.connected(*node));
+        if heard.len() < needed {
+            context.answer(id, request.origin, request.proto, |reply| match silent.first() {
+                Some(NodeId(node)) if level == Ack::All => reply.error_format(format_args!(
+                    "NOREPLICAS node {node} is not heard; nothing was done"
+                )),
+                Some(_) | None => reply.error(NO_MAJORITY),
+            });
+        }
+        heard.len() >= needed
     }
 
     /// The peers that a level counts, and how many of them it needs. `is_copy` says whether the

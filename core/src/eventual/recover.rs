@@ -1,10 +1,16 @@
-//! Reads the records of an eventual replica from its snapshot and log (R17).
+//! The beginning of an eventual replica: empty, or from its snapshot and log (R17). It writes as a
+//! new actor in both cases (R1).
+
+use alloc::vec::Vec;
 
 use crate::config::{EngineConfig, planted};
+use crate::context::Context;
 use crate::crdt::Crdt;
 use crate::dots::Actor;
+use crate::event::Event;
 use crate::eventual::snapshot::Snapshots;
-use crate::ids::Index;
+use crate::ids::{Index, Life, PartitionId, Term};
+use crate::rng::Chance;
 use crate::wal::RecoveredPartition;
 
 /// What the disk has of a replica.
@@ -19,29 +25,42 @@ pub(super) struct Recovered {
 }
 
 impl Recovered {
-    /// A replica that has nothing yet.
-    pub(super) fn empty(config: &EngineConfig, actor: Actor) -> Self {
+    /// Begins an empty replica. The log must have no data of the partition.
+    pub(super) fn create(id: PartitionId, context: &mut Context<'_>) -> Self {
+        // The log now calls the partition damaged, until it is filled.
+        context.wal.clear(id, &mut context.out.disk);
+        let actor = new_actor(context.config, (context.life, context.chance));
+        if planted!(ActorOutlivesRestart, context.config.bug) {
+            context.wal.hard_state(id, Term(actor.0), None);
+        }
+        context.out.events.push(Event::ReplicaCreated { partition: id });
+        Self::empty(context.config, actor)
+    }
+
+    fn empty(config: &EngineConfig, actor: Actor) -> Self {
         let (crdt, snapshots) = (Crdt::new(config, actor), Snapshots::default());
         Self { crdt, last: Index(0), is_filled: false, snapshots }
     }
 
     /// Reads a replica. `None` if there is none, or its snapshot makes no sense.
     pub(super) fn read(
-        config: &EngineConfig,
-        actor: Actor,
         found: &RecoveredPartition,
+        config: &EngineConfig,
+        run: (Life, &mut Chance),
     ) -> Option<Self> {
+        let actor = planted!(new_actor(config, run), config.bug, ActorOutlivesRestart => {
+            Actor(found.hard_state.0.0)
+        });
         let mut read = Self { is_filled: !found.damaged, ..Self::empty(config, actor) };
         let mut has_gaps = !found.beyond.is_empty();
         if let Some((index, _, chunks)) = &found.snapshot {
-            has_gaps |= chunks.iter().any(|chunk| chunk.is_empty());
+            has_gaps |= chunks.iter().any(Vec::is_empty);
             read.crdt = Crdt::load(config, actor, chunks).ok()?;
             (read.last, read.snapshots) = (*index, Snapshots::after(*index));
         }
         for (_, index, entry) in found.entries.iter().chain(found.beyond.iter()) {
             // An empty entry has only forced a sync.
             let is_read = entry.is_empty() || read.crdt.replay(entry).is_ok();
-            read.crdt.finish_work();
             if !is_read && !config.accept_loss {
                 read.is_filled = false;
                 break;
@@ -58,4 +77,9 @@ impl Recovered {
         read.crdt.set_actor(actor);
         (read.is_filled || read.last > Index(0)).then_some(read)
     }
+}
+
+/// The identity of a writer (R1). The life keeps it new even if a driver repeats its seed.
+pub(super) fn new_actor(config: &EngineConfig, (life, chance): (Life, &mut Chance)) -> Actor {
+    Actor(planted!(chance.bits() ^ life.0, config.bug, ActorIsNodeNumber => config.node.0.into()))
 }

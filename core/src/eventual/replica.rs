@@ -14,27 +14,24 @@ use crate::crdt::{Crdt, Verified, Writing, actor_of_batch};
 use crate::dots::{Actor, Seen};
 use crate::event::Event;
 use crate::eventual::backlog::Backlog;
-use crate::eventual::handover::Receipts;
 use crate::eventual::log::Log;
 use crate::eventual::peers::{Merged, RowPeer, RowPeers};
 use crate::eventual::reads;
-use crate::eventual::recover::Recovered;
+use crate::eventual::recover::{Recovered, new_actor};
 use crate::eventual::rounds::{Outcome, Rounds};
 use crate::eventual::snapshot::Snapshots;
+use crate::eventual::standing::Standing;
 use crate::eventual::sweep::Sweeper;
 use crate::eventual::waiters::{Wait, Waiters};
-use crate::ids::{Key, Life, NodeId, PartitionId, Term};
+use crate::ids::{Key, NodeId, PartitionId};
 use crate::message::{Eventual, Query, Question, Receipt, Summary, SummaryHead};
 use crate::resp::Reply;
 use crate::ring::Ack;
-use crate::rng::Chance;
 use crate::time::{Instant, Span};
-use crate::wal::{Durable, RecoveredPartition};
+use crate::wal::Durable;
 
 /// The longest time that a query may wait here. Its sender repeats it anyway.
 const MOST_HOLD: Span = Span::millis(1_000);
-
-const NO_MAJORITY: &str = "CLUSTERDOWN No majority of the replicas is reachable; nothing was done";
 
 /// One replica.
 #[derive(Debug)]
@@ -52,43 +49,15 @@ pub(crate) struct EventualReplica {
     /// Cells that the writes of this turn have changed.
     visited: Cell<usize>,
     sweeper: Sweeper,
-    receipts: Receipts,
-    /// False until it has the records of a filled replica (R15).
-    is_filled: bool,
-    /// It takes no batches, and hands its records over (R16).
-    is_leaving: bool,
-    /// Its records have changed in memory. It leaves, and its node makes a new replica.
-    is_corrupt: bool,
+    standing: Standing,
 }
 
-/// Its beginning and its state.
+/// Its state.
 impl EventualReplica {
-    /// Makes an empty replica. The log must have no data of the partition.
-    pub(super) fn create(id: PartitionId, context: &mut Context<'_>) -> Self {
-        // The log now calls the partition damaged, until it is filled.
-        context.wal.clear(id, &mut context.out.disk);
-        let actor = new_actor(context.config, (context.life, context.chance));
-        if planted!(ActorOutlivesRestart, context.config.bug) {
-            context.wal.hard_state(id, Term(actor.0), None);
-        }
-        context.out.events.push(Event::ReplicaCreated { partition: id });
-        Self::with(id, Recovered::empty(context.config, actor))
-    }
-
-    /// Makes a replica from the data on disk, if there is any.
-    pub(super) fn recover(
+    pub(super) fn new(
         id: PartitionId,
-        found: &RecoveredPartition,
-        config: &EngineConfig,
-        run: (Life, &mut Chance),
-    ) -> Option<Self> {
-        let actor = new_actor(config, run);
-        let actor =
-            planted!(actor, config.bug, ActorOutlivesRestart => Actor(found.hard_state.0.0));
-        Recovered::read(config, actor, found).map(|read| Self::with(id, read))
-    }
-
-    fn with(id: PartitionId, Recovered { crdt, last, is_filled, snapshots }: Recovered) -> Self {
+        Recovered { crdt, last, is_filled, snapshots }: Recovered,
+    ) -> Self {
         Self {
             id,
             crdt,
@@ -101,10 +70,7 @@ impl EventualReplica {
             waiters: Waiters::default(),
             visited: Cell::new(0),
             sweeper: Sweeper::default(),
-            receipts: Receipts::default(),
-            is_filled,
-            is_leaving: false,
-            is_corrupt: false,
+            standing: Standing::new(id, is_filled),
         }
     }
 
@@ -112,16 +78,12 @@ impl EventualReplica {
         &self.crdt
     }
 
-    pub(crate) fn is_filled(&self) -> bool {
-        self.is_filled
-    }
-
-    pub(crate) fn is_leaving(&self) -> bool {
-        self.is_leaving
+    pub(crate) fn standing(&self) -> &Standing {
+        &self.standing
     }
 
     pub(crate) fn facts(&self) -> EventualFacts {
-        let state = match (self.is_leaving, self.is_filled) {
+        let state = match (self.standing.is_leaving(), self.standing.is_filled()) {
             (true, _) => EventualState::Leaving,
             (false, true) => EventualState::Filled,
             (false, false) => EventualState::Filling,
@@ -142,12 +104,12 @@ impl EventualReplica {
 
     /// Whether it answers for all keys of the partition.
     pub(super) fn serves(&self, config: &EngineConfig) -> bool {
-        planted!(self.is_filled, config.bug, FillingReplicaAnswers => true) && !self.is_leaving
+        self.standing.serves(config)
     }
 
     /// Its records, unless they are corrupt.
     pub(super) fn trusted(&self) -> Option<&Crdt> {
-        (!self.is_corrupt).then_some(&self.crdt)
+        (!self.standing.is_corrupt()).then_some(&self.crdt)
     }
 
     /// Whether it takes a command or a batch now. Otherwise a large change or the disk is behind.
@@ -186,39 +148,33 @@ impl EventualReplica {
         if !writes(request.spec) {
             return reads::read(self.id, self.crdt.view(), request, context);
         }
-        if level == Ack::Local || self.reaches(level, request, context) {
-            let Request { origin, spec, keyspace, proto, ref args, .. } = *request;
-            let writing = Writing {
-                now: context.now.wall,
-                keyspaces: context.ring.eventual_keyspaces().with(keyspace).0,
-                visited: &self.visited,
-                steps: steps_of(context.config),
-            };
-            self.waiters.add(origin, level, |answer| {
-                self.crdt.write(spec, keyspace, args, writing, &mut Reply::new(answer, proto));
-            });
+        if level == Ack::Local
+            || self.peers.reaches(self.id, level, self.is_copy(), request, context)
+        {
+            self.write(request, level, context);
         }
         None
     }
 
-    /// Whether enough peers are heard for a level. If not, it refuses the write.
-    #[cold]
-    fn reaches(&self, level: Ack, request: &Request<'_>, context: &mut Context<'_>) -> bool {
-        let (counted, needed) =
-            self.peers.quorum(level, context.ring.row(self.id), !self.is_leaving);
-        let counted = counted.map(RowPeer::node);
-        let silent: Vec<NodeId> =
-            counted.clone().filter(|it| !context.peers.connected(*it)).collect();
-        let reaches = counted.count() - silent.len() >= needed;
-        if !reaches {
-            context.answer(self.id, request.origin, request.proto, |reply| match silent.first() {
-                Some(NodeId(node)) if level == Ack::All => reply.error_format(format_args!(
-                    "NOREPLICAS node {node} is not heard; nothing was done"
-                )),
-                Some(_) | None => reply.error(NO_MAJORITY),
-            });
-        }
-        reaches
+    fn write(&mut self, request: &Request<'_>, level: Ack, context: &mut Context<'_>) {
+        let Request { origin, spec, keyspace, proto, ref args, .. } = *request;
+        let (now, keyspaces) =
+            (context.now.wall, context.ring.eventual_keyspaces().with(keyspace).0);
+        let steps = steps_of(context.config);
+        let writing = Writing { now, keyspaces, visited: &self.visited, steps };
+        self.crdt.write(
+            spec,
+            keyspace,
+            args,
+            writing,
+            &mut Reply::new(self.waiters.answers(), proto),
+        );
+        self.waiters.add(origin, level);
+    }
+
+    /// Whether the levels `majority` and `all` count this replica.
+    fn is_copy(&self) -> bool {
+        !self.standing.is_leaving()
     }
 
     /// Counts the peers that have all writes of this replica, for WAIT.
@@ -236,20 +192,12 @@ impl EventualReplica {
         self.crdt.seen().without_gap(self.crdt.actor())
     }
 
-    /// Logs the writes since the last call, and sends them to all peers that can take them.
-    /// Anti-entropy brings them to the others.
+    /// Publishes the writes since the last call.
     fn close_batch(&mut self, context: &mut Context<'_>) {
         let Self { id, crdt, log, peers, .. } = self;
-        if crdt.has_open_batch() {
-            crdt.close_batch(context.config.limits.chunk_bytes, &mut |batch| {
-                log.append_own(batch, context);
-                for node in peers.iter().map(RowPeer::node) {
-                    if context.begun && context.peers.connected(node) && !context.clogged(node) {
-                        context.send_eventual(node, *id, Eventual::Batch(batch));
-                    }
-                }
-            });
-        }
+        crdt.close_batch(context.config.limits.chunk_bytes, &mut |batch| {
+            publish(*id, batch, (log, peers), context);
+        });
         if self.waiters.has_open() && !self.crdt.is_writing() {
             self.waiters.close(self.log.last(), self.sequence());
         }
@@ -264,7 +212,7 @@ impl EventualReplica {
         batch: &[u8],
         context: &mut Context<'_>,
     ) -> Result<(), Malformed> {
-        if self.is_leaving {
+        if self.standing.is_leaving() {
             return Ok(());
         }
         if self.backlog.is_empty() && self.has_room(context.config) {
@@ -283,10 +231,8 @@ impl EventualReplica {
         // The log has the changes in the order in which the records got them.
         self.close_batch(context);
         let compared = self.rounds.compared().map(|offer| &offer.seen);
-        if self
-            .crdt
-            .take_batch(batch, planted!(compared, context.config.bug, LateBatchTaken => None))?
-        {
+        let compared = planted!(compared, context.config.bug, LateBatchTaken => None);
+        if self.crdt.take_batch(batch, compared)? {
             self.log.append(batch, context);
         }
         self.backlog.report(from, actor_of_batch(batch)?);
@@ -309,8 +255,13 @@ impl EventualReplica {
         let seen = Seen::take(&mut reader)?;
         reader.end()?;
         let is_thorough = self.peers.note_summary(from, summary.head, self.serves(context.config));
-        if !self.is_leaving {
-            self.rounds.offer((from, summary.head, seen), is_thorough, !self.is_filled, context);
+        if !self.standing.is_leaving() {
+            self.rounds.offer(
+                (from, summary.head, seen),
+                is_thorough,
+                !self.standing.is_filled(),
+                context,
+            );
         }
         Ok(())
     }
@@ -345,7 +296,7 @@ impl EventualReplica {
     }
 
     pub(super) fn on_receipt(&mut self, from: NodeId, receipt: Receipt) {
-        self.receipts.take(from, receipt);
+        self.standing.take_receipt(from, receipt);
     }
 
     /// A summary is merged: tells its sender, and perhaps is filled by it.
@@ -356,8 +307,8 @@ impl EventualReplica {
         let (row, bug) = (context.ring.row(self.id), context.config.bug);
         let event = Event::Merged { partition: self.id, node: from, actor, last, whole: is_whole };
         context.out.events.push(event);
-        self.peers
-            .note_merged(from, Merged { wall, seen: offer.seen, log_bytes: self.log.bytes() });
+        let merged = Merged { wall, seen: offer.seen, log_bytes: self.log.bytes() };
+        self.peers.note_merged(from, merged);
         self.backlog.report(from, actor);
         self.sweeper.make_due();
         if has_changed {
@@ -374,15 +325,7 @@ impl EventualReplica {
             self.log.promise(from, receipt);
         }
         // A node outside the row may have been away for any time.
-        if filled && is_whole && row.has(from) {
-            self.become_filled(context);
-        }
-    }
-
-    fn become_filled(&mut self, context: &mut Context<'_>) {
-        if !core::mem::replace(&mut self.is_filled, true) {
-            context.wal.repaired(self.id);
-            context.out.events.push(Event::Filled { partition: self.id });
+        if filled && is_whole && row.has(from) && self.standing.fill(context) {
             self.peers.hasten_all();
         }
     }
@@ -394,8 +337,8 @@ impl EventualReplica {
             last: self.log.last(),
             digest: self.crdt.digest(),
             wall: context.now.wall,
-            filled: self.is_filled,
-            leaving: self.is_leaving,
+            filled: self.standing.is_filled(),
+            leaving: self.standing.is_leaving(),
         };
         let mut seen = Vec::new();
         self.crdt.seen().put(&mut seen);
@@ -405,47 +348,30 @@ impl EventualReplica {
 
 /// Events of the engine.
 impl EventualReplica {
-    /// Follows the row in the ring: a replica outside the target leaves once it is not needed.
+    /// Follows the row in the ring.
     pub(super) fn follow_row(&mut self, context: &mut Context<'_>) {
-        let (row, me) = (context.ring.row(self.id), context.config.node);
-        self.peers.follow(row, me);
-        let has_heirs = self.peers.iter().any(|peer| self.is_heir(peer, context));
-        if self.is_corrupt && !has_heirs && row.target.iter().min() == Some(&me) {
-            self.is_corrupt = false;
+        self.peers.follow(context.ring.row(self.id), context.config.node);
+        if self.standing.keeps_corrupt(&self.peers, context) {
             self.crdt.accept_records();
-            context.out.events.push(Event::CorruptionKept { partition: self.id });
         }
-        let is_needed = || self.is_filled && row.has(me) && !self.peers.is_target_filled(row);
-        let leaves = self.is_corrupt || !(row.target.contains(&me) || is_needed());
-        if core::mem::replace(&mut self.is_leaving, leaves) != leaves {
+        if self.standing.follow(&self.peers, context) {
             self.rounds.clear();
             self.backlog = Backlog::default();
             self.peers.hasten_all();
         }
     }
 
-    /// Whether a leaving replica needs the receipt of a peer. Corrupt replicas give each other none.
-    fn is_heir(&self, peer: &RowPeer, context: &Context<'_>) -> bool {
-        let target = context.ring.row(self.id).target;
-        target.contains(&peer.node())
-            && !(peer.is_leaving() && target.contains(&context.config.node))
-    }
-
-    fn lacks_receipt(&self, peer: &RowPeer, context: &Context<'_>) -> bool {
+    /// The receipt that covers all its records.
+    fn receipt(&self, context: &Context<'_>) -> Receipt {
         let epoch = context.ring.row(self.id).epoch;
-        let needed = Receipt { epoch, actor: self.crdt.actor(), last: self.log.last() };
-        self.is_heir(peer, context) && !self.receipts.has(peer.node(), needed, context.config.bug)
+        Receipt { epoch, actor: self.crdt.actor(), last: self.log.last() }
     }
 
     /// Whether the target has all its records, and no answer waits here.
     pub(super) fn is_handed_over(&self, context: &Context<'_>) -> bool {
-        let has_receipts = || {
-            self.peers.iter().any(|peer| self.is_heir(peer, context))
-                && !self.peers.iter().any(|peer| self.lacks_receipt(peer, context))
-        };
-        self.is_leaving
-            && self.waiters.is_empty()
-            && planted!(has_receipts(), context.config.bug, LeavesAtOnce => true)
+        self.standing.is_leaving()
+            && self.waiting().next().is_none()
+            && self.standing.is_released(&self.peers, self.receipt(context), context)
     }
 
     /// Messages to or from a node may be lost. Returns whether that concerns this replica.
@@ -481,19 +407,18 @@ impl EventualReplica {
 
     /// Asks for a snapshot, so that the log gets shorter. Returns whether that is news.
     pub(super) fn want_snapshot(&mut self) -> bool {
-        !self.is_corrupt && self.snapshots.want(self.log.last())
+        !self.standing.is_corrupt() && self.snapshots.want(self.log.last())
     }
 
     /// Verifies a part of its memory. Returns whether that was the last part.
     pub(super) fn verify(&mut self, budget: &mut usize, context: &mut Context<'_>) -> bool {
-        if self.is_corrupt {
+        if self.standing.is_corrupt() {
             return true;
         }
         let verified = self.crdt.verify(budget);
         if verified == Verified::CorruptRecords {
-            self.is_corrupt = true;
+            self.standing.note_corrupt(context);
             self.snapshots.abort(self.id, &mut self.crdt, context);
-            context.out.events.push(Event::Corrupt { partition: self.id });
         }
         verified != Verified::Going
     }
@@ -505,7 +430,7 @@ impl EventualReplica {
 
     /// Whether it has something to do at the end of this turn, after [`Self::verify`].
     pub(super) fn has_work(&self) -> bool {
-        self.crdt.has_work() || (self.is_corrupt && !self.is_leaving)
+        self.crdt.has_work() || (self.standing.is_corrupt() && !self.standing.is_leaving())
     }
 }
 
@@ -531,7 +456,7 @@ impl EventualReplica {
                 context.out.events.push(Event::PeerMalformed { from });
             }
         }
-        if self.is_leaving || self.snapshots.is_salvage() {
+        if self.standing.is_leaving() || self.snapshots.is_salvage() {
             return;
         }
         if !self.rounds.is_empty() {
@@ -542,8 +467,9 @@ impl EventualReplica {
                 self.on_merged(outcome, context);
             }
         }
-        if !self.is_filled && self.peers.are_all_filling(context) {
-            self.become_filled(context);
+        if !self.standing.is_filled() && self.peers.are_all_filling(context) {
+            self.standing.fill(context);
+            self.peers.hasten_all();
         }
     }
 
@@ -570,10 +496,10 @@ impl EventualReplica {
     }
 
     fn answer(&mut self, context: &mut Context<'_>) {
-        let Self { id, waiters, peers, is_leaving, .. } = self;
+        let Self { id, waiters, peers, standing, .. } = self;
         let row = context.ring.row(*id);
         let is_copied = |level, sequence| {
-            let (counted, needed) = peers.quorum(level, row, !*is_leaving);
+            let (counted, needed) = peers.quorum(level, row, !standing.is_leaving());
             counted.filter(|peer| peer.has(sequence)).count() >= needed
         };
         waiters.answer_synced(*id, self.log.durable(), context);
@@ -583,19 +509,19 @@ impl EventualReplica {
     }
 
     fn send_summaries(&mut self, context: &mut Context<'_>) {
-        if self.is_leaving {
+        if self.standing.is_leaving() {
             // In a large cluster, the target may not be among the neighbours.
             context.ring.row(self.id).target.iter().for_each(|node| context.need(*node));
         }
         if !context.begun || self.crdt.is_walking() {
             return;
         }
-        let is_unsettled = !self.is_filled || context.ring.row(self.id).is_moving();
+        let is_unsettled = !self.standing.is_filled() || context.ring.row(self.id).is_moving();
         let sequence = self.sequence();
         for at in 0..self.peers.len() {
             let peer = self.peers.at(at);
-            let awaits = if self.is_leaving {
-                self.lacks_receipt(peer, context)
+            let awaits = if self.standing.is_leaving() {
+                self.standing.awaits(peer, self.receipt(context), context)
             } else {
                 is_unsettled || !(peer.has(sequence) || peer.is_leaving())
             };
@@ -616,10 +542,26 @@ impl EventualReplica {
             return Instant(now.0 + 1);
         }
         // The log may still have records on their way, and contacts end by themselves.
-        let leaving = self.is_leaving.then(|| now.plus(config.timing.resend_every));
+        let leaving = self.standing.is_leaving().then(|| now.plus(config.timing.resend_every));
         let rounds = self.rounds.deadline().filter(|_| !self.snapshots.is_salvage());
         let others = [leaving, rounds, self.peers.deadline(), self.waiters.deadline()];
         others.into_iter().flatten().fold(self.round_at, Instant::min)
+    }
+}
+
+/// Logs a batch of this replica, and sends it to all peers that can take it. Anti-entropy brings it
+/// to the others.
+fn publish(
+    id: PartitionId,
+    batch: &[u8],
+    (log, peers): (&mut Log, &RowPeers),
+    context: &mut Context<'_>,
+) {
+    log.append_own(batch, context);
+    for node in peers.iter().map(RowPeer::node) {
+        if context.begun && context.peers.connected(node) && !context.clogged(node) {
+            context.send_eventual(node, id, Eventual::Batch(batch));
+        }
     }
 }
 
@@ -627,9 +569,4 @@ impl EventualReplica {
 /// is higher than that of a consensus partition, whose writes wait in the log anyway.
 fn steps_of(config: &EngineConfig) -> usize {
     8 * config.limits.write_steps
-}
-
-/// The identity of a writer (R1). The life keeps it new even if a driver repeats its seed.
-fn new_actor(config: &EngineConfig, (life, chance): (Life, &mut Chance)) -> Actor {
-    Actor(planted!(chance.bits() ^ life.0, config.bug, ActorIsNodeNumber => config.node.0.into()))
 }

@@ -62,19 +62,18 @@ pub(super) struct Wait {
 }
 
 impl Waiters {
-    /// Whether no write waits.
-    pub(super) fn is_empty(&self) -> bool {
-        !self.has_open() && self.syncing.is_empty() && self.copying.iter().all(VecDeque::is_empty)
-    }
-
     /// Whether the open batch has writes.
     pub(super) fn has_open(&self) -> bool {
         !self.open.writes.is_empty()
     }
 
-    /// Adds a write to the open batch. `run` carries it out, and appends its answer.
-    pub(super) fn add(&mut self, origin: Origin, level: Ack, run: impl FnOnce(&mut Vec<u8>)) {
-        run(&mut self.open.answers);
+    /// The buffer for the answer to the next write.
+    pub(super) fn answers(&mut self) -> &mut Vec<u8> {
+        &mut self.open.answers
+    }
+
+    /// Adds a write to the open batch. Its answer is in [`Self::answers`].
+    pub(super) fn add(&mut self, origin: Origin, level: Ack) {
         self.open.writes.push((origin, level, self.open.answers.len()));
     }
 
@@ -168,7 +167,8 @@ impl Waiters {
 
     /// The receivers of all answers that are held back.
     pub(super) fn origins(&self) -> impl Iterator<Item = Origin> {
-        let syncing = self.syncing.iter().flat_map(|group| &group.writes).map(|write| write.0);
+        let groups = self.syncing.iter().chain([&self.open]);
+        let syncing = groups.flat_map(|group| &group.writes).map(|write| write.0);
         syncing.chain(self.copying.iter().flatten().map(|write| write.origin))
     }
 

@@ -72,6 +72,46 @@ fn messages_between_engines_come_back() {
 }
 
 #[test]
+fn messages_of_eventual_partitions_come_back() {
+    use crate::dots::Actor;
+    use crate::message::{Command, Eventual, Receipt, Summary, SummaryHead};
+    let (actor, last, life, level) = (Actor(7), Index(8), Life(9), crate::ring::Ack::All);
+    let head =
+        SummaryHead { actor, last, digest: 1, wall: WallTime(2), filled: true, leaving: false };
+    let (proto, keyspace, args) = (Proto::Resp3, Keyspace(15), b"args".as_slice());
+    let command = Command {
+        receiver: Life(1),
+        life,
+        attempt: 2,
+        place: 3,
+        id: 4,
+        level,
+        proto,
+        keyspace,
+        args,
+    };
+    for message in [
+        Eventual::Command(command),
+        Eventual::Batch(b"batch"),
+        Eventual::BatchReply { actor, through: 5 },
+        Eventual::Summary(Summary { head, seen: b"seen" }),
+        Eventual::AskPiece { comparison: 1, source: actor, ask: b"ask" },
+        Eventual::PieceOfRange { comparison: 1, piece: b"piece" },
+        Eventual::NoPiece { comparison: 1, ever: true },
+        Eventual::Receipt(Receipt { epoch: crate::ids::Epoch(3), actor, last }),
+        Eventual::WriterLost,
+    ] {
+        check(&Message::Eventual(PARTITION, message));
+        let mut frame = Vec::new();
+        put(&mut frame, &Message::Eventual(PARTITION, message));
+        frame[super::HEADER + 1] += 1;
+        super::finish(&mut frame, 0);
+        assert_eq!(decode(&frame), Err(Malformed), "its version is unknown");
+    }
+    check(&Message::StoredUsers(b"users"));
+}
+
+#[test]
 fn messages_about_channels_come_back() {
     check(&Message::AskSubscribers { partition: PARTITION, term: TERM });
     check(&Message::Subscribers(SubscriberList {
@@ -284,7 +324,12 @@ fn commands_and_their_answers_come_back() {
         ticket: TICKET,
         proto: Proto::Resp2,
         keyspace: Keyspace(15),
-        agreed: Agreed { local: true, moves: false, stale: true, eventual: None },
+        agreed: Agreed {
+            local: true,
+            moves: false,
+            stale: true,
+            eventual: Some(crate::ring::Ack::All),
+        },
         args: b"abc",
     }));
     check(&Message::Led { partition: PARTITION, leader: None });

@@ -4,6 +4,7 @@
 mod channels;
 mod gather;
 mod tally;
+mod written;
 
 use alloc::collections::VecDeque;
 use alloc::vec::Vec;
@@ -13,16 +14,16 @@ use crate::command::connection::Connection;
 use crate::command::{CommandId, Merge};
 use crate::config::{Bug, Limits};
 use crate::event::Event;
-use crate::ids::{ClientId, PartitionId};
+use crate::ids::ClientId;
 use crate::message::Ticket;
 use crate::outputs::{Buffers, Outputs};
 use crate::resp::Proto;
-use crate::ring::Ring;
 use crate::session::gather::Gather;
 use crate::time::Instant;
 
 use channels::Channels;
 use tally::Tally;
+use written::WrittenPartitions;
 
 /// Open commands of a new client, at most.
 const FIRST_OPEN: usize = 16;
@@ -91,8 +92,7 @@ pub(crate) struct Client {
     /// Bytes in the answers to parts of split commands.
     gathered: usize,
     answer_budget: AnswerBudget,
-    /// The partitions that it has written, one bit each.
-    written: Vec<u64>,
+    pub(crate) written: WrittenPartitions,
     /// The number of leaders lost before its first write of level `local`.
     pub(crate) unconfirmed_since: Option<u64>,
     /// An eventual replica has run some of its writes, and runs them no longer.
@@ -157,7 +157,7 @@ impl Sessions {
             reads: 0,
             gathered: 0,
             answer_budget: AnswerBudget::new(budget, FIRST_OPEN),
-            written: Vec::new(),
+            written: WrittenPartitions::default(),
             unconfirmed_since: None,
             has_lost_writer: false,
             held: false,
@@ -480,38 +480,6 @@ impl Client {
     /// Whether the client has got only a part of an answer.
     fn is_within_answer(&self) -> bool {
         self.slots.front().is_some_and(|slot| slot.continues)
-    }
-
-    /// The client has written in a partition.
-    pub(crate) fn wrote(&mut self, partition: PartitionId) {
-        let at = partition.0 as usize / 64;
-        if at >= self.written.len() {
-            self.written.resize(at + 1, 0);
-        }
-        self.written[at] |= 1 << (partition.0 % 64);
-    }
-
-    pub(crate) fn has_written(&self, partition: PartitionId) -> bool {
-        let bits = self.written.get(partition.0 as usize / 64);
-        bits.is_some_and(|bits| bits >> (partition.0 % 64) & 1 == 1)
-    }
-
-    /// After a resharding, the keys that it has written may be in any of the new partitions.
-    pub(crate) fn wrote_anywhere(&mut self, ring: &Ring) {
-        let (kept, replaced): (Vec<_>, Vec<_>) =
-            self.written().partition(|id| ring.is_eventual(*id));
-        self.written.clear();
-        let new = ring.partitioning().each_partition().filter(|_| !replaced.is_empty());
-        new.chain(kept).for_each(|partition| self.wrote(partition));
-    }
-
-    /// The partitions that it has written, in order.
-    pub(crate) fn written(&self) -> impl Iterator<Item = PartitionId> {
-        let bits = self.written.iter().enumerate();
-        bits.flat_map(|(at, bits)| {
-            let set = (0..64).filter(move |bit| bits & (1 << bit) != 0);
-            set.map(move |bit| PartitionId(at as u32 * 64 + bit))
-        })
     }
 
     /// Answers slot `at`: into the buffer if it is the oldest, else into the stash.

@@ -132,14 +132,18 @@ fn a_node_that_reaches_no_replica_stands_in_and_hands_over() {
     let at = outsider(&three);
     let others = [(at + 1) % 3, (at + 2) % 3];
     assert_eq!(ask(&mut three, at, "MSET old 1 gone 1; WAIT 1 1000"), "+OK :1");
-    others.iter().for_each(|other| three.stop(*other));
+    for other in others {
+        three.stop(other);
+    }
     three.run(2_000 * MS);
     assert_eq!(ask(&mut three, at, "GET old"), NO_REPLICA);
     assert_eq!(ask(&mut three, at, "INCR old"), NO_REPLICA);
     assert_eq!(ask(&mut three, at, "SET new 1; INCR new; DEL gone; GET gone"), "+OK :2 :0 $-1");
     assert_eq!(ask(&mut three, at, "WAIT 1 1000"), ":0", "another replica ran its first write");
     three.start(at);
-    others.iter().for_each(|other| three.start(*other));
+    for other in others {
+        three.start(other);
+    }
     three.run(3_000 * MS);
     assert_eq!(digests(&three, at), [], "its replica is gone");
     assert_eq!(digests(&three, others[0]), digests(&three, others[1]));

@@ -194,7 +194,7 @@ impl Clients {
         let client = context.sessions.client_mut(ticket.client).expect("it has just asked");
         client.held = true;
         client.connection.blocked = true;
-        client.wrote(partition);
+        client.written.add(partition);
         let now = context.now.mono;
         let mut bytes = Vec::new();
         args.put(&mut bytes);

@@ -94,7 +94,7 @@ impl Router {
         let partitioning = partitioning_for(asked.agreed.eventual, context);
         match partition_of(asked.spec, args, asked.keyspace, partitioning) {
             Ok(id) => {
-                self.ask(id.unwrap_or(partitioning.first()), asked, 0, args, partitions, context)
+                self.ask(id.unwrap_or(partitioning.first()), asked, 0, args, partitions, context);
             }
             Err(text) => context.reply(asked.ticket, asked.proto, |reply| reply.error(text)),
         }
@@ -235,7 +235,7 @@ impl Router {
             && id != PartitionId::RING
             && let Some(client) = context.sessions.client_mut(ticket.client)
         {
-            client.wrote(id);
+            client.written.add(id);
         }
         if agreed.eventual.is_some() && spec.id != FLUSHALL {
             context.sessions.note_eventual(ticket);

@@ -100,7 +100,7 @@ impl Waits {
     /// No replica can count the copies of earlier writes to an eventual partition any more.
     pub(in crate::engine) fn lose_writer(&mut self, id: PartitionId, context: &mut Context<'_>) {
         for (_, client) in context.sessions.iter_mut() {
-            client.has_lost_writer |= client.has_written(id);
+            client.has_lost_writer |= client.written.has(id);
         }
         let counts = |wait: &mut Wait| wait.written.iter().any(|written| written.partition == id);
         for wait in self.counting.extract_if(.., counts) {
@@ -158,7 +158,7 @@ impl Waits {
         let state = context.sessions.client(ticket.client).expect("it has just asked");
         let (unconfirmed_since, has_lost_writer) = (state.unconfirmed_since, state.has_lost_writer);
         let part = |partition| Written { partition, reached: 0, ask_at: now };
-        let written: Vec<Written> = state.written().map(part).collect();
+        let written: Vec<Written> = state.written.iter().map(part).collect();
         let until = (timeout > 0).then(|| now.plus(Span::millis(timeout)));
         let aof = spec.name == "waitaof";
         let wait = Wait { ticket, aof, proto, wanted, written, until, unconfirmed_since };

@@ -107,7 +107,7 @@ impl Clients {
     /// Points all state of the clients at the new partitions.
     fn switch(&mut self, context: &mut Context<'_>) {
         for (_, client) in context.sessions.iter_mut() {
-            client.wrote_anywhere(context.ring);
+            client.written.switch(context.ring);
             transaction::switch(client, context.ring);
         }
         self.router.leaders_lost += 1;

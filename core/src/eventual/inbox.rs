@@ -1,0 +1,108 @@
+//! The commands that other nodes forward to an eventual partition. It takes a prefix of each
+//! attempt, and each command once.
+
+use alloc::collections::BTreeMap;
+
+use crate::bytes::Malformed;
+use crate::command::{self, Scope};
+use crate::context::{Arrival, Context, Origin, Receiver, Request};
+use crate::eventual::uses_keys;
+use crate::ids::{NodeId, PartitionId, Term};
+use crate::message::{Command, Fate};
+use crate::resp::ArgsBuffer;
+use crate::time::Instant;
+
+/// The attempts of other nodes. They outlast the replica, so that no command runs twice.
+#[derive(Debug, Default)]
+pub(super) struct Inbox {
+    receivers: BTreeMap<NodeId, Receiver>,
+    /// When to tell those nodes that their commands still run.
+    report_at: Option<Instant>,
+}
+
+impl Inbox {
+    /// Whether a node has sent commands to this life.
+    pub(super) fn knows(&self, node: NodeId) -> bool {
+        self.receivers.contains_key(&node)
+    }
+
+    /// Returns whether a command has to run now. `fate` is [`Fate::Done`] if the replica can run it.
+    pub(super) fn admits(
+        &mut self,
+        (from, partition): (NodeId, PartitionId),
+        command: &Command<'_>,
+        fate: Fate,
+        context: &mut Context<'_>,
+    ) -> bool {
+        let Command { life, attempt, place, id, .. } = *command;
+        if command.receiver != context.life {
+            return false;
+        }
+        let receiver = self.receivers.entry(from).or_default();
+        let (id, fate) = match receiver.arrive((life, attempt), place, context.config.bug) {
+            Arrival::Next if fate == Fate::Done => {
+                receiver.take(id);
+                let next = context.now.mono.plus(context.config.timing.resend_every);
+                self.report_at.get_or_insert(next);
+                return true;
+            }
+            Arrival::Next => {
+                receiver.refuse();
+                (id, fate)
+            }
+            Arrival::Gap(first) => (first, Fate::Gap),
+            Arrival::Late => return false,
+        };
+        let origin = Origin::Peer { node: from, life, attempt, id };
+        context.not_taken(partition, origin, fate, Term(0), None);
+        false
+    }
+
+    /// Tells each node now and then that its oldest command among `waiting` is not lost.
+    pub(super) fn report_running(
+        &mut self,
+        partition: PartitionId,
+        waiting: impl Iterator<Item = Origin>,
+        context: &mut Context<'_>,
+    ) {
+        if self.report_at.take_if(|at| *at <= context.now.mono).is_none() {
+            return;
+        }
+        let mut oldest = BTreeMap::new();
+        for origin in waiting {
+            if let Origin::Peer { node, life, attempt, id } = origin {
+                let known = oldest.entry((node, life, attempt)).or_insert(id);
+                *known = id.min(*known);
+            }
+        }
+        for ((node, life, attempt), id) in oldest {
+            let origin = Origin::Peer { node, life, attempt, id };
+            context.not_taken(partition, origin, Fate::Running, Term(0), None);
+            self.report_at = Some(context.now.mono.plus(context.config.timing.resend_every));
+        }
+    }
+
+    pub(super) fn deadline(&self) -> Option<Instant> {
+        self.report_at
+    }
+}
+
+/// Reads a forwarded command. It must be one that an eventual keyspace allows.
+pub(super) fn open<'a>(
+    from: NodeId,
+    command: &Command<'a>,
+    buffer: &'a mut ArgsBuffer,
+) -> Result<Request<'a>, Malformed> {
+    let Command { life, attempt, id, proto, keyspace, .. } = *command;
+    let args = buffer.decode(command.args)?;
+    let spec = command::resolve(&args).map_err(|_| Malformed)?;
+    let has_only_keys = match spec.scope {
+        Scope::Exec => command::queued_in(&args)?.iter().all(|queued| uses_keys(queued.spec)),
+        _ => uses_keys(spec),
+    };
+    if !has_only_keys || command::refusal_in_eventual(spec, &args).is_some() {
+        return Err(Malformed);
+    }
+    let origin = Origin::Peer { node: from, life, attempt, id };
+    Ok(Request { origin, spec, keyspace, proto, args, forwarded: None, local: false })
+}
