@@ -8,21 +8,22 @@ use crate::resp::Args;
 
 type Client = (Option<EngineId>, ClientId, u32);
 
-/// Clients and the hashes of the keys that they have written.
+/// Clients and the hashes of the keys that they have written. `None` stands for all keys.
 #[derive(Debug, Default)]
-pub(crate) struct Written(BTreeSet<(Client, u64)>);
+pub(crate) struct Written(BTreeSet<(Client, Option<u64>)>);
 
 impl Written {
     /// Adds the keys that a command of a client writes.
     pub(crate) fn add(&mut self, client: Client, spec: &Spec, args: &Args<'_>) {
         written(spec, args, |name| {
-            self.0.extend(name.map(|name| (client, xxhash_rust::xxh3::xxh3_64(name))));
+            self.0.insert((client, name.map(xxhash_rust::xxh3::xxh3_64)));
         });
     }
 
     /// Whether a client has written a key that a command names.
     pub(crate) fn by(&self, client: Client, spec: &Spec, args: &Args<'_>) -> bool {
-        !self.0.is_empty() && keys_of(spec, args).any(|key| self.0.contains(&(client, key)))
+        let has = |key| self.0.contains(&(client, key));
+        !self.0.is_empty() && keys_of(spec, args).any(|key| has(Some(key)) || has(None))
     }
 }
 

@@ -40,7 +40,9 @@ impl Partitions {
             return;
         };
         for (id, found) in leftovers.extract_if(.., |id, _| ring.is_eventual(*id)) {
-            self.open_eventual(id).recover(&found, config, (context.life, context.chance));
+            if !self.open_eventual(id).recover(&found, config, (context.life, context.chance)) {
+                context.out.events.push(Event::Corrupt { partition: id });
+            }
         }
         let is_here = |id: &_| ring.row(*id).has(config.node) && context.has_partition(*id);
         let here: Vec<PartitionId> = partitioning.each_partition().filter(is_here).collect();
@@ -73,18 +75,20 @@ pub(super) fn recover(
     {
         let own = found.partitions.remove(&id);
         let is_damaged = own.as_ref().map_or(found.damaged, |own| own.damaged);
-        if has_new_damage && is_damaged && ring.holds_alone(config.node, id) {
+        let mut eventual = EventualPartition::new(id);
+        let is_decoded =
+            own.as_ref().is_none_or(|own| eventual.recover(own, config, (life, chance)));
+        if !is_decoded {
+            events.push(Event::Corrupt { partition: id });
+        }
+        if (!is_decoded || (has_new_damage && is_damaged)) && ring.holds_alone(config.node, id) {
             if !config.accept_loss {
                 return Err(WalError::Lost(id));
             }
             let (entries, chunks) = own.as_ref().map_or((0, 0), count_gaps);
             events.push(Event::LossAccepted { partition: id, entries, chunks });
         }
-        if let Some(own) = own {
-            let mut eventual = EventualPartition::new(id);
-            eventual.recover(&own, config, (life, chance));
-            partitions.push(Partition::of_eventual(id, eventual));
-        }
+        partitions.extend(own.map(|_| Partition::of_eventual(id, eventual)));
     }
     Ok(partitions)
 }

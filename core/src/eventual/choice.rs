@@ -14,8 +14,8 @@ pub(super) struct Choice {
     chosen: Option<NodeId>,
     /// Nodes without a filled replica, and when to try them again.
     refused: Vec<(NodeId, Instant)>,
-    /// Since when commands have found no replica.
-    deserted_since: Option<Instant>,
+    /// When commands first found no replica, and when last.
+    deserted: Option<(Instant, Instant)>,
     /// An epoch whose ring has the partition. Nodes with an older ring may ignore commands.
     known_at: Option<Epoch>,
 }
@@ -55,7 +55,7 @@ impl Choice {
 
     /// A replica serves, here or on another node.
     pub(super) fn note_service(&mut self) {
-        self.deserted_since = None;
+        self.deserted = None;
     }
 
     /// No node may serve now. Returns whether that has lasted long enough to go on without one. A
@@ -65,7 +65,10 @@ impl Choice {
         let moment = Span(2 * context.config.timing.election_timeout.0);
         let is_gone = |node| !peers.connected(node) && peers.steady(node, now, moment);
         let mut others = context.ring.row(id).nodes().filter(|node| *node != context.config.node);
-        now.since(*self.deserted_since.get_or_insert(now)) >= moment
-            || others.clone().next().is_some() && others.all(is_gone)
+        // After a pause, contacts may have ended that only need to begin again.
+        let lately = self.deserted.filter(|(_, last)| now.since(*last) < moment);
+        let since = lately.map_or(now, |(first, _)| first);
+        self.deserted = Some((since, now));
+        now.since(since) >= moment || others.clone().next().is_some() && others.all(is_gone)
     }
 }

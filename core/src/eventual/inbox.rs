@@ -38,6 +38,8 @@ impl Inbox {
         if command.receiver != context.life {
             return false;
         }
+        let is_late = fate == Fate::Done && context.now.wall >= command.until;
+        let fate = if is_late { Fate::Busy } else { fate };
         let receiver = self.receivers.entry(from).or_default();
         let (id, fate) = match receiver.arrive((life, attempt), place, context.config.bug) {
             Arrival::Next if fate == Fate::Done => {

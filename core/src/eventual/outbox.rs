@@ -5,9 +5,10 @@
 //! [`Receiver`](crate::context::Receiver)). The next attempt begins only when none is on its way.
 //! So commands take effect in their order.
 //!
-//! **Invariant: a write that a replica may have taken is sent again only if a second run changes
-//! neither its effect nor its answer.** Replicas do not share their answers, so the client of any
-//! other such write is closed.
+//! **Invariant: a write that a replica may have taken is sent again only if it replaces whole keys
+//! and always answers OK, and only once that replica would refuse it as late.** So no copy of it runs
+//! behind later writes of its client. Replicas do not share their answers, so the client of any other
+//! such write is closed.
 
 use alloc::collections::{BTreeSet, VecDeque};
 use alloc::vec::Vec;
@@ -20,12 +21,14 @@ use crate::ids::{Keyspace, Life, NodeId, PartitionId};
 use crate::message::{Answer, Command, Eventual, Fate};
 use crate::resp::{ArgsBuffer, Proto};
 use crate::ring::Ack;
-use crate::time::{Instant, Span};
+use crate::time::{Instant, Span, WallTime};
 
 /// Commands that may always be on their way, whatever the expected size of their answers.
 const LEAST_FLYING: usize = 16;
 /// The expected size of the first answers, in bytes.
 const FIRST_ANSWERS: usize = 64 << 10;
+/// How often the limit of silence doubles, at most.
+const MOST_DOUBLINGS: u32 = 2;
 
 const NO_REPLICA: &str = "CLUSTERDOWN No replica of the partition is reachable; nothing was done";
 const OVERTAKEN: &str = "TRYAGAIN The replica was lost before it answered, and the key was written since: read it again";
@@ -44,6 +47,8 @@ pub(super) struct Item {
     until: Instant,
     /// It is a write that a replica may have taken in an earlier attempt.
     is_in_doubt: bool,
+    /// It is a write that may be sent again all the same.
+    is_repeatable: bool,
     is_done: bool,
 }
 
@@ -91,6 +96,12 @@ pub(super) struct Outbox {
     is_alone: bool,
     /// When the oldest command on its way was last heard of.
     quiet_since: Instant,
+    /// How often in a row an attempt was given up for its silence. Each time doubles the limit.
+    quiet_rounds: u32,
+    /// The repeatable writes of the attempt are late from then on.
+    late_at: Instant,
+    /// No command runs before then, because a replica may still take an earlier one.
+    held_until: Instant,
     /// A busy replica gets no command before then.
     pause_until: Instant,
     answer_budget: AnswerBudget,
@@ -108,6 +119,9 @@ impl Default for Outbox {
             attempts: 0,
             is_alone: false,
             quiet_since: Instant(0),
+            quiet_rounds: 0,
+            late_at: Instant(0),
+            held_until: Instant(0),
             pause_until: Instant(0),
             answer_budget: AnswerBudget::new(FIRST_ANSWERS, 1),
         }
@@ -130,6 +144,7 @@ impl Outbox {
         request.args.put(&mut args);
         self.bytes += args.len();
         let until = context.now.mono.plus(context.config.timing.patience);
+        let is_harmless = level == Ack::Local && always_answers_ok(spec, &request.args);
         let (is_in_doubt, is_done) = (false, false);
         self.items.push_back(Item {
             origin,
@@ -140,6 +155,7 @@ impl Outbox {
             args,
             until,
             is_in_doubt,
+            is_repeatable: planted!(is_harmless, context.config.bug, TakenWriteRepeated => writes(spec)),
             is_done,
         });
     }
@@ -174,18 +190,21 @@ impl Outbox {
             self.attempts += 1;
         }
         let (budget, mut has_write) = (context.config.limits.forwarded_bytes, false);
+        let late_at = context.now.mono.plus(self.usual_silence(node, context));
         while !(self.is_alone && self.flying > 0)
             && self.answer_budget.fits(self.flying, 0, budget)
             && let (Some(item), Some(attempt)) = (self.items.get(self.sent), &mut self.attempt)
         {
             if !item.is_done {
                 let Item { level, proto, keyspace, ref args, .. } = *item;
+                let until = context.peers.wall_of(node, late_at).filter(|_| item.is_repeatable);
                 let command = Command {
                     receiver: life,
                     life: context.life,
                     attempt: self.attempts,
                     place: attempt.place,
                     id: self.first + self.sent as u64,
+                    until: until.unwrap_or(WallTime(u64::MAX)),
                     level,
                     proto,
                     keyspace,
@@ -197,6 +216,7 @@ impl Outbox {
                     self.quiet_since = context.now.mono;
                 }
                 (attempt.place, self.flying) = (attempt.place + 1, self.flying + 1);
+                self.late_at = self.late_at.max(late_at);
                 has_write |= writes(item.spec);
             }
             self.sent += 1;
@@ -210,21 +230,25 @@ impl Outbox {
         self.attempt.filter(|_| is_current).map(|attempt| attempt.node)
     }
 
-    /// A command has an outcome, with an answer of `length` bytes. Returns its origin unless it
-    /// had one before.
+    /// A command has an outcome, with an answer of `length` bytes. Returns its origin unless it had
+    /// one before. A long answer to a read may outlast its attempt, and still counts.
     pub(super) fn complete(
         &mut self,
-        id: u64,
+        answer: &Answer<'_>,
         length: usize,
         context: &Context<'_>,
     ) -> Option<Origin> {
-        let at = usize::try_from(id.checked_sub(self.first)?).ok().filter(|at| *at < self.sent)?;
-        let item = Some(&mut self.items[at]).filter(|item| !item.is_done)?;
+        let at = usize::try_from(answer.id.checked_sub(self.first)?).ok()?;
+        let is_flying = at < self.sent;
+        let is_current = is_flying && self.sender_of(answer, context).is_some();
+        let counts =
+            |item: &&mut Item| is_current || (answer.life == context.life && !writes(item.spec));
+        let item = self.items.get_mut(at).filter(|item| !item.is_done).filter(counts)?;
         let origin = item.origin;
         (item.is_done, self.is_alone) = (true, false);
-        self.flying -= 1;
+        self.flying -= usize::from(is_flying);
         if at == 0 {
-            self.quiet_since = context.now.mono;
+            (self.quiet_since, self.quiet_rounds) = (context.now.mono, 0);
         }
         self.answer_budget.note(length.min(context.config.limits.forwarded_bytes / LEAST_FLYING));
         self.remove_done();
@@ -257,18 +281,25 @@ impl Outbox {
         self.attempt.is_some_and(|attempt| attempt.node == node)
     }
 
-    /// Gives up an attempt whose receiver is gone or silent, and commands that have found no
-    /// replica for too long.
-    pub(super) fn watch(&mut self, id: PartitionId, context: &mut Context<'_>) {
+    /// Gives up an attempt whose receiver is gone or silent. Returns whether commands may run now.
+    pub(super) fn watch(&mut self, id: PartitionId, context: &mut Context<'_>) -> bool {
         if let Some(Attempt { node, life, .. }) = self.attempt.filter(|_| self.flying > 0) {
             let is_there = context.peers.connected(node)
                 && context.peers.peer(node).is_some_and(|peer| peer.life == life && !peer.stalled);
-            let way = context.config.way_of(2 * (self.bytes + context.peers.unsent(node)) as u64);
-            let usual = Span(4 * context.config.timing.resend_every.0 + way.0);
-            if !is_there || context.now.mono.since(self.quiet_since) >= usual {
+            let most = Span(self.usual_silence(node, context).0 << self.quiet_rounds);
+            let is_quiet = context.now.mono.since(self.quiet_since) >= most;
+            if !is_there || is_quiet {
+                self.quiet_rounds = (self.quiet_rounds + u32::from(is_quiet)).min(MOST_DOUBLINGS);
                 self.give_up_attempt(id, context);
             }
         }
+        context.now.mono >= self.held_until
+    }
+
+    /// How long a command may take to a node, and its answer back.
+    fn usual_silence(&self, node: NodeId, context: &Context<'_>) -> Span {
+        let way = context.config.way_of(2 * (self.bytes + context.peers.unsent(node)) as u64);
+        Span(4 * context.config.timing.resend_every.0 + way.0)
     }
 
     /// Fails the commands that have found no replica for too long.
@@ -289,11 +320,11 @@ impl Outbox {
             let client = origin.client().expect("only commands of clients come here");
             let args = buffer.decode(&item.args).expect("it was encoded here");
             if writes(spec) {
-                let is_harmless = item.level == Ack::Local && always_answers_ok(spec, &args);
-                let repeats = planted!(is_harmless, context.config.bug, TakenWriteRepeated => true);
                 if item.is_done {
                     surely.add(client, spec, &args);
-                } else if (!repeats || surely.by(client, spec, &args)) && closed.insert(client) {
+                } else if (!item.is_repeatable || surely.by(client, spec, &args))
+                    && closed.insert(client)
+                {
                     context.lose(id, origin);
                 }
                 perhaps.add(client, spec, &args);
@@ -307,6 +338,9 @@ impl Outbox {
         // Later commands of a closed client must not run without the earlier ones.
         for item in &mut self.items {
             item.is_done |= item.origin.client().is_some_and(|client| closed.contains(&client));
+        }
+        if self.items.range(..self.sent).any(|item| item.is_in_doubt && !item.is_done) {
+            self.held_until = self.late_at;
         }
         (self.attempt, self.sent, self.flying) = (None, 0, 0);
         self.remove_done();

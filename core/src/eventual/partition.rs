@@ -121,7 +121,9 @@ impl EventualPartition {
 
     /// Runs or sends the commands that wait. Returns whether the rest waits only for the replica here.
     fn serve_outbox(&mut self, context: &mut Context<'_>) -> bool {
-        self.outbox.watch(self.id, context);
+        if !self.outbox.watch(self.id, context) {
+            return false;
+        }
         let (way, mut buffer) = (self.way(context), ArgsBuffer::default());
         match way {
             Way::Here => {
@@ -212,28 +214,28 @@ impl EventualPartition {
         long: Option<Vec<u8>>,
         context: &mut Context<'_>,
     ) {
-        let Some(node) = self.outbox.sender_of(answer, context) else { return };
-        match answer.fate {
-            Fate::Done => {
+        match (answer.fate, self.outbox.sender_of(answer, context)) {
+            (Fate::Done, _) => {
                 self.choice.note_service();
                 let length = long.as_ref().map_or(answer.bytes.len(), Vec::len);
-                match (self.outbox.complete(answer.id, length, context), long) {
+                match (self.outbox.complete(answer, length, context), long) {
                     (Some(origin), Some(bytes)) => context.answer_long(origin, bytes),
                     (Some(origin), None) => context.answer_bytes(self.id, origin, answer.bytes),
                     (None, _) => {}
                 }
             }
-            Fate::Overwritten | Fate::Outlived => {
-                if let Some(origin) = self.outbox.complete(answer.id, 0, context) {
+            (_, None) => {}
+            (Fate::Overwritten | Fate::Outlived, _) => {
+                if let Some(origin) = self.outbox.complete(answer, 0, context) {
                     context.lose(self.id, origin);
                 }
             }
-            Fate::Running => self.outbox.note_running(answer.id, context.now.mono),
-            Fate::NotLeader => {
+            (Fate::Running, _) => self.outbox.note_running(answer.id, context.now.mono),
+            (Fate::NotLeader, Some(node)) => {
                 self.choice.note_refusal(node, context);
                 self.outbox.take_back(answer.id, answer.fate, context);
             }
-            Fate::Busy | Fate::Gap => self.outbox.take_back(answer.id, answer.fate, context),
+            (Fate::Busy | Fate::Gap, _) => self.outbox.take_back(answer.id, answer.fate, context),
         }
     }
 }
@@ -242,7 +244,7 @@ impl EventualPartition {
 impl EventualPartition {
     /// Sends a query of this node to the replica that has run its writes.
     pub(crate) fn ask(&mut self, query: &Query<'_>, context: &mut Context<'_>) {
-        self.writer.check(self.replica.is_some(), context);
+        self.writer.check(self.id, self.replica.is_some(), context);
         match (self.writer.node(), &mut self.replica) {
             (Some(node), Some(replica)) if node == context.config.node => {
                 replica.on_query(node, query, context);
@@ -252,7 +254,7 @@ impl EventualPartition {
                 let query = Query { life: context.life, ..*query };
                 message::send(&mut context.out.sends, node.0, &Message::Query(query));
             }
-            (None, _) => {}
+            (None, _) => self.writer.answer_without(query, context),
         }
     }
 
@@ -289,16 +291,18 @@ impl EventualPartition {
     }
 
     /// Makes the replica from the data on disk, whatever the ring says: no ring is a reason to
-    /// delete records.
+    /// delete records. Returns whether all of the data could be decoded.
     pub(crate) fn recover(
         &mut self,
         found: &RecoveredPartition,
         config: &EngineConfig,
         run: (Life, &mut Chance),
-    ) {
+    ) -> bool {
         assert!(self.replica.is_none(), "a new replica would have cleared the data");
-        self.replica =
-            Recovered::read(found, config, run).map(|it| EventualReplica::new(self.id, it));
+        let Some(read) = Recovered::read(found, config, run) else { return true };
+        let is_decoded = read.is_decoded;
+        self.replica = Some(EventualReplica::new(self.id, read));
+        is_decoded
     }
 
     pub(crate) fn replica(&self) -> Option<&EventualReplica> {
@@ -443,7 +447,7 @@ impl EventualPartition {
         self.delete_if_handed_over(context);
         let waiting = self.replica.iter().flat_map(EventualReplica::waiting);
         self.inbox.report_running(self.id, waiting.chain(self.long_reads.origins()), context);
-        self.writer.check(self.replica.is_some(), context);
+        self.writer.check(self.id, self.replica.is_some(), context);
         let (now, config) = (context.now.mono, context.config);
         if waits_here && self.has_time(config) {
             return Some(Instant(now.0 + 1));

@@ -3,6 +3,7 @@
 
 use alloc::vec::Vec;
 
+use crate::bytes::Malformed;
 use crate::config::{EngineConfig, planted};
 use crate::context::Context;
 use crate::crdt::Crdt;
@@ -21,6 +22,8 @@ pub(super) struct Recovered {
     pub(super) last: Index,
     /// False if the replica was filling, or damage has taken a part of it.
     pub(super) is_filled: bool,
+    /// False if bytes with the right checksum made no sense, and were left out.
+    pub(super) is_decoded: bool,
     pub(super) snapshots: Snapshots,
 }
 
@@ -39,10 +42,10 @@ impl Recovered {
 
     fn empty(config: &EngineConfig, actor: Actor) -> Self {
         let (crdt, snapshots) = (Crdt::new(config, actor), Snapshots::default());
-        Self { crdt, last: Index(0), is_filled: false, snapshots }
+        Self { crdt, last: Index(0), is_filled: false, is_decoded: true, snapshots }
     }
 
-    /// Reads a replica. `None` if there is none, or its snapshot makes no sense.
+    /// Reads a replica. `None` if there is none.
     pub(super) fn read(
         found: &RecoveredPartition,
         config: &EngineConfig,
@@ -55,19 +58,18 @@ impl Recovered {
         let mut has_gaps = !found.beyond.is_empty();
         if let Some((index, _, chunks)) = &found.snapshot {
             has_gaps |= chunks.iter().any(Vec::is_empty);
-            read.crdt = Crdt::load(config, actor, chunks).ok()?;
+            match Crdt::load(config, actor, chunks) {
+                Ok(crdt) => read.crdt = crdt,
+                Err(Malformed) => read.is_decoded = false,
+            }
             (read.last, read.snapshots) = (*index, Snapshots::after(*index));
         }
         for (_, index, entry) in found.entries.iter().chain(found.beyond.iter()) {
             // An empty entry has only forced a sync.
-            let is_read = entry.is_empty() || read.crdt.replay(entry).is_ok();
-            if !is_read && !config.accept_loss {
-                read.is_filled = false;
-                break;
-            }
-            (read.last, has_gaps) = (index, has_gaps || !is_read);
+            read.is_decoded &= entry.is_empty() || read.crdt.replay(entry).is_ok();
+            read.last = index;
         }
-        if has_gaps {
+        if has_gaps || !read.is_decoded {
             // `seen` would call the lost records removed, and so remove them from all peers.
             if planted!(true, config.bug, SalvageKeepsSeen => false) {
                 read.crdt.forget_seen();

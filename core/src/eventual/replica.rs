@@ -56,7 +56,7 @@ pub(crate) struct EventualReplica {
 impl EventualReplica {
     pub(super) fn new(
         id: PartitionId,
-        Recovered { crdt, last, is_filled, snapshots }: Recovered,
+        Recovered { crdt, last, is_filled, snapshots, .. }: Recovered,
     ) -> Self {
         Self {
             id,

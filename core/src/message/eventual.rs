@@ -57,6 +57,8 @@ pub(crate) struct Command<'a> {
     pub(crate) attempt: u64,
     pub(crate) place: u64,
     pub(crate) id: u64,
+    /// The receiver refuses it after this time of its own clock. The sender may then repeat it.
+    pub(crate) until: WallTime,
     pub(crate) level: Ack,
     pub(crate) proto: Proto,
     pub(crate) keyspace: Keyspace,
@@ -160,8 +162,8 @@ pub(super) fn put(buffer: &mut Vec<u8>, partition: PartitionId, message: &Eventu
 }
 
 fn put_command(buffer: &mut Vec<u8>, command: &Command<'_>) {
-    let Command { receiver, life, attempt, place, id, .. } = *command;
-    put_numbers(buffer, COMMAND, &[receiver.0, life.0, attempt, place, id]);
+    let Command { receiver, life, attempt, place, id, until, .. } = *command;
+    put_numbers(buffer, COMMAND, &[receiver.0, life.0, attempt, place, id, until.0]);
     put_u8(buffer, command.level as u8);
     put_proto(buffer, command.proto);
     put_u8(buffer, command.keyspace.0);
@@ -212,6 +214,7 @@ fn take_command<'a>(reader: &mut Reader<'a>) -> Result<Command<'a>, Malformed> {
         attempt: reader.u64()?,
         place: reader.u64()?,
         id: reader.u64()?,
+        until: WallTime(reader.u64()?),
         level: level_of(reader.u8()?)?,
         proto: take_proto(reader)?,
         keyspace: take_keyspace(reader)?,

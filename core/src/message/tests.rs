@@ -85,6 +85,7 @@ fn messages_of_eventual_partitions_come_back() {
         attempt: 2,
         place: 3,
         id: 4,
+        until: WallTime(5),
         level,
         proto,
         keyspace,

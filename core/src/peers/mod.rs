@@ -193,6 +193,12 @@ impl Peers {
         }
     }
 
+    /// The time that the wall clock of a node has reached by `at`, at least.
+    pub(crate) fn wall_of(&self, node: NodeId, at: Instant) -> Option<WallTime> {
+        let nanoseconds = self.peer(node)?.clock?.saturating_add_unsigned(at.0);
+        Some(WallTime(Span(nanoseconds.try_into().ok()?).as_millis()))
+    }
+
     /// The latest time to believe at `now`: the median of all known clocks, plus `error_ms`. The
     /// clock of this node is one of them.
     pub(crate) fn latest_wall(&self, now: Now, error_ms: u64) -> WallTime {

@@ -241,3 +241,53 @@ fn an_element_of_a_large_set_travels_alone() {
     assert!(ask(&mut three, 1, "SMEMBERS s").starts_with("*30001 "));
     assert_eq!(three.nodes[1].engine.counts().long, 1);
 }
+
+/// The place of the node that has the write which the outsider has just sent, still unread.
+fn frozen_receiver(three: &mut Three, at: usize, command: &[&str]) -> usize {
+    three.nodes[at].sent.clear();
+    three.command(at, command);
+    let receiver = three.nodes[at].sent[0].0.0 as usize - 1;
+    three.stop(receiver);
+    receiver
+}
+
+#[test]
+fn a_delayed_copy_of_a_repeated_set_does_not_overwrite_a_later_write() {
+    let mut three = start(1, 2, Limits::default());
+    let at = outsider(&three);
+    let frozen = frozen_receiver(&mut three, at, &["SET", "a", "first"]);
+    assert_eq!(ask(&mut three, at, "SET a second"), "+OK +OK");
+    three.go_on(frozen);
+    three.run(5_000 * MS);
+    assert_eq!(ask(&mut three, frozen, "GET a"), "$6 second");
+    assert_eq!(ask(&mut three, at, "GET a"), "$6 second");
+}
+
+#[test]
+fn an_answer_that_outlasts_its_attempt_ends_a_read() {
+    let mut three = start(1, 2, Limits::default());
+    let at = outsider(&three);
+    ask(&mut three, at, "SET a 1");
+    three.nodes.iter_mut().for_each(|node| node.sent.clear());
+    three.nodes[at].misses = Some("Answer");
+    assert_eq!(ask(&mut three, at, "GET a"), "");
+    three.nodes[at].misses = None;
+    let is_answer = |bytes: &[u8]| frames(bytes).any(|frame| kind_of_frame(frame) == "Answer");
+    let sent = (0..3).flat_map(|from| three.nodes[from].sent.iter().map(move |it| (from, it)));
+    let (from, first) =
+        sent.map(|(from, it)| (from, it.1.clone())).find(|it| is_answer(&it.1)).unwrap();
+    three.deliver(NodeId(from as u32 + 1), at, first);
+    three.run(MS);
+    assert_eq!(three.answers(at), "$1\r\n1\r\n");
+}
+
+#[test]
+fn wait_ends_after_a_refused_write_and_a_flush_keeps_its_level() {
+    let mut three = start(1, 3, Limits::default());
+    assert_eq!(ask(&mut three, 0, "SET a 1 EX; WAIT 2 0"), "-ERR syntax error :2");
+    three.nodes[2].misses = Some("Eventual");
+    assert_eq!(ask(&mut three, 0, "CLIENT ACK all; FLUSHALL"), "+OK");
+    three.nodes[2].misses = None;
+    three.run(2_900 * MS);
+    assert_eq!(three.answers(0), "+OK\r\n");
+}

@@ -2,6 +2,8 @@
 
 use crate::command::connection::Connection;
 use crate::command::{self, CommandId, Scope, Spec, Unmergeable};
+use crate::context::Context;
+use crate::engine::clients::Asked;
 use crate::eventual::uses_keys;
 use crate::ids::Keyspace;
 use crate::resp::Args;
@@ -32,6 +34,15 @@ pub(super) fn level_of(spec: &Spec, connection: &Connection, ring: &Ring) -> Opt
     };
     let level = connection.ack.unwrap_or(ring.settings().ack[usize::from(keyspace.0)]);
     ring.eventual_keyspaces().has(keyspace).then_some(level)
+}
+
+/// The level of FLUSHALL in eventual partitions: that of its client, or else the highest one of the
+/// keyspaces that it clears there.
+pub(super) fn level_of_flush(asked: &Asked<'_>, context: &Context<'_>) -> Ack {
+    let own = context.sessions.client(asked.ticket.client).and_then(|it| it.connection.ack);
+    let keyspaces = context.ring.eventual_keyspaces().iter();
+    let levels = keyspaces.map(|keyspace| context.ring.settings().ack[usize::from(keyspace.0)]);
+    own.or(levels.max_by_key(|level| *level as u8)).unwrap_or(Ack::Local)
 }
 
 /// The refusal of a command that touches an eventual keyspace, and cannot be merged.

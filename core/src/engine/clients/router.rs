@@ -9,7 +9,7 @@ use crate::command::{self, Merge, Scope, Spec, Unresolved};
 use crate::context::{
     Context, Origin, Request, cursor_of, is_within_partition, partition_of_cursor, writes,
 };
-use crate::engine::clients::eventual::FLUSHALL;
+use crate::engine::clients::eventual::{FLUSHALL, level_of_flush};
 use crate::engine::clients::notices::Notices;
 use crate::engine::clients::{Asked, channels};
 use crate::engine::partitions::Partitions;
@@ -173,7 +173,7 @@ impl Router {
         let start = context.chance.up_to(ids.len() as u64 - 1) as usize;
         ids.rotate_left(start);
         for (number, id) in ids.into_iter().enumerate() {
-            let level = context.ring.is_eventual(id).then_some(Ack::Local);
+            let level = context.ring.is_eventual(id).then(|| level_of_flush(asked, context));
             let agreed = Agreed { eventual: asked.agreed.eventual.or(level), ..asked.agreed };
             self.ask(
                 id,

@@ -432,7 +432,7 @@ impl Users {
         let Ok(users) = list.users.map(pairs).transpose() else { return };
         self.opened |= !self.ready();
         if list.confirmed {
-            if core::mem::take(&mut self.uses_stored) {
+            if self.uses_stored {
                 self.as_of = (PartitionId::RING, Index(0));
             }
             self.known = true;
@@ -451,6 +451,7 @@ impl Users {
                 self.follow(context);
             }
         }
+        self.uses_stored &= !list.confirmed;
         context.peers.has_users = self.exist();
     }
 
@@ -475,8 +476,8 @@ impl Users {
             let before = client.connection.account.clone();
             let after = before.as_ref().and_then(|account| self.accounts.find(&account.name));
             // A shared connection logs in for each of its requests, by the password that was right
-            // before.
-            let outdated = client.connection.within
+            // before. A stored copy may have had a password that was already wrong.
+            let outdated = (client.connection.within || self.uses_stored)
                 && match (&before, after) {
                     (Some(before), Some(after)) => !has_same_login(&before.user, &after.user),
                     _ => default_changed,
