@@ -12,6 +12,7 @@ use crate::eventual::first_of;
 use crate::ids::{Index, KEYSPACES, Key, Keyspace, NodeId, PartitionId, Term};
 use crate::latency::Histogram;
 use crate::message;
+use crate::placement::Partitioning;
 use crate::quorum::Config;
 use crate::raft::{Leading, Role};
 use crate::replica::Replica;
@@ -188,7 +189,7 @@ impl Engine {
     /// All eventual partitions of this engine, in order, whether or not it holds a replica.
     pub fn eventual_partitions(&self) -> impl Iterator<Item = PartitionId> {
         let Shared { ring, config, .. } = &self.shared;
-        let all = ring.eventual_partitioning().into_iter().flat_map(|it| it.each_partition());
+        let all = ring.eventual_partitioning().into_iter().flat_map(Partitioning::each_partition);
         all.filter(|id| id.engine(config.engines) == config.engine)
     }
 

@@ -151,7 +151,9 @@ impl Watch {
                 }
                 if status.has_eventual_doors() {
                     // No change would come any more. The next request gets the refusal.
-                    partitions.iter_mut().for_each(|one| one.more = true);
+                    for one in partitions.iter_mut() {
+                        one.more = true;
+                    }
                 }
             }
             if partitions.iter().any(|one| one.may_have_changes(status)) {
