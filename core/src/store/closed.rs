@@ -41,3 +41,27 @@ impl Store {
         }
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use alloc::vec::Vec;
+
+    use super::*;
+
+    #[test]
+    fn empty_keyspaces_close_and_only_a_later_epoch_opens_them() {
+        let [mut store, mut successor] = [(); 2].map(|()| Store::new(1));
+        store.set(Key { keyspace: Keyspace(1), name: b"a" }, b"1", None, Version(1));
+        store.close(Epoch(5), KeyspaceSet(0b110), Version(2));
+        store.close(Epoch(4), KeyspaceSet(0), Version(3));
+        assert_eq!(store.closed(), (Epoch(5), KeyspaceSet(0b100)));
+        assert!(!store.has_event_setting() && !store.is_sealed());
+
+        let mut records = Vec::new();
+        store.export(CLOSED, 0, usize::MAX, &mut records);
+        assert_eq!(successor.import(&records, Version(1)), Ok(1));
+        assert_eq!(successor.closed(), store.closed());
+        successor.close(Epoch(6), KeyspaceSet(0), Version(2));
+        assert!(successor.closed().1.is_empty());
+    }
+}
