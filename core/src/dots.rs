@@ -8,9 +8,7 @@ use alloc::vec::Vec;
 
 use crate::bytes::{Malformed, Reader, put_u32, put_u64};
 
-/// A writer: one replica from its start to its end. The number is random.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]
-pub struct Actor(pub u64);
+pub use crate::ids::Actor;
 
 /// The name of one record. No two records have the same.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]

@@ -3,8 +3,7 @@
 
 use core::net::SocketAddr;
 
-use crate::dots::Actor;
-use crate::ids::{ClientId, Epoch, Index, Life, NodeId, PartitionId, Term};
+use crate::ids::{Actor, ClientId, Epoch, Index, Life, NodeId, PartitionId, Term};
 use crate::outputs::FileId;
 use crate::time::WallTime;
 

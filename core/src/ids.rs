@@ -121,6 +121,11 @@ impl Life {
     }
 }
 
+/// A writer of an eventual keyspace: one replica from its start to its end. The number is
+/// random.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]
+pub struct Actor(pub u64);
+
 /// A key: a name within a keyspace.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct Key<'a> {

@@ -393,15 +393,11 @@ impl Crdt {
         self.state.shelf.stores_mut().into_iter().for_each(Store::abort_snapshot);
     }
 
-    /// Whether a large write or removal is half done. The caller should then hold back commands, batches
-    /// and pieces, because each of them would finish it first.
+    /// Whether a large write or removal is half done. The caller should then hold back commands,
+    /// batches and pieces, because each of them would finish it first. It must send no summary and
+    /// no piece, because the records lag behind `seen` or the view.
     pub fn is_busy(&self) -> bool {
         self.is_writing() || !self.state.purges.is_empty()
-    }
-
-    /// Whether the records lag behind `seen` or the view. The caller must then send no summary and no piece.
-    pub fn is_walking(&self) -> bool {
-        self.is_busy()
     }
 
     /// Whether [`Crdt::work`] has something to do.

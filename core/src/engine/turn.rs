@@ -207,15 +207,11 @@ impl Turn<'_> {
             Message::RingChanges(bytes) => planner.take(Change::decode(bytes)?),
             Message::AskUsers => clients.users.answer(from, context),
             Message::StoredUsers(bytes) => clients.users.take_stored(bytes)?,
-            Message::Eventual(id, message) => {
-                partitions.on_eventual((from, id), &message, context)?;
-            }
+            Message::Eventual(id, body) => partitions.on_eventual((from, id), &body, context)?,
             Message::Query(query) => partitions.on_query(from, &query, context),
             Message::QueryReply(reply) => partitions.on_query_reply(from, &reply, context),
             Message::Piece(piece) => match context.lines.arrive(from, &piece) {
-                Some(frame) if message::is_answer(&frame) => {
-                    open_apart(from, frame, context);
-                }
+                Some(frame) if message::is_answer(&frame) => open_apart(from, frame, context),
                 Some(frame) => return self.on_long_message(from, frame),
                 None => {}
             },

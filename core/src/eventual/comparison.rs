@@ -66,7 +66,7 @@ impl Comparison {
         self.ask_at.min(self.until)
     }
 
-    /// Asks for the next piece if that is due, or asks again. It waits for a disk that falls behind.
+    /// Asks for the next piece if that is due, or asks again. It waits for a slow disk.
     pub(super) fn ask(
         &mut self,
         id: PartitionId,
@@ -173,7 +173,7 @@ impl Asked<'_> {
         let answer = match crdt.filter(is_source) {
             None => Eventual::NoPiece { comparison, ever: true },
             // A long piece may still be on its way, and must not be sent once more.
-            Some(crdt) if crdt.is_walking() || context.lines.unsent_answers(from) > most => {
+            Some(crdt) if crdt.is_busy() || context.lines.unsent_answers(from) > most => {
                 Eventual::NoPiece { comparison, ever: false }
             }
             Some(crdt) => {

@@ -26,7 +26,7 @@ impl Inbox {
         self.receivers.contains_key(&node)
     }
 
-    /// Returns whether a command has to run now. `fate` is [`Fate::Done`] if the replica can run it.
+    /// Returns whether a command has to run now. With [`Fate::Done`], the replica can run it.
     pub(super) fn admits(
         &mut self,
         (from, partition): (NodeId, PartitionId),

@@ -6,9 +6,9 @@
 //! So commands take effect in their order.
 //!
 //! **Invariant: a write that a replica may have taken is sent again only if it replaces whole keys
-//! and always answers OK, and only once that replica would refuse it as late.** So no copy of it runs
-//! behind later writes of its client. Replicas do not share their answers, so the client of any other
-//! such write is closed.
+//! and always answers OK, and only once that replica would refuse it as late.** So no copy of it
+//! runs behind later writes of its client. Replicas do not share their answers, so the client of
+//! any other such write is closed.
 
 use alloc::collections::{BTreeSet, VecDeque};
 use alloc::vec::Vec;

@@ -119,7 +119,7 @@ impl EventualPartition {
         }
     }
 
-    /// Runs or sends the commands that wait. Returns whether the rest waits only for the replica here.
+    /// Runs or sends the commands that wait. Returns whether the rest waits for the replica here.
     fn serve_outbox(&mut self, context: &mut Context<'_>) -> bool {
         if !self.outbox.watch(self.id, context) {
             return false;

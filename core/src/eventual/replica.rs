@@ -137,7 +137,7 @@ impl EventualReplica {
 
 /// Commands.
 impl EventualReplica {
-    /// Runs a command that has passed [`super::refuse`]. Returns a read that is too long for a turn.
+    /// Runs a command whose arguments are checked. Returns a read that is too long for a turn.
     pub(super) fn run(
         &mut self,
         request: &Request<'_>,
@@ -383,7 +383,7 @@ impl EventualReplica {
         self.sweeper.allow_tombstones(most);
     }
 
-    /// The life of this node has risen. An earlier copy of this process may have used its dots (R1).
+    /// The life of this node has risen. Another copy of this process may have used its dots (R1).
     pub(super) fn change_actor(&mut self, context: &mut Context<'_>) {
         self.crdt.finish_work();
         self.close_batch(context);
@@ -481,7 +481,7 @@ impl EventualReplica {
         self.close_batch(context);
         if !self.serves(config) {
             self.sweeper.cancel();
-        } else if self.has_room(config) && !self.crdt.is_walking() {
+        } else if self.has_room(config) {
             self.sweeper.sweep(id, &mut self.crdt, (&self.peers, self.log.bytes()), context);
             self.close_batch(context);
         }
@@ -513,7 +513,7 @@ impl EventualReplica {
             // In a large cluster, the target may not be among the neighbours.
             context.ring.row(self.id).target.iter().for_each(|node| context.need(*node));
         }
-        if !context.begun || self.crdt.is_walking() {
+        if !context.begun || self.crdt.is_busy() {
             return;
         }
         let is_unsettled = !self.standing.is_filled() || context.ring.row(self.id).is_moving();

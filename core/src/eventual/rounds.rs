@@ -98,7 +98,7 @@ impl Rounds {
         context: &mut Context<'_>,
     ) -> Result<(), Malformed> {
         match self.comparison.as_mut().filter(|it| it.is_named(from, number, context)) {
-            Some(comparison) if !crdt.is_walking() => comparison.take(piece, crdt, log, context),
+            Some(comparison) if !crdt.is_busy() => comparison.take(piece, crdt, log, context),
             Some(_) | None => Ok(()),
         }
     }
@@ -125,7 +125,7 @@ impl Rounds {
         (crdt, log): (&mut Crdt, &mut Log),
         context: &mut Context<'_>,
     ) -> Option<Outcome> {
-        if crdt.is_walking() {
+        if crdt.is_busy() {
             self.comparison.iter_mut().for_each(|comparison| comparison.wait_longer(context));
             return None;
         }

@@ -65,7 +65,7 @@ impl Snapshots {
         last: Index,
         context: &mut Context<'_>,
     ) {
-        if !self.has_work(id, context) || !context.may_copy() || crdt.is_walking() {
+        if !self.has_work(id, context) || !context.may_copy() || crdt.is_busy() {
             return;
         }
         assert!(!crdt.has_open_batch(), "a snapshot has whole entries only");

@@ -19,10 +19,10 @@ const KEPT_BYTES: usize = 16 << 10;
 #[derive(Debug, Default)]
 pub(super) struct Waiters {
     /// The writes of the open batch.
-    open: Group,
+    open: BatchWrites,
     /// Those of closed batches, oldest first.
-    syncing: VecDeque<Group>,
-    spare: Group,
+    syncing: VecDeque<BatchWrites>,
+    spare: BatchWrites,
     /// Writes of the levels `majority` and `all` that are on the disk here, oldest first.
     copying: [VecDeque<Copying>; 2],
     waits: Vec<Wait>,
@@ -30,7 +30,7 @@ pub(super) struct Waiters {
 
 /// The writes of one batch.
 #[derive(Debug, Default)]
-struct Group {
+struct BatchWrites {
     /// The last entry of the batch.
     index: Index,
     /// Its last dot, unless the replica has another actor by now.
@@ -79,8 +79,8 @@ impl Waiters {
 
     /// The open batch has ended with this entry and dot.
     pub(super) fn close(&mut self, index: Index, sequence: u64) {
-        let group = core::mem::replace(&mut self.open, core::mem::take(&mut self.spare));
-        self.syncing.push_back(Group { index, sequence: Some(sequence), ..group });
+        let batch = core::mem::replace(&mut self.open, core::mem::take(&mut self.spare));
+        self.syncing.push_back(BatchWrites { index, sequence: Some(sequence), ..batch });
     }
 
     /// Answers the writes of level `local` up to the entry `durable`. The others wait for peers.
@@ -90,11 +90,11 @@ impl Waiters {
         durable: Index,
         context: &mut Context<'_>,
     ) {
-        while let Some(mut group) = self.syncing.pop_front_if(|group| group.index <= durable) {
+        while let Some(mut batch) = self.syncing.pop_front_if(|batch| batch.index <= durable) {
             let mut start = 0;
-            for (origin, level, end) in group.writes.drain(..) {
-                let answer = &group.answers[core::mem::replace(&mut start, end)..end];
-                match (level, group.sequence) {
+            for (origin, level, end) in batch.writes.drain(..) {
+                let answer = &batch.answers[core::mem::replace(&mut start, end)..end];
+                match (level, batch.sequence) {
                     (Ack::Local, _) => context.answer_bytes(id, origin, answer),
                     (_, None) => lose(id, origin, context),
                     (_, Some(sequence)) => {
@@ -104,9 +104,9 @@ impl Waiters {
                     }
                 }
             }
-            group.answers.clear();
-            group.answers.shrink_to(KEPT_BYTES);
-            self.spare = group;
+            batch.answers.clear();
+            batch.answers.shrink_to(KEPT_BYTES);
+            self.spare = batch;
         }
     }
 
@@ -158,7 +158,7 @@ impl Waiters {
     /// The replica has another actor, so no peer will report the dots of waiting writes.
     pub(super) fn lose_reports(&mut self, id: PartitionId, context: &mut Context<'_>) {
         assert!(!self.has_open(), "a batch has one actor");
-        self.syncing.iter_mut().for_each(|group| group.sequence = None);
+        self.syncing.iter_mut().for_each(|batch| batch.sequence = None);
         self.waits.clear();
         for write in self.copying.iter_mut().flat_map(core::mem::take) {
             lose(id, write.origin, context);
@@ -167,8 +167,8 @@ impl Waiters {
 
     /// The receivers of all answers that are held back.
     pub(super) fn origins(&self) -> impl Iterator<Item = Origin> {
-        let groups = self.syncing.iter().chain([&self.open]);
-        let syncing = groups.flat_map(|group| &group.writes).map(|write| write.0);
+        let batches = self.syncing.iter().chain([&self.open]);
+        let syncing = batches.flat_map(|batch| &batch.writes).map(|write| write.0);
         syncing.chain(self.copying.iter().flatten().map(|write| write.origin))
     }
 

@@ -1,5 +1,5 @@
-//! The replica that runs the writes of this node's clients. Only it can count their copies for WAIT,
-//! so the engine has to learn when another one takes over.
+//! The replica that runs the writes of this node's clients. Only it can count their copies for
+//! WAIT, so the engine has to learn when another one takes over.
 
 use crate::context::Context;
 use crate::ids::{Life, NodeId, PartitionId};
@@ -36,8 +36,8 @@ impl Writer {
         self.is_lost |= self.present.take_if(is_gone).is_some();
     }
 
-    /// Answers a query while there is no writer. Clients of a lost one ask no more, so all writes of
-    /// this client were refused, and no replica lacks any.
+    /// Answers a query while there is no writer. Clients of a lost one ask no more, so all writes
+    /// of this client were refused, and no replica lacks any.
     pub(super) fn answer_without(&self, query: &Query<'_>, context: &mut Context<'_>) {
         let others = context.ring.row(query.partition).target.len().saturating_sub(1);
         let reached = i64::from(others as u32);
