@@ -118,6 +118,11 @@ impl Seen {
         }
     }
 
+    /// Bytes that [`Seen::put`] appends.
+    pub fn encoded_len(&self) -> usize {
+        4 + 24 * self.runs.len()
+    }
+
     /// Reads what [`Seen::put`] wrote. Refuses runs that are out of order, overlap or touch.
     pub fn take(reader: &mut Reader<'_>) -> Result<Self, Malformed> {
         let (mut runs, mut least) = (BTreeMap::new(), Dot::default());

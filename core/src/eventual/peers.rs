@@ -173,11 +173,13 @@ impl RowPeers {
     }
 
     /// The peer at a place of the list, if it gets a summary now. `awaits` says whether the replica
-    /// waits for something from it.
+    /// waits for something from it. A summary that `is_long` travels in pieces. It waits for an
+    /// empty line, or else summaries could fill the line and keep the peer from comparing them.
     pub(super) fn take_due(
         &mut self,
         at: usize,
         awaits: bool,
+        is_long: bool,
         context: &Context<'_>,
     ) -> Option<NodeId> {
         let (peer, now) = (&mut self.list[at], context.now.mono);
@@ -188,7 +190,8 @@ impl RowPeers {
         if peer.repeat_at.take_if(|at| *at <= now).is_some() && awaits {
             (peer.is_owed, peer.repeats) = (true, (peer.repeats + 1).min(MOST_DOUBLINGS));
         }
-        let is_due = peer.is_owed && !context.clogged(peer.node);
+        let queues = is_long && context.lines.unsent_answers(peer.node) > 0;
+        let is_due = peer.is_owed && !context.clogged(peer.node) && !queues;
         peer.is_owed &= !is_due;
         if awaits || peer.is_owed {
             peer.repeat_at.get_or_insert(now.plus(Span(FIRST_REPEAT.0 << peer.repeats)));

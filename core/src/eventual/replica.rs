@@ -518,6 +518,7 @@ impl EventualReplica {
         }
         let is_unsettled = !self.standing.is_filled() || context.ring.row(self.id).is_moving();
         let sequence = self.sequence();
+        let is_long = self.crdt.seen().encoded_len() > context.config.limits.chunk_bytes;
         for at in 0..self.peers.len() {
             let peer = self.peers.at(at);
             let awaits = if self.standing.is_leaving() {
@@ -525,7 +526,7 @@ impl EventualReplica {
             } else {
                 is_unsettled || !(peer.has(sequence) || peer.is_leaving())
             };
-            if let Some(node) = self.peers.take_due(at, awaits, context) {
+            if let Some(node) = self.peers.take_due(at, awaits, is_long, context) {
                 self.send_summary(node, context);
             }
         }
