@@ -259,13 +259,27 @@ impl Disk {
     /// Damages some file, at a place where recovery can tell damage from a torn tail. Returns the
     /// file and offset; `None` if there is no such place.
     pub fn damage(&mut self, how: Damage, chance: &mut Chance) -> Option<(FileId, u64)> {
+        self.damage_one_of(how, chance, |_| true)
+    }
+
+    /// The same, among some of the files.
+    pub fn damage_one_of(
+        &mut self,
+        how: Damage,
+        chance: &mut Chance,
+        is_wanted: impl Fn(FileId) -> bool,
+    ) -> Option<(FileId, u64)> {
         // A segment's end is certain only if a later segment certainly exists.
         let sure = self.files.iter().filter(|file| file.provable > 0);
         let newest = sure.filter_map(|file| segment(file.id)).max();
         let can = |file: &File| {
             let last = segment(file.id).is_some_and(|number| Some(number) >= newest);
             let whole = matches!(how, Damage::Unreadable | Damage::OldCopy);
-            file.reach(how) >= 64 && !(whole && last) && !file.unreadable && file.hidden.is_none()
+            is_wanted(file.id)
+                && file.reach(how) >= 64
+                && !(whole && last)
+                && !file.unreadable
+                && file.hidden.is_none()
         };
         let count = self.files.iter().filter(|file| can(file)).count() as u64;
         if count == 0 {

@@ -4,10 +4,11 @@ use std::ops::Range;
 
 use driftless_core::config::Bug;
 
-use crate::check::planted::{Planted, all};
+use crate::check::planted::{Planted, all, is_eventual};
 use crate::draw::draw_with;
+use crate::options::Options;
 use crate::scenario::replay;
-use crate::swarm::{Summary, swarm};
+use crate::swarm::{Summary, swarm_some};
 
 /// The bugs that a name selects, in any spelling; all of them without a name.
 pub fn select(name: Option<&str>) -> Vec<Planted> {
@@ -21,7 +22,8 @@ pub fn select(name: Option<&str>) -> Vec<Planted> {
 
 /// Looks for a bug in a range of seeds.
 pub fn hunt(bug: Bug, seeds: Range<u64>, jobs: usize, on_done: &(dyn Fn(u64) + Sync)) -> Summary {
-    swarm(seeds, jobs, &|seed| draw_with(seed, bug), on_done)
+    let may_show = |options: &Options| options.workload.eventual.is_some() || !is_eventual(bug);
+    swarm_some(seeds, jobs, &|seed| Some(draw_with(seed, bug)).filter(may_show), on_done)
 }
 
 /// Plays a scenario with a planted bug. Returns the violation or unmet expectation, if any.

@@ -73,6 +73,16 @@ pub fn swarm(
     world: &(dyn Fn(u64) -> Options + Sync),
     on_done: &(dyn Fn(u64) + Sync),
 ) -> Summary {
+    swarm_some(seeds, jobs, &|seed| Some(world(seed)), on_done)
+}
+
+/// The same, but it skips the seeds for which `world` returns nothing.
+pub fn swarm_some(
+    seeds: Range<u64>,
+    jobs: usize,
+    world: &(dyn Fn(u64) -> Option<Options> + Sync),
+    on_done: &(dyn Fn(u64) + Sync),
+) -> Summary {
     let next = AtomicU64::new(seeds.start);
     let end = AtomicU64::new(seeds.end);
     let sum = Mutex::new(Summary::default());
@@ -85,7 +95,10 @@ pub fn swarm(
                     if seed >= end.load(Ordering::Relaxed) {
                         break;
                     }
-                    let outcome = run(world(seed));
+                    let Some(outcome) = world(seed).map(run) else {
+                        on_done(seed);
+                        continue;
+                    };
                     own.add(&outcome);
                     // The sum of scrambled hashes does not depend on the order.
                     own.hash = own.hash.wrapping_add(scramble(seed, outcome.hash));

@@ -392,6 +392,8 @@ pub enum Bug {
     KindBeforeClosed,
     /// A node serves eventual keys without a stored copy of the users.
     ServesWithoutUsers,
+    /// A replica runs a forwarded SET after its sender may have repeated it elsewhere.
+    LateCommandTaken,
 }
 
 impl Bug {

@@ -14,7 +14,7 @@
 use alloc::vec::Vec;
 
 use crate::bytes::{Malformed, Reader, put_u8, put_u64};
-use crate::config::EngineConfig;
+use crate::config::{EngineConfig, planted};
 use crate::crdt::delta::{Delta, Deltas, Dots};
 use crate::crdt::draft::Head;
 use crate::crdt::entry::VERSION;
@@ -54,7 +54,8 @@ pub(super) fn load(config: &EngineConfig, chunks: &[Vec<u8>]) -> Result<State, M
     let (header, chunks) = chunks.split_first().ok_or(Malformed)?;
     let is_whole = !header.is_empty() && chunks.iter().all(|chunk| !chunk.is_empty());
     let header = if header.is_empty() { Header::default() } else { Header::decode(header)? };
-    let state = State::new(config, if is_whole { header.seen } else { Seen::default() });
+    let keeps_seen = planted!(is_whole, config.bug, SalvageKeepsSeen => true);
+    let state = State::new(config, if keeps_seen { header.seen } else { Seen::default() });
     let mut loader = Loader { state, stores: [(); 3].map(|()| new_store(config)), is_whole };
     loader.state.apply(Deltas::checked(header.flushes, |_| true)?, Source::Snapshot);
     for chunk in chunks {

@@ -100,6 +100,11 @@ pub fn all() -> Vec<Planted> {
     all
 }
 
+/// Whether only seeds with eventual keyspaces can show a bug.
+pub fn is_eventual(bug: Bug) -> bool {
+    eventual::EVENTUAL.iter().any(|planted| planted.bug == bug)
+}
+
 const fn planted(bug: Bug, finders: &'static [&'static str], helped_by: &'static str) -> Planted {
     Planted { bug, finders, helped_by, scenario: None }
 }

@@ -41,8 +41,10 @@ impl Checkers {
 
     /// An engine follows a ring, which may have other partitions than the rings before.
     pub(super) fn follow_ring(&mut self, ring: &Arc<Ring>) {
-        if self.ring.as_ref().is_some_and(|newest| newest.epoch() >= ring.epoch()) {
-            return;
+        if let Some(newest) = self.ring.as_ref().filter(|newest| newest.epoch() >= ring.epoch()) {
+            // It may have a resharding that was given up before any other engine saw it.
+            self.cluster.follow(ring, &self.setup);
+            return self.cluster.follow(newest, &self.setup);
         }
         self.cluster.follow(ring, &self.setup);
         let before = self.ring.replace(Arc::clone(ring));

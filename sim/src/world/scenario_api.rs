@@ -1,6 +1,6 @@
 //! Methods for scenarios, besides those that faults use too.
 
-use driftless_core::{Liveness, NodeId};
+use driftless_core::{Keyspace, Liveness, NodeId};
 
 use super::World;
 use super::faults::effects::Effect;
@@ -52,7 +52,11 @@ impl World {
 
     /// Corrupts a key in the memory of a node.
     pub fn corrupt_memory(&mut self, node: usize) {
-        self.corrupt_key(node);
+        if self.rings.newest().eventual_keyspaces().has(Keyspace(0)) {
+            self.corrupt_record(node);
+        } else {
+            self.corrupt_key(node);
+        }
     }
 
     /// Moves a wall clock.

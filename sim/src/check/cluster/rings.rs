@@ -14,7 +14,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use driftless_core::ring::{NodeRole, Ring, Row, State};
-use driftless_core::{Epoch, NodeId};
+use driftless_core::{Epoch, NodeId, PartitionId};
 
 use crate::check::Moment;
 use crate::queue::SECOND;
@@ -54,6 +54,11 @@ impl Rings {
         &self.all[&Epoch(0)]
     }
 
+    /// All of them, oldest first.
+    pub fn all(&self) -> impl Iterator<Item = &Arc<Ring>> {
+        self.all.values()
+    }
+
     /// The newest ring.
     pub fn newest(&self) -> &Arc<Ring> {
         self.all.last_key_value().expect("there is a first one").1
@@ -91,8 +96,15 @@ impl Rings {
 /// A node that a ring adds to a target, though it is not in.
 fn unfit_node(before: &Ring, ring: &Ring) -> Option<NodeId> {
     let is_in = |node| matches!(ring.member(node), Some((_, State::In)));
+    // Eventual partitions begin on the nodes of the consensus partitions.
+    let earlier = |id| match ring.eventual_partitioning().and_then(|it| it.place_of(id)) {
+        Some(place) if !before.is_eventual(id) => {
+            PartitionId(ring.partitioning().first().0 + place as u32)
+        }
+        _ => id,
+    };
     ring.rows().find_map(|(id, row)| {
-        let mut added = row.target.iter().filter(|it| !before.row(id).target.contains(it));
+        let mut added = row.target.iter().filter(|it| !before.row(earlier(id)).target.contains(it));
         added.find(|node| !is_in(**node)).copied()
     })
 }

@@ -12,7 +12,6 @@ use driftless_core::{Event, Index, Key, Keyspace, NodeId, PartitionId, Stamp, Wa
 
 use super::ledger::{Kept, Written};
 use super::observe::Observed;
-use super::partition::Clock;
 use super::replica::{RowState, State};
 use super::shown::Shown;
 use super::{CommandId, EventualCheckers, Sender};
@@ -239,7 +238,7 @@ impl Fixture {
         let (durable, now) = (model.durable, WallTime(self.now));
         let (state, view) = (Some(self.state(node)), &self.view(node));
         self.checkers.found.at = self.at();
-        self.checkers.clocks[node as usize - 1] = Clock { now, latest: now };
+        self.checkers.clocks[node as usize - 1].shows(Moment(0).plus_ms(self.now), now);
         if !added.is_empty() || !removed.is_empty() {
             self.checkers.wrote(
                 PARTITION,

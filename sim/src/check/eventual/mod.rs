@@ -10,11 +10,13 @@ pub mod handed_over;
 pub mod last_write_wins;
 pub mod merge_is_complete;
 pub mod no_false_miss;
+pub mod no_late_write;
 pub mod no_resurrection;
 pub mod nothing_lost;
 pub mod one_type;
 pub mod sums;
 
+mod clock;
 mod commands;
 mod converged;
 mod copies;
@@ -38,10 +40,11 @@ use driftless_core::{Engine, Event, Key, NodeId, Outputs, PartitionId, WallTime}
 use super::cluster_view::Violations;
 use super::{Moment, Violation};
 use crate::network::MOST_NODES;
+use clock::Clock;
 use commands::Commands;
 use ledger::{Kept, Place};
 use observe::{Observed, row_of};
-use partition::{Clock, Partition};
+use partition::Partition;
 use replica::RowState;
 use sums::Sums;
 
@@ -163,8 +166,7 @@ impl EventualCheckers {
     /// Follows the clock and the ring of an engine. Returns whether it has eventual keyspaces.
     fn begin(&mut self, at: Moment, node: NodeId, engine: &Engine) -> bool {
         self.found.at = at;
-        let (clock, wall) = (&mut self.clocks[node.0 as usize - 1], engine.wall());
-        *clock = Clock { now: wall, latest: clock.latest.max(wall) };
+        self.clocks[node.0 as usize - 1].shows(at, engine.wall());
         let ring = engine.ring();
         if let Some(partitioning) = ring.eventual_partitioning()
             && ring.eventual_keyspaces() != self.keyspaces
@@ -205,7 +207,11 @@ impl EventualCheckers {
 
     fn wrote(&mut self, id: PartitionId, node: NodeId, batch: BatchView) {
         let partition = self.partitions.get_mut(&id).expect("a ring has had it");
-        partition.wrote((node, self.clocks[node.0 as usize - 1]), batch, &mut self.found);
+        let clock = self.clocks[node.0 as usize - 1];
+        if !clock.has_fallen_behind(self.found.at) {
+            no_late_write::check(&self.commands.answered, node, &batch, &mut self.found);
+        }
+        partition.wrote((node, clock), batch, &mut self.found);
     }
 
     fn look(&mut self, id: PartitionId, node: NodeId, new: Observed<'_>) {
@@ -213,6 +219,8 @@ impl EventualCheckers {
         let (now, found) = (self.clocks[node.0 as usize - 1].now, &mut self.found);
         if new.is_busy {
             partition.replica_mut(node).unsure_at = Some(found.at);
+            // A long write may have begun, whose batch comes later.
+            partition.writes.push((found.at, now));
         }
         if let Some(state) = new.state {
             for (place, shown) in partition.changed((node, now), state, new.view, found) {

@@ -7,6 +7,7 @@ use driftless_core::dots::Dot;
 use driftless_core::store::Store;
 use driftless_core::{Index, Key, NodeId, PartitionId, WallTime};
 
+use super::clock::Clock;
 use super::ledger::{Kept, Ledger, Place, Written};
 use super::replica::{Replica, RowState, State};
 use super::shown::Shown;
@@ -14,18 +15,6 @@ use super::{as_in_redis, no_resurrection, nothing_lost, one_type};
 use crate::check::Moment;
 use crate::check::cluster_view::Violations;
 use crate::network::MOST_NODES;
-
-/// A wall clock that is further behind its own past may write below a tombstone that is swept. This
-/// is half of the shortest grace period.
-const MOST_BEHIND_MS: u64 = 500;
-
-/// The wall clock of a node.
-#[derive(Clone, Copy, Debug, Default)]
-pub(super) struct Clock {
-    pub(super) now: WallTime,
-    /// The latest time that it has ever shown.
-    pub(super) latest: WallTime,
-}
 
 /// The checkers' view of an eventual partition.
 #[derive(Debug)]
@@ -85,7 +74,7 @@ impl Partition {
         found: &mut Violations,
     ) {
         self.writes.push((found.at, clock.now));
-        self.is_calm &= clock.latest.0 <= clock.now.0 + MOST_BEHIND_MS;
+        self.is_calm &= !clock.has_gone_far_back();
         for record in added {
             let (dot, itself, removal) = (record.dot, Kept::NotYet, Kept::NotYet);
             let (at, clock, synced_by_writer) = (found.at, clock.latest, false);

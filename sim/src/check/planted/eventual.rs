@@ -9,6 +9,7 @@ use crate::check::eventual::handed_over::NAME as HANDED;
 use crate::check::eventual::last_write_wins::NAME as LAST;
 use crate::check::eventual::merge_is_complete::NAME as MERGE;
 use crate::check::eventual::no_false_miss::NAME as MISS;
+use crate::check::eventual::no_late_write::NAME as LATE;
 use crate::check::eventual::no_resurrection::NAME as BACK;
 use crate::check::eventual::nothing_lost::NAME as LOST;
 use crate::check::eventual::one_type::NAME as TYPE;
@@ -40,11 +41,11 @@ pub(super) const EVENTUAL: &[Planted] = &[
     planted(Bug::SweptUnseen, &[LAST], "a key that ends after more than the grace period"),
     planted(Bug::LeavesAtOnce, &[HANDED], "a move during writes"),
     planted(Bug::ReceiptBeforeSync, &[HANDED], "a stand-in, and a slow disk in the target"),
-    planted(Bug::ReceiptOfAnyEpoch, &[HANDED], "a target that leaves and returns"),
     planted(Bug::ReceiptBySeen, &[HANDED], "a leaver that has met a swept tombstone"),
     planted(Bug::ReceiptOutlivesWrite, &[HANDED], "a stand-in that writes after a receipt"),
     planted(Bug::SalvageKeepsSeen, &[LOST], "damage to the disk of a node without others"),
     planted(Bug::TakenWriteRepeated, &[SUMS], "a lost answer to a forwarded increment"),
     planted(Bug::FillingReplicaAnswers, &[MISS], "reads at a new or wiped replica"),
     planted(Bug::KindBeforeClosed, &[LINEARIZABLE], "a write while the kind changes"),
+    planted(Bug::LateCommandTaken, &[LATE], "a forwarded SET that a link holds for a second"),
 ];

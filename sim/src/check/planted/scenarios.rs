@@ -40,4 +40,5 @@ pub(super) const IN_SCENARIOS: &[Planted] = &[
     in_scenario!(RepeatedQuestionCounts, "a_repeated_question_hides_no_lost_one"),
     in_scenario!(OvertakenAgain, "short_commands_overtake_a_long_one"),
     in_scenario!(ServesWithoutUsers, "eventual_node_without_users_serves_nobody"),
+    in_scenario!(ReceiptOfAnyEpoch, "eventual_receipt_of_an_earlier_target"),
 ];

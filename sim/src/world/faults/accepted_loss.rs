@@ -1,6 +1,9 @@
 //! A node without others whose disk is damaged, and an operator who accepts the loss.
 
-use driftless_core::{Index, PartitionId};
+use std::sync::Arc;
+
+use driftless_core::ring::Ring;
+use driftless_core::{FileId, Index, PartitionId};
 
 use crate::check::planted::RECOVERED_STAYS;
 use crate::check::{Checkers, Setup};
@@ -29,9 +32,11 @@ impl World {
         let setup = setup(&self.options, &self.placement);
         self.checkers = Checkers::new(Setup { may_lose_writes: true, ..setup });
         self.checkers.accepts_loss();
+        let ring = Arc::clone(self.rings.newest());
         self.rings = crate::world::ring::first_rings(&self.options, &self.placement);
         let how = Damage::ALL[self.chances.plan.up_to(Damage::ALL.len() as u64 - 1) as usize];
         self.damage_disk(0, how);
+        self.damage_eventual_snapshot(&ring);
         self.nodes[0].accepts_loss = true;
         self.start(0);
         let most = self.now + self.options.phases.settle;
@@ -46,6 +51,16 @@ impl World {
         self.nodes[0].accepts_loss = false;
         self.start(0);
         self.await_keys(left);
+    }
+
+    /// Damages the snapshot of an eventual partition too, if there is one. Its `seen` then has
+    /// the dots of records that are lost.
+    fn damage_eventual_snapshot(&mut self, ring: &Ring) {
+        let is_wanted = |file| matches!(file, FileId::Snapshot { partition, .. } if ring.is_eventual(partition));
+        let disk = &mut self.nodes[0].threads[0].disk;
+        if disk.damage_one_of(Damage::Rot, &mut self.chances.eventual, is_wanted).is_some() {
+            self.eventual_disk_lost(0);
+        }
     }
 
     /// Runs until each partition has the same keys as before a restart.

@@ -6,6 +6,7 @@ use driftless_core::{Event, Outputs};
 
 use crate::fault::Fault;
 use crate::network::Links;
+use crate::queue::Time;
 use crate::world::World;
 use crate::world::links::Message;
 
@@ -22,7 +23,7 @@ pub(in crate::world) struct LateMessages {
 /// What a kept message is.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Late {
-    /// It arrives during a comparison.
+    /// It arrives behind a later one, or during a comparison.
     Batch,
     /// It arrives again during a later comparison with its sender.
     Piece,
@@ -58,10 +59,19 @@ impl World {
                 "Batch" if is_late && self.chances.eventual.chance(1, 3) => {
                     (Some(Late::Batch), false)
                 }
+                "Batch" if is_late && self.chances.eventual.chance(1, 2) => {
+                    // Batches that are kept back arrive behind this one.
+                    let network = &self.options.network;
+                    let pause = 1 + network.latency + network.spread;
+                    self.deliver_late((to, thread), pause, |late, sender| {
+                        (late, sender) == (Late::Batch, from)
+                    });
+                    (None, true)
+                }
                 "Receipt" if is_late => (Some(Late::Receipt), false),
                 "PieceOfRange" if is_late => (Some(Late::Piece), true),
                 "AskPiece" if self.chances.eventual.chance(1, 4) => {
-                    self.deliver_late((from, thread), |late, sender| {
+                    self.deliver_late((from, thread), 1, |late, sender| {
                         late == Late::Batch || (late, sender) == (Late::Piece, to)
                     });
                     (None, true)
@@ -99,24 +109,24 @@ impl World {
                     }
                 }
                 Event::RingChanged { .. } => {
-                    self.deliver_late(place, |late, _| late == Late::StaleReceipt)
+                    self.deliver_late(place, 1, |late, _| late == Late::StaleReceipt)
                 }
                 _ => {}
             }
         }
         if !out.batches.is_empty() {
-            self.deliver_late(place, |late, _| late == Late::Receipt);
+            self.deliver_late(place, 1, |late, _| late == Late::Receipt);
         }
     }
 
     /// Delivers the messages for an engine that `is_due` chooses by their kind and their sender.
-    fn deliver_late(&mut self, place: (u8, u8), is_due: impl Fn(Late, u8) -> bool) {
+    fn deliver_late(&mut self, place: (u8, u8), pause: Time, is_due: impl Fn(Late, u8) -> bool) {
         let due = |(late, message): &mut (Late, Message)| {
             (message.to, message.thread) == place && is_due(*late, message.from)
         };
         for (_, message) in self.late_messages.kept.extract_if(.., due).collect::<Vec<_>>() {
             self.counts.faults += 1;
-            self.plan_delivery(self.now + 1, message);
+            self.plan_delivery(self.now + pause, message);
         }
     }
 }

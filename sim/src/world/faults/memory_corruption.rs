@@ -75,6 +75,17 @@ impl World {
         self.corrupted.push(CorruptedKey { partition, name, wrong, differs_at, found: Vec::new() });
     }
 
+    /// Corrupts the record of the eventual key `w`, if a node has it. The checkers know the right
+    /// value, and compare it once the replicas have converged.
+    pub(in crate::world) fn corrupt_record(&mut self, node: usize) {
+        let key = Key { keyspace: Keyspace(0), name: &[CORRUPTIBLE as u8] };
+        let partition = self.rings.newest().partitioning_for(key.keyspace).partition_of(key.name);
+        let thread = self.engine_of(partition);
+        if let Some(engine) = &mut self.nodes[node].threads[thread].engine {
+            self.counts.corrupted += u64::from(engine.spoil(partition, key, false));
+        }
+    }
+
     /// A replica has detected that its keys are wrong.
     pub(in crate::world) fn corruption_found(&mut self, node: usize, partition: PartitionId) {
         let corrupted =

@@ -20,6 +20,12 @@ impl World {
         let (pause, node) = (chance.up_to(self.options.phases.faults), chance.bits() as usize);
         self.run_until(self.now + pause);
         let node = Some(node % self.nodes.len()).filter(|node| !self.nodes[*node].damaged)?;
+        // From such a copy, the only voter of a partition would lead again without asking anybody.
+        let has_voted_alone =
+            self.rings.all().any(|ring| ring.rows().any(|(_, row)| row.voters().len() < 2));
+        if has_voted_alone {
+            return None;
+        }
         self.copy_disk(node);
         Some(node)
     }
@@ -36,7 +42,7 @@ impl World {
         self.run_until(self.now + SECOND);
         let is_at_rest =
             self.run_while(self.now + RECOVERS, |world| world.ring_unsettled().is_none());
-        if is_at_rest && self.may_damage() && self.nodes.len() > 1 {
+        if is_at_rest && self.may_damage() {
             self.stop(node, Stop::PowerCut);
             self.damage_disk(node, Damage::PutBack);
             self.start(node);
