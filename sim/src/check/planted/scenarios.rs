@@ -1,4 +1,5 @@
-//! The planted bugs whose conditions rarely coincide in a seed. Each has a scenario that fails with it.
+//! The planted bugs whose conditions rarely coincide in a seed. Each has a scenario that fails with
+//! it.
 
 use driftless_core::config::Bug;
 

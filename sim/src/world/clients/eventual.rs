@@ -134,7 +134,8 @@ impl World {
         }
     }
 
-    /// Sets a key through a node, and waits until `most` for the answer. Returns whether that is OK.
+    /// Sets a key through a node, and waits until `most` for the answer. Returns whether that is
+    /// OK.
     pub(in crate::world) fn probe(&mut self, node: usize, most: Time) -> bool {
         let is_prober =
             |client: &super::Client| client.eventual.is_some_and(|it| it.task == Task::Probes);

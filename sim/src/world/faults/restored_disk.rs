@@ -11,7 +11,8 @@ use crate::world::process::Stop;
 const RECOVERS: Time = 5 * SECOND;
 
 impl World {
-    /// Lets time pass, and copies the disks of a node, if the options ask for it. Returns that node.
+    /// Lets time pass, and copies the disks of a node, if the options ask for it. Returns that
+    /// node.
     pub(in crate::world) fn copy_some_disk(&mut self) -> Option<usize> {
         if !self.options.phases.restores_disk {
             return None;
