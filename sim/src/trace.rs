@@ -110,16 +110,9 @@ pub fn describe(event: &Event) -> String {
         Event::OtherVoters { partition: p } => format!("p{} has unexpected voters", p.0),
         Event::Corrupt { partition } => format!("p{} finds wrong keys", partition.0),
         Event::CorruptionKept { partition } => format!("p{} keeps wrong keys", partition.0),
-        Event::Filled { .. }
-        | Event::StandsIn { .. }
-        | Event::HandedOver { .. }
-        | Event::Merged { .. }
-        | Event::Mismatch { .. }
-        | Event::Swept { .. } => describe_eventual(event),
         Event::ClockAhead { ahead: true, .. } => "uses the clocks of other nodes".into(),
         Event::ClockAhead { ahead: false, .. } => "uses its own clock again".into(),
-        Event::DiskStalled { stalled: true } => "disk stalls".into(),
-        Event::DiskStalled { stalled: false } => "disk answers again".into(),
+        Event::DiskStalled { stalled } => describe_stall(stalled).into(),
         Event::DiskFailed => "disk failed".into(),
         Event::PeerMalformed { from } => format!("malformed bytes from n{}", from.0),
         Event::PeerRestarted { node } => format!("sees n{} restarted", node.0),
@@ -135,6 +128,7 @@ pub fn describe(event: &Event) -> String {
         Event::DatagramMalformed { .. } => "drops a malformed datagram".into(),
         Event::DuplicateNode { node } => format!("finds another process with id n{}", node.0),
         Event::ForeignCluster => "refuses a datagram of another cluster".into(),
+        _ => describe_eventual(event),
     }
 }
 
@@ -153,6 +147,10 @@ fn describe_eventual(event: &Event) -> String {
         Event::Swept { partition, early: true, .. } => format!("p{} sweeps early", partition.0),
         _ => unreachable!("{event:?} concerns no eventual replica"),
     }
+}
+
+fn describe_stall(stalled: bool) -> &'static str {
+    if stalled { "disk stalls" } else { "disk answers again" }
 }
 
 fn describe_forgotten(life: Life, known: Life, told_by: NodeId) -> String {

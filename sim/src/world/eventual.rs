@@ -176,7 +176,6 @@ impl World {
                 (self.eventual_view(node, id), self.core_target(id).any(|it| it == node));
             let (checker, what) = match view.zip(first.as_ref()) {
                 None if in_target => (LIVENESS, "has no replica"),
-                None => continue,
                 Some(_) if !in_target && !row.target.iter().copied().any(is_broken) => {
                     (handed_over::NAME, "keeps a replica")
                 }
@@ -197,7 +196,7 @@ impl World {
                 Some((own, first)) if own.crdt.digest() != first.crdt.digest() => {
                     (CONVERGED, "has other records")
                 }
-                Some(_) => continue,
+                Some(_) | None => continue,
             };
             return Some((checker, node, what));
         }

@@ -38,7 +38,7 @@ pub(super) fn check_command(
     (before, after): (&Option<Shown>, &Option<Shown>),
     found: &mut Violations,
 ) {
-    let wanted = match apply(before.clone(), words, now) {
+    let wanted = match apply(before.as_ref(), words, now) {
         Ok(wanted) => wanted.and_then(|shown| shown.at(now)),
         Err(Stop::Fails) => before.clone(),
         Err(Stop::Unknown) => return,
@@ -60,13 +60,13 @@ enum Stop {
 }
 
 /// What a command makes of its first key.
-fn apply(key: Option<Shown>, words: &[&str], now: WallTime) -> Result<Option<Shown>, Stop> {
+fn apply(key: Option<&Shown>, words: &[&str], now: WallTime) -> Result<Option<Shown>, Stop> {
     let after = |ms: &str| ms.parse::<u64>().ok().map(|ms| WallTime(now.0 + ms));
-    let of_kind = |kind| match key.clone() {
+    let of_kind = |kind| match key.cloned() {
         None => Ok(Shown::new(kind)),
         Some(shown) => Some(shown).filter(|shown| shown.kind == kind).ok_or(Stop::Fails),
     };
-    let existing = || key.clone().ok_or(Stop::Fails);
+    let existing = || key.cloned().ok_or(Stop::Fails);
     Ok(Some(match *words {
         ["DEL", _] => return Ok(None),
         ["SET" | "MSET", _, value] => put(Shown::new(Kind::String), &[("", value)]),
@@ -132,7 +132,7 @@ mod tests {
     fn after(lines: &[&str]) -> Option<Shown> {
         lines.iter().fold(None, |key, line| {
             let words: Vec<_> = line.split(' ').collect();
-            apply(key.clone(), &words, NOW).map_or(key, |key| key?.at(NOW))
+            apply(key.as_ref(), &words, NOW).map_or(key, |key| key?.at(NOW))
         })
     }
 

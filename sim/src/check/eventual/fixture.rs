@@ -274,7 +274,7 @@ impl Fixture {
                 store.set(key, &shown.elements[&b""[..]].value[..], None, Version(1));
             } else {
                 let members = store.collect(Kind::Set, |set| {
-                    shown.elements.keys().for_each(|member| _ = set.put(member));
+                    shown.elements.keys().for_each(|member| set.put(member));
                 });
                 store.set_items(key, &members, Version(1));
             }

@@ -239,7 +239,7 @@ impl EventualCheckers {
                 merge_is_complete::check(&self.partitions[&partition], node, summary, found);
             }
             Event::Swept { partition, early: true, .. } => {
-                self.partition(partition).is_calm = false
+                self.partition(partition).is_calm = false;
             }
             Event::Swept { partition, settled, .. } => {
                 expiry_is_informed::check(&self.partitions[&partition], node, settled, found);

@@ -109,7 +109,7 @@ impl World {
                     }
                 }
                 Event::RingChanged { .. } => {
-                    self.deliver_late(place, 1, |late, _| late == Late::StaleReceipt)
+                    self.deliver_late(place, 1, |late, _| late == Late::StaleReceipt);
                 }
                 _ => {}
             }
