@@ -232,7 +232,7 @@ pub fn apply(
 }
 
 impl<'a> Operation<'a> {
-    #[inline]
+    #[inline(always)]
     fn take(bytes: &'a [u8]) -> Result<Self, Malformed> {
         let mut reader = Reader::new(bytes);
         match reader.u8()? {

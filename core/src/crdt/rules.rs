@@ -88,6 +88,7 @@ impl State {
     }
 
     /// Removes the records with these dots from a cell, then takes a new one if the rules allow.
+    #[inline]
     pub(super) fn change(
         &mut self,
         cell: Cell<'_>,
@@ -96,17 +97,29 @@ impl State {
         source: Source,
         effect: &mut Effect,
     ) {
-        let (key, element) = match cell {
-            Cell::Keyspace(keyspace) => {
-                return self.change_keyspace(keyspace, removed, new, source, effect);
-            }
+        match cell {
             Cell::Key(key) if removed.0.is_empty() && self.set_string(key, new, source) => {
                 *effect = Effect { changed: true, added: effect.added + 1 };
-                return;
             }
-            Cell::Key(key) => (key, None),
-            Cell::Element(key, name) => (key, Some(name)),
-        };
+            Cell::Key(key) => self.change_key((key, None), removed, new, source, effect),
+            Cell::Element(key, name) => {
+                self.change_key((key, Some(name)), removed, new, source, effect);
+            }
+            Cell::Keyspace(keyspace) => {
+                self.change_keyspace(keyspace, removed, new, source, effect)
+            }
+        }
+    }
+
+    #[inline(never)]
+    fn change_key(
+        &mut self,
+        (key, element): (Key<'_>, Option<&[u8]>),
+        removed: Dots<'_>,
+        new: Option<Record<'_>>,
+        source: Source,
+        effect: &mut Effect,
+    ) {
         let part = part_of(element);
         self.finish_purges_of(key);
         self.shelf.open(key, element, &mut self.draft);
@@ -240,7 +253,6 @@ impl State {
         }
     }
 
-    /// The same as [`State::change`], for the tombstone of a keyspace.
     #[cold]
     fn change_keyspace(
         &mut self,

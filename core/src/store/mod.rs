@@ -287,6 +287,7 @@ impl Store {
     }
 
     /// Frees memory that removed values have left, in at most `steps` small steps.
+    #[inline(always)]
     pub fn free(&mut self, steps: usize) {
         let mut steps = Some(steps);
         while self.changed != 0 {

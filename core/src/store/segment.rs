@@ -70,6 +70,7 @@ impl Segment {
         self.first | u64::MAX.checked_shr(self.depth.into()).unwrap_or(0)
     }
 
+    #[inline(always)]
     pub(super) fn find(&self, hash: u64, key: &[u8]) -> Option<Slot> {
         self.slots.find(hash, |offset| self.key_at(offset) == key)
     }

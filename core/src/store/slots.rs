@@ -78,6 +78,7 @@ impl Slots {
     }
 
     /// Finds the entry with this hash for whose offset `matches` returns true.
+    #[inline(always)]
     pub(super) fn find(&self, hash: u64, mut matches: impl FnMut(usize) -> bool) -> Option<Slot> {
         let wanted = prefix(hash);
         let mut index = self.place_of(wanted);
@@ -91,7 +92,7 @@ impl Slots {
     }
 
     /// The first cell from the home of a prefix on that has no smaller one.
-    #[inline]
+    #[inline(always)]
     fn place_of(&self, wanted: u64) -> usize {
         // An empty cell wraps around, and so counts as the largest.
         let is_before = |cell: &u64| cell.wrapping_sub(1) < wanted;

@@ -190,9 +190,11 @@ impl Clients {
         let watched = transaction.and_then(|transaction| transaction.partition);
         let keyspace = state.connection.keyspace;
         let queues = state.connection.queues(spec);
-        let bar = self.users.bar(state, (spec, args), ready, context.config).or_else(|| {
-            eventual::refusal(spec, args, &state.connection, context.ring).map(Bar::Unmergeable)
-        });
+        let mut bar = self.users.bar(state, (spec, args), ready, context.config);
+        if bar.is_none() && !context.ring.eventual_keyspaces().is_empty() {
+            bar = eventual::refusal(spec, args, &state.connection, context.ring)
+                .map(Bar::Unmergeable);
+        }
         if !state.connection.authenticated && bar.is_none() {
             self.users.keep_in(state, context.config);
         }
