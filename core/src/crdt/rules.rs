@@ -106,7 +106,7 @@ impl State {
                 self.change_key((key, Some(name)), removed, new, source, effect);
             }
             Cell::Keyspace(keyspace) => {
-                self.change_keyspace(keyspace, removed, new, source, effect)
+                self.change_keyspace(keyspace, removed, new, source, effect);
             }
         }
     }

@@ -135,10 +135,12 @@ impl Partition {
         })
     }
 
-    /// The node begins another life. Forwarded commands bear numbers of the one that ends.
+    /// The node begins another life. Forwarded commands bear numbers of the one that ends. Nothing
+    /// may leave before that life is durable, so the partition has nothing to finish yet.
     pub(in crate::engine) fn rise(&mut self, context: &mut Context<'_>) -> bool {
         self.outbox.lose_all(self.id, context);
-        self.eventual.as_mut().map(|eventual| eventual.rise(context)).is_some()
+        self.eventual.iter_mut().for_each(|eventual| eventual.rise(context));
+        false
     }
 
     /// The node is about to stop.
