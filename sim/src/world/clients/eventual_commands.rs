@@ -101,9 +101,10 @@ impl World {
         self.send_unrecorded(client, &words, OnAnswer::LoggedIn(Some(number)));
     }
 
-    /// A value that no other write has, with some bytes more.
+    /// A value that no other write has, with some bytes more. It ends with a letter, so APPEND of a
+    /// digit never makes another such value.
     pub(super) fn unique_value(&mut self, padding: u64) -> String {
         self.tokens += 1;
-        format!("{UNIQUE}{}{}", self.tokens, "x".repeat(padding as usize))
+        format!("{UNIQUE}{}x{}", self.tokens, "x".repeat(padding as usize))
     }
 }
