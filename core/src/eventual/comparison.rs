@@ -1,7 +1,10 @@
 //! One comparison, at the replica that learns (R11 to R13). It asks the source for one piece after
-//! the other. The source keeps no state.
+//! the other. No piece depends on a state of the source.
 
+use alloc::collections::BTreeMap;
 use alloc::vec::Vec;
+
+use xxhash_rust::xxh3::xxh3_64_with_seed;
 
 use crate::bytes::Malformed;
 use crate::config::planted;
@@ -157,27 +160,41 @@ pub(super) struct Asked<'a> {
     pub(super) ask: &'a [u8],
 }
 
-impl Asked<'_> {
-    /// Sends the piece, if `crdt` is still the replica of the summary (R13).
+/// The piece that each node got last. Only repeated requests wait for an empty line. Otherwise long
+/// summaries could keep a line busy, and a comparison waiting, for ever.
+#[derive(Debug, Default)]
+pub(super) struct SentPieces {
+    /// A hash of the request, and the time by which the piece has arrived or is lost.
+    last: BTreeMap<NodeId, (u64, Instant)>,
+}
+
+impl SentPieces {
+    /// Sends a piece, if `crdt` is still the replica of the summary (R13).
     pub(super) fn answer(
-        self,
+        &mut self,
         id: PartitionId,
+        Asked { from, comparison, source, ask }: Asked<'_>,
         crdt: Option<&Crdt>,
         context: &mut Context<'_>,
     ) -> Result<(), Malformed> {
-        let Self { from, comparison, source, ask } = self;
-        let (most, bug) = (context.config.limits.chunk_bytes, context.config.bug);
-        let is_source =
-            |crdt: &&Crdt| planted!(crdt.actor() == source, bug, SourceRestartIgnored => true);
+        let (now, config) = (context.now.mono, context.config);
+        let (most, unsent) = (config.limits.chunk_bytes, context.lines.unsent_answers(from));
+        let is_source = |crdt: &&Crdt| planted!(crdt.actor() == source, config.bug, SourceRestartIgnored => true);
+        let request = xxh3_64_with_seed(ask, comparison);
+        let is_repeated = self.last.get(&from).is_some_and(|it| it.0 == request && now < it.1);
         let mut piece = Vec::new();
         let answer = match crdt.filter(is_source) {
             None => Eventual::NoPiece { comparison, ever: true },
             // A long piece may still be on its way, and must not be sent once more.
-            Some(crdt) if crdt.is_busy() || context.lines.unsent_answers(from) > most => {
+            Some(crdt)
+                if crdt.is_busy() || context.clogged(from) || is_repeated && unsent > most =>
+            {
                 Eventual::NoPiece { comparison, ever: false }
             }
             Some(crdt) => {
                 crdt.piece(ask, most, &mut piece)?;
+                let arrives = now.plus(config.way_of((unsent + piece.len()) as u64));
+                self.last.insert(from, (request, arrives.plus(config.timing.patience)));
                 Eventual::PieceOfRange { comparison, piece: &piece }
             }
         };

@@ -9,7 +9,7 @@ use crate::config::EngineConfig;
 use crate::context::{Context, Request, writes};
 use crate::event::Event;
 use crate::eventual::choice::Choice;
-use crate::eventual::comparison::Asked;
+use crate::eventual::comparison::{Asked, SentPieces};
 use crate::eventual::inbox::{self, Inbox};
 use crate::eventual::outbox::Outbox;
 use crate::eventual::reads::LongReads;
@@ -32,6 +32,7 @@ pub(crate) struct EventualPartition {
     outbox: Outbox,
     choice: Choice,
     inbox: Inbox,
+    sent_pieces: SentPieces,
     long_reads: LongReads,
     writer: Writer,
     /// Whether the replica has run a command without serving, since it last served.
@@ -282,6 +283,7 @@ impl EventualPartition {
             outbox: Outbox::default(),
             choice: Choice::default(),
             inbox: Inbox::default(),
+            sent_pieces: SentPieces::default(),
             long_reads: LongReads::default(),
             writer: Writer::default(),
             stands_in: false,
@@ -357,7 +359,8 @@ impl EventualPartition {
             (Eventual::Command(command), _) => self.on_command(from, &command, context)?,
             (Eventual::AskPiece { comparison, source, ask }, replica) => {
                 let crdt = replica.as_mut().map(|replica| replica.as_source(from, context));
-                Asked { from, comparison, source, ask }.answer(self.id, crdt, context)?;
+                let asked = Asked { from, comparison, source, ask };
+                self.sent_pieces.answer(self.id, asked, crdt, context)?;
             }
             (_, None) => {}
             (Eventual::Batch(batch), Some(replica)) => replica.on_batch(from, batch, context)?,
