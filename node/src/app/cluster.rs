@@ -58,7 +58,10 @@ pub(crate) struct Start {
 pub(crate) fn start(wanted: &Start) -> Result<(), Failure> {
     let dir = &wanted.at.data_dir;
     let mut cluster = match LocalCluster::read(dir)? {
-        Some(before) => agree(before, wanted)?,
+        Some(before) => {
+            before.check_ports()?;
+            agree(before, wanted)?
+        }
         None => plan(wanted)?,
     };
     let nodes = cluster.nodes.len() as u32;

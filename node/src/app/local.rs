@@ -2,6 +2,7 @@
 
 use std::fs::{self, File, OpenOptions, TryLockError};
 use std::io::{BufRead as _, BufReader};
+use std::net::TcpStream;
 use std::path::{Path, PathBuf};
 use std::process::{Child, Command, Stdio};
 use std::time::{Duration, Instant};
@@ -69,7 +70,7 @@ pub(crate) struct LocalNode {
     /// Its port for gRPC; 0: none.
     #[serde(default)]
     pub(crate) grpc_port: u16,
-    /// Its files.
+    /// Its files. The folder in which the file of the cluster is found overrides this path.
     pub(crate) data_dir: PathBuf,
 }
 
@@ -84,13 +85,41 @@ impl LocalCluster {
     pub(crate) fn read(dir: &Path) -> Result<Option<Self>, Failure> {
         let path = dir.join(CLUSTER_FILE);
         match fs::read_to_string(&path) {
-            Ok(text) => match toml::from_str(&text) {
-                Ok(cluster) => Ok(Some(cluster)),
+            Ok(text) => match toml::from_str::<Self>(&text) {
+                Ok(cluster) => Ok(Some(cluster.found_in(&std::path::absolute(dir)?))),
                 Err(error) => Err(format!("{}: {}", path.display(), error.message()).into()),
             },
             Err(error) if error.kind() == std::io::ErrorKind::NotFound => Ok(None),
             Err(error) => Err(format!("{}: {error}", path.display()).into()),
         }
+    }
+
+    /// The same cluster with the paths of its present folder, which may have been moved or copied.
+    fn found_in(mut self, dir: &Path) -> Self {
+        let first = self.nodes.iter().find(|node| node.is_in_folder(dir));
+        if let Some(before) = first.and_then(|node| node.data_dir.parent()) {
+            let LocalFiles { tls_cert, tls_key, tls_ca, .. } = &mut self.tls;
+            for file in [tls_cert, tls_key, tls_ca].into_iter().flatten() {
+                *file = moved_along(file, before, dir).unwrap_or_else(|| file.clone());
+            }
+        }
+        for node in self.nodes.iter_mut().filter(|node| node.is_in_folder(dir)) {
+            node.data_dir = dir.join(format!("node{}", node.node));
+        }
+        self
+    }
+
+    /// Fails if another process has the port of a stopped node. It may be a node of a copy of this
+    /// folder, which the other nodes would take for their own.
+    pub(crate) fn check_ports(&self) -> Result<(), Failure> {
+        let is_taken = |node: &&LocalNode| {
+            !node.is_running() && TcpStream::connect(("127.0.0.1", node.gossip_port)).is_ok()
+        };
+        let Some(LocalNode { node, gossip_port, .. }) = self.nodes.iter().find(is_taken) else {
+            return Ok(());
+        };
+        let advice = "stop the process that uses it, such as another copy of this cluster";
+        Err(format!("node {node}: port {gossip_port} is in use: {advice}").into())
     }
 
     /// The cluster that `dir` describes.
@@ -172,7 +201,14 @@ impl LocalCluster {
     }
 }
 
-/// Waits for the line that a node prints when it serves.
+/// The new path of a file that was moved or copied together with a folder, if it exists there.
+fn moved_along(file: &Path, before: &Path, now: &Path) -> Option<PathBuf> {
+    let mut above = before.ancestors().zip(now.ancestors());
+    let moved = above.find_map(|(before, now)| Some(now.join(file.strip_prefix(before).ok()?)));
+    moved.filter(|moved| moved.exists())
+}
+
+/// Waits for the line that a node prints when it serves, or needs other nodes for that.
 fn await_ready(child: &mut Child, patience: Duration) -> Result<(), String> {
     let stdout = child.stdout.take().expect("it was asked to be piped");
     let (tell, told) = std::sync::mpsc::channel();
@@ -189,6 +225,14 @@ fn await_ready(child: &mut Child, patience: Duration) -> Result<(), String> {
 }
 
 impl LocalNode {
+    /// Whether its files belong into the folder of the cluster. They do unless someone has edited
+    /// the path to name a directory outside of any such folder.
+    fn is_in_folder(&self, dir: &Path) -> bool {
+        let is_outside = self.data_dir.exists()
+            && self.data_dir.parent().is_some_and(|above| !above.join(CLUSTER_FILE).exists());
+        !is_outside || dir.join(format!("node{}", self.node)).exists()
+    }
+
     /// Whether a process holds its files.
     pub(crate) fn is_running(&self) -> bool {
         let Ok(lock) = File::open(self.data_dir.join("lock")) else { return false };
