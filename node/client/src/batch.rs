@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use tonic::{Code, Status};
+use tonic::Code;
 
 use crate::call::RequestKind;
 use crate::client::millis;
@@ -116,7 +116,7 @@ impl Outcome {
             Some(Answer::Delete(answer)) => Self::Deleted(answer.deleted > 0),
             Some(Answer::Expire(answer)) => Self::ExpiryChanged(answer.found),
             Some(Answer::Failure(failure)) => {
-                return Err(Error::of(&Status::new(Code::from(failure.code), failure.message)));
+                return Err(Error::of_code(Code::from(failure.code), failure.message));
             }
             None => return Err(Error::Unknown("the node did not return a result".into())),
         })

@@ -4,6 +4,11 @@ use std::error::Error as _;
 
 use tonic::Code;
 
+/// The trailer in which a node tells what has happened to a request.
+const OUTCOME: &str = "driftless-outcome";
+/// Nodes of release 0.1 send no trailer. With these first words, they have done nothing.
+const NOT_NOW: [&str; 4] = ["TRYAGAIN", "CLUSTERDOWN", "LOADING", "NOREPLICAS"];
+
 /// Why a request failed. The variants differ in what happened to it, since that decides what the
 /// caller can do next.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
@@ -18,8 +23,8 @@ pub enum Error {
     /// Nothing was done: the request is invalid, and would fail again.
     #[error("refused: {0}")]
     Refused(String),
-    /// The result is unknown: a node received the request, and no answer came. Only writes fail in
-    /// this way.
+    /// The result is unknown: a node received the request, and no answer came. Or the request
+    /// reached only some of its partitions. Only writes fail in this way.
     #[error("unknown result: {0}")]
     Unknown(String),
     /// Some keys were deleted, and the others failed.
@@ -60,7 +65,22 @@ impl Error {
             let unsent = Self::is_of_unsent(status);
             return if unsent { Self::NotDone(why) } else { Self::Unknown(why) };
         }
-        match status.code() {
+        let is_for_now = NOT_NOW.iter().any(|word| why.starts_with(word));
+        match status.metadata().get(OUTCOME) {
+            Some(outcome) if outcome != "not-done" => Self::Unknown(why),
+            // Proxies report a broken connection with this code.
+            None if status.code() == Code::Unavailable && !is_for_now => Self::Unknown(why),
+            _ => Self::of_code(status.code(), why),
+        }
+    }
+
+    /// The error for a code that the node itself has chosen.
+    pub(crate) fn of_code(code: Code, why: String) -> Self {
+        // Release 0.1 calls such requests invalid.
+        if why.starts_with("PARTIAL ") || why.starts_with("UNKNOWN ") {
+            return Self::Unknown(why);
+        }
+        match code {
             Code::Unavailable => Self::NotDone(why),
             Code::Unauthenticated | Code::PermissionDenied => Self::NotAllowed(why),
             // A request that is too large gets the last of these codes.
@@ -122,5 +142,8 @@ mod tests {
         let other = Status::from_error("an error of a proxy".into());
         assert!(matches!(Error::of(&other), Error::Unknown(_)));
         assert!(matches!(Error::of(&Status::internal("?")), Error::Unknown(_)));
+        assert!(matches!(Error::of(&Status::unavailable("upstream reset")), Error::Unknown(_)));
+        let old = Status::invalid_argument("PARTIAL Some keys were reached");
+        assert!(matches!(Error::of(&old), Error::Unknown(_)));
     }
 }

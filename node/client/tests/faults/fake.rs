@@ -119,7 +119,14 @@ impl Fake {
         };
         match reply {
             None => Ok(()),
-            Some(Reply::Fails(code)) => Err(Status::new(code, "as scripted")),
+            Some(Reply::Fails(code)) => {
+                let mut status = Status::new(code, "as scripted");
+                if code == Code::Unavailable {
+                    let outcome = "not-done".parse().expect("it is plain text");
+                    status.metadata_mut().insert("driftless-outcome", outcome);
+                }
+                Err(status)
+            }
             Some(Reply::Cuts) => {
                 self.cut();
                 std::future::pending().await
