@@ -127,6 +127,15 @@ pub enum NodeError {
         /// Address of a node of the older cluster.
         peer: SocketAddr,
     },
+    /// This founder has drawn another secret of the hashes than a peer, and has stored no keys yet.
+    /// Its data directory now has the secret of the peer.
+    #[error("this node began apart from the founder at {peer}, and follows it now: start it again")]
+    FoundedApart {
+        /// Address of the peer.
+        peer: SocketAddr,
+        /// The secret of the peer's hashes, if it has drawn one.
+        hash_secret: Option<u64>,
+    },
     /// A call to the operating system failed.
     #[error("{what}: {problem}")]
     System {

@@ -35,7 +35,7 @@ pub struct Gossip {
     pub engines: Vec<Arc<Inbox>>,
     /// Receives the addresses of all members, for the connections between nodes.
     pub addresses: watch::Sender<Addresses>,
-    /// Contacts another process that uses this node's number.
+    /// Signs datagrams, and contacts another process that uses this node's number.
     pub links: Arc<Links>,
     /// This node.
     pub node: NodeId,
@@ -60,7 +60,9 @@ impl Gossip {
             let mut turn = self.cluster.turn(clock.now(), &mut out);
             if let Some((length, from)) = received.take() {
                 self.engines.iter().for_each(|engine| engine.count_datagram());
-                turn.receive(from, &buffer[..length]);
+                if let Some(datagram) = self.links.guard().check_datagram(from, &buffer[..length]) {
+                    turn.receive(from, datagram);
+                }
             }
             if let Some(address) = seed.take() {
                 turn.seed(address);
@@ -138,7 +140,8 @@ impl Gossip {
 
     async fn carry_out(&mut self, out: &ClusterOutputs) {
         for (to, range) in &out.datagrams {
-            self.socket.send(*to, &out.bytes[range.start as usize..range.end as usize]).await;
+            let datagram = &out.bytes[range.start as usize..range.end as usize];
+            self.socket.send(*to, &self.links.guard().sign_datagram(*to, datagram)).await;
         }
         for &(node, liveness) in &out.liveness {
             for engine in &self.engines {

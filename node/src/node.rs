@@ -3,6 +3,8 @@
 mod config;
 mod engines;
 mod ports;
+mod secrets;
+mod start;
 
 use std::convert::Infallible;
 use std::future::Future;
@@ -31,22 +33,40 @@ use ports::Ports;
 
 pub use config::placement;
 pub use engines::Recovered;
+pub use start::Stage;
 
 /// How long gossip may take to announce that this node leaves.
 const LEAVE_TIMEOUT: Duration = Duration::from_millis(500);
 
 /// Runs a node until `stop` is ready or an error ends it. Calls `ready` once the node serves.
 pub async fn run(
+    settings: Settings,
+    disks: impl Disks,
+    stop: impl Future<Output = io::Result<()>>,
+    ready: impl FnOnce(&Settings, &Recovered),
+) -> Result<(), NodeError> {
+    let mut ready = Some(ready);
+    run_reporting(settings, disks, stop, move |stage, settings, recovered| {
+        if let Some(ready) = ready.take_if(|_| stage == Stage::Serving) {
+            ready(settings, recovered);
+        }
+    })
+    .await
+}
+
+/// Like [`run`], but reports each stage of the start.
+pub async fn run_reporting(
     mut settings: Settings,
     mut disks: impl Disks,
     stop: impl Future<Output = io::Result<()>>,
-    ready: impl FnOnce(&Settings, &Recovered),
+    mut report: impl FnMut(Stage, &Settings, &Recovered),
 ) -> Result<(), NodeError> {
     let tls = Tls::new(&settings)?;
     net::spawn(tls.clone().reload_on_change());
     let found = disks.peek()?;
     // A founder of a cluster that has grown must not found it again, even if its log is lost.
     settings.membership.joined |= !disks.addresses().is_empty();
+    secrets::check(&settings)?;
     let ports = Ports::bind(&settings).await?;
     let (publish, addresses) = watch::channel(Addresses::default());
     let (fatal, mut failed) = mpsc::channel(4);
@@ -70,15 +90,20 @@ pub async fn run(
     let cluster = Cluster::new(cluster, seed);
     let gossip = node.start_gossip(cluster, ports.gossip, publish, silent);
     let _open = node.open_doors(ports.doors, gossip.seeds.clone())?;
-    ready(&node.settings, &recovered);
+    let mut report = |stage| report(stage, &node.settings, &recovered);
+    report(Stage::Open);
+    let local = LocalClients::new(node.inboxes.clone());
 
     let now = tokio::select! {
         biased;
         signal = stop => signal.map(|()| false).map_err(NodeError::system("waiting for a signal")),
         Some(now) = requested.recv() => Ok(now),
         Some(error) = failed.recv() => Err(error),
-        never = node.keep_addresses(&mut disks, addresses) => match never {},
-    }?;
+        never = start::follow(&node.status, &local, report) => match never {},
+        never = node.keep_membership(&mut disks, addresses) => match never {},
+    };
+    let now = now.map_err(|error| secrets::follow_founder(error, &mut disks))?;
+    node.status.begin_stop();
     node.stop_engines(engines, now).await;
     gossip.leave().await;
     check(&mut failed)

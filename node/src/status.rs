@@ -2,9 +2,11 @@
 //! them here from time to time, so a reader never delays an engine.
 
 mod eventual;
+mod health;
 
 use std::collections::{BTreeMap, VecDeque};
 use std::net::SocketAddr;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use driftless_core::cluster::Cluster;
@@ -23,6 +25,7 @@ pub use eventual::{
     EventualPartitionFacts, EventualReplicaFacts, eventual_counts, eventual_partitions,
     eventual_replicas,
 };
+pub use health::{Health, Obstacle};
 
 use crate::clock;
 
@@ -47,6 +50,7 @@ pub struct NodeStatus {
     changes: watch::Sender<()>,
     /// The last change of each partition, recorded only while there are watchers.
     changed: Mutex<BTreeMap<PartitionId, u64>>,
+    stopping: AtomicBool,
 }
 
 /// An event of this node.
@@ -69,6 +73,8 @@ pub struct EngineFacts {
     pub eventual: Vec<EventualPartitionFacts>,
     /// Whether it takes commands on eventual keys.
     pub serves_eventual: bool,
+    /// Whether it knows the users.
+    pub knows_users: bool,
     /// Entries that each follower lacks of the partitions led here.
     pub behind: BTreeMap<NodeId, u64>,
     /// Connected clients.
@@ -107,7 +113,7 @@ pub struct ReplicaFacts {
     pub role: Role,
     /// Its term.
     pub term: u64,
-    /// Whether its leader can commit entries, as far as the replica knows.
+    /// Whether its leader can commit and answer writes, as far as the replica knows.
     pub commits: bool,
     /// Index of the last entry that it knows to be committed.
     pub commit: u64,
@@ -205,7 +211,17 @@ impl NodeStatus {
             events: Mutex::default(),
             changes: watch::Sender::new(()),
             changed: Mutex::default(),
+            stopping: AtomicBool::new(false),
         }
+    }
+
+    /// Notes that the node is about to stop, so that load balancers choose another one.
+    pub fn begin_stop(&self) {
+        self.stopping.store(true, Ordering::Relaxed);
+    }
+
+    fn is_stopping(&self) -> bool {
+        self.stopping.load(Ordering::Relaxed)
     }
 
     /// The newest ring that an engine of this node follows.
@@ -256,6 +272,7 @@ impl NodeStatus {
             partitions,
             eventual,
             serves_eventual: engine.serves_eventual(),
+            knows_users: engine.knows_users(),
             behind: behind(engine),
             clients: engine.clients(),
             log_bytes: engine.log_bytes(),
@@ -463,7 +480,7 @@ fn facts_of(engine: &Engine, partition: PartitionId, node: NodeId) -> PartitionF
     let replica = held.map(|(view, keys)| ReplicaFacts {
         role: view.role,
         term: view.term.0,
-        commits: view.commits(),
+        commits: view.commits() && view.has_caught_up(),
         commit: view.commit.0,
         applied: view.applied.0,
         last: view.last.0,

@@ -52,7 +52,7 @@ fn stays_connected(http: SocketAddr) {
     let mut stream = connect(http);
     for pause in [0, 4] {
         std::thread::park_timeout(Duration::from_secs(pause));
-        stream.write_all(b"GET /get/none HTTP/1.1\r\nHost: x\r\n\r\n").expect("it is open");
+        stream.write_all(b"GET /get/none HTTP/1.1\r\nHost: localhost\r\n\r\n").expect("it is open");
         let (mut answer, mut bytes) = (Vec::new(), [0; 1024]);
         while !answer.ends_with(b"}") {
             let count = stream.read(&mut bytes).expect("it is answered");
@@ -78,7 +78,7 @@ fn slow_and_silent_clients_are_disconnected() {
             ("nothing", lines, b""),
             ("half a line", lines, b"{\"command\""),
             ("nothing", http, b""),
-            ("half a head", http, b"GET /health HTTP/1.1\r\nHost: x\r\nX-Slow: "),
+            ("half a head", http, b"GET /health HTTP/1.1\r\nHost: localhost\r\nX-Slow: "),
             ("nothing", grpc, b""),
             ("half a preface", grpc, b"PRI * HTTP/2"),
             (

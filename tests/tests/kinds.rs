@@ -4,6 +4,7 @@
 use std::fs;
 use std::process::Command;
 
+use driftless_core::ring::Level;
 use driftless_tests::cluster::{Cluster, binary, until};
 use driftless_tests::launched::Launched;
 use driftless_tests::ring;
@@ -16,7 +17,10 @@ const NOTICE: &str = "keyspace 0 uses consensus: a key needs 2 of its 2 copies. 
 
 /// The log of a node, once it has said everything that belongs to its `starts`-th start.
 fn log_of_start(cluster: &Cluster, at: usize, starts: usize) -> String {
-    let is_whole = |log: &String| log.matches(" is ready: ").count() >= starts;
+    let is_whole = |log: &String| {
+        log.matches("driftless starts").count() >= starts
+            && log.rsplit("driftless starts").next().unwrap().contains(" is ready")
+    };
     until("the node is ready", || Some(cluster.log(at)).filter(is_whole))
 }
 
@@ -34,6 +38,11 @@ fn format_of(cluster: &Cluster, at: usize) -> String {
     identity.lines().find_map(|line| line.strip_prefix("format = ")).unwrap().to_owned()
 }
 
+/// The format of a new cluster, which has drawn the secret of its hashes.
+fn new_format() -> String {
+    (4 + Level::SECRETS.0).to_string()
+}
+
 /// Asks for an eventual keyspace once all members are heard, and waits for the outcome.
 fn make_eventual(cluster: &Cluster, name: &str) {
     until("the change begins", || ring::command(cluster, &["set", name, "eventual"]).ok());
@@ -42,7 +51,7 @@ fn make_eventual(cluster: &Cluster, name: &str) {
 
 #[test]
 fn each_node_with_two_copies_logs_the_notice_once_unless_keyspace_0_is_eventual() {
-    for (eventual, notices, format) in [("none", 1, "4"), ("0", 0, "5")] {
+    for (eventual, notices) in [("none", 1), ("0", 0)] {
         let mut cluster = Cluster::start(3, &["--replication-factor", "2", "--eventual", eventual]);
         ring::settled(&cluster, 1);
         cluster.join(&[]);
@@ -50,7 +59,7 @@ fn each_node_with_two_copies_logs_the_notice_once_unless_keyspace_0_is_eventual(
         for at in 0..cluster.len() {
             let log = log_of_start(&cluster, at, 1);
             assert_eq!(log.matches(NOTICE).count(), notices, "{log}");
-            assert_eq!(format_of(&cluster, at), format);
+            assert_eq!(format_of(&cluster, at), new_format());
         }
         assert_eq!(status(&cluster).contains("kind.0 eventual"), eventual == "0");
     }
@@ -116,7 +125,7 @@ fn the_flag_changes_no_existing_cluster() {
         let log = log_of_start(&cluster, at, starts);
         let warns = |line: &str| line.contains("WARN") && line.contains("ring set kind.0 eventual");
         assert!(log.lines().any(warns), "{log}");
-        assert_eq!(format_of(&cluster, at), "4");
+        assert_eq!(format_of(&cluster, at), new_format());
         assert_eq!(until("a is read", || connect(&cluster, at, 0).get::<_, u8>("a").ok()), 1);
     }
     assert!(!status(&cluster).contains("kind.0"));
@@ -152,7 +161,7 @@ fn only_an_empty_keyspace_becomes_eventual_and_it_never_goes_back() {
     cluster.join(&[]);
     ring::settled(&cluster, 1);
     for at in 0..cluster.len() {
-        assert_eq!(format_of(&cluster, at), "5");
+        assert_eq!(format_of(&cluster, at), new_format());
         let mut client = connect(&cluster, at, 3);
         until("b is read", || (client.get("b") == Ok(2)).then_some(()));
     }
@@ -183,5 +192,5 @@ fn an_impossible_change_of_kind_names_its_cause() {
     until("the node knows of it", || status(&cluster).contains("4 new partitions").then_some(()));
     let said = refusal(&cluster, "kind.3", "eventual").unwrap_err();
     assert!(said.contains("a resharding is under way"), "{said}");
-    assert_eq!((ring::number(&cluster, "level"), &*format_of(&cluster, 2)), (0, "4"));
+    assert_eq!((ring::number(&cluster, "level"), format_of(&cluster, 2)), (0, new_format()));
 }

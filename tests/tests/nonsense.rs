@@ -70,12 +70,15 @@ fn noise(length: usize, seed: u64) -> Vec<u8> {
 }
 
 /// The `Hello` of another node in the same cluster.
-fn hello() -> Vec<u8> {
+fn hello(cluster: &Cluster) -> Vec<u8> {
+    let identity = std::fs::read_to_string(cluster.data_dir(0).join("node.toml")).unwrap();
+    let secret = identity.lines().find_map(|line| line.strip_prefix("hash-secret = "));
     let flags = Flags { total_nodes: Some(3), ..Flags::default() };
     let shared = Settings::check(&flags).expect("these settings are right").shared;
     let mut bytes = Vec::new();
     let hello = Hello {
         origin: 0,
+        hash_secret: Some(secret.expect("a founder has drawn it").parse().unwrap()),
         ring: RingSummary::default(),
         admission: Admission::default(),
         node: NodeId(3),
@@ -91,10 +94,10 @@ fn hello() -> Vec<u8> {
     bytes
 }
 
-fn nonsense() -> Vec<(&'static str, Vec<u8>)> {
+fn nonsense(cluster: &Cluster) -> Vec<(&'static str, Vec<u8>)> {
     let after = |start: &[u8], rest: &[u8]| [start, rest].concat();
     let huge_frame = [(1_u32 << 30).to_le_bytes(), (!(1_u32 << 30)).to_le_bytes(), [7; 4]].concat();
-    let hello = hello();
+    let hello = hello(cluster);
     vec![
         ("noise", noise(200_000, 1)),
         ("half a command", b"*3\r\n$3\r\nSET\r\n$5\r\nhe".to_vec()),
@@ -109,6 +112,7 @@ fn nonsense() -> Vec<(&'static str, Vec<u8>)> {
         ("a million arguments, all but one missing", b"*1000000\r\n$3\r\nDEL\r\n".to_vec()),
         ("arrays in arrays", b"*1\r\n".repeat(100_000)),
         ("an endless line", vec![b'a'; 4 << 20]),
+        ("a challenge, then noise", after(b"DRFT\x08\x80\x20\0", &noise(200_000, 3))),
         ("half a hello", hello[..hello.len() / 2].to_vec()),
         ("a hello, then noise", after(&hello, &noise(200_000, 2))),
         ("a hello, then a frame of 1 GB", after(&hello, &huge_frame)),
@@ -147,7 +151,7 @@ fn invalid_bytes_on_any_port_are_refused_while_others_are_served() {
     let bystanders = [0, 1].map(|at| Bystander::start(cluster.url(at)));
     bystanders.iter().for_each(Bystander::is_served);
     let before = peak_bytes(cluster.process(0));
-    for (what, bytes) in nonsense() {
+    for (what, bytes) in nonsense(&cluster) {
         // The first bytes of an answer, if there is one.
         let ports: [(SocketAddr, &[u8]); 6] = [
             (cluster.address(0), b"-"),

@@ -77,6 +77,11 @@ impl<'e> ReplicaView<'e> {
         self.replica.raft().commits(now.mono, config.timing.patience)
     }
 
+    /// Whether it has applied all entries of earlier terms. Until then, a leader answers no write.
+    pub fn has_caught_up(&self) -> bool {
+        self.replica.raft().log.term(self.applied) == Some(self.term)
+    }
+
     /// Leader: the age of the entry that is its lease. `None` until an entry of its term is
     /// committed.
     pub fn lease_age(&self) -> Option<Span> {
@@ -203,6 +208,11 @@ impl Engine {
     /// The wall clock of its last turn. If that was far ahead, the clocks of other nodes limit it.
     pub fn wall(&self) -> WallTime {
         self.shared.now.wall
+    }
+
+    /// Whether it knows the users, which all commands on keys with consensus need.
+    pub fn knows_users(&self) -> bool {
+        self.clients.users.ready()
     }
 
     /// Whether it takes commands on eventual keys. That needs the ring of a founded cluster, and a

@@ -6,7 +6,7 @@
 //! **Invariant: nothing of a level enters a log or a message before the ring has that level.**
 
 /// What each level adds, from level 1 on. A new level is one more row.
-const FEATURES: &[&str] = &["eventual keyspaces"];
+const FEATURES: &[&str] = &["eventual keyspaces", "secrets of the cluster"];
 
 /// A level of the protocol. A node that announces none speaks level 0.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
@@ -19,6 +19,8 @@ impl Level {
     pub const SPOKEN: Self = Self(FEATURES.len() as u8);
     /// The level that the ring needs for eventual keyspaces.
     pub const EVENTUAL: Self = Self::of("eventual keyspaces");
+    /// The level at which nodes may demand proofs of a secret, and hash with a random one.
+    pub const SECRETS: Self = Self::of("secrets of the cluster");
 
     /// The level that adds a feature. A wrong name in a constant does not compile.
     pub const fn of(feature: &str) -> Self {

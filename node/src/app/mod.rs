@@ -28,13 +28,14 @@ mod show;
 mod status;
 
 use std::io::{stdin, stdout};
+use std::os::unix::process::CommandExt as _;
 use std::path::PathBuf;
 use std::process::ExitCode;
 
 use clap::{Parser, Subcommand};
 use driftless::disk::{self, Claim};
 use driftless::link::Newcomer;
-use driftless::node::Recovered;
+use driftless::node::{Recovered, Stage};
 use driftless::settings::{Flags, RingSummary, Settings, find};
 use driftless::tls::Tls;
 use driftless::{NodeError, log, net, node};
@@ -189,15 +190,36 @@ fn serve(flags: Flags, check: bool, interactive: bool, accept_loss: bool) -> Res
         runtime.block_on(newcomer.settle_with_ring())?
     };
     let claim = Claim::new(&settings).holding(lock);
-    runtime.block_on(node::run(settings, claim, net::stop_signal(), |settings, recovered| {
-        if recovered.ring.epoch > 0 {
-            for (setting, given, now) in recovered.ring.differences(&flags) {
-                tracing::warn!(setting, given, now, "ignores an outdated setting");
+    let report = |stage, settings: &Settings, recovered: &Recovered| match stage {
+        Stage::Open => {
+            if recovered.ring.epoch > 0 {
+                for (setting, given, now) in recovered.ring.differences(&flags) {
+                    tracing::warn!(setting, given, now, "ignores an outdated setting");
+                }
             }
+            advise(&joined.unwrap_or(recovered.ring), &flags, interactive);
         }
-        advise(&joined.unwrap_or(recovered.ring), &flags, interactive);
-        announce(settings, recovered);
-    }))
+        // Scripts start the next node after these first words.
+        Stage::Waiting(obstacle) => {
+            say!("{} is ready for other nodes, but {obstacle}", name(settings, recovered));
+        }
+        Stage::Serving => announce(settings, recovered),
+    };
+    match runtime.block_on(node::run_reporting(settings, claim, net::stop_signal(), report)) {
+        Err(NodeError::FoundedApart { peer, .. }) if !interactive => {
+            tracing::info!(%peer, "starts again, to follow a founder that began apart");
+            Err(start_again())
+        }
+        ended => ended,
+    }
+}
+
+/// Replaces this process by a new one with the same arguments. Returns only if that fails.
+fn start_again() -> NodeError {
+    let failure = std::env::current_exe().map(|program| {
+        std::process::Command::new(program).args(std::env::args_os().skip(1)).exec()
+    });
+    NodeError::system("starting again")(failure.unwrap_or_else(|error| error))
 }
 
 /// Logs where the kinds of keyspaces may differ from what the operator expects.
@@ -248,6 +270,11 @@ fn allow_files(clients: u32) {
     }
 }
 
+fn name(settings: &Settings, recovered: &Recovered) -> String {
+    let node = settings.node.0;
+    format!("driftless node {node} of {}", recovered.ring.last_node.max(node))
+}
+
 fn announce(settings: &Settings, recovered: &Recovered) {
     let others = [
         ("cluster clients", settings.cluster_at),
@@ -263,9 +290,8 @@ fn announce(settings: &Settings, recovered: &Recovered) {
         _ => format!("a snapshot of {keys} keys and {entries} log entries"),
     };
     say!(
-        "driftless node {} of {} is ready: version {}, clients on {}, nodes on {}{}, data in {}, {} read in {:.1} s",
-        settings.node.0,
-        recovered.ring.last_node.max(settings.node.0),
+        "{} is ready: version {}, clients on {}, nodes on {}{}, data in {}, {} read in {:.1} s",
+        name(settings, recovered),
         driftless_core::VERSION,
         settings.clients_at,
         settings.advertised,

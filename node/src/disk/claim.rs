@@ -130,12 +130,18 @@ pub fn vacant_directory(flags: &Flags) -> Option<(u32, File)> {
 
 /// Gives a data directory the format of a level, unless it has that or a later one.
 pub(super) fn raise_format(path: &Path, level: Level) -> io::Result<()> {
-    /// All engines of a node do this at about the same time.
-    static RAISING: Mutex<()> = Mutex::new(());
-    let _alone = RAISING.lock().unwrap_or_else(PoisonError::into_inner);
-    let (identity, format) = (Identity::read(path).map_err(io::Error::other)?, format_of(level));
-    let older = identity.filter(|identity| identity.format < format);
-    older.map_or(Ok(()), |identity| Identity { format, ..identity }.write(path))
+    change_identity(path, |identity| identity.format = identity.format.max(format_of(level)))
+}
+
+/// Rewrites the identity of a directory, if it has one and the change has an effect.
+fn change_identity(path: &Path, change: impl FnOnce(&mut Identity)) -> io::Result<()> {
+    /// All engines of a node raise the format at about the same time.
+    static CHANGING: Mutex<()> = Mutex::new(());
+    let _alone = CHANGING.lock().unwrap_or_else(PoisonError::into_inner);
+    let Some(before) = Identity::read(path).map_err(io::Error::other)? else { return Ok(()) };
+    let mut identity = before.clone();
+    change(&mut identity);
+    if identity == before { Ok(()) } else { identity.write(path) }
 }
 
 /// A claim on a data directory, held until it is dropped.
@@ -152,7 +158,7 @@ impl Claim {
         let level =
             if settings.shared.eventual.is_empty() { Level::FIRST } else { Level::EVENTUAL };
         let identity = Identity {
-            format: format_of(level),
+            format: format_of(level.max(settings.membership.level())),
             node: settings.node.0,
             instance: 0,
             membership: settings.membership,
@@ -259,6 +265,13 @@ impl Disks for Claim {
         pairs
             .filter_map(|(node, at)| Some((NodeId(node.parse().ok()?), at.parse().ok()?)))
             .collect()
+    }
+
+    fn change_membership(&mut self, change: &dyn Fn(&mut Membership)) -> io::Result<()> {
+        change_identity(&self.path, |identity| {
+            change(&mut identity.membership);
+            identity.format = identity.format.max(format_of(identity.membership.level()));
+        })
     }
 
     fn keep_addresses(&mut self, addresses: &BTreeMap<NodeId, SocketAddr>) -> io::Result<()> {

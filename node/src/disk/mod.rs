@@ -20,6 +20,7 @@ pub use names::{file_name, parse_name};
 pub use worker::DiskQueue;
 
 use crate::error::NodeError;
+use crate::settings::Membership;
 
 /// The file that describes a cluster whose nodes all have their directories beside it.
 pub const CLUSTER_FILE: &str = "cluster.toml";
@@ -77,6 +78,10 @@ pub trait Disks: Send {
     /// The addresses of the last call of [`Disks::keep_addresses`], also from an earlier run.
     fn addresses(&self) -> BTreeMap<NodeId, SocketAddr> {
         BTreeMap::new()
+    }
+    /// Changes the stored membership of this node. A simulated disk need not.
+    fn change_membership(&mut self, _change: &dyn Fn(&mut Membership)) -> io::Result<()> {
+        Ok(())
     }
     /// Stores the addresses of other nodes. A simulated disk need not.
     fn keep_addresses(&mut self, _: &BTreeMap<NodeId, SocketAddr>) -> io::Result<()> {

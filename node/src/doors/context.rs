@@ -14,7 +14,7 @@ use crate::local_client::LocalClients;
 use crate::net::Stream;
 use crate::runtime_settings::RuntimeSettings;
 use crate::settings::Settings;
-use crate::status::NodeStatus;
+use crate::status::{Health, NodeStatus};
 use crate::tls::Tls;
 
 /// The parts of a node that its doors use.
@@ -41,6 +41,12 @@ pub struct Context {
 }
 
 impl Context {
+    /// The health of the node at this moment.
+    pub(super) async fn health(&self) -> Health {
+        self.local_clients.refresh_status().await;
+        self.status.health()
+    }
+
     /// Ends a sample of the history.
     pub(super) fn end_sample(&self) {
         let span = SPAN.as_millis() as u64;

@@ -1,6 +1,7 @@
 //! The door for gRPC: the services in `proto/driftless/v1`, health checks and reflection.
 
 mod cluster;
+mod health;
 mod kv;
 mod ring;
 mod watch;
@@ -9,13 +10,17 @@ use std::future::Future;
 use std::sync::Arc;
 use std::time::Duration;
 
-use axum::{Extension, Router};
+use axum::extract::Request;
+use axum::http::{StatusCode, header};
+use axum::{Extension, Router, middleware};
 use hyper::rt::Executor;
 use hyper::server::conn::http2;
 use hyper_util::rt::TokioIo;
 use hyper_util::service::TowerToHyperService;
+use tonic::metadata::MetadataValue;
 use tonic::service::Routes;
 use tonic::{Code, Status};
+use tonic_health::pb::health_server::HealthServer;
 
 use super::context::{Connection, Context};
 use super::session::Sessions;
@@ -43,12 +48,6 @@ const PING_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// All services.
 pub(super) fn router(context: &Arc<Context>) -> Router {
-    let (health, serving) = tonic_health::server::health_reporter();
-    net::spawn(async move {
-        health.set_serving::<KvServer<kv::Kv>>().await;
-        health.set_serving::<ClusterServer<cluster::Cluster>>().await;
-        health.set_serving::<RingServer<ring::Ring>>().await;
-    });
     let described = || {
         tonic_reflection::server::Builder::configure()
             .register_encoded_file_descriptor_set(DESCRIPTION)
@@ -58,12 +57,20 @@ pub(super) fn router(context: &Arc<Context>) -> Router {
     Routes::new(KvServer::new(kv::Kv).max_decoding_message_size(MOST_BYTES))
         .add_service(RingServer::new(ring::Ring))
         .add_service(ClusterServer::new(cluster::Cluster(context.clone())))
-        .add_service(serving)
+        .add_service(HealthServer::new(health::Health(context.clone())))
         .add_service(described().build_v1().expect(valid))
         // Many tools only support this version.
         .add_service(described().build_v1alpha().expect(valid))
         .prepare()
         .into_axum_router()
+        .layer(middleware::map_request(only_grpc))
+}
+
+/// Over TLS, a web page can make a browser send any bytes by HTTP/2, but not with this type.
+async fn only_grpc(request: Request) -> Result<Request, StatusCode> {
+    let kind = request.headers().get(header::CONTENT_TYPE);
+    let is_grpc = kind.is_some_and(|kind| kind.as_bytes().starts_with(b"application/grpc"));
+    if is_grpc { Ok(request) } else { Err(StatusCode::UNSUPPORTED_MEDIA_TYPE) }
 }
 
 /// Serves a connection until the client closes it.
@@ -101,12 +108,16 @@ fn sessions<T>(request: &tonic::Request<T>) -> Arc<Sessions> {
 }
 
 fn status(error: CommandError) -> Status {
-    match error {
+    let outcome = MetadataValue::from_static(error.outcome());
+    let mut status = match error {
         CommandError::Unauthenticated(why) => Status::new(Code::Unauthenticated, why),
         CommandError::Forbidden(why) => Status::new(Code::PermissionDenied, why),
         CommandError::Unavailable(why) => Status::new(Code::Unavailable, why),
         CommandError::Invalid(why) => Status::new(Code::InvalidArgument, why),
         CommandError::Gone(why) => Status::new(Code::OutOfRange, why),
+        CommandError::Partial(why) | CommandError::Uncertain(why) => Status::unknown(why),
         CommandError::Unknown => Status::new(Code::Unknown, error.to_string()),
-    }
+    };
+    status.metadata_mut().insert(CommandError::OUTCOME, outcome);
+    status
 }

@@ -10,6 +10,7 @@ mod key;
 mod live;
 mod metrics;
 mod openapi;
+mod pages;
 mod peers;
 mod problem;
 mod ring;
@@ -20,7 +21,7 @@ use std::sync::Arc;
 use axum::extract::{DefaultBodyLimit, FromRequestParts};
 use axum::http::request::Parts;
 use axum::routing::{delete, get, post};
-use axum::{Extension, Router};
+use axum::{Extension, Router, middleware};
 use hyper::server::conn::http1;
 use hyper_util::rt::TokioIo;
 use hyper_util::service::TowerToHyperService;
@@ -68,6 +69,7 @@ pub(super) fn router(context: Arc<Context>) -> Router {
         .fallback(|| async { Problem::not_found("This path does not exist") })
         .method_not_allowed_fallback(|| async { Problem::wrong_method() })
         .layer(DefaultBodyLimit::max(MOST_BYTES))
+        .layer(middleware::from_fn_with_state(context.clone(), pages::refuse))
         .with_state(context)
 }
 

@@ -60,6 +60,7 @@ pub(super) async fn serve(context: Arc<Context>, connection: Connection) {
                 Err(format!("a line has at most {MOST_BYTES} bytes"))
             }
             Ok(Ok(1..)) if line.trim_ascii().is_empty() => continue,
+            Ok(Ok(1..)) if is_http(&line) => Err("this port does not speak HTTP".to_owned()),
             Ok(Ok(1..)) => Ok(client.answer(&line).await),
             Ok(_) => return,
             Err(_) => Err(format!("a line must arrive within {} s", LINE_TIMEOUT.as_secs())),
@@ -130,6 +131,13 @@ impl Client {
     }
 }
 
+/// Whether a line belongs to an HTTP request. Any web page can make a browser send one, with
+/// commands in its body.
+fn is_http(line: &[u8]) -> bool {
+    let first = line.trim_ascii_start().split(u8::is_ascii_whitespace).next().unwrap_or_default();
+    first.eq_ignore_ascii_case(b"post") || first.eq_ignore_ascii_case(b"host:")
+}
+
 /// The text of an error.
 fn explain(error: &CommandError) -> String {
     match error {
@@ -138,6 +146,10 @@ fn explain(error: &CommandError) -> String {
         CommandError::Unavailable(why) => format!("Nothing was done, try again: {why}"),
         CommandError::Invalid(why) | CommandError::Gone(why) => {
             why.strip_prefix("ERR ").unwrap_or(why).to_owned()
+        }
+        CommandError::Partial(why) => format!("A part of the command may have been applied: {why}"),
+        CommandError::Uncertain(why) => {
+            format!("The command may or may not have been applied: {why}")
         }
         CommandError::Unknown => {
             "The node closed the connection: the command may or may not have been applied"

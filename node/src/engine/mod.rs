@@ -139,6 +139,7 @@ struct Inputs {
     /// New addresses of the nodes.
     addresses: Option<Arc<[NodeAddress]>>,
     levels: Option<Arc<[(NodeId, Level)]>>,
+    raise: Option<Level>,
     /// The node is about to stop. The engine may transfer leaderships for this long.
     retire: Option<Span>,
 }
@@ -335,6 +336,8 @@ impl Driver {
                 }
                 Note::Addresses(addresses) => self.inputs.addresses = Some(addresses),
                 Note::Levels(levels) => self.inputs.levels = Some(levels),
+                Note::Raise(level) => self.inputs.raise = Some(level),
+                Note::Disconnect(node) => self.peers.lose(node),
                 Note::Liveness(node, liveness) => {
                     if liveness == Liveness::Left {
                         self.left.insert(node);
@@ -435,6 +438,9 @@ impl Driver {
         }
         if let Some(levels) = self.inputs.levels.take() {
             turn.levels(&levels);
+        }
+        if let Some(level) = self.inputs.raise.take() {
+            turn.raise(level);
         }
         for (number, outcomes) in self.inputs.secrets.drain(..) {
             turn.secrets_done(number, outcomes.as_deref());

@@ -1,11 +1,13 @@
 //! How a member answers new nodes, and nodes of other clusters with the same name.
 
+use std::net::SocketAddr;
 use std::time::{Duration, Instant};
 
 use driftless_core::{Liveness, NodeId};
 use ring::hmac;
 
 use super::discovery::lock;
+use super::guard::{Greeting, Trust};
 use super::{Hello, Links};
 use crate::error::NodeError;
 use crate::settings::{RingSummary, Settings};
@@ -32,14 +34,15 @@ fn differ(ours: u64, theirs: u64) -> bool {
 impl Links {
     /// The answer to a `Hello`. A new node gets the address of the lowest live node. All new nodes
     /// ask that one for a number, so no two get the same.
-    pub(super) fn answer_to(&self, theirs: &Hello) -> Hello {
+    pub(super) fn answer_to(&self, greeting: &Greeting) -> Hello {
+        let theirs = &greeting.hello;
         if theirs.node != NO_NUMBER {
             return self.hello(theirs.engine, Some(theirs.node));
         }
         let members = self.status.members();
         let lowest = members.iter().find(|(_, member)| member.liveness == Liveness::Alive);
         let mut ours = self.hello(None, lowest.map(|(node, _)| *node));
-        ours.admission.refused = !self.admits(theirs);
+        ours.admission.refused = !self.admits(greeting);
         if NodeId(theirs.admission.number).is_possible() && !ours.admission.refused {
             let heard = members.keys().next_back().map_or(0, |node| node.0);
             let mut reserved = lock(&self.reserved);
@@ -53,8 +56,9 @@ impl Links {
 
     /// A lone node has needed no firewall at its port for nodes. So a second node must know its
     /// password.
-    pub(super) fn admits(&self, theirs: &Hello) -> bool {
-        self.proof == 0 || theirs.admission.proof == self.proof || !self.is_alone()
+    pub(super) fn admits(&self, theirs: &Greeting) -> bool {
+        let knows = theirs.trust != Trust::Unproven || theirs.hello.admission.proof == self.proof;
+        knows || self.proof == 0 || !self.is_alone()
     }
 
     /// Whether the other node is known to belong to another cluster.
@@ -82,9 +86,13 @@ impl Links {
         if missed && older && self.is_alone() && (self.is_serving() || !self.used) {
             self.fail(NodeError::FoundedAgain { peer: theirs.address });
         }
+        self.log_stranger(theirs.address);
+    }
+
+    pub(super) fn log_stranger(&self, address: SocketAddr) {
         let mut logged = lock(&self.strangers);
-        if logged.len() < MOST_STRANGERS && logged.insert(theirs.address) {
-            tracing::warn!(address = %theirs.address, "refused a node of another cluster");
+        if logged.len() < MOST_STRANGERS && logged.insert(address) {
+            tracing::warn!(%address, "refused a node of another cluster");
         }
     }
 

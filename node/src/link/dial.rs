@@ -77,12 +77,13 @@ impl Links {
         engine: EngineId,
         address: SocketAddr,
     ) -> Result<(), HelloError> {
-        let (stream, theirs) = self.handshake(address, Some(engine), Some(node)).await?;
-        if theirs.node != node || theirs.engine != Some(engine) || !self.check_peer(&theirs) {
+        let (stream, greeting) = self.handshake(address, Some(engine), Some(node)).await?;
+        let theirs = &greeting.hello;
+        if theirs.node != node || theirs.engine != Some(engine) || !self.check_peer(&greeting) {
             return Err(HelloError::Foreign);
         }
         if node < self.node {
-            let _ = self.attach_to_engine(node, engine, stream)?.await;
+            let _ = self.attach_to_engine(&greeting, engine, stream)?.await;
         }
         Ok(())
     }

@@ -13,7 +13,8 @@ use tokio::sync::mpsc;
 use tokio::time::sleep;
 
 use super::admit::NO_NUMBER;
-use super::{Hello, HelloError, Links, exchange};
+use super::guard::Greeting;
+use super::{Hello, HelloError, Links};
 use crate::error::NodeError;
 use crate::net;
 use crate::settings::Shared;
@@ -112,22 +113,23 @@ impl Links {
     /// The node address of a member of this cluster, if one answers at any of its doors. The
     /// question has no effect on either node.
     pub async fn identify(&self, address: SocketAddr) -> Option<SocketAddr> {
-        let question = Hello { node: NO_NUMBER, ..self.hello(None, None) };
-        let (_, theirs) =
-            exchange(&self.tls, address, &question, self.connect_timeout).await.ok()?;
+        let question = Hello { node: NO_NUMBER, hash_secret: None, ..self.hello(None, None) };
+        let asked = self.guard.dial(&self.tls, (address, None), question, self.connect_timeout);
+        let theirs = asked.await.ok()?.1.hello;
         let fits = !self.is_stranger(&theirs) && theirs.shared == self.shared;
         fits.then_some(theirs.address)
     }
 
-    async fn probe(&self, address: SocketAddr) -> Result<Hello, HelloError> {
+    pub(super) async fn probe(&self, address: SocketAddr) -> Result<Hello, HelloError> {
         let (_, theirs) = self.handshake(address, None, None).await?;
         self.check_peer(&theirs);
-        Ok(theirs)
+        Ok(theirs.hello)
     }
 
     /// Whether the other node has the same settings and another number. If not, one of both has to
     /// end.
-    pub(super) fn check_peer(&self, theirs: &Hello) -> bool {
+    pub(super) fn check_peer(&self, greeting: &Greeting) -> bool {
+        let theirs = &greeting.hello;
         let peer = theirs.node.0;
         if self.is_stranger(theirs) {
             self.refuse_stranger(theirs);
@@ -159,7 +161,11 @@ impl Links {
                 "another process uses the number of this node and has to end"
             );
         }
-        !duplicate
+        let fits = !duplicate && self.check_hashes(theirs);
+        if fits {
+            self.switch.note(greeting);
+        }
+        fits
     }
 
     /// Ends this node if earlier nodes have other settings, unless most nodes agree with it. In a

@@ -4,8 +4,9 @@
 //! On the wire: magic `DRFT`, version (u16), length of the body (u16), the body, CRC-32C of all
 //! before. All numbers are little-endian.
 //!
-//! Once a cluster is above level 0, the body ends with its level and its eventual keyspaces. Nodes
-//! of level 0 cannot read such a body, so they never connect to that cluster.
+//! Once a cluster is above level 0, the body ends with its level and its eventual keyspaces. If it
+//! has drawn the secret of its hashes, the body ends with these two and that secret. Nodes of level
+//! 0 cannot read such a body, so they never connect to that cluster.
 
 use std::io;
 use std::net::SocketAddr;
@@ -23,7 +24,9 @@ use crate::settings::{RingSummary, Shared};
 
 /// Version of all messages between nodes.
 pub const VERSION: u16 = 8;
-const HEAD_BYTES: usize = 8;
+/// Stands in place of the version in a handshake with proofs.
+pub(super) const PROVING: u16 = 0x8000 | VERSION;
+pub(super) const HEAD_BYTES: usize = 8;
 const MOST_BODY_BYTES: usize = 32 << 10;
 /// Stands for no engine: a node has fewer engines.
 const NO_ENGINE: u8 = u8::MAX;
@@ -47,6 +50,8 @@ pub struct Hello {
     pub serving: bool,
     /// See [`crate::settings::Membership::origin`].
     pub origin: u64,
+    /// See [`crate::settings::Membership::hash_secret`].
+    pub hash_secret: Option<u64>,
     /// The ring of the sender, once it serves.
     pub ring: RingSummary,
     /// The request of a new node, or the answer to it.
@@ -58,7 +63,7 @@ pub struct Hello {
 /// The part of a [`Hello`] that admits a new node.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Admission {
-    /// From a new node: a hash of its password, or 0.
+    /// From a new node, in a handshake without proofs: a hash of its password, or 0.
     pub proof: u64,
     /// From a new node: the least number to reserve for it. The answer has the reserved one. 0:
     /// none.
@@ -82,6 +87,9 @@ pub enum HelloError {
     /// The other node's cluster uses features that this release lacks.
     #[error("its cluster has level {} of the protocol, this node speaks {}: upgrade it", .0.0, Level::SPOKEN.0)]
     Level(Level),
+    /// The two nodes do not share the secret of the cluster.
+    #[error("the two nodes do not have the same cluster-secret or password")]
+    Unproven,
 }
 
 impl From<Malformed> for HelloError {
@@ -101,8 +109,17 @@ impl Hello {
 
     /// Receives a message, and no byte beyond it.
     pub async fn receive(stream: &mut Stream) -> Result<Self, HelloError> {
-        let mut bytes = vec![0; HEAD_BYTES];
-        stream.read_exact(&mut bytes).await?;
+        let mut head = [0; HEAD_BYTES];
+        stream.read_exact(&mut head).await?;
+        Self::receive_after(head, stream).await
+    }
+
+    /// The same, if the first bytes have been read.
+    pub(super) async fn receive_after(
+        head: [u8; HEAD_BYTES],
+        stream: &mut Stream,
+    ) -> Result<Self, HelloError> {
+        let mut bytes = head.to_vec();
         let length = body_length(&bytes)?;
         bytes.resize(HEAD_BYTES + length + 4, 0);
         stream.read_exact(&mut bytes[HEAD_BYTES..]).await?;
@@ -134,9 +151,12 @@ impl Hello {
         put_u32(buffer, self.admission.number);
         put_u8(buffer, u8::from(self.admission.refused));
         put_bytes(buffer, text_of(&self.shared).as_bytes());
-        if self.ring.level > Level::FIRST {
+        if self.ring.level > Level::FIRST || self.hash_secret.is_some() {
             put_u8(buffer, self.ring.level.0);
             put_u16(buffer, self.ring.eventual.0);
+        }
+        if let Some(secret) = self.hash_secret {
+            put_u64(buffer, secret);
         }
         let length = buffer.len() - HEAD_BYTES;
         assert!(length <= MOST_BODY_BYTES, "the settings have a limited length");
@@ -169,6 +189,7 @@ impl Hello {
             uptime_ms: reader.u64()?,
             serving: take_bool(&mut reader)?,
             origin: reader.u64()?,
+            hash_secret: None,
             ring: RingSummary {
                 id: reader.u64()?,
                 epoch: reader.u64()?,
@@ -189,6 +210,9 @@ impl Hello {
         if !reader.is_empty() {
             hello.ring.level = take_level(&mut reader)?;
             hello.ring.eventual = KeyspaceSet(reader.u16()?);
+            if !reader.is_empty() || hello.ring.level == Level::FIRST {
+                hello.hash_secret = Some(reader.u64()?);
+            }
         }
         reader.end()?;
         Ok(hello)
@@ -197,13 +221,12 @@ impl Hello {
 
 fn take_level(reader: &mut Reader<'_>) -> Result<Level, HelloError> {
     match Level(reader.u8()?) {
-        Level::FIRST => Err(HelloError::Foreign),
         level if level > Level::SPOKEN => Err(HelloError::Level(level)),
         level => Ok(level),
     }
 }
 
-fn take_bool(reader: &mut Reader<'_>) -> Result<bool, Malformed> {
+pub(super) fn take_bool(reader: &mut Reader<'_>) -> Result<bool, Malformed> {
     [false, true].get(usize::from(reader.u8()?)).copied().ok_or(Malformed)
 }
 
@@ -233,20 +256,21 @@ fn body_length(head: &[u8]) -> Result<usize, HelloError> {
     if reader.take(4)? != MAGIC {
         return Err(HelloError::Foreign);
     }
-    let version = reader.u16()?;
-    if version != VERSION {
-        return Err(HelloError::Version(version));
+    match reader.u16()? {
+        VERSION => (),
+        PROVING => return Err(HelloError::Unproven),
+        version => return Err(HelloError::Version(version)),
     }
     let length = usize::from(reader.u16()?);
     if length > MOST_BODY_BYTES { Err(HelloError::Foreign) } else { Ok(length) }
 }
 
 #[cfg(test)]
-mod tests {
+pub(super) mod tests {
     use super::*;
     use crate::settings::{Flags, Settings};
 
-    fn hello() -> Hello {
+    pub(in crate::link) fn hello() -> Hello {
         let flags = Flags {
             total_nodes: Some(2),
             zones: Some(vec!["east".to_owned(), "west".to_owned()]),
@@ -262,6 +286,7 @@ mod tests {
             uptime_ms: 12_345,
             serving: true,
             origin: 5,
+            hash_secret: Some(11),
             ring: RingSummary {
                 id: 3,
                 epoch: 9,
@@ -294,7 +319,8 @@ mod tests {
     fn only_a_cluster_above_the_first_level_names_its_level() {
         let encoded = |level| {
             let mut bytes = Vec::new();
-            Hello { ring: RingSummary { level, ..hello().ring }, ..hello() }.put(&mut bytes);
+            let ring = RingSummary { level, ..hello().ring };
+            Hello { ring, hash_secret: None, ..hello() }.put(&mut bytes);
             bytes
         };
         let first = encoded(Level::FIRST);

@@ -2,9 +2,8 @@
 //!
 //! This comes before ports and files, because their defaults follow from the node's number.
 
-use std::io;
 use std::net::SocketAddr;
-use std::sync::{Arc, Once};
+use std::sync::{Arc, Once, OnceLock};
 use std::time::{Duration, Instant};
 
 use futures_util::future::join_all;
@@ -12,18 +11,16 @@ use tokio::net::lookup_host;
 use tokio::time::{sleep, timeout};
 
 use super::admit::{self, NO_NUMBER};
-use super::{Admission, Hello, HelloError, exchange};
-use crate::clock;
+use super::guard::Greeting;
+use super::{Admission, Guard, Hello, HelloError, founding};
 use crate::error::NodeError;
-use crate::settings::{EventualKeyspaces, Flags, Membership, RingSummary, Settings, Shared};
+use crate::settings::{EventualKeyspaces, Flags, RingSummary, Settings, Shared};
 use crate::tls::Tls;
 
 /// Pause before the peers are asked again.
 const ASK_EVERY: Duration = Duration::from_millis(100);
 /// Time before the first warning that the node still waits. It doubles each time.
 const FIRST_WARNING: Duration = Duration::from_secs(2);
-/// The random bits of an origin. The others are the time in milliseconds.
-const RANDOM_BITS: u32 = 20;
 
 /// A node with an empty data directory.
 #[derive(Debug)]
@@ -34,6 +31,9 @@ pub struct Newcomer {
     tls: Arc<Tls>,
     /// Logs that a cluster needs a later release.
     too_old: Once,
+    guard: Guard,
+    /// The first peer that has another secret.
+    refused_by: OnceLock<SocketAddr>,
 }
 
 impl Newcomer {
@@ -46,7 +46,10 @@ impl Newcomer {
             }
             checked => checked,
         }?;
-        Ok(Self { flags: flags.clone(), tls: Tls::new(&settings)?, settings, too_old: Once::new() })
+        // Clusters of release 0.1 have a password too, but prove nothing.
+        let guard = Guard::new(&settings, settings.own.cluster_secret.is_some());
+        let (flags, tls) = (flags.clone(), Tls::new(&settings)?);
+        Ok(Self { flags, settings, tls, too_old: Once::new(), guard, refused_by: OnceLock::new() })
     }
 
     /// Returns the settings to run with. A node that cannot be a founder waits for its peers.
@@ -59,16 +62,22 @@ impl Newcomer {
         let peers = &self.settings.own.peers;
         let (begun, mut warn_after) = (Instant::now(), FIRST_WARNING);
         loop {
-            let answers = join_all(peers.iter().map(|peer| self.ask_by_name(peer))).await.concat();
-            let members = answers.iter().filter(|(_, it)| it.serving && it.ring.epoch > 0);
-            if let Some((at, theirs)) = members.max_by_key(|(_, it)| it.ring.epoch) {
+            let answers = join_all(peers.iter().map(|peer| self.ask_by_name(peer))).await;
+            let answers: Vec<_> = answers.into_iter().flatten().collect();
+            let members = answers.iter().filter(|(_, it)| it.hello.serving);
+            let newest = members.max_by_key(|(_, it)| it.hello.ring.epoch);
+            if let Some((at, theirs)) = newest.filter(|(_, it)| it.hello.ring.epoch > 0) {
                 if let Some(settings) = self.join(*at, theirs).await? {
-                    return Ok((settings, Some(theirs.ring)));
+                    return Ok((settings, Some(theirs.hello.ring)));
                 }
+            } else if let Some(at) = self.refused_by.get().filter(|_| answers.is_empty()) {
+                return Err(self.wrong_secret(*at));
             } else if self.is_founder(&answers) {
-                return Ok((self.found()?, None));
-            }
-            if begun.elapsed() >= warn_after {
+                let waited = begun.elapsed() >= founding::patience(self.settings.node);
+                if newest.is_some() || peers.is_empty() || waited {
+                    return Ok((self.found(newest.map(|(_, theirs)| theirs))?, None));
+                }
+            } else if begun.elapsed() >= warn_after {
                 warn_after *= 2;
                 tracing::warn!(
                     peers = peers.join(","),
@@ -80,33 +89,34 @@ impl Newcomer {
     }
 
     /// Whether this node takes part in a founding, after no peer has shown a cluster.
-    fn is_founder(&self, answers: &[(SocketAddr, Hello)]) -> bool {
+    fn is_founder(&self, answers: &[(SocketAddr, Greeting)]) -> bool {
+        let answers: Vec<_> = answers.iter().map(|(_, theirs)| &theirs.hello).collect();
         let founders = self.flags.founders();
         // These peers may show a cluster in a moment.
-        if answers.iter().any(|(_, it)| !it.serving || it.shared.total_nodes == 1) {
+        if answers.iter().any(|it| !it.serving || it.shared.total_nodes == 1) {
             return false;
         }
         if self.flags.asks_for_number() {
             // It would take the default number, so no peer may have that one.
-            return answers.iter().all(|(_, it)| it.node != self.settings.node)
-                && answers.iter().any(|(_, it)| Some(it.shared.total_nodes) == founders);
+            return answers.iter().all(|it| it.node != self.settings.node)
+                && answers.iter().any(|it| Some(it.shared.total_nodes) == founders);
         }
         founders.is_some_and(|founders| self.settings.node.0 <= founders)
     }
 
-    fn found(&self) -> Result<Settings, NodeError> {
-        let mut settings = Settings::check(&self.flags)?;
-        if settings.shared.total_nodes == 1 {
-            let random = getrandom::u64().map_err(|error| io::Error::other(error.to_string()));
-            let random = random.map_err(NodeError::system("random numbers"))?;
-            settings.membership.origin =
-                (clock::wall().0 << RANDOM_BITS) | (random >> (u64::BITS - RANDOM_BITS));
-        }
-        Ok(settings)
+    /// The settings of a founder, which follows an earlier one if it has found any.
+    fn found(&self, earlier: Option<&Greeting>) -> Result<Settings, NodeError> {
+        let settings = Settings::check(&self.flags)?;
+        let membership = match earlier.filter(|_| settings.shared.total_nodes > 1) {
+            Some(theirs) => founding::follow(theirs, false),
+            None => founding::begin(&settings, self.guard.has_secret())?,
+        };
+        Ok(Settings { membership, ..settings })
     }
 
     /// Adopts the settings of a member. `None` if no node has reserved a number.
-    async fn join(&self, at: SocketAddr, theirs: &Hello) -> Result<Option<Settings>, NodeError> {
+    async fn join(&self, at: SocketAddr, member: &Greeting) -> Result<Option<Settings>, NodeError> {
+        let theirs = &member.hello;
         self.check_settings(theirs)?;
         self.check_reach(at, theirs)?;
         let mut flags = Flags::from(theirs.shared.clone()).or(self.flags.clone());
@@ -114,9 +124,9 @@ impl Newcomer {
             let least = theirs.ring.last_node.saturating_add(1);
             let answer = self.ask(theirs.heard_at.unwrap_or(at), least).await;
             let Some((_, answer)) = answer else { return Ok(None) };
-            flags.node_num = Some(answer.admission.number);
+            flags.node_num = Some(answer.hello.admission.number);
         }
-        let membership = Membership { origin: theirs.origin, joined: true };
+        let membership = founding::follow(member, true);
         Ok(Some(Settings { membership, ..Settings::check(&flags)? }))
     }
 
@@ -152,7 +162,7 @@ impl Newcomer {
     /// Refuses a member with which no connection would come about.
     fn check_reach(&self, at: SocketAddr, theirs: &Hello) -> Result<(), NodeError> {
         if theirs.admission.refused {
-            return Err(NodeError::setting("password", format!("use that of the node at {at}")));
+            return Err(self.wrong_secret(at));
         }
         let (ours, other) = (self.settings.advertised.ip(), theirs.address.ip());
         if !at.ip().is_loopback() && (ours.is_loopback() || other.is_loopback()) {
@@ -165,8 +175,16 @@ impl Newcomer {
         Ok(())
     }
 
+    fn wrong_secret(&self, at: SocketAddr) -> NodeError {
+        if self.settings.own.cluster_secret.is_some() {
+            return NodeError::setting("cluster-secret", format!("use that of the node at {at}"));
+        }
+        let problem = format!("use that of the node at {at}, or its cluster-secret if it has one");
+        NodeError::setting("password", problem)
+    }
+
     /// The answers from all addresses of a name.
-    async fn ask_by_name(&self, peer: &str) -> Vec<(SocketAddr, Hello)> {
+    async fn ask_by_name(&self, peer: &str) -> Vec<(SocketAddr, Greeting)> {
         let Ok(Ok(found)) = timeout(self.limit(), lookup_host(peer)).await else {
             return Vec::new();
         };
@@ -174,7 +192,7 @@ impl Newcomer {
     }
 
     /// Asks a node about its cluster. See [`Admission::number`].
-    async fn ask(&self, at: SocketAddr, number: u32) -> Option<(SocketAddr, Hello)> {
+    async fn ask(&self, at: SocketAddr, number: u32) -> Option<(SocketAddr, Greeting)> {
         let question = Hello {
             node: NO_NUMBER,
             engine: None,
@@ -184,6 +202,7 @@ impl Newcomer {
             uptime_ms: 0,
             serving: false,
             origin: 0,
+            hash_secret: None,
             ring: RingSummary::default(),
             admission: Admission { proof: admit::proof(&self.settings), number, refused: false },
             // A peer of release 0.1 could not read the question otherwise.
@@ -192,10 +211,12 @@ impl Newcomer {
                 ..self.settings.shared.clone()
             },
         };
-        let answer = exchange(&self.tls, at, &question, self.limit()).await;
+        let answer = self.guard.dial(&self.tls, (at, None), question, self.limit()).await;
         let answer = answer.inspect_err(|error| {
             if matches!(error, HelloError::Level(_)) {
                 self.too_old.call_once(|| tracing::error!(%at, %error, "cannot join a peer"));
+            } else if matches!(error, HelloError::Unproven) {
+                self.refused_by.get_or_init(|| at);
             } else {
                 tracing::debug!(%at, %error, "cannot ask a peer");
             }

@@ -3,9 +3,14 @@
 mod admit;
 mod dial;
 mod discovery;
+mod founding;
+mod guard;
 mod hello;
 mod join;
 mod lookup;
+mod proof;
+mod secret;
+mod switch;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::future::{Future as _, poll_fn};
@@ -20,8 +25,10 @@ use driftless_core::{EngineId, NodeId};
 use tokio::sync::{mpsc, oneshot, watch};
 use tokio::time::{sleep, timeout};
 
-use discovery::KnownPeer;
+use discovery::{KnownPeer, lock};
+use guard::{Greeting, Trust};
 
+pub use guard::Guard;
 pub use hello::{Admission, Hello, HelloError, VERSION};
 pub use join::Newcomer;
 pub use lookup::resolve;
@@ -62,6 +69,9 @@ pub struct Links {
     shared: Shared,
     origin: u64,
     joined: bool,
+    hash_secret: Option<u64>,
+    guard: Guard,
+    switch: switch::Switch,
     /// See [`Admission::proof`].
     proof: u64,
     /// The last number that was reserved for a new node, and when.
@@ -102,6 +112,9 @@ impl Links {
             shared: settings.shared.clone(),
             origin: settings.membership.origin,
             joined: settings.membership.joined,
+            hash_secret: settings.membership.hash_secret,
+            guard: Guard::new(settings, settings.membership.demands_proofs),
+            switch: switch::Switch::default(),
             proof: admit::proof(settings),
             reserved: Mutex::default(),
             status,
@@ -116,6 +129,11 @@ impl Links {
             tls,
             wanted: dial::Wanted::default(),
         })
+    }
+
+    /// Signs and checks what members send outside of their connections.
+    pub fn guard(&self) -> &Guard {
+        &self.guard
     }
 
     /// Starts connecting to other nodes, and accepting connections for the engines. To be called
@@ -178,21 +196,22 @@ impl Links {
 
     /// Engines connect only at the port for nodes, which a firewall may protect.
     async fn greet(&self, stream: Stream, at_door: bool) {
-        if let Err(error) = self.answer_handshake(stream, at_door).await {
-            tracing::debug!(%error, "refused a connection of a node");
+        let from = stream.peer_addr();
+        match (self.answer_handshake(stream, at_door).await, from) {
+            (Ok(()), _) => (),
+            (Err(HelloError::Unproven), Ok(from)) => self.guard.log_refusal(from),
+            (Err(error), _) => tracing::debug!(%error, "refused a connection of a node"),
         }
     }
 
     async fn answer_handshake(&self, mut stream: Stream, at_door: bool) -> Result<(), HelloError> {
-        let exchanged = timeout(self.connect_timeout, async {
-            let theirs = Hello::receive(&mut stream).await?;
-            self.answer_to(&theirs).send(&mut stream).await?;
-            Ok::<_, HelloError>(theirs)
-        });
-        let theirs = exchanged.await.map_err(|_| io::Error::from(io::ErrorKind::TimedOut))??;
-        let fits = theirs.node.is_possible() && self.check_peer(&theirs);
+        let exchange = self.guard.accept(&mut stream, self.node, |theirs| self.answer_to(theirs));
+        let exchanged = timeout(self.connect_timeout, exchange).await;
+        let greeting = exchanged.map_err(|_| io::Error::from(io::ErrorKind::TimedOut))??;
+        let theirs = &greeting.hello;
+        let fits = theirs.node.is_possible() && self.check_peer(&greeting);
         let Some(engine) = theirs.engine else { return Ok(()) };
-        let expected = theirs.node != self.node && !at_door && self.admits(&theirs);
+        let expected = theirs.node != self.node && !at_door && self.admits(&greeting);
         if !fits || !expected || engine.0 >= self.shared.engines {
             return Err(HelloError::Foreign);
         }
@@ -203,7 +222,7 @@ impl Links {
             self.want(theirs.node, engine);
             return Ok(());
         }
-        self.attach_to_engine(theirs.node, engine, stream).map(|_| ())
+        self.attach_to_engine(&greeting, engine, stream).map(|_| ())
     }
 
     /// Connects and exchanges `Hello` messages.
@@ -212,14 +231,14 @@ impl Links {
         address: SocketAddr,
         engine: Option<EngineId>,
         node: Option<NodeId>,
-    ) -> Result<(Stream, Hello), HelloError> {
+    ) -> Result<(Stream, Greeting), HelloError> {
         let mut ours = self.hello(engine, node);
         if node.is_some_and(|node| node < self.node)
             && self.status.ring().member(self.node).is_none()
         {
             ours.admission.proof = self.proof;
         }
-        exchange(&self.tls, address, &ours, self.connect_timeout).await
+        self.guard.dial(&self.tls, (address, node), ours, self.connect_timeout).await
     }
 
     /// The `Hello` of this node to `to`, if that node is known.
@@ -233,6 +252,7 @@ impl Links {
             uptime_ms: self.uptime_ms(),
             serving: self.is_serving(),
             origin: self.origin,
+            hash_secret: self.hash_secret,
             ring: RingSummary::of(&self.status.ring()),
             admission: Admission::default(),
             shared: self.shared.clone(),
@@ -254,33 +274,22 @@ impl Links {
 
     fn attach_to_engine(
         &self,
-        node: NodeId,
+        theirs: &Greeting,
         engine: EngineId,
         stream: Stream,
     ) -> Result<oneshot::Receiver<()>, HelloError> {
+        // The lock keeps the switch to proofs from missing this connection.
+        let (node, mut unproven) = (theirs.hello.node, lock(&self.switch.unproven));
+        match theirs.trust {
+            Trust::Unproven if self.guard.demands() => return Err(HelloError::Unproven),
+            Trust::Unproven => unproven.insert((node, engine)),
+            Trust::Proven | Trust::Demanding => unproven.remove(&(node, engine)),
+        };
         let (held, lost) = oneshot::channel();
         let stream = net::detach(stream)?;
         self.engines[engine.0 as usize].push(Note::Connected { node, stream, held });
         Ok(lost)
     }
-}
-
-/// Connects, sends a `Hello` and receives the answer.
-async fn exchange(
-    tls: &Tls,
-    address: SocketAddr,
-    ours: &Hello,
-    limit: Duration,
-) -> Result<(Stream, Hello), HelloError> {
-    let exchanged = timeout(limit, async {
-        let stream = reach(address).await?;
-        stream.set_nodelay(true)?;
-        let mut stream = tls.connect_to_node(stream, address).await?;
-        ours.send(&mut stream).await?;
-        let theirs = Hello::receive(&mut stream).await?;
-        Ok::<_, HelloError>((stream, theirs))
-    });
-    exchanged.await.map_err(|_| io::Error::from(io::ErrorKind::TimedOut))?
 }
 
 /// Connects. TCP repeats a lost request only after a second. So another attempt starts beside the

@@ -40,6 +40,12 @@ pub enum CommandError {
     /// The cluster no longer has the requested history.
     #[error("{0}")]
     Gone(String),
+    /// The command reached some of its partitions, and failed in others.
+    #[error("{0}")]
+    Partial(String),
+    /// The node has answered, but cannot tell whether the command had an effect.
+    #[error("{0}")]
+    Uncertain(String),
     /// The node stopped before it answered, so the command may have had an effect.
     #[error("the outcome is unknown: the node closed the connection")]
     Unknown,
@@ -52,11 +58,26 @@ impl From<io::Error> for CommandError {
 }
 
 impl CommandError {
+    /// The name of the HTTP header and of the gRPC trailer that carry [`CommandError::outcome`].
+    pub const OUTCOME: &str = "driftless-outcome";
+
+    /// What has happened to the command: `not-done`, `partial` or `unknown`. Proxies and libraries
+    /// make up status codes of their own, but never this word.
+    pub fn outcome(&self) -> &'static str {
+        match self {
+            Self::Partial(_) => "partial",
+            Self::Uncertain(_) | Self::Unknown => "unknown",
+            _ => "not-done",
+        }
+    }
+
     pub(super) fn of(error: String) -> Self {
         match error.split_once(' ').map_or(error.as_str(), |(code, _)| code) {
             "NOAUTH" | "WRONGPASS" => Self::Unauthenticated(error),
             "NOPERM" => Self::Forbidden(error),
             "GONE" => Self::Gone(error),
+            "PARTIAL" => Self::Partial(error),
+            "UNKNOWN" => Self::Uncertain(error),
             _ if is_for_now(&error) => Self::Unavailable(error),
             _ => Self::Invalid(error),
         }
@@ -237,7 +258,7 @@ fn flag(answer: &Answer) -> Outcome<bool> {
 }
 
 pub(super) fn unexpected(answer: &Answer) -> CommandError {
-    CommandError::Invalid(format!("ERR unexpected answer of the node: {answer:?}"))
+    CommandError::Uncertain(format!("UNKNOWN unexpected answer of the node: {answer:?}"))
 }
 
 /// Refuses commands that do not fit into one request: those that wait or subscribe, and those that

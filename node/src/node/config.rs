@@ -22,7 +22,7 @@ pub(super) fn engine(settings: &Settings, server: &Server, engine: EngineId) -> 
         node: settings.node,
         engine,
         engines: settings.shared.engines,
-        secret: settings.shared.secret(),
+        secret: settings.hash_secret(),
         limits: Limits::default(),
         timing: settings.timing.clone(),
         reads: Reads::default(),

@@ -9,12 +9,27 @@ use super::Flags;
 
 /// How a node belongs to its cluster. Its data directory keeps this.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case")]
 pub struct Membership {
     /// Tells apart clusters that one node has founded alone, even before their rings are read. A
     /// later cluster has a higher number, and the low bits are random. Other clusters have 0.
     pub origin: u64,
     /// Whether the cluster existed before this data directory.
     pub joined: bool,
+    /// The key of the hashes, which a founder has drawn. Clusters of release 0.1 have none.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub hash_secret: Option<u64>,
+    /// Whether other nodes must prove the secret of the cluster.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub demands_proofs: bool,
+}
+
+impl Membership {
+    /// The level that a release must speak to honour these facts.
+    pub fn level(&self) -> Level {
+        let has_secrets = self.hash_secret.is_some() || self.demands_proofs;
+        if has_secrets { Level::SECRETS } else { Level::FIRST }
+    }
 }
 
 /// The facts of a ring that a node needs before it joins.

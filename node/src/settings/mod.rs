@@ -89,7 +89,7 @@ impl Shared {
         ClusterId(xxh3_64(self.cluster.as_bytes()))
     }
 
-    /// Key of the hashes on which replicas agree.
+    /// Key of the hashes in a cluster that release 0.1 has founded.
     pub fn secret(&self) -> u64 {
         xxh3_64(format!("tables of {}", self.cluster).as_bytes())
     }
@@ -135,6 +135,7 @@ impl Settings {
         check_shared(&shared)?;
         check_member(flags, &shared, &own)?;
         let tls = tls::check(&own)?;
+        check_secrets(&own)?;
         check_reach(flags, &shared, &mut own)?;
         log::filter(&own.log_level)?;
         let at = |port: u16| SocketAddr::new(own.bind, port);
@@ -161,6 +162,11 @@ impl Settings {
         };
         settings.check_ports()?;
         Ok(settings)
+    }
+
+    /// Key of the hashes on which replicas agree.
+    pub fn hash_secret(&self) -> u64 {
+        self.membership.hash_secret.unwrap_or_else(|| self.shared.secret())
     }
 
     /// Refuses one port for two purposes.
@@ -285,13 +291,27 @@ fn check_member(flags: &Flags, shared: &Shared, own: &Own) -> Result<(), NodeErr
     Ok(())
 }
 
-/// Checks who can reach this node, and that the nodes can reach each other.
-fn check_reach(flags: &Flags, shared: &Shared, own: &mut Own) -> Result<(), NodeError> {
-    for (name, secret) in [("password", &own.password), ("metrics-token", &own.metrics_token)] {
+fn check_secrets(own: &Own) -> Result<(), NodeError> {
+    let secrets = [
+        ("password", &own.password),
+        ("cluster-secret", &own.cluster_secret),
+        ("accepted-secret", &own.accepted_secret),
+        ("metrics-token", &own.metrics_token),
+    ];
+    for (name, secret) in secrets {
         if secret.as_ref().is_some_and(String::is_empty) {
             return Err(NodeError::setting(name, "it is empty"));
         }
     }
+    if own.accepted_secret.is_some() && own.cluster_secret.is_none() && own.password.is_none() {
+        let problem = "this node needs a secret of its own: set cluster-secret or password";
+        return Err(NodeError::setting("accepted-secret", problem));
+    }
+    Ok(())
+}
+
+/// Checks who can reach this node, and that the nodes can reach each other.
+fn check_reach(flags: &Flags, shared: &Shared, own: &mut Own) -> Result<(), NodeError> {
     let is_open = own.password.is_none() && own.tls_clients == ClientCertificates::Off;
     if !own.bind.is_loopback() && is_open && !own.allow_open {
         let problem = format!(

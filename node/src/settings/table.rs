@@ -145,6 +145,17 @@ Own {
     /// Password of the user `default`
     password: String,
         env "DRIFTLESS_PASSWORD", value "PASSWORD", secret true;
+    /// Secret that nodes prove to each other, the same on every node; without it, they prove the
+    /// password
+    cluster_secret: String,
+        env "DRIFTLESS_CLUSTER_SECRET", value "SECRET", secret true;
+    /// Another secret that other nodes may prove, while the secret of the cluster is changed
+    accepted_secret: String,
+        env "DRIFTLESS_ACCEPTED_SECRET", value "SECRET", secret true;
+    /// Names under which HTTP clients reach this node, comma separated; addresses and localhost
+    /// always work
+    http_hosts: Vec<String> = Vec::new() => "none on loopback without a password, else any",
+        env "DRIFTLESS_HTTP_HOSTS", value "NAME,..";
     /// Token that lets a program read GET /metrics without a password (`Authorization: Bearer
     /// TOKEN`)
     metrics_token: String,

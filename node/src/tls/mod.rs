@@ -24,7 +24,7 @@ use crate::error::NodeError;
 use crate::net::{self, Hangups, MAGIC, Stream, TcpStream};
 use crate::settings::{Settings, TlsSettings};
 use files::Configs;
-use throttle::Throttle;
+pub(crate) use throttle::Throttle;
 
 /// How long a connection may take to show its protocol. Nodes and TLS clients send first.
 const FIRST_BYTES_TIMEOUT: Duration = Duration::from_secs(5);

@@ -8,11 +8,11 @@ const APART: Duration = Duration::from_secs(10);
 
 /// Time of the last line, and the events since then that were not logged.
 #[derive(Debug, Default)]
-pub(super) struct Throttle(Mutex<(Option<Instant>, u64)>);
+pub(crate) struct Throttle(Mutex<(Option<Instant>, u64)>);
 
 impl Throttle {
     /// Counts an event. Returns the number of earlier unlogged events if this one should be logged.
-    pub(super) fn now(&self) -> Option<u64> {
+    pub(crate) fn now(&self) -> Option<u64> {
         let mut state = self.0.lock().unwrap_or_else(PoisonError::into_inner);
         let (logged, missed) = &mut *state;
         if logged.is_some_and(|at| at.elapsed() < APART) {

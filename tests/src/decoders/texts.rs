@@ -78,6 +78,7 @@ pub(super) fn greeting_samples() -> Vec<Vec<u8>> {
             uptime_ms: 99,
             serving: true,
             origin: 5,
+            hash_secret: flags.total_nodes.map(u64::from),
             ring: RingSummary {
                 level: Level(flags.eventual.is_some().into()),
                 eventual: shared.eventual.0,

@@ -56,6 +56,11 @@ impl Raising {
         Some(Admission::Taken)
     }
 
+    /// Asks for a level at the next heartbeat, without a command.
+    pub(in crate::engine) fn want(&mut self, level: Level) {
+        self.wanted = self.wanted.max(level);
+    }
+
     /// At each heartbeat: the change to ask for, while commands wait.
     pub(in crate::engine) fn tick(&mut self, context: &Context<'_>) -> Option<Change> {
         let wanted = core::mem::take(&mut self.wanted);

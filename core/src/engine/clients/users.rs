@@ -158,7 +158,7 @@ impl Users {
     }
 
     /// Whether clients can log in.
-    fn ready(&self) -> bool {
+    pub(in crate::engine) fn ready(&self) -> bool {
         self.known || self.hearsay
     }
 

@@ -170,7 +170,7 @@ async fn delete(
     let deleted = match session.run(&command).await? {
         Answer::Integer(count) => count.unsigned_abs(),
         other => {
-            return Err(CommandError::Invalid(format!("unexpected answer of the node: {other:?}")));
+            return Err(CommandError::Uncertain(format!("unexpected answer: {other:?}")));
         }
     };
     Ok(DeleteResponse { deleted })

@@ -15,11 +15,12 @@ use driftless_core::placement::SLOTS;
 use driftless_core::{Liveness, NodeId, PartitionId, store};
 use serde_json::{Map, Value, json};
 
+use super::peers::MemberOrClient;
 use super::{Authenticated, eventual, key};
 use crate::doors::context::Context;
 use crate::history::Sample;
 use crate::status::{
-    self, EngineFacts, KEYSPACE_OF_DOORS, MemberFacts, PartitionFacts, ReplicaFacts,
+    self, EngineFacts, Health, KEYSPACE_OF_DOORS, MemberFacts, PartitionFacts, ReplicaFacts,
 };
 
 /// The name of a node in this API.
@@ -218,14 +219,14 @@ pub(super) struct HistoryQuery {
 /// `GET /history`: ten-second samples of the last hour of this node.
 pub(super) async fn history(
     State(context): State<Arc<Context>>,
-    _: Authenticated,
+    _: MemberOrClient,
     Query(HistoryQuery { after }): Query<HistoryQuery>,
 ) -> Json<Vec<Sample>> {
     Json(context.samples_after(after))
 }
 
 /// `GET /stats`: counters of this node since its start, and the size of its data.
-pub(super) async fn stats(State(context): State<Arc<Context>>, _: Authenticated) -> Json<Value> {
+pub(super) async fn stats(State(context): State<Arc<Context>>, _: MemberOrClient) -> Json<Value> {
     context.local_clients.refresh_status().await;
     Json(own_stats(&context))
 }
@@ -298,62 +299,15 @@ pub(super) async fn alive(State(context): State<Arc<Context>>) -> Json<Value> {
     Json(json!({"status": "ok", "node_id": name(context.node)}))
 }
 
-/// `GET /health`, `GET /health/ready`: whether this node can serve any key. That needs a leader
-/// that can commit writes in every partition with a replica here. If the keyspace of the doors is
-/// eventual, only that keyspace counts, and it needs no leader.
+/// `GET /health`, `GET /health/ready`: whether this node serves any keys.
 pub(super) async fn health(State(context): State<Arc<Context>>) -> Response {
-    context.local_clients.refresh_status().await;
-    let engines = context.status.engines();
-    let mut leaderless = without_commits(&partition_facts(&engines));
-    // A replica that comes or goes may hear no leader. The node forwards its commands.
-    leaderless.retain(|partition| context.status.keeps(*partition));
-    let has_ring = !context.settings.membership.joined || context.status.ring().epoch().0 > 0;
-    let ready = if context.status.has_eventual_doors() {
-        engines.iter().all(|engine| engine.serves_eventual)
-    } else {
-        leaderless.is_empty() && has_ring
-    };
-    let body = json!({
-        "status": if ready { "ok" } else { "not ready" },
+    let Health { obstacle, without_leader } = context.health().await;
+    let mut body = json!({
+        "status": if obstacle.is_none() { "ok" } else { "not ready" },
         "node_id": name(context.node),
-        "partitions_without_leader": leaderless.iter().map(|PartitionId(id)| *id).collect::<Vec<_>>(),
+        "partitions_without_leader": without_leader.iter().map(|id| id.0).collect::<Value>(),
     });
-    let status = if ready { StatusCode::OK } else { StatusCode::SERVICE_UNAVAILABLE };
-    (status, Json(body)).into_response()
-}
-
-/// The partitions with a replica here whose leader cannot commit, even if it is known.
-fn without_commits(facts: &[PartitionFacts]) -> Vec<PartitionId> {
-    let stuck = facts.iter().filter(|facts| facts.replica.is_some_and(|replica| !replica.commits));
-    stuck.map(|facts| facts.partition).collect()
-}
-
-#[cfg(test)]
-mod tests {
-    use driftless_core::Role;
-
-    use super::*;
-    use crate::status::ReplicaFacts;
-
-    #[test]
-    fn a_known_leader_that_cannot_commit_is_not_healthy() {
-        let facts = [(1, true), (2, false)].map(|(partition, commits)| PartitionFacts {
-            partition: PartitionId(partition),
-            leader: Some(NodeId(1)),
-            replica: Some(ReplicaFacts {
-                role: Role::Leader,
-                term: 1,
-                commits,
-                commit: 0,
-                applied: 0,
-                last: 1,
-                keys: 0,
-                keys_by_type: [0; _],
-                expiring: 0,
-                memory: 0,
-                damaged: false,
-            }),
-        });
-        assert_eq!(without_commits(&facts), [PartitionId(2)]);
-    }
+    let Some(obstacle) = obstacle else { return Json(body).into_response() };
+    body["reason"] = format!("this node {obstacle}").into();
+    (StatusCode::SERVICE_UNAVAILABLE, Json(body)).into_response()
 }

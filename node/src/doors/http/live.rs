@@ -70,7 +70,7 @@ pub(super) async fn live(
 struct Subscriber {
     context: Arc<Context>,
     sessions: Arc<Sessions>,
-    /// The client's headers, whose login is passed on to the other nodes.
+    /// The client's headers, with its login.
     headers: HeaderMap,
     /// Number of the last event that was sent.
     last_event: u64,

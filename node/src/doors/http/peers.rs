@@ -1,40 +1,74 @@
-//! Requests to the HTTP doors of other nodes.
+//! Requests to the HTTP doors of other nodes, for their statistics.
+//!
+//! Any process may listen at the address of a member that has just ended. So a request carries a
+//! signature that is good for one path of one node, and not the login of the client.
 
 use std::net::SocketAddr;
+use std::sync::Arc;
 use std::time::Duration;
 
 use axum::body::Body;
+use axum::extract::FromRequestParts;
+use axum::http::request::Parts;
 use axum::http::{HeaderValue, Request, StatusCode, header};
+use base64::Engine as _;
+use base64::prelude::BASE64_STANDARD;
+use driftless_core::NodeId;
 use hyper::client::conn::http1;
 use hyper_util::rt::TokioIo;
 use serde_json::Value;
 use tokio::net::TcpStream;
 
+use super::Authenticated;
+use super::problem::Problem;
+use crate::doors::context::Context;
 use crate::net;
 use crate::tls::Tls;
 
+/// The header with the signature.
+const SIGNATURE: &str = "driftless-signature";
 /// How long a node may take to answer.
 const TIMEOUT: Duration = Duration::from_millis(700);
 /// Largest answer.
 const MOST_BYTES: usize = 1 << 20;
 
-/// Sends `GET path` to the HTTP door at `address`. Returns `None` if it does not answer in time.
-/// `login` authenticates the client that caused the request.
-pub(super) async fn get(
-    tls: &Tls,
-    address: SocketAddr,
-    path: &str,
-    login: Option<HeaderValue>,
-) -> Option<Value> {
-    tokio::time::timeout(TIMEOUT, ask(tls, address, path, login)).await.ok()?
+/// A request of another member, or of an authenticated client.
+pub(super) struct MemberOrClient;
+
+impl FromRequestParts<Arc<Context>> for MemberOrClient {
+    type Rejection = Problem;
+
+    async fn from_request_parts(parts: &mut Parts, state: &Arc<Context>) -> Result<Self, Problem> {
+        let signature = parts.headers.get(SIGNATURE).and_then(|it| BASE64_STANDARD.decode(it).ok());
+        let path = parts.uri.path_and_query().map_or("", |path| path.as_str());
+        let guard = state.links.guard();
+        if signature.is_some_and(|signature| guard.allows_report(state.node, path, &signature)) {
+            return Ok(Self);
+        }
+        Authenticated::from_request_parts(parts, state).await.map(|_| Self)
+    }
 }
 
-async fn ask(
-    tls: &Tls,
-    address: SocketAddr,
+/// Sends `GET path` to the HTTP door of a node. Returns `None` if it does not answer in time.
+/// `login` is that of the client that caused the request.
+pub(super) async fn get(
+    context: &Context,
+    (node, address): (NodeId, SocketAddr),
     path: &str,
     login: Option<HeaderValue>,
 ) -> Option<Value> {
+    let signature = BASE64_STANDARD.encode(context.links.guard().sign_report(node, path));
+    let mut request = Request::get(path).header(header::HOST, address.to_string());
+    request = request.header(SIGNATURE, signature);
+    // Nodes of release 0.1 need the login. They get it only if a certificate proves them.
+    if let Some(login) = login.filter(|_| context.tls.doors()) {
+        request = request.header(header::AUTHORIZATION, login);
+    }
+    let request = request.body(Body::empty()).ok()?;
+    tokio::time::timeout(TIMEOUT, ask(&context.tls, address, request)).await.ok()?
+}
+
+async fn ask(tls: &Tls, address: SocketAddr, request: Request<Body>) -> Option<Value> {
     let stream = TcpStream::connect(address).await.ok()?;
     let stream = tls.connect_to_http(stream, address).await.ok()?;
     let (mut sender, connection) = http1::handshake(TokioIo::new(stream)).await.ok()?;
@@ -42,11 +76,7 @@ async fn ask(
     net::spawn(async move {
         let _ = connection.await;
     });
-    let mut request = Request::get(path).header(header::HOST, address.to_string());
-    if let Some(login) = login {
-        request = request.header(header::AUTHORIZATION, login);
-    }
-    let response = sender.send_request(request.body(Body::empty()).ok()?).await.ok()?;
+    let response = sender.send_request(request).await.ok()?;
     if response.status() != StatusCode::OK {
         return None;
     }

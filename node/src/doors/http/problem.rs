@@ -12,11 +12,13 @@ use crate::local_client::CommandError;
 pub(super) struct Problem {
     status: StatusCode,
     detail: String,
+    /// See [`CommandError::outcome`].
+    outcome: &'static str,
 }
 
 impl Problem {
     pub(super) fn new(status: StatusCode, detail: impl Into<String>) -> Self {
-        Self { status, detail: detail.into() }
+        Self { status, detail: detail.into(), outcome: "not-done" }
     }
 
     pub(super) fn bad_request(detail: impl Into<String>) -> Self {
@@ -68,7 +70,8 @@ fn escape(text: &str) -> String {
 
 impl From<CommandError> for Problem {
     fn from(error: CommandError) -> Self {
-        match error {
+        let outcome = error.outcome();
+        let problem = match error {
             CommandError::Unauthenticated(why) => Self::new(StatusCode::UNAUTHORIZED, why),
             CommandError::Forbidden(why) => Self::new(StatusCode::FORBIDDEN, why),
             CommandError::Gone(why) => Self::new(StatusCode::GONE, why),
@@ -76,18 +79,22 @@ impl From<CommandError> for Problem {
             CommandError::Invalid(why) => {
                 Self::bad_request(why.strip_prefix("ERR ").unwrap_or(&why).to_owned())
             }
+            CommandError::Partial(why) | CommandError::Uncertain(why) => {
+                Self::new(StatusCode::BAD_GATEWAY, why)
+            }
             CommandError::Unknown => Self::new(
                 StatusCode::BAD_GATEWAY,
                 "The node closed the connection: the request may or may not have been applied",
             ),
-        }
+        };
+        Self { outcome, ..problem }
     }
 }
 
 impl IntoResponse for Problem {
     fn into_response(self) -> Response {
         let title = self.title();
-        let Self { status, detail } = self;
+        let Self { status, detail, outcome } = self;
         let body = json!({
             "type": "about:blank",
             "title": title,
@@ -98,6 +105,7 @@ impl IntoResponse for Problem {
         let headers = response.headers_mut();
         let kind = HeaderValue::from_static("application/problem+json");
         headers.insert(header::CONTENT_TYPE, kind);
+        headers.insert(CommandError::OUTCOME, HeaderValue::from_static(outcome));
         if status == StatusCode::UNAUTHORIZED {
             let how = HeaderValue::from_static("Basic realm=\"driftless\", charset=\"UTF-8\"");
             headers.insert(header::WWW_AUTHENTICATE, how);

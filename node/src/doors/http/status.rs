@@ -28,8 +28,7 @@ pub(super) async fn status(
     Json(overview(&state, context.node, &context.status.members()))
 }
 
-/// Collects the statistics of all nodes, and the partitions. The other nodes get the same
-/// `headers`, so that they can authenticate the client.
+/// Collects the statistics of all nodes, and the partitions. `headers` are those of the client.
 pub(super) async fn gather(context: &Context, headers: &HeaderMap) -> Value {
     context.local_clients.refresh_status().await;
     let status = &context.status;
@@ -72,7 +71,7 @@ async fn query_others(
     let asked = others.map(|(node, member)| {
         let address = (member.address.ip(), member.ports.http).into();
         let login = headers.get(header::AUTHORIZATION).cloned();
-        async move { (*node, peers::get(&context.tls, address, path, login).await) }
+        async move { (*node, peers::get(context, (*node, address), path, login).await) }
     });
     join_all(asked).await.into_iter().collect()
 }

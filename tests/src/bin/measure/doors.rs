@@ -56,7 +56,7 @@ pub(crate) fn run(arguments: &Doors) -> Result<(), Failure> {
     ];
     let table = Table::new(&headings, 5 * arguments.seconds);
     let get = b"*2\r\n$3\r\nGET\r\n$3\r\nkey\r\n";
-    let http = b"GET /get/key HTTP/1.1\r\nhost: x\r\n\r\n";
+    let http = b"GET /get/key HTTP/1.1\r\nhost: localhost\r\n\r\n";
     let node = cluster.process(0);
     let redis = measure(arguments, node, &table, |asking| {
         by_bytes(asking, cluster.address(0), get, b"\r\n", 2)

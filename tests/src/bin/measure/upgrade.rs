@@ -1,4 +1,5 @@
 //! `measure upgrade`: three nodes of the last release are replaced one by one while clients write.
+//! The cluster has a password, so it switches to proofs at the end.
 
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -7,7 +8,7 @@ use std::process::Command;
 use driftless_core::VERSION;
 use driftless_tests::cargo::{cargo, root};
 use driftless_tests::cluster::{Cluster, SEVERAL, binary, until};
-use driftless_tests::http::get;
+use driftless_tests::http::request;
 use driftless_tests::info::{Info, connect};
 use driftless_tests::load::{Ledgers, Load, Wrong};
 use driftless_tests::ring;
@@ -21,6 +22,7 @@ const NODES: usize = 3;
 const RELEASE: &str = "d6d92da3";
 /// Writes that are acknowledged before a node stops, while it is away, and after its return.
 const WRITES: u64 = 1_000;
+const PASSWORD: &str = "herring";
 
 #[derive(clap::Args, Debug)]
 pub(crate) struct Upgrade {
@@ -47,10 +49,11 @@ pub(crate) fn run(arguments: &Upgrade) -> Result<(), Failure> {
     println!("{NODES} nodes of {named} are replaced by {VERSION}, one by one");
     // Builds the new program now, so that no node is down meanwhile.
     let new = binary();
-    let mut cluster = Cluster::start_program(&old, NODES, SEVERAL);
+    let mut cluster =
+        Cluster::start_program(&old, NODES, &[SEVERAL, &["--password", PASSWORD]].concat());
     await_healthy(&cluster);
     let user = ["SETUSER", "alice", "on", ">swordfish"];
-    cmd("ACL").arg(&user).exec(&mut connect(&cluster.url(0))?)?;
+    cmd("ACL").arg(&user).exec(&mut connect(&url(&cluster, 0))?)?;
 
     let headings = ["replaced", "acknowledged", "errors", "lost or stale", "longest wait"];
     let table = Table::new(&headings, NODES as u64);
@@ -84,16 +87,34 @@ pub(crate) fn run(arguments: &Upgrade) -> Result<(), Failure> {
         cmd("AUTH").arg(&["alice", "swordfish"]).exec(&mut connect(&cluster.url(at))?)?;
     }
     println!("no error and nothing lost; the user of the old nodes logs in at each new one");
-    until("the kind is accepted", || ring::command(&cluster, &["set", "kind.3", "eventual"]).ok());
+    println!(
+        "all nodes have switched to proofs; a stranger ends with: {}",
+        refuse_stranger(&cluster)
+    );
+    let ring = |words: &[&str]| ring::command(&cluster, &[words, &["-a", PASSWORD]].concat()).ok();
+    until("the kind is accepted", || ring(&["set", "kind.3", "eventual"]));
     let is_eventual = |status: &String| status.contains("kind.3 eventual");
-    until("the kind changes", || ring::command(&cluster, &["status"]).ok().filter(is_eventual));
+    until("the kind changes", || ring(&["status"]).filter(is_eventual));
     println!("eventual keyspaces were refused while an old node ran, and are accepted now");
     Ok(())
 }
 
+fn url(cluster: &Cluster, at: usize) -> String {
+    format!("redis://:{PASSWORD}@{}/", cluster.address(at))
+}
+
+/// Starts a node without the password, and returns its error.
+fn refuse_stranger(cluster: &Cluster) -> String {
+    let mut stranger = Cluster::start(1, &[]);
+    stranger.kill(0);
+    stranger.wipe(0);
+    stranger.set_arguments(0, &["--peers", &cluster.nodes_address(0).to_string()]);
+    stranger.refusal(0)
+}
+
 /// Asks a new node for an eventual keyspace. It must refuse, and name the next old node.
 fn expect_old_node(cluster: &Cluster, at: usize) -> Result<(), Failure> {
-    let mut client = connect(&cluster.url(at))?;
+    let mut client = connect(&url(cluster, at))?;
     let answer = until("the new node hears all others", || {
         let answer = cmd("RING").arg(&["SET", "kind.3", "eventual"]).exec(&mut client);
         Some(format!("{answer:?}")).filter(|answer| !answer.contains("is silent"))
@@ -113,9 +134,9 @@ fn replace(
     writers: u16,
 ) -> Result<[Ledgers; 2], Failure> {
     let others = (0..NODES).filter(|other| *other != at);
-    let others: Vec<String> = others.map(|other| cluster.url(other)).collect();
+    let others: Vec<String> = others.map(|other| url(cluster, other)).collect();
     let staying = Load::start(&others, writers.into(), &format!("staying{at}"));
-    let leaving = Load::start(&[cluster.url(at)], 1, &format!("leaving{at}"));
+    let leaving = Load::start(&[url(cluster, at)], 1, &format!("leaving{at}"));
     staying.progress(WRITES);
     if cluster.stop(at) != Some(0) {
         return Err(format!("node {} did not stop cleanly:\n{}", at + 1, cluster.log(at)).into());
@@ -124,9 +145,15 @@ fn replace(
     cluster.set_program(at, program);
     cluster.restart(at);
     await_healthy(cluster);
-    let runs = get(cluster.http_address(at), "/stats").json()["version"].clone();
+    let login = [("authorization", &*format!("Bearer {PASSWORD}"))];
+    let stats = request(cluster.http_address(at), "GET", "/stats", &login, b"");
+    let runs = stats.json()["version"].clone();
     if runs != VERSION {
         return Err(format!("node {} runs version {runs}, not {VERSION}", at + 1).into());
+    }
+    // The writers go on while the nodes switch.
+    for node in (0..NODES).filter(|_| at + 1 == NODES) {
+        until("the node demands proofs", || cluster.log(node).contains("must prove").then_some(()));
     }
     staying.progress(WRITES);
     leaving.progress(1);
@@ -138,7 +165,7 @@ fn replace(
 fn await_healthy(cluster: &Cluster) {
     until("all nodes lead partitions", || {
         let infos: Result<Vec<Info>, _> =
-            (0..NODES).map(|at| Info::ask(&cluster.url(at))).collect();
+            (0..NODES).map(|at| Info::ask(&url(cluster, at))).collect();
         let infos = infos.ok()?;
         let led = || infos.iter().map(|info| info.number("driftless_partitions_led"));
         let all = infos[0].number("driftless_partitions");
@@ -149,7 +176,7 @@ fn await_healthy(cluster: &Cluster) {
 /// Number of keys with an impossible value, at the node that shows the most.
 fn wrong_keys(cluster: &Cluster, kept: &[Ledgers]) -> u64 {
     let count = |wrong: Wrong| wrong.lost + wrong.stale + wrong.unheard_of;
-    let through = |at| kept.iter().map(|ledgers| count(ledgers.compare(&cluster.url(at)))).sum();
+    let through = |at| kept.iter().map(|ledgers| count(ledgers.compare(&url(cluster, at)))).sum();
     (0..NODES).map(through).max().unwrap_or_default()
 }
 

@@ -1,0 +1,291 @@
+//! Decides which connections and datagrams count as those of members.
+//!
+//! A node with a secret always proves it if the other side can. Until it *demands* proofs, it also
+//! talks to nodes that cannot: those of release 0.1, and those that have no secret yet.
+//!
+//! **Invariant: a node that demands proofs never stops, and uses nothing that lacks one.**
+
+use std::collections::BTreeSet;
+use std::io;
+use std::net::SocketAddr;
+use std::sync::Mutex;
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::time::Duration;
+
+use driftless_core::NodeId;
+use tokio::io::AsyncReadExt as _;
+use tokio::time::timeout;
+
+use super::discovery::lock;
+use super::hello::HEAD_BYTES;
+use super::proof::{self, Sealed};
+use super::secret::{Key, Purpose, SIGNATURE_BYTES, Secrets};
+use super::{Hello, HelloError, reach};
+use crate::net::Stream;
+use crate::settings::{MOST_NODES, Settings};
+use crate::tls::{Throttle, Tls};
+
+/// The secret of a node, and what the node asks of others.
+#[derive(Debug)]
+pub struct Guard {
+    secrets: Option<Secrets>,
+    /// Signs requests for reports in a cluster without a secret.
+    without_secret: Key,
+    demands: AtomicBool,
+    /// Until proofs are demanded: the addresses at which nodes are known to read signed gossip.
+    signers: Mutex<BTreeSet<SocketAddr>>,
+    refusals: Throttle,
+}
+
+/// What a handshake has shown of the other side.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Trust {
+    /// Nothing. It may be any process.
+    Unproven,
+    /// It knows the secret.
+    Proven,
+    /// It knows the secret, and demands proofs itself.
+    Demanding,
+}
+
+/// The other side of a handshake.
+#[derive(Debug)]
+pub(super) struct Greeting {
+    pub(super) hello: Hello,
+    pub(super) trust: Trust,
+}
+
+impl Guard {
+    /// The guard of a node with these settings. Without a secret, it cannot demand proofs.
+    pub(super) fn new(settings: &Settings, demands: bool) -> Self {
+        let secrets = Secrets::of(&settings.own);
+        Self {
+            demands: AtomicBool::new(demands && secrets.is_some()),
+            secrets,
+            without_secret: Key::from_bytes(&settings.hash_secret().to_le_bytes()),
+            signers: Mutex::default(),
+            refusals: Throttle::default(),
+        }
+    }
+
+    pub(super) fn has_secret(&self) -> bool {
+        self.secrets.is_some()
+    }
+
+    pub(super) fn demands(&self) -> bool {
+        self.demands.load(Ordering::Acquire)
+    }
+
+    pub(super) fn demand(&self) {
+        assert!(self.has_secret(), "a node demands only what it can prove");
+        self.demands.store(true, Ordering::Release);
+    }
+
+    /// Connects to a node, which is `to` if that is known, and exchanges `Hello` messages.
+    pub(super) async fn dial(
+        &self,
+        tls: &Tls,
+        (address, to): (SocketAddr, Option<NodeId>),
+        ours: Hello,
+        limit: Duration,
+    ) -> Result<(Stream, Greeting), HelloError> {
+        let connect = async || {
+            let stream = reach(address).await?;
+            stream.set_nodelay(true)?;
+            tls.connect_to_node(stream, address).await
+        };
+        let exchanged = timeout(limit, async {
+            let ours = Sealed { to, demands: self.demands(), hello: ours };
+            if let Some(secrets) = &self.secrets {
+                let mut stream = connect().await?;
+                match proof::ask(&mut stream, &secrets.own, &ours).await {
+                    Ok(theirs) => return Ok((stream, self.proven(theirs))),
+                    Err(error) if self.demands() || !cannot_prove(&error) => return Err(error),
+                    Err(_) => (),
+                }
+            }
+            let mut stream = connect().await?;
+            ours.hello.send(&mut stream).await?;
+            let theirs = Hello::receive(&mut stream).await?;
+            Ok((stream, self.unproven(theirs)))
+        });
+        exchanged.await.map_err(|_| io::Error::from(io::ErrorKind::TimedOut))?
+    }
+
+    /// Receives the `Hello` of a dialer, and sends the one that `answer` makes. `node` is this one.
+    pub(super) async fn accept(
+        &self,
+        stream: &mut Stream,
+        node: NodeId,
+        answer: impl FnOnce(&Greeting) -> Hello,
+    ) -> Result<Greeting, HelloError> {
+        let mut head = [0; HEAD_BYTES];
+        stream.read_exact(&mut head).await?;
+        if !proof::begins(head) {
+            let theirs = Hello::receive_after(head, stream).await?;
+            if self.demands() {
+                return Err(proof::refuse(stream).await);
+            }
+            let theirs = self.unproven(theirs);
+            answer(&theirs).send(stream).await?;
+            return Ok(theirs);
+        }
+        let (sealed, proven) = proof::hear(stream, head, self.secrets.as_ref()).await?;
+        if sealed.to.is_some_and(|to| to != node) {
+            return Err(HelloError::Foreign);
+        }
+        let theirs = self.proven(sealed);
+        let ours = Sealed { to: None, demands: self.demands(), hello: answer(&theirs) };
+        proven.answer(stream, &ours).await?;
+        Ok(theirs)
+    }
+
+    fn proven(&self, theirs: Sealed) -> Greeting {
+        self.note_signer(theirs.hello.address, true);
+        let trust = if theirs.demands { Trust::Demanding } else { Trust::Proven };
+        Greeting { hello: theirs.hello, trust }
+    }
+
+    fn unproven(&self, hello: Hello) -> Greeting {
+        self.note_signer(hello.address, false);
+        Greeting { hello, trust: Trust::Unproven }
+    }
+
+    /// Logs that a connection or a datagram had no valid proof.
+    pub(super) fn log_refusal(&self, from: SocketAddr) {
+        if let Some(others) = self.demands().then(|| self.refusals.now()).flatten() {
+            tracing::warn!(%from, others, "refused a node without the secret of the cluster");
+        }
+    }
+
+    /// The bytes to send for a datagram of gossip.
+    pub fn sign_datagram(&self, to: SocketAddr, datagram: &[u8]) -> Vec<u8> {
+        let reads_it = self.demands() || lock(&self.signers).contains(&to);
+        let secrets = self.secrets.as_ref().filter(|_| reads_it);
+        let signature = secrets.map(|secrets| secrets.own.sign(Purpose::Gossip, datagram));
+        [datagram, signature.as_ref().map_or(&[], AsRef::as_ref)].concat()
+    }
+
+    /// The datagram of gossip in received bytes. `None` if it lacks a signature that it needs.
+    pub fn check_datagram<'b>(&self, from: SocketAddr, bytes: &'b [u8]) -> Option<&'b [u8]> {
+        let Some(secrets) = &self.secrets else { return Some(bytes) };
+        let signed = bytes.split_last_chunk::<SIGNATURE_BYTES>().filter(|(datagram, signature)| {
+            secrets.accepted().any(|key| key.has_signed(Purpose::Gossip, datagram, *signature))
+        });
+        self.note_signer(from, signed.is_some());
+        if signed.is_none() && self.demands() {
+            self.log_refusal(from);
+            return None;
+        }
+        Some(signed.map_or(bytes, |(datagram, _)| datagram))
+    }
+
+    fn note_signer(&self, address: SocketAddr, signs: bool) {
+        let mut signers = lock(&self.signers);
+        if !signs {
+            signers.remove(&address);
+        } else if !self.demands() && signers.len() < MOST_NODES as usize {
+            signers.insert(address);
+        }
+    }
+
+    /// The signature that lets its bearer read one path of one node without a login.
+    pub fn sign_report(&self, node: NodeId, path: &str) -> Vec<u8> {
+        let key = self.secrets.as_ref().map_or(&self.without_secret, |secrets| &secrets.own);
+        key.sign(Purpose::Report, &report(node, path)).as_ref().to_vec()
+    }
+
+    /// Whether a member has made this signature by [`Guard::sign_report`].
+    pub fn allows_report(&self, node: NodeId, path: &str, signature: &[u8]) -> bool {
+        let fits = |key: &Key| key.has_signed(Purpose::Report, &report(node, path), signature);
+        match &self.secrets {
+            Some(secrets) => secrets.accepted().any(fits),
+            None => fits(&self.without_secret),
+        }
+    }
+}
+
+fn report(node: NodeId, path: &str) -> Vec<u8> {
+    [&node.0.to_le_bytes(), path.as_bytes()].concat()
+}
+
+/// Whether the other side has refused the handshake, or has hung up as release 0.1 does.
+fn cannot_prove(error: &HelloError) -> bool {
+    use io::ErrorKind::{ConnectionReset, UnexpectedEof};
+    matches!(error, HelloError::Unproven)
+        || matches!(error, HelloError::Io(it) if matches!(it.kind(), ConnectionReset | UnexpectedEof))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::link::hello::tests::hello;
+    use crate::settings::Flags;
+
+    fn guard(secret: &str, accepted: Option<&str>, demands: bool) -> Guard {
+        let (password, accepted_secret) = (Some(secret.to_owned()), accepted.map(str::to_owned));
+        let flags = Flags { password, accepted_secret, ..Flags::default() };
+        Guard::new(&Settings::check(&flags).unwrap(), demands)
+    }
+
+    const AT: SocketAddr = SocketAddr::new(std::net::IpAddr::V4(std::net::Ipv4Addr::LOCALHOST), 1);
+
+    /// What the dialer and node 2 learn of each other, if the dialer means to reach node `to`.
+    fn handshake(dialer: &Guard, acceptor: &Guard, to: u32) -> [Option<Trust>; 2] {
+        let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build().unwrap();
+        runtime.block_on(async {
+            let tls = Tls::new(&Settings::check(&Flags::default()).unwrap()).unwrap();
+            let listener = tokio::net::TcpListener::bind("127.0.0.1:0").await.unwrap();
+            let (target, mut accepted) = ((listener.local_addr().unwrap(), Some(NodeId(to))), None);
+            let accept = async {
+                loop {
+                    let mut stream = Stream::Plain(listener.accept().await.unwrap().0);
+                    accepted = acceptor.accept(&mut stream, NodeId(2), |_| hello()).await.ok();
+                }
+            };
+            let dialed = tokio::select! {
+                dialed = dialer.dial(&tls, target, hello(), Duration::from_mins(1)) => dialed,
+                () = accept => unreachable!("it accepts for ever"),
+            };
+            [dialed.ok().map(|(_, theirs)| theirs.trust), accepted.map(|theirs| theirs.trust)]
+        })
+    }
+
+    #[test]
+    fn a_node_that_demands_proofs_is_neither_downgraded_nor_passed_on() {
+        let (strict, lenient) = (guard("secret", None, true), guard("secret", None, false));
+        let stranger = guard("guess", None, false);
+        assert_eq!(handshake(&lenient, &strict, 2), [Some(Trust::Demanding), Some(Trust::Proven)]);
+        assert_eq!(handshake(&strict, &strict, 3), [None, None]);
+        assert_eq!(handshake(&stranger, &strict, 2), [None, None]);
+        assert_eq!(handshake(&strict, &stranger, 2), [None, None]);
+        assert_eq!(handshake(&stranger, &lenient, 2), [Some(Trust::Unproven); 2]);
+    }
+
+    #[test]
+    fn gossip_needs_the_signature_of_an_accepted_secret() {
+        let (old, new) = (guard("old", None, true), guard("new", Some("old"), true));
+        let mut signed = old.sign_datagram(AT, b"ping");
+        assert_eq!(new.check_datagram(AT, &signed), Some(&b"ping"[..]));
+        assert_eq!(old.check_datagram(AT, &new.sign_datagram(AT, b"ping")), None);
+        assert_eq!(old.check_datagram(AT, b"ping"), None);
+        signed[0] ^= 1;
+        assert_eq!(old.check_datagram(AT, &signed), None);
+
+        let signature = old.sign_report(NodeId(2), "/stats");
+        assert!(new.allows_report(NodeId(2), "/stats", &signature));
+        assert!(!new.allows_report(NodeId(3), "/stats", &signature));
+        assert!(!new.allows_report(NodeId(2), "/history", &signature));
+    }
+
+    #[test]
+    fn before_the_switch_gossip_is_answered_in_kind() {
+        let (lenient, strict) = (guard("secret", None, false), guard("secret", None, true));
+        assert_eq!(lenient.sign_datagram(AT, b"ping"), b"ping");
+        let signed = strict.sign_datagram(AT, b"ping");
+        assert_eq!(lenient.check_datagram(AT, &signed), Some(&b"ping"[..]));
+        assert_eq!(lenient.sign_datagram(AT, b"ping"), signed);
+        assert_eq!(lenient.check_datagram(AT, b"ping"), Some(&b"ping"[..]));
+        assert_eq!(lenient.sign_datagram(AT, b"ping"), b"ping", "the node was downgraded");
+    }
+}

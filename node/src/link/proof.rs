@@ -1,0 +1,150 @@
+//! The handshake in which two nodes prove the secret of their cluster without sending it.
+//!
+//! ```text
+//! dialer                                    acceptor
+//!   challenge: 32 random bytes         ->
+//!                                      <-   challenge: 32 random bytes
+//!   sealed: receiver, demands, Hello   ->
+//!                                      <-   sealed: receiver, demands, Hello
+//! ```
+//!
+//! The key of a seal follows from the secret, the direction and both challenges. So nobody can
+//! replay a message, or send it back. The dialer names its receiver, so nobody can pass the
+//! handshake on to another member. The dialer proves first, so a process that only connects gets
+//! nothing to test guesses against.
+//!
+//! Each message is a frame: magic `DRFT`, [`PROVING`] (u16), length of the body (u16), the body. An
+//! empty frame is a refusal. Nodes of release 0.1 see an unknown version, and close the connection.
+
+use std::io;
+
+use driftless_core::NodeId;
+use driftless_core::bytes::{Reader, put_u8, put_u16, put_u32};
+use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
+
+use super::hello::{HEAD_BYTES, PROVING, take_bool};
+use super::secret::{Key, Purpose, Secrets};
+use super::{Hello, HelloError};
+use crate::net::{MAGIC, Stream};
+
+const CHALLENGE_BYTES: usize = 32;
+
+/// The content of a seal.
+#[derive(Debug)]
+pub(super) struct Sealed {
+    /// The node that the sender means to reach, if it knows one.
+    pub(super) to: Option<NodeId>,
+    /// Whether the sender refuses nodes without a proof.
+    pub(super) demands: bool,
+    pub(super) hello: Hello,
+}
+
+/// The permission to answer a dialer that has proven a secret.
+#[derive(Debug)]
+pub(super) struct Proven {
+    key: Key,
+    challenges: Vec<u8>,
+}
+
+/// Whether the first bytes of a connection begin this handshake.
+pub(super) fn begins(head: [u8; HEAD_BYTES]) -> bool {
+    head[..4] == MAGIC && head[4..6] == PROVING.to_le_bytes()
+}
+
+/// The side of the dialer. Returns the answer.
+pub(super) async fn ask(
+    stream: &mut Stream,
+    key: &Key,
+    ours: &Sealed,
+) -> Result<Sealed, HelloError> {
+    let own = challenge()?;
+    send(stream, &own).await?;
+    let challenges = join(&own, &receive(stream).await?)?;
+    send(stream, &key.seal(Purpose::Question, &challenges, ours.encode())).await?;
+    let answer = key.open(Purpose::Answer, &challenges, &receive(stream).await?);
+    Sealed::decode(&answer.ok_or(HelloError::Unproven)?)
+}
+
+/// The side of the acceptor, up to its answer. `head` has been read already.
+pub(super) async fn hear(
+    stream: &mut Stream,
+    head: [u8; HEAD_BYTES],
+    secrets: Option<&Secrets>,
+) -> Result<(Sealed, Proven), HelloError> {
+    let (theirs, own) = (receive_body(stream, head).await?, challenge()?);
+    let challenges = join(&theirs, &own)?;
+    let Some(secrets) = secrets else { return Err(refuse(stream).await) };
+    send(stream, &own).await?;
+    let sealed = receive(stream).await?;
+    let open = |key: &Key| Some((key.open(Purpose::Question, &challenges, &sealed)?, key.clone()));
+    let Some((question, key)) = secrets.accepted().find_map(open) else {
+        return Err(refuse(stream).await);
+    };
+    Ok((Sealed::decode(&question)?, Proven { key, challenges }))
+}
+
+/// Tells the other side that the two share no secret. Returns the same error for this side.
+pub(super) async fn refuse(stream: &mut Stream) -> HelloError {
+    // The other side may be gone.
+    let _ = send(stream, &[]).await;
+    HelloError::Unproven
+}
+
+impl Proven {
+    /// Proves the secret that the dialer has used.
+    pub(super) async fn answer(self, stream: &mut Stream, ours: &Sealed) -> io::Result<()> {
+        send(stream, &self.key.seal(Purpose::Answer, &self.challenges, ours.encode())).await
+    }
+}
+
+impl Sealed {
+    fn encode(&self) -> Vec<u8> {
+        let (mut bytes, mut hello) = (Vec::new(), Vec::new());
+        put_u32(&mut bytes, self.to.map_or(0, |node| node.0));
+        put_u8(&mut bytes, u8::from(self.demands));
+        self.hello.put(&mut hello);
+        [bytes, hello].concat()
+    }
+
+    fn decode(bytes: &[u8]) -> Result<Self, HelloError> {
+        let (head, hello) = bytes.split_first_chunk::<5>().ok_or(HelloError::Foreign)?;
+        let mut reader = Reader::new(head);
+        let to = Some(NodeId(reader.u32()?)).filter(|node| node.0 > 0);
+        Ok(Self { to, demands: take_bool(&mut reader)?, hello: Hello::take(hello)? })
+    }
+}
+
+fn challenge() -> io::Result<[u8; CHALLENGE_BYTES]> {
+    let mut bytes = [0; CHALLENGE_BYTES];
+    getrandom::fill(&mut bytes).map_err(|error| io::Error::other(error.to_string()))?;
+    Ok(bytes)
+}
+
+fn join(dialer: &[u8], acceptor: &[u8]) -> Result<Vec<u8>, HelloError> {
+    let fit = dialer.len() == CHALLENGE_BYTES && acceptor.len() == CHALLENGE_BYTES;
+    fit.then(|| [dialer, acceptor].concat()).ok_or(HelloError::Foreign)
+}
+
+async fn send(stream: &mut Stream, body: &[u8]) -> io::Result<()> {
+    let mut frame = MAGIC.to_vec();
+    put_u16(&mut frame, PROVING);
+    put_u16(&mut frame, u16::try_from(body.len()).expect("a Hello has a limited length"));
+    frame.extend_from_slice(body);
+    stream.write_all(&frame).await?;
+    stream.flush().await
+}
+
+async fn receive(stream: &mut Stream) -> Result<Vec<u8>, HelloError> {
+    let mut head = [0; HEAD_BYTES];
+    stream.read_exact(&mut head).await?;
+    receive_body(stream, head).await
+}
+
+async fn receive_body(stream: &mut Stream, head: [u8; HEAD_BYTES]) -> Result<Vec<u8>, HelloError> {
+    if !begins(head) {
+        return Err(HelloError::Foreign);
+    }
+    let mut body = vec![0; u16::from_le_bytes([head[6], head[7]]).into()];
+    stream.read_exact(&mut body).await?;
+    if body.is_empty() { Err(HelloError::Unproven) } else { Ok(body) }
+}

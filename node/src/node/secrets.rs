@@ -1,0 +1,57 @@
+//! Keeps the data directory in step with what a node learns about the secrets of its cluster.
+
+use std::convert::Infallible;
+
+use tokio::sync::watch;
+
+use super::Node;
+use crate::disk::Disks;
+use crate::error::NodeError;
+use crate::link::Addresses;
+use crate::settings::{Membership, Settings};
+
+/// Refuses a start without a secret, if the other nodes demand one.
+pub(super) fn check(settings: &Settings) -> Result<(), NodeError> {
+    let Settings { own, shared, membership, .. } = settings;
+    let has_others = shared.total_nodes > 1 || membership.joined;
+    let has_secret = own.cluster_secret.is_some() || own.password.is_some();
+    if membership.demands_proofs && has_others && !has_secret {
+        let problem = "the nodes of this cluster prove a secret: set it, or the password if that \
+                       is the secret";
+        return Err(NodeError::setting("cluster-secret", problem));
+    }
+    Ok(())
+}
+
+/// Stores the secret of the hashes that [`NodeError::FoundedApart`] names. Returns the error with
+/// which the node ends.
+pub(super) fn follow_founder(error: NodeError, disks: &mut impl Disks) -> NodeError {
+    let NodeError::FoundedApart { hash_secret, .. } = error else { return error };
+    let stored = disks.change_membership(&|membership| {
+        membership.hash_secret = hash_secret;
+        // A cluster of release 0.1 may still have nodes that prove nothing.
+        membership.demands_proofs &= hash_secret.is_some();
+    });
+    stored.map_or_else(NodeError::system("writing to the data directory"), |()| error)
+}
+
+impl Node {
+    /// Stores the addresses of other nodes, and the switch to proofs once it is due.
+    pub(super) async fn keep_membership(
+        &self,
+        disks: &mut impl Disks,
+        addresses: watch::Receiver<Addresses>,
+    ) -> Infallible {
+        tokio::select! {
+            biased;
+            () = self.links.await_switch() => (),
+            never = self.keep_addresses(disks, addresses.clone()) => match never {},
+        }
+        let switch = |membership: &mut Membership| membership.demands_proofs = true;
+        if let Err(error) = disks.change_membership(&switch) {
+            tracing::warn!(%error, "cannot store the switch to proofs: the next start repeats it");
+        }
+        self.links.demand_proofs();
+        self.keep_addresses(disks, addresses).await
+    }
+}

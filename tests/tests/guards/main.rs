@@ -1,0 +1,13 @@
+//! Who may reach a cluster, and what its doors say when it is not whole.
+#![cfg(not(madsim))]
+
+mod folders;
+mod outages;
+mod pages;
+mod secrets;
+
+use driftless_tests::cluster::{Cluster, until};
+
+fn await_log(cluster: &Cluster, at: usize, text: &str) {
+    until(text, || cluster.log(at).contains(text).then_some(()));
+}
