@@ -15,7 +15,7 @@ use crate::bytes::{Malformed, Reader, put_u8, put_u32, put_u64};
 use crate::command::run::{Apply, Done, Keys, Stop};
 use crate::command::table::CommandId;
 use crate::config::planted;
-use crate::ids::{Epoch, Key, Keyspace, PartitionId, Term};
+use crate::ids::{Epoch, KEYSPACES, Key, Keyspace, PartitionId, Term};
 use crate::placement::Partitioning;
 use crate::resp::{Args, Reply};
 use crate::time::Stamp;
@@ -27,7 +27,12 @@ pub const RING_IMPORT: CommandId = CommandId::named("ring|import");
 const SWEPT: usize = 1_024;
 const MALFORMED: &str = "ERR malformed import";
 
-/// The first argument of the command. The second one has the records.
+/// Begins a second argument that empties a keyspace. No record begins with it.
+const CLEAR: u8 = u8::MAX;
+/// The place of a sweep that has ended.
+const SWEPT_ALL: (Keyspace, u64) = (Keyspace::SETTINGS, 0);
+
+/// The first argument of the command. The second one has records, or is [`Import::clear`].
 #[derive(Clone, Copy, Debug)]
 pub struct Import {
     /// The old partitions.
@@ -76,8 +81,8 @@ pub(super) fn import<'a>(args: &Args<'a>, apply: Apply<'_>, reply: &mut Reply<'_
     }
     let key = Key { keyspace: Keyspace::IMPORTS, name: &import.source.0.to_le_bytes() };
     let stored = keys.store.get(key).and_then(|it| Progress::decode(it.text().ok()?.whole()?).ok());
-    let (attempt, swept) = (import.attempt, (Keyspace::SETTINGS, 0));
-    let mut progress = stored.unwrap_or(Progress { attempt, sweep: swept, ..Progress::default() });
+    let first = Progress { attempt: import.attempt, sweep: SWEPT_ALL, ..Progress::default() };
+    let mut progress = stored.unwrap_or(first);
     let answer = progress.take(&import, args.at(3), &mut keys).map_err(|_| MALFORMED)?;
     keys.store.set(key, &progress.encode(), None, keys.applying.version);
     reply.count(answer as u64);
@@ -102,24 +107,34 @@ impl Progress {
         if import.attempt != self.attempt || import.number > self.next {
             return Ok(Imported::Refused);
         }
-        if !self.sweep(import, keys) {
+        if import.number < self.next {
+            return Ok(Imported::Done);
+        }
+        let (last, records) = match *records {
+            [CLEAR, keyspace] if keyspace < KEYSPACES && import.number > 0 => {
+                if self.sweep == SWEPT_ALL {
+                    self.sweep = (Keyspace(keyspace), 0);
+                }
+                (Keyspace(keyspace), &[][..])
+            }
+            _ => (Keyspace::USERS, records),
+        };
+        if !self.sweep(last, import, keys) {
             return Ok(Imported::Again);
         }
-        if import.number == self.next {
-            let items = keys.store.import(records, keys.applying.version)?;
-            keys.applying.visited.update(|visited| visited + items);
-            self.next += 1;
-            if import.sealed_at.is_some() {
-                self.complete = import.since;
-            }
+        let items = keys.store.import(records, keys.applying.version)?;
+        keys.applying.visited.update(|visited| visited + items);
+        (self.next, self.sweep) = (self.next + 1, SWEPT_ALL);
+        if import.sealed_at.is_some() {
+            self.complete = import.since;
         }
         Ok(Imported::Done)
     }
 
-    /// Removes some keys of earlier attempts. Returns whether none is left.
-    fn sweep(&mut self, import: &Import, keys: &mut Keys<'_>) -> bool {
+    /// Removes some keys of the source, up to the `last` keyspace. Returns whether none is left.
+    fn sweep(&mut self, last: Keyspace, import: &Import, keys: &mut Keys<'_>) -> bool {
         let mut seen = 0;
-        while self.sweep.0 <= Keyspace::USERS && seen < SWEPT {
+        while self.sweep.0 <= last && seen < SWEPT {
             let ((keyspace, cursor), mut names) = (self.sweep, Vec::new());
             let next = keys.store.scan(keyspace, cursor, SWEPT, &mut |name, _| {
                 seen += 1;
@@ -133,7 +148,7 @@ impl Progress {
             self.sweep = next.map_or((Keyspace(keyspace.0 + 1), 0), |cursor| (keyspace, cursor));
         }
         keys.applying.visited.update(|visited| visited + seen);
-        self.sweep.0 > Keyspace::USERS
+        self.sweep.0 > last
     }
 
     fn encode(&self) -> Vec<u8> {
@@ -158,6 +173,11 @@ impl Progress {
 }
 
 impl Import {
+    /// The second argument of an import that removes the keys of its source from a keyspace.
+    pub fn clear(keyspace: Keyspace) -> Vec<u8> {
+        [CLEAR, keyspace.0].into()
+    }
+
     /// Writes the fields in their order. The stamp is left out if there is none.
     pub fn encode(&self) -> Vec<u8> {
         let mut bytes = Vec::new();

@@ -292,6 +292,10 @@ pub enum Bug {
     LateImportApplied,
     /// A new attempt to copy a partition leaves the keys of earlier attempts.
     EarlierImportsStay,
+    /// A resharding copies only the first record of the changes of a large value.
+    PatchEndsEarly,
+    /// A resharding does not copy FLUSHDB.
+    FlushNotCopied,
     /// The log of a new partition keeps its time, even if that of an old one is ahead.
     NewLogTimeBehind,
     /// Engines take commands while the old partitions are sealed.

@@ -155,7 +155,7 @@ impl Ring {
                 return Err(format!("partitions: a cluster can create only {most} in its life"));
             }
             Setting::Kind(keyspace, kind) => return self.set_kind(keyspace, kind),
-            Setting::Partitions(count) => self.settings.partitions = count,
+            Setting::Partitions(count) => (self.settings.partitions, self.given_up) = (count, None),
             Setting::Factor(factor) => self.settings.factor = factor,
             Setting::GraceS(seconds) => self.settings.grace_s = seconds,
             Setting::LeadersZone(zone) => self.settings.leaders_zone = zone,

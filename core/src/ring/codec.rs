@@ -3,6 +3,7 @@
 //!
 //! * ring: `id u64 | epoch u64 | settled u64 | moved u64 | users u128 | settings | partitions |
 //!   members | rows`. Above level 0, `level u8 | eventual | list of at most one closing` follows.
+//!   From [`Level::PATCHES`] on, so does a list of at most one `partitions u32 | source u32`.
 //! * eventual: `keyspaces u16`, and unless there are none, `partitioning | rows`
 //! * closing: `keyspace u8 | since u64 | failure u8`, with 0 for no failure
 //! * partitions: `partitioning | unused u32 | paused nodes | list of at most one resharding`
@@ -17,7 +18,7 @@ use alloc::string::String;
 use alloc::vec::Vec;
 
 use super::eventual::Eventual;
-use super::reshard::MOST_DOUBLINGS;
+use super::reshard::{GivenUp, MOST_DOUBLINGS};
 use super::rows::Rows;
 use super::{
     Ack, Change, Closing, Failure, Level, MOST_COPIES, Member, NodeRole, Participant, Phase,
@@ -82,6 +83,12 @@ impl Ring {
                 put_failure(bytes, closing.failure);
             });
         }
+        if self.level >= Level::PATCHES {
+            put_list(&mut bytes, self.given_up.as_slice(), |bytes, given_up| {
+                put_u32(bytes, given_up.partitions);
+                put_u32(bytes, given_up.source.0);
+            });
+        }
         bytes
     }
 
@@ -104,12 +111,18 @@ impl Ring {
             level: Level::FIRST,
             eventual: Eventual::default(),
             closing: None,
+            given_up: None,
             outdated: false,
         };
         if !reader.is_empty() {
             ring.level = take_level(reader)?;
             ring.eventual = take_eventual(reader)?;
             ring.closing = take_option(reader, take_closing)?;
+        }
+        if ring.level >= Level::PATCHES {
+            ring.given_up = take_option(reader, |it| {
+                Ok(GivenUp { partitions: it.u32()?, source: PartitionId(it.u32()?) })
+            })?;
         }
         let last = ring.members.iter().map(|(member, _)| member.node.0 as usize).max();
         let mut is_member = alloc::vec![false; last.map_or(0, |last| last + 1)];
@@ -305,6 +318,10 @@ fn put_step(bytes: &mut Vec<u8>, step: &Step) {
         Step::Switch => put_u8(bytes, 3),
         Step::Resume => put_u8(bytes, 4),
         Step::Cancel => put_u8(bytes, 5),
+        Step::GiveUp(source) => {
+            put_u8(bytes, 6);
+            put_u32(bytes, source.0);
+        }
     }
 }
 
@@ -316,6 +333,7 @@ fn take_step(reader: &mut Reader<'_>) -> Result<Step, Malformed> {
         3 => Step::Switch,
         4 => Step::Resume,
         5 => Step::Cancel,
+        6 => Step::GiveUp(PartitionId(reader.u32()?)),
         _ => return Err(Malformed),
     })
 }

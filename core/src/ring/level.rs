@@ -6,7 +6,8 @@
 //! **Invariant: nothing of a level enters a log or a message before the ring has that level.**
 
 /// What each level adds, from level 1 on. A new level is one more row.
-const FEATURES: &[&str] = &["eventual keyspaces", "secrets of the cluster"];
+const FEATURES: &[&str] =
+    &["eventual keyspaces", "secrets of the cluster", "patches in reshardings"];
 
 /// A level of the protocol. A node that announces none speaks level 0.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
@@ -21,6 +22,9 @@ impl Level {
     pub const EVENTUAL: Self = Self::of("eventual keyspaces");
     /// The level at which nodes may demand proofs of a secret, and hash with a random one.
     pub const SECRETS: Self = Self::of("secrets of the cluster");
+    /// From this level on, a resharding copies changes of large values and flushes as such. It also
+    /// gives up if it cannot finish.
+    pub const PATCHES: Self = Self::of("patches in reshardings");
 
     /// The level that adds a feature. A wrong name in a constant does not compile.
     pub const fn of(feature: &str) -> Self {

@@ -59,6 +59,7 @@ pub struct Ring {
     level: Level,
     eventual: Eventual,
     closing: Option<Closing>,
+    given_up: Option<reshard::GivenUp>,
     moved: u64,
     users: u128,
     /// The last epoch at which the planner had nothing left to do.
@@ -167,6 +168,7 @@ impl Ring {
             level: Level::FIRST,
             eventual: Eventual::default(),
             closing: None,
+            given_up: None,
             partitioning: *placement.partitioning(),
             reshard: None,
             unused: placement.partitioning().end(),

@@ -128,6 +128,7 @@ impl Ring {
             format!("node {node} has not handed over its eventual keys: start it, or remove it")
         }));
         notes.extend(self.closing.and_then(Closing::note));
+        notes.extend(self.given_up.map(super::reshard::GivenUp::note));
         let wanted = self.wanted_partitions();
         let spare = stores.saturating_sub(factor * wanted as usize);
         if spare > 0 {

@@ -4,9 +4,11 @@
 //! **Invariant: the ring switches only after every old partition is sealed and wholly copied. Only
 //! a later ring without the switch ends a seal.**
 
+use alloc::format;
+use alloc::string::String;
 use alloc::vec::Vec;
 
-use super::{Ring, Row};
+use super::{Level, Ring, Row};
 use crate::ids::{Epoch, NodeId, PartitionId};
 use crate::placement::{Partitioning, SLOTS};
 use crate::time::Span;
@@ -57,6 +59,28 @@ pub enum Step {
     Resume,
     /// Drops the new partitions.
     Cancel,
+    /// Drops them, and withdraws the setting. This old partition was too slow under its seal.
+    GiveUp(PartitionId),
+}
+
+/// A resharding that could not finish. The ring keeps it until the next `ring set partitions`.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) struct GivenUp {
+    pub(super) partitions: u32,
+    pub(super) source: PartitionId,
+}
+
+impl GivenUp {
+    /// What an operator should know.
+    pub(super) fn note(self) -> String {
+        let seconds = Span(FIRST_PAUSE.0 << MOST_DOUBLINGS).as_millis() / 1_000;
+        format!(
+            "the resharding to {} partitions gave up, because partition {} did not copy its last \
+             changes within {seconds} s: set partitions again while all nodes are up and clients \
+             replace fewer large keys",
+            self.partitions, self.source.0
+        )
+    }
 }
 
 impl Phase {
@@ -69,12 +93,12 @@ impl Phase {
 }
 
 impl Reshard {
-    /// How long commands may be held back. Large keys that change all the time need longer.
+    /// How long commands may be held back. Large keys that are replaced all the time need longer.
     pub fn longest_pause(&self) -> Span {
         Span(FIRST_PAUSE.0 << self.failures)
     }
 
-    /// Whether to go on without the nodes that do not pause in time.
+    /// Whether this is the last try. It goes on without the nodes that do not pause in time.
     pub fn is_overdue(&self) -> bool {
         self.failures == MOST_DOUBLINGS
     }
@@ -135,6 +159,7 @@ impl Ring {
             Step::Seal(_) => phase == Some(Phase::Pausing),
             Step::Switch => phase == Some(Phase::Sealing),
             Step::Resume | Step::Cancel => phase.is_some(),
+            Step::GiveUp(_) => phase.is_some() && self.level >= Level::PATCHES,
         }
     }
 
@@ -165,7 +190,11 @@ impl Ring {
                 self.partitioning = it.to;
                 None
             }
-            (Step::Cancel, Some(_)) => {
+            (Step::Cancel | Step::GiveUp(_), Some(it)) => {
+                if let Step::GiveUp(source) = *step {
+                    self.settings.partitions = Some(old as u32);
+                    self.given_up = Some(GivenUp { partitions: it.to.partitions(), source });
+                }
                 self.rows.remove(1 + old..self.rows.len());
                 None
             }

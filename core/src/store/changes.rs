@@ -21,6 +21,7 @@ use alloc::vec::Vec;
 
 use crate::bytes::{Malformed, Reader};
 use crate::ids::{Key, Keyspace};
+use crate::placement::KeyspaceSet;
 use crate::store::{Content, KeySet, Kind, Text, Version};
 use crate::time::WallTime;
 
@@ -87,6 +88,8 @@ pub struct Changes {
     last: Version,
     /// See [`crate::store::Store::dirty_keys`].
     pub(super) dirty: Option<KeySet>,
+    /// See [`crate::store::Store::take_cleared`].
+    pub(super) cleared: KeyspaceSet,
 }
 
 #[derive(Debug)]

@@ -16,6 +16,7 @@ mod keyspace_snapshot;
 mod large;
 mod order;
 mod part;
+mod patch;
 mod record;
 mod scan;
 mod segment;
@@ -40,6 +41,7 @@ pub use collection::{Collection, Edit, Field, Items, Layout, Score, score_of};
 pub use content::{Content, Kind, WrongType};
 pub use events::{EVENTS, EVENTS_SETTING, EventClass, EventClasses, KeyEvent};
 pub(crate) use order::Due;
+pub(crate) use patch::{Baseline, Patch};
 pub use table::Edited;
 pub use text::{Blocks, Text};
 pub use transfer::{Exported, ITEM_COST, KeySet};
@@ -349,7 +351,7 @@ impl Store {
             if self.len(cleared) > 0 {
                 let all = Key { keyspace: cleared, name: b"" };
                 self.changes.note(removal(all, ChangeKind::Cleared, version));
-                self.track_keys(false);
+                self.changes.cleared = self.changes.cleared.with(cleared);
             }
             self.table_mut(cleared).clear();
         }

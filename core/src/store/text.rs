@@ -3,6 +3,7 @@
 
 use alloc::sync::Arc;
 use alloc::vec::Vec;
+use core::ops::Range;
 
 use xxhash_rust::xxh3::xxh3_128;
 
@@ -154,6 +155,17 @@ impl Blocks {
         let hash =
             move |block: &Arc<Block>| if recompute { xxh3_128(&block.bytes) } else { block.hash };
         self.blocks.iter().map(move |block| hash(block).to_le_bytes())
+    }
+
+    /// The next bytes from `offset` on that lie in a block which `other` does not have there. The
+    /// range is empty at the end.
+    pub(super) fn next_unshared(&self, other: &Self, offset: usize) -> Range<usize> {
+        let is_shared = |at: &usize| {
+            other.blocks.get(*at).is_some_and(|block| Arc::ptr_eq(block, &self.blocks[*at]))
+        };
+        let unshared = (offset / BLOCK..self.blocks.len()).find(|at| !is_shared(at));
+        let start = unshared.map_or(self.len, |at| offset.max(at * BLOCK));
+        start..self.len.min((start / BLOCK + 1) * BLOCK)
     }
 
     /// Compares blocks with their hashes. Returns whether all are compared.

@@ -1,18 +1,21 @@
 //! Copies keys to another store, in records. A large value takes several records.
 //!
-//! A record is `keyspace u8 | name | first u8 | kind u8 | deadline, 6 bytes | body`. Name and body
+//! A record is `keyspace u8 | name | part u8 | kind u8 | deadline, 6 bytes | body`. Name and body
 //! have their length in front. The body is a part of a string, or some items with their lengths.
 //! The first record of a key replaces its old value, so one without items removes the key. Only the
-//! last one has the deadline, so that no key ends halfway.
+//! last one has the deadline, so that no key ends halfway. The records of a [patch](super::patch)
+//! have other bodies.
 
 use alloc::collections::BTreeSet;
 use alloc::vec::Vec;
 
 use crate::bytes::{Malformed, Reader, patch_u32, put_short, put_u8, put_u32};
 use crate::ids::{Epoch, Key, Keyspace};
+use crate::placement::KeyspaceSet;
 use crate::store::collection::is_item;
 use crate::store::deadline::Deadline;
 use crate::store::{CLOSED, Content, Kind, Store, Version};
+use crate::time::WallTime;
 
 /// The work for one item or key, in bytes that take as long to copy.
 pub const ITEM_COST: usize = 128;
@@ -31,17 +34,50 @@ pub struct Exported {
     pub rest: Option<usize>,
 }
 
+/// What a record does to the value of its key.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Part {
+    /// It continues the value.
+    Later,
+    /// It replaces the value.
+    First,
+    /// It changes the value.
+    Patch,
+}
+
+/// A record whose body is being written.
+#[derive(Debug)]
+pub(super) struct Record {
+    start: usize,
+    body_at: usize,
+}
+
+impl Record {
+    pub(super) fn begin(key: Key<'_>, part: Part, kind: Kind, out: &mut Vec<u8>) -> Self {
+        let start = out.len();
+        put_u8(out, key.keyspace.0);
+        put_short(out, key.name);
+        out.extend([part as u8, kind as u8]);
+        out.extend(Deadline::NEVER.to_bytes());
+        put_u32(out, 0);
+        Self { start, body_at: out.len() }
+    }
+
+    /// Returns the length of the record.
+    pub(super) fn end(self, expires_at: Option<WallTime>, out: &mut [u8]) -> usize {
+        let (length_at, deadline) = (self.body_at - 4, Deadline::new(expires_at).to_bytes());
+        patch_u32(out, length_at, (out.len() - self.body_at) as u32);
+        out[length_at - deadline.len()..length_at].copy_from_slice(&deadline);
+        out.len() - self.start
+    }
+}
+
 impl Store {
     /// Appends a record of about the cost `most`, with the bytes or items of a key from `from` on.
     pub fn export(&self, key: Key<'_>, from: usize, most: usize, out: &mut Vec<u8>) -> Exported {
-        let (value, start) = (self.get(key), out.len());
-        put_u8(out, key.keyspace.0);
-        put_short(out, key.name);
-        put_u8(out, u8::from(from == 0));
-        put_u8(out, value.map_or(Kind::Set, |value| value.content.kind()) as u8);
-        let deadline_at = out.len();
-        out.extend(Deadline::NEVER.to_bytes());
-        put_u32(out, 0);
+        let (value, part) = (self.get(key), if from == 0 { Part::First } else { Part::Later });
+        let kind = value.map_or(Kind::Set, |value| value.content.kind());
+        let record = Record::begin(key, part, kind, out);
         let (body_at, mut count) = (out.len(), 0);
         let (end, len) = match value.map(|value| value.content) {
             None => (0, 0),
@@ -61,12 +97,9 @@ impl Store {
                 (from + count, items.len())
             }
         };
-        let body = out.len() - body_at;
-        patch_u32(out, body_at - 4, body as u32);
-        let deadline = Deadline::new(value.and_then(|it| it.expires_at).filter(|_| end == len));
-        out[deadline_at..body_at - 4].copy_from_slice(&deadline.to_bytes());
+        let expires_at = value.and_then(|it| it.expires_at).filter(|_| end == len);
         Exported {
-            cost: out.len() - start + (1 + count) * ITEM_COST,
+            cost: record.end(expires_at, out) + (1 + count) * ITEM_COST,
             rest: (end < len).then_some(end),
         }
     }
@@ -76,11 +109,15 @@ impl Store {
         let (mut reader, mut count) = (Reader::new(records), 0);
         while !reader.is_empty() {
             let key = Key { keyspace: Keyspace(reader.u8()?), name: reader.short()? };
-            let (first, kind) = (reader.u8()? != 0, Kind::numbered(reader.u8()?).ok_or(Malformed)?);
+            let (part, kind) = (reader.u8()?, Kind::numbered(reader.u8()?).ok_or(Malformed)?);
+            let first = part != Part::Later as u8;
             let deadline = reader.take(6)?.try_into().map_err(|_| Malformed)?;
             let (deadline, body) = (Deadline::from_bytes(deadline).time(), reader.bytes()?);
             match kind {
                 _ if key.keyspace > Keyspace::SETTINGS && key != CLOSED => return Err(Malformed),
+                _ if part == Part::Patch as u8 => {
+                    count += self.import_patch((key, kind), body, deadline, version)?;
+                }
                 Kind::String if first => self.set(key, body, deadline, version),
                 Kind::String => {
                     let text = self.get(key).and_then(|value| value.text().ok());
@@ -126,11 +163,27 @@ impl Store {
     /// Begins or ends to note which keys change.
     pub fn track_keys(&mut self, on: bool) {
         self.changes.dirty = on.then(KeySet::new);
+        self.take_cleared();
+    }
+
+    /// Whether it notes which keys change. A snapshot ends that.
+    pub(crate) fn tracks_keys(&self) -> bool {
+        self.changes.dirty.is_some()
+    }
+
+    /// The keyspaces that FLUSHDB or FLUSHALL has emptied meanwhile.
+    pub(crate) fn cleared(&self) -> KeyspaceSet {
+        self.changes.cleared
+    }
+
+    /// The same, once. [`Store::dirty_keys`] then has all other changes.
+    pub(crate) fn take_cleared(&mut self) -> KeyspaceSet {
+        core::mem::take(&mut self.changes.cleared)
     }
 
     /// The keys that have changed since. `None` if all may have: after FLUSHDB, or a snapshot.
     pub fn dirty_keys(&mut self) -> Option<&mut KeySet> {
-        self.changes.dirty.as_mut()
+        self.changes.dirty.as_mut().filter(|_| self.changes.cleared.is_empty())
     }
 
     /// Whether other partitions may have taken over these keys. Then no command may use them.

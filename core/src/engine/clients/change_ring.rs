@@ -1,12 +1,11 @@
 //! The commands with which an operator changes the ring.
 
-use crate::command::{self, CommandId, named_node};
+use crate::command::{self, named_node};
 use crate::context::Context;
+use crate::engine::clients::removal::REMOVE;
 use crate::engine::clients::{Asked, Clients, raising};
 use crate::engine::partitions::Partitions;
 use crate::ids::PartitionId;
-
-const REMOVE: CommandId = CommandId::named("ring|remove");
 
 impl Clients {
     /// Passes an operator's change of the ring to partition 0.

@@ -14,6 +14,7 @@ pub(super) mod notices;
 mod queries;
 mod questions;
 mod raising;
+mod removal;
 mod reshard;
 mod router;
 mod shared_settings;
@@ -36,6 +37,7 @@ use crate::engine::clients::idle::Idle;
 use crate::engine::clients::login::{Logins, Looked, Next};
 use crate::engine::clients::node_wide::Pause;
 use crate::engine::clients::raising::Raising;
+use crate::engine::clients::removal::Removals;
 use crate::engine::clients::reshard::Resharding;
 use crate::engine::clients::router::Router;
 use crate::engine::clients::shared_settings::names_shared_setting;
@@ -87,6 +89,7 @@ pub(super) struct Clients {
     pub(super) waits: Waits,
     pub(super) blocked: Blocked,
     pub(super) raising: Raising,
+    removals: Removals,
     pub(super) idle: Idle,
     pub(super) router: Router,
     pub(super) resharding: Resharding,
@@ -118,6 +121,7 @@ impl Clients {
             waits: Waits::default(),
             blocked: Blocked::default(),
             raising: Raising::default(),
+            removals: Removals::default(),
             idle: Idle::new(&settings, now),
             router: Router::default(),
             resharding: Resharding::default(),
@@ -205,7 +209,8 @@ impl Clients {
             return admission;
         }
         let paused = self.pause.is_some_and(|pause| pause.holds(spec, now.mono))
-            || (self.resharding.holds(spec, args, now.mono) && eventual.is_none());
+            || (self.resharding.holds(spec, args, now.mono) && eventual.is_none())
+            || (spec.scope == Scope::WriteRing && self.removals.holds(spec, args, context));
         let partitioning = router::partitioning_for(eventual, context);
         let home = router::home_of_only_key(spec, args, keyspace, partitioning);
         let place = (keyspace, partitioning, home.or(watched));

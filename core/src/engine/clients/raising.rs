@@ -61,6 +61,15 @@ impl Raising {
         self.wanted = self.wanted.max(level);
     }
 
+    /// The same, if all members speak the level. Returns whether they do.
+    pub(in crate::engine) fn ask(&mut self, level: Level, context: &Context<'_>) -> bool {
+        let is_possible = !context.ring.is_fixed() && obstacle(level, context).is_none();
+        if is_possible {
+            self.want(level);
+        }
+        is_possible
+    }
+
     /// At each heartbeat: the change to ask for, while commands wait.
     pub(in crate::engine) fn tick(&mut self, context: &Context<'_>) -> Option<Change> {
         let wanted = core::mem::take(&mut self.wanted);

@@ -7,7 +7,7 @@ use alloc::vec::Vec;
 use crate::config::{Bug, planted};
 use crate::context::Context;
 use crate::ids::{EngineId, Epoch, NodeId};
-use crate::ring::{Participant, Phase, Ring, Step};
+use crate::ring::{Level, Participant, Phase, Ring, Step};
 use crate::time::Instant;
 
 /// The reports of the present phase.
@@ -61,6 +61,10 @@ impl Coordinator {
                 }
             }
             Phase::Sealing if copied => return Some(Step::Switch),
+            Phase::Sealing if late && reshard.is_overdue() && ring.level() >= Level::PATCHES => {
+                let mut sources = ring.partitioning().each_partition();
+                return sources.find(|id| !is_ready(Participant::Source(*id))).map(Step::GiveUp);
+            }
             Phase::Sealing => {}
         }
         late.then(|| {

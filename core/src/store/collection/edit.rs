@@ -171,6 +171,19 @@ impl<'c> Edit<'c> {
         self.list().replace(rank, item);
     }
 
+    /// Replaces a range of elements of a list by others.
+    pub(super) fn splice(&mut self, ranks: Range<usize>, items: &[&[u8]]) {
+        let (replacing, added) = items.split_at(items.len().min(ranks.len()));
+        ranks.clone().zip(replacing).for_each(|(rank, item)| self.replace_at(rank, item));
+        let rest = ranks.start + replacing.len()..ranks.end;
+        if !added.is_empty() {
+            self.changed = true;
+            self.list().insert_all(rest.start, added);
+        } else if !rest.is_empty() {
+            self.remove_at(rest);
+        }
+    }
+
     /// Removes a range of elements of a list or a sorted set.
     pub fn remove_at(&mut self, ranks: Range<usize>) {
         self.changed |= !ranks.is_empty();

@@ -80,6 +80,16 @@ impl List {
         self.join(before, xxh3_128(item).wrapping_add(behind.wrapping_mul(BASE)), rank);
     }
 
+    /// Inserts several elements, and hashes the rest of the list only once.
+    pub(super) fn insert_all(&mut self, rank: usize, items: &[&[u8]]) {
+        let (before, behind) = self.parts(rank..rank, 0);
+        (rank..).zip(items).for_each(|(at, item)| self.items.insert(at, item));
+        let shift = power(BASE, items.len());
+        self.power = self.power.wrapping_mul(shift);
+        let inserted = self.hash_of(rank..rank + items.len());
+        self.join(before, inserted.wrapping_add(behind.wrapping_mul(shift)), rank);
+    }
+
     /// Replaces an element.
     pub(super) fn replace(&mut self, rank: usize, item: &[u8]) {
         let old = xxh3_128(self.items.get(rank).expect("the element exists"));

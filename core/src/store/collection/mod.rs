@@ -22,6 +22,7 @@ mod hash;
 mod large;
 mod list;
 mod packed;
+mod patch;
 mod read;
 mod sorted;
 #[cfg(test)]
@@ -33,6 +34,7 @@ use alloc::vec::Vec;
 pub use edit::Edit;
 pub use hash::Field;
 pub(super) use packed::verify;
+pub(super) use patch::Comparison;
 pub use read::Items;
 pub use sorted::{Score, score_of};
 

@@ -28,6 +28,7 @@ mod leaf;
 mod page;
 mod place;
 mod search;
+mod shared;
 #[cfg(test)]
 mod tests;
 mod walk;

@@ -5,7 +5,7 @@
 //! have them.
 //!
 //! Finds: `WritesAfterSeal`, `LastPassSkipped`, `FirstSourceSwitches`, `EarlierImportsStay`,
-//! `NewLogTimeBehind`.
+//! `PatchEndsEarly`, `FlushNotCopied`, `NewLogTimeBehind`.
 
 use std::collections::BTreeMap;
 

@@ -32,6 +32,8 @@ pub(super) const IN_SCENARIOS: &[Planted] = &[
     in_scenario!(RingOnlyToNeighbours, "an_idle_node_learns_the_ring"),
     in_scenario!(WritesAfterSeal, "a_node_never_pauses"),
     in_scenario!(LateImportApplied, "a_sealed_partition_gets_a_new_leader"),
+    in_scenario!(PatchEndsEarly, "a_busy_large_key_is_patched"),
+    in_scenario!(FlushNotCopied, "a_flush_restarts_no_copy"),
     in_scenario!(VotersNotReported, "a_second_move_waits_for_a_dead_node"),
     in_scenario!(PauseRepeated, "a_new_partition_dies"),
     in_scenario!(NewPartitionExpires, "a_key_expires_in_two_partitions"),

@@ -1,6 +1,6 @@
 //! Copies the keys of an old partition to the new ones, in passes. The first pass scans all keys.
-//! Each later one takes the keys that have changed since the pass before it began. The pass under
-//! the seal is the last.
+//! Each later one takes the keys that have changed since the pass before it began, after it has
+//! emptied the keyspaces that were flushed. The pass under the seal is the last.
 //!
 //! Nothing here has to survive: the next leader begins again.
 
@@ -11,6 +11,8 @@ use crate::command::{self, Import, Imported};
 use crate::config::{Bug, planted};
 use crate::context::Context;
 use crate::engine::clients::Asked;
+use crate::engine::clients::raising::Raising;
+use crate::engine::clients::reshard::exporter::{Exporter, OwnedKey};
 use crate::engine::clients::router::Router;
 use crate::engine::partitions::Partitions;
 use crate::ids::{Epoch, KEYSPACES, Key, Keyspace, PartitionId, Term};
@@ -18,7 +20,7 @@ use crate::message::{Agreed, Ticket};
 use crate::placement::Partitioning;
 use crate::replica::Replica;
 use crate::resp::{ArgsBuffer, Proto};
-use crate::ring::{Phase, Reshard};
+use crate::ring::{Level, Phase, Reshard};
 use crate::session::ENGINE;
 use crate::store::{CLOSED, EVENTS_SETTING, KeySet, Store};
 use crate::time::{Instant, Span, Stamp};
@@ -41,6 +43,7 @@ pub(super) struct Copier {
     /// The cost of their imports.
     queued: usize,
     pass: Pass,
+    exporter: Exporter,
     /// The number of passes that have ended.
     passes: u32,
     /// The phase in which the last one ended, if it was short. Then a pause would be short too.
@@ -58,8 +61,6 @@ struct Pass {
     /// Where the scan goes on.
     cursor: Option<(Keyspace, u64)>,
     keys: KeySet,
-    /// A large value as it was when its first record was made, and where the next one begins.
-    large: Option<((Keyspace, Vec<u8>), Store, usize)>,
     /// The cost of the records so far.
     cost: usize,
     begun: Instant,
@@ -108,6 +109,7 @@ impl Copier {
             streams: ids.map(stream).collect(),
             queued: 0,
             pass: Pass { cursor: Some((Keyspace(0), 0)), ..Pass::default() },
+            exporter: Exporter::default(),
             passes: 0,
             caught_up: None,
             completed: None,
@@ -117,10 +119,10 @@ impl Copier {
     }
 
     /// Whether this attempt can still succeed.
-    pub(super) fn goes_on(&self, replica: &mut Replica, context: &Context<'_>) -> bool {
+    pub(super) fn goes_on(&self, replica: &Replica, context: &Context<'_>) -> bool {
         context.ring.reshard().is_some_and(|reshard| reshard.to == self.to)
             && replica.raft().leading_term() == Some(self.attempt.0)
-            && replica.store.dirty_keys().is_some()
+            && replica.store.tracks_keys()
             && !replica.is_corrupt()
             && !self.refused
     }
@@ -137,7 +139,7 @@ impl Copier {
 
     /// When there is more to do, even if nothing arrives. Heartbeats begin the other passes.
     pub(super) fn due(&self, replica: &Replica, context: &Context<'_>) -> Option<Instant> {
-        if self.pass.is_over() {
+        if self.is_pass_over() {
             let sealed = self.open_seal(replica, context).is_some() && self.has_all_answers();
             if sealed {
                 return Some(context.now.mono);
@@ -149,9 +151,28 @@ impl Copier {
         repeats.filter_map(|stream| stream.sent_at).min().map(|at| at.plus(PAUSE))
     }
 
+    /// Asks for the level of patches once that is of use. A flush cannot be copied without it. So
+    /// the attempt waits for the level, or ends if an older member or a seal forbids that.
+    pub(super) fn ask_for_level(
+        &mut self,
+        raising: &mut Raising,
+        store: &Store,
+        context: &Context<'_>,
+    ) {
+        let is_flushed = !store.cleared().is_empty();
+        let is_overdue = context.ring.reshard().is_some_and(Reshard::is_overdue);
+        if context.ring.level() < Level::PATCHES
+            && (is_flushed || is_overdue || self.exporter.could_patch())
+        {
+            let may_wait = raising.ask(Level::PATCHES, context) && !store.is_sealed();
+            self.refused |= is_flushed && !may_wait;
+        }
+    }
+
     /// Makes as many records as this turn may.
     pub(super) fn fill(&mut self, replica: &mut Replica, context: &mut Context<'_>) {
-        if self.pass.is_over() && self.has_all_answers() {
+        let waits = context.ring.level() < Level::PATCHES && !replica.store.cleared().is_empty();
+        if self.is_pass_over() && self.has_all_answers() && !waits {
             self.end_pass(replica, context);
         }
         let limits = &context.config.limits;
@@ -222,6 +243,12 @@ impl Copier {
         }
     }
 
+    fn is_pass_over(&self) -> bool {
+        self.pass.cursor.is_none()
+            && self.pass.keys.is_empty()
+            && self.exporter.unfinished().is_none()
+    }
+
     fn has_all_answers(&self) -> bool {
         self.streams.values().all(|stream| stream.batches.is_empty())
     }
@@ -234,7 +261,7 @@ impl Copier {
     }
 
     /// Begins the next pass if it is time, or makes the last imports.
-    fn end_pass(&mut self, replica: &mut Replica, context: &Context<'_>) {
+    fn end_pass(&mut self, replica: &mut Replica, context: &mut Context<'_>) {
         let (now, seal) = (context.now.mono, self.open_seal(replica, context));
         let since = seal.map(|(since, _)| since);
         let was_last =
@@ -258,31 +285,38 @@ impl Copier {
             let short = self.pass.cost <= context.config.limits.snapshot_bytes;
             let phase = context.ring.reshard().map(|reshard| reshard.since);
             self.caught_up = phase.filter(|_| short || self.passes >= MOST_PASSES);
+            for keyspace in replica.store.take_cleared().iter() {
+                self.clear(keyspace, context);
+            }
             let keys = core::mem::take(replica.store.dirty_keys().expect("the attempt goes on"));
             self.pass = Pass { keys, begun: now, seal: since, ..Pass::default() };
         }
     }
 
+    /// Makes all new partitions remove the keys of a keyspace that they have from here.
+    fn clear(&mut self, keyspace: Keyspace, context: &mut Context<'_>) {
+        self.exporter.forget(keyspace, context);
+        if planted!(FlushNotCopied, context.config.bug) {
+            return;
+        }
+        // With this cost, the batch takes no records.
+        let cost = context.config.limits.chunk_bytes;
+        for stream in self.streams.values_mut() {
+            stream.batches.push_back(Batch { records: Import::clear(keyspace), cost, seal: None });
+            self.queued += cost;
+        }
+    }
+
     /// Adds the next record of the pass to its stream. Returns its cost.
     fn add_record(&mut self, store: &Store, context: &mut Context<'_>) -> Option<usize> {
-        let (owned, part, from) = match self.pass.large.take() {
-            Some((key, part, from)) => (key, Some(part), from),
-            None => (self.pass.next_key(store)?, None, 0),
-        };
-        let (key, most) =
-            (Key { keyspace: owned.0, name: &owned.1 }, context.config.limits.chunk_bytes);
+        let key = self.exporter.unfinished().cloned().or_else(|| self.pass.next_key(store))?;
         // No client could reach a key in a wrong partition.
-        let stream = self.streams.get_mut(&self.to.keeper_of(key));
-        let Some(batch) = stream.map(|stream| stream.open_batch(most)) else { return Some(0) };
-        let exported = part.as_ref().unwrap_or(store).export(key, from, most, &mut batch.records);
-        batch.cost += exported.cost;
-        if let Some(rest) = exported.rest {
-            let part = part.unwrap_or_else(|| store.part([key].into_iter()));
-            self.pass.large = Some((owned, part, rest));
-        } else if let Some(part) = part {
-            context.drop_apart(part);
-        }
-        Some(exported.cost)
+        let keeper = self.to.keeper_of(Key { keyspace: key.0, name: &key.1 });
+        let Some(stream) = self.streams.get_mut(&keeper) else { return Some(0) };
+        let batch = stream.open_batch(context.config.limits.chunk_bytes);
+        let cost = self.exporter.export(key, store, &mut batch.records, context);
+        batch.cost += cost;
+        Some(cost)
     }
 }
 
@@ -292,11 +326,7 @@ fn earliest_copy(context: &Context<'_>) -> Instant {
 }
 
 impl Pass {
-    fn is_over(&self) -> bool {
-        self.cursor.is_none() && self.keys.is_empty() && self.large.is_none()
-    }
-
-    fn next_key(&mut self, store: &Store) -> Option<(Keyspace, Vec<u8>)> {
+    fn next_key(&mut self, store: &Store) -> Option<OwnedKey> {
         while self.keys.is_empty() {
             let (keyspace, cursor) = self.cursor?;
             let next = store.scan(keyspace, cursor, SCANNED, &mut |name, _| {

@@ -1,6 +1,7 @@
 //! Changes the number of partitions while clients work. [`crate::ring::Reshard`] has the phases.
 //!
 //! * `copier`: the leader of each old partition sends its keys to the new ones.
+//! * `exporter`: the records of these keys.
 //! * `pause`: each engine holds commands back for a moment, and moves its clients over.
 //! * `ring::coordinator`: the leader of partition 0 begins the next phase once all of these are
 //!   ready.
@@ -8,6 +9,7 @@
 //! Safety rests on the seals in the logs alone. The pause only spares clients an error.
 
 mod copier;
+mod exporter;
 mod pause;
 
 use alloc::collections::BTreeMap;
@@ -59,7 +61,7 @@ impl Resharding {
     /// Gives each old partition that is led here a copier, and drops the other copiers.
     fn update_copiers(&mut self, partitions: &mut Partitions, context: &mut Context<'_>) {
         let ended = self.copiers.extract_if(.., |id, copier| {
-            partitions.replica_mut(*id).is_none_or(|replica| !copier.goes_on(replica, context))
+            partitions.replica(*id).is_none_or(|replica| !copier.goes_on(replica, context))
         });
         for (id, copier) in ended.collect::<Vec<_>>() {
             if let Some(replica) = partitions.replica_mut(id) {
@@ -96,7 +98,7 @@ impl Clients {
 
     #[cold]
     fn run_copiers(&mut self, partitions: &mut Partitions, context: &mut Context<'_>) {
-        let Self { resharding, router, .. } = self;
+        let Self { resharding, router, raising, .. } = self;
         resharding.update_copiers(partitions, context);
         // The turn has one budget for all, so no copier may always come first.
         let first = context.chance.up_to(resharding.copiers.len() as u64) as usize;
@@ -108,7 +110,9 @@ impl Clients {
         let mut copiers: Vec<_> = resharding.copiers.iter_mut().collect();
         copiers.rotate_left(first);
         for (id, copier) in copiers {
-            copier.fill(partitions.replica_mut(*id).expect("its replica leads"), context);
+            let replica = partitions.replica_mut(*id).expect("its replica leads");
+            copier.ask_for_level(raising, &replica.store, context);
+            copier.fill(replica, context);
             copier.send(&mut room, router, partitions, context);
         }
     }

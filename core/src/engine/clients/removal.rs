@@ -1,0 +1,52 @@
+//! RING REMOVE refuses a node that runs. A node that has just stopped seems to run until its
+//! heartbeats are missed. So the command waits that long, and a script needs no pause before it.
+
+use alloc::collections::BTreeMap;
+
+use crate::command::{CommandId, Spec, named_node};
+use crate::context::Context;
+use crate::ids::NodeId;
+use crate::resp::Args;
+use crate::time::{Instant, Span};
+
+/// The command.
+pub(super) const REMOVE: CommandId = CommandId::named("ring|remove");
+/// How many election timeouts a command waits. One is enough in a small cluster. In a large one,
+/// this engine first has to contact the node.
+const TIMEOUTS: u64 = 4;
+
+/// The commands that wait.
+#[derive(Debug, Default)]
+pub(super) struct Removals {
+    /// By node: when its removal is refused.
+    until: BTreeMap<NodeId, Instant>,
+}
+
+impl Removals {
+    /// Whether a command has to wait.
+    #[cold]
+    pub(super) fn holds(
+        &mut self,
+        spec: &Spec,
+        args: &Args<'_>,
+        context: &mut Context<'_>,
+    ) -> bool {
+        let may_have_stopped =
+            |node: &NodeId| *node != context.config.node && context.seems_alive(*node);
+        let is_removal = spec.id == REMOVE && !context.ring.is_fixed();
+        let Some(node) = is_removal.then(|| named_node(args)).flatten().filter(may_have_stopped)
+        else {
+            return false;
+        };
+        context.need(node);
+        let now = context.now.mono;
+        let wait = Span(TIMEOUTS * context.config.timing.election_timeout.0);
+        // The clients of the other entries have their answer, or are gone.
+        self.until.retain(|_, until| now.since(*until) < wait);
+        let holds = now < *self.until.entry(node).or_insert(now.plus(wait));
+        if !holds {
+            self.until.remove(&node);
+        }
+        holds
+    }
+}
