@@ -5,6 +5,7 @@ use core::net::SocketAddr;
 
 use crate::ids::{Actor, ClientId, Epoch, Index, Life, NodeId, PartitionId, Term};
 use crate::outputs::FileId;
+use crate::room::Resource;
 use crate::time::WallTime;
 
 /// An event that a reader of the trace wants to know.
@@ -90,6 +91,8 @@ pub enum Event {
     ClockAhead { ahead: bool, wall: WallTime },
     /// A sync takes longer than the limit, or the disk answers again.
     DiskStalled { stalled: bool },
+    /// This node has run out of something, so growing writes are refused; or it has room again.
+    Full { lacks: Option<Resource> },
     /// A write or sync failed, and the engine has stopped until a restart.
     DiskFailed,
     /// A node sent bytes that do not decode. The connection should be closed.

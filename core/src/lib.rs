@@ -27,6 +27,7 @@ mod replica;
 pub mod resp;
 pub mod ring;
 pub mod rng;
+pub mod room;
 mod session;
 pub mod store;
 mod swim;

@@ -44,13 +44,27 @@ groups:
         annotations:
           summary: "disk syncs of {{ $labels.instance }} take {{ $value | humanizeDuration }}"
           description: "Each write waits for a majority of disks."
+      - alert: DriftlessRefusesWrites
+        expr: driftless_full > 0
+        for: 1m
+        labels: {severity: critical}
+        annotations:
+          summary: "the {{ $labels.resource }} of {{ $labels.instance }} is full"
+          description: "Its partitions refuse growing writes; reads and deletions go on. Delete keys, or give the node more room."
+      - alert: DriftlessRoomRunsOut
+        expr: driftless_memory_used_bytes / driftless_memory_limit_bytes > 0.9 or driftless_data_bytes / driftless_data_limit_bytes > 0.8
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.instance }} uses {{ $value | humanizePercentage }} of its room for keys"
+          description: "At 100% it refuses growing writes. Check its memory and its disk, and add nodes while moves still fit."
       - alert: DriftlessDiskFull
         expr: driftless_disk_free_bytes / driftless_disk_size_bytes < 0.1
         for: 5m
         labels: {severity: critical}
         annotations:
           summary: "the disk of {{ $labels.instance }} is nearly full"
-          description: "{{ $value | humanizePercentage }} are free. A node without space stops."
+          description: "{{ $value | humanizePercentage }} are free. Other files take that space, and a node without any stops."
       - alert: DriftlessErrors
         expr: sum by (code) (rate(driftless_errors_total{code=~"CLUSTERDOWN|TRYAGAIN|LOADING"}[5m])) > 1
         for: 5m

@@ -6,6 +6,7 @@ use std::net::SocketAddr;
 
 use driftless_core::event::{MoveStep, StepDown};
 use driftless_core::ids::Epoch;
+use driftless_core::room::Resource;
 use driftless_core::{
     ClientId, EngineId, Event, FileId, Index, Instant, Life, Liveness, NodeId, PartitionId, Span,
     Term,
@@ -113,6 +114,11 @@ events! {
         WARN "the disk does not answer: this node gives up its leaderships";
     Event::DiskStalled { stalled: false } => INFO "the disk answers again";
     Event::DiskFailed => ERROR "the disk failed: this node stops";
+    Event::Full { lacks: Some(Resource::Memory) } =>
+        WARN "the memory is full, so growing writes are refused: delete keys, or raise maxmemory";
+    Event::Full { lacks: Some(Resource::Disk) } =>
+        WARN "the disk is full, so growing writes are refused: delete keys, or add space";
+    Event::Full { lacks: None } => INFO "this node has room again";
 
     // Other nodes.
     Event::PeerSilent { node, silent: true } => WARN "no heartbeats from a node" node;

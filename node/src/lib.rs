@@ -1,6 +1,7 @@
 //! The node of Driftless: sockets, files, threads and settings around the deterministic core.
 
 pub mod answer;
+pub mod capacity;
 pub mod clock;
 pub mod disk;
 pub mod doors;

@@ -211,6 +211,7 @@ impl Node {
             seconds = recovered.took.as_secs_f64(),
             "driftless starts"
         );
+        self.runtime_settings.capacities.log();
     }
 
     /// Starts gossip and the connections to other nodes.

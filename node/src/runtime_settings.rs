@@ -6,8 +6,10 @@ use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
 use driftless_core::config::Limits;
+use driftless_core::room::Policy;
 use tokio::sync::Semaphore;
 
+use crate::capacity::Capacities;
 use crate::settings::Settings;
 use crate::{log, net};
 
@@ -25,6 +27,8 @@ pub struct ClientLimits {
 /// The current values.
 #[derive(Debug)]
 pub struct RuntimeSettings {
+    /// The limits of memory and disk.
+    pub capacities: Capacities,
     engines: usize,
     most_clients: AtomicUsize,
     client_output_bytes: AtomicUsize,
@@ -45,6 +49,7 @@ impl RuntimeSettings {
     pub fn new(settings: &Settings) -> Self {
         let most = settings.own.max_clients as usize;
         Self {
+            capacities: Capacities::new(settings),
             engines: settings.shared.engines as usize,
             most_clients: most.into(),
             client_output_bytes: settings.own.client_output_bytes.into(),
@@ -63,6 +68,10 @@ impl RuntimeSettings {
             }
             "client-output-bytes" => {
                 self.client_output_bytes.store(number as usize, Ordering::Relaxed);
+            }
+            "maxmemory" => self.capacities.set_memory(number),
+            "maxmemory-policy" => {
+                self.capacities.set_policy(Policy::parse(value).unwrap_or_default());
             }
             "timeout" => self.client_timeout.store(number, Ordering::Relaxed),
             "loglevel" => log::set_level(value),

@@ -16,6 +16,7 @@ use driftless_core::ids::KEYSPACES;
 use driftless_core::latency::Histogram;
 use driftless_core::placement::Partitioning;
 use driftless_core::ring::{Ring, State};
+use driftless_core::room::{Occupancy, Resource};
 use driftless_core::{
     Engine, EngineId, Keyspace, Liveness, NodeId, PartitionId, Role, Span, store,
 };
@@ -81,6 +82,10 @@ pub struct EngineFacts {
     pub clients: usize,
     /// Bytes of log on disk.
     pub log_bytes: u64,
+    /// The limits of the node, and what counts towards them.
+    pub room: Option<Occupancy>,
+    /// What the node has run out of.
+    pub full: Option<Resource>,
     /// Counters since the start.
     pub counts: Counts,
     /// Errors in answers to clients, by their first word.
@@ -276,6 +281,8 @@ impl NodeStatus {
             behind: behind(engine),
             clients: engine.clients(),
             log_bytes: engine.log_bytes(),
+            room: engine.room(),
+            full: engine.full(),
             counts: engine.counts(),
             errors: engine.errors().to_vec(),
             refused_clients: engine.measured().refused_clients,

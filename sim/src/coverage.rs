@@ -88,11 +88,15 @@ pub enum Situation {
     WrittenInSplit,
     /// An eventual write runs alone in its turn, and is compared with the model.
     CommandAsInRedis,
+    /// A node runs out of memory or disk.
+    NodeFull,
+    /// A seed evicts keys.
+    KeysEvicted,
 }
 
 impl Situation {
     /// All situations, in the order of their declaration.
-    pub const ALL: [Self; 42] = [
+    pub const ALL: [Self; 44] = [
         Self::LeaseNearlyOver,
         Self::ReadBeforeFirstCommit,
         Self::TransferOrdered,
@@ -135,6 +139,8 @@ impl Situation {
         Self::DiskRestored,
         Self::WrittenInSplit,
         Self::CommandAsInRedis,
+        Self::NodeFull,
+        Self::KeysEvicted,
     ];
 }
 
@@ -152,6 +158,11 @@ impl Coverage {
     /// Counts a situation.
     pub fn reach(&mut self, situation: Situation) {
         self.0[situation as usize] += 1;
+    }
+
+    /// Counts a situation that lasts, once in a run.
+    pub fn reach_once(&mut self, situation: Situation) {
+        self.0[situation as usize] = 1;
     }
 
     /// How often a situation was reached.

@@ -20,7 +20,7 @@ use driftless_sim::fault::Fault;
 use driftless_sim::options::Options;
 use driftless_sim::queue::SECOND;
 use driftless_sim::run::{Outcome, run};
-use driftless_sim::swarm::{Summary, swarm, usage};
+use driftless_sim::swarm::{Summary, swarm_some, usage};
 use driftless_sim::{draw, experiment, planted, scenario};
 use indicatif::{ProgressBar, ProgressDrawTarget, ProgressStyle};
 
@@ -64,6 +64,9 @@ enum Command {
         /// Threads; by default one for each processor.
         #[arg(long)]
         jobs: Option<usize>,
+        /// Plays only the seeds in which nodes run short of memory and disk.
+        #[arg(long)]
+        full_nodes: bool,
         #[command(flatten)]
         changes: Changes,
     },
@@ -170,7 +173,9 @@ fn main() -> ExitCode {
     let arguments = Arguments::parse();
     let result = match arguments.command {
         Command::Run { seed, changes, bug, trace } => one(seed, &changes, bug.as_deref(), trace),
-        Command::Swarm { seeds, jobs, changes } => Ok(many(seeds, jobs, &changes)),
+        Command::Swarm { seeds, jobs, full_nodes, changes } => {
+            Ok(many(seeds, jobs, full_nodes, &changes))
+        }
         Command::Replay { file } => replay(&file),
         Command::Planted { only, seeds, jobs } => bugs(only.as_deref(), seeds, jobs),
         Command::Experiment(Experiment::Placement { nodes }) => Ok(placement(nodes)),
@@ -282,11 +287,12 @@ fn progress(length: u64, what: &str) -> ProgressBar {
     bar
 }
 
-fn many(seeds: Range<u64>, jobs: Option<usize>, changes: &Changes) -> ExitCode {
+fn many(seeds: Range<u64>, jobs: Option<usize>, full_nodes: bool, changes: &Changes) -> ExitCode {
+    let is_wanted = |options: &Options| !full_nodes || options.pressure.is_some();
     let bar = progress(seeds.end - seeds.start, "seeds");
-    let drawn = |seed| changes.world(seed);
+    let drawn = |seed| Some(changes.world(seed)).filter(is_wanted);
     let before = usage().0;
-    let sum = swarm(seeds, threads(jobs), &drawn, &|_| bar.inc(1));
+    let sum = swarm_some(seeds, threads(jobs), &drawn, &|_| bar.inc(1));
     bar.finish_and_clear();
     let (after, peak) = usage();
     print_sum(&sum, after - before, peak);

@@ -5,6 +5,7 @@ use driftless_core::cluster::GossipTiming;
 use driftless_core::config::{Bug, Fsync, Limits, Reads, Timing};
 use driftless_core::placement::KeyspaceSet;
 use driftless_core::ring::{Ack, Member, NodeRole};
+use driftless_core::room::Policy;
 
 use crate::fault::{FAULTS, Fault};
 use crate::network::NetworkSettings;
@@ -32,6 +33,8 @@ pub struct Options {
     pub engines: u8,
     /// Limits of the engines.
     pub limits: Limits,
+    /// Whether and how nodes run short of memory and disk.
+    pub pressure: Option<Pressure>,
     /// Timeouts of the engines.
     pub timing: Timing,
     /// Timeouts of the membership protocol.
@@ -66,6 +69,15 @@ pub struct Options {
     pub recover_every: u32,
     /// Whether to keep a trace.
     pub trace: bool,
+}
+
+/// How nodes run short of memory and disk.
+#[derive(Clone, Copy, Debug)]
+pub struct Pressure {
+    /// The policy of all nodes.
+    pub policy: Policy,
+    /// How long the limits of a node stay the same.
+    pub period: Time,
 }
 
 /// How nodes come and go.
@@ -291,6 +303,7 @@ impl Options {
             eventual: KeyspaceSet::default(),
             engines: 1,
             limits: Limits::default(),
+            pressure: None,
             timing: Timing::default(),
             gossip: GossipTiming::default(),
             reads: Reads::Lease,

@@ -4,7 +4,7 @@ use std::ops::Range;
 
 use driftless_core::config::Bug;
 
-use crate::check::planted::{Planted, all, is_eventual};
+use crate::check::planted::{Planted, all, is_eventual, is_of_eviction};
 use crate::draw::draw_with;
 use crate::options::Options;
 use crate::scenario::replay;
@@ -22,7 +22,10 @@ pub fn select(name: Option<&str>) -> Vec<Planted> {
 
 /// Looks for a bug in a range of seeds.
 pub fn hunt(bug: Bug, seeds: Range<u64>, jobs: usize, on_done: &(dyn Fn(u64) + Sync)) -> Summary {
-    let may_show = |options: &Options| options.workload.eventual.is_some() || !is_eventual(bug);
+    let may_show = |options: &Options| {
+        (options.workload.eventual.is_some() || !is_eventual(bug))
+            && (options.pressure.is_some() || !is_of_eviction(bug))
+    };
     swarm_some(seeds, jobs, &|seed| Some(draw_with(seed, bug)).filter(may_show), on_done)
 }
 

@@ -128,12 +128,13 @@ pub fn describe(event: &Event) -> String {
         Event::DatagramMalformed { .. } => "drops a malformed datagram".into(),
         Event::DuplicateNode { node } => format!("finds another process with id n{}", node.0),
         Event::ForeignCluster => "refuses a datagram of another cluster".into(),
-        _ => describe_eventual(event),
+        _ => describe_further(event),
     }
 }
 
-fn describe_eventual(event: &Event) -> String {
+fn describe_further(event: &Event) -> String {
     match *event {
+        Event::Full { lacks } => lacks.map_or("has room".into(), |it| format!("is out of {it}")),
         Event::Filled { partition } => format!("p{} is filled", partition.0),
         Event::StandsIn { partition } => format!("p{} stands in", partition.0),
         Event::HandedOver { partition } => format!("p{} is handed over", partition.0),

@@ -16,7 +16,18 @@ const FUNCTION_LINES: usize = 70;
 const LAYERS: [(&str, &[&str]); 6] = [
     (
         "leaf",
-        &["answer_budget", "bytes", "config", "event", "ids", "latency", "outputs", "rng", "time"],
+        &[
+            "answer_budget",
+            "bytes",
+            "config",
+            "event",
+            "ids",
+            "latency",
+            "outputs",
+            "rng",
+            "room",
+            "time",
+        ],
     ),
     ("data", &["dots", "entry", "message", "peers", "placement", "quorum", "resp", "ring"]),
     ("machine", &["command", "crdt", "raft", "store", "swim", "wal"]),
@@ -38,7 +49,7 @@ const NODE_LAYERS: [(&str, &[&str]); 7] = [
     ("leaf", &["answer", "clock", "error", "net", "overview", "ports", "proto", "usage"]),
     ("data", &["inbox", "log", "status", "value"]),
     ("settings", &["settings"]),
-    ("service", &["disk", "history", "long_commands", "passwords", "tls"]),
+    ("service", &["capacity", "disk", "history", "long_commands", "passwords", "tls"]),
     ("connection", &["events", "link", "local_client", "runtime_settings"]),
     ("task", &["doors", "engine", "gossip"]),
     ("boundary", &["node"]),

@@ -35,6 +35,7 @@ const FLUSH: Argument = Argument::one_of(
 /// The rows, by name.
 pub(super) const ROWS: &[Spec] = &[
     generic("copy", -3, Run::Write(copy), WRITE | DENYOOM)
+        .amplifying()
         .merges(Merging::Refused(Reason::Copies))
         .keys(&[KeySpec::one(1, RO | ACCESS), KeySpec::one(2, OW | UPDATE)])
         .docs(

@@ -13,6 +13,7 @@ mod closed;
 pub mod connection;
 mod events;
 mod eventual;
+mod evict;
 mod expiry;
 mod field_expiry;
 mod first_of;
@@ -54,6 +55,7 @@ pub use channels::{
 };
 pub use closed::{CLOSED, meets_closed};
 pub use eventual::{Merging, Reason, Unmergeable, refusal_in_eventual};
+pub use evict::encode_evict;
 pub use import::{Import, Imported, RING_IMPORT};
 pub use long::{LongCommand, LongResult, keys_of};
 pub use merge::merge;

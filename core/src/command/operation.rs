@@ -6,6 +6,7 @@
 //! | `2`, most u32 | remove at most `most` keys and fields that have ended |
 //! | `3`, epoch u64, sealed u8 | [`Store::set_seal`] |
 //! | `4`, epoch u64, keyspaces u16 | [`Store::close`], from level 1 on |
+//! | `5`, then keys with their versions | evict them: see [`evict`] |
 //!
 //! The log holds the arguments as the client sent them, without the name: the code stands for it
 //! (see [`table`]). The function of a command depends on the store, the arguments, the stamp of the
@@ -16,6 +17,7 @@ use alloc::vec::Vec;
 use crate::bytes::{Malformed, Reader, put_short, put_u8, put_u16, put_u32, put_u64};
 use crate::command::RING_IMPORT;
 use crate::command::closed::{CLOSED, meets_closed};
+use crate::command::evict;
 use crate::command::run::{Apply, Applying, Keys, Refusal, Run, Stop};
 use crate::command::scope::Scope;
 use crate::command::sort::patterns;
@@ -36,6 +38,7 @@ const COMMAND: u8 = 1;
 const EXPIRE: u8 = 2;
 const SEAL: u8 = 3;
 const CLOSE: u8 = 4;
+pub(super) const EVICT: u8 = 5;
 
 /// The answer to a command whose partition is sealed or gone.
 pub const SEALED: &str = "TRYAGAIN The keys move to other partitions; nothing was done";
@@ -49,6 +52,7 @@ enum Operation<'a> {
     Expire { most: u32 },
     Seal { epoch: Epoch, sealed: bool },
     Close { epoch: Epoch, keyspaces: KeyspaceSet },
+    Evict(&'a [u8]),
 }
 
 /// A command of a client, borrowed from the log.
@@ -139,6 +143,7 @@ pub fn verify(op: &[u8]) -> Result<(), Malformed> {
             Transaction::parse(&command.args(&mut places)?).map(drop)
         }
         Operation::Command(command) => command.walk(|_, _| ()),
+        Operation::Evict(keys) => evict::each_key(keys, |_, _| ()),
         Operation::Expire { .. } | Operation::Seal { .. } | Operation::Close { .. } => Ok(()),
     }
 }
@@ -159,6 +164,8 @@ pub fn is_import(op: &[u8]) -> bool {
 pub enum Applied {
     /// All of it. Background expiry has removed this many keys.
     Whole(u32),
+    /// All of an eviction, which has removed this many keys.
+    Evicted(u32),
     /// Nothing yet: the rest of this turn is too short for the command.
     Later,
     /// Nothing yet: the command takes longer than a turn may: see [`super::LongCommand`].
@@ -188,6 +195,7 @@ pub fn apply(
 ) -> Result<Applied, Malformed> {
     let command = match Operation::take(op)? {
         Operation::Command(command) => command,
+        Operation::Evict(keys) => return evict::apply(keys, applying, store).map(Applied::Evicted),
         Operation::Expire { most } => {
             let removed = store.expire(applying.now, most, applying.version);
             reply.integer(removed.into());
@@ -252,6 +260,7 @@ impl<'a> Operation<'a> {
                 reader.end()?;
                 Ok(Self::Close { epoch, keyspaces })
             }
+            EVICT => Ok(Self::Evict(reader.rest())),
             _ => Err(Malformed),
         }
     }

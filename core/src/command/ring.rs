@@ -217,7 +217,7 @@ fn status(_: &Args<'_>, caller: &mut Caller<'_, '_>, reply: &mut Reply<'_>) {
         ("ack", acks.collect()),
         ("kinds", kinds.collect()),
         ("eventual", eventual.into_iter().collect()),
-        ("notes", ring.notes(silent)),
+        ("notes", [ring.notes(silent), caller.facts.space.notes(ring)].concat()),
     ];
     reply.map(numbers.len() + texts.len() + lists.len());
     put_fields(&numbers, &texts, reply);

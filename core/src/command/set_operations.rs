@@ -42,6 +42,7 @@ pub(super) const ROWS: &[Spec] = &[
         )
         .arguments(&[KEY.multiple()]),
     row("sdiffstore", -3, Run::Write(sdiffstore), WRITE | DENYOOM)
+        .amplifying()
         .merges(Merging::Refused(Reason::Copies))
         .keys(STORED)
         .docs(
@@ -65,6 +66,7 @@ pub(super) const ROWS: &[Spec] = &[
             Argument::integer("limit").after("LIMIT").optional(),
         ]),
     row("sinterstore", -3, Run::Write(sinterstore), WRITE | DENYOOM)
+        .amplifying()
         .merges(Merging::Refused(Reason::Copies))
         .keys(&[KeySpec::one(1, RW | UPDATE), KeySpec::rest(2, 1, RO | ACCESS)])
         .docs("set", "1.0.0", "Stores the members that all sets have.", INTERSECTING)
@@ -75,6 +77,7 @@ pub(super) const ROWS: &[Spec] = &[
         .docs("set", "1.0.0", "Returns the members that any of the sets has.", UNITING)
         .arguments(&[KEY.multiple()]),
     row("sunionstore", -3, Run::Write(sunionstore), WRITE | DENYOOM)
+        .amplifying()
         .merges(Merging::Refused(Reason::Copies))
         .keys(STORED)
         .docs("set", "1.0.0", "Stores the members that any of the sets has.", UNITING)

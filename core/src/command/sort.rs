@@ -52,6 +52,7 @@ fn merging_of_sort(args: &Args<'_>) -> Merging {
 /// The rows, by name.
 pub(super) const ROWS: &[Spec] = &[
     row("sort", Run::Write(sort), WRITE | DENYOOM)
+        .amplifying()
         .merges(Merging::Varies(merging_of_sort))
         .event("sortstore")
         .keys(&[SOURCE, FORMED, STORED])

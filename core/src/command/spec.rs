@@ -30,6 +30,8 @@ pub struct Spec {
     pub merging: Merging,
     /// The level that the cluster needs for it.
     pub level: Level,
+    /// Whether it may store far more bytes than its arguments have.
+    pub(crate) amplifies: bool,
     /// Bits of [`flag`].
     pub flags: u32,
     /// Bits of [`category`], besides those that the flags imply.
@@ -73,6 +75,7 @@ impl Spec {
             scope,
             merging: Merging::Nothing,
             level: Level::FIRST,
+            amplifies: false,
             flags,
             categories: 0,
             keys: &[],
@@ -96,6 +99,10 @@ impl Spec {
 
     pub(super) const fn level(self, level: Level) -> Self {
         Self { level, ..self }
+    }
+
+    pub(super) const fn amplifying(self) -> Self {
+        Self { amplifies: true, ..self }
     }
 
     pub(super) const fn categories(self, categories: u32) -> Self {

@@ -58,6 +58,7 @@ pub(super) const ROWS: &[Spec] = &[
             Argument::word("withmatchlen", "WITHMATCHLEN").optional(),
         ]),
     string("setrange", 4, Run::Write(setrange), WRITE | DENYOOM)
+        .amplifying()
         .merges(Merging::Assign)
         .keys(&[KeySpec::one(1, RW | UPDATE)])
         .docs(

@@ -398,6 +398,10 @@ pub enum Bug {
     ServesWithoutUsers,
     /// A replica runs a forwarded SET after its sender may have repeated it elsewhere.
     LateCommandTaken,
+    /// An eviction removes a key that was written after the leader chose it.
+    EvictedByName,
+    /// A follower that is short of memory evicts keys by itself.
+    ReplicaEvictsAlone,
 }
 
 impl Bug {

@@ -85,6 +85,8 @@ pub struct Counts {
     pub misses: u64,
     /// Keys that expired.
     pub expired: u64,
+    /// Keys that were evicted.
+    pub evicted: u64,
     /// Commands that took longer than a turn may, and ran outside of turns.
     pub long: u64,
     /// Commands forwarded to other nodes.

@@ -209,6 +209,11 @@ impl Crdt {
         self.state.shelf.memory() + self.view().memory() + self.batch.memory()
     }
 
+    /// The same for the records and the view alone. It falls with each removal.
+    pub fn live_memory(&self) -> usize {
+        self.state.shelf.live_memory() + self.view().live_memory()
+    }
+
     /// Whether a string or tombstone of the key, or a tombstone of its keyspace, hides all earlier
     /// writes. Then this replica can answer for the key without the others.
     pub fn has_floor(&self, key: Key<'_>) -> bool {

@@ -311,6 +311,10 @@ impl Shelf {
         self.heads.memory() + self.elements.memory() + sums * size_of::<[u64; RANGES]>()
     }
 
+    pub(super) fn live_memory(&self) -> usize {
+        self.heads.live_memory() + self.elements.live_memory()
+    }
+
     /// Corrupts the last byte of the string of a key, if that is its highest record.
     pub(super) fn spoil(&mut self, key: Key<'_>) -> bool {
         match self.head(key).own.last().filter(|record| record.is_string()) {

@@ -68,6 +68,7 @@ impl Engine {
         clients.hear_of_users(partitions, context);
         clients.waits.notice_answers(context);
         clients.router.send_notices(context);
+        self.meter.end_turn(!partitions.finished().is_empty());
     }
 
     pub(super) fn send(&mut self, out: &mut Outputs) {
@@ -94,6 +95,7 @@ impl Engine {
         sooner(partitions.next_timer(), "partition");
         sooner(stalls_at.map(|at| heartbeats.judges_at(at)), "disk");
         sooner(shared.wal.flush_due(), "log");
+        sooner(self.meter.wake(shared.peers.rooms.is_tight()), "room");
         sooner(clients.idle.wake(), "silence");
         sooner(clients.users.wake(now), "users");
         sooner(shared.lines.wake(now), "long message");

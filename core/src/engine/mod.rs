@@ -7,6 +7,7 @@ mod clients;
 mod disk;
 mod eventual;
 mod finish;
+mod meter;
 mod partitions;
 mod peers;
 mod recovery;
@@ -60,6 +61,7 @@ pub struct Engine {
     strays: rebalance::Strays,
     verifying: verify::Verifying,
     disk: disk::Disk,
+    meter: meter::Meter,
     clients: clients::Clients,
     clock_ahead: bool,
     /// Whether a turn was ever taken.

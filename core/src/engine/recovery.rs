@@ -13,6 +13,7 @@ use crate::context::Counts;
 use crate::engine::clients::Clients;
 use crate::engine::clients::users_copy::UsersCopy;
 use crate::engine::disk::Disk;
+use crate::engine::meter::Meter;
 use crate::engine::partitions::rebalance::Strays;
 use crate::engine::partitions::verify::Verifying;
 use crate::engine::partitions::{Partition, Partitions};
@@ -211,6 +212,7 @@ fn assemble(
         strays: Strays::default(),
         verifying: Verifying::default(),
         disk: Disk::default(),
+        meter: Meter::default(),
         clients: Clients::new(&config, settings, users, now.mono),
         clock_ahead: false,
         started: false,

@@ -37,8 +37,8 @@ pub enum Admission {
 #[must_use = "a turn does nothing until it is finished"]
 #[derive(Debug)]
 pub struct Turn<'t> {
-    engine: &'t mut Engine,
-    out: &'t mut Outputs,
+    pub(super) engine: &'t mut Engine,
+    pub(super) out: &'t mut Outputs,
 }
 
 /// The disk.
@@ -203,6 +203,7 @@ impl Turn<'_> {
                 })?;
             }
             Message::Heartbeat(heartbeat) => self.on_heartbeat(from, heartbeat),
+            Message::Room(room) => self.on_room(from, room),
             Message::AskLeads => leads::list(from, partitions, context),
             Message::Leads { life, pairs } => {
                 heartbeats.leads.answered(from);
@@ -496,6 +497,7 @@ impl<'t> Turn<'t> {
             return engine.partitions.abandon();
         }
         engine.run_timers(out);
+        engine.measure(out);
         engine.finish_partitions(out);
         engine.rise_if_outlived(out);
         engine.send(out);

@@ -8,9 +8,9 @@ use super::{
     EventPlace, FORWARD, Fate, Forward, HANDBACK, HANDOFF, HEADER, HEARTBEAT, Handback, Handoff,
     Heartbeat, INSTALL_SNAPSHOT, INSTALL_SNAPSHOT_REPLY, InstallSnapshot, InstallSnapshotReply,
     LEADS, LED, MESSAGES_LOST, MOST, Message, PIECE, PUBLISHED, Piece, Published, QUERY,
-    QUERY_REPLY, RELAY, REQUEST_VOTE, REQUEST_VOTE_REPLY, RESIGNED, RING, RING_CHANGES, Relay,
-    RequestVote, RequestVoteReply, STORED_USERS, SUBSCRIBERS, Sequence, SubscriberList,
-    TIMEOUT_NOW, Ticket, check, eventual, query,
+    QUERY_REPLY, RELAY, REQUEST_VOTE, REQUEST_VOTE_REPLY, RESIGNED, RING, RING_CHANGES, ROOM,
+    Relay, RequestVote, RequestVoteReply, STORED_USERS, SUBSCRIBERS, Sequence, SubscriberList,
+    TIMEOUT_NOW, Ticket, check, eventual, query, room,
 };
 use crate::bytes::{Malformed, Reader};
 use crate::ids::{ClientId, Epoch, Index, KEYSPACES, Keyspace, Life, NodeId, PartitionId, Term};
@@ -73,6 +73,7 @@ fn decode_body(kind: u8, reader: Reader<'_>) -> Result<Message<'_>, Malformed> {
     let message = match kind {
         HEARTBEAT => Message::Heartbeat(take_heartbeat(&mut reader)?),
         RELAY => Message::Relay(take_relay(&mut reader)?),
+        ROOM => Message::Room(room::take(&mut reader)?),
         ASK_LEADS => Message::AskLeads,
         ASK_USERS => Message::AskUsers,
         STORED_USERS => Message::StoredUsers(reader.bytes()?),

@@ -8,8 +8,8 @@ use super::{
     Fate, Forward, HANDBACK, HANDOFF, HEADER, HEARTBEAT, Handoff, Heartbeat, INSTALL_SNAPSHOT,
     INSTALL_SNAPSHOT_REPLY, InstallSnapshot, InstallSnapshotReply, LEADS, LED, MESSAGES_LOST,
     Message, PIECE, PUBLISHED, Piece, Published, RELAY, REQUEST_VOTE, REQUEST_VOTE_REPLY, RESIGNED,
-    RING, RING_CHANGES, Relay, RequestVote, RequestVoteReply, STORED_USERS, SUBSCRIBERS, Sequence,
-    SubscriberList, TIMEOUT_NOW, Ticket, check, eventual, query,
+    RING, RING_CHANGES, ROOM, Relay, RequestVote, RequestVoteReply, STORED_USERS, SUBSCRIBERS,
+    Sequence, SubscriberList, TIMEOUT_NOW, Ticket, check, eventual, query, room,
 };
 use crate::bytes::{patch_u32, put_bytes, put_u8, put_u16, put_u32, put_u64, put_u128};
 use crate::ids::{Index, NodeId, PartitionId, Term};
@@ -98,6 +98,11 @@ pub(crate) fn put(buffer: &mut Vec<u8>, message: &Message<'_>) {
         Message::AskRing => begin(buffer, ASK_RING),
         Message::Ring(bytes) => put_opaque(buffer, RING, bytes),
         Message::RingChanges(bytes) => put_opaque(buffer, RING_CHANGES, bytes),
+        Message::Room(report) => {
+            let start = begin(buffer, ROOM);
+            room::put(buffer, report);
+            start
+        }
         Message::AskLeads => begin(buffer, ASK_LEADS),
         Message::AskUsers => begin(buffer, ASK_USERS),
         Message::StoredUsers(bytes) => put_opaque(buffer, STORED_USERS, bytes),

@@ -10,6 +10,7 @@ mod encode;
 mod eventual;
 mod pieces;
 mod query;
+mod room;
 #[cfg(test)]
 mod tests;
 
@@ -23,6 +24,7 @@ use crate::bytes::Reader;
 use crate::ids::{ClientId, Epoch, Index, Keyspace, Life, NodeId, PartitionId, Term};
 use crate::resp::Proto;
 use crate::ring::Ack;
+use crate::room::Occupancy;
 use crate::time::{Span, WallTime};
 
 pub(crate) use decode::{decode, is_answer, open_answer, take_entry, take_proto, take_sequence};
@@ -44,6 +46,8 @@ fn check(body: &[u8]) -> u32 {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Message<'a> {
     Heartbeat(Heartbeat<'a>),
+    /// The limits of the sender's node, and what it uses.
+    Room(Occupancy),
     /// A frame for a node that the sender does not reach directly. The receiver forwards it.
     Relay(Relay<'a>),
     /// Asks for [`Message::Leads`]: the sender's view of the receiver's leaderships is outdated.
@@ -460,6 +464,7 @@ const RING: u8 = 30;
 const RING_CHANGES: u8 = 31;
 const EVENTUAL: u8 = 32;
 const STORED_USERS: u8 = 33;
+const ROOM: u8 = 34;
 
 /// Splits whole frames between engines.
 pub fn frames(mut bytes: &[u8]) -> impl Iterator<Item = &[u8]> {

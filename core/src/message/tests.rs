@@ -12,6 +12,7 @@ use super::{
 use crate::bytes::Malformed;
 use crate::ids::{ClientId, EngineId, Index, Keyspace, Life, NodeId, PartitionId, Term};
 use crate::resp::Proto;
+use crate::room::{Occupancy, Policy, Usage};
 use crate::time::{Instant, Span, WallTime};
 
 const PARTITION: PartitionId = PartitionId(7);
@@ -336,4 +337,16 @@ fn commands_and_their_answers_come_back() {
     check(&Message::Led { partition: PARTITION, leader: None });
     check(&Message::Led { partition: PARTITION, leader: Some(NodeId(7)) });
     check(&Message::Handback(Handback { ticket: TICKET, bytes: b"+OK\r\n" }));
+}
+
+#[test]
+fn a_report_of_room_comes_back_as_it_was() {
+    let used =
+        Usage { memory: 1, data: 2, largest: 3, evictable: 4, pending: 5, snapshots: 6, log: 7 };
+    check(&Message::Room(Occupancy {
+        memory: u64::MAX,
+        policy: Policy::AllKeysLfu,
+        disk: 8,
+        used,
+    }));
 }

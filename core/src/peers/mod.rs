@@ -5,6 +5,7 @@
 //! partitions, a node heard through a relay is heard.
 
 mod contact;
+mod rooms;
 
 use alloc::vec::Vec;
 
@@ -14,6 +15,7 @@ use crate::ring::Level;
 use crate::time::{Instant, Now, Span, WallTime};
 
 use contact::Contact;
+use rooms::Rooms;
 
 /// One other node.
 #[derive(Clone, Debug)]
@@ -107,6 +109,8 @@ pub(crate) struct Peers {
     levels: Vec<(NodeId, Level)>,
     /// See [`Peers::hasten`].
     urgent: Vec<NodeId>,
+    /// How full this node and the others are.
+    pub(crate) rooms: Rooms,
 }
 
 impl Peers {
@@ -180,6 +184,7 @@ impl Peers {
         let peer = self.peer_mut(node).expect("a node is met before it is heard");
         (peer.alive, peer.changed_at) = (false, now);
         self.set_asked(node, false, now);
+        self.rooms.forget(node);
     }
 
     /// Takes the time of another node's wall clock.

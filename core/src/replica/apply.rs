@@ -143,7 +143,8 @@ impl Replica {
         let mut body = core::mem::take(&mut self.applying.parts);
         let (bug, steps) = (context.config.bug, context.config.limits.write_steps);
         let now = planted!(stamp.wall(), bug, ExpireByOwnClock => context.now.wall);
-        let by_index = planted!(WaiterByIndex, bug);
+        // Only the leader counts the keys that go.
+        let (leads, by_index) = (u64::from(self.raft.leads()), planted!(WaiterByIndex, bug));
         // A write takes longer if it has to copy pages that it shares with a snapshot.
         let weight = if self.store.snapshot_in_progress() { 2 } else { 1 };
         let mut answer = core::mem::take(context.scratch);
@@ -153,7 +154,7 @@ impl Replica {
             if planted!(TransactionSeenHalfDone, bug) {
                 self.show_half(position, &body[place.start..], now, context);
             }
-            let Self { raft, store, answers, waiters, .. } = self;
+            let Self { store, answers, waiters, .. } = self;
             let mut reader = Reader::new(&body[place.start..]);
             let operation = entry::take_operation(&mut reader).expect(READABLE);
             let Some(Operation { forwarded, bytes }) = operation else { break };
@@ -179,10 +180,10 @@ impl Replica {
             match command::apply(bytes, applying, store, arguments, &mut reply).expect(READABLE) {
                 Applied::Whole(expired) => {
                     context.visited.update(|visited| before + (visited - before) * weight);
-                    // Only the leader counts.
-                    context.counts.expired += u64::from(expired) * u64::from(raft.leads());
+                    context.counts.expired += u64::from(expired) * leads;
                     self.answer_write(waiter, forwarded, &answer, outbox, context);
                 }
+                Applied::Evicted(keys) => context.counts.evicted += u64::from(keys) * leads,
                 Applied::Later => {
                     if let Some(waiter) = known {
                         waiters.push_front(waiter);

@@ -1,6 +1,7 @@
 //! One replica of one partition. It combines consensus and the store, and keeps the commands that
 //! wait for them.
 
+mod accesses;
 mod apart;
 mod apply;
 mod blocking;
@@ -8,6 +9,7 @@ mod changes;
 mod channels;
 mod closing;
 mod events;
+mod eviction;
 pub(crate) mod forwarding;
 mod freshness;
 mod moves;
@@ -60,6 +62,9 @@ pub(crate) struct Replica {
     pub(crate) store: Store,
     /// The size of its history of changes, in bytes.
     changes_bytes: usize,
+    /// Bytes that this history may take at most, and so may the log of a follower.
+    spare_bytes: usize,
+    eviction: eviction::Eviction,
     answers: Answers,
     /// By node that forwards commands here.
     pub(crate) receivers: BTreeMap<NodeId, Receiver>,
@@ -111,6 +116,8 @@ impl Replica {
             id,
             applied: raft.commit(),
             changes_bytes: 0,
+            spare_bytes: usize::MAX,
+            eviction: eviction::Eviction::default(),
             raft,
             store: snapshot.store,
             answers: snapshot.answers,
@@ -343,6 +350,7 @@ impl Replica {
         let most = config.limits.log_bytes as u64;
         if !self.raft.leads() {
             // If this replica leads next, other replicas may need these entries.
+            let most = most.min(self.spare_bytes as u64);
             if self.raft.log.bytes() > most / 2 {
                 self.raft.log.shrink(most / 4, done);
             }

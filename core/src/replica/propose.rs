@@ -64,6 +64,11 @@ impl Batch {
         self.entry.len()
     }
 
+    /// Whether one more operation fits into it.
+    pub(super) fn has_place(&self) -> bool {
+        self.waiters.len() < MOST && !self.awaited && !self.is_cut()
+    }
+
     /// Empties it, and frees memory that only a large batch needs.
     fn clear(&mut self) {
         self.entry.clear();
@@ -102,6 +107,9 @@ impl Replica {
         command::spoil(entry, start + 4, context.config.bug, context.now.wall, &self.store);
         entry::finish_operation(entry, start);
         self.note_touched(spec, args, context.config.bug);
+        if self.eviction.tracks_accesses() {
+            self.note_accesses(request, context);
+        }
         if spec.id == command::RING_IMPORT {
             self.expect_import(args, context);
         }

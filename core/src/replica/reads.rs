@@ -319,8 +319,12 @@ impl Replica {
             if outcome == Outcome::Overdue {
                 return Found::Overdue;
             }
+            self.note_accesses(request, context);
             let command = LongCommand::read(spec, *keyspace, *proto, args, reading, &self.store);
             return Found::Long(Box::new(command));
+        }
+        if self.eviction.tracks_accesses() && found.get().hits > 0 {
+            self.note_hit(request, &mut bytes, context);
         }
         self.reads.finds.note(bytes.len());
         context.counts.hits += found.get().hits;

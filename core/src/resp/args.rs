@@ -73,6 +73,13 @@ impl<'a> Args<'a> {
         self.ranges.iter().map(|&(start, end)| (end - start) as usize).sum()
     }
 
+    /// The bytes from the first argument to the end of the last. It takes no loop to count them.
+    #[inline]
+    pub(crate) fn extent(&self) -> usize {
+        let ends = self.ranges.first().zip(self.ranges.last());
+        ends.map_or(0, |(first, last)| last.1.saturating_sub(first.0) as usize)
+    }
+
     /// The number of bytes that [`Args::put`] writes.
     pub fn encoded_len(&self) -> usize {
         size_of::<u32>() * (1 + self.len()) + self.bytes_len()

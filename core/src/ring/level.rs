@@ -4,10 +4,12 @@
 //! It rises when a command first needs that, and only once all members speak the new level.
 //!
 //! **Invariant: nothing of a level enters a log or a message before the ring has that level.**
+//! Only the report of a node's room goes to each node that has announced its level. It is a hint
+//! that no node stores, so limits hold without a rise.
 
 /// What each level adds, from level 1 on. A new level is one more row.
 const FEATURES: &[&str] =
-    &["eventual keyspaces", "secrets of the cluster", "patches in reshardings"];
+    &["eventual keyspaces", "secrets of the cluster", "patches in reshardings", "evictions"];
 
 /// A level of the protocol. A node that announces none speaks level 0.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
@@ -25,6 +27,8 @@ impl Level {
     /// From this level on, a resharding copies changes of large values and flushes as such. It also
     /// gives up if it cannot finish.
     pub const PATCHES: Self = Self::of("patches in reshardings");
+    /// The level that the ring needs for evictions. A node that speaks it reads reports of room.
+    pub const EVICTION: Self = Self::of("evictions");
 
     /// The level that adds a feature. A wrong name in a constant does not compile.
     pub const fn of(feature: &str) -> Self {

@@ -14,6 +14,7 @@ mod level;
 mod plan;
 mod reshard;
 mod rows;
+mod space;
 #[cfg(test)]
 mod tests;
 
@@ -29,6 +30,7 @@ pub use level::Level;
 pub use plan::Silent;
 pub use reshard::{Phase, Reshard, Step};
 pub use rows::Row;
+pub use space::Space;
 
 use eventual::Eventual;
 use rows::Rows;

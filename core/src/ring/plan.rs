@@ -8,14 +8,14 @@ use alloc::format;
 use alloc::string::String;
 use alloc::vec::Vec;
 
-use super::{Change, Closing, Member, Ring, Row, State, Step};
+use super::{Change, Closing, Member, Ring, Row, Space, State, Step};
 use crate::config::{Bug, planted};
 use crate::ids::{NodeId, PartitionId};
 use crate::placement::{self, Site};
 use crate::quorum::same_nodes;
 
 /// Replicas that a node receives at a time, and that it sends at a time.
-const MOVES_AT_ONCE: usize = 2;
+pub(super) const MOVES_AT_ONCE: usize = 2;
 /// From this number of nodes on, partition 0 has five voters instead of three.
 const LARGE_CLUSTER: usize = 10;
 
@@ -51,12 +51,17 @@ impl Ring {
     /// The next change towards the table that should be, if one is possible. This may take a tenth
     /// of a second in the largest clusters.
     pub fn plan(&self, silent: &Silent, bug: Bug) -> Option<Change> {
+        self.plan_within(&Space::default(), silent, bug)
+    }
+
+    /// Like [`Ring::plan`], but no move or resharding begins without the room for it.
+    pub fn plan_within(&self, space: &Space, silent: &Silent, bug: Bug) -> Option<Change> {
         let dead = planted!(&silent.overdue, bug, NoGracePeriod => &silent.nodes);
         let away = self.replaceable(dead, silent);
         if !away.is_empty() {
             return Some(Change::Plan { epoch: self.epoch, away, targets: Vec::new() });
         }
-        if let Some(step) = self.plan_reshard(silent, bug) {
+        if let Some(step) = self.plan_reshard(space, silent, bug) {
             return Some(Change::Reshard(self.epoch, step));
         }
         let rows: Vec<Row<'_>> = self.rows().map(|(_, row)| row).collect();
@@ -67,7 +72,7 @@ impl Ring {
         let done = rows.iter().zip(&table).all(|(row, it)| row.reached && row.target == *it)
             && !self.wants_reshard()
             && self.closing().is_none();
-        let targets = self.next_targets(table, silent);
+        let targets = self.next_targets(table, space, silent);
         let news = !targets.is_empty() || (done && !self.is_settled());
         news.then_some(Change::Plan { epoch: self.epoch, away, targets })
     }
@@ -80,7 +85,7 @@ impl Ring {
 
     /// Begins or cancels a resharding. A new partition begins only if all its nodes take part, and
     /// goes on only with most of them.
-    fn plan_reshard(&self, silent: &Silent, bug: Bug) -> Option<Step> {
+    fn plan_reshard(&self, space: &Space, silent: &Silent, bug: Bug) -> Option<Step> {
         let wanted = self.wanted_partitions();
         if let Some(reshard) = self.reshard {
             let stuck = |id| match self.row(id) {
@@ -95,7 +100,7 @@ impl Ring {
             self.factor() > 0 && self.stores().all(|it| !silent.nodes.contains(&it.node));
         let empty = || alloc::vec![Row::new(&[]); wanted as usize];
         let begins = self.wants_reshard() && all_heard && self.closing().is_none();
-        begins.then(|| Step::Begin(self.fair_table(&empty(), bug)))
+        (begins && space.allows_reshard()).then(|| Step::Begin(self.fair_table(&empty(), bug)))
     }
 
     /// What an operator should know, one sentence each.
@@ -140,7 +145,7 @@ impl Ring {
             if reshard.failures > 0 {
                 notes.push("the switch took too long, and is tried again".into());
             }
-        } else if self.wants_reshard() {
+        } else if self.wants_reshard() && !silent.nodes.is_empty() {
             notes.push(format!("{wanted} new partitions begin once all nodes are heard"));
         }
         notes
@@ -166,6 +171,7 @@ impl Ring {
     fn next_targets(
         &self,
         table: Vec<Vec<NodeId>>,
+        space: &Space,
         silent: &Silent,
     ) -> Vec<(PartitionId, Vec<NodeId>)> {
         let (reordered, mut moves): (Vec<_>, Vec<_>) = self
@@ -184,7 +190,9 @@ impl Ring {
             // A move gets another target only if its present one is of no use.
             let useless = !self.are_in(row.target) || row.target.len() != target.len();
             let possible = silent.allows(*row, target, self.is_eventual(*id));
-            let free = row.reached && possible && traffic.fits(*row, target);
+            let takes = |node| space.takes_replica(node, traffic.arriving(node));
+            let has_room = *id == PartitionId::RING || newcomers(*row, target).all(takes);
+            let free = row.reached && possible && has_room && traffic.fits(*row, target);
             let starts = free || (row.is_moving() && useless);
             if starts {
                 traffic.add(*row, target);
@@ -253,6 +261,10 @@ struct Traffic(BTreeMap<(NodeId, bool), usize>);
 impl Traffic {
     fn fits(&self, row: Row<'_>, target: &[NodeId]) -> bool {
         Self::ends(row, target).all(|end| self.0.get(&end).is_none_or(|it| *it < MOVES_AT_ONCE))
+    }
+
+    fn arriving(&self, node: NodeId) -> usize {
+        self.0.get(&(node, false)).copied().unwrap_or(0)
     }
 
     fn add(&mut self, row: Row<'_>, target: &[NodeId]) {

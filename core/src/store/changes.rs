@@ -121,6 +121,15 @@ impl Changes {
         self.most
     }
 
+    pub(super) fn limit(&mut self, most: usize) {
+        self.most = most;
+        while self.memory() > most
+            && let Some(oldest) = self.chunks.pop_front()
+        {
+            self.before = oldest.last;
+        }
+    }
+
     /// Adds the changes of another history, which began where this one ends.
     pub(super) fn append(&mut self, other: &Self) {
         match other.since(self.last) {
@@ -232,6 +241,7 @@ impl Changes {
             Some(mut oldest) => {
                 self.before = oldest.last;
                 oldest.records.clear();
+                oldest.records.shrink_to(room);
                 oldest
             }
             // Full size at once: growing step by step would allocate and copy repeatedly.

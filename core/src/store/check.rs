@@ -5,7 +5,7 @@ use alloc::collections::{BTreeMap, BTreeSet};
 use crate::ids::Key;
 use crate::store::changes::{Change, ChangeKind};
 use crate::store::deadline::Deadline;
-use crate::store::segment::Segment;
+use crate::store::segment::{Footprint, Segment};
 use crate::store::slots::prefix;
 use crate::store::table::Table;
 use crate::store::{Content, Kind, Store, Version};
@@ -22,7 +22,10 @@ impl Store {
             check_directory(table);
             check_entries(table);
             assert_eq!(table.digest(), digest(table), "the digest differs from the entries");
-            let bytes: usize = table.directory.segments.iter().map(Segment::memory).sum();
+            let mut bytes = Footprint::default();
+            for segment in &table.directory.segments {
+                bytes.replace(Footprint::default(), segment.memory());
+            }
             assert_eq!(bytes, table.segment_bytes, "the memory count is wrong");
             assert!(self.changed & 1 << at != 0 || table.waste.is_empty(), "all waste is known");
             let expires = table.first_deadline().is_some();

@@ -45,6 +45,8 @@ pub enum EventClass {
     SortedSet = 5,
     /// Keys that expire.
     Expired = 6,
+    /// Keys that are evicted.
+    Evicted = 7,
     /// Keys that are created.
     New = 10,
 }

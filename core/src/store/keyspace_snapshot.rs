@@ -108,7 +108,7 @@ impl KeyspaceSnapshot {
     /// Bytes of memory of the snapshot, without the blocks that it shares with the keyspace.
     pub(super) fn memory(&self) -> usize {
         let frozen = self.frozen.iter().flat_map(|directory| &directory.segments);
-        self.saved.small.capacity() + frozen.map(Segment::memory).sum::<usize>()
+        self.saved.small.capacity() + frozen.map(|segment| segment.memory().held).sum::<usize>()
     }
 
     /// Saves an entry that is about to change, if the snapshot contains it and has not read it yet.

@@ -11,6 +11,7 @@ mod collection;
 mod content;
 mod deadline;
 mod events;
+mod eviction;
 mod hash;
 mod keyspace_snapshot;
 mod large;
@@ -40,6 +41,7 @@ pub use closed::CLOSED;
 pub use collection::{Collection, Edit, Field, Items, Layout, Score, score_of};
 pub use content::{Content, Kind, WrongType};
 pub use events::{EVENTS, EVENTS_SETTING, EventClass, EventClasses, KeyEvent};
+pub(crate) use eviction::Candidate;
 pub(crate) use order::Due;
 pub(crate) use patch::{Baseline, Patch};
 pub use table::Edited;
@@ -166,6 +168,11 @@ impl Store {
     /// Remembers changes later than `before` from now on, in about `most` bytes.
     pub fn remember_changes(&mut self, most: usize, before: Version) {
         self.changes = Changes::begin(most, before);
+    }
+
+    /// Gives the latest changes another size. A smaller one forgets the oldest.
+    pub(crate) fn limit_changes(&mut self, most: usize) {
+        self.changes.limit(most);
     }
 
     /// The latest changes.

@@ -32,6 +32,23 @@ impl<'a> Entry<'a> {
     }
 }
 
+/// Bytes of memory of segments.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub(super) struct Footprint {
+    pub(super) held: usize,
+    /// Without the waste and the spare capacity of arenas.
+    pub(super) live: usize,
+}
+
+impl Footprint {
+    /// One of the segments has changed.
+    #[inline]
+    pub(super) fn replace(&mut self, before: Self, after: Self) {
+        self.held = self.held - before.held + after.held;
+        self.live = self.live - before.live + after.live;
+    }
+}
+
 /// The entries whose hashes share the top `depth` bits of `first`. Records are contiguous in an
 /// arena. A value that outgrows its record is appended again, and the old record becomes waste.
 /// Compaction removes waste when the arena is full.
@@ -61,8 +78,17 @@ impl Segment {
         self.arena.len() - self.wasted
     }
 
-    pub(super) fn memory(&self) -> usize {
-        self.slots.memory() + self.arena.capacity() + self.large.memory()
+    #[inline]
+    pub(super) fn memory(&self) -> Footprint {
+        let beside = self.slots.memory() + self.large.memory();
+        Footprint { held: beside + self.arena.capacity(), live: beside + self.live_bytes() }
+    }
+
+    /// Compacts the arena if more than a little of it is waste.
+    pub(super) fn trim(&mut self) {
+        if self.wasted * TRIMMED_PART > self.arena.len() && self.wasted > KEPT_WHEN_EMPTY {
+            self.compact(0);
+        }
     }
 
     /// The largest hash of this segment.
@@ -521,6 +547,8 @@ const SIZES: usize = 8;
 /// Arenas up to this size are neither compacted nor freed when empty. Else keys that come and go
 /// would allocate every time.
 const KEPT_WHEN_EMPTY: usize = 4096;
+/// Eviction leaves at most this part of an arena as waste.
+const TRIMMED_PART: usize = 16;
 /// This much unused capacity is not worth reclaiming.
 const SLACK_KEPT: usize = 32;
 

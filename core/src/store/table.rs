@@ -12,7 +12,7 @@ use crate::store::content::{Body, Content, Kind};
 use crate::store::deadline::Deadline;
 use crate::store::hash::Hasher;
 use crate::store::keyspace_snapshot::KeyspaceSnapshot;
-use crate::store::segment::{Entry, Segment};
+use crate::store::segment::{Entry, Footprint, Segment};
 use crate::store::slots::Slot;
 use crate::store::verify::Verified;
 use crate::store::waste::Waste;
@@ -140,7 +140,7 @@ pub(super) struct Table {
     /// element.
     pub(super) deadlines: [BTreeSet<(Deadline, u64)>; 2],
     /// Bytes of all segments.
-    pub(super) segment_bytes: usize,
+    pub(super) segment_bytes: Footprint,
     pub(super) segment_entries: usize,
     /// How collections are stored.
     pub(super) layout: Layout,
@@ -161,7 +161,7 @@ impl Table {
             unhashed: None,
             verified: Verified::default(),
             deadlines: [BTreeSet::new(), BTreeSet::new()],
-            segment_bytes: 0,
+            segment_bytes: Footprint::default(),
             segment_entries,
             layout,
             waste: Waste::default(),
@@ -201,7 +201,7 @@ impl Table {
         let before = segment.memory();
         let offset = segment.insert(hash, entry);
         let entry_hash = segment.entry_hash(offset, &self.hasher);
-        self.segment_bytes = self.segment_bytes - before + segment.memory();
+        self.segment_bytes.replace(before, segment.memory());
         self.change_digest(hash, entry_hash);
         self.len += 1;
         self.len_by_kind[entry.content.kind() as usize] += 1;
@@ -353,7 +353,7 @@ impl Table {
         self.unhashed = None;
         self.reset_verifying();
         self.deadlines = [BTreeSet::new(), BTreeSet::new()];
-        self.segment_bytes = 0;
+        self.segment_bytes = Footprint::default();
     }
 
     /// Whether any key or field has a deadline.
@@ -362,10 +362,32 @@ impl Table {
     }
 
     pub(super) fn memory(&self) -> usize {
-        self.segment_bytes
+        let snapshot = self.snapshot.as_ref().map_or(0, KeyspaceSnapshot::memory);
+        self.live_memory() - self.segment_bytes.live + self.segment_bytes.held + snapshot
+    }
+
+    pub(super) fn live_memory(&self) -> usize {
+        self.segment_bytes.live
             + self.directory.memory()
             + self.deadlines.iter().map(BTreeSet::len).sum::<usize>() * DEADLINE_COST
-            + self.snapshot.as_ref().map_or(0, KeyspaceSnapshot::memory)
+    }
+
+    /// The keys that have a deadline, the earliest first.
+    pub(super) fn slots_by_deadline(&self) -> impl Iterator<Item = (&Segment, Slot)> {
+        self.deadlines[KEYS].iter().filter_map(|&first| {
+            let Place { at, slot, .. } = self.find(self.sharing(KEYS, first).next()?.key).ok()?;
+            Some((&self.directory.segments[at], slot))
+        })
+    }
+
+    /// Frees the waste of the segment from which a key was just removed.
+    pub(super) fn trim_beside(&mut self, key: &[u8]) {
+        assert!(self.unhashed.is_none(), "no place is remembered while records move");
+        let at = self.directory.position(self.hasher.hash_key(key)).expect("the key was there");
+        let segment = &mut self.directory.segments[at];
+        let before = segment.memory();
+        segment.trim();
+        self.segment_bytes.replace(before, segment.memory());
     }
 
     /// Where a key is, or the hash of a missing one.
@@ -407,7 +429,7 @@ impl Table {
         place.slot.offset = offset;
         self.unhashed = segment.is_large(offset).then_some(place);
         let new_hash = if self.unhashed.is_some() { 0 } else { hash_of(segment, offset) };
-        self.segment_bytes = self.segment_bytes - before + segment.memory();
+        self.segment_bytes.replace(before, segment.memory());
         let new_deadlines = segment.deadlines(offset);
         self.change_digest(hash, new_hash.wrapping_sub(old_hash));
         self.change_deadlines(hash, old_deadlines, new_deadlines);
@@ -439,7 +461,7 @@ impl Table {
         let entry_hash = segment.entry_hash(slot.offset, &self.hasher);
         self.len_by_kind[segment.kind(slot.offset) as usize] -= 1;
         segment.remove(slot, &mut self.waste);
-        self.segment_bytes = self.segment_bytes - before + segment.memory();
+        self.segment_bytes.replace(before, segment.memory());
         self.len -= 1;
         self.change_digest(hash, entry_hash.wrapping_neg());
         self.change_deadlines(hash, deadlines, [Deadline::NEVER; 2]);
@@ -461,9 +483,9 @@ impl Table {
             }
             let before = self.directory.segments[at].memory();
             self.directory.split(at);
-            let right = self.directory.segments.last().map_or(0, Segment::memory);
-            let after = self.directory.segments[at].memory() + right;
-            self.segment_bytes = self.segment_bytes - before + after;
+            let right = self.directory.segments.last().expect("the split has added it").memory();
+            self.segment_bytes.replace(before, self.directory.segments[at].memory());
+            self.segment_bytes.replace(Footprint::default(), right);
         }
     }
 

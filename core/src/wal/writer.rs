@@ -259,6 +259,16 @@ impl Wal {
         self.snapshot_bytes
     }
 
+    /// Bytes of the newest snapshot of a partition.
+    pub(crate) fn snapshot_bytes_of(&self, partition: PartitionId) -> u64 {
+        self.partitions.get(&partition).and_then(|log| log.logged).map_or(0, |it| it.bytes)
+    }
+
+    /// Whether a snapshot is being written, or waits for its record.
+    pub(crate) fn has_snapshot_under_way(&self) -> bool {
+        !self.open.is_empty() || !self.finished.is_empty()
+    }
+
     /// A log without segments.
     pub(super) fn empty(identity: Identity, segment_bytes: u64, bug: Bug) -> Self {
         Self {

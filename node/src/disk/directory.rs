@@ -48,6 +48,18 @@ impl Directory {
         })
     }
 
+    /// The directories of the other engines of this node.
+    fn other_engines(&self) -> io::Result<Vec<PathBuf>> {
+        let is_engine = |path: &Path| {
+            path.file_name().is_some_and(|name| name.as_encoded_bytes().starts_with(b"engine-"))
+        };
+        let Some(node) = self.path.parent().filter(|_| is_engine(&self.path)) else {
+            return Ok(Vec::new());
+        };
+        let all = fs::read_dir(node)?.filter_map(|entry| Some(entry.ok()?.path()));
+        Ok(all.filter(|path| is_engine(path) && path.is_dir() && *path != self.path).collect())
+    }
+
     fn file(&mut self, id: FileId) -> io::Result<&File> {
         if !self.open.contains_key(&id) {
             if self.open.len() >= OPEN_FILES {
@@ -126,7 +138,12 @@ impl Disk for Directory {
 
     fn room(&mut self) -> io::Result<u64> {
         let volume = statvfs(&self.path)?;
-        let used: u64 = self.list()?.iter().map(|(_, size)| size).sum();
+        let mut used: u64 = self.list()?.iter().map(|(_, size)| size).sum();
+        for other in self.other_engines()? {
+            // That engine may remove a file meanwhile.
+            let files = fs::read_dir(other)?.filter_map(|file| file.ok()?.metadata().ok());
+            used += files.map(|file| file.len()).sum::<u64>();
+        }
         Ok(volume.f_bavail.saturating_mul(volume.f_frsize).saturating_add(used))
     }
 

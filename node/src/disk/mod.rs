@@ -48,7 +48,7 @@ pub trait Disk: Send {
     fn raise_level(&mut self, _level: Level) -> io::Result<()> {
         Ok(())
     }
-    /// Bytes that all files together may take.
+    /// Bytes that the files of all engines together may take.
     fn room(&mut self) -> io::Result<u64> {
         Ok(u64::MAX)
     }

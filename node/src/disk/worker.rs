@@ -3,9 +3,10 @@
 
 use std::collections::VecDeque;
 use std::io;
-use std::sync::atomic::{AtomicBool, AtomicU8, Ordering};
+use std::pin::pin;
+use std::sync::atomic::{AtomicBool, AtomicU8, AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
-use std::time::Instant;
+use std::time::{Duration, Instant};
 
 use driftless_core::latency::Histogram;
 use driftless_core::ring::Level;
@@ -24,6 +25,8 @@ const WRITEBACK_BYTES: u64 = 256 << 10;
 const SPARE: usize = 4;
 /// A larger buffer is freed after use.
 const KEEP_BYTES: usize = 8 << 20;
+/// How often the worker looks at the volume, which other programs may fill or free.
+const ROOM_EVERY: Duration = Duration::from_millis(500);
 
 /// The disk of an engine, and the queue of requests to its worker.
 pub struct DiskQueue {
@@ -34,6 +37,8 @@ pub struct DiskQueue {
     reports_unsynced: AtomicBool,
     /// The last level that the disk was raised to.
     level: AtomicU8,
+    /// See [`DiskQueue::room`].
+    room: AtomicU64,
 }
 
 #[derive(Debug, Default)]
@@ -49,9 +54,15 @@ struct State {
 
 impl DiskQueue {
     /// An empty queue.
-    pub fn new(disk: Box<dyn Disk>) -> Arc<Self> {
+    pub fn new(mut disk: Box<dyn Disk>) -> Arc<Self> {
         let (state, work, reports_unsynced, level) = Default::default();
-        Arc::new(Self { disk: Mutex::new(disk), state, work, reports_unsynced, level })
+        let room = AtomicU64::new(disk.room().unwrap_or(u64::MAX));
+        Arc::new(Self { disk: Mutex::new(disk), state, work, reports_unsynced, level, room })
+    }
+
+    /// [`Disk::room`], as the worker has last seen it.
+    pub fn room(&self) -> u64 {
+        self.room.load(Ordering::Relaxed)
     }
 
     /// Prepares the disk for requests with data of a level. If the level is new, the calling thread
@@ -171,13 +182,25 @@ impl DiskQueue {
     /// Runs the worker until it has to stop, and reports finished requests. An error is final:
     /// after a failed sync the state of the disk is unknown, so there is no retry.
     pub async fn run(&self, mut report: impl FnMut(SyncToken)) -> io::Result<()> {
+        let mut look = pin!(tokio::time::sleep(ROOM_EVERY));
         loop {
+            if look.deadline() <= tokio::time::Instant::now() {
+                // The last figure stays if there is no new one. A broken disk shows in its writes.
+                if let Ok(room) = self.disk()?.room() {
+                    self.room.store(room, Ordering::Relaxed);
+                }
+                look.as_mut().reset(tokio::time::Instant::now() + ROOM_EVERY);
+            }
             let (work, stopping) = self.take();
             if work.is_empty() {
                 if stopping {
                     return self.disk()?.sync_all();
                 }
-                self.work.notified().await;
+                tokio::select! {
+                    biased;
+                    () = self.work.notified() => (),
+                    () = &mut look => (),
+                }
             }
             for batch in work {
                 let delay = self.disk()?.delay();

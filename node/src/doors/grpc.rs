@@ -114,6 +114,7 @@ fn status(error: CommandError) -> Status {
         CommandError::Forbidden(why) => Status::new(Code::PermissionDenied, why),
         CommandError::Unavailable(why) => Status::new(Code::Unavailable, why),
         CommandError::Invalid(why) => Status::new(Code::InvalidArgument, why),
+        CommandError::Full(why) => Status::new(Code::ResourceExhausted, why),
         CommandError::Gone(why) => Status::new(Code::OutOfRange, why),
         CommandError::Partial(why) | CommandError::Uncertain(why) => Status::unknown(why),
         CommandError::Unknown => Status::new(Code::Unknown, error.to_string()),

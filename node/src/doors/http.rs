@@ -14,6 +14,7 @@ mod pages;
 mod peers;
 mod problem;
 mod ring;
+mod room;
 mod status;
 
 use std::sync::Arc;

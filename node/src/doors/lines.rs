@@ -142,7 +142,7 @@ fn is_http(line: &[u8]) -> bool {
 fn explain(error: &CommandError) -> String {
     match error {
         CommandError::Unauthenticated(_) => "Authentication required".to_owned(),
-        CommandError::Forbidden(why) => why.clone(),
+        CommandError::Forbidden(why) | CommandError::Full(why) => why.clone(),
         CommandError::Unavailable(why) => format!("Nothing was done, try again: {why}"),
         CommandError::Invalid(why) | CommandError::Gone(why) => {
             why.strip_prefix("ERR ").unwrap_or(why).to_owned()

@@ -4,6 +4,7 @@
 mod arena;
 mod clients;
 mod connection;
+mod measure;
 mod peers;
 mod recover;
 
@@ -14,7 +15,7 @@ use std::sync::Arc;
 use std::task::{Context, Poll, Waker};
 use std::time::Duration;
 
-use driftless_core::command::connection::{Measured, NodeAddress, Process};
+use driftless_core::command::connection::{NodeAddress, Process};
 use driftless_core::ring::Level;
 use driftless_core::{
     ClientId, Engine, EngineId, Event, Instant as Moment, Liveness, NodeId, Now, Outputs,
@@ -36,7 +37,7 @@ use crate::net::{self, Listener};
 use crate::passwords::Passwords;
 use crate::runtime_settings::RuntimeSettings;
 use crate::status::{self, NodeStatus};
-use crate::usage::{thread_time, usage};
+use crate::usage::thread_time;
 use arena::Arena;
 use clients::{Clients, NewClient};
 use connection::{READ_BYTES, Stream};
@@ -55,8 +56,6 @@ const TURNS_IN_A_ROW: u32 = 4;
 const LONG_TURN: Duration = Duration::from_millis(1);
 /// Connections accepted in one turn.
 const ACCEPTS: usize = 64;
-/// Greatest age of the measurements of this process.
-const MEASURE_EVERY: Span = Span::millis(1_000);
 /// Pause after the system has refused to accept a connection.
 const ACCEPT_PAUSE: Duration = Duration::from_millis(100);
 
@@ -193,6 +192,8 @@ struct Driver {
     /// Measurements of this process, and when to take them again.
     process: Option<Process>,
     process_due: Moment,
+    /// When the engine gets its capacity again.
+    capacity_due: Moment,
 }
 
 impl Driver {
@@ -239,6 +240,7 @@ impl Driver {
             busy: Span(0),
             process: None,
             process_due: Moment(0),
+            capacity_due: Moment(0),
         }
     }
 
@@ -417,9 +419,10 @@ impl Driver {
             }
             self.silence_due = now.mono.plus(self.peer_silence);
         }
-        let measured = self.measure(now.mono);
+        let (measured, capacity) = (self.measure(now.mono), self.capacity(now.mono));
         let mut turn = self.engine.turn(now, &mut self.out);
         turn.measured(&measured);
+        capacity.inspect(|capacity| turn.capacity(*capacity));
         for token in self.inputs.synced.drain(..) {
             turn.disk_synced(token);
         }
@@ -468,25 +471,11 @@ impl Driver {
         Some(now)
     }
 
-    fn measure(&mut self, now: Moment) -> Measured {
-        if self.process_due <= now {
-            self.process = usage();
-            self.process_due = now.plus(MEASURE_EVERY);
-        }
-        Measured {
-            busy: self.busy,
-            input_bytes: self.clients.received,
-            output_bytes: self.clients.sent,
-            refused_clients: self.clients.refused,
-            datagrams: self.inbox.datagrams(),
-            process: self.process,
-        }
-    }
-
     fn carry_out(&mut self) {
         // Settings come first, so that they apply before the client reads its answer.
         for (name, value) in self.out.settings.drain(..) {
             self.runtime_settings.set(name, &value);
+            self.capacity_due = Moment(0);
             self.clients.set_limits(self.runtime_settings.client_limits());
         }
         let submit = |()| self.disk.submit(&mut self.out.disk, &mut self.inputs.synced);

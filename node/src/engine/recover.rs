@@ -12,6 +12,10 @@ use driftless_core::{Engine, FileContent, Outputs, Recovery};
 use crate::clock::Clock;
 use crate::disk::Disk;
 
+/// Segments of the log that fit on a volume, unless that makes them smaller than this.
+const LEAST_SEGMENTS: u64 = 32;
+const SMALLEST_SEGMENT: u64 = 64 << 10;
+
 /// Reads the files of an engine and continues from its last durable state. The error is one line
 /// that names the problem.
 pub fn recover(
@@ -25,7 +29,11 @@ pub fn recover(
     let listing = disk.list().map_err(|error| format!("cannot list its files: {error}"))?;
     let room =
         disk.room().map_err(|error| format!("cannot read the size of its volume: {error}"))?;
-    config.limits.volume_bytes = room / u64::from(config.engines.max(1));
+    let limits = &mut config.limits;
+    limits.volume_bytes = limits.volume_bytes.min(room) / u64::from(config.engines.max(1));
+    // The log shrinks by whole segments, so a small volume needs small ones.
+    limits.segment_bytes =
+        (limits.volume_bytes / LEAST_SEGMENTS).clamp(SMALLEST_SEGMENT, limits.segment_bytes);
     let mut recovery = Recovery::new(config, placement, seed, &listing).with_ring(first, me);
     while let Some(file) = recovery.wants() {
         let fed = match disk.read(file) {

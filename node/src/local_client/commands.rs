@@ -37,6 +37,9 @@ pub enum CommandError {
     /// The command had no effect and is invalid.
     #[error("{0}")]
     Invalid(String),
+    /// The command had no effect, because the memory or the disk of a node is full.
+    #[error("{0}")]
+    Full(String),
     /// The cluster no longer has the requested history.
     #[error("{0}")]
     Gone(String),
@@ -78,6 +81,8 @@ impl CommandError {
             "GONE" => Self::Gone(error),
             "PARTIAL" => Self::Partial(error),
             "UNKNOWN" => Self::Uncertain(error),
+            "OOM" => Self::Full(error),
+            "EXECABORT" if error.contains("because of: OOM ") => Self::Full(error),
             _ if is_for_now(&error) => Self::Unavailable(error),
             _ => Self::Invalid(error),
         }

@@ -128,6 +128,7 @@ impl StartingEngine {
         let Node { settings, inboxes, status, runtime_settings, links, .. } = self.node;
         let id = self.config.engine;
         let inbox = inboxes[usize::from(id.0)].clone();
+        self.config.limits.volume_bytes = runtime_settings.capacities.disk(u64::MAX);
         let mut clock = Clock::new();
         let ring = (config::first_ring(&settings, &self.placement), config::member(&settings));
         let (engine, outputs) =

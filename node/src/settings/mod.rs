@@ -22,7 +22,7 @@ pub use membership::{Membership, RingSummary};
 pub use row::Row;
 pub use table::{Flags, MOST_NODES, Own, ROWS, Shared, find};
 pub use tls::{TlsFiles, TlsSettings};
-pub use value::{EventualKeyspaces, Keyspaces, Value};
+pub use value::{Bytes, EventualKeyspaces, Keyspaces, Value};
 
 use crate::error::NodeError;
 use crate::log;

@@ -11,10 +11,11 @@ use driftless_core::cluster::GossipTiming;
 use driftless_core::config::{Fsync, Timing};
 use driftless_core::placement::{SLOTS, WEIGHT_MAX};
 use driftless_core::ring::{self, MOST_COPIES, NodeRole};
+use driftless_core::room::Policy;
 use serde::{Deserialize, Serialize};
 
 use super::row::{self, Row, name_of, settings, with_default};
-use super::value::{EventualKeyspaces, Keyspaces, Value};
+use super::value::{Bytes, EventualKeyspaces, Keyspaces, Value};
 use super::{ClientCertificates, Followers, count_nodes, node_dir, other_nodes};
 use crate::error::NodeError;
 use crate::log::LogFormat;
@@ -108,6 +109,17 @@ Own {
     /// second) or never
     fsync: Fsync = Fsync::Always,
         env "DRIFTLESS_FSYNC", value "WHEN";
+    /// Bytes of memory for keys, such as 4gb; 0: about half of the memory of the process
+    maxmemory: Bytes = Bytes(0),
+        env "DRIFTLESS_MAXMEMORY", value "BYTES";
+    /// Which keys are evicted when that memory is full: noeviction, allkeys-lru, allkeys-lfu,
+    /// allkeys-random, volatile-lru, volatile-lfu, volatile-random or volatile-ttl
+    maxmemory_policy: Policy = Policy::NoEviction,
+        env "DRIFTLESS_MAXMEMORY_POLICY", value "POLICY";
+    /// Bytes for the files of this node, such as 20gb; keys get a third of them. 0: all that the
+    /// volume has room for
+    max_disk: Bytes = Bytes(0),
+        env "DRIFTLESS_MAX_DISK", value "BYTES";
 
     /// Address to listen on
     bind: IpAddr = IpAddr::V4(Ipv4Addr::LOCALHOST),

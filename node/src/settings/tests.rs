@@ -123,8 +123,19 @@ fn sample(row: &Row) -> String {
     if let Some(range) = &row.range {
         return range.end().to_string();
     }
-    let texts =
-        ["127.0.0.2", "never", "reject", "json", "require", "store", "true", "2-3,9", "a,b"];
+    let texts = [
+        "127.0.0.2",
+        "never",
+        "reject",
+        "json",
+        "require",
+        "store",
+        "true",
+        "2-3,9",
+        "a,b",
+        "4096",
+        "allkeys-lru",
+    ];
     let fits = |text: &&str| Flags::default().put(row.name, text) == Ok(true);
     texts.into_iter().find(fits).expect("one of them fits each type").to_owned()
 }

@@ -8,6 +8,7 @@ use driftless_core::config::Fsync;
 use driftless_core::ids::{KEYSPACES, Keyspace};
 use driftless_core::placement::KeyspaceSet;
 use driftless_core::ring::NodeRole;
+use driftless_core::room::{Policy, parse_bytes};
 use serde::{Deserialize, Serialize};
 
 use super::{ClientCertificates, Followers};
@@ -111,6 +112,35 @@ impl Value for bool {
 
     fn show(&self) -> String {
         self.to_string()
+    }
+}
+
+impl Value for Policy {
+    fn read(text: &str) -> Result<Self, String> {
+        Self::parse(text).ok_or_else(|| format!("{text:?} is not {}", Self::NAMES.join(" or ")))
+    }
+
+    fn show(&self) -> String {
+        self.name().to_owned()
+    }
+}
+
+/// A number of bytes, which may be written with Redis's units.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Bytes(pub u64);
+
+impl Value for Bytes {
+    fn read(text: &str) -> Result<Self, String> {
+        let wrong = || format!("{text:?} is not a number of bytes, such as 1048576, 500mb or 4gb");
+        parse_bytes(text).map(Self).ok_or_else(wrong)
+    }
+
+    fn show(&self) -> String {
+        self.0.to_string()
+    }
+
+    fn number(&self) -> Option<u64> {
+        Some(self.0)
     }
 }
 

@@ -2,6 +2,7 @@
 //! `driftless-sim planted` compares this with the checker that did find it.
 
 mod eventual;
+mod eviction;
 mod moves;
 mod scenarios;
 
@@ -94,6 +95,7 @@ pub fn all() -> Vec<Planted> {
         scenarios::IN_SCENARIOS,
         moves::MOVES,
         eventual::EVENTUAL,
+        eviction::EVICTION,
     ];
     let mut all = tables.concat();
     all.sort_by_key(|planted| planted.bug);
@@ -103,6 +105,11 @@ pub fn all() -> Vec<Planted> {
 /// Whether only seeds with eventual keyspaces can show a bug.
 pub fn is_eventual(bug: Bug) -> bool {
     eventual::EVENTUAL.iter().any(|planted| planted.bug == bug)
+}
+
+/// Whether only seeds with short memory can show a bug.
+pub fn is_of_eviction(bug: Bug) -> bool {
+    eviction::EVICTION.iter().any(|planted| planted.bug == bug)
 }
 
 const fn planted(bug: Bug, finders: &'static [&'static str], helped_by: &'static str) -> Planted {

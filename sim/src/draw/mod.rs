@@ -3,6 +3,7 @@
 //! others.
 
 mod eventual;
+mod pressure;
 
 use driftless_core::cluster::GossipTiming;
 use driftless_core::config::{Bug, EngineConfig, Fsync, Limits, Reads, Timing};
@@ -75,8 +76,12 @@ pub mod stream {
     pub const EVENTUAL: u64 = 30;
     /// The random choices of those clients.
     pub const EVENTUAL_CHOICES: u64 = 31;
+    /// Whether nodes run short of memory and disk.
+    pub const PRESSURE: u64 = 40;
     /// Settings of each run of a node, from this number on.
     pub const SETTINGS: u64 = 1 << 32;
+    /// The limits of each node in each period, from this number on.
+    pub const LIMITS: u64 = 1 << 48;
 }
 
 /// The configuration of a seed.
@@ -141,6 +146,7 @@ pub fn draw(seed: u64) -> Options {
     draw_elastic(&mut Chance::new(root, stream::ELASTIC), &mut options);
     draw_ack(&mut Chance::new(root, stream::ACK), &mut options);
     eventual::draw(&mut Chance::new(root, stream::EVENTUAL), &mut options);
+    pressure::draw(&mut Chance::new(root, stream::PRESSURE), &mut options);
     options.recover_every = draw_recover_every(&mut Chance::new(root, stream::CHECKS));
     options
 }

@@ -119,9 +119,8 @@ impl World {
         if !machine.runs() {
             return;
         }
-        let time = machine.turn_time(now);
-        let cost = machine.turn_cost;
-        let lone = self.lone_write(node, thread);
+        let (time, cost) = (machine.turn_time(now), machine.turn_cost);
+        let (lone, capacity) = (self.lone_write(node, thread), self.capacity(node, thread));
         let state = &mut self.nodes[node].threads[thread];
         let Some(engine) = &mut state.engine else { return };
         self.counts.turns += 1;
@@ -137,6 +136,7 @@ impl World {
         self.checkers.clock_shows(at, name, time.wall);
         let taken: usize = state.inbox.iter().map(Input::bytes).sum();
         let mut turn = engine.turn(time, &mut out);
+        capacity.inspect(|capacity| turn.capacity(*capacity));
         let sends = self.network.is_sending(node, now);
         if mem::replace(&mut state.sends, sends) || sends {
             for to in (0..self.network.nodes()).filter(|other| *other != node) {
@@ -222,6 +222,9 @@ impl World {
         let state = &self.nodes[node].threads[thread];
         let engine = state.engine.as_ref().expect("it has just taken a turn");
         let turns = state.turns;
+        if self.options.pressure.is_some() && engine.counts().evicted > 0 {
+            self.counts.coverage.reach_once(Situation::KeysEvicted);
+        }
         if turns.is_multiple_of(CHECK_EVERY) {
             engine.check();
             self.checkers.after_turn(at, place, engine, engine.partitions(), out);
@@ -337,6 +340,7 @@ impl World {
                 }
                 Event::ElementLost { .. } => self.popped.outcome_lost(),
                 Event::DiskFailed => self.disk_failed(node),
+                Event::Full { lacks: Some(_) } => self.counts.coverage.reach(Situation::NodeFull),
                 Event::Corrupt { partition } => self.corruption_found(node, partition),
                 Event::CorruptionKept { partition } => self.corruption_kept(partition),
                 _ => self.count_eventual(event),

@@ -8,6 +8,7 @@ use crate::command::glob;
 use crate::command::run::Run;
 use crate::command::spec::{Argument, Spec};
 use crate::resp::{Args, Reply};
+use crate::room::{Policy, parse_bytes};
 use crate::store::EVENTS;
 
 /// The largest whole number that a setting may be.
@@ -51,8 +52,8 @@ static PARAMETERS: [Parameter; 15] = [
     row("latency-monitor-threshold", "0", Kind::Without),
     row("loglevel", "notice", Kind::Choice(&["debug", "verbose", "notice", "warning", "nothing"])),
     row("maxclients", "", Kind::Number(1)),
-    row("maxmemory", "0", Kind::Without),
-    row("maxmemory-policy", "noeviction", Kind::Without),
+    row("maxmemory", "0", Kind::Memory(0)),
+    row("maxmemory-policy", "noeviction", Kind::Choice(&Policy::NAMES)),
     row(EVENTS, "", Kind::Shared),
     row("port", "", Kind::Fixed),
     row("proto-max-bulk-len", "536870912", Kind::Fixed),
@@ -259,7 +260,7 @@ fn check_value(kind: Kind, value: &[u8]) -> Result<String, String> {
             }
             Err(_) => return Err("argument couldn't be parsed into an integer".to_string()),
         },
-        Kind::Memory(least) => match memory(text).ok_or("argument must be a memory value")? {
+        Kind::Memory(least) => match parse_bytes(text).ok_or("argument must be a memory value")? {
             bytes if bytes < least => {
                 return Err(alloc::format!("argument must be at least {least} bytes"));
             }
@@ -274,21 +275,4 @@ fn check_value(kind: Kind, value: &[u8]) -> Result<String, String> {
         }
     };
     Ok(found)
-}
-
-/// A number of bytes with Redis's units: `1k` is 1000, `1kb` is 1024.
-fn memory(text: &str) -> Option<u64> {
-    let digits = text.find(|letter: char| !letter.is_ascii_digit()).unwrap_or(text.len());
-    let (number, unit) = text.split_at(digits);
-    let unit = match unit.to_ascii_lowercase().as_str() {
-        "" | "b" => 1,
-        "k" => 1_000,
-        "kb" => 1 << 10,
-        "m" => 1_000_000,
-        "mb" => 1 << 20,
-        "g" => 1_000_000_000,
-        "gb" => 1 << 30,
-        _ => return None,
-    };
-    number.parse::<u64>().ok()?.checked_mul(unit)
 }

@@ -11,7 +11,8 @@ use crate::command::connection::eventual::{EventualCounts, EventualFacts};
 use crate::ids::{KEYSPACES, NodeId};
 use crate::latency::Times;
 use crate::placement::KeyspaceSet;
-use crate::ring::{Ring, Silent};
+use crate::ring::{Ring, Silent, Space};
+use crate::room::{Occupancy, Resource};
 use crate::time::Span;
 
 /// Measurements of the driver of an engine. All numbers only grow, except those of memory.
@@ -84,6 +85,10 @@ pub struct Facts<'a> {
     pub subscriptions: [u64; 3],
     /// Bytes the keys and their tables take.
     pub memory: u64,
+    /// The limits of this node, and what counts towards them.
+    pub room: Option<Occupancy>,
+    /// What this node has run out of.
+    pub full: Option<Resource>,
     /// The measurements of the driver.
     pub measured: Measured,
     /// Connections taken since the start or CONFIG RESETSTAT, as all counts below.
@@ -104,6 +109,8 @@ pub struct Facts<'a> {
     pub misses: u64,
     /// Keys that have expired.
     pub expired: u64,
+    /// Keys that were evicted.
+    pub evicted: u64,
     /// Failed logins.
     pub logins_failed: u64,
     /// Keys of each keyspace in the partitions that this node leads, so that each key is counted at
@@ -115,6 +122,8 @@ pub struct Facts<'a> {
     pub cluster: Option<ClusterFacts>,
     /// The ring, and the members that this node does not hear. Only RING needs them.
     pub ring: Option<(&'a Ring, Silent)>,
+    /// The members that lack room for its plans. Only RING needs them.
+    pub space: Space,
     /// The greatest age of data that a READONLY client reads.
     pub max_staleness: Span,
     /// Nodes of the cluster.
@@ -194,6 +203,8 @@ impl<'a> Facts<'a> {
             subscribed_clients: 0,
             subscriptions: [0; 3],
             memory: 0,
+            room: None,
+            full: None,
             measured: Measured::default(),
             connections: 0,
             commands: 0,
@@ -204,11 +215,13 @@ impl<'a> Facts<'a> {
             hits: 0,
             misses: 0,
             expired: 0,
+            evicted: 0,
             logins_failed: 0,
             keyspaces: [KeyspaceFacts::default(); KEYSPACES as usize],
             in_cluster_mode: false,
             cluster: None,
             ring: None,
+            space: Space::default(),
             max_staleness: Span(0),
             nodes: 1,
             partitions: 0,

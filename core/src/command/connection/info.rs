@@ -13,6 +13,7 @@ use crate::command::table;
 use crate::config;
 use crate::latency::Times;
 use crate::resp::{Args, Reply};
+use crate::room::Resource;
 
 /// Writes the fields of one section.
 type Write = fn(&Facts<'_>, &mut String) -> fmt::Result;
@@ -136,9 +137,18 @@ fn memory(facts: &Facts<'_>, out: &mut String) -> fmt::Result {
             "used_memory_rss_human": Human(process.resident),
         )?;
     }
+    let limit = facts.room.map_or_else(|| facts.settings.number("maxmemory"), |room| room.memory);
     fields!(out,
-        "maxmemory": facts.settings.value("maxmemory").unwrap_or_default(),
+        "maxmemory": limit,
+        "maxmemory_human": Human(limit),
         "maxmemory_policy": facts.settings.value("maxmemory-policy").unwrap_or_default(),
+    )?;
+    let Some(room) = facts.room else { return Ok(()) };
+    fields!(out,
+        "driftless_memory_counted": room.used.memory,
+        "driftless_data_bytes": room.used.data,
+        "driftless_data_limit": room.data_limit(),
+        "driftless_full": facts.full.map_or("no", Resource::name),
     )
 }
 
@@ -159,7 +169,7 @@ fn stats(facts: &Facts<'_>, out: &mut String) -> fmt::Result {
         "total_net_output_bytes": facts.measured.output_bytes,
         "rejected_connections": facts.measured.refused_clients,
         "expired_keys": facts.expired,
-        "evicted_keys": 0,
+        "evicted_keys": facts.evicted,
         "keyspace_hits": facts.hits,
         "keyspace_misses": facts.misses,
         "pubsub_channels": facts.subscriptions[0],

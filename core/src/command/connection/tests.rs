@@ -221,8 +221,8 @@ fn settings_are_shown_and_changed() {
             ("CONFIG SET timeout 5", "+OK\\r\\n"),
             ("CONFIG SET maxmemory 0 databases 16", "+OK\\r\\n"),
             (
-                "CONFIG SET maxmemory 1mb",
-                "-ERR CONFIG SET failed (possibly related to argument \\'maxmemory\\') - the server \
+                "CONFIG SET slowlog-log-slower-than 1",
+                "-ERR CONFIG SET failed (possibly related to argument \\'slowlog-log-slower-than\\') - the server \
                  does not support it: it stays as it is\\r\\n",
             ),
             (

@@ -44,6 +44,7 @@ pub(in crate::command) const ROWS: &[Spec] = &[
         )
         .arguments(&[NUMKEYS, KEY.multiple(), WITHSCORES]),
     row("zdiffstore", -4, Run::Write(zdiffstore), WRITE | DENYOOM)
+        .amplifying()
         .merges(Merging::Refused(Reason::Copies))
         .keys(STORE_KEYS)
         .docs(
@@ -71,6 +72,7 @@ pub(in crate::command) const ROWS: &[Spec] = &[
             Argument::integer("limit").after("LIMIT").optional(),
         ]),
     row("zinterstore", -4, Run::Write(zinterstore), WRITE | DENYOOM)
+        .amplifying()
         .merges(Merging::Refused(Reason::Copies))
         .keys(STORE_KEYS)
         .docs("sorted-set", "2.0.0", "Stores the members that all sets have.", INTER_TIME)
@@ -80,6 +82,7 @@ pub(in crate::command) const ROWS: &[Spec] = &[
         .docs("sorted-set", "6.2.0", "Returns the members that any of the sets has.", UNION_TIME)
         .arguments(&[NUMKEYS, KEY.multiple(), WEIGHTS, AGGREGATE, WITHSCORES]),
     row("zunionstore", -4, Run::Write(zunionstore), WRITE | DENYOOM)
+        .amplifying()
         .merges(Merging::Refused(Reason::Copies))
         .keys(STORE_KEYS)
         .docs("sorted-set", "2.0.0", "Stores the members that any of the sets has.", UNION_TIME)

@@ -62,6 +62,7 @@ pub(in crate::command) const ROWS: &[Spec] = &[
         .replaced("6.2.0", "`ZRANGE` with the `BYSCORE` argument")
         .arguments(&[KEY, Argument::double("min"), Argument::double("max"), WITHSCORES, LIMIT]),
     row("zrangestore", -5, Run::Write(zrangestore), WRITE | DENYOOM)
+        .amplifying()
         .merges(Merging::Refused(Reason::Copies))
         .keys(&[KeySpec::one(1, OW | UPDATE), KeySpec::one(2, RO | ACCESS)])
         .docs("sorted-set", "6.2.0", "Stores the members within a range in a key.", RANGE_TIME)

@@ -57,7 +57,7 @@ fn carry_out(op: &[u8], applying: Applying<'_>, store: &mut Store) -> Vec<u8> {
     let (mut places, mut out) = (ArgsBuffer::default(), Vec::new());
     let mut reply = Reply::new(&mut out, Proto::Resp2);
     match apply(op, applying, store, &mut places, &mut reply).expect("well formed") {
-        Applied::Whole(_) => out,
+        Applied::Whole(_) | Applied::Evicted(_) => out,
         Applied::Later => unreachable!("it is the first of its turn"),
         Applied::Long => {
             assert!(out.is_empty(), "a command that stops has written nothing");

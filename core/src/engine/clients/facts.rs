@@ -39,6 +39,7 @@ impl Clients {
             hits: context.counts.hits,
             misses: context.counts.misses,
             expired: context.counts.expired,
+            evicted: context.counts.evicted,
             logins_failed: context.counts.logins_failed,
             nodes: context.ring.nodes().count() as u32,
             messages: context.counts.messages,
@@ -73,6 +74,8 @@ impl Clients {
         let clients = context.sessions.iter();
         let subscribed = clients.filter(|(_, client)| client.connection.is_subscriber());
         facts.subscribed_clients = subscribed.count() as u64;
+        facts.room = context.peers.rooms.of(context.config.node).copied();
+        facts.full = context.peers.rooms.full;
         for replica in partitions.with_keys(context.partitioning) {
             facts.partitions += 1;
             facts.memory += replica.store.memory() as u64;

@@ -7,6 +7,7 @@ mod channels;
 mod cluster_mode;
 mod eventual;
 mod facts;
+mod full;
 mod idle;
 mod login;
 pub(super) mod node_wide;
@@ -33,6 +34,7 @@ use crate::config::EngineConfig;
 use crate::context::{Context, writes};
 use crate::engine::Admission;
 use crate::engine::clients::blocking::Blocked;
+use crate::engine::clients::full::RoomCheck;
 use crate::engine::clients::idle::Idle;
 use crate::engine::clients::login::{Logins, Looked, Next};
 use crate::engine::clients::node_wide::Pause;
@@ -90,6 +92,7 @@ pub(super) struct Clients {
     pub(super) blocked: Blocked,
     pub(super) raising: Raising,
     removals: Removals,
+    room_check: RoomCheck,
     pub(super) idle: Idle,
     pub(super) router: Router,
     pub(super) resharding: Resharding,
@@ -122,6 +125,7 @@ impl Clients {
             blocked: Blocked::default(),
             raising: Raising::default(),
             removals: Removals::default(),
+            room_check: RoomCheck::default(),
             idle: Idle::new(&settings, now),
             router: Router::default(),
             resharding: Resharding::default(),
@@ -156,6 +160,7 @@ impl Clients {
         context.sessions.close(client);
         self.waits.client_gone(client);
         self.logins.client_gone(client);
+        self.room_check.client_gone(client);
         context.out.replies.drop_buffer(client.0);
     }
 
@@ -208,6 +213,7 @@ impl Clients {
         {
             return admission;
         }
+        let cramped = self.room_check.holds(client, (spec, args), &mut bar, partitions, context);
         let paused = self.pause.is_some_and(|pause| pause.holds(spec, now.mono))
             || (self.resharding.holds(spec, args, now.mono) && eventual.is_none())
             || (spec.scope == Scope::WriteRing && self.removals.holds(spec, args, context));
@@ -215,7 +221,7 @@ impl Clients {
         let home = router::home_of_only_key(spec, args, keyspace, partitioning);
         let place = (keyspace, partitioning, home.or(watched));
         let runs = bar.is_none() && !queues;
-        if runs && (paused || router::is_busy(spec, args, place, partitions, context)) {
+        if runs && (paused || cramped || router::is_busy(spec, args, place, partitions, context)) {
             return Admission::Busy;
         }
         context.counts.commands += 1;

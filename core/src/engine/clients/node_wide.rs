@@ -117,6 +117,7 @@ impl Clients {
         }
         if spec.name.starts_with("ring|") {
             facts.ring = Some((context.ring, crate::engine::ring::silent(context.ring, context)));
+            facts.space = crate::engine::ring::space(context.ring, context);
         }
         // This visits every partition, which is too slow for each PING.
         if matches!(spec.name, "info" | "memory|stats" | "role") {

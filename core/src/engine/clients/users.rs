@@ -18,6 +18,7 @@ use crate::command::{self, Scope, Spec, Unmergeable, kept_users};
 use crate::config::{EngineConfig, planted};
 use crate::context::Context;
 use crate::engine::clients::channels;
+use crate::engine::clients::full::FullNode;
 use crate::engine::clients::router::Router;
 use crate::engine::clients::users_copy::{Stored, UsersCopy};
 use crate::engine::partitions::{Partition, Partitions};
@@ -55,6 +56,8 @@ pub(super) enum Bar {
     Denied(Denied),
     /// An eventual keyspace refuses it.
     Unmergeable(Unmergeable),
+    /// It would grow the keys of a node that is full.
+    Full(FullNode),
 }
 
 impl Bar {
@@ -67,6 +70,7 @@ impl Bar {
             }
             Self::Denied(denied) => put_denied(spec, denied, user, reply),
             Self::Unmergeable(refusal) => refusal.put(reply),
+            Self::Full(node) => node.put(reply),
         }
     }
 }

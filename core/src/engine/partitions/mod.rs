@@ -1,5 +1,6 @@
 //! The partitions of one engine, and the work that each has to finish at the end of a turn.
 
+mod compaction;
 mod events;
 pub(super) mod leads;
 mod partition;
@@ -38,11 +39,13 @@ pub(super) struct Partitions {
     finished: Vec<PartitionId>,
     /// When partitions need a turn even if nothing arrives; at most one time each.
     timers: BTreeSet<(Instant, PartitionId)>,
+    /// Bytes of log that the room on the disk allows.
+    log_limit: u64,
 }
 
 impl Partitions {
     pub(super) fn new(list: Vec<Partition>) -> Self {
-        let mut partitions = Self { list, ..Self::default() };
+        let mut partitions = Self { list, log_limit: u64::MAX, ..Self::default() };
         partitions.note_places(0);
         partitions
     }
@@ -360,8 +363,17 @@ impl Partitions {
     pub(super) fn shorten_log(&mut self, context: &mut Context<'_>) {
         let limits = &context.config.limits;
         let usual = limits.wal_bytes.max(context.wal.snapshot_bytes());
-        let most = usual.min(limits.volume_bytes / 3);
-        let Some(id) = context.wal.wants_snapshot(most) else { return };
+        let most = usual.min(limits.volume_bytes / 3).min(self.log_limit);
+        if let Some(id) = context.wal.wants_snapshot(most) {
+            self.begin_snapshot(id, context);
+        }
+    }
+
+    #[cold]
+    fn begin_snapshot(&mut self, id: PartitionId, context: &mut Context<'_>) {
+        if !self.has_room_for_snapshot(id, context) {
+            return;
+        }
         let eventual = self.get_mut(id).and_then(|partition| partition.eventual.as_mut());
         if eventual.is_some_and(|eventual| eventual.want_snapshot()) {
             self.arm(id, Some(Instant(context.now.mono.0 + 1)));

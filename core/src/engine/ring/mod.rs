@@ -26,7 +26,7 @@ use crate::ids::{EngineId, Epoch, Index, NodeId, PartitionId, Term};
 use crate::message::{self, Message};
 use crate::outputs::Outputs;
 use crate::replica::Replica;
-use crate::ring::{Change, Level, Member, Ring, Silent};
+use crate::ring::{Change, Level, Member, Ring, Silent, Space};
 use crate::time::{Instant, Span};
 use crate::wal::RecoveredPartition;
 
@@ -338,4 +338,13 @@ pub(super) fn silent(ring: &Ring, context: &Context<'_>) -> Silent {
         }
     }
     silent
+}
+
+/// The members that lack room for plans, as far as their reports show.
+pub(super) fn space(ring: &Ring, context: &Context<'_>) -> Space {
+    let peers = &*context.peers;
+    // A member that has just joined may not have announced its level yet.
+    let will_report =
+        |node| context.seems_fit(node) && peers.level(node).is_none_or(|it| it >= Level::EVICTION);
+    Space::new(ring, |node| peers.rooms.of(node).copied(), will_report)
 }

@@ -13,12 +13,12 @@ use crate::context::{Context, Done, Origin, Request};
 use crate::engine::partitions::Partitions;
 use crate::engine::ring::closing::ClosingTally;
 use crate::engine::ring::coordinator::Coordinator;
-use crate::engine::ring::silent;
+use crate::engine::ring::{silent, space};
 use crate::ids::{Epoch, Index, Keyspace, PartitionId};
 use crate::outputs::Work;
 use crate::replica::Replica;
 use crate::resp::{ArgsBuffer, Proto};
-use crate::ring::{Change, Member, Ring, Silent};
+use crate::ring::{Change, Member, Ring, Silent, Space};
 
 /// Changes that wait to be proposed, at most. Senders repeat the others.
 const MOST_CHANGES: usize = 65_536;
@@ -34,7 +34,7 @@ pub(in crate::engine) struct Planner {
     coordinator: Coordinator,
     closing: ClosingTally,
     /// What the last plan was made from.
-    planned: Option<(Epoch, Silent)>,
+    planned: Option<(Epoch, Silent, Space)>,
     /// Whether another thread makes a plan.
     planning: bool,
     /// The last entry applied when the planner last ran.
@@ -143,16 +143,20 @@ impl Planner {
         }
         let ring = Arc::clone(ring);
         let silent = silent(&ring, context);
+        let needs_rooms =
+            !ring.is_settled() && context.peers.rooms.of(context.config.node).is_some();
+        let space = if needs_rooms { space(&ring, context) } else { Space::default() };
         // The gossip alone gets no node replaced.
         for node in ring.nodes() {
-            if !context.peers.is_up_by_gossip(node) || silent.nodes.contains(&node) {
+            if !context.peers.is_up_by_gossip(node) || silent.nodes.contains(&node) || needs_rooms {
                 context.need(node);
             }
         }
-        let inputs = Some((ring.epoch(), silent.clone()));
+        let inputs = Some((ring.epoch(), silent.clone(), space.clone()));
         if self.planned != inputs && ring.pause().is_none() {
             (self.planned, self.planning) = (inputs, true);
-            context.out.work.push(Work::new(move || Done::Plan(ring.plan(&silent, bug))));
+            let plan = move || Done::Plan(ring.plan_within(&space, &silent, bug));
+            context.out.work.push(Work::new(plan));
         }
     }
 }

@@ -12,6 +12,7 @@ use axum::response::{IntoResponse, Response};
 use driftless_core::command;
 use driftless_core::engine::{EventualFacts, EventualState, Kind};
 use driftless_core::latency::Histogram;
+use driftless_core::room::Resource;
 use driftless_core::{Liveness, NodeId, Role, Span};
 use ring::digest::{SHA256, digest};
 
@@ -80,6 +81,7 @@ pub(super) async fn metrics(
     command_metrics(&mut page, &engines);
     latency_metrics(&mut page, &engines);
     key_metrics(&mut page, &engines);
+    room_metrics(&mut page, &engines);
     replica_metrics(&mut page, &engines);
     eventual_metrics(&mut page, &engines);
     if query.partitions {
@@ -193,6 +195,25 @@ fn key_metrics(page: &mut Page, engines: &[EngineFacts]) {
     page.family_of_roles("store_bytes", engines, |_, memory| memory);
     let expired: u64 = engines.iter().map(|engine| engine.counts.expired).sum();
     page.single("expired_keys_total", "counter", "Keys that have expired.", expired);
+    let evicted: u64 = engines.iter().map(|engine| engine.counts.evicted).sum();
+    page.single("evicted_keys_total", "counter", "Keys that were evicted.", evicted);
+}
+
+/// The limits of memory and disk.
+fn room_metrics(page: &mut Page, engines: &[EngineFacts]) {
+    let Some((room, full)) = super::room::own(engines) else { return };
+    let help = "Bytes of memory that count towards the limit.";
+    page.single("memory_used_bytes", "gauge", help, room.used.memory);
+    let help = "The limit of memory: maxmemory, or else the derived one.";
+    page.single("memory_limit_bytes", "gauge", help, room.memory);
+    let help = "Bytes of keys that count towards the limit of the disk.";
+    page.single("data_bytes", "gauge", help, room.used.data);
+    let help = "Bytes of keys at which the disk counts as full.";
+    page.single("data_limit_bytes", "gauge", help, room.data_limit());
+    page.family("full", "gauge", "1 while this node refuses growing writes, by resource.");
+    for resource in [Resource::Memory, Resource::Disk] {
+        page.sample("full", &[("resource", &resource)], u8::from(full == Some(resource)));
+    }
 }
 
 impl Page {

@@ -74,6 +74,7 @@ impl From<CommandError> for Problem {
         let problem = match error {
             CommandError::Unauthenticated(why) => Self::new(StatusCode::UNAUTHORIZED, why),
             CommandError::Forbidden(why) => Self::new(StatusCode::FORBIDDEN, why),
+            CommandError::Full(why) => Self::new(StatusCode::INSUFFICIENT_STORAGE, why),
             CommandError::Gone(why) => Self::new(StatusCode::GONE, why),
             CommandError::Unavailable(why) => Self::new(StatusCode::SERVICE_UNAVAILABLE, why),
             CommandError::Invalid(why) => {

@@ -11,7 +11,7 @@ use driftless_core::{Liveness, NodeId};
 use futures_util::future::join_all;
 use serde_json::{Value, json};
 
-use super::{Authenticated, cluster, eventual, peers};
+use super::{Authenticated, cluster, eventual, peers, room};
 use crate::clock;
 use crate::doors::context::Context;
 use crate::history::Sample;
@@ -111,6 +111,9 @@ fn overview(state: &Value, own: NodeId, members: &BTreeMap<NodeId, MemberFacts>)
         .collect();
     let eventual = serde_json::from_value(state["eventual"].clone()).unwrap_or_default();
     let mut problems = problems(&nodes, partitions, members);
+    problems.extend(
+        nodes.iter().zip(told).filter_map(|(it, told)| room::problem(it.node, &told["stats"])),
+    );
     problems.extend(eventual_problems(&nodes, Option::as_ref(&eventual)));
     Overview {
         seen_from: own.0,

@@ -6,7 +6,7 @@
 //! requires equal replicas. This checker requires right ones as well. It runs with the workload of
 //! all kinds of commands.
 //!
-//! Finds: `CopyForgetsDeadline`, `MSetNxSetsSome`, `FlushMissesKeyspace`.
+//! Finds: `CopyForgetsDeadline`, `MSetNxSetsSome`, `FlushMissesKeyspace`, `EvictedByName`.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
@@ -193,7 +193,7 @@ impl Replay {
                 Some(_) => &parts[..],
                 None => batch::body_of(&entry),
             };
-            self.carry_out(body, found).expect("a committed entry can be read");
+            self.carry_out(index, body, found).expect("a committed entry can be read");
         }
         self.steps.push(self.model.now());
         self.reached.push((found.at, self.steps.len() - 1));
@@ -240,8 +240,18 @@ impl Replay {
         known.checked_sub(1).map_or(0, |last| self.steps[self.reached[last].1])
     }
 
-    fn carry_out(&mut self, body: &[u8], found: &mut Violations) -> Result<(), Malformed> {
+    fn carry_out(
+        &mut self,
+        index: Index,
+        body: &[u8],
+        found: &mut Violations,
+    ) -> Result<(), Malformed> {
+        let mut versions = index.0 << 16..;
         batch::each(body, |forwarded, operation, _| {
+            self.model.version = versions.next().expect("the range has no end");
+            if let Some(keys) = batch::evicted(operation) {
+                return self.model.evict(keys);
+            }
             let fresh = self.streams.take(forwarded);
             if !fresh || !is_of_client(operation) {
                 return;

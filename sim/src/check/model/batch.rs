@@ -4,6 +4,8 @@ use std::collections::BTreeMap;
 
 use driftless_core::bytes::{Malformed, Reader};
 
+use crate::check::partition_model::Place;
+
 /// Origin of a write that one node has forwarded to another. The log may contain it more than once.
 #[derive(Clone, Copy, Debug)]
 pub struct Forwarded {
@@ -43,6 +45,18 @@ pub fn each(
         visit(forwarded, operation, body.len() - reader.len());
     }
     Ok(())
+}
+
+/// The keys that an operation evicts, each with its keyspace and version; `None` for other
+/// operations.
+pub fn evicted(operation: &[u8]) -> Option<Vec<(Place, u64)>> {
+    const EVICT: u8 = 5;
+    let (mut reader, mut keys) = (Reader::new(operation.strip_prefix(&[EVICT])?), Vec::new());
+    while !reader.is_empty() {
+        let (keyspace, version) = (reader.u8().ok()?, reader.u64().ok()?);
+        keys.push(((keyspace, reader.short().ok()?.to_vec()), version));
+    }
+    Some(keys)
 }
 
 /// For each node, the life and number of its last forwarded write that took effect.

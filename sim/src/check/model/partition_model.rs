@@ -29,6 +29,10 @@ pub struct PartitionModel {
     keys: BTreeMap<Place, Vec<(Step, Option<StoredValue>)>>,
     /// Log time at each step.
     times: Vec<u64>,
+    /// The version of the next write: the index of its entry, and its place there.
+    pub version: u64,
+    /// By key, the version of the last write that has changed it.
+    versions: BTreeMap<Place, u64>,
 }
 
 impl PartitionModel {
@@ -141,12 +145,22 @@ impl PartitionModel {
                 let (held, reply) =
                     collection_model::write(old.as_ref().map(|old| &*old.held), words);
                 let ends = old.and_then(|old| old.ends);
-                self.put(key, held.map(|held| StoredValue { held: held.into(), ends }));
+                self.put_if_other(key, held.map(|held| StoredValue { held: held.into(), ends }));
                 reply
             }
             b"FLUSHDB" => self.clear(Some(keyspace)),
             b"FLUSHALL" => self.clear(None),
             _ => self.write_keys(keyspace, words, old),
+        }
+    }
+
+    /// Removes the keys that no write has changed since these versions, as one step.
+    pub fn evict(&mut self, keys: Vec<(Place, u64)>) {
+        self.pass(*self.times.last().expect("an entry has a time"));
+        for (place, version) in keys {
+            if self.versions.get(&place) == Some(&version) {
+                self.put(place, None);
+            }
         }
     }
 
@@ -164,8 +178,10 @@ impl PartitionModel {
                 if only_new && self.last(&to).is_some() {
                     return Reply::Integer(0);
                 }
-                self.put(key, None);
-                self.put(to, old);
+                if to != key {
+                    self.put(key, None);
+                    self.put(to, old);
+                }
                 if only_new { Reply::Integer(1) } else { Reply::Ok }
             }
             b"COPY" => {
@@ -179,7 +195,7 @@ impl PartitionModel {
             }
             b"PERSIST" => {
                 let ended = old.as_ref().is_some_and(|held| held.ends.is_some());
-                self.put(key, old.map(|held| StoredValue { ends: None, ..held }));
+                self.put_if_other(key, old.map(|held| StoredValue { ends: None, ..held }));
                 Reply::Integer(ended.into())
             }
             b"PEXPIRE" | b"PEXPIREAT" => {
@@ -189,11 +205,13 @@ impl PartitionModel {
             }
             b"GETEX" => {
                 let answer = old.as_ref().map_or(Reply::Nil, StoredValue::value);
-                let ends = match word(2) {
-                    b"" => old.as_ref().and_then(|held| held.ends),
-                    option => self.end(option, word(3)),
-                };
-                self.put(key, old.map(|held| StoredValue { ends, ..held }));
+                let ends = self.end(word(2), word(3));
+                let new = old.map(|held| StoredValue { ends, ..held });
+                match word(2) {
+                    b"" => {}
+                    b"PERSIST" => self.put_if_other(key, new),
+                    _ => _ = self.put(key, new),
+                }
                 answer
             }
             name => panic!("the model does not know {}", String::from_utf8_lossy(name)),
@@ -239,8 +257,16 @@ impl PartitionModel {
     fn put(&mut self, place: Place, held: Option<StoredValue>) -> bool {
         let there = self.last(&place).is_some();
         let now = self.now();
+        self.versions.insert(place.clone(), self.version);
         self.keys.entry(place).or_default().push((now, held));
         there
+    }
+
+    /// For commands that leave a key and its version alone if they have nothing to change.
+    fn put_if_other(&mut self, place: Place, held: Option<StoredValue>) {
+        if self.last(&place) != held {
+            self.put(place, held);
+        }
     }
 
     /// Changes the value of a key and keeps its expiry time. Returns the new length.
@@ -332,6 +358,18 @@ mod tests {
             (1, 0, "FLUSHALL", Reply::Ok),
             (1, 1, "DBSIZE", Reply::Integer(0)),
         ]);
+    }
+
+    #[test]
+    fn an_eviction_spares_a_key_that_was_written_since() {
+        let mut model = PartitionModel::default();
+        model.pass(1);
+        for (version, line) in (1..).zip(["SET a 1", "SET b 1", "SET a 1", "PERSIST b"]) {
+            model.version = version;
+            model.write(0, &line.split(' ').map(Vec::from).collect::<Vec<_>>());
+        }
+        model.evict(vec![((0, b"a".to_vec()), 1), ((0, b"b".to_vec()), 2)]);
+        assert_eq!(model.names(model.now(), 0), [&b"a"[..]].into());
     }
 
     #[test]

@@ -74,7 +74,7 @@ fn one(bytes: &[u8]) -> Result<(Reply, usize), String> {
 /// Classifies errors: most promise that nothing was written, `UNKNOWN` promises nothing, and others
 /// come from the command itself.
 fn error(line: &[u8]) -> Reply {
-    const REFUSALS: [&[u8]; 9] = [
+    const REFUSALS: [&[u8]; 10] = [
         b"TRYAGAIN",
         b"CLUSTERDOWN",
         b"NOREPLICAS",
@@ -84,6 +84,7 @@ fn error(line: &[u8]) -> Reply {
         b"MOVED",
         b"NOAUTH",
         b"NOPERM",
+        b"OOM",
     ];
     if line.starts_with(b"UNKNOWN") {
         return Reply::Unknown;

@@ -10,6 +10,7 @@ mod long_split;
 mod lost_nodes;
 pub(super) mod memory_corruption;
 mod nemesis;
+mod pressure;
 mod repairs;
 mod restored_disk;
 mod suspend;

@@ -10,6 +10,7 @@ mod crashes;
 #[cfg(not(madsim))]
 mod doors;
 mod elastic;
+mod eviction;
 #[cfg(not(madsim))]
 mod hollow;
 mod idle;
@@ -52,6 +53,8 @@ enum Command {
     PowerCuts(power_cuts::PowerCuts),
     /// Compares the processor time of a command with that of redis-server.
     BesideRedis(beside_redis::BesideRedis),
+    /// Uses three nodes as a cache: measures their memory, and compares the hit rate with Redis.
+    Eviction(eviction::Eviction),
     /// Works on a set of millions of members, and measures how long other clients wait.
     BigKey(big_key::BigKey),
     /// Checks that this machine does not count its own pauses as processor time.
@@ -88,6 +91,7 @@ fn main() -> ExitCode {
         Command::Channels(arguments) => channels::run(&arguments),
         Command::PowerCuts(arguments) => power_cuts::run(&arguments),
         Command::BesideRedis(arguments) => beside_redis::run(&arguments),
+        Command::Eviction(arguments) => eviction::run(&arguments),
         Command::BigKey(arguments) => big_key::run(&arguments),
         Command::Pauses(arguments) => pauses::run(&arguments),
         Command::Queue(arguments) => queue::run(&arguments),

@@ -1,0 +1,162 @@
+//! Refuses growing writes while a node that would have to hold them is full.
+//!
+//! The node of the client decides, before the write gets a number or leaves for a leader. So a
+//! refused write is in no log, and a write on several partitions is refused as a whole.
+
+use alloc::collections::BTreeMap;
+use alloc::vec::Vec;
+
+use crate::command::connection::Connection;
+use crate::command::spec::flag::DENYOOM;
+use crate::command::{self, Scope, Spec};
+use crate::context::{Context, writes};
+use crate::engine::clients::users::Bar;
+use crate::engine::partitions::Partitions;
+use crate::ids::{ClientId, Keyspace, NodeId};
+use crate::resp::{Args, Reply};
+use crate::room::{Lack, Resource};
+use crate::time::{Instant, Span};
+
+/// A node that has run out of something.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) struct FullNode(NodeId, Resource);
+
+impl FullNode {
+    /// Replies with the error.
+    pub(super) fn put(self, reply: &mut Reply<'_>) {
+        match self {
+            Self(_, Resource::Memory) => {
+                reply.error("OOM command not allowed when used memory > 'maxmemory'.");
+            }
+            Self(NodeId(node), Resource::Disk) => reply.error_format(format_args!(
+                "OOM command not allowed when the disk of node {node} is full: delete keys, or \
+                 add space"
+            )),
+        }
+    }
+}
+
+/// What happens to a command.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum Verdict {
+    Runs,
+    /// There may be room soon.
+    Waits,
+    Refused(FullNode),
+}
+
+/// Judges the commands of one engine's clients that may not fit.
+#[derive(Debug, Default)]
+pub(in crate::engine) struct RoomCheck {
+    /// The clients that may have deleted something, and until when reports may not show that.
+    deleters: BTreeMap<ClientId, Instant>,
+}
+
+impl RoomCheck {
+    /// Whether a command has to wait for room. Sets `bar` if it is refused.
+    #[inline(always)]
+    pub(super) fn holds(
+        &mut self,
+        client: ClientId,
+        (spec, args): (&Spec, &Args<'_>),
+        bar: &mut Option<Bar>,
+        partitions: &Partitions,
+        context: &Context<'_>,
+    ) -> bool {
+        if (context.peers.rooms.surely_fits(args.extent()) && !spec.amplifies) || bar.is_some() {
+            return false;
+        }
+        let verdict = self.judge(client, (spec, args), partitions, context);
+        if let Verdict::Refused(node) = verdict {
+            *bar = Some(Bar::Full(node));
+        }
+        verdict == Verdict::Waits
+    }
+
+    #[cold]
+    fn judge(
+        &mut self,
+        client: ClientId,
+        (spec, args): (&Spec, &Args<'_>),
+        partitions: &Partitions,
+        context: &Context<'_>,
+    ) -> Verdict {
+        let Some(state) = context.sessions.client(client).filter(|_| writes(spec)) else {
+            return Verdict::Runs;
+        };
+        let (now, timing) = (context.now.mono, &context.config.timing);
+        let holders = holders(spec, args, &state.connection, partitions, context);
+        if holders.is_empty() {
+            self.deleters.insert(client, now.plus(Span(3 * timing.heartbeat_every.0)));
+            return Verdict::Runs;
+        }
+        let has_deleted = self.deleters.get(&client).is_some_and(|until| now < *until);
+        let transaction = state.connection.transaction.as_ref().filter(|it| it.open);
+        let bytes = (args.bytes_len() + transaction.map_or(0, |it| it.bytes())) as u64;
+        let rooms = &context.peers.rooms;
+        // Reports show no result before it is applied, so those of a pipeline could add up.
+        let open = state.pending() as u64 * largest_result(spec, args, context);
+        let mut verdict = Verdict::Runs;
+        for node in holders {
+            let too_large = rooms.of(node).and_then(|room| room.lacks_for(bytes)).map(Lack::Full);
+            match rooms.lack(node, now, timing.patience).or(too_large) {
+                Some(Lack::Full(resource)) if !has_deleted => {
+                    return Verdict::Refused(FullNode(node, resource));
+                }
+                Some(Lack::Full(_) | Lack::ForNow(_)) => verdict = Verdict::Waits,
+                None if open > 0
+                    && rooms.of(node).is_some_and(|it| it.lacks_for(open).is_some()) =>
+                {
+                    verdict = Verdict::Waits;
+                }
+                None => {}
+            }
+        }
+        verdict
+    }
+
+    pub(super) fn client_gone(&mut self, client: ClientId) {
+        self.deleters.remove(&client);
+    }
+}
+
+/// The bytes that a command is assumed to store beyond those of its arguments.
+fn largest_result(spec: &Spec, args: &Args<'_>, context: &Context<'_>) -> u64 {
+    let most = context.config.limits.command_bytes as u64;
+    match spec.name {
+        "setrange" => command::parse_integer(args.at(2)).map_or(0, i64::unsigned_abs).min(most),
+        _ if spec.amplifies => most,
+        _ => 0,
+    }
+}
+
+/// The nodes whose keys a command may grow. Those of EXEC are the nodes of its commands.
+fn holders(
+    spec: &Spec,
+    args: &Args<'_>,
+    connection: &Connection,
+    partitions: &Partitions,
+    context: &Context<'_>,
+) -> Vec<NodeId> {
+    let (ring, mut nodes) = (context.ring, Vec::new());
+    let mut add = |spec: &Spec, keyspace: Keyspace, args: &Args<'_>| {
+        for key in command::keys_of(spec, args, keyspace).filter(|_| spec.has(DENYOOM)) {
+            let id = ring.partitioning_for(key.keyspace).home_of(key);
+            let copy =
+                ring.reshard().filter(|_| !ring.is_eventual(id)).map(|it| it.to.home_of(key));
+            let stands_in = partitions.eventual(id).and_then(|it| it.replica());
+            let rows = [id].into_iter().chain(copy).flat_map(|id| ring.row(id).nodes());
+            for node in rows.chain(stands_in.map(|_| context.config.node)) {
+                if !nodes.contains(&node) {
+                    nodes.push(node);
+                }
+            }
+        }
+    };
+    match connection.transaction.as_ref().filter(|transaction| transaction.open) {
+        Some(transaction) if spec.scope == Scope::Exec => transaction.collected.each(&mut add),
+        Some(transaction) => add(spec, transaction.keyspace, args),
+        None => add(spec, connection.keyspace, args),
+    }
+    nodes
+}

@@ -1,0 +1,204 @@
+//! Measures what an engine uses, tells the other nodes, and lets leaders evict.
+//!
+//! An engine does none of that until its driver gives it a [`Capacity`].
+
+use alloc::collections::BTreeMap;
+
+use crate::context::Context;
+use crate::engine::partitions::{Partition, Partitions};
+use crate::engine::{Engine, Turn};
+use crate::event::Event;
+use crate::ids::{Life, NodeId};
+use crate::message::{self, Message};
+use crate::outputs::Outputs;
+use crate::ring::Level;
+use crate::room::{Capacity, Lack, Occupancy, Policy, Resource, Usage};
+use crate::time::{Instant, Span};
+
+/// The least time between two measurements: a few megabytes at 10 Gbit/s.
+const MEASURE_EVERY: Span = Span::millis(5);
+/// How often a node repeats a report that has no urgent news.
+const REPEAT_EVERY: Span = Span::millis(1_000);
+/// A report counts for this long.
+const VALID_FOR: Span = Span::millis(3_000);
+/// Histories of changes take at most this part of the memory, and so do the logs of followers.
+const SPARE_PART: u64 = 32;
+
+/// The measurements of one engine.
+#[derive(Debug)]
+pub(super) struct Meter {
+    capacity: Option<Capacity>,
+    usage: Usage,
+    /// No measurement comes before this time.
+    next: Instant,
+    /// Whether a partition or a report has changed since the last measurement.
+    is_stale: bool,
+    /// Whether changes matter at once, because some node lacks room or needs evictions.
+    is_urgent: bool,
+    /// The last report to each node.
+    told: BTreeMap<NodeId, Told>,
+    /// The last [`Event::Full`], and the earliest time for the next one.
+    event: (Option<Resource>, Instant),
+}
+
+#[derive(Debug)]
+struct Told {
+    room: Occupancy,
+    /// The life of the receiver.
+    life: Life,
+    at: Instant,
+}
+
+impl Default for Meter {
+    fn default() -> Self {
+        let (capacity, usage, is_stale, is_urgent, told, event) = <_>::default();
+        Self { capacity, usage, next: Instant(u64::MAX), is_stale, is_urgent, told, event }
+    }
+}
+
+impl Turn<'_> {
+    /// Replaces the limits of this node. Without this call, the engine knows none: it neither
+    /// refuses a write for lack of room, nor evicts.
+    pub fn capacity(&mut self, capacity: Capacity) {
+        let Engine { shared, meter, .. } = &mut *self.engine;
+        let limits = |it: Capacity| (it.memory, it.policy);
+        if meter.capacity.replace(capacity).map(limits) != Some(limits(capacity)) {
+            // The commands of this turn meet the new limits.
+            meter.next = shared.now.mono;
+            self.engine.measure(self.out);
+        }
+    }
+
+    pub(super) fn on_room(&mut self, from: NodeId, room: Occupancy) {
+        let Engine { shared, meter, .. } = &mut *self.engine;
+        if meter.capacity.is_some() {
+            shared.peers.rooms.note(from, room, shared.now.mono);
+            meter.is_stale = true;
+            meter.is_urgent |= room.excess() > 0;
+        }
+    }
+}
+
+impl Engine {
+    /// What the replicas of this engine use, by the last measurement.
+    pub fn usage(&self) -> Usage {
+        self.meter.usage
+    }
+
+    /// The limits of this node and what all its engines use, if the driver has given a capacity.
+    pub fn room(&self) -> Option<Occupancy> {
+        self.shared.peers.rooms.of(self.shared.config.node).copied()
+    }
+
+    /// What this node has run out of. Meanwhile its partitions get no growing writes.
+    pub fn full(&self) -> Option<Resource> {
+        self.shared.peers.rooms.full
+    }
+
+    #[inline]
+    pub(super) fn measure(&mut self, out: &mut Outputs) {
+        if self.shared.now.mono >= self.meter.next {
+            self.measure_now(out);
+        }
+    }
+
+    #[cold]
+    fn measure_now(&mut self, out: &mut Outputs) {
+        let Self { shared, partitions, meter, clients, .. } = self;
+        let context = &mut shared.context(out);
+        let capacity = meter.capacity.expect("a measurement is due only with a capacity");
+        let (now, me) = (context.now.mono, context.config.node);
+        let was_tight = context.peers.rooms.is_tight();
+        meter.next = now.plus(MEASURE_EVERY);
+        meter.usage = usage_of(partitions, capacity.policy, context);
+        let room = Occupancy::new(capacity, meter.usage);
+        context.peers.rooms.note(me, room, now);
+        context.peers.rooms.forget_before(Instant(now.0.saturating_sub(VALID_FOR.0)));
+        meter.note_fullness(context);
+        meter.tell(room, context);
+        let held = partitions.with_keys(context.partitioning).count().max(1) as u64;
+        let spare = capacity.memory / SPARE_PART / (held * u64::from(context.config.engines));
+        let mut evicts = false;
+        partitions.each(context, |partition, context| {
+            let Some(replica) = &mut partition.replica else { return false };
+            replica.limit_spare_memory(usize::try_from(spare).unwrap_or(usize::MAX));
+            let Some(demand) = replica.eviction_demand(context) else { return false };
+            evicts = true;
+            let allowed = context.ring.level() >= Level::EVICTION || context.ring.is_fixed();
+            allowed && replica.evict(demand, context)
+        });
+        if evicts && !context.ring.is_fixed() {
+            clients.raising.want(Level::EVICTION);
+        }
+        partitions.fit_on_disk(&room, context);
+        meter.is_urgent = evicts || room.excess() > 0 || was_tight;
+        // Writes that have waited for room need another turn.
+        meter.is_stale = was_tight && !context.peers.rooms.is_tight();
+    }
+}
+
+impl Meter {
+    /// Ends a turn. `changed`: whether a partition has finished in it.
+    #[inline]
+    pub(super) fn end_turn(&mut self, changed: bool) {
+        self.is_stale |= changed;
+    }
+
+    /// When the next measurement is due. Without urgency, the next heartbeat is soon enough.
+    #[inline]
+    pub(super) fn wake(&self, is_tight: bool) -> Option<Instant> {
+        (self.is_stale && (self.is_urgent || is_tight)).then_some(self.next)
+    }
+
+    /// Notes whether this node is full. At its limit, that may change with every deletion, so
+    /// events keep a distance.
+    fn note_fullness(&mut self, context: &mut Context<'_>) {
+        let (config, now, rooms) = (context.config, context.now.mono, &mut context.peers.rooms);
+        rooms.full = match rooms.lack(config.node, now, config.timing.patience) {
+            Some(Lack::Full(resource)) => Some(resource),
+            Some(Lack::ForNow(_)) => rooms.full,
+            None => None,
+        };
+        if rooms.full != self.event.0 && now >= self.event.1 && config.engine.0 == 0 {
+            self.event = (rooms.full, now.plus(REPEAT_EVERY));
+            context.out.events.push(Event::Full { lacks: rooms.full });
+        }
+    }
+
+    /// Sends the room of this node to the nodes in contact that can read it.
+    fn tell(&mut self, room: Occupancy, context: &mut Context<'_>) {
+        let (now, peers) = (context.now.mono, &*context.peers);
+        let reads = |node| peers.level(node) >= Some(Level::EVICTION);
+        for peer in peers.peers().iter().filter(|peer| peer.alive && peer.contact.is_open()) {
+            let knows = |told: &Told| {
+                told.life == peer.life
+                    && now.since(told.at) < REPEAT_EVERY
+                    && !is_news(&room, &told.room)
+            };
+            if context.begun && reads(peer.node) && !self.told.get(&peer.node).is_some_and(knows) {
+                self.told.insert(peer.node, Told { room, life: peer.life, at: now });
+                message::send(&mut context.out.sends, peer.node.0, &Message::Room(room));
+            }
+        }
+    }
+}
+
+/// Whether other nodes would act differently on a room than on the one that they know.
+fn is_news(room: &Occupancy, known: &Occupancy) -> bool {
+    let basis = |room: &Occupancy| (room.lack(), room.excess(), room.memory, room.policy);
+    basis(room) != basis(known)
+}
+
+fn usage_of(partitions: &Partitions, policy: Policy, context: &Context<'_>) -> Usage {
+    let of_partition = |partition: &Partition| {
+        let eventual = || {
+            let data = partition.eventual.as_ref()?.replica()?.crdt().live_memory() as u64;
+            Some(Usage { memory: data, data, largest: data, ..Usage::default() })
+        };
+        let consensus = partition.replica.as_ref().map(|replica| replica.usage(policy, context));
+        let snapshots = context.wal.snapshot_bytes_of(partition.id);
+        Usage { snapshots, ..consensus.or_else(eventual).unwrap_or_default() }
+    };
+    let log = Usage { log: context.wal.bytes(), ..Usage::default() };
+    partitions.iter().map(of_partition).fold(log, Usage::plus)
+}

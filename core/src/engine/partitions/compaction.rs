@@ -1,0 +1,54 @@
+//! Snapshots on a disk with little room.
+
+use crate::context::Context;
+use crate::engine::partitions::{Partition, Partitions};
+use crate::ids::PartitionId;
+use crate::room::Occupancy;
+
+/// Files of less than this part of the disk are not worth an early snapshot.
+const SMALL_PART: u64 = 4;
+/// A snapshot has a header, and the answers to forwarded writes, beside its keys.
+const BESIDE_KEYS: u64 = 64 << 10;
+
+impl Partitions {
+    /// Keeps the files within the room on the disk.
+    pub(in crate::engine) fn fit_on_disk(&mut self, room: &Occupancy, context: &mut Context<'_>) {
+        self.log_limit = room.log_limit() / u64::from(context.config.engines);
+        self.replace_outdated_snapshot(room, context);
+    }
+
+    /// Begins a snapshot of a partition that has lost many keys since its last one. Deletions write
+    /// little log, so the length of the log would not ask for it.
+    fn replace_outdated_snapshot(&mut self, room: &Occupancy, context: &mut Context<'_>) {
+        if room.used.files() < room.disk / SMALL_PART || context.wal.has_snapshot_under_way() {
+            return;
+        }
+        let is_outdated = |partition: &&Partition| {
+            let data = partition.data();
+            let worthwhile = if room.needs_compaction() { data } else { 2 * data };
+            context.wal.snapshot_bytes_of(partition.id) > worthwhile + BESIDE_KEYS
+        };
+        let smallest = self.iter().filter(is_outdated).min_by_key(|partition| partition.data());
+        if let Some(id) = smallest.map(|partition| partition.id) {
+            self.begin_snapshot(id, context);
+        }
+    }
+
+    /// Whether the disk can hold a new snapshot of a partition. A write that fails would stop the
+    /// node, and then no client could delete a key.
+    pub(super) fn has_room_for_snapshot(&self, id: PartitionId, context: &Context<'_>) -> bool {
+        let Some(room) = context.peers.rooms.of(context.config.node) else { return true };
+        let free = room.disk.saturating_sub(room.used.files());
+        let fits_alone = || self.get(id).is_some_and(|partition| partition.data() < free);
+        room.used.data < free || (!context.wal.has_snapshot_under_way() && fits_alone())
+    }
+}
+
+impl Partition {
+    /// Bytes of the keys of its replica.
+    fn data(&self) -> u64 {
+        let eventual = || Some(self.eventual.as_ref()?.replica()?.crdt().live_memory());
+        let consensus = self.replica.as_ref().map(|replica| replica.store.live_memory());
+        consensus.or_else(eventual).unwrap_or(0) as u64
+    }
+}

@@ -1,0 +1,113 @@
+//! The room of this node, and of the nodes that it hears.
+
+use alloc::collections::BTreeMap;
+
+use crate::ids::NodeId;
+use crate::room::{Lack, Occupancy, Resource};
+use crate::time::{Instant, Span};
+
+/// The last report of each node.
+#[derive(Debug)]
+pub(crate) struct Rooms {
+    reports: BTreeMap<NodeId, Report>,
+    /// Commands of fewer bytes fit at all these nodes. 0 if one of them lacks room.
+    surely_fits: u64,
+    /// What this node has run out of.
+    pub(crate) full: Option<Resource>,
+}
+
+#[derive(Clone, Copy, Debug)]
+struct Report {
+    room: Occupancy,
+    at: Instant,
+    /// When the node last had room, or made some.
+    progress_at: Instant,
+}
+
+impl Default for Rooms {
+    fn default() -> Self {
+        Self { reports: BTreeMap::new(), surely_fits: u64::MAX, full: None }
+    }
+}
+
+impl Rooms {
+    /// Whether a command of this size needs no closer look.
+    #[inline]
+    pub(crate) fn surely_fits(&self, bytes: usize) -> bool {
+        (bytes as u64) < self.surely_fits
+    }
+
+    /// Whether any node lacks room.
+    #[inline]
+    pub(crate) fn is_tight(&self) -> bool {
+        self.surely_fits == 0
+    }
+
+    pub(crate) fn of(&self, node: NodeId) -> Option<&Occupancy> {
+        self.reports.get(&node).map(|report| &report.room)
+    }
+
+    /// What a node lacks. A lack that has not eased for `patience` will not end by itself.
+    pub(crate) fn lack(&self, node: NodeId, now: Instant, patience: Span) -> Option<Lack> {
+        let report = self.reports.get(&node)?;
+        report.room.lack().map(|lack| match lack {
+            Lack::ForNow(resource) if now.since(report.progress_at) >= patience => {
+                Lack::Full(resource)
+            }
+            Lack::ForNow(_) | Lack::Full(_) => lack,
+        })
+    }
+
+    /// Takes the report of a node, which may be this one.
+    pub(crate) fn note(&mut self, node: NodeId, room: Occupancy, now: Instant) {
+        let is_stuck = |before: &&Report| {
+            let (old, new) = (before.room.used, room.used);
+            match before.room.lack().filter(|lack| Some(*lack) == room.lack()) {
+                Some(Lack::ForNow(Resource::Memory)) => new.memory >= old.memory,
+                Some(Lack::ForNow(Resource::Disk)) => new.files() >= old.files(),
+                Some(Lack::Full(_)) | None => false,
+            }
+        };
+        let stuck = self.reports.get(&node).filter(is_stuck);
+        let progress_at = stuck.map_or(now, |before| before.progress_at);
+        self.reports.insert(node, Report { room, at: now, progress_at });
+        self.surely_fits = self.surely_fits.min(fitting(&room));
+    }
+
+    /// Forgets the reports from before `oldest`.
+    pub(crate) fn forget_before(&mut self, oldest: Instant) {
+        self.reports.retain(|_, report| report.at >= oldest);
+        let each = self.reports.values().map(|report| fitting(&report.room));
+        self.surely_fits = each.min().unwrap_or(u64::MAX);
+    }
+
+    /// Forgets the report of a silent node. Writes do not need that node, so it holds up none.
+    pub(super) fn forget(&mut self, node: NodeId) {
+        self.reports.remove(&node);
+    }
+}
+
+fn fitting(room: &Occupancy) -> u64 {
+    if room.lack().is_some() { 0 } else { room.tolerance() }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::room::{Policy, Usage};
+
+    #[test]
+    fn writes_wait_for_eviction_only_while_it_makes_room() {
+        let (mut rooms, node, patience) = (Rooms::default(), NodeId(2), Span(10));
+        let mut lack = |at, memory| {
+            let used = Usage { memory, evictable: 50, ..Usage::default() };
+            let room = Occupancy { memory: 100, policy: Policy::AllKeysLru, disk: u64::MAX, used };
+            rooms.note(node, room, Instant(at));
+            rooms.lack(node, Instant(at), patience)
+        };
+        let (waits, refuses) = (Lack::ForNow(Resource::Memory), Lack::Full(Resource::Memory));
+        assert_eq!([lack(0, 90), lack(20, 130), lack(29, 120)], [None, Some(waits), Some(waits)]);
+        assert_eq!([lack(38, 120), lack(39, 120)], [Some(waits), Some(refuses)]);
+        assert_eq!([lack(40, 110), lack(41, 99)], [Some(waits), None]);
+    }
+}

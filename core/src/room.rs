@@ -1,0 +1,320 @@
+//! How much memory and disk a node has, how much it uses, and what follows from that.
+//!
+//! The driver gives each engine the [`Capacity`] of its node. The engine measures its [`Usage`],
+//! and tells the other nodes the [`Occupancy`] that both make.
+//!
+//! **Invariant: room decides what enters a log, never what an entry does.**
+
+use core::fmt;
+
+use crate::bytes::Malformed;
+
+/// Leaders evict until this part of the limit is free. It takes the writes that arrive while an
+/// eviction is committed, and the buffers of the process.
+const HEADROOM_PART: u64 = 8;
+/// Keys may take this part of the disk. A new snapshot is written beside the old one and the log.
+const DATA_PART: u64 = 3;
+/// This part of the disk stays free for deletions, and for writes that are on their way.
+const RESERVE_PART: u64 = 8;
+/// A write or a moving replica may overfill a node by this part. Otherwise no node could replace a
+/// full one of the same size.
+const TOLERANCE_PART: u64 = 8;
+
+/// What a node can run out of.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Resource {
+    /// Memory, by `maxmemory`.
+    Memory,
+    /// Space for its files.
+    Disk,
+}
+
+impl Resource {
+    /// The name for people.
+    pub fn name(self) -> &'static str {
+        ["memory", "disk"][self as usize]
+    }
+}
+
+impl fmt::Display for Resource {
+    fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
+        formatter.write_str(self.name())
+    }
+}
+
+/// Which keys go when memory is full: Redis's `maxmemory-policy`.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub enum Policy {
+    /// The least recently used of the keys with a deadline.
+    VolatileLru,
+    /// The least frequently used of the keys with a deadline.
+    VolatileLfu,
+    /// Any keys with a deadline.
+    VolatileRandom,
+    /// The keys with the earliest deadlines.
+    VolatileTtl,
+    /// The least recently used keys.
+    AllKeysLru,
+    /// The least frequently used keys.
+    AllKeysLfu,
+    /// Any keys.
+    AllKeysRandom,
+    /// None: growing writes are refused.
+    #[default]
+    NoEviction,
+}
+
+impl Policy {
+    /// All policies. Messages name a policy by its place here.
+    pub const ALL: [Self; 8] = [
+        Self::VolatileLru,
+        Self::VolatileLfu,
+        Self::VolatileRandom,
+        Self::VolatileTtl,
+        Self::AllKeysLru,
+        Self::AllKeysLfu,
+        Self::AllKeysRandom,
+        Self::NoEviction,
+    ];
+
+    /// Their names in Redis, in the same order.
+    pub const NAMES: [&'static str; 8] = [
+        "volatile-lru",
+        "volatile-lfu",
+        "volatile-random",
+        "volatile-ttl",
+        "allkeys-lru",
+        "allkeys-lfu",
+        "allkeys-random",
+        "noeviction",
+    ];
+
+    /// Its name in Redis.
+    pub fn name(self) -> &'static str {
+        Self::NAMES[self as usize]
+    }
+
+    /// The policy of this name, in any case.
+    pub fn parse(name: &str) -> Option<Self> {
+        Self::ALL.into_iter().find(|policy| policy.name().eq_ignore_ascii_case(name))
+    }
+
+    pub(crate) fn of_number(number: u8) -> Result<Self, Malformed> {
+        Self::ALL.get(usize::from(number)).copied().ok_or(Malformed)
+    }
+
+    /// Whether it evicts only keys with a deadline.
+    pub fn is_volatile(self) -> bool {
+        matches!(
+            self,
+            Self::VolatileLru | Self::VolatileLfu | Self::VolatileRandom | Self::VolatileTtl
+        )
+    }
+
+    pub(crate) fn is_lfu(self) -> bool {
+        matches!(self, Self::VolatileLfu | Self::AllKeysLfu)
+    }
+
+    /// Whether it has to know when or how often keys were used.
+    pub(crate) fn needs_accesses(self) -> bool {
+        self.is_lfu() || matches!(self, Self::VolatileLru | Self::AllKeysLru)
+    }
+}
+
+/// The limits of a node, and what its other engines use.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Capacity {
+    /// Bytes of memory for keys.
+    pub memory: u64,
+    /// Which keys go when that memory is full.
+    pub policy: Policy,
+    /// Bytes that all files together may take.
+    pub disk: u64,
+    /// The sum of [`crate::Engine::usage`] over the other engines.
+    pub elsewhere: Usage,
+}
+
+/// What replicas use, in bytes.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct Usage {
+    /// Memory that counts towards the limit: the keys, and what is kept beside them.
+    pub memory: u64,
+    /// The keys alone. Their snapshots are not larger.
+    pub data: u64,
+    /// The keys of the largest replica.
+    pub largest: u64,
+    /// The keys that the policy may evict.
+    pub evictable: u64,
+    /// Entries that are not applied yet.
+    pub pending: u64,
+    /// Snapshots on disk.
+    pub snapshots: u64,
+    /// The log on disk.
+    pub log: u64,
+}
+
+impl Usage {
+    /// What both use together.
+    #[must_use]
+    pub fn plus(self, other: Self) -> Self {
+        Self {
+            memory: self.memory + other.memory,
+            data: self.data + other.data,
+            largest: self.largest.max(other.largest),
+            evictable: self.evictable + other.evictable,
+            pending: self.pending + other.pending,
+            snapshots: self.snapshots + other.snapshots,
+            log: self.log + other.log,
+        }
+    }
+
+    /// Bytes of all files.
+    pub fn files(self) -> u64 {
+        self.snapshots + self.log
+    }
+}
+
+/// The limits of a node, and what all its engines use.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Occupancy {
+    /// See [`Capacity::memory`].
+    pub memory: u64,
+    /// See [`Capacity::policy`].
+    pub policy: Policy,
+    /// See [`Capacity::disk`].
+    pub disk: u64,
+    /// What is used.
+    pub used: Usage,
+}
+
+/// Why a node takes no growing write now.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Lack {
+    /// Only deletions or a higher limit make room.
+    Full(Resource),
+    /// An eviction or a snapshot will make room, or pending entries may turn out to need none.
+    ForNow(Resource),
+}
+
+impl Occupancy {
+    /// The room of a node, one engine of which uses `own`.
+    pub(crate) fn new(capacity: Capacity, own: Usage) -> Self {
+        let Capacity { memory, policy, disk, elsewhere } = capacity;
+        Self { memory, policy, disk, used: own.plus(elsewhere) }
+    }
+
+    /// Bytes of keys at which the disk counts as full.
+    pub fn data_limit(&self) -> u64 {
+        self.disk / DATA_PART
+    }
+
+    pub(crate) fn lack(&self) -> Option<Lack> {
+        let Usage { memory, data, evictable, pending, .. } = self.used;
+        if memory >= self.memory && evictable == 0 {
+            Some(Lack::Full(Resource::Memory))
+        } else if data >= self.data_limit() {
+            Some(Lack::Full(Resource::Disk))
+        } else if memory + pending >= self.memory {
+            Some(Lack::ForNow(Resource::Memory))
+        } else if data + pending >= self.data_limit() || self.needs_compaction() {
+            Some(Lack::ForNow(Resource::Disk))
+        } else {
+            None
+        }
+    }
+
+    /// Bytes that leaders should evict.
+    pub(crate) fn excess(&self) -> u64 {
+        let Usage { memory, evictable, pending, .. } = self.used;
+        let wanted = self.memory - self.memory / HEADROOM_PART;
+        (memory + pending).saturating_sub(wanted).min(evictable)
+    }
+
+    /// Whether the next snapshots would reach into the reserve of the disk.
+    pub(crate) fn needs_compaction(&self) -> bool {
+        self.used.files() + self.used.data > self.disk - self.disk / RESERVE_PART
+    }
+
+    /// Bytes of log at which snapshots begin. The log may double before they are complete.
+    pub(crate) fn log_limit(&self) -> u64 {
+        self.disk.saturating_sub(self.used.snapshots + self.used.data) / 2
+    }
+
+    /// A write of fewer bytes fits while the node lacks nothing.
+    pub(crate) fn tolerance(&self) -> u64 {
+        self.memory.min(self.data_limit()) / TOLERANCE_PART
+    }
+
+    /// What it would lack with `bytes` more of keys. Eviction makes room for them.
+    pub(crate) fn lacks_for(&self, bytes: u64) -> Option<Resource> {
+        let exceeds = |used: u64, limit: u64| {
+            used.saturating_add(bytes) > limit.saturating_add(limit / TOLERANCE_PART)
+        };
+        if exceeds(self.used.memory.saturating_sub(self.used.evictable), self.memory) {
+            Some(Resource::Memory)
+        } else {
+            exceeds(self.used.data, self.data_limit()).then_some(Resource::Disk)
+        }
+    }
+}
+
+/// Reads a number of bytes with Redis's units: `1k` is 1000, `1kb` is 1024.
+pub fn parse_bytes(text: &str) -> Option<u64> {
+    let digits = text.find(|letter: char| !letter.is_ascii_digit()).unwrap_or(text.len());
+    let (number, unit) = text.split_at(digits);
+    let unit = match unit.to_ascii_lowercase().as_str() {
+        "" | "b" => 1,
+        "k" => 1_000,
+        "kb" => 1 << 10,
+        "m" => 1_000_000,
+        "mb" => 1 << 20,
+        "g" => 1_000_000_000,
+        "gb" => 1 << 30,
+        _ => return None,
+    };
+    number.parse::<u64>().ok()?.checked_mul(unit)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use Lack::{ForNow, Full};
+    use Resource::{Disk, Memory};
+
+    fn room(used: Usage) -> Occupancy {
+        Occupancy { memory: 800, policy: Policy::AllKeysLru, disk: 1_200, used }
+    }
+
+    #[test]
+    fn a_node_is_full_only_if_nothing_makes_room_by_itself() {
+        let none = Usage::default();
+        for (used, lack, excess) in [
+            (Usage { memory: 799, data: 399, ..none }, None, 0),
+            (Usage { memory: 800, ..none }, Some(Full(Memory)), 0),
+            (Usage { memory: 750, evictable: 700, ..none }, None, 50),
+            (Usage { memory: 800, evictable: 30, ..none }, Some(ForNow(Memory)), 30),
+            (Usage { memory: 700, pending: 100, ..none }, Some(ForNow(Memory)), 0),
+            (Usage { data: 400, ..none }, Some(Full(Disk)), 0),
+            (Usage { data: 300, snapshots: 400, log: 350, ..none }, None, 0),
+            (Usage { data: 300, snapshots: 400, log: 351, ..none }, Some(ForNow(Disk)), 0),
+        ] {
+            assert_eq!((room(used).lack(), room(used).excess()), (lack, excess), "{used:?}");
+        }
+    }
+
+    #[test]
+    fn a_node_has_room_for_the_keys_of_a_full_one_of_its_size() {
+        let empty = Occupancy { disk: u64::MAX, ..room(Usage::default()) };
+        assert_eq!([850, 901].map(|bytes| empty.lacks_for(bytes)), [None, Some(Memory)]);
+        let cache = room(Usage { memory: 700, evictable: 700, data: 300, ..Usage::default() });
+        assert_eq!([150, 151].map(|bytes| cache.lacks_for(bytes)), [None, Some(Disk)]);
+    }
+
+    #[test]
+    fn each_policy_has_its_name() {
+        for (number, policy) in (0..).zip(Policy::ALL) {
+            assert_eq!(Policy::parse(policy.name()), Some(policy));
+            assert_eq!((policy as u8, Policy::of_number(number)), (number, Ok(policy)));
+        }
+    }
+}

@@ -1,0 +1,120 @@
+//! The limits of this node's memory and disk, and what each engine uses of them.
+
+mod machine;
+
+use std::sync::{Mutex, MutexGuard, PoisonError};
+
+use driftless_core::EngineId;
+use driftless_core::room::{Capacity, Policy, Usage};
+
+use crate::settings::Settings;
+use machine::Bound;
+
+/// Memory that a node needs without any key: its code, its threads and its buffers.
+const BASE_BYTES: u64 = 64 << 20;
+
+/// The limits of a node, shared by its engines.
+#[derive(Debug)]
+pub struct Capacities {
+    /// The memory of the process, if it is known.
+    bound: Option<Bound>,
+    /// `max-disk`; 0: none.
+    max_disk: u64,
+    state: Mutex<State>,
+}
+
+#[derive(Debug)]
+struct State {
+    /// `maxmemory`; 0: none.
+    max_memory: u64,
+    policy: Policy,
+    /// By engine.
+    usages: Vec<Usage>,
+}
+
+impl Capacities {
+    /// The limits that the node starts with.
+    pub fn new(settings: &Settings) -> Self {
+        let own = &settings.own;
+        let usages = vec![Usage::default(); settings.shared.engines.into()];
+        let state = State { max_memory: own.maxmemory.0, policy: own.maxmemory_policy, usages };
+        Self { bound: machine::memory(), max_disk: own.max_disk.0, state: Mutex::new(state) }
+    }
+
+    /// Changes `maxmemory`, and logs the new limit.
+    pub fn set_memory(&self, bytes: u64) {
+        if std::mem::replace(&mut self.state().max_memory, bytes) != bytes {
+            self.log();
+        }
+    }
+
+    /// Changes `maxmemory-policy`.
+    pub fn set_policy(&self, policy: Policy) {
+        self.state().policy = policy;
+    }
+
+    /// Bytes that the files may take on a volume with this room.
+    pub fn disk(&self, volume: u64) -> u64 {
+        if self.max_disk > 0 { volume.min(self.max_disk) } else { volume }
+    }
+
+    /// Takes what an engine uses, and returns its capacity on a volume with this room.
+    pub fn exchange(&self, engine: EngineId, usage: Usage, volume: u64) -> Capacity {
+        let mut state = self.state();
+        let own = usize::from(engine.0);
+        state.usages[own] = Usage::default();
+        let elsewhere = state.usages.iter().copied().fold(Usage::default(), Usage::plus);
+        state.usages[own] = usage;
+        let memory = if state.max_memory > 0 { state.max_memory } else { self.derived() };
+        Capacity { memory, policy: state.policy, disk: self.disk(volume), elsewhere }
+    }
+
+    /// Writes the limit of memory to the log, with its origin.
+    pub fn log(&self) {
+        let (set, derived) = (self.state().max_memory, self.derived());
+        match (set, self.bound) {
+            (0, None) => tracing::warn!("the memory of this machine is unknown: set maxmemory"),
+            (0, Some(Bound { bytes, origin })) => {
+                tracing::info!(
+                    maxmemory = derived,
+                    from = origin,
+                    of = bytes,
+                    "derived the limit of memory"
+                );
+            }
+            (_, Some(Bound { bytes, origin })) if set > bytes => {
+                tracing::warn!(
+                    maxmemory = set,
+                    from = origin,
+                    of = bytes,
+                    "maxmemory exceeds the memory of this process"
+                );
+            }
+            _ => tracing::info!(maxmemory = set, "the limit of memory is set"),
+        }
+    }
+
+    fn derived(&self) -> u64 {
+        self.bound.map_or(u64::MAX, |bound| limit_within(bound.bytes))
+    }
+
+    fn state(&self) -> MutexGuard<'_, State> {
+        self.state.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}
+
+/// The limit for keys in a process with this much memory. It is half of the rest, because a replica
+/// holds its old keys until a snapshot from its leader is complete.
+fn limit_within(bytes: u64) -> u64 {
+    (bytes.saturating_sub(BASE_BYTES) / 2).max(bytes / 8)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn keys_get_half_of_the_memory_beside_the_base() {
+        assert_eq!([64, 300, 8_256].map(|mb| limit_within(mb << 20) >> 20), [8, 118, 4_096]);
+    }
+}

@@ -1,0 +1,40 @@
+//! What the driver measures for its engine: the process, and the capacity of the node.
+
+use driftless_core::command::connection::Measured;
+use driftless_core::room::Capacity;
+use driftless_core::{Instant, Span};
+
+use super::Driver;
+use crate::usage::usage;
+
+/// Greatest age of the measurements of this process.
+const MEASURE_EVERY: Span = Span::millis(1_000);
+/// Greatest age of what a busy engine knows of the limits, and of the other engines.
+const FRESH_FOR: Span = Span::millis(5);
+
+impl Driver {
+    pub(super) fn measure(&mut self, now: Instant) -> Measured {
+        if self.process_due <= now {
+            self.process = usage();
+            self.process_due = now.plus(MEASURE_EVERY);
+        }
+        Measured {
+            busy: self.busy,
+            input_bytes: self.clients.received,
+            output_bytes: self.clients.sent,
+            refused_clients: self.clients.refused,
+            datagrams: self.inbox.datagrams(),
+            process: self.process,
+        }
+    }
+
+    /// The capacity for the next turn, if a new one is due.
+    #[inline]
+    pub(super) fn capacity(&mut self, now: Instant) -> Option<Capacity> {
+        (now >= self.capacity_due).then(|| {
+            self.capacity_due = now.plus(FRESH_FOR);
+            let capacities = &self.runtime_settings.capacities;
+            capacities.exchange(self.id, self.engine.usage(), self.disk.room())
+        })
+    }
+}

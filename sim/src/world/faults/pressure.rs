@@ -1,0 +1,40 @@
+//! Nodes that run short of memory or disk while faults go on.
+
+use driftless_core::rng::{Chance, Seed};
+use driftless_core::room::{Capacity, Policy, Usage};
+
+use crate::draw::stream;
+use crate::world::World;
+
+/// Limits of memory, in bytes. The keys of a node take a few kilobytes to a few dozen.
+const MEMORY: [u64; 8] = [1, 8 << 10, 10 << 10, 12 << 10, 16 << 10, 24 << 10, 40 << 10, 1 << 20];
+/// Limits of the disk. The first ones make a node full, and the last ones shorten its log.
+const DISK: [u64; 4] = [1, 16 << 10, 128 << 10, 1 << 20];
+
+impl World {
+    /// The capacity that a driver gives an engine now, in a seed with limits. Each node gets other
+    /// limits in each period.
+    pub(in crate::world) fn capacity(&self, node: usize, thread: usize) -> Option<Capacity> {
+        let pressure = self.options.pressure?;
+        let others = self.nodes[node].threads.iter().enumerate().filter(|(at, _)| *at != thread);
+        let usages = others.filter_map(|(_, other)| Some(other.engine.as_ref()?.usage()));
+        let elsewhere = usages.fold(Usage::default(), Usage::plus);
+        let (memory, disk, policy) = (u64::MAX, u64::MAX, pressure.policy);
+        let ample = Capacity { memory, policy, disk, elsewhere };
+        if !self.faulty {
+            return Some(ample);
+        }
+        let period = (self.now / pressure.period) << 8 | node as u64;
+        let chance =
+            &mut Chance::new(Seed::from_number(self.options.seed), stream::LIMITS + period);
+        let mut pick = |from: &[u64]| from[chance.up_to(from.len() as u64 - 1) as usize];
+        let (memory, disk) = (pick(&MEMORY), pick(&DISK));
+        // A refusal holds up the clients of all nodes, and an eviction holds up none.
+        let rarely = if policy == Policy::NoEviction { 2 * self.nodes.len() as u64 } else { 2 };
+        Some(Capacity {
+            memory: if chance.chance(1, rarely) { memory } else { ample.memory },
+            disk: if chance.chance(1, 4 * self.nodes.len() as u64) { disk } else { ample.disk },
+            ..ample
+        })
+    }
+}
