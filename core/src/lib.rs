@@ -35,7 +35,7 @@ pub mod time;
 pub mod wal;
 
 pub use config::VERSION;
-pub use engine::{Admission, Engine, EventualView, Recovery, ReplicaView, Role, Turn};
+pub use engine::{Admission, Engine, EventualView, Recovery, ReplicaView, Role, Standing, Turn};
 pub use event::{Event, Liveness};
 pub use ids::{
     ClientId, ClusterId, EngineId, Epoch, Index, Key, Keyspace, Life, NodeId, PartitionId, Term,

@@ -1,5 +1,8 @@
 //! Two engines of one node, connected directly. Information about the node covers both.
 
+#[path = "engines/connections.rs"]
+mod connections;
+
 use std::sync::Arc;
 
 use driftless_core::command::connection::{Measured, Process};
@@ -352,7 +355,6 @@ fn client_pause_delays_writes_on_all_engines() {
 fn client_pause_all_delays_everything_but_unpause() {
     let mut node = Node::new();
     assert_eq!(node.ask(0, "CLIENT PAUSE 5000"), "+OK\r\n");
-    assert_eq!(node.ask(1, "CLIENT PAUSE 10 WRITE"), "+OK\r\n");
     node.run(100);
     for at in 0..2 {
         for line in ["GET k", "SET k v", "PING", "DBSIZE", "INFO"] {

@@ -2,13 +2,16 @@
 //! MiB. The input of Argon2id is the password's SHA-256 in hexadecimal digits.
 //!
 //! Clients reconnect often, so correct passwords are cached, as a MAC with a random key of this
-//! process. Clients with a cached password never wait. For all others, the number of waiting checks
-//! is limited for each address.
+//! process. Clients with a cached password never wait. All others wait in a queue that takes the
+//! addresses in turn.
+
+#[cfg(not(madsim))]
+mod queue;
 
 use std::collections::HashMap;
 use std::fmt::{self, Write as _};
 #[cfg(not(madsim))]
-use std::sync::mpsc::{Receiver, SyncSender, TrySendError, sync_channel};
+use std::sync::mpsc::{Receiver, SendError, Sender, channel};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use argon2::password_hash::{PasswordHash, PasswordHasher as _, PasswordVerifier as _, SaltString};
@@ -17,13 +20,9 @@ use driftless_core::{Given, Secret, SecretOutcome, SecretWork};
 use ring::{digest, hmac};
 
 use crate::inbox::{Inbox, Note};
+#[cfg(not(madsim))]
+use queue::Queue;
 
-/// Waiting checks in all. Further clients get an error and may try again.
-#[cfg(not(madsim))]
-const MOST_WAITING: usize = 256;
-/// Waiting checks of clients at one address.
-#[cfg(not(madsim))]
-const MOST_OF_ONE_HOST: usize = 64;
 /// Cached passwords.
 const MOST_CACHED: usize = 4096;
 /// Memory of one hash, in KiB. Larger hashes match nothing.
@@ -38,8 +37,6 @@ const DUMMY_HASH: &str = "$argon2id$v=19$m=19456,t=2,p=1$bm9ib2R5IGlzIGhlcmU$\
 #[cfg(not(madsim))]
 struct Job {
     from: Arc<Inbox>,
-    /// The address of the client, without its port.
-    host: String,
     work: SecretWork,
 }
 
@@ -47,10 +44,9 @@ struct Job {
 #[derive(Clone)]
 pub struct Passwords {
     checker: Arc<Checker>,
+    /// Takes each job with the address of its client, without the port.
     #[cfg(not(madsim))]
-    jobs: SyncSender<Job>,
-    #[cfg(not(madsim))]
-    waiting: Arc<Waiting>,
+    jobs: Sender<(String, Job)>,
 }
 
 /// The passwords that were correct before.
@@ -59,11 +55,6 @@ struct Checker {
     /// The MAC of each correct password, by its hash.
     cached: Mutex<HashMap<String, hmac::Tag>>,
 }
-
-/// Waiting checks of clients at each address.
-#[cfg(not(madsim))]
-#[derive(Default)]
-struct Waiting(Mutex<HashMap<String, usize>>);
 
 impl fmt::Debug for Passwords {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
@@ -76,67 +67,52 @@ impl Passwords {
     /// Starts the thread. It ends when the last copy of this value is dropped.
     pub fn start() -> std::io::Result<Self> {
         let checker = Arc::new(Checker::new()?);
-        let waiting = Arc::new(Waiting::default());
-        let (jobs, requests) = sync_channel(MOST_WAITING);
-        let (worker, counts) = (checker.clone(), waiting.clone());
+        let (jobs, requests) = channel();
+        let worker = checker.clone();
         std::thread::Builder::new()
             .name("passwords".to_owned())
-            .spawn(move || serve(&worker, &counts, &requests))?;
-        Ok(Self { checker, jobs, waiting })
+            .spawn(move || serve(&worker, &requests))?;
+        Ok(Self { checker, jobs })
     }
 
     /// Checks passwords from a client at `peer`. The engine gets a note with the result. It gets
-    /// the note at once if the password is cached or too many checks are waiting.
+    /// the note at once if the password is cached.
     pub fn ask(&self, from: &Arc<Inbox>, peer: &str, work: SecretWork) {
-        let number = work.number;
-        if let Some(outcome) = self.checker.find_cached(&work) {
-            from.push(Note::Secrets { number, outcomes: Some(vec![outcome]) });
-            return;
-        }
+        let job = Job { from: from.clone(), work };
+        let Some(job) = self.checker.answer_if_cached(job) else { return };
         let host = peer.rsplit_once(':').map_or(peer, |(host, _)| host).to_owned();
-        if !self.waiting.enter(&host) {
-            from.push(Note::Secrets { number, outcomes: None });
-            return;
-        }
-        let sent = self.jobs.try_send(Job { from: from.clone(), host, work });
-        if let Err(TrySendError::Full(job) | TrySendError::Disconnected(job)) = sent {
-            self.waiting.leave(&job.host);
-            job.from.push(Note::Secrets { number, outcomes: None });
+        if let Err(SendError((_, job))) = self.jobs.send((host, job)) {
+            job.refuse();
         }
     }
 }
 
 #[cfg(not(madsim))]
-impl Waiting {
-    fn hosts(&self) -> MutexGuard<'_, HashMap<String, usize>> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-
-    /// Whether another check of this host may wait.
-    fn enter(&self, host: &str) -> bool {
-        let mut hosts = self.hosts();
-        let count = hosts.entry(host.to_owned()).or_default();
-        let may = *count < MOST_OF_ONE_HOST;
-        *count += usize::from(may);
-        may
-    }
-
-    fn leave(&self, host: &str) {
-        let mut hosts = self.hosts();
-        if let Some(count) = hosts.get_mut(host) {
-            *count -= 1;
-            if *count == 0 {
-                hosts.remove(host);
-            }
-        }
+impl Job {
+    /// The client gets an error, and may try again.
+    fn refuse(self) {
+        self.from.push(Note::Secrets { number: self.work.number, outcomes: None });
     }
 }
 
+/// Checks passwords. All new jobs join the queue, or are refused, between two checks.
 #[cfg(not(madsim))]
-fn serve(checker: &Checker, waiting: &Waiting, requests: &Receiver<Job>) {
-    while let Ok(job) = requests.recv() {
+fn serve(checker: &Checker, requests: &Receiver<(String, Job)>) {
+    let mut queue = Queue::default();
+    loop {
+        let first = if queue.is_empty() { requests.recv().ok() } else { None };
+        for (host, job) in first.into_iter().chain(requests.try_iter()) {
+            let Some(job) = checker.answer_if_cached(job) else { continue };
+            queue.push(host, checker.identify(&job.work), job).unwrap_or_else(Job::refuse);
+        }
+        let Some((job, twins)) = queue.pop() else { return };
         checker.check_all(&job.from, &job.work);
-        waiting.leave(&job.host);
+        // Only a correct password saves its twins the work. Otherwise, the time of an answer could
+        // reveal that two names are both unknown.
+        for (host, twin) in twins {
+            let Some(twin) = checker.answer_if_cached(twin) else { continue };
+            queue.push(host, None, twin).unwrap_or_else(Job::refuse);
+        }
     }
 }
 
@@ -166,12 +142,25 @@ impl Checker {
         self.cached.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// The outcome for a cached password.
+    /// Answers a job whose password is cached. Returns any other job.
     #[cfg(not(madsim))]
-    fn find_cached(&self, work: &SecretWork) -> Option<SecretOutcome> {
-        let [secret] = &work.secrets[..] else { return None };
-        self.find_in_cache(&hash_input(secret), &secret.against)
-            .map(|at| SecretOutcome::Match(Some(at)))
+    fn answer_if_cached(&self, job: Job) -> Option<Job> {
+        let [secret] = &job.work.secrets[..] else { return Some(job) };
+        let found = self.find_in_cache(&hash_input(secret), &secret.against);
+        if found.is_none() {
+            return Some(job);
+        }
+        let outcomes = Some(vec![SecretOutcome::Match(found)]);
+        job.from.push(Note::Secrets { number: job.work.number, outcomes });
+        None
+    }
+
+    /// The same bytes for all logins with one password against the same hashes.
+    #[cfg(not(madsim))]
+    fn identify(&self, work: &SecretWork) -> Option<Vec<u8>> {
+        let [secret @ Secret { make: false, .. }] = &work.secrets[..] else { return None };
+        let text = hash_input(secret) + &secret.against.join(" ");
+        Some(hmac::sign(&self.key, text.as_bytes()).as_ref().to_vec())
     }
 
     fn check_all(&self, from: &Inbox, work: &SecretWork) {
@@ -292,7 +281,7 @@ mod tests {
 
     #[cfg(not(madsim))]
     #[test]
-    fn one_host_cannot_take_all_places_but_cached_passwords_need_none() {
+    fn a_burst_of_equal_logins_needs_one_place_and_wrong_ones_are_limited() {
         let (passwords, inbox) = (Passwords::start().expect("it starts"), Inbox::new());
         let ask = |number, peer: &str, text: &str, against: &[String]| {
             let secrets = vec![secret(password(text), against, false)];
@@ -317,14 +306,14 @@ mod tests {
         let known =
             [hash(&hash_input(&secret(password("right"), &[], false))).expect("it is hashed")];
         let right = Some(vec![SecretOutcome::Match(Some(0))]);
-        ask(0, "10.0.0.1:1", "right", &known);
-        assert_eq!(outcome(0), right);
-        // These arrive faster than any of them is checked.
-        let count = MOST_OF_ONE_HOST as u64 + 2;
+        let count = 2 * queue::MOST_OF_ONE_HOST as u64;
+        (0..count).for_each(|at| ask(at, "10.0.0.1:1", "right", &known));
+        (0..count).for_each(|at| assert_eq!(outcome(at), right, "login {at}"));
+        // These arrive faster than they are checked.
         (1..=count).for_each(|at| ask(at, "10.0.0.2:7", "wrong", &known));
         ask(1_001, "10.0.0.2:8", "right", &known);
-        ask(1_002, "10.0.0.3:1", "wrong", &known);
-        assert_eq!(outcome(count), None, "one too many from this host");
+        ask(1_002, "10.0.0.3:1", "wrong too", &known);
+        assert_eq!(outcome(count), None, "too many from this host");
         assert_eq!(outcome(1_001), right, "cached, so it does not wait");
         assert_eq!(outcome(1_002), Some(vec![SecretOutcome::Match(None)]), "from another host");
     }

@@ -34,6 +34,8 @@ pub struct RuntimeSettings {
     client_output_bytes: AtomicUsize,
     /// In seconds; 0: no limit.
     client_timeout: AtomicU64,
+    /// In seconds; 0: no probes.
+    tcp_keepalive: AtomicU64,
     doors: Mutex<Doors>,
 }
 
@@ -54,6 +56,7 @@ impl RuntimeSettings {
             most_clients: most.into(),
             client_output_bytes: settings.own.client_output_bytes.into(),
             client_timeout: u64::from(settings.own.client_timeout).into(),
+            tcp_keepalive: u64::from(settings.own.tcp_keepalive).into(),
             doors: Mutex::new(Doors { most, places: Vec::new() }),
         }
     }
@@ -74,6 +77,7 @@ impl RuntimeSettings {
                 self.capacities.set_policy(Policy::parse(value).unwrap_or_default());
             }
             "timeout" => self.client_timeout.store(number, Ordering::Relaxed),
+            "tcp-keepalive" => self.tcp_keepalive.store(number, Ordering::Relaxed),
             "loglevel" => log::set_level(value),
             _ => tracing::error!(setting = name, "CONFIG SET changed a setting that has no effect"),
         }
@@ -82,6 +86,12 @@ impl RuntimeSettings {
     /// Time after which a silent client is disconnected, if there is a limit.
     pub fn client_timeout(&self) -> Option<Duration> {
         let seconds = self.client_timeout.load(Ordering::Relaxed);
+        (seconds > 0).then(|| Duration::from_secs(seconds))
+    }
+
+    /// Time after which the system probes the machine of a new, silent client, if it does so.
+    pub fn keepalive(&self) -> Option<Duration> {
+        let seconds = self.tcp_keepalive.load(Ordering::Relaxed);
         (seconds > 0).then(|| Duration::from_secs(seconds))
     }
 

@@ -73,7 +73,7 @@ fn config_get_shows_every_setting() {
 fn config_set_has_the_ranges_of_the_flags() {
     let cluster = Cluster::start(1, &[]);
     let mut operator = connect(&cluster);
-    for name in ["max-clients", "client-timeout", "client-output-bytes"] {
+    for name in ["max-clients", "client-timeout", "tcp-keepalive", "client-output-bytes"] {
         let row = find(name);
         let range = row.range.as_ref().expect("it is a number");
         let mut set = |value: u64| {

@@ -178,7 +178,8 @@ pub fn timeout(spec: &Spec, args: &Args<'_>) -> Result<Option<Span>, &'static st
 
 /// Reads a time in seconds. Zero stands for no limit.
 fn parse_timeout(text: &[u8]) -> Result<Option<Span>, &'static str> {
-    let seconds = parse_float(text).ok_or("ERR timeout is not a float or out of range")?;
+    let seconds = parse_float(text).or_else(|| hexadecimal(text));
+    let seconds = seconds.ok_or("ERR timeout is not a float or out of range")?;
     if seconds < 0.0 {
         return Err("ERR timeout is negative");
     }
@@ -189,6 +190,13 @@ fn parse_timeout(text: &[u8]) -> Result<Option<Span>, &'static str> {
     let millis =
         millis.filter(|&millis| millis <= MOST_MILLIS).ok_or("ERR timeout is out of range")?;
     Ok(Some(Span::millis(millis)).filter(|_| millis > 0))
+}
+
+/// A whole number such as `0x1F`. Redis reads timeouts with `strtold`, which accepts these.
+fn hexadecimal(text: &[u8]) -> Option<f64> {
+    let [b'0', b'x' | b'X', digits @ ..] = text else { return None };
+    let add = |sum: f64, digit: &u8| Some(16.0 * sum + f64::from(char::from(*digit).to_digit(16)?));
+    digits.iter().try_fold(0.0, add).filter(|_| !digits.is_empty())
 }
 
 /// The command that undoes one that has taken `taken`. It is empty if nothing is lost.

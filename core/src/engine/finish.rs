@@ -106,7 +106,7 @@ impl Engine {
         sooner(clients.blocked.wake(), "element");
         sooner(shared.sessions.urgent.then_some(now), "transaction");
         // The next turn takes the commands that were held back.
-        sooner(clients.pause.map(|pause| pause.until).filter(|until| *until > now), "pause");
+        sooner(shared.sessions.pause.end(now), "pause");
         (first.0.max(Instant(now.0 + 1)), first.1)
     }
 }

@@ -43,7 +43,7 @@ pub use crate::context::Counts;
 pub use crate::message::{frames, kind_of_frame};
 pub use crate::quorum::Config;
 pub use crate::raft::Role;
-pub use crate::session::Kind;
+pub use crate::session::{Kind, Standing};
 pub use recovery::Recovery;
 pub use turn::{Admission, Turn};
 pub use view::{
@@ -184,6 +184,14 @@ impl Engine {
     pub fn is_subscriber(&self, client: ClientId) -> bool {
         let client = self.shared.sessions.client(client);
         client.is_some_and(|client| client.connection.is_subscriber())
+    }
+
+    /// The standing of a client.
+    pub fn standing(&self, client: ClientId) -> Standing {
+        let Shared { sessions, config, now, .. } = &self.shared;
+        sessions.client(client).map_or(Standing::Killed, |client| {
+            client.standing(self.clients.users.has_admitted(client, config), now.mono)
+        })
     }
 
     /// Bytes of log on disk.

@@ -4,7 +4,7 @@ use alloc::vec::Vec;
 
 use crate::bytes::Malformed;
 use crate::command;
-use crate::command::connection::{Measured, NodeAddress};
+use crate::command::connection::{Buffered, Measured, NodeAddress};
 use crate::context::{Done, Origin, Request, open_apart};
 use crate::engine::clients::node_wide::NO_PARTITION;
 use crate::engine::clients::{self, Asked};
@@ -20,6 +20,7 @@ use crate::message::{
 use crate::outputs::{Outputs, SecretOutcome, SyncToken, WorkDone};
 use crate::resp::{Args, ArgsBuffer};
 use crate::ring::{Change, Level};
+use crate::session::Standing;
 use crate::time::Span;
 use crate::wal::Durable;
 
@@ -420,7 +421,22 @@ impl Turn<'_> {
         let Engine { shared, partitions, clients, failed: false, .. } = &mut *self.engine else {
             return Admission::Taken;
         };
-        clients.request(client, args, partitions, &mut shared.context(self.out))
+        let admission = clients.request(client, args, partitions, &mut shared.context(self.out));
+        if admission == Admission::Busy {
+            shared.sessions.note_refused(client, shared.now.mono);
+        }
+        admission
+    }
+
+    /// The sizes of the driver's buffers for a client have changed.
+    pub fn client_buffered(&mut self, client: ClientId, buffered: Buffered) {
+        let shared = &mut self.engine.shared;
+        shared.sessions.note_buffered(client, buffered, shared.now.mono);
+    }
+
+    /// See [`Engine::standing`].
+    pub fn standing(&self, client: ClientId) -> Standing {
+        self.engine.standing(client)
     }
 
     /// The outcomes of the passwords in the [`crate::outputs::SecretWork`] with this number, in the
@@ -439,10 +455,16 @@ impl Turn<'_> {
     }
 
     /// A client sends no more commands, but some of them were not taken yet. The present one does
-    /// not wait for an element any more.
+    /// not wait for an element or for replicas any more. Commands that a pause holds back never
+    /// run: the client has given up, and may have sent them elsewhere.
     pub fn client_waits_no_longer(&mut self, client: ClientId) {
         let Engine { shared, clients, .. } = &mut *self.engine;
-        clients.blocked.end(client, false, shared.now.mono);
+        let now = shared.now.mono;
+        clients.blocked.end(client, false, now);
+        clients.waits.end(client, false, &mut shared.context(self.out));
+        if shared.sessions.client(client).is_some_and(|it| it.connection.is_paused(now)) {
+            clients::end(client, None, &mut shared.context(self.out));
+        }
     }
 
     /// A client has disconnected. Its answers are dropped.

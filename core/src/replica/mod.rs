@@ -310,6 +310,9 @@ impl Replica {
             {
                 // The wall clock may jump, so the wait has a limit.
                 let wait = (deadline.0 + 1).saturating_sub(self.clock(context).0).clamp(1, 10_000);
+                // CLIENT PAUSE stops the removal of keys, and may end at any time.
+                let wait =
+                    if context.sessions.pause.lasts(now.mono) { wait.max(100) } else { wait };
                 sooner(now.mono.plus(Span::millis(wait)));
             }
             // Nothing comes between the parts of a large batch.

@@ -186,7 +186,8 @@ impl Replica {
     pub(super) fn expire_if_due(&mut self, context: &mut Context<'_>) {
         let deadline = self.next_expiry(context);
         let due = deadline.is_some_and(|deadline| deadline <= self.clock(context));
-        if due && self.accepts() && self.expiry <= self.applied {
+        let paused = context.sessions.pause.lasts(context.now.mono);
+        if due && !paused && self.accepts() && self.expiry <= self.applied {
             self.push_expiry(context);
         }
     }

@@ -3,6 +3,8 @@
 
 mod channels;
 mod gather;
+mod pause;
+mod standing;
 mod tally;
 mod written;
 
@@ -21,7 +23,10 @@ use crate::resp::Proto;
 use crate::session::gather::Gather;
 use crate::time::Instant;
 
+pub use standing::Standing;
+
 use channels::Channels;
+use pause::Pause;
 use tally::Tally;
 use written::WrittenPartitions;
 
@@ -50,6 +55,7 @@ pub(crate) struct Sessions {
     pub(crate) urgent: bool,
     pub(crate) tally: Tally,
     pub(crate) channels: Channels,
+    pub(crate) pause: Pause,
     bug: Bug,
 }
 
@@ -102,6 +108,12 @@ pub(crate) struct Client {
     pub(crate) held: bool,
     /// The client is closed once all its commands are answered.
     pub(crate) closing: bool,
+    /// It is closed without its unread answers.
+    killed: bool,
+    /// The driver keeps a command of it, and offers that again after the next answer.
+    refused: bool,
+    /// It does not count as silent until then, although it begins no command.
+    pub(crate) active_until: Instant,
 }
 
 #[derive(Debug)]
@@ -162,6 +174,9 @@ impl Sessions {
             has_lost_writer: false,
             held: false,
             closing: false,
+            killed: false,
+            refused: false,
+            active_until: Instant::default(),
         });
     }
 
@@ -321,6 +336,8 @@ impl Sessions {
         };
         let at = ticket.sequence.checked_sub(client.first).expect("it is answered once") as usize;
         let slot = &mut client.slots[at];
+        // The driver does not see a muted answer.
+        self.urgent |= slot.mute && core::mem::take(&mut client.refused);
         if matches!(slot.state, State::Caught) {
             slot.state = State::Waiting;
             let mut bytes = Vec::new();
@@ -507,6 +524,7 @@ impl Client {
         }
         let state = if mute {
             write(lost);
+            self.answer_budget.note(lost.len());
             tally.note(command, kind, begun, lost);
             State::Ready(0, 0)
         } else if at == 0 {

@@ -75,8 +75,7 @@ fn a_message_in_a_transaction_does_not_break_into_its_answer() {
     let mut three = speaking(8);
     three.ask(0, &["SUBSCRIBE", "news"]);
     assert_eq!(three.ask(0, &["MULTI"]), "+OK\r\n");
-    let refused = "-ERR Command not allowed inside a transaction\r\n";
-    assert_eq!(three.ask(0, &["UNSUBSCRIBE", "news"]), refused);
+    assert_eq!(three.ask(0, &["UNSUBSCRIBE", "news"]), "+QUEUED\r\n");
     assert_eq!(three.ask(0, &["DISCARD"]), "+OK\r\n");
     let commands: [&[&str]; 5] = [
         &["PUBLISH", "news", "one"],

@@ -24,7 +24,7 @@ use tokio::sync::{OwnedSemaphorePermit, mpsc};
 pub use context::Context;
 
 use crate::inbox::{Inbox, Note};
-use crate::net::{self, BoundPort, Detached, TcpStream};
+use crate::net::{self, BoundPort, Claimant, Detached, TcpStream};
 use crate::tls::{Incoming, Port};
 use crate::{clock, history};
 use context::Connection;
@@ -126,6 +126,7 @@ fn accept<F: Future<Output = ()> + Send + 'static>(
     serve: impl Fn(Connection) -> F + Send + Sync + 'static,
 ) -> io::Result<()> {
     let mut listener = bound.listen()?;
+    let claimant = if port == Port::Http { Claimant::Http } else { Claimant::Client };
     let places = context.runtime_settings.places();
     let (context, serve) = (context.clone(), Arc::new(serve));
     net::spawn(async move {
@@ -134,7 +135,9 @@ fn accept<F: Future<Output = ()> + Send + 'static>(
             let place = places.clone().acquire_owned().await;
             let Ok(place) = place else { return };
             let next = poll_fn(|task| listener.poll_accept(task)).await;
-            match next.and_then(|stream| stream.set_nodelay(true).map(|()| stream)) {
+            let keepalive = context.runtime_settings.keepalive();
+            match next.and_then(|stream| net::set_up_client(&stream, keepalive).map(|()| stream)) {
+                Ok(stream) if !net::may_keep(claimant, &stream) => (),
                 Ok(stream) => {
                     let (context, serve) = (context.clone(), serve.clone());
                     net::spawn(async move {

@@ -2,26 +2,27 @@
 
 use std::sync::Arc;
 
+use driftless_core::command::connection::Buffered;
 use driftless_core::resp::{ArgsBuffer, ParseError, Parsed, parse, parse_more};
-use driftless_core::{Admission, ClientId, Turn};
+use driftless_core::{Admission, ClientId, Instant, Span, Standing, Turn};
 use slab::Slab;
 use tokio::sync::OwnedSemaphorePermit;
 
 use super::arena::Arena;
+use super::backlog::{Backlog, Stall};
 use super::connection::{Connection, READ_BYTES, ReadOutcome, Stream};
 use crate::inbox::{ReadyQueue, Token};
+use crate::net::{self, Claimant};
 use crate::runtime_settings::ClientLimits;
 
-/// Above this many bytes of unread answers, no more commands of a client are read.
-const PAUSE_BYTES: usize = 1 << 20;
 /// While commands of a client wait, this many bytes of them are read, to notice a disconnect.
 const HALTED_BYTES: usize = 64 << 10;
-/// A subscriber with more unread bytes than this is disconnected when the next message comes.
-const SUBSCRIBER_BYTES: usize = 32 << 20;
 /// For a larger command the parser's progress is kept, so that no byte is parsed twice.
 const PARTIAL_BYTES: usize = 64 << 10;
 /// A larger buffer for answers is freed after use.
 const KEEP_REPLY_BYTES: usize = 16 << 10;
+/// Time between two searches for clients that have stalled.
+const STALLS_EVERY: Span = Span::millis(1_000);
 
 /// Commands of one client in one turn, so that others are served too.
 const MOST_COMMANDS: usize = 1_024;
@@ -45,6 +46,10 @@ pub(super) struct Clients {
     halted: Vec<u32>,
     /// At least one of them can continue.
     resume: bool,
+    /// Clients whose buffers have changed. The engine learns of that in the next turn.
+    resized: Vec<u32>,
+    /// When to search for clients that have stalled, if any may have.
+    stalls_due: Option<Instant>,
     /// Bytes of commands that the engine has taken in this turn.
     taken: usize,
     /// The node is about to end, and the engine gets no more commands.
@@ -80,6 +85,11 @@ struct Client {
     halted: bool,
     /// It sends no more, or it has broken the protocol.
     ended: bool,
+    /// Its standing when bytes of it last had to wait.
+    standing: Standing,
+    stall: Stall,
+    /// Its buffers, as the engine knows them; `None` while it is in [`Clients::resized`].
+    reported: Option<Buffered>,
     /// It disconnects after its last answer.
     closing: bool,
     /// Bytes that must be there before its next command is parsed again.
@@ -113,11 +123,37 @@ impl Client {
             connection: Some(connection),
             halted: false,
             ended: false,
+            standing: Standing::Stranger,
+            stall: Stall::default(),
+            reported: Some(Buffered::default()),
             closing: false,
             needs: 0,
             partial: None,
             _place: place,
         }
+    }
+
+    /// Whether its commands wait until it has read more answers.
+    fn is_behind(&self, limits: ClientLimits) -> bool {
+        self.connection.as_ref().is_some_and(|connection| {
+            Backlog::of(connection, self.standing, limits.output_bytes).holds_commands()
+        })
+    }
+
+    /// Whether all its commands are taken, and no more will come.
+    fn is_through(&self) -> bool {
+        self.ended && !self.halted
+    }
+
+    /// Whether only the client can end its wait, and has not read anything for too long.
+    fn has_stalled(&mut self, limits: ClientLimits, now: Instant) -> bool {
+        let Some(connection) = &self.connection else { return false };
+        let backlog = Backlog::of(connection, self.standing, limits.output_bytes);
+        if self.closing || (backlog.holds_commands() && !backlog.has_room()) {
+            return self.stall.is_hopeless(connection.buffered().drained, now);
+        }
+        self.stall = Stall::default();
+        false
     }
 }
 
@@ -134,6 +170,8 @@ impl Clients {
             ended: Vec::new(),
             halted: Vec::new(),
             resume: false,
+            resized: Vec::new(),
+            stalls_due: None,
             taken: 0,
             stopped: false,
             received: 0,
@@ -149,7 +187,7 @@ impl Clients {
 
     /// Whether the next turn has input from clients.
     pub(super) fn has_input(&self) -> bool {
-        let whole = |&id: &u32| self.open.get(id as usize).is_none_or(|client| !client.halted);
+        let whole = |&id: &u32| self.open.get(id as usize).is_none_or(Client::is_through);
         self.resume
             || self.ended.iter().any(whole)
             || !(self.opened.is_empty() && self.gone.is_empty() && self.arrived.is_empty())
@@ -158,7 +196,11 @@ impl Clients {
     /// Adds a client, or refuses it if there are too many.
     pub(super) fn open(&mut self, client: NewClient, ready_queue: &Arc<ReadyQueue>) {
         let NewClient { stream, place, in_cluster_mode } = client;
-        let full = self.open.len() >= self.limits.count;
+        let has_file = || match &stream {
+            Stream::Socket(socket) => net::may_keep(Claimant::Client, socket.socket()),
+            Stream::Local { .. } => true,
+        };
+        let full = self.open.len() >= self.limits.count || !has_file();
         let entry = self.open.vacant_entry();
         let id = entry.key() as u32;
         let waker = ready_queue.waker(Token::Client(id));
@@ -178,6 +220,12 @@ impl Clients {
     /// Sends waiting answers to a client and reads its commands. Returns whether to call this again
     /// without waiting for readiness.
     pub(super) fn gather(&mut self, id: u32, arena: &mut Arena) -> bool {
+        let more = self.exchange(id, arena);
+        self.note_buffers(id);
+        more
+    }
+
+    fn exchange(&mut self, id: u32, arena: &mut Arena) -> bool {
         let Some(client) = self.open.get_mut(id as usize) else { return false };
         let Some(connection) = &mut client.connection else { return false };
         connection.ready().reset();
@@ -188,19 +236,25 @@ impl Clients {
                 return false;
             }
         }
-        if client.closing || connection.unsent_len() > PAUSE_BYTES {
+        if client.closing {
             return false;
         }
-        self.resume |= client.halted;
+        let backlog = Backlog::of(connection, client.standing, self.limits.output_bytes);
+        let is_behind = backlog.holds_commands();
+        self.resume |= client.halted && !is_behind;
         // Without unused bytes, a halted client goes on in the next turn.
         let kept = connection.unused.len();
-        if client.ended || (client.halted && !(1..HALTED_BYTES).contains(&kept)) {
+        let has_enough = is_behind || (client.halted && !(1..HALTED_BYTES).contains(&kept));
+        // Only further reads show whether a client that waits has hung up.
+        let reads_ahead = (is_behind || client.standing == Standing::Waiting) && backlog.has_room();
+        if client.ended || (has_enough && !reads_ahead) {
             return false;
         }
         if !arena.has_room(READ_BYTES) {
             return true;
         }
-        let (arrived, more) = connection.read(arena);
+        let (arrived, more) =
+            if has_enough { connection.read_ahead(arena) } else { connection.read(arena) };
         match arrived {
             ReadOutcome::Nothing => (),
             ReadOutcome::InArena(start) => {
@@ -208,18 +262,48 @@ impl Clients {
                 self.arrived.push((id, Source::Arena(start, arena.len())));
             }
             ReadOutcome::InUnused => {
-                self.received += (connection.unused.len() - kept) as u64;
+                self.received += (connection.unused.len() + connection.ahead_len()) as u64
+                    - (kept + backlog.ahead) as u64;
                 if !client.halted {
                     self.arrived.push((id, Source::Unused));
                 }
             }
+            ReadOutcome::Ahead(count) => self.received += count as u64,
             ReadOutcome::Ended => {
-                client.ended = true;
-                self.ended.push(id);
+                // Behind the commands that were read ahead, another read finds the end again.
+                client.ended = backlog.ahead == 0;
+                if !self.ended.contains(&id) {
+                    self.ended.push(id);
+                }
             }
             ReadOutcome::Lost => self.lose(id),
         }
         more
+    }
+
+    /// Notes whether the buffers of a client differ from those that the engine knows.
+    fn note_buffers(&mut self, id: u32) {
+        let Some(client) = self.open.get_mut(id as usize) else { return };
+        let Some(buffered) = client.connection.as_ref().map(Connection::buffered) else { return };
+        if client.reported.take_if(|reported| *reported != buffered).is_some() {
+            self.resized.push(id);
+        }
+    }
+
+    /// Disconnects the clients that would wait for ever, if it is time to search for them.
+    pub(super) fn close_stalled(&mut self, now: Instant) {
+        if self.stalls_due.take_if(|due| *due <= now).is_none() {
+            return;
+        }
+        let has_unread = |client: &Client| client.connection.iter().any(|it| it.unsent_len() > 0);
+        let mut stalled = Vec::new();
+        for (id, client) in self.open.iter_mut().filter(|(_, client)| has_unread(client)) {
+            self.stalls_due = Some(now.plus(STALLS_EVERY));
+            stalled.extend(client.has_stalled(self.limits, now).then_some(id as u32));
+        }
+        for id in stalled {
+            self.drop_reader(id);
+        }
     }
 
     /// The address of a client; empty if it is gone.
@@ -245,19 +329,21 @@ impl Clients {
                 }
             }
         }
+        for id in self.resized.drain(..) {
+            let Some(client) = self.open.get_mut(id as usize) else { continue };
+            client.reported = client.connection.as_ref().map(Connection::buffered);
+            turn.client_buffered(ClientId(id), client.reported.unwrap_or_default());
+        }
         (self.resume, self.taken) = (false, 0);
         for id in std::mem::take(&mut self.halted) {
             let Some(client) = self.open.get_mut(id as usize) else { continue };
-            if client
-                .connection
-                .as_ref()
-                .is_some_and(|connection| connection.unsent_len() > PAUSE_BYTES)
-            {
+            if client.is_behind(self.limits) {
                 self.halted.push(id);
                 continue;
             }
             client.halted = false;
             self.feed(turn, id, arena, Source::Unused);
+            self.note_buffers(id);
             if self.open.get(id as usize).is_some_and(|client| !client.halted) {
                 again.push(Token::Client(id));
             }
@@ -265,11 +351,12 @@ impl Clients {
         let mut arrived = std::mem::take(&mut self.arrived);
         for (id, source) in arrived.drain(..) {
             self.feed(turn, id, arena, source);
+            self.note_buffers(id);
         }
         self.arrived = arrived;
         for id in std::mem::take(&mut self.ended) {
             match self.open.get(id as usize) {
-                Some(client) if client.halted => {
+                Some(client) if !client.is_through() => {
                     turn.client_waits_no_longer(ClientId(id));
                     self.ended.push(id);
                 }
@@ -334,10 +421,21 @@ impl Clients {
                 halt
             }
         };
+        self.halt(turn, id, halt);
+    }
+
+    /// Notes why the engine has taken no further command of a client.
+    fn halt(&mut self, turn: &mut Turn<'_>, id: u32, halt: Halt) {
+        let (client, client_id) = (&mut self.open[id as usize], ClientId(id));
+        let connection = client.connection.as_mut().expect("its commands were just taken");
         client.halted = matches!(halt, Halt::Busy | Halt::Enough);
         client.needs = 0;
         if client.halted {
             self.halted.push(id);
+            let before = std::mem::replace(&mut client.standing, turn.standing(client_id));
+            if client.standing == Standing::Waiting && before != Standing::Waiting {
+                connection.ready().notify();
+            }
         }
         match halt {
             Halt::Incomplete(at_least) => {
@@ -356,41 +454,52 @@ impl Clients {
     }
 
     /// Sends an answer, or a message in a channel.
-    pub(super) fn reply(
-        &mut self,
-        id: u32,
-        bytes: &mut Vec<u8>,
-        is_subscriber: impl FnOnce() -> bool,
-    ) {
+    pub(super) fn reply(&mut self, id: u32, bytes: &mut Vec<u8>, standing: impl Fn() -> Standing) {
         let Some(client) = self.open.get_mut(id as usize) else { return };
         let Some(connection) = &mut client.connection else { return };
-        if connection.unsent_len() > SUBSCRIBER_BYTES && is_subscriber() {
+        let limit = self.limits.output_bytes;
+        if connection.unsent_len() > 0
+            && Backlog::of(connection, standing(), limit).overflows_with_messages()
+        {
             let (address, _) = connection.addresses();
             tracing::warn!(address, "disconnected a subscriber that does not read its messages");
             return self.lose(id);
         }
         self.sent += bytes.len() as u64;
         let sent = connection.send_buffer(bytes);
-        // Unread answers may have been the reason for halting it.
-        self.resume |= client.halted && connection.unsent_len() <= PAUSE_BYTES;
         if bytes.capacity() > KEEP_REPLY_BYTES {
             *bytes = Vec::new();
         }
         if sent.is_err() {
-            self.lose(id);
-        } else if connection.unsent_len() > self.limits.output_bytes {
-            tracing::warn!(client = id, "disconnected a client that does not read its answers");
+            return self.lose(id);
+        }
+        if connection.unsent_len() == 0 {
+            self.resume |= client.halted;
+            return;
+        }
+        if connection.unsent_len() > limit {
+            return self.drop_reader(id);
+        }
+        client.standing = standing();
+        // The client may be waiting until the node takes the rest of its pipeline.
+        connection.ready().notify();
+        self.stalls_due.get_or_insert_default();
+    }
+
+    /// Disconnects a client: at once if it was killed, else once its answers are sent.
+    pub(super) fn close(&mut self, id: u32, standing: Standing) {
+        let Some(client) = self.open.get_mut(id as usize) else { return };
+        client.closing = true;
+        let is_served = client.connection.as_ref().is_some_and(|it| it.unsent_len() == 0);
+        if is_served || standing == Standing::Killed {
             self.lose(id);
         }
     }
 
-    /// Disconnects a client once its answers are sent.
-    pub(super) fn close(&mut self, id: u32) {
-        let Some(client) = self.open.get_mut(id as usize) else { return };
-        client.closing = true;
-        if client.connection.as_ref().is_some_and(|connection| connection.unsent_len() == 0) {
-            self.lose(id);
-        }
+    fn drop_reader(&mut self, id: u32) {
+        let address = self.peer(id);
+        tracing::warn!(address, "disconnected a client that does not read its answers");
+        self.lose(id);
     }
 
     fn lose(&mut self, id: u32) {

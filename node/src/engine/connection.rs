@@ -1,12 +1,14 @@
 //! A non-blocking connection. It keeps bytes that cannot be used or sent yet, and no buffer while
 //! it is idle.
 
+use std::collections::VecDeque;
 use std::io;
 use std::net::SocketAddr;
 use std::pin::Pin;
 use std::sync::Arc;
 use std::task::{Context, Poll, Waker};
 
+use driftless_core::command::connection::Buffered;
 use tokio::io::{AsyncWrite as _, DuplexStream};
 
 use super::arena::Arena;
@@ -44,6 +46,7 @@ pub(super) enum Stream {
 #[derive(Debug)]
 pub(super) struct Connection {
     stream: Stream,
+    ahead: Ahead,
     ready: Arc<ReadyWaker>,
     /// The same as a waker of the standard library.
     waker: Waker,
@@ -52,8 +55,19 @@ pub(super) struct Connection {
     pub(super) unused: Vec<u8>,
     unsent: Vec<u8>,
     sent: usize,
+    /// Bytes that were ever sent out of `unsent`.
+    drained: u64,
+    /// Bytes that were received since `unsent` was empty.
+    received_behind: usize,
     /// Larger buffers are freed once they are empty.
     pub(super) keeps: usize,
+}
+
+/// Received bytes behind the unused ones. They lie in pieces, so that many of them never move.
+#[derive(Debug, Default)]
+struct Ahead {
+    pieces: VecDeque<Vec<u8>>,
+    len: usize,
 }
 
 /// The result of reading.
@@ -65,6 +79,8 @@ pub(super) enum ReadOutcome {
     InArena(usize),
     /// More bytes at the end of `unused`.
     InUnused,
+    /// This number of bytes for later reads.
+    Ahead(usize),
     /// The other side sends no more, but may still read.
     Ended,
     /// The connection is broken.
@@ -75,8 +91,9 @@ impl Connection {
     /// A connection that reports its readiness to `ready`.
     pub(super) fn new(stream: Stream, ready: Arc<ReadyWaker>) -> Self {
         let waker = Waker::from(ready.clone());
-        let (unused, unsent) = Default::default();
-        Self { stream, ready, waker, unused, unsent, sent: 0, keeps: KEEP_BYTES }
+        let (ahead, unused, unsent, sent, drained, received_behind) = Default::default();
+        let keeps = KEEP_BYTES;
+        Self { stream, ahead, ready, waker, unused, unsent, sent, drained, received_behind, keeps }
     }
 
     /// Remote and local address, as text.
@@ -105,16 +122,69 @@ impl Connection {
         self.unsent.len() - self.sent + usize::from(self.stream.wants_flush())
     }
 
+    /// Bytes that [`Self::read_ahead`] has kept.
+    pub(super) fn ahead_len(&self) -> usize {
+        self.ahead.len
+    }
+
+    /// Bytes that were received since no bytes waited to be sent.
+    pub(super) fn received_behind(&self) -> usize {
+        self.received_behind
+    }
+
+    /// The sizes of all buffers.
+    pub(super) fn buffered(&self) -> Buffered {
+        Buffered {
+            input: self.unused.len() + self.ahead.len,
+            input_free: self.unused.capacity() - self.unused.len(),
+            output: self.unsent.len() - self.sent,
+            output_capacity: self.unsent.capacity(),
+            drained: self.drained,
+        }
+    }
+
     /// Closes the connection in an orderly way.
     pub(super) fn close(mut self) {
         if let Stream::Socket(socket) = &mut self.stream {
             socket.close_notify();
         }
+        free(self.unsent);
     }
 
     /// Reads once: into `arena`, or behind the unused bytes. Also returns whether there may be
     /// more. If not, the connection becomes ready again once more bytes arrive.
     pub(super) fn read(&mut self, arena: &mut Arena) -> (ReadOutcome, bool) {
+        if let Some(piece) = self.ahead.pieces.pop_front() {
+            self.ahead.len -= piece.len();
+            arena.read_elsewhere(piece.len());
+            self.unused.extend_from_slice(&piece);
+            return (ReadOutcome::InUnused, true);
+        }
+        let before = arena.len() + self.unused.len();
+        let read = self.read_stream(arena);
+        if !self.unsent.is_empty() {
+            self.received_behind += arena.len() + self.unused.len() - before;
+        }
+        read
+    }
+
+    /// Reads once, and keeps the bytes for later calls of [`Self::read`].
+    pub(super) fn read_ahead(&mut self, arena: &mut Arena) -> (ReadOutcome, bool) {
+        let room = arena.room(READ_BYTES);
+        match self.stream.poll_read(&mut Context::from_waker(&self.waker), room) {
+            Poll::Pending => (ReadOutcome::Nothing, false),
+            Poll::Ready(Ok(0)) => (ReadOutcome::Ended, false),
+            Poll::Ready(Err(_)) => (ReadOutcome::Lost, false),
+            Poll::Ready(Ok(count)) => {
+                self.ahead.push(&room[..count]);
+                arena.read_elsewhere(count);
+                self.received_behind += if self.unsent.is_empty() { 0 } else { count };
+                (ReadOutcome::Ahead(count), true)
+            }
+        }
+    }
+
+    fn read_stream(&mut self, arena: &mut Arena) -> (ReadOutcome, bool) {
         let mut context = Context::from_waker(&self.waker);
         if !self.unused.is_empty() {
             let before = self.unused.len();
@@ -193,7 +263,10 @@ impl Connection {
             let end = self.unsent.len().min(most);
             match self.stream.poll_write(&mut context, &self.unsent[self.sent..end])? {
                 Poll::Ready(0) => return Err(io::ErrorKind::WriteZero.into()),
-                Poll::Ready(count) => self.sent += count,
+                Poll::Ready(count) => {
+                    self.sent += count;
+                    self.drained += count as u64;
+                }
                 Poll::Pending => {
                     self.remove_sent();
                     return Ok(());
@@ -201,7 +274,7 @@ impl Connection {
             }
         }
         self.unsent.clear();
-        self.sent = 0;
+        (self.sent, self.received_behind) = (0, 0);
         if self.unsent.capacity() > self.keeps {
             free(std::mem::take(&mut self.unsent));
         }
@@ -234,6 +307,17 @@ impl Connection {
             }
         } else {
             self.unused.drain(..count);
+        }
+    }
+}
+
+impl Ahead {
+    /// Adds bytes. Few of them join the last piece.
+    fn push(&mut self, bytes: &[u8]) {
+        self.len += bytes.len();
+        match self.pieces.back_mut() {
+            Some(last) if last.len() + bytes.len() <= READ_BYTES => last.extend_from_slice(bytes),
+            _ => self.pieces.push_back(bytes.to_vec()),
         }
     }
 }

@@ -1,7 +1,9 @@
 //! Drives one engine of the core: collects input, reads both clocks, takes a turn and carries out
 //! its outputs.
 
+mod acceptor;
 mod arena;
+mod backlog;
 mod clients;
 mod connection;
 mod measure;
@@ -30,7 +32,7 @@ use crate::clock::Clock;
 use crate::disk::DiskQueue;
 use crate::error::NodeError;
 use crate::events::{self, PartitionChanges};
-use crate::inbox::{Inbox, Note, ReadyWaker, Token};
+use crate::inbox::{Inbox, Note, Token};
 use crate::link::Links;
 use crate::long_commands::LongCommands;
 use crate::net::{self, Listener};
@@ -38,6 +40,7 @@ use crate::passwords::Passwords;
 use crate::runtime_settings::RuntimeSettings;
 use crate::status::{self, NodeStatus};
 use crate::usage::thread_time;
+use acceptor::Acceptor;
 use arena::Arena;
 use clients::{Clients, NewClient};
 use connection::{READ_BYTES, Stream};
@@ -54,10 +57,6 @@ const LAST_ANSWERS: Span = Span::millis(500);
 const TURNS_IN_A_ROW: u32 = 4;
 /// A turn with more processor time than this is logged, at the level `debug`.
 const LONG_TURN: Duration = Duration::from_millis(1);
-/// Connections accepted in one turn.
-const ACCEPTS: usize = 64;
-/// Pause after the system has refused to accept a connection.
-const ACCEPT_PAUSE: Duration = Duration::from_millis(100);
 
 /// The parts of an engine's driver.
 pub struct EngineParts {
@@ -148,8 +147,7 @@ struct Driver {
     engine: Engine,
     out: Outputs,
     clock: Clock,
-    listener: Option<Listener>,
-    listener_waker: Arc<ReadyWaker>,
+    acceptor: Option<Acceptor>,
     inbox: Arc<Inbox>,
     engines: Vec<Arc<Inbox>>,
     disk: Arc<DiskQueue>,
@@ -198,15 +196,12 @@ struct Driver {
 
 impl Driver {
     fn new(parts: EngineParts) -> Self {
-        let listener_waker = parts.inbox.ready_queue().waker(Token::Listener);
-        listener_waker.notify();
         Self {
             id: parts.id,
             engine: parts.engine,
             out: parts.outputs,
             clock: parts.clock,
-            listener: parts.listener,
-            listener_waker,
+            acceptor: parts.listener.map(|it| Acceptor::new(it, parts.inbox.ready_queue())),
             inbox: parts.inbox,
             engines: parts.engines,
             disk: parts.disk,
@@ -369,30 +364,10 @@ impl Driver {
     }
 
     fn accept(&mut self) -> bool {
-        self.listener_waker.reset();
-        let Some(listener) = &mut self.listener else { return false };
-        let waker = Waker::from(self.listener_waker.clone());
-        for _ in 0..ACCEPTS {
-            match listener.poll_accept(&mut Context::from_waker(&waker)) {
-                Poll::Ready(Ok(stream)) => {
-                    let _ = stream.set_nodelay(true);
-                    let stream = Stream::Socket(net::Stream::Plain(stream));
-                    let client = NewClient::direct(stream);
-                    self.clients.open(client, self.inbox.ready_queue());
-                }
-                Poll::Ready(Err(error)) => {
-                    tracing::warn!(%error, "cannot accept a client");
-                    let waker = self.listener_waker.clone();
-                    tokio::spawn(async move {
-                        tokio::time::sleep(ACCEPT_PAUSE).await;
-                        waker.notify();
-                    });
-                    return false;
-                }
-                Poll::Pending => return false,
-            }
-        }
-        true
+        let Some(acceptor) = &mut self.acceptor else { return false };
+        acceptor.accept(self.runtime_settings.keepalive(), |socket| {
+            self.clients.open(NewClient::direct(Stream::Socket(socket)), self.inbox.ready_queue());
+        })
     }
 
     fn has_input(&self) -> bool {
@@ -419,6 +394,7 @@ impl Driver {
             }
             self.silence_due = now.mono.plus(self.peer_silence);
         }
+        self.clients.close_stalled(now.mono);
         let (measured, capacity) = (self.measure(now.mono), self.capacity(now.mono));
         let mut turn = self.engine.turn(now, &mut self.out);
         turn.measured(&measured);
@@ -455,7 +431,7 @@ impl Driver {
         let Some(patience) = self.inputs.retire.take() else { return turn.finish() };
         turn.retire();
         turn.finish();
-        self.listener = None;
+        self.acceptor = None;
         let awaited = patience > Span(0) && self.engine.has_clients_leaving();
         self.retire_by = Some(now.mono.plus(if awaited { RETIRE_DRAINED } else { patience }));
     }
@@ -491,7 +467,7 @@ impl Driver {
             }
         });
         self.out.replies.drain(|client, bytes| {
-            self.clients.reply(client, bytes, || self.engine.is_subscriber(ClientId(client)));
+            self.clients.reply(client, bytes, || self.engine.standing(ClientId(client)));
         });
         for work in self.out.secrets.drain(..) {
             self.passwords.ask(&self.inbox, &self.clients.peer(work.client.0), work);
@@ -505,7 +481,7 @@ impl Driver {
             self.long_commands.run(&self.inbox, work);
         }
         for client in self.out.closes.drain(..) {
-            self.clients.close(client.0);
+            self.clients.close(client.0, self.engine.standing(client));
         }
         if let Some(now) = self.out.shutdown.take() {
             // One is enough: if the channel is full, it holds one already.

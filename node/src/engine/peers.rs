@@ -78,7 +78,7 @@ impl Peers {
         let (arrived, more) = peer.connection.read(arena);
         peer.heard |= arrived != ReadOutcome::Nothing;
         match arrived {
-            ReadOutcome::Nothing => (),
+            ReadOutcome::Nothing | ReadOutcome::Ahead(_) => (),
             ReadOutcome::InArena(start) => {
                 self.arrived.push((node, Source::Arena(start, arena.len())));
             }

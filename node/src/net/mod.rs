@@ -2,6 +2,8 @@
 //! Time comes from `tokio::time` and [`crate::clock`].
 
 #[cfg(not(madsim))]
+mod files;
+#[cfg(not(madsim))]
 mod real;
 #[cfg(madsim)]
 mod sim;
@@ -16,22 +18,39 @@ use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 pub use tokio::net::TcpStream;
 
 #[cfg(not(madsim))]
+pub use files::{may_connect, may_keep, refused_connections, reserve_files};
+#[cfg(not(madsim))]
 pub use real::{
-    BoundPort, Datagrams, Hangups, Listener, bind_ports, first_bytes, run_on_thread, stop_signal,
+    BoundPort, Datagrams, Hangups, Listener, bind_ports, first_bytes, run_on_thread, set_up_client,
+    stop_signal,
 };
 #[cfg(not(madsim))]
 use real::{DetachedSocket, attach_socket, detach_socket};
 #[cfg(madsim)]
 pub use sim::{
-    BoundPort, Datagrams, Hangups, Listener, bind_ports, first_bytes, run_on_thread, stop_signal,
+    BoundPort, Datagrams, Hangups, Listener, bind_ports, first_bytes, run_on_thread, set_up_client,
+    stop_signal,
 };
 #[cfg(madsim)]
 use sim::{DetachedSocket, attach_socket, detach_socket};
+#[cfg(madsim)]
+pub use sim::{may_connect, may_keep, refused_connections, reserve_files};
 
 pub use stream::{Detached, Stream, TlsStream, accept, attach, connect, detach, read_hello};
 
 /// The first bytes of every connection between nodes.
 pub const MAGIC: [u8; 4] = *b"DRFT";
+
+/// The use of a connection. If open files are scarce, clients are refused first.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Claimant {
+    /// A client of any protocol but HTTP.
+    Client,
+    /// A client of HTTP, which may ask for health or metrics.
+    Http,
+    /// Another node.
+    Node,
+}
 
 /// Reads into `bytes`. If this is pending, the waker of `context` is called once there are bytes.
 pub fn poll_read<S: AsyncRead + Unpin>(

@@ -7,7 +7,7 @@ use std::task::{Context, Poll};
 use std::thread;
 use std::time::Duration;
 
-use socket2::{Domain, Protocol, Socket, Type};
+use socket2::{Domain, Protocol, SockRef, Socket, TcpKeepalive, Type};
 use tokio::net::{TcpListener, TcpStream, UdpSocket};
 use tokio::runtime::Builder;
 use tokio::signal::unix::{Signal, SignalKind, signal};
@@ -15,6 +15,11 @@ use tokio::sync::oneshot;
 
 /// Connections that wait to be accepted.
 const BACKLOG: i32 = 1_024;
+
+/// Probes without an answer after which the system closes a connection.
+const PROBES: u32 = 3;
+/// The longest time before the first probe that Linux accepts.
+const LONGEST_KEEPALIVE: Duration = Duration::from_secs(32_767);
 
 /// Pause before an incomplete prefix is read again.
 const LOOK_AGAIN: Duration = Duration::from_millis(2);
@@ -69,6 +74,17 @@ impl Listener {
     pub fn poll_accept(&mut self, context: &mut Context<'_>) -> Poll<io::Result<TcpStream>> {
         self.0.poll_accept(context).map_ok(|(stream, _)| stream)
     }
+}
+
+/// Prepares the connection of a client. After `keepalive` without a packet, the system probes the
+/// client's machine. As in Redis, it closes the connection if the same time passes without an
+/// answer.
+pub fn set_up_client(stream: &TcpStream, keepalive: Option<Duration>) -> io::Result<()> {
+    stream.set_nodelay(true)?;
+    let Some(time) = keepalive.map(|time| time.min(LONGEST_KEEPALIVE)) else { return Ok(()) };
+    let interval = (time / PROBES).max(Duration::from_secs(1));
+    let probes = TcpKeepalive::new().with_time(time).with_interval(interval).with_retries(PROBES);
+    SockRef::from(stream).set_tcp_keepalive(&probes)
 }
 
 /// Reads the first four bytes of a connection without consuming them. Returns early, padded with

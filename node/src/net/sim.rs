@@ -7,9 +7,12 @@ use std::net::SocketAddr;
 use std::pin::Pin;
 use std::sync::Arc;
 use std::task::{Context, Poll};
+use std::time::Duration;
 
 use tokio::net::{TcpListener, TcpStream, UdpSocket};
 use tokio::sync::oneshot;
+
+use super::Claimant;
 
 type Accepting = Pin<Box<dyn Future<Output = io::Result<TcpStream>> + Send>>;
 
@@ -69,9 +72,34 @@ impl Listener {
     }
 }
 
+/// A simulated connection needs no probes: it is reset when its other end vanishes.
+pub fn set_up_client(stream: &TcpStream, _keepalive: Option<Duration>) -> io::Result<()> {
+    stream.set_nodelay(true)
+}
+
 /// A simulated connection cannot show bytes without consuming them.
 pub fn first_bytes(_stream: &TcpStream, _known: &[[u8; 4]]) -> Ready<io::Result<[u8; 4]>> {
     ready(Ok([0; 4]))
+}
+
+/// A simulation has no limit of open files.
+pub fn reserve_files(_engines: u8) -> Option<u64> {
+    None
+}
+
+/// Any connection may stay open.
+pub fn may_keep(_claimant: Claimant, _stream: &TcpStream) -> bool {
+    true
+}
+
+/// Any connection may be made.
+pub fn may_connect(_claimant: Claimant) -> bool {
+    true
+}
+
+/// No connection is ever refused for lack of files.
+pub fn refused_connections() -> u64 {
+    0
 }
 
 /// Removes a socket from a task.

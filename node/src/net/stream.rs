@@ -139,7 +139,8 @@ impl Stream {
         }
     }
 
-    fn socket(&self) -> &TcpStream {
+    /// The socket below any TLS.
+    pub fn socket(&self) -> &TcpStream {
         match self {
             Self::Plain(tcp) => tcp,
             Self::Tls(tls) => &tls.tcp,

@@ -200,6 +200,9 @@ Own {
     /// Seconds after which a silent client is disconnected; 0: never. HTTP and gRPC are exempt
     client_timeout: u32 = 0,
         env "DRIFTLESS_CLIENT_TIMEOUT", value "SECONDS", in 0..=MOST_NUMBER, redis "timeout";
+    /// Seconds of silence after which TCP probes the machine of a client; 0: never
+    tcp_keepalive: u32 = 300,
+        env "DRIFTLESS_TCP_KEEPALIVE", value "SECONDS", in 0..=MOST_NUMBER;
     /// Bytes of unread answers after which a client is disconnected
     client_output_bytes: usize = 256 << 20,
         env "DRIFTLESS_CLIENT_OUTPUT_BYTES", value "BYTES", in 1 << 20..=u64::MAX;

@@ -5,7 +5,7 @@ use alloc::string::{String, ToString as _};
 use alloc::vec::Vec;
 
 use crate::command::access::{Denied, category_named};
-use crate::command::connection::client::line;
+use crate::command::connection::described::line;
 use crate::command::connection::{
     Caller, Connection, Effect, container, help, integer, unknown_or_arity,
 };

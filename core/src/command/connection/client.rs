@@ -1,10 +1,9 @@
 //! CLIENT: the name and the options of a connection, and the list of all connections.
 
-use alloc::string::{String, ToString as _};
+use alloc::string::String;
 use alloc::vec::Vec;
-use core::fmt::Write as _;
 
-use crate::command::channels::ChannelKind;
+use crate::command::connection::described::line;
 use crate::command::connection::{
     Caller, Connection, Effect, Facts, container, hello, help, integer, unknown_or_arity,
 };
@@ -12,7 +11,7 @@ use crate::command::run::Run;
 use crate::command::spec::category::CONNECTION;
 use crate::command::spec::flag::{ADMIN, LOADING, NOSCRIPT, STALE};
 use crate::command::spec::{Argument, Spec};
-use crate::resp::{Args, Proto, Reply};
+use crate::resp::{Args, Reply};
 use crate::time::{Now, Span};
 
 /// A type of clients, in the words of Redis.
@@ -340,7 +339,7 @@ fn maintenance(args: &Args<'_>, caller: &mut Caller<'_, '_>, reply: &mut Reply<'
 }
 
 /// CLIENT PAUSE milliseconds [WRITE|ALL].
-fn pause(args: &Args<'_>, _: &mut Caller<'_, '_>, reply: &mut Reply<'_>) -> Effect {
+fn pause(args: &Args<'_>, caller: &mut Caller<'_, '_>, reply: &mut Reply<'_>) -> Effect {
     if args.len() > 4 {
         unknown_or_arity(args, reply);
         return Effect::None;
@@ -358,6 +357,9 @@ fn pause(args: &Args<'_>, _: &mut Caller<'_, '_>, reply: &mut Reply<'_>) -> Effe
         None => reply.error("ERR timeout is not an integer or out of range"),
         Some(timeout) => match u64::try_from(timeout) {
             Err(_) => reply.error("ERR timeout is negative"),
+            Ok(timeout) if timeout.saturating_add(caller.now.wall.0) > i64::MAX.unsigned_abs() => {
+                reply.error("ERR timeout is out of range");
+            }
             Ok(timeout) => {
                 reply.ok();
                 let span = Span(timeout.saturating_mul(1_000_000));
@@ -525,51 +527,4 @@ pub fn put_list<'a>(
         }
     }
     reply.verbatim(&text);
-}
-
-/// A connection as CLIENT INFO and CLIENT LIST show it.
-pub(super) fn line(connection: &Connection, now: Now) -> String {
-    let seconds = |since| now.mono.since(since).as_millis() / 1_000;
-    let or_unknown = |address: &str| -> String {
-        if address.is_empty() { "0.0.0.0:0".into() } else { address.into() }
-    };
-    let transaction = connection.transaction.as_ref();
-    let open = transaction.filter(|transaction| transaction.open);
-    let letters = [
-        (connection.is_subscriber(), 'P'),
-        (open.is_some(), 'x'),
-        (connection.read_only, 'r'),
-        (connection.blocked, 'b'),
-        (connection.no_evict, 'e'),
-        (connection.no_touch, 'T'),
-    ];
-    let letters = letters.into_iter().filter(|&(set, _)| set);
-    let flags: String = letters.map(|(_, letter)| letter).collect();
-    let mut text = String::new();
-    let written = writeln!(
-        text,
-        "id={} addr={} laddr={} fd=-1 name={} age={} idle={} flags={} db={} sub={} psub={} ssub={} \
-         multi={} watch={} qbuf=0 qbuf-free=0 argv-mem=0 multi-mem=0 rbs=0 rbp=0 obl=0 oll=0 \
-         omem=0 tot-mem=0 events=r cmd={} user={} redir=-1 resp={} lib-name={} lib-ver={}",
-        connection.id,
-        or_unknown(&connection.address),
-        or_unknown(&connection.local),
-        String::from_utf8_lossy(&connection.name),
-        seconds(connection.created),
-        seconds(connection.last_used),
-        if flags.is_empty() { "N" } else { &flags },
-        connection.keyspace.0,
-        connection.subscribed(ChannelKind::Channel),
-        connection.subscribed(ChannelKind::Pattern),
-        connection.subscribed(ChannelKind::Shard),
-        open.map_or("-1".into(), |transaction| transaction.commands().to_string()),
-        transaction.map_or(0, |transaction| transaction.collected.watched()),
-        connection.last_command,
-        String::from_utf8_lossy(connection.user()),
-        if connection.proto == Proto::Resp3 { 3 } else { 2 },
-        String::from_utf8_lossy(&connection.library_name),
-        String::from_utf8_lossy(&connection.library_version),
-    );
-    written.expect("writing to memory does not fail");
-    text
 }

@@ -44,7 +44,7 @@ const fn row(name: &'static str, value: &'static str, kind: Kind) -> Parameter {
 }
 
 /// All settings, by name. Every change takes effect.
-static PARAMETERS: [Parameter; 15] = [
+static PARAMETERS: [Parameter; 16] = [
     row("appendfsync", "always", Kind::Fixed),
     row("appendonly", "yes", Kind::Fixed),
     row("client-output-bytes", "", Kind::Memory(1 << 20)),
@@ -59,6 +59,7 @@ static PARAMETERS: [Parameter; 15] = [
     row("proto-max-bulk-len", "536870912", Kind::Fixed),
     row("save", "", Kind::Without),
     row("slowlog-log-slower-than", "-1", Kind::Without),
+    row("tcp-keepalive", "300", Kind::Number(0)),
     row("timeout", "0", Kind::Number(0)),
 ];
 

@@ -5,6 +5,7 @@ pub(super) mod acl;
 pub(super) mod client;
 pub(super) mod cluster;
 pub(super) mod config;
+mod described;
 mod eventual;
 mod facts;
 mod figures;
@@ -25,6 +26,7 @@ pub use acl::{Refusals, put_denied};
 pub use client::{KillFilter, ListFilter, NO_SUCH_CLIENT, put_list};
 pub use cluster::{ClusterFacts, NodeAddress, NodeFacts};
 pub use config::{Changes, Settings};
+pub use described::Buffered;
 pub use eventual::{EventualCounts, EventualFacts, EventualState};
 pub use facts::{Facts, KeyspaceFacts, Measured, Process, ReplicaFacts};
 pub use figures::merge_info;
@@ -84,8 +86,12 @@ pub struct Connection {
     pub notified: Option<(PartitionId, Instant)>,
     /// The acknowledgement level of its writes; `None`: that of the keyspace.
     pub ack: Option<Ack>,
-    /// Whether it waits for an element (BLPOP).
+    /// Whether it waits for an element (BLPOP), or for replicas (WAIT).
     pub blocked: bool,
+    /// Until when CLIENT PAUSE holds back its next command.
+    pub paused_until: Instant,
+    /// The buffers of its driver.
+    pub buffered: Buffered,
     /// Whether it sends commands to leaders, and follows `MOVED`.
     pub in_cluster_mode: bool,
     /// Whether the node itself uses it, for clients of other protocols.
@@ -190,6 +196,8 @@ impl Connection {
             notified: None,
             ack: None,
             blocked: false,
+            paused_until: Instant::default(),
+            buffered: Buffered::default(),
             in_cluster_mode: false,
             within: false,
             subscriptions: ByChannel::default(),
@@ -205,6 +213,16 @@ impl Connection {
     #[inline]
     pub fn admitted(&self, users: &Users, password: Option<&[u8]>) -> bool {
         self.authenticated || users.open(password)
+    }
+
+    /// Whether CLIENT PAUSE holds back its next command.
+    pub fn is_paused(&self, now: Instant) -> bool {
+        now < self.paused_until
+    }
+
+    /// Whether it waits for an element, for replicas or for the end of a pause.
+    pub fn is_blocked(&self, now: Instant) -> bool {
+        self.blocked || self.is_paused(now)
     }
 
     /// The name of its user.
@@ -234,6 +252,12 @@ impl Connection {
         answers
     }
 
+    /// Notes a command that may not run. Returns whether the client gets the error.
+    pub fn begin_refused(&mut self, spec: &'static Spec, now: Now) -> bool {
+        self.last_command = spec.name;
+        self.begin_unknown(now)
+    }
+
     fn begin_quietly(&mut self, spec: &Spec, args: &Args<'_>) -> bool {
         let sets = spec.id == CLIENT_REPLY && !self.queues(spec);
         let mode = if sets { args.get(2) } else { None };
@@ -256,7 +280,7 @@ impl Connection {
             }
             return false;
         }
-        before == Replies::On
+        before == Replies::On || (before == Replies::Off && spec.name == "reset")
     }
 
     /// The number of its subscriptions of one kind.

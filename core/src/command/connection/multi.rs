@@ -5,12 +5,13 @@ use alloc::vec::Vec;
 
 use crate::command::connection::{Caller, Connection, selected};
 use crate::command::run::Run;
+use crate::command::scope::Scope;
 use crate::command::spec::Spec;
 use crate::command::spec::category::TRANSACTION;
-use crate::command::spec::flag::{ALLOW_BUSY, FAST, LOADING, NOSCRIPT, STALE};
+use crate::command::spec::flag::{ALLOW_BUSY, FAST, LOADING, NOSCRIPT, STALE, WRITE};
 use crate::command::transaction::{Collected, may_join};
 use crate::ids::{Keyspace, PartitionId};
-use crate::resp::{Args, Reply};
+use crate::resp::{Args, ArgsBuffer, Reply};
 
 /// Commands of a transaction, at most.
 const MOST_COMMANDS: usize = 65_535;
@@ -30,6 +31,10 @@ pub struct Transaction {
     pub failed: bool,
     /// Whether its watched keys count as changed, because they have moved to another partition.
     pub outdated: bool,
+    /// Whether the users have changed since it began, so that EXEC checks the rights again.
+    pub has_new_rights: bool,
+    /// Whether one of its commands [replicates](Spec::replicates).
+    pub replicates: bool,
     /// The keyspace of the next command: SELECT counts for what follows it.
     pub keyspace: Keyspace,
     /// The partition of all its keys, once it has some.
@@ -79,6 +84,7 @@ impl Transaction {
         if self.bytes() + args.bytes_len() > MOST_BYTES {
             return Err(TOO_LONG);
         }
+        self.replicates |= spec.replicates();
         if may_join(spec) {
             self.collected.add(self.keyspace, args);
             return Ok(());
@@ -91,6 +97,15 @@ impl Transaction {
         self.others_bytes += bytes.len();
         self.others.push(Other { place: self.commands(), spec, args: bytes });
         Ok(())
+    }
+
+    /// Visits all its commands, those on keys first.
+    pub fn each(&self, mut visit: impl FnMut(&'static Spec, &Args<'_>)) {
+        self.collected.each(|spec, _, args| visit(spec, args));
+        let mut buffer = ArgsBuffer::default();
+        for other in &self.others {
+            visit(other.spec, &buffer.decode(&other.args).expect("it was encoded here"));
+        }
     }
 
     /// Makes all its commands [`Transaction::others`], in their order.
@@ -106,6 +121,13 @@ impl Transaction {
         });
         self.others.extend(others);
         self.partition = None;
+    }
+}
+
+impl Spec {
+    /// Whether the command changes keys or the ring, or publishes. A pause of writes holds it.
+    pub fn replicates(&self) -> bool {
+        self.has(WRITE) || matches!(self.scope, Scope::Publish | Scope::WriteRing)
     }
 }
 

@@ -282,6 +282,12 @@ impl Clients {
                 Err(text) => return self.end_blocked(number, |reply| reply.error(text), context),
             }
         }
+        if wait.state == State::Ready
+            && let Some(error) = self.users.recheck(wait.ticket, &wait.args, context)
+        {
+            self.withdraw(number, partitions, context);
+            return self.end_blocked(number, |reply| reply.raw(&error), context);
+        }
         match wait.state {
             State::Ready if self.resharding.is_paused(now) => {
                 self.blocked.set(number, State::Ready, Some(now.plus(RETRY_AFTER)));
@@ -389,7 +395,8 @@ pub(super) fn put_nothing(reply: &mut Reply<'_>) {
     reply.null_array();
 }
 
-fn put_unblocked(reply: &mut Reply<'_>) {
+/// The answer after CLIENT UNBLOCK with ERROR.
+pub(super) fn put_unblocked(reply: &mut Reply<'_>) {
     reply.error("UNBLOCKED client unblocked via CLIENT UNBLOCK");
 }
 

@@ -40,6 +40,8 @@ impl Clients {
         if goes_to_leaders && self.router.send_subscriber_away(asked, context) {
             return;
         }
+        // As in Redis, confirmations count as messages, which CLIENT REPLY does not turn off.
+        context.sessions.unmute(ticket);
         let mut names: Vec<Vec<u8>> = args.iter().skip(1).map(<[u8]>::to_vec).collect();
         if names.is_empty() {
             names = names_of(ticket.client, kind, context);
@@ -178,12 +180,11 @@ pub(super) fn close_unentitled(context: &mut Context<'_>, users: &crate::command
     if planted!(RightsOfLogin, context.config.bug) {
         return;
     }
-    for (id, client) in context.sessions.iter_mut() {
+    for (_, client) in context.sessions.iter_mut() {
         let connection = &client.connection;
         let account = connection.account.as_ref().unwrap_or_else(|| users.default_account());
         if connection.is_subscriber() && !account.user.may_listen(&connection.subscriptions) {
-            client.closing = true;
-            context.out.closes.push(id);
+            client.kill(&mut context.out.closes);
         }
     }
 }

@@ -15,6 +15,7 @@ impl Clients {
     /// All facts except those of the partitions.
     pub(super) fn facts<'f>(&'f self, context: &'f Context<'_>) -> Facts<'f> {
         let (config, server) = (context.config, &context.config.server);
+        let paused = context.sessions.paused(context.now.mono);
         Facts {
             run_id: &server.run_id,
             port: server.port,
@@ -25,7 +26,7 @@ impl Clients {
             password: server.password.as_deref(),
             clients: context.sessions.count() as u64,
             most_clients: self.settings.number("maxclients"),
-            blocked_clients: (self.waits.len() + self.blocked.len()) as u64,
+            blocked_clients: (self.waits.len() + self.blocked.len() + paused) as u64,
             subscriptions: ChannelKind::ALL
                 .map(|kind| context.sessions.channels.names(kind, context.partitioning)),
             measured: self.measured_since_reset(),

@@ -1,5 +1,6 @@
 //! Disconnects clients that were silent for too long, by Redis's setting `timeout`. A client that
-//! sends a command byte by byte stays silent until all of it has arrived.
+//! sends a command byte by byte stays silent until all of it has arrived. A client is not silent
+//! while it waits for an answer or for messages, or reads a long answer.
 
 use core::hint::cold_path;
 
@@ -39,10 +40,13 @@ impl Idle {
         }
         cold_path();
         self.check_at = Some(now.plus(CHECK_EVERY));
-        for (id, client) in context.sessions.iter() {
-            let silent = now.since(client.connection.last_used) >= self.most;
-            if silent && client.pending() == 0 && !client.connection.within && !client.closing {
-                context.out.closes.push(id);
+        for (_, client) in context.sessions.iter_mut() {
+            let connection = &client.connection;
+            if client.pending() > 0 || connection.is_subscriber() || connection.within {
+                // Its wait may end at any time before the next check.
+                client.active_until = now.plus(CHECK_EVERY);
+            } else if connection.last_used.max(client.active_until).plus(self.most) <= now {
+                client.kill(&mut context.out.closes);
             }
         }
     }

@@ -37,7 +37,6 @@ use crate::engine::clients::blocking::Blocked;
 use crate::engine::clients::full::RoomCheck;
 use crate::engine::clients::idle::Idle;
 use crate::engine::clients::login::{Logins, Looked, Next};
-use crate::engine::clients::node_wide::Pause;
 use crate::engine::clients::raising::Raising;
 use crate::engine::clients::removal::Removals;
 use crate::engine::clients::reshard::Resharding;
@@ -99,8 +98,6 @@ pub(super) struct Clients {
     pub(super) refusals: Refusals,
     /// The settings, with the changes by CONFIG SET.
     pub(super) settings: Settings,
-    /// The commands that CLIENT PAUSE holds back.
-    pub(super) pause: Option<Pause>,
     /// Clients that ever connected.
     pub(super) connections: u64,
     /// How often each command was run, by its id.
@@ -131,7 +128,6 @@ impl Clients {
             resharding: Resharding::default(),
             refusals: Refusals::default(),
             settings,
-            pause: None,
             connections: 0,
             calls: vec![0; CommandId::COUNT],
             measured: Measured::default(),
@@ -172,7 +168,7 @@ impl Clients {
         partitions: &mut Partitions,
         context: &mut Context<'_>,
     ) -> Admission {
-        let (limits, now) = (&context.config.limits, context.now);
+        let (limits, now, pause) = (&context.config.limits, context.now, context.sessions.pause);
         let Some(state) = context.sessions.client_mut(client) else {
             return Admission::Taken;
         };
@@ -207,6 +203,9 @@ impl Clients {
         if !state.connection.authenticated && bar.is_none() {
             self.users.keep_in(state, context.config);
         }
+        if bar.is_none() && pause.holds(spec, &mut state.connection, now.mono) {
+            return Admission::Busy;
+        }
         if spec.level > context.ring.level()
             && bar.is_none()
             && let Some(admission) = self.raising.stop(client, spec, args, context)
@@ -214,8 +213,7 @@ impl Clients {
             return admission;
         }
         let cramped = self.room_check.holds(client, (spec, args), &mut bar, partitions, context);
-        let paused = self.pause.is_some_and(|pause| pause.holds(spec, now.mono))
-            || (self.resharding.holds(spec, args, now.mono) && eventual.is_none())
+        let paused = (self.resharding.holds(spec, args, now.mono) && eventual.is_none())
             || (spec.scope == Scope::WriteRing && self.removals.holds(spec, args, context));
         let partitioning = router::partitioning_for(eventual, context);
         let home = router::home_of_only_key(spec, args, keyspace, partitioning);
@@ -246,7 +244,12 @@ impl Clients {
         context: &mut Context<'_>,
     ) {
         let state = context.sessions.client_mut(client).expect("it was just looked at");
-        let answers = state.connection.begin(spec, args, context.now);
+        let barred = state.connection.bars_subscriber(spec);
+        let answers = if barred || bar.is_some() {
+            state.connection.begin_refused(spec, context.now)
+        } else {
+            state.connection.begin(spec, args, context.now)
+        };
         let (proto, keyspace) = (state.connection.proto, state.connection.keyspace);
         let mut agreed = agreed(&state.connection, spec, context.config.timing.max_staleness);
         if eventual.is_some() {
@@ -260,7 +263,6 @@ impl Clients {
         let notifies = agreed.moves && state.connection.wants_notices();
         let ack = state.connection.ack;
         let kind = if queues { Kind::Other } else { kind_of(spec) };
-        let barred = state.connection.bars_subscriber(spec);
         if notifies {
             let key = || cluster_mode::routing_key(spec, args);
             let id = home.or_else(|| key().map(|key| context.partitioning.partition_of(key)));
@@ -275,13 +277,7 @@ impl Clients {
             return self.refuse(&asked, bar, context);
         }
         if barred {
-            return context.reply(ticket, proto, |reply| {
-                reply.error_format(format_args!(
-                    "ERR Can't execute '{}': only (P|S)SUBSCRIBE / (P|S)UNSUBSCRIBE / PING / QUIT / \
-                     RESET are allowed in this context",
-                    spec.name
-                ));
-            });
+            return context.reply(ticket, proto, |reply| put_barred(spec, reply));
         }
         if queues {
             return self.queue(&asked, context);
@@ -346,6 +342,14 @@ impl Clients {
     /// Refuses a command that its client may not run.
     fn refuse(&mut self, asked: &Asked<'_>, bar: Bar, context: &mut Context<'_>) {
         let Asked { spec, args, ticket, proto, .. } = *asked;
+        // Libraries send this command unasked, and expect an error from servers that lack it.
+        if matches!(bar, Bar::Denied(_)) && spec.name == "client|maint_notifications" {
+            let text: [&[u8]; 3] =
+                [b"ERR unknown subcommand '", args.at(1), b"'. Try CLIENT HELP."];
+            let client = context.sessions.client_mut(ticket.client);
+            client.expect("it has just asked").connection.fail_transaction();
+            return context.reply(ticket, proto, |reply| reply.error_bytes(&text));
+        }
         let connection = context.sessions.client(ticket.client).map(|client| &client.connection);
         let mut user = Vec::new();
         if let (Bar::Denied(denied), Some(connection)) = (bar, connection) {
@@ -432,6 +436,15 @@ fn agreed(connection: &Connection, spec: &Spec, max_staleness: Span) -> Agreed {
             && connection.transaction.is_none()
             && spec.id != WATCH,
     }
+}
+
+/// The error for a subscriber that may not use a command.
+fn put_barred(spec: &Spec, reply: &mut Reply<'_>) {
+    reply.error_format(format_args!(
+        "ERR Can't execute '{}': only (P|S)SUBSCRIBE / (P|S)UNSUBSCRIBE / PING / QUIT / RESET are \
+         allowed in this context",
+        spec.name
+    ));
 }
 
 /// Answers a command that does not exist, or has too few or too many arguments.

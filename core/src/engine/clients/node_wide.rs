@@ -5,7 +5,7 @@ use alloc::vec::Vec;
 
 use crate::command::connection::{self, Connection, Effect, KillFilter, put_list};
 use crate::command::{Merge, Spec};
-use crate::context::{Context, writes};
+use crate::context::Context;
 use crate::engine::clients::idle::Idle;
 use crate::engine::clients::login::Looked;
 use crate::engine::clients::{Asked, Clients};
@@ -15,25 +15,9 @@ use crate::ids::{ClientId, EngineId, PartitionId};
 use crate::message::{self, Agreed, Handback, Handoff, Message, Ticket};
 use crate::resp::{Proto, Reply};
 use crate::session::Client;
-use crate::time::Instant;
 
 /// Stands for an engine itself instead of a partition.
 pub(in crate::engine) const NO_PARTITION: PartitionId = PartitionId(u32::MAX);
-
-/// The commands that CLIENT PAUSE holds back.
-#[derive(Clone, Copy, Debug)]
-pub(in crate::engine) struct Pause {
-    pub(in crate::engine) until: Instant,
-    /// Whether it holds back reads as well as writes.
-    reads: bool,
-}
-
-impl Pause {
-    /// Whether a command has to wait. CLIENT commands never do, since one of them ends the pause.
-    pub(in crate::engine) fn holds(self, spec: &Spec, now: Instant) -> bool {
-        now < self.until && (self.reads || writes(spec)) && !spec.name.starts_with("client")
-    }
-}
 
 impl Clients {
     /// Runs a connection command. `looked` is the result of checking the password in it.
@@ -142,14 +126,9 @@ impl Clients {
             // The answer is complete already.
             Effect::None | Effect::ShowRefusals => {}
             Effect::Pause { span, reads } => {
-                let until = now.mono.plus(span);
-                // An earlier pause becomes no shorter and no weaker.
-                let before = self.pause.filter(|pause| now.mono < pause.until);
-                let until = before.map_or(until, |pause| pause.until.max(until));
-                let reads = reads || before.is_some_and(|pause| pause.reads);
-                self.pause = Some(Pause { until, reads });
+                context.sessions.pause.extend(now.mono.plus(span), reads, now.mono);
             }
-            Effect::Unpause => self.pause = None,
+            Effect::Unpause => context.sessions.unpause(),
             Effect::Close => {
                 if let Some(state) = own.and_then(|own| context.sessions.client_mut(own)) {
                     state.closing = true;
@@ -176,7 +155,10 @@ impl Clients {
             Effect::Unblock { id, error } => {
                 let named = |(_, client): &(ClientId, &Client)| client.connection.id == id;
                 let client = context.sessions.iter().find(named).map(|(client, _)| client);
-                let ended = client.is_some_and(|client| self.blocked.end(client, error, now.mono));
+                let ended = client.is_some_and(|client| {
+                    self.blocked.end(client, error, now.mono)
+                        || self.waits.end(client, error, context)
+                });
                 Reply::new(bytes, proto).count(ended.into());
             }
             Effect::SetConfig(changes) => {
@@ -257,10 +239,11 @@ fn kill(
         None => filter.put(found.len(), reply),
     }
     for client in found {
+        let state = context.sessions.client_mut(client).expect("it was just found");
         if Some(client) == own {
-            context.sessions.client_mut(client).expect("it asked").closing = true;
+            state.closing = true;
         } else {
-            context.out.closes.push(client);
+            state.kill(&mut context.out.closes);
         }
     }
 }

@@ -35,6 +35,8 @@ const ABORTED_BY_ARITY: &str =
 const BOTH_KINDS: &str =
     "CROSSSLOT A transaction cannot use both a consensus keyspace and an eventual one";
 const ABORTED: &str = "EXECABORT Transaction discarded because of previous errors.";
+const ABORTED_BY_RIGHTS: &str = "EXECABORT Transaction discarded because of: NOPERM the rules of the \
+                                 user have changed, and no longer allow all of its commands";
 
 impl Clients {
     /// Adds a command to the transaction of its client, or refuses it.
@@ -103,6 +105,9 @@ impl Clients {
             let text = if args.len() > 1 { ABORTED_BY_ARITY } else { ABORTED };
             return context.reply(ticket, proto, |reply| reply.error(text));
         }
+        if transaction.has_new_rights && !self.still_allows(&transaction, ticket, context) {
+            return context.reply(ticket, proto, |reply| reply.error(ABORTED_BY_RIGHTS));
+        }
         if transaction.outdated {
             return context.reply(ticket, proto, put_nothing);
         }
@@ -121,6 +126,28 @@ impl Clients {
         let mut buffer = ArgsBuffer::default();
         let args = buffer.decode(&write).expect("it was encoded here");
         self.router.ask(home, &Asked { args, ..*asked }, 0, &args, partitions, context);
+    }
+
+    /// Whether the user of a client may still run all queued commands. Notes those that it may not.
+    #[cold]
+    fn still_allows(
+        &mut self,
+        transaction: &Transaction,
+        ticket: Ticket,
+        context: &mut Context<'_>,
+    ) -> bool {
+        let now = context.now;
+        let connection = &*connection(ticket, context);
+        let default = self.users.accounts.default_account();
+        let user = &connection.account.as_ref().unwrap_or(default).user;
+        let mut allows = true;
+        transaction.each(|spec, args| {
+            if let Err(denied) = user.check(spec, args) {
+                self.refusals.note_command(spec, args, denied, connection, now);
+                allows = false;
+            }
+        });
+        allows
     }
 
     /// Takes the answers that the engine has asked for: to WATCH, EXEC, and commands that waited.
@@ -281,10 +308,8 @@ fn home_of(
     ring: &Ring,
 ) -> Result<Home, &'static str> {
     if !may_join(spec) {
-        let never = matches!(
-            spec.scope,
-            Scope::Wait | Scope::Changes | Scope::Subscribe(_) | Scope::Unsubscribe(_)
-        ) || spec.has(NO_MULTI)
+        let never = matches!(spec.scope, Scope::Wait | Scope::Changes)
+            || spec.has(NO_MULTI)
             || spec.id == CLIENT_REPLY;
         return if never {
             Err("ERR Command not allowed inside a transaction")

@@ -26,9 +26,9 @@ use crate::engine::peers::neighbours;
 use crate::event::Event;
 use crate::eventual::is_founded;
 use crate::ids::{Index, Keyspace, NodeId, PartitionId};
-use crate::message::{self, Finding, Message, Query, Question, UserList};
+use crate::message::{self, Finding, Message, Query, Question, Ticket, UserList};
 use crate::replica::{Replica, put_users};
-use crate::resp::{Args, Reply};
+use crate::resp::{Args, ArgsBuffer, Reply};
 use crate::ring::{Change, Ring};
 use crate::session::Client;
 use crate::time::{Instant, Span};
@@ -219,6 +219,11 @@ impl Users {
         client.connection.authenticated |= open;
     }
 
+    /// Whether a client has logged in, or needs no login.
+    pub(in crate::engine) fn has_admitted(&self, client: &Client, config: &EngineConfig) -> bool {
+        client.connection.admitted(&self.accounts, config.server.password.as_deref())
+    }
+
     /// The reason why a client may not run a command, if there is one. `ready` is [`Self::admits`].
     pub(super) fn bar(
         &self,
@@ -245,6 +250,24 @@ impl Users {
             return None;
         }
         account.user.check(spec, args).err().map(Bar::Denied)
+    }
+
+    /// The error for a command that has waited, if its user has lost the right to it meanwhile.
+    pub(super) fn recheck(
+        &self,
+        ticket: Ticket,
+        command: &[u8],
+        context: &Context<'_>,
+    ) -> Option<Vec<u8>> {
+        let is_needed = self.accounts.restricted() && context.sessions.is_open(ticket);
+        let client = context.sessions.client(ticket.client).filter(|_| is_needed)?;
+        let (mut buffer, mut error) = (ArgsBuffer::default(), Vec::new());
+        let args = buffer.decode(command).expect("it was encoded here");
+        let spec = command::resolve(&args).ok()?;
+        let bar = self.bar(client, (spec, &args), true, context.config)?;
+        let connection = &client.connection;
+        bar.put(spec, connection.user(), &mut Reply::new(&mut error, connection.proto));
+        Some(error)
     }
 
     /// When to ask again, or to give up waiting.
@@ -486,13 +509,17 @@ impl Users {
                     (Some(before), Some(after)) => !has_same_login(&before.user, &after.user),
                     _ => default_changed,
                 };
-            if outdated || (before.is_some() && after.is_none()) {
+            let is_removed = before.is_some() && after.is_none();
+            if is_removed && !client.connection.within {
+                client.kill(&mut context.out.closes);
+            } else if outdated || is_removed {
                 client.closing = true;
                 context.out.closes.push(id);
             } else {
                 client.connection.account = after.cloned();
-                // Its user may no longer run what is queued.
-                client.connection.fail_transaction();
+                if let Some(transaction) = &mut client.connection.transaction {
+                    transaction.has_new_rights = true;
+                }
             }
         }
         channels::close_unentitled(context, &self.accounts);

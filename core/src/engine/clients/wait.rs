@@ -7,6 +7,7 @@ use core::hint::cold_path;
 
 use crate::context::Context;
 use crate::engine::clients::Asked;
+use crate::engine::clients::blocking::put_unblocked;
 use crate::engine::partitions::Partitions;
 use crate::ids::{ClientId, PartitionId};
 use crate::message::{self, Eventual, Message, Query, Question, Ticket};
@@ -167,9 +168,29 @@ impl Waits {
         } else if wanted <= 0 || has_lost_writer {
             wait.end(0, context);
         } else {
+            wait.block(true, context);
             self.counting.push(wait);
             self.due = Some(now);
         }
+    }
+
+    /// Ends the WAIT of a client, with an error or as its timeout would. Returns whether it waited.
+    pub(in crate::engine) fn end(
+        &mut self,
+        client: ClientId,
+        error: bool,
+        context: &mut Context<'_>,
+    ) -> bool {
+        let is_own = |wait: &Wait| wait.ticket.client == client && !wait.is_for_all();
+        let Some(at) = self.counting.iter().position(is_own) else { return false };
+        let wait = self.counting.remove(at);
+        if error {
+            wait.block(false, context);
+            context.reply(wait.ticket, wait.proto, put_unblocked);
+        } else {
+            wait.end_with_count(context);
+        }
+        true
     }
 
     /// Takes the answer of a leader.
@@ -278,7 +299,16 @@ impl Wait {
         self.end(self.reached(), context);
     }
 
+    /// Later commands of the client wait for WAIT, because they may rely on its writes.
+    fn block(&self, blocks: bool, context: &mut Context<'_>) {
+        let client = context.sessions.client_mut(self.ticket.client);
+        if let Some(client) = client.filter(|_| !self.is_for_all()) {
+            (client.held, client.connection.blocked) = (blocks, blocks);
+        }
+    }
+
     fn end(&self, reached: i64, context: &mut Context<'_>) {
+        self.block(false, context);
         context.reply(self.ticket, self.proto, |reply| {
             if self.aof {
                 reply.array(2);
