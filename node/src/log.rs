@@ -1,12 +1,25 @@
-//! The log of the process, as text or JSON on the standard error.
+//! The log of the process, as text or JSON on the standard error. If it cannot be written, it
+//! loses lines and counts them.
 
-use std::io::{IsTerminal as _, stderr};
+mod queue;
+
+use std::backtrace::{Backtrace, BacktraceStatus};
+use std::io::{self, IsTerminal as _, Write, stderr, stdout};
+use std::panic::PanicHookInfo;
 use std::sync::OnceLock;
+use std::thread;
+use std::time::Duration;
 
 use tracing_subscriber::EnvFilter;
 use tracing_subscriber::reload::Handle;
 
 use crate::error::NodeError;
+use queue::{Queue, Sink};
+
+/// How long a process that ends waits for the reader of its log.
+const LAST_LINES: Duration = Duration::from_secs(1);
+
+static QUEUE: Queue = Queue::new();
 
 /// Format of the log.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -20,7 +33,7 @@ pub enum LogFormat {
 /// Starts the log of this process, once.
 pub fn start(format: LogFormat, level: &str) -> Result<(), NodeError> {
     let filter = filter(level)?;
-    let log = tracing_subscriber::fmt().with_writer(stderr).with_target(false);
+    let log = tracing_subscriber::fmt().with_writer(|| Lines).with_target(false);
     let started = match format {
         LogFormat::Text => {
             let log = log.with_ansi(stderr().is_terminal());
@@ -34,7 +47,82 @@ pub fn start(format: LogFormat, level: &str) -> Result<(), NodeError> {
             log.try_init()
         }
     };
-    started.map_err(|error| NodeError::setting("log", error.to_string()))
+    started.map_err(|error| NodeError::setting("log", error.to_string()))?;
+    let writer = thread::Builder::new().name("log".to_owned()).spawn(write_lines);
+    writer.map_err(NodeError::system("starting a thread"))?;
+    std::panic::set_hook(Box::new(report_panic));
+    Ok(())
+}
+
+/// Prints a line on the standard output, behind all lines of the log so far. Never waits.
+pub fn say(text: &str) {
+    QUEUE.push(Sink::Output, format!("{text}\n").as_bytes());
+}
+
+/// Prints the last words of the process on the standard error, if it has any. Waits a moment for
+/// the lines that are not written yet. The log need not have started.
+pub fn finish(last_words: Option<&str>) {
+    let line = last_words.map(|text| format!("{text}\n")).unwrap_or_default();
+    if FILTER.get().is_none() {
+        // There is no other place for this error.
+        let _ = stderr().write_all(line.as_bytes());
+        return;
+    }
+    if !line.is_empty() {
+        QUEUE.push(Sink::Error, line.as_bytes());
+    }
+    QUEUE.flush(LAST_LINES);
+}
+
+/// The number of lines that could not be written.
+pub fn lost_lines() -> u64 {
+    QUEUE.lost()
+}
+
+/// Takes the lines of `tracing`, each in one write.
+struct Lines;
+
+impl Write for Lines {
+    fn write(&mut self, line: &[u8]) -> io::Result<usize> {
+        QUEUE.push(Sink::Error, line);
+        Ok(line.len())
+    }
+
+    fn flush(&mut self) -> io::Result<()> {
+        Ok(())
+    }
+}
+
+fn write_lines() {
+    // A full disk may have taken only a part of the last line.
+    let mut is_torn = false;
+    let mut write = |sink, line: &[u8]| {
+        let line = [if is_torn { &b"\n"[..] } else { b"" }, line].concat();
+        let mut rest = line.as_slice();
+        while !rest.is_empty() {
+            // This thread may wait for ever, so it must not hold the locks of the two streams.
+            let count = rustix::io::retry_on_intr(|| match sink {
+                Sink::Output => rustix::io::write(stdout(), rest),
+                Sink::Error => rustix::io::write(stderr(), rest),
+            })?;
+            is_torn = *rest[..count].last().ok_or(io::ErrorKind::WriteZero)? != b'\n';
+            rest = &rest[count..];
+        }
+        Ok(())
+    };
+    loop {
+        QUEUE.write_next(&mut write, |lines| tracing::warn!(lines, "the log has lost lines"));
+    }
+}
+
+/// The usual report would wait for the reader of the log, and so keep a broken node alive.
+fn report_panic(panic: &PanicHookInfo<'_>) {
+    let (thread, backtrace) = (thread::current(), Backtrace::capture());
+    let mut text = format!("thread '{}' {panic}", thread.name().unwrap_or_default());
+    if backtrace.status() == BacktraceStatus::Captured {
+        text = format!("{text}\n{backtrace}");
+    }
+    finish(Some(&text));
 }
 
 /// The filter that the setting `log-level` stands for.

@@ -10,6 +10,7 @@ use std::convert::Infallible;
 use std::future::Future;
 use std::io;
 use std::net::SocketAddr;
+use std::pin::pin;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
@@ -61,6 +62,8 @@ pub async fn run_reporting(
     stop: impl Future<Output = io::Result<()>>,
     mut report: impl FnMut(Stage, &Settings, &Recovered),
 ) -> Result<(), NodeError> {
+    let mut stop = pin!(stop);
+    reserve_files(&settings);
     let tls = Tls::new(&settings)?;
     net::spawn(tls.clone().reload_on_change());
     let found = disks.peek()?;
@@ -75,14 +78,18 @@ pub async fn run_reporting(
     // Nodes compare their settings before they serve. A node that does not fit into the cluster
     // ends here and leaves the data directory as it was.
     node.accept_nodes(ports.nodes)?;
-    let (cluster, silent) = node.discover_peers(disks.addresses().into_values()).await;
+    let discovery = node.discover_peers(disks.addresses().into_values());
+    let Some((cluster, silent)) = unless_stopped(&mut stop, discovery).await? else {
+        return Ok(());
+    };
     check(&mut failed)?;
 
     disks.claim()?;
     let seed = config::seed()?;
     let (shutdown, mut requested) = mpsc::channel(1);
-    let (engines, recovered) =
-        node.start_engines(ports.clients, &mut disks, seed, &shutdown).await?;
+    let recovery = node.start_engines(ports.clients, &mut disks, seed, &shutdown);
+    let Some(started) = unless_stopped(&mut stop, recovery).await? else { return Ok(()) };
+    let (engines, recovered) = started?;
     node.log_start(&recovered);
     node.links.check_rings()?;
     check(&mut failed)?;
@@ -107,6 +114,32 @@ pub async fn run_reporting(
     node.stop_engines(engines, now).await;
     gossip.leave().await;
     check(&mut failed)
+}
+
+/// Takes a step of the start, unless a signal to stop comes first. The node has promised nothing
+/// yet, so it may end at any point.
+pub async fn unless_stopped<T>(
+    stop: impl Future<Output = io::Result<()>>,
+    step: impl Future<Output = T>,
+) -> Result<Option<T>, NodeError> {
+    tokio::select! {
+        biased;
+        signal = stop => {
+            signal.map_err(NodeError::system("waiting for a signal"))?;
+            tracing::info!("stops before it has served");
+            Ok(None)
+        }
+        done = step => Ok(Some(done)),
+    }
+}
+
+fn reserve_files(settings: &Settings) {
+    let clients = settings.own.max_clients;
+    let files = net::reserve_files(settings.shared.engines);
+    if let Some(files) = files.filter(|files| *files < u64::from(clients)) {
+        let advice = "max-clients is higher than the limit of open files: raise `ulimit -n`";
+        tracing::warn!(files, clients, "{advice}");
+    }
 }
 
 /// Returns the error that has ended the node, if there is one.

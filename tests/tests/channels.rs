@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::io::Write as _;
 use std::net::TcpStream;
 
-use driftless_tests::cluster::{Cluster, PATIENCE, SEVERAL};
+use driftless_tests::cluster::{Cluster, PATIENCE, SEVERAL, until};
 use redis::{Commands, Connection, PubSub, RedisResult, cmd};
 
 fn connect(cluster: &Cluster, at: usize) -> Connection {
@@ -83,7 +83,7 @@ fn a_subscriber_that_does_not_read_is_disconnected() {
     }
     assert!(sent > 32, "after {sent} MB");
     let address = deaf.local_addr().expect("it has an address").to_string();
-    let log = cluster.log(0);
+    let log = until("it is logged", || Some(cluster.log(0)).filter(|log| log.contains(&address)));
     let line = log.lines().find(|line| line.contains("a subscriber that does not read"));
     assert!(line.is_some_and(|line| line.contains(&address)), "{log}");
     let clients: String = cmd("CLIENT").arg("LIST").query(&mut publisher).expect("an answer");

@@ -4,7 +4,6 @@ use std::path::Path;
 use std::process::Child;
 use std::time::{Duration, Instant};
 
-use driftless::net;
 use driftless::settings::{EventualKeyspaces, Flags, Settings, Value as _, find};
 use driftless_core::config::Fsync;
 use indicatif::ProgressFinish;
@@ -65,7 +64,8 @@ pub(crate) fn start(wanted: &Start) -> Result<(), Failure> {
         None => plan(wanted)?,
     };
     let nodes = cluster.nodes.len() as u32;
-    std::fs::create_dir_all(dir).map_err(|error| format!("{}: {error}", dir.display()))?;
+    driftless::disk::create_directory(dir)
+        .map_err(|error| format!("{}: {error}", dir.display()))?;
     let secure = cluster.tls.secure();
     let output = Output::new();
     let bar = output.progress("of the nodes serve", nodes.into());
@@ -73,7 +73,7 @@ pub(crate) fn start(wanted: &Start) -> Result<(), Failure> {
     let say = |colour, text: &str| bar.suspend(|| say!("{}", output.paint(colour, text)));
     let mut children = Vec::new();
     let runtime = Builder::new_current_thread().enable_all().build()?;
-    let mut stop = Box::pin(net::stop_signal());
+    let mut stop = Box::pin(super::signals::stop_or_hangup());
     // A signal takes effect once all nodes are started. Else some of them would stay.
     if !wanted.detach && hold_signal(&runtime, &mut stop)? {
         return Ok(());

@@ -2,18 +2,21 @@
 
 use driftless::NodeError;
 
-/// Keeps memory in small pages, and lets a thread of its own return freed memory to the system.
-///
-/// The kernel clears a huge page at its first use, which may take milliseconds of a turn. To take
-/// memory back costs it a millisecond for about 10 MB.
+/// Lets a thread of its own return freed memory to the system. To take memory back costs the kernel
+/// a millisecond for about 10 MB. Call this before any other thread starts.
 pub(super) fn set_up() -> Result<(), NodeError> {
+    #[cfg(feature = "mimalloc")]
+    allocator::return_freed().map_err(NodeError::system("starting"))?;
+    Ok(())
+}
+
+/// Keeps memory in small pages. The kernel clears a huge page at its first use, which may take
+/// milliseconds of a turn.
+pub(super) fn avoid_huge_pages() {
     #[cfg(target_os = "linux")]
     if let Err(error) = rustix::thread::disable_transparent_huge_pages(true) {
         tracing::debug!(%error, "the system may use huge pages");
     }
-    #[cfg(feature = "mimalloc")]
-    allocator::return_freed().map_err(NodeError::system("starting"))?;
-    Ok(())
 }
 
 #[cfg(feature = "mimalloc")]

@@ -25,11 +25,13 @@ mod ring;
 mod secure;
 mod servers;
 mod show;
+mod signals;
 mod status;
 
 use std::io::{stdin, stdout};
 use std::os::unix::process::CommandExt as _;
 use std::path::PathBuf;
+use std::pin::pin;
 use std::process::ExitCode;
 
 use clap::{Parser, Subcommand};
@@ -38,8 +40,8 @@ use driftless::link::Newcomer;
 use driftless::node::{Recovered, Stage};
 use driftless::settings::{Flags, RingSummary, Settings, find};
 use driftless::tls::Tls;
-use driftless::{NodeError, log, net, node};
-use rustix::process::{Resource, getrlimit, setrlimit};
+use driftless::{NodeError, log, node};
+use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
 
 /// A replicated key-value store that speaks the Redis protocol and loses no acknowledged write.
 #[derive(Debug, Parser)]
@@ -121,9 +123,6 @@ struct DataDir {
     data_dir: PathBuf,
 }
 
-/// Approximate number of files that a node has open besides its clients.
-const OTHER_FILES: u64 = 100;
-
 /// The reason why a command fails, in one line.
 type Failure = Box<dyn std::error::Error>;
 
@@ -150,13 +149,9 @@ pub(crate) fn main() -> ExitCode {
         Command::Cli(cli) => return cli::run(*cli),
         Command::Demo => demo::run(),
     };
-    match outcome {
-        Ok(()) => ExitCode::SUCCESS,
-        Err(error) => {
-            eprintln!("driftless: {error}");
-            ExitCode::FAILURE
-        }
-    }
+    let last_words = outcome.err().map(|error| format!("driftless: {error}"));
+    log::finish(last_words.as_deref());
+    if last_words.is_none() { ExitCode::SUCCESS } else { ExitCode::FAILURE }
 }
 
 fn serve(flags: Flags, check: bool, interactive: bool, accept_loss: bool) -> Result<(), NodeError> {
@@ -180,6 +175,8 @@ fn serve(flags: Flags, check: bool, interactive: bool, accept_loss: bool) -> Res
         .enable_all()
         .build()
         .map_err(NodeError::system("starting"))?;
+    let _context = runtime.enter();
+    let mut stop = pin!(signals::of_node().map_err(NodeError::system("listening to signals"))?);
     let (settings, joined) = if let Some((flags, membership)) = kept {
         let settings = Settings { membership, accept_loss, ..Settings::check(&flags)? };
         set_up(&settings)?;
@@ -187,7 +184,9 @@ fn serve(flags: Flags, check: bool, interactive: bool, accept_loss: bool) -> Res
     } else {
         let newcomer = Newcomer::new(&flags)?;
         set_up(&newcomer.settings)?;
-        runtime.block_on(newcomer.settle_with_ring())?
+        let joining = node::unless_stopped(&mut stop, newcomer.settle_with_ring());
+        let Some(joined) = runtime.block_on(joining)? else { return Ok(()) };
+        joined?
     };
     let claim = Claim::new(&settings).holding(lock);
     let report = |stage, settings: &Settings, recovered: &Recovered| match stage {
@@ -201,11 +200,12 @@ fn serve(flags: Flags, check: bool, interactive: bool, accept_loss: bool) -> Res
         }
         // Scripts start the next node after these first words.
         Stage::Waiting(obstacle) => {
-            say!("{} is ready for other nodes, but {obstacle}", name(settings, recovered));
+            let name = name(settings, recovered);
+            log::say(&format!("{name} is ready for other nodes, but {obstacle}"));
         }
         Stage::Serving => announce(settings, recovered),
     };
-    match runtime.block_on(node::run_reporting(settings, claim, net::stop_signal(), report)) {
+    match runtime.block_on(node::run_reporting(settings, claim, stop, report)) {
         Err(NodeError::FoundedApart { peer, .. }) if !interactive => {
             tracing::info!(%peer, "starts again, to follow a founder that began apart");
             Err(start_again())
@@ -216,6 +216,7 @@ fn serve(flags: Flags, check: bool, interactive: bool, accept_loss: bool) -> Res
 
 /// Replaces this process by a new one with the same arguments. Returns only if that fails.
 fn start_again() -> NodeError {
+    log::finish(None);
     let failure = std::env::current_exe().map(|program| {
         std::process::Command::new(program).args(std::env::args_os().skip(1)).exec()
     });
@@ -235,9 +236,11 @@ fn advise(ring: &RingSummary, flags: &Flags, interactive: bool) {
 
 /// Prepares the process for a node.
 fn set_up(settings: &Settings) -> Result<(), NodeError> {
+    memory::set_up()?;
     log::start(settings.own.log, &settings.own.log_level)?;
-    allow_files(settings.own.max_clients);
-    memory::set_up()
+    memory::avoid_huge_pages();
+    allow_files();
+    Ok(())
 }
 
 /// A new node in the usual place would be empty. If a cluster was started here before, the user
@@ -256,17 +259,10 @@ fn refuse_beside_cluster(flags: &Flags) -> Result<(), NodeError> {
 }
 
 /// Raises the limit of open files as far as the system allows. Each client is an open file.
-fn allow_files(clients: u32) {
-    let mut limit = getrlimit(Resource::Nofile);
-    limit.current = limit.maximum;
-    let raised = setrlimit(Resource::Nofile, limit);
-    let files = getrlimit(Resource::Nofile).current;
-    if raised.is_err() || files.is_some_and(|files| files < u64::from(clients) + OTHER_FILES) {
-        tracing::warn!(
-            files,
-            clients,
-            "max-clients is higher than the limit of open files: raise `ulimit -n`"
-        );
+fn allow_files() {
+    let limit = getrlimit(Resource::Nofile);
+    if let Err(error) = setrlimit(Resource::Nofile, Rlimit { current: limit.maximum, ..limit }) {
+        tracing::warn!(%error, "cannot raise the limit of open files");
     }
 }
 
@@ -289,7 +285,7 @@ fn announce(settings: &Settings, recovered: &Recovered) {
         0 => format!("{entries} log entries"),
         _ => format!("a snapshot of {keys} keys and {entries} log entries"),
     };
-    say!(
+    log::say(&format!(
         "{} is ready: version {}, clients on {}, nodes on {}{}, data in {}, {} read in {:.1} s",
         name(settings, recovered),
         driftless_core::VERSION,
@@ -299,5 +295,5 @@ fn announce(settings: &Settings, recovered: &Recovered) {
         settings.own.data_dir.display(),
         read,
         recovered.took.as_secs_f64(),
-    );
+    ));
 }

@@ -16,6 +16,7 @@ use driftless_core::{EngineId, NodeId};
 use serde::{Deserialize, Serialize};
 
 use super::CLUSTER_FILE;
+use super::private::{create_directory, private_draft, private_file};
 use super::{Directory, Disk, Disks, Found};
 use crate::error::NodeError;
 use crate::settings::{Flags, MOST_NODES, Membership, Settings, Shared, node_dir};
@@ -190,11 +191,7 @@ impl Claim {
         if self.lock.is_some() {
             return Ok(());
         }
-        let opened = OpenOptions::new()
-            .write(true)
-            .create(create)
-            .truncate(false)
-            .open(self.path.join(LOCK));
+        let opened = private_file().create(create).open(self.path.join(LOCK));
         let file = opened.map_err(self.failed("cannot lock it"))?;
         match file.try_lock() {
             Ok(()) => self.lock = Some(file),
@@ -245,7 +242,7 @@ impl Disks for Claim {
 
     fn claim(&mut self) -> Result<(), NodeError> {
         // The directory stays if the claim fails: another process may have claimed it meanwhile.
-        fs::create_dir_all(&self.path).map_err(self.failed("cannot create it"))?;
+        create_directory(&self.path).map_err(self.failed("cannot create it"))?;
         self.take_lock(true)?;
         if self.check_identity()? {
             return Ok(());
@@ -287,7 +284,7 @@ fn format_of(level: Level) -> u32 {
 /// Writes a file of a directory, so that a crash leaves its old content or the new one.
 fn replace(path: &Path, name: &str, text: &str) -> io::Result<()> {
     let draft = path.join(format!("{name}.new"));
-    let mut file = File::create(&draft)?;
+    let mut file = private_draft(&draft)?;
     let written = file.write_all(text.as_bytes()).and_then(|()| file.sync_all());
     if let Err(error) = written.and_then(|()| fs::rename(&draft, path.join(name))) {
         let _ = fs::remove_file(&draft);

@@ -1,7 +1,7 @@
 //! A disk in a directory of the file system.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::fs::{self, File, OpenOptions};
+use std::fs::{self, File};
 use std::io::{self, Read as _};
 use std::num::NonZeroU64;
 use std::ops::Range;
@@ -15,6 +15,7 @@ use rustix::fs::statvfs;
 use super::Disk;
 use super::claim::raise_format;
 use super::names::{file_name, parse_name};
+use super::private::{create_directory, private_file};
 
 /// Files that are open at a time.
 const OPEN_FILES: usize = 16;
@@ -36,7 +37,7 @@ pub struct Directory {
 impl Directory {
     /// Opens the directory at `path`, and creates it if it does not exist.
     pub fn open(path: &Path) -> io::Result<Self> {
-        fs::create_dir_all(path)?;
+        create_directory(path)?;
         for made in path.parent().into_iter().chain([path]) {
             File::open(made)?.sync_all()?;
         }
@@ -70,7 +71,7 @@ impl Directory {
             if !path.exists() {
                 self.new_files.insert(id);
             }
-            let file = OpenOptions::new().write(true).create(true).truncate(false).open(path)?;
+            let file = private_file().open(path)?;
             self.open.insert(id, file);
         }
         Ok(&self.open[&id])

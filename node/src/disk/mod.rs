@@ -3,6 +3,7 @@
 mod claim;
 mod directory;
 mod names;
+mod private;
 mod worker;
 
 use std::collections::BTreeMap;
@@ -17,6 +18,7 @@ use driftless_core::{EngineId, FileContent, FileId, NodeId};
 pub use claim::{Claim, recall, vacant_directory};
 pub use directory::Directory;
 pub use names::{file_name, parse_name};
+pub use private::{create_directory, private_draft, private_file};
 pub use worker::DiskQueue;
 
 use crate::error::NodeError;

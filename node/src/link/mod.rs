@@ -36,7 +36,7 @@ pub use lookup::resolve;
 use crate::disk::Found;
 use crate::error::NodeError;
 use crate::inbox::{Inbox, Note};
-use crate::net::{self, Detached, Listener, Stream, TcpStream};
+use crate::net::{self, Claimant, Detached, Listener, Stream, TcpStream};
 use crate::settings::{RingSummary, Settings, Shared};
 use crate::status::NodeStatus;
 use crate::tls::{Incoming, Port, Tls};
@@ -79,6 +79,8 @@ pub struct Links {
     status: Arc<NodeStatus>,
     connect_timeout: Duration,
     reconnect: Duration,
+    /// For HTTP connections at the port for nodes.
+    keepalive: Option<Duration>,
     engines: Vec<Arc<Inbox>>,
     started: Instant,
     /// Whether the engines have recovered. Before that, other nodes can only ask for the settings.
@@ -120,6 +122,8 @@ impl Links {
             status,
             connect_timeout: Duration::from_millis(settings.own.connect_timeout_ms),
             reconnect: Duration::from_millis(settings.own.reconnect_ms),
+            keepalive: Some(Duration::from_secs(settings.own.tcp_keepalive.into()))
+                .filter(|time| !time.is_zero()),
             engines,
             started: Instant::now(),
             serving: AtomicBool::new(false),
@@ -148,6 +152,7 @@ impl Links {
     pub async fn accept(self: Arc<Self>, mut listener: Listener) {
         loop {
             match poll_fn(|context| listener.poll_accept(context)).await {
+                Ok(stream) if !net::may_keep(Claimant::Node, &stream) => (),
                 Ok(stream) => {
                     let links = self.clone();
                     tokio::spawn(async move {
@@ -178,7 +183,10 @@ impl Links {
         let http = self.http.get();
         match self.tls.accept(Port::Nodes { http: http.is_some() }, stream).await {
             Some(Incoming::Node(stream)) => self.greet(stream, false).await,
+            Some(Incoming::Client(stream)) if !net::may_keep(Claimant::Http, stream.socket()) => (),
             Some(Incoming::Client(stream)) => {
+                // Probes only find dead clients sooner.
+                let _ = net::set_up_client(stream.socket(), self.keepalive);
                 if let (Some(http), Ok(stream)) = (http, net::detach(stream)) {
                     // If too many are waiting, the connection is closed.
                     let _ = http.try_send(stream);

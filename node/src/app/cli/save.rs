@@ -92,7 +92,7 @@ fn save_as(connection: &mut Connection, path: &Path) -> io::Result<u64> {
 }
 
 fn write_to(connection: &mut Connection, draft: &Path) -> io::Result<u64> {
-    let mut out = BufWriter::new(File::create(draft)?);
+    let mut out = BufWriter::new(driftless::disk::private_draft(draft)?);
     let keys = save(connection, &mut out)?;
     out.into_inner().map_err(io::IntoInnerError::into_error)?.sync_all()?;
     Ok(keys)

@@ -8,7 +8,6 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
 
-use driftless::net;
 use driftless::ports::free_port;
 use driftless::settings::EventualKeyspaces;
 use driftless_core::Keyspace;
@@ -210,7 +209,9 @@ fn clear_when_interrupted(resources: Arc<Resources>) {
     std::thread::spawn(move || {
         let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();
         // If signals cannot be caught, they end the program without this.
-        if runtime.is_ok_and(|runtime| runtime.block_on(net::stop_signal()).is_ok()) {
+        if runtime
+            .is_ok_and(|runtime| runtime.block_on(crate::app::signals::stop_or_hangup()).is_ok())
+        {
             resources.interrupted.store(true, Ordering::Relaxed);
             // Held to the end, so that no node is started behind its back.
             let mut children = resources.children();

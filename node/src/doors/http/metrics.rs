@@ -382,6 +382,10 @@ fn process_metrics(page: &mut Page, context: &Context) {
         let help = "Bytes of the disk of the data directory.";
         page.single("disk_size_bytes", "gauge", help, volume.size);
     }
+    let help = "Lines of the log that were lost, because it could not be written.";
+    page.single("log_lines_lost_total", "counter", help, crate::log::lost_lines());
+    let help = "Connections that were refused, because too many files were open.";
+    page.single("connections_refused_total", "counter", help, crate::net::refused_connections());
     let mut standard = |name: &str, kind: &str, help: &str, value: &dyn Display| {
         let _ = writeln!(page.0, "# HELP {name} {help}\n# TYPE {name} {kind}\n{name} {value}");
     };

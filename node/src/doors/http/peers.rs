@@ -69,6 +69,7 @@ pub(super) async fn get(
 }
 
 async fn ask(tls: &Tls, address: SocketAddr, request: Request<Body>) -> Option<Value> {
+    net::may_connect(net::Claimant::Http).then_some(())?;
     let stream = TcpStream::connect(address).await.ok()?;
     let stream = tls.connect_to_http(stream, address).await.ok()?;
     let (mut sender, connection) = http1::handshake(TokioIo::new(stream)).await.ok()?;

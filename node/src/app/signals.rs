@@ -1,0 +1,54 @@
+//! The signals of a node, and of the commands that run nodes.
+//!
+//! The system drops a signal to process 1 that has no handler. So a node installs all handlers
+//! before it begins to work.
+
+use std::io;
+
+use driftless::net;
+use rustix::process::Signal;
+use tokio::signal::unix::{SignalKind, signal};
+
+/// Signals that would end a node by default. Closed terminals and tools that rotate logs send the
+/// first three. A file at its limit of size sends the last one, and its write fails as well.
+const HARMLESS: [Signal; 4] = [Signal::HUP, Signal::USR1, Signal::USR2, Signal::XFSZ];
+
+/// Installs the handlers of a node. The future returns after the first signal to stop, even if that
+/// has come before its first poll.
+pub(super) fn of_node() -> io::Result<impl Future<Output = io::Result<()>>> {
+    for harmless in HARMLESS {
+        // The handler stays when its stream is dropped.
+        drop(signal(SignalKind::from_raw(harmless.as_raw()))?);
+    }
+    let mut interrupt = signal(SignalKind::interrupt())?;
+    let mut terminate = signal(SignalKind::terminate())?;
+    Ok(async move {
+        tokio::select! {
+            biased;
+            _ = interrupt.recv() => Ok(()),
+            _ = terminate.recv() => Ok(()),
+        }
+    })
+}
+
+/// Returns after a signal to stop, or when the terminal closes. Nodes outlive their terminal, so
+/// the command that has started them must stop them.
+pub(super) async fn stop_or_hangup() -> io::Result<()> {
+    if runs_under_nohup() {
+        return net::stop_signal().await;
+    }
+    let mut hangups = net::Hangups::listen()?;
+    tokio::select! {
+        biased;
+        asked = net::stop_signal() => asked,
+        () = hangups.next() => Ok(()),
+    }
+}
+
+/// Whether this process was started with SIGHUP ignored.
+fn runs_under_nohup() -> bool {
+    let status = std::fs::read_to_string("/proc/self/status").unwrap_or_default();
+    let mask = status.lines().find_map(|line| line.strip_prefix("SigIgn:"));
+    let mask = mask.and_then(|mask| u64::from_str_radix(mask.trim(), 16).ok());
+    mask.is_some_and(|mask| mask & 1 << (Signal::HUP.as_raw() - 1) != 0)
+}

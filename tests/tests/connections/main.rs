@@ -1,0 +1,7 @@
+//! The life of connections, and of the process that holds them, on real nodes.
+#![cfg(not(madsim))]
+
+mod buffers;
+mod client;
+mod process;
+mod transcripts;
