@@ -184,6 +184,9 @@ pub struct Limits {
     pub waiting_bytes: usize,
     /// Bytes of the largest command.
     pub command_bytes: usize,
+    /// Bytes of the largest answer, and of all that one write takes from other keys to store or
+    /// return it. A power of two. Nodes may differ: the leader writes its own into the log.
+    pub result_bytes: usize,
     /// The most keys and fields that one entry of background expiry removes.
     pub expire_batch: u32,
     /// A collection of at most this many bytes is stored in one piece, a larger one in pages. All
@@ -236,6 +239,7 @@ impl Default for Limits {
             waiting_reads: 65_536,
             waiting_bytes: 16 << 20,
             command_bytes: 64 << 20,
+            result_bytes: 512 << 20,
             expire_batch: 256,
             packed_bytes: 1024,
             page_bytes: 4096,

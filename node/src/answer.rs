@@ -68,6 +68,15 @@ impl Answer {
         }
     }
 
+    /// The bulk strings in the answer, however deep.
+    pub(crate) fn texts(&self) -> Box<dyn Iterator<Item = &[u8]> + '_> {
+        match self {
+            Self::Bulk(bytes) => Box::new(std::iter::once(bytes.as_slice())),
+            Self::Array(items) | Self::Set(items) => Box::new(items.iter().flat_map(Self::texts)),
+            _ => Box::new(std::iter::empty()),
+        }
+    }
+
     fn of(value: Value<'_>) -> Self {
         let text = |bytes| String::from_utf8_lossy(bytes).into_owned();
         match value {

@@ -1,14 +1,12 @@
 //! The limits of this node's memory and disk, and what each engine uses of them.
 
-mod machine;
-
 use std::sync::{Mutex, MutexGuard, PoisonError};
 
 use driftless_core::EngineId;
 use driftless_core::room::{Capacity, Policy, Usage};
 
+use crate::machine::{self, Bound};
 use crate::settings::Settings;
-use machine::Bound;
 
 /// Memory that a node needs without any key: its code, its threads and its buffers.
 const BASE_BYTES: u64 = 64 << 20;

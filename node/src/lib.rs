@@ -1,6 +1,7 @@
 //! The node of Driftless: sockets, files, threads and settings around the deterministic core.
 
 pub mod answer;
+pub mod bounds;
 pub mod capacity;
 pub mod clock;
 pub mod disk;
@@ -15,6 +16,7 @@ pub mod link;
 pub mod local_client;
 pub mod log;
 pub mod long_commands;
+mod machine;
 pub mod net;
 pub mod node;
 pub mod overview;

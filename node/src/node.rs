@@ -285,7 +285,8 @@ impl Node {
         }
         let context = Arc::new(Context {
             node: self.settings.node,
-            local_clients: LocalClients::new(self.inboxes.clone()),
+            local_clients: LocalClients::new(self.inboxes.clone())
+                .within(self.runtime_settings.bounds()),
             status: self.status.clone(),
             links: self.links.clone(),
             tls: self.tls.clone(),

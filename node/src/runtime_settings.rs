@@ -5,10 +5,10 @@ use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering};
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
-use driftless_core::config::Limits;
 use driftless_core::room::Policy;
 use tokio::sync::Semaphore;
 
+use crate::bounds::Bounds;
 use crate::capacity::Capacities;
 use crate::settings::Settings;
 use crate::{log, net};
@@ -30,6 +30,7 @@ pub struct RuntimeSettings {
     /// The limits of memory and disk.
     pub capacities: Capacities,
     engines: usize,
+    bounds: Bounds,
     most_clients: AtomicUsize,
     client_output_bytes: AtomicUsize,
     /// In seconds; 0: no limit.
@@ -53,6 +54,7 @@ impl RuntimeSettings {
         Self {
             capacities: Capacities::new(settings),
             engines: settings.shared.engines as usize,
+            bounds: Bounds::of(settings),
             most_clients: most.into(),
             client_output_bytes: settings.own.client_output_bytes.into(),
             client_timeout: u64::from(settings.own.client_timeout).into(),
@@ -95,12 +97,17 @@ impl RuntimeSettings {
         (seconds > 0).then(|| Duration::from_secs(seconds))
     }
 
+    /// The largest request and the largest result.
+    pub fn bounds(&self) -> Bounds {
+        self.bounds
+    }
+
     /// Limits for the clients of one engine.
     pub fn client_limits(&self) -> ClientLimits {
         ClientLimits {
             count: self.most_clients.load(Ordering::Relaxed).div_ceil(self.engines),
             output_bytes: self.client_output_bytes.load(Ordering::Relaxed),
-            command_bytes: Limits::default().command_bytes,
+            command_bytes: self.bounds.request,
         }
     }
 

@@ -46,10 +46,13 @@ const NEIGHBOURS: [(&str, &str, &str); 4] = [
 
 /// The layers of the node. Its program, in `app`, uses the node as any other crate does.
 const NODE_LAYERS: [(&str, &[&str]); 7] = [
-    ("leaf", &["answer", "clock", "error", "net", "overview", "ports", "proto", "usage"]),
+    (
+        "leaf",
+        &["answer", "clock", "error", "machine", "net", "overview", "ports", "proto", "usage"],
+    ),
     ("data", &["inbox", "log", "status", "value"]),
     ("settings", &["settings"]),
-    ("service", &["capacity", "disk", "history", "long_commands", "passwords", "tls"]),
+    ("service", &["bounds", "capacity", "disk", "history", "long_commands", "passwords", "tls"]),
     ("connection", &["events", "link", "local_client", "runtime_settings"]),
     ("task", &["doors", "engine", "gossip"]),
     ("boundary", &["node"]),
@@ -258,7 +261,11 @@ const OLD_WORDS: &[(&str, &str, &[&str])] = &[
     ("board", "status", &[]),
     ("desk", "context", &[]),
     ("gate", "local client", &[]),
-    ("group", "partition or replica", &["core/src/command/", "tests/tests/manual.rs"]),
+    (
+        "group",
+        "partition or replica",
+        &["core/src/command/", "tests/tests/bounds/", "tests/tests/manual.rs"],
+    ),
     ("house", "context", &[]),
     ("image", "snapshot", &["tests/tests/packaging.rs"]),
     ("intake", "receiver", &[]),

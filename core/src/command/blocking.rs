@@ -265,7 +265,8 @@ fn pop_element<'a>(args: &Args<'a>, end: End, apply: Apply<'_>, reply: &mut Repl
     parse_timeout(args.at(last))?;
     let mut keys = apply.keys()?;
     for name in args.iter().take(last).skip(1) {
-        if keys.items(name, Kind::List)?.is_some() {
+        if let Some(list) = keys.items(name, Kind::List)? {
+            end.claim(1, list, &keys)?;
             reply.array(2);
             reply.bulk(name);
             let pop = |list: &mut Edit<'_>| end.pop(None, list, reply);

@@ -23,7 +23,7 @@ pub(super) fn check_repeats(items: Items<'_>, count: usize) -> Result<(), &'stat
 }
 
 /// `count` of `len` ranks, which may repeat.
-pub(super) fn any(len: usize, count: usize, number: u64) -> impl Iterator<Item = usize> {
+pub(super) fn any(len: usize, count: usize, number: u64) -> impl ExactSizeIterator<Item = usize> {
     let mut chance = chance(number);
     (0..count).map(move |_| chance.up_to(len as u64 - 1) as usize)
 }

@@ -7,7 +7,7 @@ use crate::command::run::{Apply, Done, Run, Stop, View};
 use crate::command::spec::access::{ACCESS, RW, UPDATE};
 use crate::command::spec::flag::{FAST, READONLY, WRITE};
 use crate::command::spec::{Argument, EDIT, KEY, KeySpec, ONLY_KEY, Spec, TAKE};
-use crate::command::strings::{put_text, steps_of, string};
+use crate::command::strings::{return_text, string};
 use crate::command::texts;
 use crate::resp::{Args, Reply};
 use crate::time::WallTime;
@@ -312,8 +312,7 @@ fn getex<'a>(args: &Args<'a>, apply: Apply<'_>, reply: &mut Reply<'_>) -> Done<'
         Change::End(unit, number) => (true, Some(end_of(unit, number)?.deadline(now))),
         Change::Persist => (old.is_some(), None),
     };
-    keys.afford(steps_of(text))?;
-    put_text(text, reply);
+    return_text(&keys, text, reply)?;
     if changes {
         keys.end(name, new);
     }

@@ -140,6 +140,8 @@ fn copy<'a>(args: &Args<'a>, apply: Apply<'_>, reply: &mut Reply<'_>) -> Done<'a
     }
     let copies = keys.get_at(from).is_some() && (replace || keys.get_at(to).is_none());
     if copies {
+        // The copy shares its memory only until a snapshot is loaded.
+        keys.budget.claim(keys.get_at(from).map_or(0, |value| value.content.bytes()))?;
         duplicate(from, to, &mut keys);
         keys.note(EventClass::Generic, "copy_to", to);
     }

@@ -219,17 +219,25 @@ impl End {
         if self == Self::Left { "lpop" } else { "rpop" }
     }
 
+    /// Claims the bytes to return up to `count` elements from here.
+    pub(super) fn claim(self, count: usize, list: Items<'_>, keys: &Keys<'_>) -> Done<'static> {
+        keys.budget.claim_each(|| list.range(self.ranks(count, list.len())))
+    }
+
+    /// The ranks of up to `count` elements here.
+    fn ranks(self, count: usize, len: usize) -> Range<usize> {
+        match self {
+            Self::Left => 0..count.min(len),
+            Self::Right => len.saturating_sub(count)..len,
+        }
+    }
+
     /// Removes elements and replies with them: with an array if there is a count.
     pub(super) fn pop(self, count: Option<usize>, list: &mut Edit<'_>, reply: &mut Reply<'_>) {
-        let len = list.items().len();
-        let taken = count.unwrap_or(1).min(len);
+        let ranks = self.ranks(count.unwrap_or(1), list.items().len());
         if count.is_some() {
-            reply.array(taken);
+            reply.array(ranks.len());
         }
-        let ranks = match self {
-            Self::Left => 0..taken,
-            Self::Right => len - taken..len,
-        };
         let elements = list.items().range(ranks.clone());
         match self {
             Self::Left => elements.for_each(|element| reply.bulk(element)),
@@ -321,8 +329,9 @@ pub(super) fn move_element<'a>(
         return Ok(());
     };
     let rank = if from == End::Left { 0 } else { list.len() - 1 };
-    let element = list.at(rank).expect("a list has an element").to_vec();
     keys.items(destination, Kind::List)?;
+    from.claim(1, list, &keys)?;
+    let element = list.at(rank).expect("a list has an element").to_vec();
     if source == destination {
         keys.note(EventClass::List, to.pushed(), keys.key(destination));
     } else {
@@ -359,6 +368,7 @@ pub(super) fn pop_from_first<'a>(
     for name in names.iter() {
         if let Some(list) = keys.items(name, Kind::List)? {
             keys.afford(count.min(list.len()))?;
+            end.claim(count, list, &keys)?;
             reply.array(2);
             reply.bulk(name);
             let pop = |list: &mut Edit<'_>| end.pop(Some(count), list, reply);
@@ -395,6 +405,7 @@ fn pop<'a>(args: &Args<'a>, end: End, apply: Apply<'_>, reply: &mut Reply<'_>) -
         (Some(_), Some(0)) => reply.array(0),
         (Some(list), _) => {
             keys.afford(count.unwrap_or(1).min(list.len()))?;
+            end.claim(count.unwrap_or(1), list, &keys)?;
             keys.edit(args.at(1), Kind::List, |list| end.pop(count, list, reply))?;
         }
     }

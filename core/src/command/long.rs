@@ -9,6 +9,7 @@ use alloc::vec::Vec;
 use core::cell::Cell;
 use core::ops::Range;
 
+use crate::command::budget::Budget;
 use crate::command::keys::target_keyspace;
 use crate::command::operation::{Command, command_of};
 use crate::command::run::{Apply, Applying, Found, Keys, Outcome, Reading, Refusal, Run, read};
@@ -31,6 +32,8 @@ pub struct LongCommand {
     /// Its keys alone.
     store: Store,
     state: State,
+    /// The bound of its reply.
+    most: usize,
 }
 
 /// The arguments of a command.
@@ -60,7 +63,7 @@ const STOPPED: &str = "the write was read before it stopped";
 #[derive(Clone, Copy, Debug)]
 enum State {
     Read { log: WallTime, clock: WallTime, chance: u64, bug: Bug },
-    Write { now: WallTime, version: Version, bug: Bug },
+    Write { now: WallTime, version: Version, budget: usize, bug: Bug },
 }
 
 /// The result of a [`LongCommand`].
@@ -116,8 +119,9 @@ impl LongCommand {
         Applying { now, version, bug, .. }: Applying<'_>,
         store: &Store,
     ) -> Self {
-        let Command { spec, keyspace, .. } = command_of(&batch[operation.clone()]).expect(STOPPED);
-        let state = State::Write { now, version, bug };
+        let Command { spec, keyspace, budget, .. } =
+            command_of(&batch[operation.clone()]).expect(STOPPED);
+        let state = State::Write { now, version, budget, bug };
         Self::new(spec, keyspace, proto, OwnedArgs::Write { batch, operation }, state, store)
     }
 
@@ -131,27 +135,34 @@ impl LongCommand {
     ) -> Self {
         let mut buffer = ArgsBuffer::default();
         let store = store.part(needed_by(spec, &args.decode(&mut buffer), keyspace).into_iter());
-        Self { spec, keyspace, proto, args, store, state }
+        Self { spec, keyspace, proto, args, store, state, most: usize::MAX }
+    }
+
+    /// Bounds its reply, as [`Reply::within`] does.
+    #[must_use]
+    pub fn within(self, most: usize) -> Self {
+        Self { most, ..self }
     }
 
     /// Runs the command.
     pub fn run(self) -> LongResult {
-        let Self { spec, keyspace, proto, args, mut store, state } = self;
+        let Self { spec, keyspace, proto, args, mut store, state, most } = self;
         let (mut buffer, mut bytes) = (ArgsBuffer::default(), Vec::new());
         let words = args.decode(&mut buffer);
         let found = Cell::new(Found::default());
-        let reply = &mut Reply::new(&mut bytes, proto);
+        let reply = &mut Reply::new(&mut bytes, proto).within(most);
         let outcome = match state {
             State::Read { log, clock, chance, bug } => {
                 let steps = usize::MAX;
                 let reading = Reading { log, clock, chance, found: &found, steps, bug };
                 read(spec, keyspace, &words, reading, &store, reply)
             }
-            State::Write { now, version, bug } => {
+            State::Write { now, version, budget, bug } => {
                 let (steps, visited) = (usize::MAX, &Cell::new(0));
                 let applying = Applying { now, version, steps, visited, bug };
                 let Run::Write(run) = spec.run else { unreachable!("it was applied before") };
-                let keys = Keys { store: &mut store, keyspace, applying, spec, notes: None };
+                let (store, budget) = (&mut store, &Budget::new(budget));
+                let keys = Keys { store, keyspace, applying, spec, budget, notes: None };
                 if let Err(stop) = run(&words, Apply::to(keys), reply) {
                     Refusal { spec, stop }.put(reply);
                 }

@@ -6,6 +6,7 @@
 
 pub mod access;
 mod blocking;
+mod budget;
 mod changes;
 mod channels;
 mod choice;
@@ -49,6 +50,7 @@ mod transaction;
 mod users;
 
 pub use blocking::{awaited_keys, awaited_kind, put_back, timeout};
+pub(crate) use budget::{Budget, may_multiply, multiplies};
 pub use changes::ChangesOptions;
 pub use channels::{
     ByChannel, ChannelKind, Subscribers, encode_message, is_of_events, put_subscription,
@@ -62,17 +64,18 @@ pub use merge::merge;
 pub(crate) use notes::{Note, Notes};
 pub(crate) use numbers::{decimal, parse_integer};
 pub use operation::{
-    Applied, SEALED, apply, check, encode, encode_close, encode_expire, encode_seal, is_import,
-    items_for, verify, writes_users, written,
+    Applied, SEALED, apply, check, encode, encode_bounded, encode_close, encode_expire,
+    encode_seal, is_import, items_for, verify, writes_users, written,
 };
 pub use planted::{half_of, spoil};
 pub use ring::{RING_APPLY, named_node, needs_its_level, stored_ring};
 pub use run::{Applying, Found, Outcome, Reading, Refusal, read};
+pub(crate) use scan::put_step;
 pub use scan::{PLACE_BITS, ScanOptions, Scanned, scan, scan_cursor};
 pub use scope::{Merge, Scope};
 pub use sort::{patterns, strays};
 pub use spec::Spec;
 pub use table::{CommandId, Unresolved, all, every, lookup, resolve, subcommand};
 pub use transaction::{Collected, may_join};
-pub(crate) use transaction::{Queued, queued_in};
+pub(crate) use transaction::{Queued, answers_most, answers_too_long, queued_in};
 pub use users::kept_users;

@@ -7,6 +7,7 @@
 //! | `3`, epoch u64, sealed u8 | [`Store::set_seal`] |
 //! | `4`, epoch u64, keyspaces u16 | [`Store::close`], from level 1 on |
 //! | `5`, then keys with their versions | evict them: see [`evict`] |
+//! | `64 + n`, then as after `1` | a command with a [`Budget`] of 2^n bytes; needs its level |
 //!
 //! The log holds the arguments as the client sent them, without the name: the code stands for it
 //! (see [`table`]). The function of a command depends on the store, the arguments, the stamp of the
@@ -16,6 +17,7 @@ use alloc::vec::Vec;
 
 use crate::bytes::{Malformed, Reader, put_short, put_u8, put_u16, put_u32, put_u64};
 use crate::command::RING_IMPORT;
+use crate::command::budget::Budget;
 use crate::command::closed::{CLOSED, meets_closed};
 use crate::command::evict;
 use crate::command::run::{Apply, Applying, Keys, Refusal, Run, Stop};
@@ -39,6 +41,8 @@ const EXPIRE: u8 = 2;
 const SEAL: u8 = 3;
 const CLOSE: u8 = 4;
 pub(super) const EVICT: u8 = 5;
+const BOUNDED: u8 = 64;
+const BOUNDED_LAST: u8 = BOUNDED + 31;
 
 /// The answer to a command whose partition is sealed or gone.
 pub const SEALED: &str = "TRYAGAIN The keys move to other partitions; nothing was done";
@@ -59,6 +63,8 @@ enum Operation<'a> {
 pub(super) struct Command<'a> {
     pub(super) spec: &'static Spec,
     pub(super) keyspace: Keyspace,
+    /// The size of its [`Budget`].
+    pub(super) budget: usize,
     /// The whole operation, and the place of the first argument in it.
     bytes: &'a [u8],
     start: usize,
@@ -89,6 +95,21 @@ pub fn encode(spec: &Spec, keyspace: Keyspace, args: &Args<'_>, op: &mut Vec<u8>
     for at in 1..args.len() {
         put_short(op, args.at(at));
     }
+}
+
+/// Like [`encode`], for a write that may build `most` bytes, rounded down to a power of two. It
+/// needs [`crate::ring::Level::BOUNDED`].
+#[inline]
+pub fn encode_bounded(
+    spec: &Spec,
+    keyspace: Keyspace,
+    args: &Args<'_>,
+    most: usize,
+    op: &mut Vec<u8>,
+) {
+    let start = op.len();
+    encode(spec, keyspace, args, op);
+    op[start] = BOUNDED_LAST.min(BOUNDED + most.ilog2() as u8);
 }
 
 /// Appends the operation of background expiry to `op`. It removes at most `most` keys that end at
@@ -221,7 +242,8 @@ pub fn apply(
         return Ok(Applied::Whole(0));
     }
     let Run::Write(run) = spec.run else { unreachable!("only writes have a code") };
-    let keys = Keys { store, keyspace, applying, spec, notes: None };
+    let budget = &Budget::new(command.budget);
+    let keys = Keys { store, keyspace, applying, spec, budget, notes: None };
     let before = applying.visited.get();
     let affords = keys.afford(items_in(&args, op));
     let long = affords.is_err() && names_its_keys(spec, &args);
@@ -244,7 +266,11 @@ impl<'a> Operation<'a> {
     fn take(bytes: &'a [u8]) -> Result<Self, Malformed> {
         let mut reader = Reader::new(bytes);
         match reader.u8()? {
-            COMMAND => Command::take(bytes, reader).map(Self::Command),
+            kind @ (COMMAND | BOUNDED..=BOUNDED_LAST) => {
+                let budget =
+                    kind.checked_sub(BOUNDED).map_or(Budget::UNBOUNDED, |power| 1 << power);
+                Command::take(bytes, reader, budget).map(Self::Command)
+            }
             EXPIRE => {
                 let most = reader.u32()?;
                 reader.end()?;
@@ -269,7 +295,7 @@ impl<'a> Operation<'a> {
 impl<'a> Command<'a> {
     /// Reads a command that [`encode`] wrote, all but its arguments.
     #[inline]
-    fn take(bytes: &'a [u8], mut reader: Reader<'a>) -> Result<Self, Malformed> {
+    fn take(bytes: &'a [u8], mut reader: Reader<'a>, budget: usize) -> Result<Self, Malformed> {
         let keyspace = Keyspace(reader.u8()?);
         let spec = table::write_of(reader.u32()?).ok_or(Malformed)?;
         let known = match spec.scope {
@@ -277,7 +303,7 @@ impl<'a> Command<'a> {
             _ => keyspace.0 < KEYSPACES,
         };
         let start = bytes.len() - reader.len();
-        if known { Ok(Self { spec, keyspace, bytes, start }) } else { Err(Malformed) }
+        if known { Ok(Self { spec, keyspace, budget, bytes, start }) } else { Err(Malformed) }
     }
 
     /// The arguments, the first of them empty.

@@ -2,13 +2,14 @@
 
 use core::cell::Cell;
 
+use crate::command::budget::Budget;
 use crate::command::connection::{Caller, Effect};
 use crate::command::notes::Notes;
 use crate::command::spec::Spec;
 use crate::command::texts;
 use crate::config::{Bug, planted};
 use crate::ids::{Key, Keyspace};
-use crate::resp::{Args, Reply};
+use crate::resp::{Args, Reply, Size};
 use crate::store::{
     Collection, Edit, Edited, EventClass, Items, Kind, Store, Text, Value, Version, WrongType,
 };
@@ -56,6 +57,8 @@ pub enum Stop<'a> {
     Arity,
     /// The command combines sets, but names none.
     NoInput,
+    /// The write would build more than this many bytes.
+    OverBudget(usize),
 }
 
 impl From<WrongType> for Stop<'_> {
@@ -95,6 +98,10 @@ impl Refusal<'_> {
                 let text = b"ERR at least 1 input key is needed for '";
                 reply.error_bytes(&[text, name, b"' command"]);
             }
+            Stop::OverBudget(most) => reply.error_format(format_args!(
+                "ERR the write would store or return more than {}; nothing was changed",
+                Size(most)
+            )),
             Stop::Checked | Stop::Overdue | Stop::Long => unreachable!("this is no refusal"),
         }
     }
@@ -147,6 +154,7 @@ pub(super) struct Keys<'s> {
     pub(super) keyspace: Keyspace,
     pub(super) applying: Applying<'s>,
     pub(super) spec: &'static Spec,
+    pub(super) budget: &'s Budget,
     /// In an eventual keyspace: what the write has touched.
     pub(super) notes: Option<&'s mut Notes>,
 }
@@ -423,10 +431,11 @@ impl Reading<'_> {
 }
 
 /// The outcome of a read.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 #[must_use]
 pub enum Outcome {
     /// The reply is written.
+    #[default]
     Done,
     /// The read met a key that has ended by the clock, but not yet by the log. Nothing is written:
     /// read again once the log has caught up.
@@ -446,11 +455,11 @@ pub fn read(
     reply: &mut Reply<'_>,
 ) -> Outcome {
     let Run::Read(run) = spec.run else { panic!("{} reads no keys of a partition", spec.name) };
-    match run(args, &View { store, keyspace, reading }, reply) {
-        Ok(()) => Outcome::Done,
-        Err(Stop::Overdue) => Outcome::Overdue,
-        Err(Stop::Long) => Outcome::Long,
-        Err(stop) => {
+    match reply.bounded(|reply| run(args, &View { store, keyspace, reading }, reply).err()) {
+        None => Outcome::Done,
+        Some(Stop::Overdue) => Outcome::Overdue,
+        Some(Stop::Long) => Outcome::Long,
+        Some(stop) => {
             Refusal { spec, stop }.put(reply);
             Outcome::Done
         }

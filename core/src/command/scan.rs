@@ -5,7 +5,7 @@ use alloc::vec::Vec;
 use crate::command::glob;
 use crate::command::keys::{WALK, generic};
 use crate::command::numbers::integer;
-use crate::command::run::{Done, Reading, Run, Stop, View};
+use crate::command::run::{Done, Outcome, Reading, Run, Stop, View};
 use crate::command::scope::{Merge, Scope};
 use crate::command::spec::category::DANGEROUS;
 use crate::command::spec::flag::READONLY;
@@ -175,10 +175,19 @@ pub fn scan(
     reading: Reading<'_>,
     names: &mut Vec<u8>,
 ) -> Scanned {
-    let start = names.len();
-    let (mut count, mut overdue) = (0, false);
     // Both versions of the protocol have the same bulk strings.
-    let mut reply = Reply::new(names, Proto::Resp2);
+    put_names(store, keyspace, cursor, options, reading, &mut Reply::new(names, Proto::Resp2))
+}
+
+fn put_names(
+    store: &Store,
+    keyspace: Keyspace,
+    cursor: u64,
+    options: &ScanOptions<'_>,
+    reading: Reading<'_>,
+    reply: &mut Reply<'_>,
+) -> Scanned {
+    let (start, mut count, mut overdue) = (reply.bytes_len(), 0, false);
     let next = store.scan(keyspace, cursor, options.count, &mut |name, value| {
         if !options.wants(name, value) {
             return;
@@ -193,7 +202,7 @@ pub fn scan(
         }
     });
     if overdue {
-        names.truncate(start);
+        reply.truncate(start);
         return Scanned::Overdue;
     }
     Scanned::Names { count, next }
@@ -204,14 +213,32 @@ pub fn scan(
 fn scan_store<'a>(args: &Args<'a>, view: &View<'_>, reply: &mut Reply<'_>) -> Done<'a> {
     let (cursor, options) = (scan_cursor(args.at(1))?, ScanOptions::parse(args)?);
     let place = cursor & ((1 << PLACE_BITS) - 1);
-    let mut names = Vec::new();
-    let step = scan(view.store, view.keyspace, place, &options, view.reading, &mut names);
-    let Scanned::Names { count, next } = step else { return Err(Stop::Overdue) };
+    let View { store, keyspace, reading } = *view;
+    match put_step(store, keyspace, place, &options, reading, |next| next.unwrap_or(0), reply) {
+        Outcome::Overdue => Err(Stop::Overdue),
+        Outcome::Done | Outcome::Long => Ok(()),
+    }
+}
+
+/// Replies with one step of SCAN over a store. `cursor` makes the client's cursor of the next
+/// place.
+pub(crate) fn put_step(
+    store: &Store,
+    keyspace: Keyspace,
+    place: u64,
+    options: &ScanOptions<'_>,
+    reading: Reading<'_>,
+    cursor: impl FnOnce(Option<u64>) -> u64,
+    reply: &mut Reply<'_>,
+) -> Outcome {
+    let (names, step) =
+        reply.aside(|names| put_names(store, keyspace, place, options, reading, names));
+    let Scanned::Names { count, next } = step else { return Outcome::Overdue };
     reply.array(2);
-    reply.bulk_with(|out| put_decimal(out, next.unwrap_or(0)));
+    reply.bulk_with(|out| put_decimal(out, cursor(next)));
     reply.array(count);
     reply.raw(&names);
-    Ok(())
+    Outcome::Done
 }
 
 /// SSCAN, HSCAN and ZSCAN: key cursor [MATCH pattern] [COUNT count]. `name` is what the pattern
@@ -238,9 +265,8 @@ pub(super) fn scan_items<'a>(
         only_names = kind == Kind::Hash && option.eq_ignore_ascii_case(b"NOVALUES");
         if only_names { Ok(1) } else { Err(refusal_of(option)) }
     })?;
-    let (mut found, mut count, mut overdue) = (Vec::new(), 0, false);
-    let mut elements = Reply::new(&mut found, reply.proto());
-    let next = items.scan(cursor, filter.count, &mut |item| {
+    let (mut count, mut overdue) = (0, false);
+    let mut visit = |item: &[u8], elements: &mut Reply<'_>| {
         if filter.pattern.is_some_and(|glob| !glob::matches(glob, name(item), false)) {
             return;
         }
@@ -250,11 +276,13 @@ pub(super) fn scan_items<'a>(
                 elements.bulk(name(item));
                 count += 1;
             }
-            Ok(true) => count += put(item, &mut elements),
+            Ok(true) => count += put(item, elements),
             Ok(false) => {}
             Err(_) => overdue = true,
         }
-    });
+    };
+    let (found, next) =
+        reply.aside(|found| items.scan(cursor, filter.count, &mut |item| visit(item, found)));
     if overdue {
         return Err(Stop::Overdue);
     }
@@ -268,8 +296,9 @@ pub(super) fn scan_items<'a>(
 /// KEYS pattern.
 fn keys<'a>(args: &Args<'a>, view: &View<'_>, reply: &mut Reply<'_>) -> Done<'a> {
     let options = ScanOptions { pattern: Some(args.at(1)), count: usize::MAX, kind: None };
-    let mut names = Vec::new();
-    let step = scan(view.store, view.keyspace, 0, &options, view.reading, &mut names);
+    let View { store, keyspace, reading } = *view;
+    let (names, step) =
+        reply.aside(|names| put_names(store, keyspace, 0, &options, reading, names));
     let Scanned::Names { count, .. } = step else { return Err(Stop::Overdue) };
     reply.array(count);
     reply.raw(&names);

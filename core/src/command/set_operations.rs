@@ -1,5 +1,6 @@
 //! Intersections, unions and differences of sets.
 
+use alloc::collections::BTreeSet;
 use alloc::vec::Vec;
 
 use crate::command::eventual::{Merging, Reason};
@@ -87,6 +88,13 @@ pub(super) const ROWS: &[Spec] = &[
 /// Combines sets, of which some may be missing, into different members.
 type Combine = for<'s> fn(Vec<Option<Items<'s>>>) -> Vec<&'s [u8]>;
 
+/// The names of the sets from position `first` on. Behind the first set, a name counts once: its
+/// repeats change no result, but would cost time and memory.
+fn sources<'a>(args: &Args<'a>, first: usize) -> impl Iterator<Item = &'a [u8]> + use<'a> {
+    let (mut names, mut seen) = (args.iter().skip(first), BTreeSet::new());
+    names.next().into_iter().chain(names.filter(move |name| seen.insert(*name)))
+}
+
 /// The number of members that a command may visit.
 fn steps_of(sets: &[Option<Items<'_>>]) -> usize {
     sets.iter().flatten().map(|set| set.len()).sum()
@@ -142,7 +150,7 @@ fn sunion<'a>(args: &Args<'a>, view: &View<'_>, reply: &mut Reply<'_>) -> Done<'
 }
 
 fn show<'a>(combine: Combine, args: &Args<'a>, view: &View<'_>, reply: &mut Reply<'_>) -> Done<'a> {
-    let sets = args.iter().skip(1).map(|name| view.look_items(name, Kind::Set));
+    let sets = sources(args, 1).map(|name| view.look_items(name, Kind::Set));
     let sets = sets.collect::<Result<Vec<_>, _>>()?;
     view.afford(steps_of(&sets))?;
     let members = combine(sets);
@@ -177,15 +185,11 @@ fn store<'a>(
     reply: &mut Reply<'_>,
 ) -> Done<'a> {
     let mut keys = apply.keys()?;
-    let sets = args.iter().skip(2).map(|name| keys.items(name, Kind::Set));
+    let sets = sources(args, 2).map(|name| keys.items(name, Kind::Set));
     let sets = sets.collect::<Result<Vec<_>, _>>()?;
     keys.afford(steps_of(&sets))?;
     let members = combine(sets);
-    let result = keys.store.collect(Kind::Set, |set| {
-        for member in members {
-            set.put(member);
-        }
-    });
+    let result = keys.collect(Kind::Set, members.into_iter())?;
     keys.replace(args.at(1), &result, reply);
     Ok(())
 }

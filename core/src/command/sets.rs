@@ -193,6 +193,7 @@ fn spop<'a>(args: &Args<'a>, apply: Apply<'_>, reply: &mut Reply<'_>) -> Done<'a
     let pages = || set.map_or(0, Items::pages) as u64;
     let chance = planted!(keys.chance(), keys.applying.bug, PopsByPages => pages());
     let popped = set.map(|set| choose(set, count.unwrap_or(1), chance)).unwrap_or_default();
+    keys.budget.claim_each(|| popped.iter().copied())?;
     match count {
         Some(_) => reply.set(popped.len()),
         None if popped.is_empty() => reply.null(),
@@ -248,7 +249,14 @@ fn srandmember<'a>(args: &Args<'a>, view: &View<'_>, reply: &mut Reply<'_>) -> D
         None => Vec::new(),
         Some(set) if count.is_some_and(|count| count < 0) => {
             choice::check_repeats(set, number)?;
-            choice::any(set.len(), number, chance).filter_map(|rank| set.at(rank)).collect()
+            reply.array(number);
+            for member in choice::any(set.len(), number, chance).filter_map(|rank| set.at(rank)) {
+                if reply.is_full() {
+                    break;
+                }
+                reply.bulk(member);
+            }
+            return Ok(());
         }
         Some(set) => choose(set, number, chance),
     };

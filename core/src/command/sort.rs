@@ -1,9 +1,9 @@
 //! SORT and `SORT_RO`.
 
-use alloc::borrow::Cow;
 use alloc::vec::Vec;
 use core::ops::Range;
 
+use crate::command::budget::ELEMENT_BYTES;
 use crate::command::eventual::{Merging, Reason};
 use crate::command::numbers::{integer, parse_float};
 use crate::command::run::{Apply, Done, Keys, Run, Stop, View};
@@ -123,12 +123,12 @@ impl<'a> Options<'a> {
         Ok(options)
     }
 
-    /// The values to return for the elements of a key. A missing value is `None`.
-    fn run<'s>(
+    /// The wanted elements of a key, in order.
+    fn elements<'s>(
         &self,
         name: &[u8],
         source: &'s dyn Source,
-    ) -> Result<Vec<Option<Text<'s>>>, Stop<'static>> {
+    ) -> Result<Vec<&'s [u8]>, Stop<'static>> {
         let Some(value) = source.value(name)? else { return Ok(Vec::new()) };
         let items = match value.content {
             Content::Items(items) if items.kind() != Kind::Hash => items,
@@ -149,16 +149,46 @@ impl<'a> Options<'a> {
         } else if kind != Kind::Set && self.descending {
             elements.reverse();
         }
-        let mut found = Vec::new();
-        for &element in &elements[self.range(elements.len())] {
-            if self.gets.is_empty() {
-                found.push(Some(Text::Whole(element)));
+        let Range { start, end } = self.range(elements.len());
+        elements.truncate(end);
+        elements.drain(..start);
+        Ok(elements)
+    }
+
+    /// The patterns that find the values of each element.
+    fn patterns(&self) -> &[&'a [u8]] {
+        if self.gets.is_empty() { &[b"#"] } else { &self.gets }
+    }
+
+    /// The values of the elements, one by one: together they may not fit into memory. A missing
+    /// value is `None`.
+    fn values<'s>(
+        &self,
+        elements: &[&'s [u8]],
+        source: &'s dyn Source,
+    ) -> impl Iterator<Item = Result<Option<Text<'s>>, Stop<'static>>> {
+        elements.iter().flat_map(move |element| {
+            self.patterns().iter().map(move |pattern| follow(pattern, element, source))
+        })
+    }
+
+    /// Replies with the values for the elements of a key.
+    fn put(&self, name: &[u8], source: &dyn Source, reply: &mut Reply<'_>) -> Done<'static> {
+        let elements = self.elements(name, source)?;
+        let (start, count) = (reply.bytes_len(), elements.len() * self.patterns().len());
+        reply.array(count);
+        // Each value has at least a byte, and is refused without a look at the keys.
+        reply.takes(count);
+        for value in self.values(&elements, source) {
+            if reply.is_full() {
+                break;
             }
-            for pattern in &self.gets {
-                found.push(follow(pattern, element, source)?);
+            match value.inspect_err(|_| reply.truncate(start))? {
+                Some(text) => reply.bulk_pieces(text.len(), text.pieces()),
+                None => reply.null(),
             }
         }
-        Ok(found)
+        Ok(())
     }
 
     /// Sorts elements by their weights. Elements with equal numbers are sorted by their bytes.
@@ -174,16 +204,16 @@ impl<'a> Options<'a> {
                 None => Some(Text::Whole(element)),
             };
             let weight = if self.alpha {
-                (Score::new(0.0), weight.map(contiguous))
+                (Score::new(0.0), weight)
             } else {
                 let number = weight.map_or(Some(0.0), number_of);
                 let number =
                     number.ok_or("ERR One or more scores can't be converted into double")?;
-                (Score::new(number), Some(Cow::Borrowed(element)))
+                (Score::new(number), Some(Text::Whole(element)))
             };
             weighed.push((weight, element));
         }
-        weighed.sort_by(|(one, _), (other, _)| one.cmp(other));
+        weighed.sort_by_key(|(weight, _)| *weight);
         if self.descending {
             weighed.reverse();
         }
@@ -267,10 +297,6 @@ fn has_star(pattern: &[u8]) -> bool {
     pattern.contains(&b'*')
 }
 
-fn contiguous(text: Text<'_>) -> Cow<'_, [u8]> {
-    text.whole().map_or_else(|| Cow::Owned(text.to_vec()), Cow::Borrowed)
-}
-
 /// The number in a text. An empty one is 0.
 fn number_of(text: Text<'_>) -> Option<f64> {
     let bytes = text.whole()?;
@@ -282,34 +308,35 @@ fn sort<'a>(args: &Args<'a>, apply: Apply<'_>, reply: &mut Reply<'_>) -> Done<'a
     let options = Options::parse(args, true)?;
     let mut keys = apply.keys()?;
     let Some(destination) = options.store.map(|at| args.at(at)) else {
-        if !reply.is_nowhere() {
-            put(&options.run(args.at(1), &keys)?, reply);
+        if reply.is_nowhere() {
+            return Ok(());
         }
-        return Ok(());
+        return reply
+            .bounded(|reply| options.put(args.at(1), &keys, reply).err())
+            .map_or(Ok(()), Err);
     };
-    let found = options.run(args.at(1), &keys)?;
-    let found = found.into_iter().map(|value| value.map_or(Vec::new(), Text::to_vec));
-    let found: Vec<Vec<u8>> = found.collect();
-    let sorted =
-        keys.store.collect(Kind::List, |list| found.iter().for_each(|value| list.push(value)));
+    let elements = options.elements(args.at(1), &keys)?;
+    keys.budget.claim(elements.len() * options.patterns().len() * ELEMENT_BYTES)?;
+    for value in options.values(&elements, &keys) {
+        keys.budget.claim(value?.map_or(0, Text::len))?;
+    }
+    let sorted = keys.store.collect(Kind::List, |list| {
+        for value in options.values(&elements, &keys).flatten() {
+            list.push(&value.map_or(Vec::new(), Text::to_vec));
+        }
+    });
     keys.replace(destination, &sorted, reply);
     Ok(())
 }
 
 /// `SORT_RO` key [BY pattern] [LIMIT offset count] [GET pattern ...] [ASC | DESC] [ALPHA].
 fn sort_ro<'a>(args: &Args<'a>, view: &View<'_>, reply: &mut Reply<'_>) -> Done<'a> {
-    put(&Options::parse(args, false)?.run(args.at(1), view)?, reply);
-    Ok(())
+    Options::parse(args, false)?.put(args.at(1), view, reply)
 }
 
-fn put(found: &[Option<Text<'_>>], reply: &mut Reply<'_>) {
-    reply.array(found.len());
-    for value in found {
-        match value {
-            Some(text) => reply.bulk_pieces(text.len(), text.pieces()),
-            None => reply.null(),
-        }
-    }
+/// Whether SORT stores values that its patterns find. One element may then store many.
+pub(super) fn stores_what_it_gets(args: &Args<'_>) -> bool {
+    Options::parse(args, true).is_ok_and(|it| it.store.is_some() && !it.gets.is_empty())
 }
 
 /// Where SORT names the key for its result.

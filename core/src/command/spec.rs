@@ -161,6 +161,11 @@ impl Spec {
         }
     }
 
+    /// Whether the command does nothing but answer.
+    pub(crate) fn only_answers(&self) -> bool {
+        matches!(self.run, Run::Read(_) | Run::Answer(_)) && !self.has(flag::PUBSUB)
+    }
+
     /// Whether all bits of `flag` are set.
     #[inline]
     pub const fn has(&self, flag: u32) -> bool {

@@ -14,6 +14,9 @@ use crate::resp::{Args, Reply};
 use crate::store::{Text, Value, WrongType};
 use crate::time::WallTime;
 
+/// Copying this many bytes costs about as much as visiting an item.
+const STEP_BYTES: usize = 64;
+
 /// A command on strings.
 pub(super) const fn string(name: &'static str, arity: i8, run: Run, flags: u32) -> Spec {
     Spec::new(name, arity, run, flags).categories(STRING)
@@ -151,7 +154,15 @@ pub(super) fn put_text(text: Text<'_>, reply: &mut Reply<'_>) {
 /// Copying a string costs about as much as visiting this many items.
 #[inline]
 pub(super) fn steps_of(text: Text<'_>) -> usize {
-    text.len() / 64
+    text.len() / STEP_BYTES
+}
+
+/// Replies to a write with a string, before the write changes anything.
+pub(super) fn return_text(keys: &Keys<'_>, text: Text<'_>, reply: &mut Reply<'_>) -> Done<'static> {
+    keys.afford(steps_of(text))?;
+    keys.budget.claim(text.len())?;
+    put_text(text, reply);
+    Ok(())
 }
 
 /// Replies with the value of a key, or null.
@@ -159,8 +170,7 @@ fn put_value(keys: &Keys<'_>, name: &[u8], reply: &mut Reply<'_>) -> Result<(), 
     match keys.get(name) {
         Some(value) => {
             let text = value.text()?;
-            keys.afford(steps_of(text))?;
-            put_text(text, reply);
+            return_text(keys, text, reply)?;
         }
         None => reply.null(),
     }
@@ -212,12 +222,15 @@ fn getttl<'a>(args: &Args<'a>, view: &View<'_>, reply: &mut Reply<'_>) -> Done<'
 
 /// MGET key [key ...].
 fn mget<'a>(args: &Args<'a>, view: &View<'_>, reply: &mut Reply<'_>) -> Done<'a> {
-    let mut steps = 0;
+    let mut bytes = 0;
     for name in args.iter().skip(1) {
         let text = view.peek(name)?.and_then(|value| value.text().ok());
-        steps += text.map_or(0, steps_of);
+        bytes += text.map_or(0, Text::len);
     }
-    view.afford(steps)?;
+    if !reply.takes(bytes) && reply.is_full() {
+        return Ok(());
+    }
+    view.afford(bytes / STEP_BYTES)?;
     reply.array(args.len() - 1);
     for name in args.iter().skip(1) {
         match view.look(name)?.map(Value::text) {
@@ -383,8 +396,7 @@ fn set_if<'a>(
     match old {
         Some(old) if options.get => {
             let text = old.text()?;
-            keys.afford(steps_of(text))?;
-            put_text(text, reply);
+            return_text(&keys, text, reply)?;
         }
         None if options.get => reply.null(),
         _ if refused => reply.null(),

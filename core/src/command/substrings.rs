@@ -93,12 +93,20 @@ fn append<'a>(args: &Args<'a>, apply: Apply<'_>, reply: &mut Reply<'_>) -> Done<
     if start + value.len() > LONGEST {
         return Err(texts::TOO_LONG.into());
     }
+    claim_splice(&keys, start, start + value.len(), value)?;
     match old {
         Some((_, deadline)) => keys.splice(name, start, value, deadline),
         None => keys.set(name, value, None),
     }
     reply.integer(length(start + value.len()));
     Ok(())
+}
+
+/// Claims the bytes to write `part` up to `end` into a string of `len` bytes: the zeros before
+/// the part. An eventual keyspace records the whole new string.
+fn claim_splice(keys: &Keys<'_>, len: usize, end: usize, part: &[u8]) -> Done<'static> {
+    let zeros = (end - part.len()).saturating_sub(len);
+    keys.budget.claim(if keys.notes.is_some() { len.max(end) } else { zeros })
 }
 
 /// The length of the string of a key, and its deadline.
@@ -151,6 +159,7 @@ fn setrange<'a>(args: &Args<'a>, apply: Apply<'_>, reply: &mut Reply<'_>) -> Don
         reply.integer(length(len));
         return Ok(());
     }
+    claim_splice(&keys, len, offset + part.len(), part)?;
     if old.is_none() {
         keys.create(name);
     }
@@ -208,8 +217,8 @@ impl LcsOptions {
 /// LCS key1 key2 [LEN] [IDX] [MINMATCHLEN length] [WITHMATCHLEN].
 fn lcs<'a>(args: &Args<'a>, view: &View<'_>, reply: &mut Reply<'_>) -> Done<'a> {
     let text = |at| match view.look(args.at(at))?.map(Value::text) {
-        None => Ok(Vec::new()),
-        Some(Ok(text)) => view.afford(steps_of(text)).map(|()| text.to_vec()),
+        None => Ok(Text::Whole(&[])),
+        Some(Ok(text)) => view.afford(steps_of(text)).map(|()| text),
         Some(Err(WrongType)) => {
             Err(Stop::Error("ERR The specified keys must contain string values"))
         }
@@ -220,6 +229,7 @@ fn lcs<'a>(args: &Args<'a>, view: &View<'_>, reply: &mut Reply<'_>) -> Done<'a> 
         return Err("ERR Insufficient memory, transient memory for LCS exceeds 64 MB".into());
     }
     view.afford(one.len() * other.len() / 16)?;
+    let (one, other) = (one.to_vec(), other.to_vec());
     let table = Table::new(&one, &other);
     if options.length {
         reply.integer(length(table.at(one.len(), other.len()) as usize));

@@ -15,6 +15,7 @@ use alloc::vec::Vec;
 use core::cell::Cell;
 
 use crate::bytes::{Malformed, Reader, patch_u32, put_bytes, put_u8, put_u32, put_u64};
+use crate::command::budget::Budget;
 use crate::command::eventual::{Merging, Reason};
 use crate::command::long::keys_of;
 use crate::command::notes::Notes;
@@ -29,7 +30,7 @@ use crate::command::spec::flag::{
 use crate::command::spec::{KEY, KeySpec, Spec};
 use crate::command::table::resolve;
 use crate::ids::{KEYSPACES, Key, Keyspace};
-use crate::resp::{Args, ArgsBuffer, Reply};
+use crate::resp::{Args, ArgsBuffer, Reply, Size};
 use crate::store::{Content, Store, Version};
 use crate::time::WallTime;
 
@@ -37,7 +38,6 @@ use crate::time::WallTime;
 /// the client has them.
 const MOST_ANSWERED: usize = 64 << 20;
 
-const TOO_LONG: &str = "ERR the answers of a transaction have at most 64 MB: read less at once";
 const MALFORMED: &str = "ERR malformed transaction";
 
 /// The rows, by name. The session carries out the other commands on transactions.
@@ -227,9 +227,12 @@ impl<'a> Transaction<'a> {
         &self,
         store: &mut Store,
         applying: Applying<'_>,
+        budget: &Budget,
         reply: &mut Reply<'_>,
     ) -> Done<'static> {
-        self.each(reply, |command, place, reply| command.run(place, store, applying, None, reply))
+        self.each(reply, |command, place, reply| {
+            command.run(place, store, applying, budget, None, reply)
+        })
     }
 
     /// Lets `run` carry out each command, with its place among them.
@@ -239,17 +242,30 @@ impl<'a> Transaction<'a> {
         mut run: impl FnMut(&Queued<'_>, usize, &mut Reply<'_>) -> Done<'static>,
     ) -> Done<'static> {
         reply.array(self.commands.len());
-        let start = reply.bytes_len();
+        let (start, most) = (reply.bytes_len(), answers_most(reply.most()));
         for (place, command) in self.commands.iter().enumerate() {
             let reads = matches!(command.spec.run, Run::Read(_));
-            if reads && reply.bytes_len() - start > MOST_ANSWERED {
-                reply.error(TOO_LONG);
+            if reads && reply.bytes_len() - start > most {
+                answers_too_long(most, reply);
             } else if !(reads && reply.is_nowhere()) {
                 run(command, place, reply)?;
             }
         }
         Ok(())
     }
+}
+
+/// Bytes of the answers of a transaction, where one answer may have `result_bytes`.
+pub(crate) fn answers_most(result_bytes: usize) -> usize {
+    MOST_ANSWERED.min(result_bytes)
+}
+
+/// Replies to a command of a transaction whose answers have more than `most` bytes.
+pub(crate) fn answers_too_long(most: usize, reply: &mut Reply<'_>) {
+    reply.error_format(format_args!(
+        "ERR the answers of a transaction have at most {}: read less at once",
+        Size(most)
+    ));
 }
 
 /// The commands in the arguments of EXEC.
@@ -285,7 +301,7 @@ pub fn may_join(spec: &Spec) -> bool {
 /// EXEC: all commands, or none if a watched key has changed. Nothing comes between them.
 fn exec<'a>(args: &Args<'a>, apply: Apply<'_>, reply: &mut Reply<'_>) -> Done<'a> {
     let transaction = Transaction::parse(args).map_err(|_| MALFORMED)?;
-    let Keys { store, applying, .. } = apply.keys()?;
+    let Keys { store, applying, budget, .. } = apply.keys()?;
     if !transaction.is_current(store, applying.now) {
         reply.null_array();
         return Ok(());
@@ -293,12 +309,12 @@ fn exec<'a>(args: &Args<'a>, apply: Apply<'_>, reply: &mut Reply<'_>) -> Done<'a
     let may_take_long = args.len() + transaction.items(store) > applying.steps;
     let keys = if may_take_long { transaction.keys() } else { None };
     let Some(keys) = keys else {
-        return transaction.run(store, Applying { steps: usize::MAX, ..applying }, reply);
+        return transaction.run(store, Applying { steps: usize::MAX, ..applying }, budget, reply);
     };
     // A command may turn out to be too long when others have already changed their keys. So the
     // transaction works on copies, which share large values.
     let (mut part, start) = (store.part(keys.iter().copied()), reply.bytes_len());
-    let done = transaction.run(&mut part, applying, reply);
+    let done = transaction.run(&mut part, applying, budget, reply);
     match done {
         Ok(()) => store.rejoin(&mut part, applying.version, keys.into_iter()),
         Err(_) => reply.truncate(start),
@@ -329,13 +345,14 @@ impl Queued<'_> {
         place: usize,
         store: &mut Store,
         applying: Applying<'_>,
+        budget: &Budget,
         notes: Option<&mut Notes>,
         reply: &mut Reply<'_>,
     ) -> Done<'static> {
         let Self { spec, keyspace, ref args } = *self;
         let done = match spec.run {
             Run::Write(run) => {
-                run(args, Apply::to(Keys { store, keyspace, applying, spec, notes }), reply)
+                run(args, Apply::to(Keys { store, keyspace, applying, spec, budget, notes }), reply)
             }
             Run::Read(run) => {
                 let Applying { now, version, steps, bug, .. } = applying;
@@ -343,7 +360,8 @@ impl Queued<'_> {
                 let chance = xxhash_rust::xxh3::xxh3_64(&chance);
                 let found = Cell::new(Found::default());
                 let reading = Reading { log: now, clock: now, chance, found: &found, steps, bug };
-                run(args, &View { store, keyspace, reading }, reply)
+                let view = &View { store, keyspace, reading };
+                reply.bounded(|reply| run(args, view, reply).err()).map_or(Ok(()), Err)
             }
             _ => unreachable!("the transaction was read"),
         };

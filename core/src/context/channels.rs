@@ -97,7 +97,7 @@ impl Context<'_> {
         if published.partition < *newest {
             return self.close_subscribers();
         }
-        self.sessions.deliver(published, &mut self.out.replies);
+        self.sessions.deliver(published, self.config.limits.result_bytes, self.out);
     }
 
     /// Tells a new leader which channels of a partition have subscribers on this node.

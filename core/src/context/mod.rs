@@ -24,7 +24,7 @@ use crate::peers::Peers;
 use crate::placement::Partitioning;
 use crate::raft::{self, Journal};
 use crate::resp::{Proto, Reply};
-use crate::ring::Ring;
+use crate::ring::{Level, Ring};
 use crate::rng::Chance;
 use crate::session::Sessions;
 use crate::time::{Instant, Now, Span};
@@ -115,9 +115,10 @@ impl Journal for Wal {
         partition: PartitionId,
         term: Term,
         index: crate::ids::Index,
+        commit: crate::ids::Index,
         bytes: &[u8],
     ) -> u64 {
-        let record = Wal::entry(self, partition, term, index, bytes);
+        let record = self.entry_after(commit, partition, term, index, bytes);
         // Nodes delete replicas because of these entries, so no loss of power may take them.
         if partition == PartitionId::RING || crate::entry::needs_sync(bytes) {
             self.sync_last_entry();
@@ -179,6 +180,15 @@ impl Context<'_> {
     /// Whether it also hears this node, and its disk answers.
     pub(crate) fn seems_fit(&self, node: NodeId) -> bool {
         self.peers.seems_fit(node, self.now.mono)
+    }
+
+    /// Whether the ring is below a level that all its members are ready for.
+    pub(crate) fn may_rise_to(&self, level: Level) -> bool {
+        let is_ready = |node| {
+            node == self.config.node
+                || self.peers.level(node) >= Some(level) && self.seems_fit(node)
+        };
+        self.ring.level() < level && !self.ring.is_fixed() && self.ring.nodes().all(is_ready)
     }
 
     /// Lets another thread free something large.

@@ -3,7 +3,7 @@
 
 use alloc::vec::Vec;
 
-use crate::command::{self, Outcome, PLACE_BITS, Reading, ScanOptions, Scanned, scan_cursor};
+use crate::command::{self, Outcome, PLACE_BITS, Reading, ScanOptions, scan_cursor};
 use crate::ids::{Keyspace, PartitionId};
 use crate::placement::Partitioning;
 use crate::resp::{Args, Reply, put_decimal};
@@ -49,19 +49,10 @@ pub(crate) fn scan(
         }
     };
     let place = cursor & ((1 << PLACE_BITS) - 1);
-    let mut names = Vec::new();
-    let step = command::scan(store, keyspace, place, &options, reading, &mut names);
-    let Scanned::Names { count, next } = step else {
-        return Outcome::Overdue;
-    };
-    let next = match next {
+    let next = |place| match place {
         Some(place) => u64::from(id.0) << PLACE_BITS | place,
         None if id.0 + 1 < partitioning.end().0 => u64::from(id.0 + 1) << PLACE_BITS,
         None => 0,
     };
-    reply.array(2);
-    reply.bulk_with(|out| put_decimal(out, next));
-    reply.array(count);
-    reply.raw(&names);
-    Outcome::Done
+    reply.bounded(|reply| command::put_step(store, keyspace, place, &options, reading, next, reply))
 }

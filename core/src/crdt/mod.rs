@@ -71,10 +71,11 @@ pub use compare::Taken;
 pub use entry::actor_of_batch;
 pub use inspect::{BatchView, RecordContent, RecordView};
 pub use position::Position;
+pub(crate) use snapshot::Loading;
 pub use sweep::{Sweep, Swept};
 
 use crate::bytes::Malformed;
-use crate::command::{Applying, Merging, Notes, Queued, Spec, items_for};
+use crate::command::{Applying, Budget, Merging, Notes, Queued, Spec, items_for};
 use crate::config::{EngineConfig, planted};
 use crate::crdt::compare::Piece;
 use crate::crdt::entry::{Batch, Entry, OpenBatch};
@@ -151,7 +152,19 @@ impl Crdt {
         actor: Actor,
         chunks: &[Vec<u8>],
     ) -> Result<Self, Malformed> {
-        snapshot::load(config, chunks).map(|state| Self::with_state(config, actor, state))
+        let (header, rest) = chunks.split_first().ok_or(Malformed)?;
+        let mut loading = Loading::begin(config, header, !chunks.iter().any(Vec::is_empty))?;
+        rest.iter().try_for_each(|chunk| loading.take_chunk(chunk))?;
+        Self::loaded(config, actor, loading)
+    }
+
+    /// The replica of a snapshot whose chunks are all taken.
+    pub(crate) fn loaded(
+        config: &EngineConfig,
+        actor: Actor,
+        loading: Loading,
+    ) -> Result<Self, Malformed> {
+        loading.end().map(|state| Self::with_state(config, actor, state))
     }
 
     fn with_state(config: &EngineConfig, actor: Actor, state: State) -> Self {
@@ -250,6 +263,8 @@ impl Crdt {
     ) {
         self.finish_change();
         let (Writing { now, keyspaces, .. }, mut cells) = (at, 0);
+        // Peers get the result and not the command, so the bound of this node holds.
+        let budget = &Budget::new(reply.most());
         Queued { spec, keyspace, args: *args }.unfold(reply, |command, place, reply| {
             // The notes of a command refer to the view as that command has left it.
             cells += self.record(usize::MAX);
@@ -258,10 +273,11 @@ impl Crdt {
             view.version.0 += 1;
             let (version, steps, visited) = (view.version, usize::MAX, &Cell::new(0));
             let applying = Applying { now, version, steps, visited, bug: *bug };
-            command.run(place, &mut view.store, applying, Some(&mut self.notes), reply)
+            command.run(place, &mut view.store, applying, budget, Some(&mut self.notes), reply)
         });
         cells += self.record(at.steps);
-        at.visited.set(at.visited.get() + cells.max(1) + items_for(args.bytes_len()));
+        let copied = items_for(args.bytes_len() + budget.claimed());
+        at.visited.set(at.visited.get() + cells.max(1) + copied);
     }
 
     /// Whether the last write is in the view, but not all of it in the records yet. Its answer must

@@ -49,23 +49,6 @@ pub(super) fn next_chunk(shelf: &mut Shelf, out: &mut Vec<u8>, budget: usize) ->
     !shelf.stores().into_iter().any(Store::snapshot_in_progress)
 }
 
-/// Loads a snapshot. If a chunk is empty, the state has the other records, and has seen nothing.
-pub(super) fn load(config: &EngineConfig, chunks: &[Vec<u8>]) -> Result<State, Malformed> {
-    let (header, chunks) = chunks.split_first().ok_or(Malformed)?;
-    let is_whole = !header.is_empty() && chunks.iter().all(|chunk| !chunk.is_empty());
-    let header = if header.is_empty() { Header::default() } else { Header::decode(header)? };
-    let keeps_seen = planted!(is_whole, config.bug, SalvageKeepsSeen => true);
-    let state = State::new(config, if keeps_seen { header.seen } else { Seen::default() });
-    let mut loader = Loader { state, stores: [(); 3].map(|()| new_store(config)), is_whole };
-    loader.state.apply(Deltas::checked(header.flushes, |_| true)?, Source::Snapshot);
-    for chunk in chunks {
-        loader.take_chunk(chunk)?;
-    }
-    let tally = loader.state.shelf.tally();
-    let is_sound = !is_whole || (tally.records, tally.sum) == (header.records, header.digest);
-    if is_sound { Ok(loader.state) } else { Err(Malformed) }
-}
-
 #[derive(Default)]
 struct Header<'a> {
     records: u64,
@@ -85,21 +68,48 @@ impl<'a> Header<'a> {
     }
 }
 
-struct Loader {
+/// A snapshot that is being loaded.
+#[derive(Debug)]
+pub(crate) struct Loading {
     state: State,
     /// What is read and not taken yet, as in [`Shelf::stores`]. A long string waits for its head.
     stores: [Store; 3],
     is_whole: bool,
+    /// The number of records and their digest, as the header has them.
+    tally: (u64, u64),
 }
 
-impl Loader {
-    fn take_chunk(&mut self, chunk: &[u8]) -> Result<(), Malformed> {
+impl Loading {
+    /// Begins with the header. Unless the snapshot `is_whole`, some chunks are empty. Then the
+    /// state has the other records, and has seen nothing.
+    pub(crate) fn begin(
+        config: &EngineConfig,
+        header: &[u8],
+        is_whole: bool,
+    ) -> Result<Self, Malformed> {
+        let header = if header.is_empty() { Header::default() } else { Header::decode(header)? };
+        let keeps_seen = planted!(is_whole, config.bug, SalvageKeepsSeen => true);
+        let mut state = State::new(config, if keeps_seen { header.seen } else { Seen::default() });
+        state.apply(Deltas::checked(header.flushes, |_| true)?, Source::Snapshot);
+        let stores = [(); 3].map(|()| new_store(config));
+        Ok(Self { state, stores, is_whole, tally: (header.records, header.digest) })
+    }
+
+    /// The state, after the last chunk.
+    pub(super) fn end(self) -> Result<State, Malformed> {
+        let tally = self.state.shelf.tally();
+        let is_sound = !self.is_whole || (tally.records, tally.sum) == self.tally;
+        if is_sound { Ok(self.state) } else { Err(Malformed) }
+    }
+
+    /// Takes the next chunk.
+    pub(crate) fn take_chunk(&mut self, chunk: &[u8]) -> Result<(), Malformed> {
         let Some((&number, chunk)) = chunk.split_first() else {
             self.stores.iter_mut().for_each(Store::lose_chunk);
             return Ok(());
         };
         self.stores.get_mut(usize::from(number)).ok_or(Malformed)?.load_chunk(chunk)?;
-        let Self { state, stores: [long, elements, heads], is_whole } = self;
+        let Self { state, stores: [long, elements, heads], is_whole, .. } = self;
         for keyspace in (0..KEYSPACES).map(Keyspace) {
             for (_, name, value) in elements.keys_from(keyspace, 0) {
                 for field in value.items(Kind::Hash).map_err(|_| Malformed)?.iter().map(Field::of) {
@@ -134,6 +144,7 @@ fn take_head(
             let mut whole = Vec::new();
             Content::Value(Kind::String, text, record.deadline()).put(record.rank(), &mut whole);
             long.remove(key, Version(0));
+            long.free(usize::MAX);
             take(state, Cell::Key(key), &whole)?;
         } else if is_whole {
             return Err(Malformed);

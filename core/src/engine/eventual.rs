@@ -8,7 +8,7 @@ use crate::config::EngineConfig;
 use crate::context::Context;
 use crate::engine::partitions::{Partition, Partitions};
 use crate::event::Event;
-use crate::eventual::{EventualPartition, is_founded};
+use crate::eventual::{EventualPartition, Restore, is_founded};
 use crate::ids::{Life, NodeId, PartitionId};
 use crate::message::Eventual;
 use crate::ring::Ring;
@@ -40,7 +40,8 @@ impl Partitions {
             return;
         };
         for (id, found) in leftovers.extract_if(.., |id, _| ring.is_eventual(*id)) {
-            if !self.open_eventual(id).recover(&found, config, (context.life, context.chance)) {
+            let data = (Restore::of(&found, config), &found);
+            if !self.open_eventual(id).recover(data, config, (context.life, context.chance)) {
                 context.out.events.push(Event::Corrupt { partition: id });
             }
         }
@@ -61,7 +62,7 @@ impl Partitions {
 /// Damage to an only copy is an error, unless the operator accepts the loss.
 pub(super) fn recover(
     ring: &Ring,
-    found: &mut Recovered,
+    (found, mut loaded): (&mut Recovered, BTreeMap<PartitionId, Restore>),
     (config, life, chance): (&EngineConfig, Life, &mut Chance),
     events: &mut Vec<Event>,
 ) -> Result<Vec<Partition>, WalError> {
@@ -76,8 +77,10 @@ pub(super) fn recover(
         let own = found.partitions.remove(&id);
         let is_damaged = own.as_ref().map_or(found.damaged, |own| own.damaged);
         let mut eventual = EventualPartition::new(id);
-        let is_decoded =
-            own.as_ref().is_none_or(|own| eventual.recover(own, config, (life, chance)));
+        let is_decoded = own.as_ref().is_none_or(|own| {
+            let restore = loaded.remove(&id).unwrap_or_else(|| Restore::of(own, config));
+            eventual.recover((restore, own), config, (life, chance))
+        });
         if !is_decoded {
             events.push(Event::Corrupt { partition: id });
         }

@@ -5,6 +5,7 @@ use alloc::string::ToString as _;
 use alloc::sync::Arc;
 use alloc::vec::Vec;
 use core::cell::Cell;
+use core::task::Poll;
 
 use crate::bytes::BufferPool;
 use crate::command::connection::Settings;
@@ -13,6 +14,7 @@ use crate::context::Counts;
 use crate::engine::clients::Clients;
 use crate::engine::clients::users_copy::UsersCopy;
 use crate::engine::disk::Disk;
+use crate::engine::loading::{Loaded, Loading};
 use crate::engine::meter::Meter;
 use crate::engine::partitions::rebalance::Strays;
 use crate::engine::partitions::verify::Verifying;
@@ -37,7 +39,8 @@ use crate::wal::{
     WalRecovery,
 };
 
-/// Turns files into an engine; an empty listing makes one that has never run.
+/// Turns files into an engine; an empty listing makes one that has never run. It builds the keys
+/// while it reads, so it needs little more memory than they do.
 #[derive(Debug)]
 pub struct Recovery {
     config: EngineConfig,
@@ -45,6 +48,9 @@ pub struct Recovery {
     ring: Option<(Ring, Member)>,
     seed: Seed,
     wal: WalRecovery,
+    /// The ring that the engine begins with, once the disk has shown whether it has one.
+    begins_with: Option<Ring>,
+    loaded: Loaded,
 }
 
 impl Recovery {
@@ -63,7 +69,8 @@ impl Recovery {
         };
         let wal = WalRecovery::new(identity, config.limits.segment_bytes, listing, config.bug);
         let wal = if config.accept_loss { wal.salvaging() } else { wal };
-        Self { config, placement: Arc::clone(placement), ring: None, seed, wal }
+        let (placement, loaded) = (Arc::clone(placement), Loaded::default());
+        Self { config, placement, ring: None, seed, wal, begins_with: None, loaded }
     }
 
     /// Lets nodes join and leave. The engine follows the ring on its disk, or else `first`. It
@@ -94,7 +101,32 @@ impl Recovery {
 
     /// Takes the content of the file in [`Recovery::wants`]; `None` if nothing of it can be read.
     pub fn feed<'f>(&mut self, file: impl Into<FileContent<'f>>) -> Result<(), WalError> {
-        self.wal.feed(file.into())
+        self.feed_piece(file, true)
+    }
+
+    /// Takes the next piece of that file, of any size. [`FileContent::unreadable`] counts from the
+    /// start of the piece. Snapshots are loaded piece by piece; a segment is put together first.
+    pub fn feed_piece<'f>(
+        &mut self,
+        piece: impl Into<FileContent<'f>>,
+        is_last: bool,
+    ) -> Result<(), WalError> {
+        // Salvage decides at its end what to do with the data, and outlines build no keys.
+        if self.begins_with.is_none() && self.wal.may_load() {
+            self.begins_with = self.first_ring();
+        }
+        let Self { config, wal, begins_with, loaded, .. } = self;
+        let loading = &mut Loading { config, ring: begins_with.as_ref(), loaded };
+        wal.feed_piece(&piece.into(), is_last, loading)
+    }
+
+    /// The ring on the disk, or else the given one: there is none yet, or damage has destroyed it.
+    /// `None` while the disk may still show one.
+    fn first_ring(&self) -> Option<Ring> {
+        let Poll::Ready(chunk) = self.wal.ring_chunk() else { return None };
+        let own = chunk.and_then(|chunk| Ring::decode(chunk).ok());
+        let given = || self.ring.as_ref().map(|(first, _)| first.clone());
+        Some(own.or_else(given).unwrap_or_else(|| Ring::fixed(&self.placement)))
     }
 
     /// The term and vote of each partition in the log; other partitions have none. Also returns the
@@ -111,10 +143,11 @@ impl Recovery {
 
     /// Makes the engine. `out` gets its first writes and events. The driver takes the first turn at
     /// once.
-    pub fn finish(self, now: Now, out: &mut Outputs) -> Result<Engine, WalError> {
-        let Self { config, placement, ring, seed, wal } = self;
-        let (first, me) =
-            ring.unwrap_or_else(|| (Ring::fixed(&placement), Member::new(config.node)));
+    pub fn finish(mut self, now: Now, out: &mut Outputs) -> Result<Engine, WalError> {
+        let ring =
+            self.begins_with.take().or_else(|| self.first_ring()).expect("all files are fed");
+        let Self { config, placement, ring: given, seed, wal, mut loaded, .. } = self;
+        let me = given.map_or_else(|| Member::new(config.node), |(_, me)| me);
         let mut chance = Chance::new(seed, 1);
         let begin = Beginning {
             salt: chance.bits() as u32,
@@ -125,11 +158,10 @@ impl Recovery {
         let (mut found, mut wal) = wal.finish(begin);
         wal.flush(now.mono, &mut out.disk);
         out.events.append(&mut found.events);
-        let ring = ring_on_disk(&found).unwrap_or(first);
         let users = UsersCopy::recover(&mut found);
         let mut partitions = eventual::recover(
             &ring,
-            &mut found,
+            (&mut found, loaded.eventual),
             (&config, wal.life(), &mut chance),
             &mut out.events,
         )?;
@@ -138,7 +170,10 @@ impl Recovery {
                 continue;
             }
             let own = own_replica(id, config.node, &ring, &mut found);
-            let replica = own.map(|own| Replica::recover(id, &config, &ring, own, now));
+            let replica = own.map(|own| match loaded.consensus.remove(&id) {
+                Some(restore) => restore.finish(&own, &config, &ring, now),
+                None => Replica::recover(id, &config, &ring, &own, now),
+            });
             if let Some(replica) = &replica {
                 if replica.is_lost(config.node, &ring) {
                     return Err(WalError::Lost(id));
@@ -160,12 +195,6 @@ impl Recovery {
         }
         Ok(assemble(config, (ring, follower, users), chance, partitions, wal, now))
     }
-}
-
-/// The ring on the disk, unless there is none yet or damage has destroyed it.
-fn ring_on_disk(found: &Recovered) -> Option<Ring> {
-    let (.., chunks) = found.partitions.get(&PartitionId::RING_COPY)?.snapshot.as_ref()?;
-    Ring::decode(chunks.first()?).ok()
 }
 
 /// What the disk has of a replica; `None` if the engine starts without it.
@@ -275,7 +304,7 @@ mod tests {
         ring.apply(&Change::Plan { epoch: Epoch(0), away: Vec::new(), targets }, Bug::None);
         let (config, now) =
             (EngineConfig::new(ClusterId(7), me), Now { mono: Instant(1), wall: WallTime(1) });
-        let replica = Replica::recover(id, &config, &ring, RecoveredPartition::default(), now);
+        let replica = Replica::recover(id, &config, &ring, &RecoveredPartition::default(), now);
         assert_eq!(replica.raft().config().voters.len(), 3);
     }
 

@@ -15,10 +15,10 @@ use crate::event::{Event, Liveness};
 use crate::ids::{ClientId, EngineId, Life, NodeId, PartitionId};
 use crate::message::{
     self, AppendEntries, AppendRefused, AppendReply, Eventual, Handback, Handoff, Heartbeat,
-    InstallSnapshot, InstallSnapshotReply, Message, RequestVote, RequestVoteReply,
+    InstallSnapshot, InstallSnapshotReply, Message, Piece, RequestVote, RequestVoteReply,
 };
 use crate::outputs::{Outputs, SecretOutcome, SyncToken, WorkDone};
-use crate::resp::{Args, ArgsBuffer};
+use crate::resp::{self, Args, ArgsBuffer, ParseError};
 use crate::ring::{Change, Level};
 use crate::session::Standing;
 use crate::time::Span;
@@ -128,7 +128,9 @@ impl Turn<'_> {
         let mut used = 0;
         while used < bytes.len() && !self.engine.failed {
             let known = self.engine.shared.peers.peer(from).is_some();
+            let limits = &self.engine.shared.config.limits;
             let taken = match message::decode(&bytes[used..]) {
+                Ok(None) if message::is_too_long(&bytes[used..], limits) => Err(Malformed),
                 Ok(None) => {
                     // Heartbeats wait behind a large frame, so a part of it also shows that the
                     // node lives.
@@ -153,6 +155,21 @@ impl Turn<'_> {
         bytes.len()
     }
 
+    /// Applies the limits of a client that has not logged in to the start of its next command,
+    /// however incomplete. [`Admission::Busy`]: it exceeds them, but a login may be on its way.
+    pub fn check_stranger(&self, client: ClientId, bytes: &[u8]) -> Result<Admission, ParseError> {
+        let Engine { shared, clients, .. } = &*self.engine;
+        let Some(client) = shared.sessions.client(client) else { return Ok(Admission::Taken) };
+        let users = &clients.users;
+        match resp::check_stranger(bytes) {
+            Err(_) if users.has_admitted(client, &shared.config) => Ok(Admission::Taken),
+            Err(_) if client.held || !users.ready() && users.may_come(shared.now.mono) => {
+                Ok(Admission::Busy)
+            }
+            checked => checked.map(|()| Admission::Taken),
+        }
+    }
+
     fn hear(&mut self, from: NodeId, relay: Option<NodeId>) {
         let Engine { shared, partitions, heartbeats, .. } = &mut *self.engine;
         let heard = shared.peers.hear(from, relay, shared.now.mono);
@@ -172,6 +189,20 @@ impl Turn<'_> {
         if let Some((sender, message)) = relay::open(from, relay, context)? {
             self.hear(sender, Some(from));
             self.on_message(sender, &message)?;
+        }
+        Ok(())
+    }
+
+    /// Takes a piece of a long message.
+    fn on_piece(&mut self, from: NodeId, piece: &Piece<'_>) -> Result<(), Malformed> {
+        let context = &mut self.engine.shared.context(self.out);
+        if piece.from == 0 && message::is_too_long(piece.bytes, &context.config.limits) {
+            return Err(Malformed);
+        }
+        match context.lines.arrive(from, piece) {
+            Some(frame) if message::is_answer(&frame) => open_apart(from, frame, context),
+            Some(frame) => return self.on_long_message(from, frame),
+            None => {}
         }
         Ok(())
     }
@@ -218,11 +249,7 @@ impl Turn<'_> {
             Message::Eventual(id, body) => partitions.on_eventual((from, id), &body, context)?,
             Message::Query(query) => partitions.on_query(from, &query, context),
             Message::QueryReply(reply) => partitions.on_query_reply(from, &reply, context),
-            Message::Piece(piece) => match context.lines.arrive(from, &piece) {
-                Some(frame) if message::is_answer(&frame) => open_apart(from, frame, context),
-                Some(frame) => return self.on_long_message(from, frame),
-                None => {}
-            },
+            Message::Piece(piece) => return self.on_piece(from, &piece),
             Message::Forward(forward) => partitions.on_forward(from, &forward, context)?,
             Message::Answer(answer) => partitions.on_answer(&answer, context),
             Message::AskSubscribers { partition, term } => {

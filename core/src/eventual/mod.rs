@@ -28,6 +28,7 @@ use crate::ring::{Ring, Row};
 use crate::time::Instant;
 
 pub(crate) use partition::EventualPartition;
+pub(crate) use recover::Restore;
 pub(crate) use replica::EventualReplica;
 
 /// Whether nodes may act on the eventual rows of a ring. Before partition 0 has stored it, the ring

@@ -13,7 +13,7 @@ use crate::eventual::comparison::{Asked, SentPieces};
 use crate::eventual::inbox::{self, Inbox};
 use crate::eventual::outbox::Outbox;
 use crate::eventual::reads::LongReads;
-use crate::eventual::recover::Recovered;
+use crate::eventual::recover::{Recovered, Restore};
 use crate::eventual::writer::Writer;
 use crate::eventual::{EventualReplica, is_founded, stand_in};
 use crate::ids::{Key, Life, NodeId, PartitionId};
@@ -296,12 +296,12 @@ impl EventualPartition {
     /// delete records. Returns whether all of the data could be decoded.
     pub(crate) fn recover(
         &mut self,
-        found: &RecoveredPartition,
+        (restore, found): (Restore, &RecoveredPartition),
         config: &EngineConfig,
         run: (Life, &mut Chance),
     ) -> bool {
         assert!(self.replica.is_none(), "a new replica would have cleared the data");
-        let Some(read) = Recovered::read(found, config, run) else { return true };
+        let Some(read) = restore.finish(found, config, run) else { return true };
         let is_decoded = read.is_decoded;
         self.replica = Some(EventualReplica::new(self.id, read));
         is_decoded

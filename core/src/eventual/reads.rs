@@ -25,7 +25,8 @@ pub(super) fn read(
     let reading = Reading { log: now, clock: now, chance, found: &found, steps, bug };
     let mut bytes = core::mem::take(context.scratch);
     bytes.clear();
-    let reply = &mut Reply::new(&mut bytes, proto);
+    let most = context.config.limits.result_bytes;
+    let reply = &mut Reply::new(&mut bytes, proto).within(most);
     let outcome = if spec.scope == Scope::Scan {
         scan(id, view, keyspace, args, reading, context.ring.partitioning_of(id), reply)
     } else {
@@ -37,7 +38,8 @@ pub(super) fn read(
         context.answer_bytes(id, origin, &bytes);
     }
     *context.scratch = bytes;
-    let long = || Box::new(LongCommand::read(spec, keyspace, proto, args, reading, view));
+    let long =
+        || Box::new(LongCommand::read(spec, keyspace, proto, args, reading, view).within(most));
     (outcome == Outcome::Long).then(long)
 }
 

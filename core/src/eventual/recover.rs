@@ -6,7 +6,7 @@ use alloc::vec::Vec;
 use crate::bytes::Malformed;
 use crate::config::{EngineConfig, planted};
 use crate::context::Context;
-use crate::crdt::Crdt;
+use crate::crdt::{Crdt, Loading};
 use crate::dots::Actor;
 use crate::event::Event;
 use crate::eventual::snapshot::Snapshots;
@@ -44,32 +44,72 @@ impl Recovered {
         let (crdt, snapshots) = (Crdt::new(config, actor), Snapshots::default());
         Self { crdt, last: Index(0), is_filled: false, is_decoded: true, snapshots }
     }
+}
 
-    /// Reads a replica. `None` if there is none.
-    pub(super) fn read(
+/// A replica while recovery reads its snapshot, and then its entries.
+#[derive(Debug)]
+pub(crate) struct Restore {
+    read: Recovered,
+    /// The snapshot, from its first chunk to its end.
+    loading: Option<Result<Loading, Malformed>>,
+    /// False if chunks of the snapshot are unreadable.
+    is_whole: bool,
+}
+
+impl Restore {
+    /// Begins an empty replica. It gets its actor at the end.
+    pub(crate) fn new(config: &EngineConfig, is_whole: bool) -> Self {
+        Self { read: Recovered::empty(config, Actor(0)), loading: None, is_whole }
+    }
+
+    /// Reads the data that recovery has kept.
+    pub(crate) fn of(found: &RecoveredPartition, config: &EngineConfig) -> Self {
+        let chunks = found.snapshot.iter().flat_map(|(.., chunks)| chunks);
+        let mut restore = Self::new(config, !chunks.clone().any(Vec::is_empty));
+        chunks.for_each(|chunk| restore.add_chunk(chunk, config));
+        if let Some((index, ..)) = found.snapshot {
+            restore.end_snapshot(index, config);
+        }
+        for (_, index, entry) in found.entries.iter().chain(found.beyond.iter()) {
+            restore.add_entry(index, entry);
+        }
+        restore
+    }
+
+    pub(crate) fn add_chunk(&mut self, chunk: &[u8], config: &EngineConfig) {
+        self.loading = Some(match self.loading.take() {
+            None => Loading::begin(config, chunk, self.is_whole),
+            Some(loading) => loading.and_then(|mut it| it.take_chunk(chunk).map(|()| it)),
+        });
+    }
+
+    pub(crate) fn end_snapshot(&mut self, index: Index, config: &EngineConfig) {
+        let loading = self.loading.take().unwrap_or(Err(Malformed));
+        match loading.and_then(|loading| Crdt::loaded(config, Actor(0), loading)) {
+            Ok(crdt) => self.read.crdt = crdt,
+            Err(Malformed) => self.read.is_decoded = false,
+        }
+        (self.read.last, self.read.snapshots) = (index, Snapshots::after(index));
+    }
+
+    pub(crate) fn add_entry(&mut self, index: Index, entry: &[u8]) {
+        // An empty entry has only forced a sync.
+        self.read.is_decoded &= entry.is_empty() || self.read.crdt.replay(entry).is_ok();
+        self.read.last = index;
+    }
+
+    /// The replica. `None` if there is none.
+    pub(super) fn finish(
+        self,
         found: &RecoveredPartition,
         config: &EngineConfig,
         run: (Life, &mut Chance),
-    ) -> Option<Self> {
+    ) -> Option<Recovered> {
         let actor = planted!(new_actor(config, run), config.bug, ActorOutlivesRestart => {
             Actor(found.hard_state.0.0)
         });
-        let mut read = Self { is_filled: !found.damaged, ..Self::empty(config, actor) };
-        let mut has_gaps = !found.beyond.is_empty();
-        if let Some((index, _, chunks)) = &found.snapshot {
-            has_gaps |= chunks.iter().any(Vec::is_empty);
-            match Crdt::load(config, actor, chunks) {
-                Ok(crdt) => read.crdt = crdt,
-                Err(Malformed) => read.is_decoded = false,
-            }
-            (read.last, read.snapshots) = (*index, Snapshots::after(*index));
-        }
-        for (_, index, entry) in found.entries.iter().chain(found.beyond.iter()) {
-            // An empty entry has only forced a sync.
-            read.is_decoded &= entry.is_empty() || read.crdt.replay(entry).is_ok();
-            read.last = index;
-        }
-        if has_gaps || !read.is_decoded {
+        let mut read = Recovered { is_filled: !found.damaged, ..self.read };
+        if !self.is_whole || !found.beyond.is_empty() || !read.is_decoded {
             // `seen` would call the lost records removed, and so remove them from all peers.
             if planted!(true, config.bug, SalvageKeepsSeen => false) {
                 read.crdt.forget_seen();

@@ -167,7 +167,8 @@ impl EventualReplica {
             keyspace,
             args,
             writing,
-            &mut Reply::new(self.waiters.answers(), proto),
+            &mut Reply::new(self.waiters.answers(), proto)
+                .within(context.config.limits.result_bytes),
         );
         self.waiters.add(origin, level);
     }

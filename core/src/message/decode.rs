@@ -13,6 +13,7 @@ use super::{
     TIMEOUT_NOW, Ticket, check, eventual, query, room,
 };
 use crate::bytes::{Malformed, Reader};
+use crate::config::Limits;
 use crate::ids::{ClientId, Epoch, Index, KEYSPACES, Keyspace, Life, NodeId, PartitionId, Term};
 use crate::resp::Proto;
 use crate::time::{Span, WallTime};
@@ -40,6 +41,12 @@ pub(crate) fn decode(bytes: &[u8]) -> Result<Option<(Message<'_>, usize)>, Malfo
     let kind = reader.u8()?;
     let message = decode_body(kind, reader)?;
     Ok(Some((message, HEADER + length)))
+}
+
+/// Whether a frame declares more bytes than this node has memory for. It takes the largest command
+/// of any node, and the answers to its own commands.
+pub(crate) fn is_too_long(frame: &[u8], limits: &Limits) -> bool {
+    length_of(frame) > 2 * limits.result_bytes.max(Limits::default().command_bytes)
 }
 
 /// The length of a frame, by its first bytes; 0 if they are malformed.

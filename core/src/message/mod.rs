@@ -27,7 +27,9 @@ use crate::ring::Ack;
 use crate::room::Occupancy;
 use crate::time::{Span, WallTime};
 
-pub(crate) use decode::{decode, is_answer, open_answer, take_entry, take_proto, take_sequence};
+pub(crate) use decode::{
+    decode, is_answer, is_too_long, open_answer, take_entry, take_proto, take_sequence,
+};
 pub(crate) use encode::{begin_append, finish, push_entry, put, put_proto, put_sequence, send};
 pub(crate) use eventual::{Command, Eventual, Receipt, Summary, SummaryHead};
 pub(crate) use pieces::Lines;

@@ -124,7 +124,7 @@ impl Raft {
     ) -> Index {
         assert_eq!(self.role, Role::Leader, "only a leader proposes");
         let index = self.log.last().next();
-        let record = context.journal.entry(self.partition, self.term, index, bytes);
+        let record = context.journal.entry(self.partition, self.term, index, self.commit, bytes);
         self.log.append(self.term, record, bytes);
         if self.note_config(index, bytes) {
             self.update_followers(context);

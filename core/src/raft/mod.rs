@@ -49,8 +49,15 @@ pub enum Role {
 /// The write-ahead log, as a replica sees it.
 pub(crate) trait Journal {
     /// Writes an entry; it replaces those at its index and beyond. Returns the number of the
-    /// record.
-    fn entry(&mut self, partition: PartitionId, term: Term, index: Index, bytes: &[u8]) -> u64;
+    /// record. `commit` is the commit index, which a restart may rely on.
+    fn entry(
+        &mut self,
+        partition: PartitionId,
+        term: Term,
+        index: Index,
+        commit: Index,
+        bytes: &[u8],
+    ) -> u64;
     /// Writes `currentTerm` and `votedFor`.
     fn hard_state(&mut self, partition: PartitionId, term: Term, vote: Option<NodeId>);
     /// Writes that the replica has been repaired after damage.

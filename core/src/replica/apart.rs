@@ -89,13 +89,14 @@ impl Replica {
     /// Lets another thread run a write. The log goes on at `next` after that.
     pub(super) fn write_apart(
         &mut self,
-        command: Box<LongCommand>,
+        command: LongCommand,
         waiter: Waiter,
         forwarded: Option<Forwarded>,
         next: Place,
         context: &mut Context<'_>,
     ) {
         assert!(self.long_commands.running.is_none(), "nothing is applied while a write runs");
+        let command = Box::new(command.within(context.config.limits.result_bytes));
         let number = self.run_apart(command, Origin::None, context);
         self.long_commands.running = Some(Running { number, waiter, forwarded, next });
     }

@@ -1,13 +1,12 @@
 //! Applies committed entries. Nothing else changes keys, and the result depends on the entries
 //! alone.
 
-use alloc::boxed::Box;
 use alloc::vec::Vec;
 use core::cell::Cell;
 
 use crate::bytes::{BufferPool, Reader};
 use crate::command::{self, Applied, LongCommand};
-use crate::config::planted;
+use crate::config::{EngineConfig, planted};
 use crate::context::{Context, Origin};
 use crate::entry::{self, Entry, Forwarded, Kind, Operation};
 use crate::ids::{Index, Term};
@@ -173,7 +172,7 @@ impl Replica {
                     continue;
                 }
             }
-            let mut reply = reply_for(&waiter, forwarded, &mut answer);
+            let mut reply = reply_for(&waiter, forwarded, &mut answer, context.config);
             let applying = command::Applying { now, version, steps, visited: context.visited, bug };
             let before = context.visited.get();
             let arguments = &mut self.applying.arguments;
@@ -195,7 +194,7 @@ impl Replica {
                     let (operation, proto) = (next.start - bytes.len()..next.start, reply.proto());
                     let batch = core::mem::take(&mut body);
                     let command = LongCommand::write(batch, operation, proto, applying, store);
-                    self.write_apart(Box::new(command), waiter, forwarded, next, context);
+                    self.write_apart(command, waiter, forwarded, next, context);
                 }
             }
             place = next;
@@ -338,13 +337,15 @@ fn reply_for<'a>(
     waiter: &Waiter,
     forwarded: Option<Forwarded>,
     answer: &'a mut Vec<u8>,
+    config: &EngineConfig,
 ) -> Reply<'a> {
     answer.clear();
-    match forwarded {
+    let reply = match forwarded {
         Some(forwarded) => Reply::new(answer, forwarded.proto),
         None if matches!(waiter.origin, Origin::None) => Reply::nowhere(),
         None => Reply::new(answer, waiter.proto),
-    }
+    };
+    reply.within(config.limits.result_bytes)
 }
 
 /// Appends the operations of an entry to those of the parts before it.

@@ -7,7 +7,7 @@ use crate::ids::{Index, PartitionId};
 use crate::replica::Replica;
 use crate::replica::reads::Found;
 use crate::resp::Args;
-use crate::store::Version;
+use crate::store::{Store, Version};
 
 /// The shortest history that is of use.
 const LEAST_BYTES: usize = 4 << 10;
@@ -70,4 +70,10 @@ impl Replica {
         let none = self.changes_bytes == 0;
         if none { 0 } else { self.changes_bytes.min(self.spare_bytes).max(LEAST_BYTES) }
     }
+}
+
+/// Lets a store remember about `bytes` of the changes after the entry at `index`.
+pub(super) fn remember_after(index: Index, bytes: usize, store: &mut Store) {
+    let most = if bytes == 0 { 0 } else { bytes.max(LEAST_BYTES) };
+    store.remember_changes(most, version_of(index, 0xFFFF));
 }

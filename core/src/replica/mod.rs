@@ -18,6 +18,7 @@ mod queries;
 mod reactions;
 mod reads;
 mod recover;
+mod replay;
 mod reshard;
 mod scrub;
 mod snapshot;
@@ -43,7 +44,7 @@ use crate::time::{Instant, LogClock, Span, Stamp, WallTime};
 pub(crate) use changes::{anyone_tells, partition_of_changes};
 pub(crate) use forwarding::Outbox;
 pub(crate) use queries::put_users;
-pub(crate) use recover::Loss;
+pub(crate) use recover::{Loss, Restore};
 pub(crate) use scrub::VERIFIED_A_TURN;
 
 use apart::LongCommands;

@@ -20,7 +20,7 @@ impl Replica {
         context.wal.clear(id, &mut context.out.disk);
         let damaged = planted!(true, context.config.bug, NewReplicaVotes => false);
         let empty = RecoveredPartition { damaged, ..RecoveredPartition::default() };
-        let mut replica = Self::recover(id, context.config, context.ring, empty, context.now);
+        let mut replica = Self::recover(id, context.config, context.ring, &empty, context.now);
         replica.raft.deleted_at = deleted_at;
         // Long commands of the earlier replica may still run. They have lower numbers.
         replica.long_commands.number_from(context.now.mono.0);
@@ -31,7 +31,7 @@ impl Replica {
     /// Makes a replica from the data on disk, after the engine has started without it.
     pub(crate) fn revive(
         id: PartitionId,
-        found: RecoveredPartition,
+        found: &RecoveredPartition,
         context: &mut Context<'_>,
     ) -> Self {
         let mut replica = Self::recover(id, context.config, context.ring, found, context.now);

@@ -16,6 +16,7 @@ use crate::quorum::Config;
 use crate::raft::Raft;
 use crate::replica::{Replica, Waiter};
 use crate::resp::{Args, Proto};
+use crate::ring::Level;
 use crate::time::Stamp;
 
 /// Operations in one entry, at most. A version has 16 bits for their place.
@@ -103,7 +104,13 @@ impl Replica {
             entry::begin(entry, Kind::Batch, Stamp(0));
         }
         let start = entry::begin_operation(entry, request.forwarded);
-        command::encode(spec, *keyspace, args, entry);
+        let ring = context.ring;
+        if ring.level() >= Level::BOUNDED || command::multiplies(spec, args) && ring.is_fixed() {
+            let most = context.config.limits.result_bytes;
+            command::encode_bounded(spec, *keyspace, args, most, entry);
+        } else {
+            command::encode(spec, *keyspace, args, entry);
+        }
         command::spoil(entry, start + 4, context.config.bug, context.now.wall, &self.store);
         entry::finish_operation(entry, start);
         self.note_touched(spec, args, context.config.bug);

@@ -301,7 +301,8 @@ impl Replica {
         };
         let mut bytes = core::mem::take(context.scratch);
         bytes.clear();
-        let mut reply = crate::resp::Reply::new(&mut bytes, *proto);
+        let most = context.config.limits.result_bytes;
+        let mut reply = crate::resp::Reply::new(&mut bytes, *proto).within(most);
         let outcome = if self.store.is_sealed() && spec.scope != Scope::Changes {
             reply.error(command::SEALED);
             Outcome::Done
@@ -321,7 +322,7 @@ impl Replica {
             }
             self.note_accesses(request, context);
             let command = LongCommand::read(spec, *keyspace, *proto, args, reading, &self.store);
-            return Found::Long(Box::new(command));
+            return Found::Long(Box::new(command.within(most)));
         }
         if self.eviction.tracks_accesses() && found.get().hits > 0 {
             self.note_hit(request, &mut bytes, context);

@@ -3,16 +3,16 @@
 
 use alloc::vec::Vec;
 
-use super::{Replica, state::Snapshot, verify};
+use super::{Replica, changes, replay, state::Snapshot, verify};
 use crate::bytes::Malformed;
-use crate::config::{EngineConfig, planted};
+use crate::config::{Bug, EngineConfig, planted};
 use crate::entry::{self, Kind};
 use crate::ids::{Epoch, Index, NodeId, PartitionId, Term};
 use crate::quorum::{Config, Configs};
 use crate::raft::{Log, Raft, Start};
 use crate::ring::Ring;
 use crate::time::{Now, Stamp};
-use crate::wal::{Entries, RecoveredPartition};
+use crate::wal::{Entries, LoggedEntry, RecoveredPartition};
 
 /// The data that damage has destroyed, without a copy on another node.
 #[derive(Clone, Copy, Debug, Default)]
@@ -27,6 +27,7 @@ pub(crate) struct Loss {
 }
 
 /// A log during recovery.
+#[derive(Debug)]
 struct Reading {
     log: Log,
     configs: Configs,
@@ -35,6 +36,13 @@ struct Reading {
 }
 
 impl Reading {
+    fn after(index: Index, term: Term, snapshot: &Snapshot, settings: &Config, bug: Bug) -> Self {
+        let by_settings = planted!(MajorityBySettings, bug);
+        let voters = if by_settings { settings } else { &snapshot.config };
+        let (log, configs) = (Log::after(index, term), Configs::new(index, voters.clone()));
+        Self { log, configs, stamp: snapshot.stamp, by_settings }
+    }
+
     fn add(&mut self, term: Term, bytes: &[u8]) -> Result<(), Malformed> {
         verify(bytes)?;
         self.stamp = self.stamp.max(entry::decode(bytes)?.stamp);
@@ -62,48 +70,108 @@ impl Reading {
     }
 }
 
-impl Replica {
-    /// Makes a replica from the data on disk.
-    pub(crate) fn recover(
-        id: PartitionId,
-        config: &EngineConfig,
-        ring: &Ring,
-        found: RecoveredPartition,
-        now: Now,
-    ) -> Self {
-        let mut damaged = found.damaged;
+/// A replica while recovery reads its snapshot, and then its entries.
+#[derive(Debug)]
+pub(crate) struct Restore {
+    id: PartitionId,
+    /// The voters while neither snapshot nor log has any.
+    settings: Config,
+    /// The keys before the first entry of `reading`.
+    state: Snapshot,
+    reading: Reading,
+    /// The number of chunks so far, and the last entry of the snapshot.
+    chunks: u32,
+    snapshot: Index,
+    /// Bytes of entries that stay in memory, and of the history of changes.
+    log_bytes: u64,
+    changes_bytes: usize,
+    /// Whether bytes with the right checksum made no sense, or entries are missing.
+    damaged: bool,
+    corrupt: bool,
+    loss: Loss,
+}
+
+impl Restore {
+    pub(crate) fn new(id: PartitionId, config: &EngineConfig, ring: &Ring) -> Self {
         // An empty log goes by the last known voters. A new target could elect an empty leader.
         let row = ring.row(id);
         let settings =
             Config::of(planted!(row.voters(), config.bug, PartitionBeginsTwice => row.target));
-        let mut snapshot = Snapshot::empty(config, settings.clone());
-        let (mut index, mut term, mut corrupt) = (Index(0), Term(0), false);
-        let mut loss = Loss::default();
-        if let Some((at, at_term, chunks)) = found.snapshot {
-            let cut = planted!(LastChunkLeftOut, config.bug) && chunks.len() > 1;
-            let chunks = &chunks[..chunks.len() - usize::from(cut)];
-            loss.chunks = chunks.iter().filter(|chunk| chunk.is_empty()).count() as u32;
-            match Snapshot::load(config, settings.clone(), chunks) {
-                Ok(mut loaded) => {
-                    corrupt = !loaded.has_right_keys();
-                    snapshot = loaded;
-                    (index, term) = (at, at_term);
-                }
-                Err(Malformed) => damaged = true,
-            }
+        let engines = usize::from(config.engines.max(1));
+        let beside = (ring.partitioning_of(id).partitions() as usize).div_ceil(engines);
+        // A follower keeps as much while it serves, for replicas that lag.
+        let log_bytes = config.limits.log_bytes / 4;
+        let log_bytes =
+            if ring.holds_alone(config.node, id) { log_bytes / beside } else { log_bytes };
+        let state = Snapshot::empty(config, settings.clone());
+        Self {
+            id,
+            reading: Reading::after(Index(0), Term(0), &state, &settings, config.bug),
+            settings,
+            state,
+            chunks: 0,
+            snapshot: Index(0),
+            log_bytes: log_bytes as u64,
+            changes_bytes: config.limits.changes_bytes / beside,
+            damaged: false,
+            corrupt: false,
+            loss: Loss::default(),
         }
-        let by_settings = planted!(MajorityBySettings, config.bug);
-        let voters = if by_settings { settings } else { snapshot.config.clone() };
-        let (log, configs) = (Log::after(index, term), Configs::new(index, voters));
-        let mut reading = Reading { log, configs, stamp: snapshot.stamp, by_settings };
-        for (term, at, bytes) in found.entries.iter() {
-            let last = reading.log.last();
-            damaged |= at > last.next();
-            if at == last.next() && reading.add(term, bytes).is_err() {
-                damaged = true;
+    }
+
+    /// Takes the next chunk of the snapshot. An unreadable one is empty.
+    pub(crate) fn add_chunk(&mut self, chunk: &[u8], is_last: bool, config: &EngineConfig) {
+        if planted!(LastChunkLeftOut, config.bug) && is_last && self.chunks > 0 {
+            return;
+        }
+        if chunk.is_empty() {
+            self.loss.chunks += 1;
+            self.state.store.lose_chunk();
+        } else if !self.damaged {
+            self.damaged = self.state.add(self.chunks, chunk).is_err();
+        }
+        self.chunks += 1;
+    }
+
+    /// The snapshot is complete, and ends at this entry.
+    pub(crate) fn end_snapshot(&mut self, index: Index, term: Term, config: &EngineConfig) {
+        self.damaged |= !self.state.store.is_loaded();
+        if self.damaged {
+            self.state = Snapshot::empty(config, self.settings.clone());
+            return;
+        }
+        (self.corrupt, self.snapshot) = (!self.state.has_right_keys(), index);
+        self.reading = Reading::after(index, term, &self.state, &self.settings, config.bug);
+    }
+
+    /// Takes the next entry. Applies the oldest committed ones if the log grows long.
+    pub(crate) fn add_entry(&mut self, entry: LoggedEntry<'_>, config: &EngineConfig) {
+        let Self { reading, state, .. } = self;
+        let follows = entry.index == reading.log.last().next();
+        if !follows || reading.add(entry.term, entry.bytes).is_err() {
+            self.damaged = true;
+            return;
+        }
+        while reading.log.bytes() > self.log_bytes {
+            if reading.log.before() == self.snapshot {
+                changes::remember_after(self.snapshot, self.changes_bytes, &mut state.store);
+            }
+            if !replay::advance(state, &mut reading.log, entry.committed, config) {
                 break;
             }
         }
+    }
+
+    /// The replica. `found` has the rest of what the disk knows.
+    pub(crate) fn finish(
+        self,
+        found: &RecoveredPartition,
+        config: &EngineConfig,
+        ring: &Ring,
+        now: Now,
+    ) -> Replica {
+        let Self { id, state, mut reading, snapshot, mut loss, .. } = self;
+        let mut damaged = self.damaged || found.damaged;
         // If other nodes can repair the partition, they have to.
         let alone = ring.holds_alone(config.node, id) && reading.configs.current().is_alone();
         let given_up = damaged && config.accept_loss && alone;
@@ -113,26 +181,51 @@ impl Replica {
             damaged = false;
         }
         let Reading { log, configs, .. } = reading;
-        let (me, now) = (config.node, now.mono);
+        let (me, now, applied) = (config.node, now.mono, log.before());
         let (hard_state, vote_floor) = (found.hard_state, found.vote_floor);
         let start = Start { partition: id, me, hard_state, vote_floor, log, configs, damaged, now };
         let mut raft = Raft::new(start);
-        raft.may_be_new = planted!(row.is_new(), config.bug, PartitionBeginsTwice => true);
-        let engines = usize::from(config.engines.max(1));
-        let beside = (ring.partitioning_of(id).partitions() as usize).div_ceil(engines);
-        let mut replica = Self::with(id, raft, snapshot, now);
+        raft.may_be_new = planted!(ring.row(id).is_new(), config.bug, PartitionBeginsTwice => true);
+        let mut replica = Replica::with(id, raft, state, now);
         replica.log_clock.replace(replica.last_stamp(), now);
-        replica.changes_bytes = config.limits.changes_bytes / beside;
-        replica.remember_changes(index);
+        replica.changes_bytes = self.changes_bytes;
+        if applied == snapshot {
+            replica.remember_changes(snapshot);
+        } else {
+            replica.scrub.note_change(applied);
+        }
         replica.touched.note_all(replica.raft.log.last());
-        replica.set_corrupt(corrupt);
+        replica.set_corrupt(self.corrupt);
         if given_up {
             // The remaining keys count as correct.
             replica.accept_keys();
             replica.loss = Some(loss);
-            replica.snapshot.replace(index);
+            replica.snapshot.replace(snapshot);
         }
         replica
+    }
+}
+
+impl Replica {
+    /// Makes a replica from the data that recovery has kept.
+    pub(crate) fn recover(
+        id: PartitionId,
+        config: &EngineConfig,
+        ring: &Ring,
+        found: &RecoveredPartition,
+        now: Now,
+    ) -> Self {
+        let mut restore = Restore::new(id, config, ring);
+        if let Some((index, term, chunks)) = &found.snapshot {
+            for (number, chunk) in (1..).zip(chunks) {
+                restore.add_chunk(chunk, number == chunks.len(), config);
+            }
+            restore.end_snapshot(*index, *term, config);
+        }
+        for (term, index, bytes) in found.entries.iter() {
+            restore.add_entry(LoggedEntry { term, index, committed: Index(0), bytes }, config);
+        }
+        restore.finish(found, config, ring, now)
     }
 
     /// Whether data is damaged that no other node has.

@@ -1,8 +1,6 @@
 //! The content of a snapshot: a header (stamp, digest, configuration, answers) and the chunks of
 //! the store.
 
-use alloc::vec::Vec;
-
 use crate::bytes::{Malformed, Reader};
 use crate::config::{EngineConfig, Limits};
 use crate::quorum::Config;
@@ -27,24 +25,6 @@ impl Snapshot {
         let store = Store::with_layout(settings.secret, packed_bytes, page_bytes);
         let answers = Answers::default();
         Self { store, answers, config, stamp: Stamp(0), digest: 0 }
-    }
-
-    /// Reads a snapshot back, its chunks in order.
-    pub(crate) fn load(
-        settings: &EngineConfig,
-        config: Config,
-        chunks: &[Vec<u8>],
-    ) -> Result<Self, Malformed> {
-        let mut snapshot = Self::empty(settings, config);
-        for (number, chunk) in chunks.iter().enumerate() {
-            // An unreadable chunk is empty.
-            if chunk.is_empty() {
-                snapshot.store.lose_chunk();
-            } else {
-                snapshot.add(number as u32, chunk)?;
-            }
-        }
-        if snapshot.store.is_loaded() { Ok(snapshot) } else { Err(Malformed) }
     }
 
     /// Whether the keys match their digest. Faulty memory may have changed them on the way.

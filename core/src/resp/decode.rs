@@ -101,6 +101,36 @@ pub fn decode(bytes: &[u8]) -> Result<Option<(Value<'_>, usize)>, Malformed> {
     Ok(Some((value, used)))
 }
 
+/// Finds the end of an answer that arrives in pieces, and reads each value only once.
+#[derive(Clone, Copy, Debug, Default)]
+pub struct Extent {
+    /// The end of the values that have arrived, and their number.
+    at: usize,
+    values: usize,
+    /// The number of elements that their aggregates announce.
+    announced: u64,
+}
+
+impl Extent {
+    /// Goes on through `bytes`, which begin as they did before. Returns the length of the answer
+    /// once it is complete.
+    pub fn advance(&mut self, bytes: &[u8]) -> Result<Option<usize>, Malformed> {
+        while self.values as u64 <= self.announced {
+            let Some((head, next)) = head(bytes, self.at)? else { return Ok(None) };
+            (self.at, self.values) = (next, self.values + 1);
+            if let Head::Aggregate(_, count) = head {
+                self.announced = self.announced.saturating_add(count);
+            }
+        }
+        Ok(Some(self.at))
+    }
+
+    /// The number of values so far, aggregates included.
+    pub fn values(&self) -> usize {
+        self.values
+    }
+}
+
 /// Validates the first answer. Returns its length, or `None` if it is incomplete.
 fn measure(bytes: &[u8]) -> Result<Option<usize>, Malformed> {
     // The number of missing elements at each depth. The answer itself is the only one at the top.

@@ -9,6 +9,9 @@ mod reply;
 mod tests;
 
 pub use args::{Args, ArgsBuffer};
-pub use decode::{Items, MOST_DEPTH, Value, decode};
-pub use parse::{ParseError, Parsed, parse, parse_more};
-pub use reply::{Proto, Reply, put_decimal};
+pub use decode::{Extent, Items, MOST_DEPTH, Value, decode};
+pub use parse::{
+    MOST_ARGUMENTS, ParseError, Parsed, STRANGER_ARGUMENTS, STRANGER_BULK, check_stranger, parse,
+    parse_more,
+};
+pub use reply::{Proto, Reply, Size, put_decimal};

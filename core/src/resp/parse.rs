@@ -6,7 +6,13 @@ use crate::resp::args::{ArgsBuffer, Progress};
 use crate::resp::inline::inline;
 
 /// The most arguments of a command, as in Redis.
-const MOST_ARGUMENTS: u64 = 1 << 20;
+pub const MOST_ARGUMENTS: usize = 1 << 20;
+
+/// The most arguments of a command before the login, as in Redis.
+pub const STRANGER_ARGUMENTS: usize = 10;
+
+/// The most bytes of an argument before the login, as in Redis.
+pub const STRANGER_BULK: usize = 16 << 10;
 
 /// The most bytes of an argument, as in Redis (`proto-max-bulk-len`).
 const MOST_BULK: usize = 512 << 20;
@@ -52,6 +58,10 @@ pub enum ParseError {
     Quotes,
     /// An HTTP request. A web page may have sent it, so its body must not be executed.
     Http,
+    /// A client that has not logged in sends too many arguments.
+    StrangerArguments,
+    /// A client that has not logged in sends too long an argument.
+    StrangerBulk,
 }
 
 impl fmt::Display for ParseError {
@@ -66,6 +76,8 @@ impl fmt::Display for ParseError {
             Self::BulkEnd => formatter.write_str("bulk string not terminated by CRLF"),
             Self::InlineTooBig => formatter.write_str("too big inline request"),
             Self::Http => formatter.write_str("this is not an HTTP server"),
+            Self::StrangerArguments => formatter.write_str("unauthenticated multibulk length"),
+            Self::StrangerBulk => formatter.write_str("unauthenticated bulk length"),
             Self::Quotes => formatter.write_str("unbalanced quotes in request"),
         }
     }
@@ -94,6 +106,27 @@ pub fn parse_more(bytes: &[u8], args: &mut ArgsBuffer, most: usize) -> Result<Pa
     parse_first(bytes, args, most)
 }
 
+/// Checks the lengths that the command at the start of `bytes` has declared so far, for a client
+/// that has not logged in. [`parse`] finds all other faults.
+pub fn check_stranger(bytes: &[u8]) -> Result<(), ParseError> {
+    let declared = |at: usize, kind: u8| match bytes.get(at).map(|_| length(bytes, at + 1)) {
+        Some(Length::Number(number, next)) if bytes[at] == kind => Some((number as usize, next)),
+        _ => None,
+    };
+    let Some((count, mut at)) = declared(0, b'*') else { return Ok(()) };
+    if count > STRANGER_ARGUMENTS {
+        return Err(ParseError::StrangerArguments);
+    }
+    for _ in 0..count {
+        let Some((length, start)) = declared(at, b'$') else { break };
+        if length > STRANGER_BULK {
+            return Err(ParseError::StrangerBulk);
+        }
+        at = start + length + 2;
+    }
+    Ok(())
+}
+
 /// Parses a command that does not begin with a short array length.
 #[cold]
 fn parse_first(bytes: &[u8], args: &mut ArgsBuffer, most: usize) -> Result<Parsed, ParseError> {
@@ -104,7 +137,7 @@ fn parse_first(bytes: &[u8], args: &mut ArgsBuffer, most: usize) -> Result<Parse
     }
     match length(bytes, 1) {
         Length::Number(0, used) | Length::Negative(used) => Ok(Parsed::Command { used }),
-        Length::Number(count, at) if count <= MOST_ARGUMENTS => {
+        Length::Number(count, at) if count <= MOST_ARGUMENTS as u64 => {
             bulks(bytes, args, most, Progress { at, remaining: count as usize })
         }
         Length::Incomplete => Ok(Parsed::Incomplete { at_least: bytes.len() + 1 }),

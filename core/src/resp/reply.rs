@@ -15,23 +15,101 @@ pub enum Proto {
 
 /// Encodes an answer into a buffer, or discards it. All replicas apply the same entry, but only one
 /// has to answer the client.
+///
+/// A short command can ask for a huge answer. So a reply has a bound ([`Reply::within`]), which
+/// holds for all that is written through [`Reply::bounded`].
 #[derive(Debug)]
 pub struct Reply<'a> {
     out: Option<&'a mut Vec<u8>>,
     proto: Proto,
+    /// The bound, and the length of the buffer at which it is reached.
+    most: usize,
+    end: usize,
+    /// That length while the bound holds, and the highest number otherwise.
+    stop: usize,
+    /// The buffer, once the answer has outgrown the bound. The rest of the answer is discarded.
+    outgrown: Option<&'a mut Vec<u8>>,
 }
 
 impl<'a> Reply<'a> {
     /// Appends the answer to `out`.
     #[inline]
     pub fn new(out: &'a mut Vec<u8>, proto: Proto) -> Self {
-        Self { out: Some(out), proto }
+        Self { out: Some(out), proto, ..Self::nowhere() }
     }
 
     /// Discards the answer.
     #[inline]
     pub fn nowhere() -> Self {
-        Self { out: None, proto: Proto::Resp2 }
+        let (most, end, stop) = (usize::MAX, usize::MAX, usize::MAX);
+        Self { out: None, proto: Proto::Resp2, most, end, stop, outgrown: None }
+    }
+
+    /// Sets the bound: about `most` bytes from here on.
+    #[inline]
+    #[must_use]
+    pub fn within(self, most: usize) -> Self {
+        Self { most, end: self.bytes_len().saturating_add(most), ..self }
+    }
+
+    /// The bound in bytes.
+    pub fn most(&self) -> usize {
+        self.most
+    }
+
+    /// Lets `write` give an answer. If that outgrows the bound, an error takes its place. So
+    /// `write` must change nothing: the error says that the command has failed.
+    #[inline(always)]
+    pub fn bounded<R: Default>(&mut self, write: impl FnOnce(&mut Self) -> R) -> R {
+        let (start, stop) = (self.bytes_len(), core::mem::replace(&mut self.stop, self.end));
+        let result = write(self);
+        self.stop = stop;
+        if self.is_full() {
+            self.refuse_from(start);
+            return R::default();
+        }
+        result
+    }
+
+    #[cold]
+    fn refuse_from(&mut self, start: usize) {
+        let out = self.outgrown.take().expect("the answer has outgrown the bound");
+        out.truncate(start);
+        out.shrink_to(2 * start);
+        // Later parts of the same answer fail at once, and so take no time.
+        (self.out, self.end) = (Some(out), 0);
+        let most = Size(self.most);
+        self.error_format(format_args!("ERR the answer would have more than {most}"));
+    }
+
+    /// Whether the answer has outgrown the bound. A long loop can stop then.
+    #[inline]
+    pub fn is_full(&self) -> bool {
+        self.outgrown.is_some()
+    }
+
+    /// Announces `bytes` more bytes. Returns whether they are written: the answer is neither
+    /// discarded, nor would it outgrow the bound.
+    #[inline]
+    pub fn takes(&mut self, bytes: usize) -> bool {
+        let Some(out) = &self.out else { return false };
+        if out.len().saturating_add(bytes) > self.stop {
+            core::hint::cold_path();
+            self.outgrown = self.out.take();
+        }
+        self.out.is_some()
+    }
+
+    /// Collects elements whose number is not known beforehand, for [`Reply::raw`]. They count
+    /// towards the bound.
+    pub fn aside<R>(&mut self, write: impl FnOnce(&mut Reply<'_>) -> R) -> (Vec<u8>, R) {
+        let (mut bytes, stop) = (Vec::new(), self.stop.saturating_sub(self.bytes_len()));
+        let mut aside = Reply { stop, ..Reply::new(&mut bytes, self.proto) };
+        let result = write(&mut aside);
+        if aside.is_full() {
+            self.takes(usize::MAX);
+        }
+        (bytes, result)
     }
 
     /// The protocol version of the answer.
@@ -117,6 +195,7 @@ impl<'a> Reply<'a> {
     /// A bulk string.
     #[inline]
     pub fn bulk(&mut self, bytes: &[u8]) {
+        self.takes(bytes.len());
         self.unsigned(b'$', bytes.len() as u64);
         if let Some(out) = &mut self.out {
             out.extend_from_slice(bytes);
@@ -126,6 +205,7 @@ impl<'a> Reply<'a> {
 
     /// A bulk string of `length` bytes from several pieces.
     pub fn bulk_pieces<'p>(&mut self, length: usize, pieces: impl Iterator<Item = &'p [u8]>) {
+        self.takes(length);
         self.unsigned(b'$', length as u64);
         let Some(out) = &mut self.out else { return };
         out.reserve(length + 2);
@@ -231,6 +311,7 @@ impl<'a> Reply<'a> {
     /// Appends bytes that are already encoded for the same protocol version.
     #[inline]
     pub fn raw(&mut self, encoded: &[u8]) {
+        self.takes(encoded.len());
         if let Some(out) = &mut self.out {
             out.extend_from_slice(encoded);
         }
@@ -260,6 +341,19 @@ impl<'a> Reply<'a> {
             out.push(kind);
             out.extend_from_slice(text);
             out.extend_from_slice(b"\r\n");
+        }
+    }
+}
+
+/// A number of bytes, as errors show it: in MB if it has no fraction then.
+#[derive(Clone, Copy, Debug)]
+pub struct Size(pub usize);
+
+impl fmt::Display for Size {
+    fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self.0 {
+            bytes if bytes.is_multiple_of(1 << 20) => write!(formatter, "{} MB", bytes >> 20),
+            bytes => write!(formatter, "{bytes} bytes"),
         }
     }
 }
@@ -345,6 +439,21 @@ mod tests {
             let wanted = alloc::format!(":{value}\r\n").into_bytes();
             check(|reply| reply.integer(value), &wanted, &wanted);
         }
+    }
+
+    #[test]
+    fn an_error_replaces_an_answer_that_outgrows_the_bound() {
+        let mut out = b"+before\r\n".to_vec();
+        let mut reply = Reply::new(&mut out, Proto::Resp2).within(20);
+        reply.bounded(|reply| reply.bulk(b"fits"));
+        reply.bounded(|reply| {
+            let (elements, ()) = reply.aside(|aside| (0..9).for_each(|_| aside.bulk(b"x")));
+            assert!(reply.is_full() && elements.len() < 20);
+        });
+        reply.bulk(&[b'y'; 21]);
+        let wanted = "+before\r\n$4\r\nfits\r\n-ERR the answer would have more than 20 bytes\r\n\
+                      $21\r\nyyyyyyyyyyyyyyyyyyyyy\r\n";
+        assert_eq!(out, wanted.as_bytes());
     }
 
     #[test]

@@ -8,8 +8,13 @@
 //! that no node stores, so limits hold without a rise.
 
 /// What each level adds, from level 1 on. A new level is one more row.
-const FEATURES: &[&str] =
-    &["eventual keyspaces", "secrets of the cluster", "patches in reshardings", "evictions"];
+const FEATURES: &[&str] = &[
+    "eventual keyspaces",
+    "bounded writes",
+    "secrets of the cluster",
+    "patches in reshardings",
+    "evictions",
+];
 
 /// A level of the protocol. A node that announces none speaks level 0.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
@@ -22,6 +27,8 @@ impl Level {
     pub const SPOKEN: Self = Self(FEATURES.len() as u8);
     /// The level that the ring needs for eventual keyspaces.
     pub const EVENTUAL: Self = Self::of("eventual keyspaces");
+    /// The level from which each write in a log has a bound on what it builds.
+    pub const BOUNDED: Self = Self::of("bounded writes");
     /// The level at which nodes may demand proofs of a secret, and hash with a random one.
     pub const SECRETS: Self = Self::of("secrets of the cluster");
     /// From this level on, a resharding copies changes of large values and flushes as such. It also

@@ -10,7 +10,7 @@ use crate::command::connection::Connection;
 use crate::command::{ByChannel, ChannelKind, Subscribers, encode_message, is_of_events};
 use crate::ids::{ClientId, EngineId, PartitionId, Term};
 use crate::message::{EventPlace, Published, Ticket};
-use crate::outputs::Buffers;
+use crate::outputs::{Buffers, Outputs};
 use crate::placement::Partitioning;
 use crate::resp::{Proto, Reply};
 use crate::session::{Client, Sessions};
@@ -18,6 +18,8 @@ use crate::session::{Client, Sessions};
 /// The subscriptions that an engine knows of.
 #[derive(Debug, Default)]
 pub(crate) struct Channels {
+    /// Bytes of the messages that this turn has delivered.
+    pub(super) delivered: usize,
     /// The clients of this engine.
     clients: ByChannel<BTreeSet<ClientId>>,
     /// By partition of this engine.
@@ -132,8 +134,9 @@ impl Sessions {
     }
 
     /// Sends a message to the subscribed clients of this engine. A client gets it only after the
-    /// answer to its SUBSCRIBE, and not in the middle of an answer.
-    pub(crate) fn deliver(&mut self, published: &Published<'_>, buffers: &mut Buffers) {
+    /// answer to its SUBSCRIBE, and not in the middle of an answer. Once a turn has delivered
+    /// `most` bytes, further subscribers are closed instead, so that they notice the loss.
+    pub(crate) fn deliver(&mut self, published: &Published<'_>, most: usize, out: &mut Outputs) {
         let Published { shard, channel, message, .. } = *published;
         for (pattern, clients) in self.channels.clients.matching(shard, channel) {
             let kind = match pattern {
@@ -148,15 +151,21 @@ impl Sessions {
                 if client.closing || asked[pattern.unwrap_or(channel)] >= client.first {
                     continue;
                 }
+                if self.channels.delivered > most {
+                    client.closing = true;
+                    out.closes.push(*id);
+                    continue;
+                }
                 let proto = client.connection.proto;
                 let bytes = &mut encoded[usize::from(proto == Proto::Resp3)];
                 if bytes.is_empty() {
                     *bytes = encode_message(proto, pattern, shard, [channel, message]);
                 }
+                self.channels.delivered += bytes.len();
                 if client.is_within_answer() {
                     client.messages.extend_from_slice(bytes);
                 } else {
-                    buffers.buffer(id.0).extend_from_slice(bytes);
+                    out.replies.buffer(id.0).extend_from_slice(bytes);
                 }
             }
         }

@@ -6,7 +6,7 @@ use core::ops::Range;
 
 use crate::command::{self, Merge};
 use crate::config::{Bug, planted};
-use crate::resp::{Proto, Reply};
+use crate::resp::{Proto, Reply, Value, decode};
 
 /// The answers to the parts of one command.
 #[derive(Debug)]
@@ -19,11 +19,25 @@ pub(crate) struct Gather {
     /// For each key of the command, its part.
     order: Vec<u16>,
     missing: usize,
+    /// For each key of a read, the place in `order` of the first key of that name. Empty if all
+    /// keys differ.
+    repeats: Vec<u32>,
+    /// The bound of the answer, and whether the parts have outgrown it.
+    most: usize,
+    outgrown: bool,
 }
 
 impl Gather {
     pub(crate) fn new(merge: Merge, proto: Proto, parts: usize, order: Vec<u16>) -> Self {
-        Self { merge, proto, bytes: Vec::new(), parts: vec![0..0; parts], order, missing: parts }
+        let (missing, parts) = (parts, vec![0..0; parts]);
+        let (bytes, repeats, most) = (Vec::new(), Vec::new(), usize::MAX);
+        Self { merge, proto, bytes, parts, order, missing, repeats, most, outgrown: false }
+    }
+
+    /// Bounds the answer to a read. The partitions get each key once, and `repeats` has for each
+    /// key of the command its number among those.
+    pub(crate) fn bound(&mut self, most: usize, repeats: Vec<u32>) {
+        (self.most, self.repeats) = (most, repeats);
     }
 
     /// Takes the answer to a part. Returns its length.
@@ -32,6 +46,10 @@ impl Gather {
         assert_eq!(*part, 0..0, "a part is answered once");
         let start = self.bytes.len();
         write(&mut self.bytes);
+        self.outgrown |= self.bytes.len() > self.most;
+        if self.outgrown {
+            self.bytes.truncate(start);
+        }
         *part = start..self.bytes.len();
         self.missing -= 1;
         part.len()
@@ -54,6 +72,31 @@ impl Gather {
 
     /// Writes the merged answer.
     pub(crate) fn merge(&self, bug: Bug, out: &mut Vec<u8>) {
+        if !self.outgrown && self.repeats.is_empty() {
+            return self.merge_parts(bug, out);
+        }
+        Reply::new(out, self.proto).within(self.most).bounded(|reply| {
+            if self.outgrown {
+                reply.takes(usize::MAX);
+            } else {
+                self.repeat(bug, reply);
+            }
+        });
+    }
+
+    /// Writes the value of each key as often as the command names the key.
+    fn repeat(&self, bug: Bug, reply: &mut Reply<'_>) {
+        let mut merged = Vec::new();
+        self.merge_parts(bug, &mut merged);
+        let Ok(Some((Value::Array(mut items), _))) = decode(&merged) else {
+            return reply.raw(&merged);
+        };
+        let values: Vec<&[u8]> = core::iter::from_fn(|| items.next_encoded()).collect();
+        reply.array(self.repeats.len());
+        self.repeats.iter().for_each(|first| reply.raw(values[*first as usize]));
+    }
+
+    fn merge_parts(&self, bug: Bug, out: &mut Vec<u8>) {
         let parts: Vec<&[u8]> = self.parts.iter().map(|part| &self.bytes[part.clone()]).collect();
         // The error of one part may claim that nothing was done, which is wrong for the others.
         let failed = parts.iter().find(|part| part.first() == Some(&b'-'));

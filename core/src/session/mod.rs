@@ -3,6 +3,7 @@
 
 mod channels;
 mod gather;
+mod joined;
 mod pause;
 mod standing;
 mod tally;
@@ -26,6 +27,7 @@ use crate::time::Instant;
 pub use standing::Standing;
 
 use channels::Channels;
+use joined::Joined;
 use pause::Pause;
 use tally::Tally;
 use written::WrittenPartitions;
@@ -98,6 +100,7 @@ pub(crate) struct Client {
     /// Bytes in the answers to parts of split commands.
     gathered: usize,
     answer_budget: AnswerBudget,
+    pub(crate) joined: Joined,
     pub(crate) written: WrittenPartitions,
     /// The number of leaders lost before its first write of level `local`.
     pub(crate) unconfirmed_since: Option<u64>,
@@ -169,6 +172,7 @@ impl Sessions {
             reads: 0,
             gathered: 0,
             answer_budget: AnswerBudget::new(budget, FIRST_OPEN),
+            joined: Joined::default(),
             written: WrittenPartitions::default(),
             unconfirmed_since: None,
             has_lost_writer: false,
@@ -189,6 +193,7 @@ impl Sessions {
     /// A turn begins.
     pub(crate) fn begin_turn(&mut self, now: Instant) {
         self.urgent = false;
+        self.channels.delivered = 0;
         self.tally.begin_turn(now);
     }
 
@@ -296,7 +301,7 @@ impl Sessions {
     }
 
     /// The answer to a command will come in `parts`. `order` has for each key the part that it is
-    /// in.
+    /// in. `None` if the client has left.
     pub(crate) fn split(
         &mut self,
         ticket: Ticket,
@@ -304,11 +309,10 @@ impl Sessions {
         proto: Proto,
         parts: usize,
         order: Vec<u16>,
-    ) {
-        let gather = Gather::new(merge, proto, parts, order);
-        if let Some(slot) = self.slot(ticket) {
-            slot.state = State::Split(alloc::boxed::Box::new(gather));
-        }
+    ) -> Option<&mut Gather> {
+        let state = &mut self.slot(ticket)?.state;
+        *state = State::Split(alloc::boxed::Box::new(Gather::new(merge, proto, parts, order)));
+        if let State::Split(gather) = state { Some(gather) } else { None }
     }
 
     /// Writes an answer, or a part of one. It leaves after all earlier answers of the client.
@@ -368,9 +372,9 @@ impl Sessions {
 
     /// Gives a long answer, without a copy.
     pub(crate) fn answer_long(&mut self, ticket: Ticket, answer: Vec<u8>, out: &mut Outputs) {
-        let plain = self
-            .slot(ticket)
-            .is_some_and(|slot| !slot.mute && matches!(slot.state, State::Waiting));
+        let plain = self.slot(ticket).is_some_and(|slot| {
+            !slot.mute && !slot.continues && matches!(slot.state, State::Waiting)
+        });
         if !plain {
             let write = |bytes: &mut Vec<u8>| bytes.extend_from_slice(&answer);
             return self.answer(ticket, &mut out.replies, &mut out.closes, write);
@@ -509,8 +513,16 @@ impl Client {
         write: impl FnOnce(&mut Vec<u8>),
     ) {
         let number = self.number;
-        let Slot { mute, command, kind, begun, .. } = self.slots[at];
+        let Slot { mute, command, kind, begun, continues, .. } = self.slots[at];
         self.reads -= usize::from(kind == Kind::Read);
+        let joined = &mut self.joined;
+        let write = |out: &mut Vec<u8>| {
+            let start = out.len();
+            write(out);
+            if continues && command.is_some() {
+                joined.admit(kind, out, start);
+            }
+        };
         if at == 0 && !mute && self.stashed == 0 && self.messages.is_empty() {
             // Most often no other answer waits.
             let buffer = buffers.buffer(number);

@@ -3,6 +3,7 @@
 
 use alloc::sync::Arc;
 use alloc::vec::Vec;
+use core::cmp::Ordering;
 use core::ops::Range;
 
 use xxhash_rust::xxh3::xxh3_128;
@@ -112,6 +113,31 @@ impl PartialEq for Text<'_> {
 }
 
 impl Eq for Text<'_> {}
+
+/// The order of the bytes.
+impl Ord for Text<'_> {
+    fn cmp(&self, other: &Self) -> Ordering {
+        match (*self, *other) {
+            (Self::Whole(one), Self::Whole(other)) => return one.cmp(other),
+            (Self::Blocks(one), Self::Blocks(other)) if core::ptr::eq(one, other) => {
+                return Ordering::Equal;
+            }
+            _ => {}
+        }
+        let common = self.len().min(other.len());
+        let mut orders = (0..common).step_by(BLOCK).map(|start| {
+            let end = common.min(start + BLOCK);
+            self.piece(start, end).cmp(other.piece(start, end))
+        });
+        orders.find(|order| order.is_ne()).unwrap_or(self.len().cmp(&other.len()))
+    }
+}
+
+impl PartialOrd for Text<'_> {
+    fn partial_cmp(&self, other: &Self) -> Option<Ordering> {
+        Some(self.cmp(other))
+    }
+}
 
 impl<'a> From<&'a [u8]> for Text<'a> {
     fn from(bytes: &'a [u8]) -> Self {
@@ -359,8 +385,10 @@ mod tests {
                 held.push((blocks.clone(), model.clone()));
             }
         }
+        let last = model;
         for (blocks, model) in held {
             blocks.check();
+            assert_eq!(blocks.text().cmp(&Text::Whole(&last)), model.cmp(&last));
             assert_eq!(blocks.text().to_vec(), model, "a clone does not see later writes");
         }
     }

@@ -3,6 +3,7 @@
 #![doc = include_str!("FORMAT.md")]
 
 mod clear;
+mod load;
 mod partition;
 mod record;
 mod recover;
@@ -17,7 +18,8 @@ mod writer;
 #[cfg(test)]
 mod tests;
 
-pub use recover::{Beginning, WalRecovery};
+pub(crate) use load::{Loader, LoggedEntry};
+pub use recover::WalRecovery;
 pub use scan::Scans;
 pub use writer::Wal;
 
@@ -27,8 +29,11 @@ use alloc::vec::Vec;
 use core::fmt;
 use core::ops::Range;
 
+use crate::config::Fsync;
 use crate::event::Event;
 use crate::ids::{ClusterId, EngineId, Index, NodeId, PartitionId, Term};
+use crate::outputs::FileId;
+use crate::time::Span;
 
 /// The owner of a log. Recovery checks it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -41,6 +46,20 @@ pub struct Identity {
     pub engine: EngineId,
     /// The number of engines of the node.
     pub engines: u8,
+}
+
+/// Parameters of a new life.
+#[derive(Clone, Copy, Debug, Default)]
+pub struct Beginning {
+    /// Distinguishes this life from one with the same number whose disk was lost.
+    pub salt: u32,
+    /// Whether other nodes hold copies. If so, an empty disk may be a new or a lost one. All
+    /// partitions are damaged until the other nodes have answered.
+    pub peers: bool,
+    /// When to sync entries.
+    pub fsync: Fsync,
+    /// With [`Fsync::Interval`], how long entries may wait for a sync.
+    pub sync_every: Span,
 }
 
 /// Something that a sync made durable.
@@ -99,6 +118,8 @@ pub enum WalError {
     Version(u16),
     /// Damage destroyed data of a partition that no other node has a copy of.
     Lost(PartitionId),
+    /// A segment has read differently the second time. Another start may succeed.
+    Unsteady(FileId),
 }
 
 /// The content of a file, as far as it can be read.
@@ -108,6 +129,15 @@ pub struct FileContent<'f> {
     pub bytes: Cow<'f, [u8]>,
     /// Where the last unreadable part ends, if there is any.
     pub unreadable: Option<u64>,
+}
+
+impl FileContent<'_> {
+    /// Appends the next piece of the same file.
+    fn append(&mut self, piece: &FileContent<'_>) {
+        let start = self.bytes.len() as u64;
+        self.unreadable = piece.unreadable.map(|end| end.saturating_add(start)).or(self.unreadable);
+        self.bytes.to_mut().extend_from_slice(&piece.bytes);
+    }
 }
 
 impl<'f> From<&'f [u8]> for FileContent<'f> {

@@ -15,8 +15,8 @@ pub(super) const VERSION: u16 = 6;
 /// Bytes before the body of a record.
 pub(super) const HEAD: usize = 16;
 
-/// Bytes before the content of an entry in its record.
-pub(super) const ENTRY_HEAD: usize = HEAD + 4 + 3 * 8 + 4;
+/// The place in the head that says how far the commit index lags behind an entry.
+const LAG: usize = 13;
 
 /// Records begin at multiples of this.
 pub(super) const ALIGN: usize = 8;
@@ -145,6 +145,8 @@ pub(super) enum Record<'a> {
         term: Term,
         index: Index,
         previous: Term,
+        /// The entries up to here are committed. The record may hold a lower index.
+        committed: Index,
         bytes: &'a [u8],
     },
     HardState {
@@ -180,7 +182,7 @@ pub(super) fn put(
     put_u32(buffer, 0);
     put_u32(buffer, chain);
     put_u8(buffer, kind_of(record));
-    put_u8(buffer, 0);
+    put_u8(buffer, lag_of(record));
     put_u16(buffer, 0);
     put_body(buffer, record);
     let written = buffer.len() - start;
@@ -242,7 +244,7 @@ pub(super) fn take(
             return Err(OtherVersion(version));
         }
     }
-    Ok(take_body(kind, body).ok().map(|record| Framed { crc, chain, end, record }))
+    Ok(take_body(kind, bytes[LAG], body).ok().map(|record| Framed { crc, chain, end, record }))
 }
 
 /// The version of a header that cannot be read.
@@ -320,12 +322,22 @@ fn kind_of(record: &Record<'_>) -> u8 {
     }
 }
 
+/// For an entry, the least n for which the entry 2^(n-1) places before it is committed. 0: none.
+fn lag_of(record: &Record<'_>) -> u8 {
+    match *record {
+        Record::Entry { index, committed, .. } if Index(0) < committed && committed < index => {
+            1 + (index.0 - committed.0).next_power_of_two().ilog2() as u8
+        }
+        _ => 0,
+    }
+}
+
 fn put_body(buffer: &mut Vec<u8>, record: &Record<'_>) {
     match record {
         Record::Header(header) => put_header(buffer, header),
         Record::Partition(state) => put_partition(buffer, state),
         Record::Mark(number) | Record::Trim(number) => put_u64(buffer, *number),
-        Record::Entry { partition, term, index, previous, bytes } => {
+        Record::Entry { partition, term, index, previous, bytes, .. } => {
             put_u32(buffer, partition.0);
             put_u64(buffer, term.0);
             put_u64(buffer, index.0);
@@ -347,19 +359,19 @@ fn put_body(buffer: &mut Vec<u8>, record: &Record<'_>) {
     }
 }
 
-fn take_body(kind: u8, body: &[u8]) -> Result<Record<'_>, Malformed> {
+fn take_body(kind: u8, lag: u8, body: &[u8]) -> Result<Record<'_>, Malformed> {
     let mut reader = Reader::new(body);
     let record = match kind {
         KIND_HEADER => Record::Header(take_header(&mut reader)?),
         KIND_PARTITION => Record::Partition(take_partition(&mut reader)?),
         KIND_MARK => Record::Mark(reader.u64()?),
-        KIND_ENTRY => Record::Entry {
-            partition: PartitionId(reader.u32()?),
-            term: Term(reader.u64()?),
-            index: Index(reader.u64()?),
-            previous: Term(reader.u64()?),
-            bytes: reader.bytes()?,
-        },
+        KIND_ENTRY => {
+            let (partition, term) = (PartitionId(reader.u32()?), Term(reader.u64()?));
+            let (index, previous) = (Index(reader.u64()?), Term(reader.u64()?));
+            let back = lag.checked_sub(1).and_then(|power| 1_u64.checked_shl(power.into()));
+            let committed = Index(index.0.saturating_sub(back.unwrap_or(u64::MAX)));
+            Record::Entry { partition, term, index, previous, committed, bytes: reader.bytes()? }
+        }
         KIND_HARD_STATE => Record::HardState {
             partition: PartitionId(reader.u32()?),
             term: Term(reader.u64()?),

@@ -2,21 +2,21 @@
 
 use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::vec::Vec;
+use core::task::Poll;
 
-use super::record::{Header, Hole, Position, Record, SnapshotFile, Tail};
+use super::load::{self, Loader, NoLoader, SnapshotLoad};
+use super::record::{Header, Hole, Position, Record, Tail};
 use super::replay::PartitionReplay;
 use super::scan::{self, Content, Item, Scanned, Scans};
-use super::snapshot;
 use super::writer::Wal;
-use super::{FileContent, Identity, Outline, Recovered, WalError};
-use crate::config::{Bug, Fsync, planted};
+use super::{Beginning, FileContent, Identity, Outline, Recovered, WalError};
+use crate::config::{Bug, planted};
 use crate::event::Event;
 use crate::ids::{Life, NodeId, PartitionId, Term};
 use crate::outputs::FileId;
-use crate::time::Span;
 
-/// Recovers the log from its files. The caller feeds whole files in the order of
-/// [`WalRecovery::wants`].
+/// Recovers the log from its files. The caller feeds them in the order of [`WalRecovery::wants`].
+/// Recovery holds one segment at a time.
 #[derive(Debug)]
 pub struct WalRecovery {
     identity: Identity,
@@ -38,7 +38,9 @@ pub struct WalRecovery {
     /// The number of segments fed after that search.
     fed: usize,
     /// Snapshots to read, the next one last. Filled once all segments are fed.
-    to_read: Vec<(PartitionId, SnapshotFile)>,
+    to_read: Vec<SnapshotLoad>,
+    /// Whether there is new damage. Known once all snapshots are read.
+    new_damage: Option<bool>,
     /// Scanned segments whose end is not known yet, oldest first.
     unreplayed: Vec<Scanned>,
     /// Replayed segments, oldest first.
@@ -47,8 +49,8 @@ pub struct WalRecovery {
     partitions: BTreeMap<PartitionId, PartitionReplay>,
     /// The scans of replayed segments; at first, those of an earlier recovery.
     scans: Scans,
-    /// The content of the segments, for their entries.
-    contents: BTreeMap<u64, Vec<u8>>,
+    /// The pieces so far of a file that is needed whole.
+    pieces: FileContent<'static>,
     /// The state of the log as a whole.
     known: Known,
     tail: Tail,
@@ -72,20 +74,6 @@ struct Known {
     oldest: u64,
     damaged: bool,
     life: Life,
-}
-
-/// Parameters of a new life.
-#[derive(Clone, Copy, Debug, Default)]
-pub struct Beginning {
-    /// Distinguishes this life from one with the same number whose disk was lost.
-    pub salt: u32,
-    /// Whether other nodes hold copies. If so, an empty disk may be a new or a lost one. All
-    /// partitions are damaged until the other nodes have answered.
-    pub peers: bool,
-    /// When to sync entries.
-    pub fsync: Fsync,
-    /// With [`Fsync::Interval`], how long entries may wait for a sync.
-    pub sync_every: Span,
 }
 
 impl WalRecovery {
@@ -120,12 +108,13 @@ impl WalRecovery {
             snapshots,
             fed: 0,
             to_read: Vec::new(),
+            new_damage: None,
             unreplayed: Vec::new(),
             replayed: Vec::new(),
             found_holes: Vec::new(),
             partitions: BTreeMap::new(),
             scans: Scans::default(),
-            contents: BTreeMap::new(),
+            pieces: FileContent::default(),
             known: Known::default(),
             tail: Tail::default(),
             events: Vec::new(),
@@ -152,8 +141,8 @@ impl WalRecovery {
         Self { salvage: true, ..self }
     }
 
-    /// The next file to feed, if any. The newest segments are read twice: first to find the last
-    /// header, which describes all older segments.
+    /// The next file to feed, if any. A segment is read up to three times: to find the last header,
+    /// which describes all older segments, then for its records, and then for its entries.
     pub fn wants(&self) -> Option<FileId> {
         if let Some(newest) = self.unsearched.checked_sub(1) {
             return Some(FileId::Segment(self.segments[newest].0));
@@ -161,36 +150,92 @@ impl WalRecovery {
         if let Some(&(number, _)) = self.segments.get(self.fed) {
             return Some(FileId::Segment(number));
         }
-        let &(partition, snapshot) = self.to_read.last()?;
-        Some(snapshot.file_id(partition))
+        if let Some(snapshot) = self.to_read.last() {
+            return Some(snapshot.file.file_id(snapshot.partition));
+        }
+        self.new_damage?;
+        self.partitions
+            .values()
+            .filter_map(PartitionReplay::next_segment)
+            .min()
+            .map(FileId::Segment)
     }
 
     /// Takes the content of the file that [`WalRecovery::wants`] returned.
+    #[expect(clippy::needless_pass_by_value, reason = "the caller has no further use for it")]
     pub fn feed(&mut self, file: FileContent<'_>) -> Result<(), WalError> {
-        if let Some(newest) = self.unsearched.checked_sub(1) {
-            return self.search_header(newest, &file);
+        self.feed_piece(&file, true, &mut NoLoader)
+    }
+
+    /// Takes the next piece of that file. What `loader` takes is missing from [`Recovered`].
+    pub(crate) fn feed_piece(
+        &mut self,
+        piece: &FileContent<'_>,
+        is_last: bool,
+        loader: &mut dyn Loader,
+    ) -> Result<(), WalError> {
+        if let Some(snapshot) = self.to_read.last_mut() {
+            snapshot.feed(&piece.bytes, loader);
         }
-        if self.fed < self.segments.len() {
+        if !is_last || self.pieces != FileContent::default() {
+            // Only salvage needs a whole snapshot.
+            if self.to_read.is_empty() || self.salvage {
+                self.pieces.append(piece);
+            }
+            let file = is_last.then(|| core::mem::take(&mut self.pieces));
+            return file.map_or(Ok(()), |file| self.end_file(&file, loader));
+        }
+        self.end_file(piece, loader)
+    }
+
+    fn end_file(
+        &mut self,
+        file: &FileContent<'_>,
+        loader: &mut dyn Loader,
+    ) -> Result<(), WalError> {
+        let wanted = self.wants().expect("a file is wanted");
+        if let Some(newest) = self.unsearched.checked_sub(1) {
+            return self.search_header(newest, file);
+        } else if self.fed < self.segments.len() {
             self.feed_segment(file)?;
             if self.fed == self.segments.len() {
                 self.replay_last();
                 self.choose_snapshots();
             }
-            return Ok(());
+        } else if let Some(snapshot) = self.to_read.pop() {
+            let salvage = self.salvage.then_some(&*file.bytes);
+            let replay = self.partition(snapshot.partition);
+            let damage = snapshot.end(replay, salvage, loader).err();
+            self.events.extend(damage.map(|offset| Event::Damaged { file: wanted, offset }));
+        } else if let FileId::Segment(number) = wanted {
+            let (segment, chained) = ((number, &*file.bytes), self.is_chained());
+            let mut all = self.partitions.iter_mut();
+            let same =
+                all.all(|(id, replay)| load::entries((*id, replay), segment, chained, loader));
+            return if same { Ok(()) } else { Err(WalError::Unsteady(wanted)) };
         }
-        let (partition, snapshot) = self.to_read.pop().expect("`wants` returned a file");
-        match snapshot::read(partition, &snapshot, &file.bytes) {
-            Ok(chunks) => self.partition(partition).chunks = Some(chunks),
-            Err(offset) => {
-                self.events.push(Event::Damaged { file: snapshot.file_id(partition), offset });
-                if self.salvage {
-                    let chunks = snapshot::salvage(partition, &snapshot, &file.bytes);
-                    let replay = self.partition(partition);
-                    (replay.chunks, replay.damaged) = (Some(chunks), true);
-                }
-            }
+        if self.mode == Mode::All && self.wants().is_none() {
+            self.new_damage = Some(self.apply_damage());
+            self.partitions.values_mut().for_each(|replay| replay.choose_entries(self.salvage));
         }
         Ok(())
+    }
+
+    /// Whether a [`Loader`] may take partitions.
+    pub(crate) fn may_load(&self) -> bool {
+        self.mode == Mode::All && !self.salvage
+    }
+
+    /// Once the ring's snapshot has had its turn: its first chunk, if that is readable.
+    pub(crate) fn ring_chunk(&self) -> Poll<Option<&[u8]>> {
+        let ring = PartitionId::RING_COPY;
+        if self.fed < self.segments.len()
+            || self.to_read.last().is_some_and(|it| it.partition == ring)
+        {
+            return Poll::Pending;
+        }
+        let chunks = self.partitions.get(&ring).and_then(|replay| replay.chunks.as_ref());
+        Poll::Ready(chunks.and_then(|chunks| chunks.first()).map(Vec::as_slice))
     }
 
     /// The last term and vote of each partition in the log.
@@ -215,7 +260,8 @@ impl WalRecovery {
     /// files are removed.
     pub fn finish(mut self, begin: Beginning) -> (Recovered, Wal) {
         assert_eq!(self.mode, Mode::All, "an engine needs the whole log");
-        let new_damage = self.apply_damage();
+        assert!(self.wants().is_none(), "all wanted files were fed");
+        let new_damage = self.new_damage.unwrap_or_else(|| self.apply_damage());
         let may_be_lost = begin.peers && self.known.life == Life(0);
         let may_be_lost = planted!(may_be_lost, self.bug, LostDiskIsNew => false);
         let mut unused_files = Vec::new();
@@ -231,7 +277,7 @@ impl WalRecovery {
         let mut recovered =
             Recovered { partitions: BTreeMap::new(), events: self.events, damaged: wal.damaged };
         for (partition, replay) in self.partitions {
-            let (log, state) = replay.resume(&self.contents, self.salvage);
+            let (log, state) = replay.resume();
             wal.partitions.insert(partition, log);
             recovered.partitions.insert(partition, state);
         }
@@ -311,12 +357,9 @@ impl WalRecovery {
         }
     }
 
-    fn feed_segment(&mut self, file: FileContent<'_>) -> Result<(), WalError> {
-        let scanned = self.scan(self.fed, &file)?;
+    fn feed_segment(&mut self, file: &FileContent<'_>) -> Result<(), WalError> {
+        let scanned = self.scan(self.fed, file)?;
         self.fed += 1;
-        if self.mode == Mode::All {
-            self.contents.insert(scanned.number, file.bytes.into_owned());
-        }
         if let Some(header) = scanned.header() {
             self.replay_before(header.previous);
         }
@@ -416,7 +459,9 @@ impl WalRecovery {
                 Item::Record { .. } | Item::Hole { .. } => {}
             }
         }
-        self.scans.insert(scanned);
+        if self.mode != Mode::All {
+            self.scans.insert(scanned);
+        }
     }
 
     fn apply(&mut self, record: &Record<'_>) {
@@ -466,11 +511,13 @@ impl WalRecovery {
             let file = snapshot.file_id(partition);
             // Salvage also reads a missing snapshot, as one without readable chunks.
             if self.salvage || self.snapshots.contains(&file) {
-                self.to_read.push((partition, snapshot));
+                self.to_read.push(SnapshotLoad::new(partition, snapshot));
             } else {
                 self.events.push(Event::Damaged { file, offset: 0 });
             }
         }
+        // The ring comes first, because it says what the other partitions are.
+        self.to_read.sort_by_key(|snapshot| snapshot.partition == PartitionId::RING_COPY);
     }
 
     /// Adds new holes to the known ones. Returns whether there are any.

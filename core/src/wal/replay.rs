@@ -1,10 +1,10 @@
 //! Replays the records of one partition.
 
-use alloc::collections::BTreeMap;
 use alloc::vec::Vec;
 
+use super::load::LoggedEntry;
 use super::partition::PartitionLog;
-use super::record::{ENTRY_HEAD, Position, SnapshotFile};
+use super::record::{Position, SnapshotFile};
 use super::scan::EntryHead;
 use super::{Entries, Outline, RecoveredPartition};
 use crate::ids::{Index, NodeId, Term};
@@ -19,6 +19,11 @@ pub(super) struct PartitionReplay {
     pub(super) valid_from: Position,
     /// In order of index.
     pub(super) entries: Vec<Entry>,
+    /// The number of entries before the first gap, and of those whose bytes are read.
+    joined: usize,
+    passed: usize,
+    /// The bytes that no loader has taken: of entries before the first gap, and after it.
+    kept: [Entries; 2],
 }
 
 /// The position of an entry in the log, and how it connects to others.
@@ -28,8 +33,6 @@ pub(super) struct Entry {
     term: Term,
     previous: Term,
     pub(super) position: Position,
-    /// The length of its content.
-    length: u32,
 }
 
 impl PartitionReplay {
@@ -41,16 +44,19 @@ impl PartitionReplay {
             chunks: None,
             valid_from: Position::default(),
             entries: Vec::new(),
+            joined: 0,
+            passed: 0,
+            kept: <_>::default(),
         }
     }
 
     /// Adds an entry, which replaces those from its index on.
     pub(super) fn append(&mut self, position: Position, head: EntryHead) {
-        let EntryHead { term, index, previous, length, .. } = head;
+        let EntryHead { term, index, previous, .. } = head;
         while self.entries.last().is_some_and(|last| last.index >= index) {
             self.entries.pop();
         }
-        self.entries.push(Entry { index, term, previous, position, length });
+        self.entries.push(Entry { index, term, previous, position });
     }
 
     /// Removes the entries that are void or contained in the snapshot.
@@ -95,42 +101,52 @@ impl PartitionReplay {
         Outline { hard_state: self.hard_state, damaged: self.damaged, before, terms }
     }
 
-    /// Returns the state up to the first gap, for the writer and for the partition. With `salvage`,
-    /// also the entries after gaps. `contents` are the segments.
-    pub(super) fn resume(
-        self,
-        contents: &BTreeMap<u64, Vec<u8>>,
-        salvage: bool,
-    ) -> (PartitionLog, RecoveredPartition) {
+    /// Keeps only the entries to read: those after the snapshot, up to the first gap. With
+    /// `salvage`, also the entries after gaps.
+    pub(super) fn choose_entries(&mut self, salvage: bool) {
+        let ((before, _), contiguous) = self.entries();
+        self.joined = contiguous.count();
+        self.entries.retain(|entry| entry.index > before);
+        if !salvage {
+            self.entries.truncate(self.joined);
+        }
+    }
+
+    /// The segment of the next entry to read.
+    pub(super) fn next_segment(&self) -> Option<u64> {
+        self.entries.get(self.passed).map(|entry| entry.position.segment)
+    }
+
+    /// Offset, term and index of the next entry to read, if it is in this segment.
+    pub(super) fn next_in(&self, segment: u64) -> Option<(u64, Term, Index)> {
+        let entry = self.entries.get(self.passed).filter(|it| it.position.segment == segment)?;
+        Some((entry.position.offset, entry.term, entry.index))
+    }
+
+    /// Goes on to the next entry, and keeps this one if it is given.
+    pub(super) fn pass(&mut self, kept: Option<LoggedEntry<'_>>) {
+        if let Some(LoggedEntry { term, index, bytes, .. }) = kept {
+            self.kept[usize::from(self.passed >= self.joined)].push(term, index, bytes);
+        }
+        self.passed += 1;
+    }
+
+    /// Returns the state with the chosen entries, for the writer and for the partition.
+    pub(super) fn resume(self) -> (PartitionLog, RecoveredPartition) {
+        assert_eq!(self.passed, self.entries.len(), "all chosen entries are read");
         let mut log = PartitionLog::new(self.damaged);
         log.hard_state = self.hard_state;
         log.valid_from = self.valid_from;
-        let ((before, before_term), contiguous) = self.entries();
-        if self.snapshot.is_some() {
-            log.restart(before, before_term);
+        if let Some(snapshot) = self.snapshot {
+            log.restart(snapshot.index, snapshot.term);
         }
-        let mut entries = Entries::default();
-        let (mut number, mut segment) = (0, &[][..]);
-        let mut take = |entry: &Entry, entries: &mut Entries| {
-            if entry.position.segment != number {
-                number = entry.position.segment;
-                segment = &contents[&number];
-            }
-            let start = entry.position.offset as usize + ENTRY_HEAD;
-            entries.push(entry.term, entry.index, &segment[start..start + entry.length as usize]);
-        };
-        for entry in contiguous {
-            log.append(entry.position.segment, entry.term, entry.index);
-            take(entry, &mut entries);
-        }
-        let (last, mut beyond) = (log.last, Entries::default());
-        for entry in self.entries.iter().filter(|entry| salvage && entry.index > last) {
+        for entry in &self.entries {
             if entry.index > log.last.next() {
                 log.restart(entry.index.previous(), entry.previous);
             }
             log.append(entry.position.segment, entry.term, entry.index);
-            take(entry, &mut beyond);
         }
+        let [entries, beyond] = self.kept;
         (log.logged, log.durable) = (self.snapshot, self.snapshot);
         let vote_floor = self.snapshot.map_or(Term(0), |snapshot| snapshot.vote_floor);
         log.vote_floor = vote_floor;

@@ -62,8 +62,6 @@ pub(super) struct EntryHead {
     pub(super) term: Term,
     pub(super) index: Index,
     pub(super) previous: Term,
-    /// The length of its content.
-    pub(super) length: u32,
 }
 
 /// The scanned segments of a log, to read the same log again faster after it has grown. If it may
@@ -242,9 +240,8 @@ impl Scanned {
                 Content::Nothing
             }
             Record::Gap(_) => Content::Nothing,
-            Record::Entry { partition, term, index, previous, bytes } => {
-                let length = bytes.len() as u32;
-                Content::Entry(EntryHead { partition, term, index, previous, length })
+            Record::Entry { partition, term, index, previous, .. } => {
+                Content::Entry(EntryHead { partition, term, index, previous })
             }
             Record::Header(header) => self.push_other(Record::Header(header)),
             Record::Partition(state) => self.push_other(Record::Partition(state)),

@@ -3,7 +3,7 @@
 use alloc::vec::Vec;
 
 use super::record::SnapshotFile;
-use crate::bytes::{Reader, checksum, put_u32};
+use crate::bytes::{Malformed, Reader, checksum, put_u32};
 use crate::ids::{Index, PartitionId, Term};
 use crate::outputs::{DiskBatch, DiskOp, FileId};
 
@@ -82,32 +82,76 @@ impl SnapshotWriter {
     }
 }
 
-/// The chunks of a snapshot. The error is the offset of the first invalid chunk.
-pub(super) fn read(
+/// Reads the chunks of a snapshot file, which arrives in pieces of any size.
+#[derive(Debug)]
+pub(super) struct SnapshotReader {
     partition: PartitionId,
-    description: &SnapshotFile,
-    file: &[u8],
-) -> Result<Vec<Vec<u8>>, u64> {
-    let mut seen = SnapshotFile { bytes: 0, chunks: 0, check: 0, ..*description };
-    let mut chunks = Vec::new();
-    let mut reader = Reader::new(file);
-    loop {
-        let at = (file.len() - reader.len()) as u64;
-        let length = reader.u32().map_err(|_| at)?;
-        let crc = reader.u32().map_err(|_| at)?;
+    description: SnapshotFile,
+    /// The description of the valid chunks so far.
+    seen: SnapshotFile,
+    /// The start of a chunk whose end has not arrived.
+    partial: Vec<u8>,
+    /// Whether the file is valid, once that is known.
+    is_valid: Option<bool>,
+}
+
+impl SnapshotReader {
+    pub(super) fn new(partition: PartitionId, description: SnapshotFile) -> Self {
+        let seen = SnapshotFile { bytes: 0, chunks: 0, check: 0, ..description };
+        Self { partition, description, seen, partial: Vec::new(), is_valid: None }
+    }
+
+    /// Takes the next piece. `each` gets the valid chunks that end in it, each with whether it is
+    /// the last of the snapshot.
+    pub(super) fn feed(&mut self, piece: &[u8], each: &mut dyn FnMut(&[u8], bool)) {
+        let mut partial = core::mem::take(&mut self.partial);
+        let resumes = !partial.is_empty();
+        if resumes {
+            partial.extend_from_slice(piece);
+        }
+        let mut rest = if resumes { &partial } else { piece };
+        while self.is_valid.is_none()
+            && let Ok(after) = self.take_chunk(rest, each)
+        {
+            rest = after;
+        }
+        if self.is_valid.is_none() {
+            self.partial =
+                if rest.len() == partial.len() && resumes { partial } else { rest.to_vec() };
+        }
+    }
+
+    /// Ends the file. The error is the offset of the first invalid chunk.
+    pub(super) fn end(self) -> Result<(), u64> {
+        if self.is_valid == Some(true) { Ok(()) } else { Err(self.seen.bytes) }
+    }
+
+    /// Takes the chunk or footer at the start of `bytes`, and returns what follows. The error means
+    /// that it has not all arrived.
+    fn take_chunk<'b>(
+        &mut self,
+        bytes: &'b [u8],
+        each: &mut dyn FnMut(&[u8], bool),
+    ) -> Result<&'b [u8], Malformed> {
+        let mut reader = Reader::new(bytes);
+        let (length, crc) = (reader.u32()?, reader.u32()?);
         let body = if length == FOOTER { 4 } else { length as usize };
-        let body = reader.take(body).map_err(|_| at)?;
-        if checksum(seed(partition, &seen, length), body) != crc {
-            return Err(at);
-        }
-        if length == FOOTER {
-            seen.bytes = (file.len() - reader.len()) as u64;
+        let end = self.seen.bytes + 8 + body as u64;
+        // A damaged length must not make it wait for gigabytes.
+        let body = (end <= self.description.bytes).then(|| reader.take(body)).transpose()?;
+        match body.filter(|body| checksum(seed(self.partition, &self.seen, length), body) == crc) {
+            None => self.is_valid = Some(false),
             // The file is intact, but the log may describe another one.
-            return if seen == *description { Ok(chunks) } else { Err(at) };
+            Some(_) if length == FOOTER => {
+                self.is_valid = Some(SnapshotFile { bytes: end, ..self.seen } == self.description);
+            }
+            Some(chunk) => {
+                self.seen.check = checksum(self.seen.check, &crc.to_le_bytes());
+                (self.seen.bytes, self.seen.chunks) = (end, self.seen.chunks.wrapping_add(1));
+                each(chunk, self.seen.chunks == self.description.chunks);
+            }
         }
-        seen.check = checksum(seen.check, &crc.to_le_bytes());
-        seen.chunks = seen.chunks.wrapping_add(1);
-        chunks.push(body.to_vec());
+        Ok(reader.rest())
     }
 }
 

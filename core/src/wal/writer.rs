@@ -159,12 +159,25 @@ impl Wal {
     /// Writes an entry, which replaces those from its index on. Its index is at most one above the
     /// last. Returns the number of the record, as in [`Durable::Entry`].
     pub fn entry(&mut self, partition: PartitionId, term: Term, index: Index, entry: &[u8]) -> u64 {
+        self.entry_after(Index(0), partition, term, index, entry)
+    }
+
+    /// Like [`Wal::entry`], and notes that the entries up to `committed` are committed. Recovery
+    /// may apply those at once.
+    pub(crate) fn entry_after(
+        &mut self,
+        committed: Index,
+        partition: PartitionId,
+        term: Term,
+        index: Index,
+        entry: &[u8],
+    ) -> u64 {
         self.records += 1;
         let record = self.records;
         self.prepare_segment();
         let number = self.number;
         let previous = self.partition(partition).append(number, term, index);
-        self.put(&Record::Entry { partition, term, index, previous, bytes: entry });
+        self.put(&Record::Entry { partition, term, index, previous, committed, bytes: entry });
         // The first commit of a term makes everything before it durable on a majority. So a power
         // cut takes nothing that survived an earlier one and was read in between.
         let synced = planted!(term > previous, self.bug, TermBeginsUnsynced => false);

@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs::{self, File};
-use std::io::{self, Read as _};
+use std::io;
 use std::num::NonZeroU64;
 use std::ops::Range;
 use std::os::unix::fs::FileExt as _;
@@ -92,22 +92,34 @@ impl Disk for Directory {
     }
 
     fn read(&mut self, file: FileId) -> io::Result<FileContent<'static>> {
-        let mut opened = File::open(self.path.join(file_name(file)))?;
-        // After a failed write, the page cache still shows the bytes as if they were on the disk.
-        // The sync finishes all pending writes. Then the cached pages are dropped and read from the
-        // disk.
-        if let Err(error) = opened.sync_data() {
-            tracing::warn!(?file, %error, "writes of an earlier run did not reach the disk");
+        self.read_piece(file, 0, usize::MAX).map(|(whole, _)| whole)
+    }
+
+    fn read_piece(
+        &mut self,
+        file: FileId,
+        from: u64,
+        most: usize,
+    ) -> io::Result<(FileContent<'static>, bool)> {
+        let opened = File::open(self.path.join(file_name(file)))?;
+        if from == 0 {
+            // After a failed write, the page cache still shows the bytes as if they were on the
+            // disk. The sync finishes all pending writes. Then the cached pages are dropped and
+            // read from the disk.
+            if let Err(error) = opened.sync_data() {
+                tracing::warn!(?file, %error, "writes of an earlier run did not reach the disk");
+            }
+            drop_cache(&opened, 0, None)?;
         }
-        drop_cache(&opened, 0, None)?;
-        let length = opened.metadata()?.len() as usize;
-        let mut bytes = Vec::with_capacity(length);
-        if let Err(error) = opened.read_to_end(&mut bytes) {
-            let read = read_blocks(length, |block, at| opened.read_exact_at(block, at));
-            tracing::warn!(?file, %error, until = read.unreadable, "parts of a file cannot be read");
-            return Ok(read);
+        let rest = opened.metadata()?.len().saturating_sub(from) as usize;
+        let (mut bytes, is_last) = (vec![0; rest.min(most)], rest <= most);
+        if let Err(error) = opened.read_exact_at(&mut bytes, from) {
+            let read = read_blocks(bytes.len(), |block, at| opened.read_exact_at(block, from + at));
+            let until = read.unreadable.map(|end| from + end);
+            tracing::warn!(?file, %error, until, "parts of a file cannot be read");
+            return Ok((read, is_last));
         }
-        Ok(bytes.into())
+        Ok((bytes.into(), is_last))
     }
 
     fn write(&mut self, file: FileId, offset: u64, bytes: &[u8]) -> io::Result<()> {

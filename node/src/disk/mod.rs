@@ -33,6 +33,16 @@ pub trait Disk: Send {
     fn list(&mut self) -> io::Result<Vec<(FileId, u64)>>;
     /// Reads a file from the disk, not from a cache: cached bytes may never become durable.
     fn read(&mut self, file: FileId) -> io::Result<FileContent<'static>>;
+    /// Like [`Disk::read`], for the next piece of a file: at most `most` bytes from `from` on.
+    /// Returns whether the file ends with it. A disk in memory may return the whole file at once.
+    fn read_piece(
+        &mut self,
+        file: FileId,
+        _from: u64,
+        _most: usize,
+    ) -> io::Result<(FileContent<'static>, bool)> {
+        Ok((self.read(file)?, true))
+    }
     /// Writes at an offset. The first write creates the file.
     fn write(&mut self, file: FileId, offset: u64, bytes: &[u8]) -> io::Result<()>;
     /// Begins to move written bytes to the disk, so that a later sync is short. This is only a

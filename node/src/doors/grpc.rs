@@ -3,6 +3,7 @@
 mod cluster;
 mod health;
 mod kv;
+mod request;
 mod ring;
 mod watch;
 
@@ -32,8 +33,8 @@ use crate::proto::cluster_server::ClusterServer;
 use crate::proto::kv_server::KvServer;
 use crate::proto::ring_server::RingServer;
 
-/// Largest message.
-const MOST_BYTES: usize = 64 << 20;
+/// Largest message of the services without keys. Some of them need no login.
+const SHORT: usize = 16 << 10;
 /// Concurrent requests of one connection.
 const MOST_STREAMS: u32 = 256;
 
@@ -54,15 +55,21 @@ pub(super) fn router(context: &Arc<Context>) -> Router {
             .register_encoded_file_descriptor_set(tonic_health::pb::FILE_DESCRIPTOR_SET)
     };
     let valid = "the build has generated the description";
-    Routes::new(KvServer::new(kv::Kv).max_decoding_message_size(MOST_BYTES))
-        .add_service(RingServer::new(ring::Ring))
-        .add_service(ClusterServer::new(cluster::Cluster(context.clone())))
-        .add_service(HealthServer::new(health::Health(context.clone())))
-        .add_service(described().build_v1().expect(valid))
+    let most = context.runtime_settings.bounds().request;
+    Routes::new(KvServer::new(kv::Kv).max_decoding_message_size(most))
+        .add_service(RingServer::new(ring::Ring).max_decoding_message_size(SHORT))
+        .add_service(
+            ClusterServer::new(cluster::Cluster(context.clone())).max_decoding_message_size(SHORT),
+        )
+        .add_service(
+            HealthServer::new(health::Health(context.clone())).max_decoding_message_size(SHORT),
+        )
+        .add_service(described().build_v1().expect(valid).max_decoding_message_size(SHORT))
         // Many tools only support this version.
-        .add_service(described().build_v1alpha().expect(valid))
+        .add_service(described().build_v1alpha().expect(valid).max_decoding_message_size(SHORT))
         .prepare()
         .into_axum_router()
+        .layer(middleware::from_fn(request::check))
         .layer(middleware::map_request(only_grpc))
 }
 

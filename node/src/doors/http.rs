@@ -1,6 +1,7 @@
 //! The door for HTTP: keys and values as JSON, the state of the cluster, health checks, metrics,
 //! and a dashboard.
 
+mod body;
 mod cluster;
 mod command;
 mod data;
@@ -19,7 +20,7 @@ mod status;
 
 use std::sync::Arc;
 
-use axum::extract::{DefaultBodyLimit, FromRequestParts};
+use axum::extract::FromRequestParts;
 use axum::http::request::Parts;
 use axum::routing::{delete, get, post};
 use axum::{Extension, Router, middleware};
@@ -31,8 +32,6 @@ use super::context::{Connection, Context};
 use super::session::Sessions;
 use problem::Problem;
 
-/// Largest request.
-const MOST_BYTES: usize = 64 << 20;
 /// Largest head of a request.
 const HEAD_BYTES: usize = 64 << 10;
 /// How long the head of a request may take to arrive.
@@ -69,7 +68,6 @@ pub(super) fn router(context: Arc<Context>) -> Router {
         .route("/openapi.json", get(openapi::document))
         .fallback(|| async { Problem::not_found("This path does not exist") })
         .method_not_allowed_fallback(|| async { Problem::wrong_method() })
-        .layer(DefaultBodyLimit::max(MOST_BYTES))
         .layer(middleware::from_fn_with_state(context.clone(), pages::refuse))
         .with_state(context)
 }

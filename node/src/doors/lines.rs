@@ -9,7 +9,7 @@ use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
-use driftless_core::NodeId;
+use driftless_core::{NodeId, resp};
 use tokio::io::{
     AsyncBufRead, AsyncBufReadExt as _, AsyncReadExt as _, AsyncWriteExt as _, BufReader,
 };
@@ -21,6 +21,8 @@ use crate::settings::Followers;
 
 /// Longest line.
 const MOST_BYTES: u64 = 8 << 20;
+/// Longest line before the login: as long as an argument at the Redis port.
+const STRANGER_BYTES: u64 = resp::STRANGER_BULK as u64;
 /// How long a line may take from its first byte to its last.
 const LINE_TIMEOUT: Duration = Duration::from_secs(20);
 
@@ -54,15 +56,13 @@ pub(super) async fn serve(context: Arc<Context>, connection: Connection) {
     let mut line = Vec::new();
     while client.has_line(&mut stream).await {
         line.clear();
-        let mut rest = (&mut stream).take(MOST_BYTES);
-        let reply = match timeout(LINE_TIMEOUT, rest.read_until(b'\n', &mut line)).await {
-            Ok(Ok(1..)) if line.len() as u64 == MOST_BYTES && line.last() != Some(&b'\n') => {
-                Err(format!("a line has at most {MOST_BYTES} bytes"))
-            }
-            Ok(Ok(1..)) if line.trim_ascii().is_empty() => continue,
-            Ok(Ok(1..)) if is_http(&line) => Err("this port does not speak HTTP".to_owned()),
-            Ok(Ok(1..)) => Ok(client.answer(&line).await),
-            Ok(_) => return,
+        line.shrink_to(STRANGER_BYTES as usize);
+        let reply = match timeout(LINE_TIMEOUT, client.read_line(&mut stream, &mut line)).await {
+            Ok(Ok(true)) if line.trim_ascii().is_empty() => continue,
+            Ok(Ok(true)) if is_http(&line) => Err("this port does not speak HTTP".to_owned()),
+            Ok(Ok(true)) => Ok(client.answer(&line).await),
+            Ok(Ok(false)) => return,
+            Ok(Err(what)) => Err(what),
             Err(_) => Err(format!("a line must arrive within {} s", LINE_TIMEOUT.as_secs())),
         };
         let broken = reply.is_err();
@@ -91,6 +91,29 @@ impl Client {
             Some(most) => timeout(most, arrives).await.unwrap_or(false),
             None => arrives.await,
         }
+    }
+
+    /// Reads a line, and a long one only after the login. `false`: the connection has ended. `Err`
+    /// is the error to answer with.
+    async fn read_line(
+        &mut self,
+        stream: &mut (impl AsyncBufRead + Unpin),
+        line: &mut Vec<u8>,
+    ) -> Result<bool, String> {
+        // An error may quote the line, with six bytes for a control character.
+        let most = MOST_BYTES.min(self.session.bounds().result as u64 / 4);
+        for length in [STRANGER_BYTES, most] {
+            if !line.is_empty() {
+                self.session.admit().await.map_err(|failure| explain(&failure))?;
+            }
+            if stream.take(length - line.len() as u64).read_until(b'\n', line).await.is_err() {
+                return Ok(false);
+            }
+            if (line.len() as u64) < length || line.ends_with(b"\n") {
+                return Ok(!line.is_empty());
+            }
+        }
+        Err(format!("a line has at most {most} bytes"))
     }
 
     async fn answer(&mut self, line: &[u8]) -> Reply {

@@ -9,6 +9,7 @@ use base64::Engine as _;
 use base64::prelude::BASE64_STANDARD;
 
 use super::context::Context;
+use crate::bounds::Bounds;
 use crate::local_client::{CommandError, Login, Session};
 use crate::status::NodeStatus;
 
@@ -50,19 +51,35 @@ impl Sessions {
         &self,
         headers: &HeaderMap,
     ) -> Result<SessionGuard<'_>, CommandError> {
+        let mut session = self.with_login(headers).await?;
+        session.set_ack(headers.get(ACK).map(HeaderValue::as_bytes)).await?;
+        Ok(session)
+    }
+
+    async fn with_login(&self, headers: &HeaderMap) -> Result<SessionGuard<'_>, CommandError> {
         let login = login(headers)?;
         let known = self.take(login.as_ref());
-        let mut session = match known {
+        let session = match known {
             Some(session) => session,
             None => self.open(login.as_ref()).await?,
         };
-        session.set_ack(headers.get(ACK).map(HeaderValue::as_bytes)).await?;
         Ok(SessionGuard { sessions: self, login, session: Some(session) })
     }
 
     /// Checks that the headers authenticate a client. Requests that need no engine use this.
     pub(super) async fn allow(&self, headers: &HeaderMap) -> Result<(), CommandError> {
         self.session(headers).await?.check_login().await
+    }
+
+    /// Checks the login in the headers before a body is read. Later requests of the connection
+    /// with the same login cost no command.
+    pub(super) async fn admit(&self, headers: &HeaderMap) -> Result<(), CommandError> {
+        self.with_login(headers).await?.admit().await
+    }
+
+    /// The largest request and the largest result.
+    pub(super) fn bounds(&self) -> Bounds {
+        self.context.runtime_settings.bounds()
     }
 
     fn take(&self, login: Option<&Login>) -> Option<Session> {

@@ -6,7 +6,10 @@
 
 use std::time::Duration;
 
+use driftless_core::resp::Size;
 use serde_json::value::RawValue;
+
+use crate::bounds::Bounds;
 
 /// The bytes to store for a value that a client wrote as `text`, which may be JSON or not.
 pub(super) fn keep(text: &str) -> Vec<u8> {
@@ -25,6 +28,27 @@ pub(super) fn show(bytes: &[u8]) -> Option<String> {
         return Some(text.trim().replace(['\r', '\n'], " "));
     }
     Some(serde_json::Value::from(text).to_string())
+}
+
+/// The most bytes that a string takes in JSON, between its quotes. A control character takes six,
+/// and a byte that is not UTF-8 three.
+pub(super) fn escaped_len(bytes: &[u8]) -> usize {
+    let of = |byte: &u8| match byte {
+        b'"' | b'\\' | b'\n' | b'\r' | b'\t' => 2,
+        ..b' ' => 6,
+        _ => 1,
+    };
+    let chunks = bytes.utf8_chunks();
+    chunks
+        .map(|it| it.valid().as_bytes().iter().map(of).sum::<usize>() + 3 * it.invalid().len())
+        .sum()
+}
+
+/// Refuses strings that take this many bytes in JSON, before the JSON is built. `Err` completes
+/// the sentence "The answer has".
+pub(super) fn check_len(escaped: usize, bounds: Bounds) -> Result<(), String> {
+    let fits = escaped <= bounds.result;
+    fits.then_some(()).ok_or_else(|| format!("more than {} of JSON", Size(bounds.result)))
 }
 
 /// Longest time to live in seconds: about three hundred years.

@@ -5,7 +5,9 @@ use std::time::Duration;
 use driftless_core::store::Kind;
 use serde_json::{Map, Value, json};
 
+use super::text;
 use crate::answer::Answer;
+use crate::bounds::Bounds;
 use crate::local_client::{CommandError, Expiry, Session};
 use crate::value::{elements, kind_named, read_command};
 
@@ -20,6 +22,28 @@ pub(super) enum Found {
     Text(Vec<u8>),
     /// A collection of this type, as JSON.
     Collection(Kind, Value),
+}
+
+/// Refuses strings whose JSON would be too long.
+pub(super) fn check_shown<'t>(
+    texts: impl IntoIterator<Item = &'t [u8]>,
+    bounds: Bounds,
+) -> Result<(), CommandError> {
+    let escaped = texts.into_iter().map(text::escaped_len).sum();
+    let too_long = |what| CommandError::Invalid(format!("the answer has {what}"));
+    text::check_len(escaped, bounds).map_err(too_long)
+}
+
+/// Like [`find`], for a value that is shown as JSON.
+pub(super) async fn find_shown(
+    session: &mut Session,
+    key: &[u8],
+) -> Result<Option<(Found, Expiry)>, CommandError> {
+    let found = find(session, key).await?;
+    if let Some((Found::Text(value), _)) = &found {
+        check_shown([value.as_slice()], session.bounds())?;
+    }
+    Ok(found)
 }
 
 /// Reads the value of a key and its expiry.
@@ -58,6 +82,9 @@ async fn find_collection(
     // The key may have been deleted meanwhile.
     if found.is_empty() {
         return Ok(None);
+    }
+    if found.iter().map(|element| element.len() + 1).sum::<usize>() > MOST_JSON {
+        return Err(too_long());
     }
     let not_text = || CommandError::Invalid("the collection has elements that are not text".into());
     let value = to_json(kind, found).ok_or_else(not_text)?;

@@ -3,7 +3,9 @@
 use std::sync::Arc;
 
 use driftless_core::command::connection::Buffered;
-use driftless_core::resp::{ArgsBuffer, ParseError, Parsed, parse, parse_more};
+use driftless_core::resp::{
+    ArgsBuffer, ParseError, Parsed, STRANGER_ARGUMENTS, STRANGER_BULK, parse, parse_more,
+};
 use driftless_core::{Admission, ClientId, Instant, Span, Standing, Turn};
 use slab::Slab;
 use tokio::sync::OwnedSemaphorePermit;
@@ -524,6 +526,11 @@ fn resume(
     args: &mut ArgsBuffer,
     most: usize,
 ) -> (usize, Halt) {
+    match turn.check_stranger(client, bytes) {
+        Ok(Admission::Taken) => {}
+        Ok(Admission::Busy) => return (0, Halt::Busy),
+        Err(error) => return (bytes.len(), Halt::Broken(error)),
+    }
     match parse_more(bytes, args, most) {
         Ok(Parsed::Incomplete { at_least }) => (0, Halt::Incomplete(at_least)),
         Err(error) => (bytes.len(), Halt::Broken(error)),
@@ -546,7 +553,17 @@ fn request_all(
 ) -> (usize, Halt) {
     let mut used = 0;
     for _ in 0..MOST_COMMANDS {
-        match parse(&bytes[used..], args, most) {
+        let parsed = parse(&bytes[used..], args, most);
+        let is_short = matches!(parsed, Ok(Parsed::Command { used }) if used <= STRANGER_BULK)
+            && args.args(bytes).len() <= STRANGER_ARGUMENTS;
+        if !is_short {
+            match turn.check_stranger(client, &bytes[used..]) {
+                Ok(Admission::Taken) => {}
+                Ok(Admission::Busy) => return (used, Halt::Busy),
+                Err(error) => return (bytes.len(), Halt::Broken(error)),
+            }
+        }
+        match parsed {
             Ok(Parsed::Incomplete { at_least }) => return (used, Halt::Incomplete(at_least)),
             Err(error) => return (bytes.len(), Halt::Broken(error)),
             Ok(Parsed::Command { used: count }) => {

@@ -7,7 +7,7 @@ use driftless_core::placement::Placement;
 use driftless_core::ring::{Member, Ring};
 use driftless_core::rng::Seed;
 use driftless_core::wal::WalError;
-use driftless_core::{Engine, FileContent, Outputs, Recovery};
+use driftless_core::{Engine, FileContent, FileId, Outputs, Recovery, Span};
 
 use crate::clock::Clock;
 use crate::disk::Disk;
@@ -15,6 +15,10 @@ use crate::disk::Disk;
 /// Segments of the log that fit on a volume, unless that makes them smaller than this.
 const LEAST_SEGMENTS: u64 = 32;
 const SMALLEST_SEGMENT: u64 = 64 << 10;
+/// Bytes of a snapshot that are read at a time.
+const PIECE_BYTES: usize = 1 << 20;
+/// Time between two lines on the progress of a long recovery.
+const TELL_EVERY: Span = Span::millis(5_000);
 
 /// Reads the files of an engine and continues from its last durable state. The error is one line
 /// that names the problem.
@@ -35,19 +39,47 @@ pub fn recover(
     limits.segment_bytes =
         (limits.volume_bytes / LEAST_SEGMENTS).clamp(SMALLEST_SEGMENT, limits.segment_bytes);
     let mut recovery = Recovery::new(config, placement, seed, &listing).with_ring(first, me);
+    // Recovery reads each segment twice.
+    let times = |file: &FileId| if matches!(file, FileId::Segment(_)) { 2 } else { 1 };
+    let about: u64 = listing.iter().map(|(file, bytes)| times(file) * bytes).sum();
+    let (mut read, mut told_at) = (0, clock.now().mono);
+    let mut note_progress = |bytes: usize| {
+        read += bytes as u64;
+        let now = clock.now().mono;
+        if now.since(told_at) >= TELL_EVERY {
+            tracing::info!(bytes = read.min(about), of = about, "reads its disk");
+            told_at = now;
+        }
+    };
     while let Some(file) = recovery.wants() {
-        let fed = match disk.read(file) {
-            Ok(read) => recovery.feed(read),
-            Err(error) => {
-                tracing::warn!(?file, %error, "cannot read a file");
-                recovery.feed(FileContent::from(None))
-            }
-        };
-        fed.map_err(|error| explain(&error))?;
+        feed(file, disk, &mut recovery, &mut note_progress).map_err(|error| explain(&error))?;
     }
     let mut outputs = Outputs::default();
     let engine = recovery.finish(clock.now(), &mut outputs).map_err(|error| explain(&error))?;
     Ok((engine, outputs))
+}
+
+/// Reads a file into the recovery: a segment at once, and a snapshot in pieces.
+fn feed(
+    file: FileId,
+    disk: &mut dyn Disk,
+    recovery: &mut Recovery,
+    note_progress: &mut impl FnMut(usize),
+) -> Result<(), WalError> {
+    let most = if matches!(file, FileId::Segment(_)) { usize::MAX } else { PIECE_BYTES };
+    let mut from = 0;
+    loop {
+        let (piece, is_last) = disk.read_piece(file, from, most).unwrap_or_else(|error| {
+            tracing::warn!(?file, %error, "cannot read a file");
+            (FileContent::from(None), true)
+        });
+        note_progress(piece.bytes.len());
+        from += piece.bytes.len() as u64;
+        recovery.feed_piece(piece, is_last)?;
+        if is_last {
+            return Ok(());
+        }
+    }
 }
 
 fn explain(error: &WalError) -> String {
@@ -55,6 +87,11 @@ fn explain(error: &WalError) -> String {
         WalError::Foreign(identity) => format!("its log belongs to another engine: {identity:?}"),
         WalError::Version(version) => {
             format!("its log has version {version}, which this program cannot read")
+        }
+        WalError::Unsteady(file) => {
+            format!(
+                "its disk has returned different bytes for {file:?}: check the disk, and start again"
+            )
         }
         WalError::Lost(partition) => format!(
             "damage has destroyed data of partition {}, and no other node has a copy: restore a backup, or start once \

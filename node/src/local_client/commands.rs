@@ -4,14 +4,17 @@ use std::fmt;
 use std::io;
 use std::time::Duration;
 
-use driftless_core::command::spec::flag::BLOCKING;
-use driftless_core::command::{Spec, may_join, resolve};
-use driftless_core::resp::ArgsBuffer;
+use driftless_core::command::spec::flag::{BLOCKING, WRITE};
+use driftless_core::command::{Spec, lookup, may_join, resolve};
+use driftless_core::resp::{ArgsBuffer, MOST_ARGUMENTS};
 
 use super::Session;
 use crate::answer::{Answer, is_for_now};
 
 const DOES_NOT_FIT: &str = "ERR Only commands on keys that answer at once run here. Others need the connection of a Redis client";
+
+/// A page of keys ends early once they have this many bytes.
+const PAGE_BYTES: usize = 2 << 20;
 
 /// The expiry of a key.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -74,6 +77,16 @@ impl CommandError {
         }
     }
 
+    /// A door cannot pass on the answer to a command, because it has `what`.
+    pub fn too_large<A: AsRef<[u8]>>(command: &[A], what: &str) -> Self {
+        let spec = command.first().and_then(|name| lookup(name.as_ref()));
+        Self::of(if spec.is_some_and(|spec| spec.has(WRITE)) {
+            format!("UNKNOWN The write has run, but its answer has {what}")
+        } else {
+            format!("ERR the answer has {what}: read less at once")
+        })
+    }
+
     pub(super) fn of(error: String) -> Self {
         match error.split_once(' ').map_or(error.as_str(), |(code, _)| code) {
             "NOAUTH" | "WRONGPASS" => Self::Unauthenticated(error),
@@ -129,11 +142,49 @@ impl Session {
         }
     }
 
+    /// Like [`Session::check_login`], but asks the engine only until it has said yes. A door reads
+    /// no long request before that.
+    pub async fn admit(&mut self) -> Outcome<()> {
+        if !self.admitted {
+            self.check_login().await?;
+            self.admitted = true;
+        }
+        Ok(())
+    }
+
     /// Runs any command. An error answer becomes an `Err`.
     pub async fn run<A: AsRef<[u8]>>(&mut self, command: &[A]) -> Outcome<Answer> {
-        match self.call(command).await? {
-            Answer::Error(error) => Err(CommandError::of(error)),
-            answer => Ok(answer),
+        self.check_size(command)?;
+        self.put(command);
+        self.send().await?;
+        let answer = self.answer_within(self.bounds.values()).await?;
+        self.outcome(command, answer)
+    }
+
+    /// Refuses a command at which the engine would close the session.
+    fn check_size<A: AsRef<[u8]>>(&self, command: &[A]) -> Outcome<()> {
+        // Each word follows a line with its length, and so does the whole command.
+        let line = |length: usize| 4 + length.max(1).ilog10() as usize;
+        let words = command.iter().map(|word| word.as_ref().len());
+        let bytes: usize = words.map(|length| line(length) + length + 2).sum();
+        let why = if command.len() > MOST_ARGUMENTS {
+            format!("a command has at most {MOST_ARGUMENTS} arguments")
+        } else if line(command.len()) + bytes > self.bounds.request {
+            self.bounds.too_large()
+        } else {
+            return Ok(());
+        };
+        Err(CommandError::Invalid(format!("ERR {why}")))
+    }
+
+    fn outcome<A: AsRef<[u8]>>(&self, command: &[A], answer: Option<Answer>) -> Outcome<Answer> {
+        match answer {
+            Some(Answer::Error(error)) => Err(CommandError::of(error)),
+            Some(answer) => Ok(answer),
+            None => {
+                let what = format!("more than {} values", self.bounds.values());
+                Err(CommandError::too_large(command, &what))
+            }
         }
     }
 
@@ -147,17 +198,15 @@ impl Session {
 
     /// Runs a command on keys. The answer has the types of RESP3.
     pub async fn run_typed<A: AsRef<[u8]>>(&mut self, command: &[A]) -> Outcome<Answer> {
+        self.check_size(command)?;
         self.put(&["HELLO", "3"]);
         self.put(command);
         self.put(&["HELLO", "2"]);
         self.send().await?;
         self.answer().await?;
-        let answer = self.answer().await?;
+        let answer = self.answer_within(self.bounds.values()).await?;
         self.answer().await?;
-        match answer {
-            Answer::Error(error) => Err(CommandError::of(error)),
-            answer => Ok(answer),
-        }
+        self.outcome(command, answer)
     }
 
     /// Reads the value of a key and its expiry.
@@ -218,12 +267,13 @@ impl Session {
         pattern: &[u8],
         count: u64,
     ) -> Outcome<(u64, Vec<Vec<u8>>)> {
-        let (mut cursor, mut found) = (cursor, Vec::new());
+        let (mut cursor, mut found, mut bytes) = (cursor, Vec::new(), 0);
         loop {
             let (next, more) = self.scan(cursor, pattern, count).await?;
+            bytes += more.iter().map(Vec::len).sum::<usize>();
             found.extend(more);
             cursor = next;
-            if cursor == 0 || found.len() as u64 >= count {
+            if cursor == 0 || found.len() as u64 >= count || bytes >= PAGE_BYTES {
                 return Ok((cursor, found));
             }
         }
@@ -269,7 +319,9 @@ pub(super) fn unexpected(answer: &Answer) -> CommandError {
 /// Refuses commands that do not fit into one request: those that wait or subscribe, and those that
 /// concern the connection, which requests share.
 pub fn check_fits<A: AsRef<[u8]>>(command: &[A]) -> Outcome<()> {
-    let words: Vec<&[u8]> = command.iter().map(AsRef::as_ref).collect();
+    // The starts of the first words decide, so a large command is not copied.
+    let words = command.iter().take(16).map(AsRef::as_ref);
+    let words: Vec<&[u8]> = words.map(|word| &word[..word.len().min(64)]).collect();
     let (mut buffer, mut bytes) = (ArgsBuffer::default(), Vec::new());
     let args = buffer.compose(&mut bytes, &words);
     let fits = |spec: &Spec| may_join(spec) && !spec.has(BLOCKING) && spec.name != "watch";

@@ -12,6 +12,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::task::{Context, Waker};
 
+use driftless_core::resp::Extent;
 use tokio::io::{AsyncRead as _, AsyncReadExt as _, AsyncWriteExt as _, DuplexStream, ReadBuf};
 use tokio::sync::oneshot;
 
@@ -19,6 +20,7 @@ pub use commands::{CommandError, Expiry, Login, check_fits, starts_with};
 pub use watch::{ChangeKind, KeyChange, Update, Watch, WatchedKeys};
 
 use crate::answer::{Answer, put_command};
+use crate::bounds::Bounds;
 use crate::inbox::{Inbox, Note};
 
 /// Capacity of a pipe in each direction.
@@ -33,6 +35,7 @@ const KEEP_BYTES: usize = 64 << 10;
 pub struct LocalClients {
     engines: Vec<Arc<Inbox>>,
     next: AtomicUsize,
+    bounds: Bounds,
 }
 
 /// A session of one client: commands and their answers.
@@ -48,12 +51,21 @@ pub struct Session {
     pending: usize,
     /// Its acknowledgement level, as CLIENT ACK has taken it.
     ack: Option<Vec<u8>>,
+    bounds: Bounds,
+    /// Whether its client is known to need no further login.
+    admitted: bool,
 }
 
 impl LocalClients {
     /// Creates sessions with these engines.
     pub fn new(engines: Vec<Arc<Inbox>>) -> Self {
-        Self { engines, next: AtomicUsize::new(0) }
+        Self { engines, next: AtomicUsize::new(0), bounds: Bounds::default() }
+    }
+
+    /// Lets sessions refuse requests and answers beyond these bounds.
+    #[must_use]
+    pub fn within(self, bounds: Bounds) -> Self {
+        Self { bounds, ..self }
     }
 
     /// Opens a session for a client that is connected from `peer` to `local`.
@@ -61,7 +73,8 @@ impl LocalClients {
         let at = self.next.fetch_add(1, Ordering::Relaxed) % self.engines.len();
         let (pipe, theirs) = tokio::io::duplex(PIPE_BYTES);
         self.engines[at].push(Note::LocalClient { pipe: theirs, addresses: (peer, local) });
-        Session { pipe, commands: Vec::new(), arrived: Vec::new(), pending: 0, ack: None }
+        let (commands, arrived, bounds) = (Vec::new(), Vec::new(), self.bounds);
+        Session { pipe, commands, arrived, pending: 0, ack: None, bounds, admitted: false }
     }
 
     /// Updates the status of all engines.
@@ -113,20 +126,35 @@ impl Session {
 
     /// Reads the next answer.
     pub async fn answer(&mut self) -> io::Result<Answer> {
-        loop {
-            if let Some((answer, used)) = Answer::parse(&self.arrived)? {
-                self.pending -= 1;
-                self.arrived.drain(..used);
-                if self.arrived.is_empty() && self.arrived.capacity() > KEEP_BYTES {
-                    self.arrived = Vec::new();
-                }
-                return Ok(answer);
+        let answer = self.answer_within(usize::MAX).await?;
+        Ok(answer.expect("no answer has more values"))
+    }
+
+    /// Reads the next answer. `None` if it has more than `most` values.
+    async fn answer_within(&mut self, most: usize) -> io::Result<Option<Answer>> {
+        let mut extent = Extent::default();
+        let used = loop {
+            match extent.advance(&self.arrived) {
+                Ok(Some(used)) => break used,
+                Ok(None) => self.arrived.reserve(READ_BYTES),
+                Err(_) => return Err(io::ErrorKind::InvalidData.into()),
             }
-            self.arrived.reserve(READ_BYTES);
             if self.pipe.read_buf(&mut self.arrived).await? == 0 {
                 return Err(io::ErrorKind::UnexpectedEof.into());
             }
+        };
+        let answer = if extent.values() > most { None } else { Answer::parse(&self.arrived)? };
+        self.pending -= 1;
+        self.arrived.drain(..used);
+        if self.arrived.capacity() > KEEP_BYTES {
+            self.arrived.shrink_to_fit();
         }
+        Ok(answer.map(|(answer, _)| answer))
+    }
+
+    /// The largest request and the largest result.
+    pub fn bounds(&self) -> Bounds {
+        self.bounds
     }
 
     /// Whether all answers have arrived, so that the next one belongs to the next command.

@@ -4,12 +4,13 @@ use std::collections::BTreeMap;
 use std::io;
 
 use driftless_core::cluster::ClusterConfig;
-use driftless_core::config::{Bug, EngineConfig, Limits, Reads, Server};
+use driftless_core::config::{Bug, EngineConfig, Reads, Server};
 use driftless_core::placement::{Placement, Site};
 use driftless_core::ring::{self, Member, Ring};
 use driftless_core::rng::Seed;
 use driftless_core::{EngineId, NodeId};
 
+use crate::bounds::Bounds;
 use crate::error::NodeError;
 use crate::link::resolve;
 use crate::settings::{Settings, Shared};
@@ -23,7 +24,7 @@ pub(super) fn engine(settings: &Settings, server: &Server, engine: EngineId) -> 
         engine,
         engines: settings.shared.engines,
         secret: settings.hash_secret(),
-        limits: Limits::default(),
+        limits: Bounds::of(settings).limits(),
         timing: settings.timing.clone(),
         reads: Reads::default(),
         fsync: settings.own.fsync,

@@ -206,6 +206,9 @@ Own {
     /// Bytes of unread answers after which a client is disconnected
     client_output_bytes: usize = 256 << 20,
         env "DRIFTLESS_CLIENT_OUTPUT_BYTES", value "BYTES", in 1 << 20..=u64::MAX;
+    /// Bytes of the largest answer or stored result, rounded down to a power of two; 0: by memory
+    max_result_bytes: u64 = 0,
+        env "DRIFTLESS_MAX_RESULT_BYTES", value "BYTES", in 0..=512 << 20;
     /// Format of the log: text or json
     log: LogFormat = LogFormat::Text,
         env "DRIFTLESS_LOG", value "FORMAT";

@@ -4,7 +4,8 @@ use std::sync::Arc;
 
 use driftless_core::config::{Bug, EngineConfig, Fsync, Server};
 use driftless_core::rng::{Chance, Seed};
-use driftless_core::{EngineId, Now, Recovery};
+use driftless_core::wal::WalError;
+use driftless_core::{EngineId, FileContent, Now, Recovery};
 
 use super::faults::triggers::FaultStep;
 use super::gossip::CLUSTER;
@@ -99,9 +100,9 @@ impl World {
             let first = if machine.joined { first.for_newcomer() } else { first };
             recovery = recovery.with_ring(first, elastic.member(NodeId(node as u32 + 1)));
         }
-        let mut refused = None;
+        let (mut refused, mut pieces) = (None, Chance::new(seed, PIECES));
         while let Some(file) = recovery.wants() {
-            if let Err(error) = recovery.feed(state.disk.read(file)) {
+            if let Err(error) = feed_in_pieces(&state.disk.read(file), &mut pieces, &mut recovery) {
                 refused = Some(error);
                 break;
             }
@@ -251,5 +252,30 @@ impl World {
             self.input(node, thread, Input::Retire);
         }
         self.wake_gossip(node);
+    }
+}
+
+/// The stream of random numbers for the pieces of files.
+const PIECES: u64 = 2;
+
+/// Feeds a file whole, or in pieces from one byte to many sectors.
+fn feed_in_pieces(
+    file: &FileContent<'_>,
+    chance: &mut Chance,
+    recovery: &mut Recovery,
+) -> Result<(), WalError> {
+    let (mut from, least) = (0, chance.up_to(20));
+    loop {
+        let power = least + chance.up_to(8);
+        let end = file.bytes.len().min(from + 1 + chance.up_to(1 << power) as usize);
+        let is_last = end == file.bytes.len();
+        let ends_here = |until: &u64| *until > from as u64 && (*until <= end as u64 || is_last);
+        let unreadable = file.unreadable.filter(ends_here).map(|until| until - from as u64);
+        recovery
+            .feed_piece(FileContent { bytes: file.bytes[from..end].into(), unreadable }, is_last)?;
+        if is_last {
+            return Ok(());
+        }
+        from = end;
     }
 }

@@ -354,7 +354,7 @@ pub fn execute(
 ) -> Effect {
     let caller = &mut Caller { spec, connection, facts, now };
     match spec.run {
-        Run::Answer(run) => run(args, caller, reply),
+        Run::Answer(run) => reply.bounded(|reply| run(args, caller, reply)),
         Run::Session(run) => return run(args, caller, reply),
         Run::Container | Run::Engine | Run::Read(_) | Run::Write(_) => {
             reply.error_format(format_args!("ERR '{}' is not a command of its own", spec.name));

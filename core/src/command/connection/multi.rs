@@ -3,6 +3,7 @@
 use alloc::boxed::Box;
 use alloc::vec::Vec;
 
+use crate::command::budget::Growth;
 use crate::command::connection::{Caller, Connection, selected};
 use crate::command::run::Run;
 use crate::command::scope::Scope;
@@ -49,6 +50,8 @@ pub struct Transaction {
     pub others: Vec<Other>,
     /// Their bytes.
     others_bytes: usize,
+    /// How far its writes can multiply data.
+    pub(crate) growth: Growth,
 }
 
 /// A command of a transaction that reads and changes no keys.
@@ -86,6 +89,7 @@ impl Transaction {
         }
         self.replicates |= spec.replicates();
         if may_join(spec) {
+            self.growth = self.growth.and(Growth::of(spec, args));
             self.collected.add(self.keyspace, args);
             return Ok(());
         }

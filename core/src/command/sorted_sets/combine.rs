@@ -7,7 +7,7 @@ use crate::command::eventual::{Merging, Reason};
 use crate::command::numbers::{integer, length, natural};
 use crate::command::run::{Apply, Done, Run, Stop, View};
 use crate::command::sorted_sets::score::parse_score;
-use crate::command::sorted_sets::{Form, WITHSCORES, put, row};
+use crate::command::sorted_sets::{Form, WITHSCORES, row};
 use crate::command::spec::access::{ACCESS, OW, RO, UPDATE};
 use crate::command::spec::flag::{DENYOOM, READONLY, WRITE};
 use crate::command::spec::{Argument, KEY, KeySpec, Places, Spec};
@@ -226,15 +226,22 @@ impl Operation {
 }
 
 fn union<'s>(inputs: &[Input<'s>], aggregate: Aggregate) -> Vec<(&'s [u8], f64)> {
-    let mut found: Vec<_> = inputs.iter().flat_map(|input| input.members()).collect();
-    found.sort_by_key(|&(member, _)| member);
-    found.dedup_by(|next, kept| {
-        let same = next.0 == kept.0;
-        if same {
-            kept.1 = aggregate.of(kept.1, next.1);
+    let (mut found, mut different) = (Vec::new(), 0);
+    for (at, input) in inputs.iter().enumerate() {
+        found.extend(input.members());
+        // A command may name one set a thousand times, so repeats must not pile up.
+        if found.len() > 4 * different || at + 1 == inputs.len() {
+            found.sort_by_key(|&(member, _)| member);
+            found.dedup_by(|next, kept| {
+                let same = next.0 == kept.0;
+                if same {
+                    kept.1 = aggregate.of(kept.1, next.1);
+                }
+                same
+            });
+            different = found.len();
         }
-        same
-    });
+    }
     found
 }
 
@@ -309,12 +316,8 @@ fn store<'a>(
     let options = Options::parse(operation, args, behind, true, &mut inputs)?;
     keys.afford(steps_of(&inputs))?;
     let members = operation.run(options.aggregate, inputs);
-    let result = keys.store.collect(Kind::SortedSet, |set| {
-        let mut item = Vec::new();
-        for (score, member) in members {
-            put(set, score, member, &mut item);
-        }
-    });
+    let item = |(score, member): (Score, &[u8])| [&score.0.to_be_bytes(), member].concat();
+    let result = keys.collect(Kind::SortedSet, members.into_iter().map(item))?;
     keys.replace(args.at(1), &result, reply);
     Ok(())
 }

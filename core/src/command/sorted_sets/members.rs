@@ -322,17 +322,14 @@ fn zrandmember<'a>(args: &Args<'a>, view: &View<'_>, reply: &mut Reply<'_>) -> D
     };
     let (len, chance) = (set.len(), view.reading.chance);
     view.afford(if repeats { most } else { most.min(len) })?;
-    let ranks: Vec<usize> = if repeats {
+    let at = |rank| score_of(set.range(rank..rank + 1).next().expect("the set has this rank"));
+    if count.is_none() {
+        choice::any(len, 1, chance).for_each(|rank| reply.bulk(at(rank).1));
+    } else if repeats {
         choice::check_repeats(set, most)?;
-        choice::any(len, most, chance).collect()
+        form.put(choice::any(len, most, chance).map(at), reply);
     } else {
-        choice::different(len, most, chance).into_iter().collect()
-    };
-    let at = |rank: usize| set.range(rank..rank + 1).next().expect("the set has this rank");
-    if count.is_some() {
-        form.put(ranks.into_iter().map(|rank| score_of(at(rank))), reply);
-    } else {
-        reply.bulk(score_of(at(ranks[0])).1);
+        form.put(choice::different(len, most, chance).into_iter().map(at), reply);
     }
     Ok(())
 }

@@ -49,6 +49,9 @@ impl Form {
     ) {
         reply.array(members.len() * if self == Self::Flat { 2 } else { 1 });
         for (score, member) in members {
+            if reply.is_full() {
+                return;
+            }
             if self == Self::Pairs {
                 reply.array(2);
             }

@@ -1,5 +1,7 @@
 //! Taking members from either end: ZPOPMIN, ZPOPMAX, ZMPOP.
 
+use core::ops::Range;
+
 use crate::command::eventual::{Merging, Reason};
 use crate::command::first_of::FirstOf;
 use crate::command::numbers::natural;
@@ -92,8 +94,7 @@ fn pop<'a>(
 ) -> Done<'a> {
     keys.edit_as(end.popped(), name, Kind::SortedSet, |set| {
         let items = set.items();
-        let (len, count) = (items.len(), count.min(items.len()));
-        let ranks = if end == End::Lowest { 0..count } else { len - count..len };
+        let ranks = ranks_at(end, count, items.len());
         let members = items.range(ranks.clone()).map(score_of);
         if end == End::Lowest {
             form.put(members, reply);
@@ -103,6 +104,17 @@ fn pop<'a>(
         set.remove_at(ranks);
     })?;
     Ok(())
+}
+
+/// The ranks of up to `count` members at one end.
+fn ranks_at(end: End, count: usize, len: usize) -> Range<usize> {
+    if end == End::Lowest { 0..count.min(len) } else { len.saturating_sub(count)..len }
+}
+
+/// Claims the bytes to return up to `count` members from one end.
+fn claim(keys: &Keys<'_>, set: Option<Items<'_>>, end: End, count: usize) -> Done<'static> {
+    let Some(set) = set else { return Ok(()) };
+    keys.budget.claim_each(|| set.range(ranks_at(end, count, set.len())))
 }
 
 /// ZPOPMAX key [count].
@@ -126,6 +138,7 @@ fn pop_from<'a>(end: End, args: &Args<'a>, apply: Apply<'_>, reply: &mut Reply<'
     let mut keys = apply.keys()?;
     let set = keys.items(args.at(1), Kind::SortedSet)?;
     keys.afford(set.map_or(0, Items::len).min(count))?;
+    claim(&keys, set, end, count)?;
     pop(&mut keys, args.at(1), end, count, form, reply)
 }
 
@@ -149,6 +162,7 @@ pub(in crate::command) fn pop_from_first<'a>(
     for name in names.iter() {
         if let Some(set) = keys.items(name, Kind::SortedSet)? {
             keys.afford(set.len().min(count))?;
+            claim(&keys, Some(set), end, count)?;
             reply.array(2);
             reply.bulk(name);
             return pop(&mut keys, name, end, count, Form::Pairs, reply);
@@ -165,6 +179,7 @@ pub(in crate::command) fn pop_one<'a>(
     end: End,
     reply: &mut Reply<'_>,
 ) -> Done<'a> {
+    claim(keys, keys.items(name, Kind::SortedSet)?, end, 1)?;
     keys.edit_as(end.popped(), name, Kind::SortedSet, |set| {
         let rank = if end == End::Lowest { 0 } else { set.items().len() - 1 };
         let (score, member) = score_of(set.items().at(rank).expect("a set has a member"));

@@ -252,7 +252,7 @@ fn zrangestore<'a>(args: &Args<'a>, apply: Apply<'_>, reply: &mut Reply<'_>) -> 
     let source = keys.items(args.at(2), Kind::SortedSet)?;
     keys.afford(source.map_or(0, |set| query.ranks(set).len()))?;
     let items = source.into_iter().flat_map(|set| set.range(query.ranks(set)));
-    let result = keys.store.collect(Kind::SortedSet, |set| items.for_each(|item| set.put(item)));
+    let result = keys.collect(Kind::SortedSet, items)?;
     keys.replace(args.at(1), &result, reply);
     Ok(())
 }

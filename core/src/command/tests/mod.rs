@@ -1,6 +1,7 @@
 //! The replies of commands, by tables. [`model`] runs random commands.
 
 mod blocking;
+mod bounds;
 mod changes;
 mod events;
 mod eventual;

@@ -8,6 +8,7 @@ use alloc::vec::Vec;
 use crate::command::{ChannelKind, Merge, Scope, is_of_events, put_subscription};
 use crate::config::planted;
 use crate::context::{Context, Origin, Request};
+use crate::engine::clients::router::refuses_copies;
 use crate::engine::clients::{Asked, Clients, router};
 use crate::engine::partitions::Partitions;
 use crate::ids::{ClientId, Keyspace, PartitionId};
@@ -42,6 +43,12 @@ impl Clients {
         }
         // As in Redis, confirmations count as messages, which CLIENT REPLY does not turn off.
         context.sessions.unmute(ticket);
+        let every = context.partitioning.partitions() as usize;
+        if joins
+            && refuses_copies(asked, if kind == ChannelKind::Pattern { every } else { 1 }, context)
+        {
+            return;
+        }
         let mut names: Vec<Vec<u8>> = args.iter().skip(1).map(<[u8]>::to_vec).collect();
         if names.is_empty() {
             names = names_of(ticket.client, kind, context);

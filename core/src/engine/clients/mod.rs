@@ -191,10 +191,8 @@ impl Clients {
         if !ready && self.users.may_come(now.mono) {
             return Admission::Busy;
         }
-        let transaction = state.connection.transaction.as_ref();
-        let watched = transaction.and_then(|transaction| transaction.partition);
-        let keyspace = state.connection.keyspace;
-        let queues = state.connection.queues(spec);
+        let watched = state.connection.transaction.as_ref().and_then(|own| own.partition);
+        let (keyspace, queues) = (state.connection.keyspace, state.connection.queues(spec));
         let mut bar = self.users.bar(state, (spec, args), ready, context.config);
         if bar.is_none() && !context.ring.eventual_keyspaces().is_empty() {
             bar = eventual::refusal(spec, args, &state.connection, context.ring)
@@ -219,6 +217,7 @@ impl Clients {
         let home = router::home_of_only_key(spec, args, keyspace, partitioning);
         let place = (keyspace, partitioning, home.or(watched));
         let runs = bar.is_none() && !queues;
+        let paused = paused || runs && self.raising.holds(client, (spec, args), eventual, context);
         if runs && (paused || cramped || router::is_busy(spec, args, place, partitions, context)) {
             return Admission::Busy;
         }

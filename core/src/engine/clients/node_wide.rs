@@ -107,7 +107,7 @@ impl Clients {
         if matches!(spec.name, "info" | "memory|stats" | "role") {
             self.add_partitions(&mut facts, partitions, context);
         }
-        let mut reply = Reply::new(bytes, proto);
+        let mut reply = Reply::new(bytes, proto).within(context.config.limits.result_bytes);
         connection::execute(spec, args, connection, &facts, context.now, &mut reply)
     }
 

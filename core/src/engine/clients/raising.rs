@@ -6,12 +6,12 @@
 use alloc::format;
 use alloc::string::String;
 
-use crate::command::{self, Spec};
+use crate::command::{self, Scope, Spec};
 use crate::context::Context;
 use crate::engine::Admission;
 use crate::ids::{ClientId, NodeId};
 use crate::resp::Args;
-use crate::ring::{Change, Level};
+use crate::ring::{Ack, Change, Level};
 use crate::session::Kind;
 use crate::time::Instant;
 
@@ -68,6 +68,35 @@ impl Raising {
             self.want(level);
         }
         is_possible
+    }
+
+    /// Whether a write waits until the log can carry its bound. If the level cannot rise, the write
+    /// runs without a bound, as in older releases.
+    #[inline]
+    pub(super) fn holds(
+        &mut self,
+        client: ClientId,
+        (spec, args): (&Spec, &Args<'_>),
+        eventual: Option<Ack>,
+        context: &Context<'_>,
+    ) -> bool {
+        if !command::may_multiply(spec) || eventual.is_some() {
+            return false;
+        }
+        let multiplies = if spec.scope == Scope::Exec {
+            let client = context.sessions.client(client);
+            let transaction = client.and_then(|client| client.connection.transaction.as_ref());
+            transaction.is_some_and(|it| it.eventual.is_none() && it.growth.multiplies())
+        } else {
+            command::multiplies(spec, args)
+        };
+        let waited = self.since.map(|since| context.now.mono.since(since));
+        let stuck = waited >= Some(context.config.timing.patience);
+        let holds = multiplies && !stuck && context.may_rise_to(Level::BOUNDED);
+        if holds {
+            self.wanted = self.wanted.max(Level::BOUNDED);
+        }
+        holds
     }
 
     /// At each heartbeat: the change to ask for, while commands wait.

@@ -1,5 +1,6 @@
 //! Brings each command to the partitions of its keys, in parts if they are several.
 
+use alloc::collections::BTreeMap;
 use alloc::vec;
 use alloc::vec::Vec;
 
@@ -17,12 +18,17 @@ use crate::ids::{Key, Keyspace, NodeId, PartitionId};
 use crate::message::{self, Agreed, Handoff, Message, Ticket};
 use crate::placement::Partitioning;
 use crate::replica::{forwarding, partition_of_changes};
-use crate::resp::{Args, ArgsBuffer};
+use crate::resp::{Args, ArgsBuffer, Size};
 use crate::ring::{Ack, Ring};
 
 pub(super) const CROSS_SLOT: &str = "CROSSSLOT Keys in request don't hash to the same slot: give them one {hash tag}, \
                           or use a keyspace of --whole-keyspaces, such as SELECT 1";
 const REPLACED: &str = "GONE other partitions have replaced this one";
+
+/// Bytes of a short command.
+const SHORT_BYTES: usize = 1 << 10;
+/// Bytes that a partition needs for an argument besides its own, such as for a subscription.
+const ARGUMENT_BYTES: usize = 256;
 
 /// The leaders of all partitions, and the addresses of their nodes.
 #[derive(Debug, Default)]
@@ -114,7 +120,11 @@ impl Router {
         let mut known = vec![None; partitioning.partitions() as usize];
         let mut parts: Vec<(PartitionId, Vec<&[u8]>)> = Vec::new();
         let mut order = Vec::with_capacity(args.len());
-        for (at, keys) in spec.keys_in(&args) {
+        let repeats = if merge == Merge::ByKey { repeats_in(&args) } else { Vec::new() };
+        for (number, (at, keys)) in spec.keys_in(&args).enumerate() {
+            if repeats.get(number).is_some_and(|first| (*first as usize) < order.len()) {
+                continue;
+            }
             let end = at + keys.step();
             if end > args.len() {
                 return context
@@ -134,7 +144,9 @@ impl Router {
             return self.ask(partition, asked, 0, &args, partitions, context);
         }
         let asked = &Asked { agreed: Agreed { moves: false, ..asked.agreed }, ..*asked };
-        context.sessions.split(ticket, merge, proto, parts.len(), order);
+        if let Some(gather) = context.sessions.split(ticket, merge, proto, parts.len(), order) {
+            gather.bound(context.config.limits.result_bytes, repeats);
+        }
         let (mut buffer, mut bytes) = (ArgsBuffer::default(), Vec::new());
         for (part, (partition, words)) in parts.iter().enumerate() {
             let own = buffer.compose(&mut bytes, words);
@@ -168,7 +180,14 @@ impl Router {
             [id] => return self.ask(id, asked, 0, &asked.args, partitions, context),
             _ => {}
         }
-        context.sessions.split(asked.ticket, merge, asked.proto, ids.len(), Vec::new());
+        if refuses_copies(asked, ids.len(), context) {
+            return;
+        }
+        let gather =
+            context.sessions.split(asked.ticket, merge, asked.proto, ids.len(), Vec::new());
+        if let Some(gather) = gather {
+            gather.bound(context.config.limits.result_bytes, Vec::new());
+        }
         // The order may decide which answer counts, so it begins at a random partition.
         let start = context.chance.up_to(ids.len() as u64 - 1) as usize;
         ids.rotate_left(start);
@@ -286,6 +305,42 @@ impl Router {
         }
         pass(id, request, partitions, context);
     }
+}
+
+/// For each key of MGET, the number of its name among the different ones. Empty if all differ.
+fn repeats_in(args: &Args<'_>) -> Vec<u32> {
+    let mut names: Vec<&[u8]> = args.iter().skip(1).collect();
+    names.sort_unstable();
+    if names.windows(2).all(|pair| pair[0] != pair[1]) {
+        return Vec::new();
+    }
+    let mut numbers = BTreeMap::new();
+    let number = |name| {
+        let next = numbers.len() as u32;
+        *numbers.entry(name).or_insert(next)
+    };
+    args.iter().skip(1).map(number).collect()
+}
+
+/// Refuses a command whose arguments are too large to be copied for `partitions` partitions.
+pub(super) fn refuses_copies(
+    asked: &Asked<'_>,
+    partitions: usize,
+    context: &mut Context<'_>,
+) -> bool {
+    let (args, most) = (&asked.args, context.config.limits.result_bytes);
+    // Any cluster takes short commands.
+    let refuses = args.encoded_len() > SHORT_BYTES
+        && (args.bytes_len() + args.len() * ARGUMENT_BYTES).saturating_mul(partitions) > most;
+    if refuses {
+        context.reply(asked.ticket, asked.proto, |reply| {
+            reply.error_format(format_args!(
+                "ERR the arguments would take more than {} in the partitions: send fewer at once",
+                Size(most)
+            ));
+        });
+    }
+    refuses
 }
 
 /// Passes a command to a partition of this engine.

@@ -15,7 +15,7 @@ use crate::command::connection::{
     CLIENT_REPLY, Connection, MOST_BYTES, Other, TOO_LONG, Transaction,
 };
 use crate::command::spec::flag::NO_MULTI;
-use crate::command::{Scope, Spec, may_join};
+use crate::command::{Scope, Spec, answers_most, answers_too_long, may_join};
 use crate::context::Context;
 use crate::engine::clients::blocking::put_nothing;
 use crate::engine::clients::eventual::{FLUSHALL, level_of};
@@ -37,6 +37,9 @@ const BOTH_KINDS: &str =
 const ABORTED: &str = "EXECABORT Transaction discarded because of previous errors.";
 const ABORTED_BY_RIGHTS: &str = "EXECABORT Transaction discarded because of: NOPERM the rules of the \
                                  user have changed, and no longer allow all of its commands";
+
+/// Bytes that the answer to a long read counts while it runs.
+const LONG_BYTES: usize = 128 << 10;
 
 impl Clients {
     /// Adds a command to the transaction of its client, or refuses it.
@@ -212,7 +215,15 @@ impl Clients {
         for (ticket, bytes) in &pieces {
             context.reply_bytes(*ticket, bytes);
         }
+        let (most, long) = (answers_most(context.config.limits.result_bytes), context.counts.long);
+        client(ticket, context).joined.begin(most);
         for (other, ticket) in others.iter().zip(tickets) {
+            let running = context.counts.long.saturating_sub(long) as usize;
+            let is_full = client(ticket, context).joined.is_full() || running > most / LONG_BYTES;
+            if is_full && other.spec.only_answers() {
+                context.reply(ticket, Proto::Resp2, |reply| answers_too_long(most, reply));
+                continue;
+            }
             let mut buffer = ArgsBuffer::default();
             let args = buffer.decode(&other.args).expect("it was encoded here");
             let Connection { keyspace, proto, .. } = *connection(ticket, context);
@@ -264,8 +275,11 @@ fn take_watched(ticket: Ticket, answer: &[u8], context: &mut Context<'_>) {
 }
 
 fn connection<'c>(ticket: Ticket, context: &'c mut Context<'_>) -> &'c mut Connection {
-    let client = context.sessions.client_mut(ticket.client);
-    &mut client.expect("its command is open").connection
+    &mut client(ticket, context).connection
+}
+
+fn client<'c>(ticket: Ticket, context: &'c mut Context<'_>) -> &'c mut Client {
+    context.sessions.client_mut(ticket.client).expect("its command is open")
 }
 
 /// Where a queued command runs.

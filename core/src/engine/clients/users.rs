@@ -204,7 +204,7 @@ impl Users {
     }
 
     /// Whether commands should wait for the users instead of failing.
-    pub(super) fn may_come(&self, now: Instant) -> bool {
+    pub(in crate::engine) fn may_come(&self, now: Instant) -> bool {
         now < self.given_up_at() || (self.stored.has_news() && !self.has_copy())
     }
 

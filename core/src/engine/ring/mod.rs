@@ -182,7 +182,7 @@ impl RingFollower {
                 if context.begun && context.wal.is_idle(id) {
                     let alone = context.ring.holds_alone(context.config.node, id);
                     partition.replica = Some(match self.leftovers.remove(&id).filter(|_| alone) {
-                        Some(only_copy) => Replica::revive(id, only_copy, context),
+                        Some(only_copy) => Replica::revive(id, &only_copy, context),
                         None => Replica::create(id, partition.deleted_at, context),
                     });
                     context.out.events.push(Event::ReplicaCreated { partition: id });

@@ -120,7 +120,7 @@ impl Disk {
 }
 
 impl Journal for Disk {
-    fn entry(&mut self, _: PartitionId, term: Term, index: Index, bytes: &[u8]) -> u64 {
+    fn entry(&mut self, _: PartitionId, term: Term, index: Index, _: Index, bytes: &[u8]) -> u64 {
         self.records += 1;
         let (record, bytes) = (self.records, bytes.to_vec());
         self.writes.push(Write::Entry { record, term, index, bytes });

@@ -30,6 +30,7 @@ use crate::ids::{NodeId, PartitionId, Term};
 use crate::message::{Fate, Forward};
 use crate::replica::{Replica, anyone_tells};
 use crate::resp::{Args, ArgsBuffer};
+use crate::ring::Level;
 
 pub(crate) use answers::{Answers, Verdict};
 pub(crate) use outbox::Outbox;
@@ -87,6 +88,8 @@ pub(crate) fn receive(
     } else if replica.busy(context.config, writes(spec))
         || context.clogged(from)
         || !replica.serves()
+        // Its node has waited for the level, and this one has not heard of it yet.
+        || command::may_multiply(spec) && context.may_rise_to(Level::BOUNDED) && command::multiplies(spec, &args)
     {
         Fate::Busy
     } else {

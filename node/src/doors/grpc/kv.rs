@@ -3,6 +3,7 @@
 use std::pin::Pin;
 use std::time::Duration;
 
+use driftless_core::resp::Size;
 use futures_util::{Stream, stream};
 use tonic::{Request, Response, Status};
 
@@ -59,8 +60,9 @@ impl proto::kv_server::Kv for Kv {
         let (sessions, head, request) = split(request);
         let mut session = sessions.session(&head).await.map_err(status)?;
         let mut outcomes = Vec::with_capacity(request.operations.len());
+        let mut room = Some(session.bounds().result);
         for operation in request.operations {
-            let outcome = match one(&mut session, operation.operation).await {
+            let outcome = match one(&mut session, operation.operation, &mut room).await {
                 Ok(outcome) => outcome,
                 // After a missing answer the session is unusable.
                 Err(CommandError::Unknown) => return Err(status(CommandError::Unknown)),
@@ -120,9 +122,21 @@ fn split<T>(request: Request<T>) -> (std::sync::Arc<super::Sessions>, axum::http
     (sessions, head.into_headers(), request)
 }
 
-async fn one(session: &mut Session, operation: Option<Operation>) -> Result<Outcome, CommandError> {
+/// Runs an operation of a batch. `room` has the bytes left for the values that the batch reads.
+async fn one(
+    session: &mut Session,
+    operation: Option<Operation>,
+    room: &mut Option<usize>,
+) -> Result<Outcome, CommandError> {
     Ok(match operation {
-        Some(Operation::Get(request)) => Outcome::Get(get(session, request).await?),
+        Some(Operation::Get(request)) => {
+            let most = Size(session.bounds().result);
+            let full = || CommandError::Invalid(format!("a batch reads at most {most}"));
+            let left = room.ok_or_else(full)?;
+            let found = get(session, request).await?;
+            *room = left.checked_sub(found.value.as_ref().map_or(0, Vec::len));
+            room.map(|_| Outcome::Get(found)).ok_or_else(full)?
+        }
         Some(Operation::Set(request)) => Outcome::Set(set(session, request).await?),
         Some(Operation::Delete(request)) => Outcome::Delete(delete(session, request).await?),
         Some(Operation::Expire(request)) => Outcome::Expire(expire(session, request).await?),

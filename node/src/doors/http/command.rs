@@ -1,40 +1,137 @@
 //! `POST /command`: any command on keys, as Redis has it.
 
+use std::fmt;
 use std::sync::Arc;
 
+use axum::Extension;
 use axum::extract::Request;
-use axum::http::HeaderMap;
-use axum::{Extension, Json};
-use serde::Deserialize;
-use serde_json::{Number, Value, json};
+use axum::http::{HeaderMap, header};
+use axum::response::{IntoResponse as _, Response};
+use driftless_core::resp::MOST_ARGUMENTS;
+use serde::de::{DeserializeSeed, Error, IgnoredAny, SeqAccess, Visitor};
+use serde::{Deserialize, Deserializer};
+use serde_json::Number;
 
-use super::data;
+use super::body;
 use super::problem::Problem;
+use crate::answer::Answer;
 use crate::doors::session::{Sessions, with_ack};
-use crate::local_client::check_fits;
-
-/// A word of a command.
-#[derive(Deserialize)]
-#[serde(untagged, expecting = "a command is an array of strings and numbers")]
-enum Word {
-    Text(String),
-    Number(Number),
-}
+use crate::doors::text;
+use crate::local_client::{CommandError, check_fits};
 
 /// Runs the command in the body, such as `["HSET", "user:1", "age", 7]`.
 pub(super) async fn run(
     Extension(sessions): Extension<Arc<Sessions>>,
     headers: HeaderMap,
     request: Request,
-) -> Result<Json<Value>, Problem> {
-    let headers = with_ack(headers, request.uri());
-    let words: Vec<Word> = data::body(request).await?;
-    let words = words.into_iter().map(|word| match word {
-        Word::Text(text) => text,
-        Word::Number(number) => number.to_string(),
-    });
-    let words: Vec<String> = words.collect();
+) -> Result<Response, Problem> {
+    let (headers, bounds) = (with_ack(headers, request.uri()), sessions.bounds());
+    let words: Words = body::read(&sessions, request, bounds.request).await?;
+    if words.has_more {
+        return Err(body::too_large(format!("A command has at most {MOST_ARGUMENTS} arguments")));
+    }
+    let words = words.each();
     check_fits(&words)?;
     let answer = sessions.session(&headers).await?.run(&words).await?;
-    Ok(Json(json!({"answer": answer.to_json()})))
+    let texts = answer.texts().map(text::escaped_len).sum();
+    text::check_len(texts, bounds).map_err(|what| CommandError::too_large(&words, &what))?;
+    let mut json = Vec::with_capacity(texts + 64);
+    json.extend_from_slice(br#"{"answer":"#);
+    put_json(&answer, &mut json);
+    json.push(b'}');
+    Ok(([(header::CONTENT_TYPE, "application/json")], json).into_response())
+}
+
+/// Appends an answer as JSON, without a second tree of its values.
+fn put_json(answer: &Answer, json: &mut Vec<u8>) {
+    let (Answer::Array(items) | Answer::Set(items)) = answer else {
+        return serde_json::to_writer(json, &answer.to_json()).expect("a vector takes all bytes");
+    };
+    json.push(b'[');
+    for (at, item) in items.iter().enumerate() {
+        json.extend((at > 0).then_some(b','));
+        put_json(item, json);
+    }
+    json.push(b']');
+}
+
+/// The words of a command, in one buffer: a string for each would take many times their bytes.
+#[derive(Default)]
+struct Words {
+    text: String,
+    ends: Vec<usize>,
+    /// Whether the command has more words than it may. They are not kept.
+    has_more: bool,
+}
+
+impl Words {
+    fn each(&self) -> Vec<&str> {
+        let mut start = 0;
+        self.ends.iter().map(|&end| &self.text[std::mem::replace(&mut start, end)..end]).collect()
+    }
+}
+
+const EXPECTED: &str = "a command, which is an array of strings and numbers";
+
+impl<'de> Deserialize<'de> for Words {
+    fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
+        deserializer.deserialize_seq(Self::default())
+    }
+}
+
+impl<'de> Visitor<'de> for Words {
+    type Value = Self;
+
+    fn expecting(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
+        formatter.write_str(EXPECTED)
+    }
+
+    fn visit_seq<A: SeqAccess<'de>>(mut self, mut words: A) -> Result<Self, A::Error> {
+        while self.ends.len() < MOST_ARGUMENTS {
+            let Some(()) = words.next_element_seed(Word(&mut self.text))? else { return Ok(self) };
+            self.ends.push(self.text.len());
+        }
+        while words.next_element::<IgnoredAny>()?.is_some() {
+            self.has_more = true;
+        }
+        Ok(self)
+    }
+}
+
+/// Appends a word of a command to a text.
+struct Word<'a>(&'a mut String);
+
+impl<'de> DeserializeSeed<'de> for Word<'_> {
+    type Value = ();
+
+    fn deserialize<D: Deserializer<'de>>(self, deserializer: D) -> Result<(), D::Error> {
+        deserializer.deserialize_any(self)
+    }
+}
+
+impl Visitor<'_> for Word<'_> {
+    type Value = ();
+
+    fn expecting(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
+        formatter.write_str("a word: a command is an array of strings and numbers")
+    }
+
+    fn visit_str<E: Error>(self, word: &str) -> Result<(), E> {
+        self.0.push_str(word);
+        Ok(())
+    }
+
+    fn visit_u64<E: Error>(self, number: u64) -> Result<(), E> {
+        self.visit_str(&number.to_string())
+    }
+
+    fn visit_i64<E: Error>(self, number: i64) -> Result<(), E> {
+        self.visit_str(&number.to_string())
+    }
+
+    fn visit_f64<E: Error>(self, number: f64) -> Result<(), E> {
+        let number =
+            Number::from_f64(number).ok_or_else(|| E::custom("a number must be finite"))?;
+        self.visit_str(&number.to_string())
+    }
 }

@@ -3,27 +3,23 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use axum::extract::rejection::{JsonRejection, QueryRejection};
-use axum::extract::{FromRequest as _, Query, Request, State};
+use axum::extract::rejection::QueryRejection;
+use axum::extract::{Query, Request, State};
 use axum::http::{HeaderMap, StatusCode, Uri, header};
 use axum::response::{IntoResponse, Response};
 use axum::{Extension, Json};
 use serde::Deserialize;
-use serde::de::DeserializeOwned;
 use serde_json::value::RawValue;
 use serde_json::{Value, json};
-use tokio::time::timeout;
 
-use super::key;
 use super::problem::Problem;
+use super::{body, key};
 use crate::doors::context::Context;
 use crate::doors::session::{Sessions, with_ack};
 use crate::doors::text;
 use crate::doors::value::{self, Found};
 use crate::local_client::{Expiry, starts_with};
 
-/// How long the body of a request may take to arrive.
-const BODY_TIMEOUT: Duration = Duration::from_mins(1);
 /// Default number of keys in a page.
 const PAGE: u64 = 100;
 /// Largest number of keys in a page.
@@ -48,17 +44,6 @@ pub(super) struct Page {
     count: Option<u64>,
 }
 
-/// Reads the JSON body of a request.
-pub(super) async fn body<T: DeserializeOwned>(request: Request) -> Result<T, Problem> {
-    let body = timeout(BODY_TIMEOUT, Json::<T>::from_request(request, &()));
-    let body = body.await.map_err(|_| {
-        Problem::new(StatusCode::REQUEST_TIMEOUT, "The body did not arrive in time")
-    })?;
-    let refused =
-        |rejection: JsonRejection| Problem::new(rejection.status(), rejection.body_text());
-    body.map(|Json(body)| body).map_err(refused)
-}
-
 /// `POST /put`
 pub(super) async fn put(
     State(context): State<Arc<Context>>,
@@ -67,7 +52,7 @@ pub(super) async fn put(
     request: Request,
 ) -> Result<Response, Problem> {
     let headers = with_ack(headers, request.uri());
-    let Put { key, value, ttl } = body(request).await?;
+    let Put { key, value, ttl } = body::read(&sessions, request, sessions.bounds().request).await?;
     let expiry = match ttl {
         None => Expiry::Never,
         Some(ttl) => Expiry::After(span(ttl)?),
@@ -104,6 +89,7 @@ pub(super) async fn get(
             return Ok(([(header::CONTENT_TYPE, BYTES)], value).into_response());
         }
         Found::Text(value) => {
+            value::check_shown([value.as_slice()], sessions.bounds())?;
             let detail = "The value is not text: request it with Accept: application/octet-stream";
             let problem = || Problem::new(StatusCode::NOT_ACCEPTABLE, detail);
             (String::new(), text::show(&value).ok_or_else(problem)?)
@@ -144,6 +130,7 @@ pub(super) async fn keys(
     let pattern = starts_with(prefix.unwrap_or_default().as_bytes());
     let mut session = sessions.session(&headers).await?;
     let (cursor, found) = session.scan_page(cursor.unwrap_or(0), &pattern, count).await?;
+    value::check_shown(found.iter().map(Vec::as_slice), sessions.bounds())?;
     let keys: Vec<_> = found.iter().map(|key| key::to_json(key)).collect();
     // JavaScript cannot represent all cursors as numbers.
     let cursor = if cursor == 0 { Value::Null } else { cursor.to_string().into() };

@@ -6,21 +6,20 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::net::SocketAddr;
 use std::sync::Arc;
 
-use axum::Json;
-use axum::extract::{DefaultBodyLimit, Request, State};
+use axum::extract::{Request, State};
 use axum::http::StatusCode;
 use axum::routing::{MethodRouter, post};
+use axum::{Extension, Json};
 use driftless_core::Liveness;
 use futures_util::future::join_all;
 use serde::Deserialize;
 use serde_json::{Value, json};
 
 use super::problem::Problem;
-use super::{Authenticated, cluster, data};
+use super::{Authenticated, body, cluster};
 use crate::doors::context::Context;
+use crate::doors::session::Sessions;
 
-/// Largest body. The membership of the largest cluster fits.
-const MOST_BYTES: usize = 256 << 10;
 /// Addresses that one request may have asked.
 const MOST_ASKED: usize = 64;
 
@@ -39,15 +38,16 @@ struct Hint {
 
 /// The handler of both paths.
 pub(super) fn route() -> MethodRouter<Arc<Context>> {
-    post(take).layer(DefaultBodyLimit::max(MOST_BYTES))
+    post(take)
 }
 
 async fn take(
     State(context): State<Arc<Context>>,
+    Extension(sessions): Extension<Arc<Sessions>>,
     _: Authenticated,
     request: Request,
 ) -> Result<Json<Value>, Problem> {
-    let hints = serde_json::from_value(data::body(request).await?);
+    let hints = serde_json::from_value(body::read(&sessions, request, body::SHORT).await?);
     let mut addresses: BTreeSet<_> = match hints {
         Ok(Hints::One(hint)) => [hint.addr].into(),
         Ok(Hints::ByName(hints)) => hints.into_values().map(|hint| hint.addr).collect(),

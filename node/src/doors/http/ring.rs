@@ -9,7 +9,7 @@ use axum::{Extension, Json};
 use serde::Deserialize;
 use serde_json::{Value, json};
 
-use super::data;
+use super::body;
 use super::problem::Problem;
 use crate::doors::context::Context;
 use crate::doors::session::Sessions;
@@ -35,7 +35,7 @@ pub(super) async fn set(
     headers: HeaderMap,
     request: Request,
 ) -> Result<Json<Value>, Problem> {
-    let Setting { name, value } = data::body(request).await?;
+    let Setting { name, value } = body::read(&sessions, request, body::SHORT).await?;
     let value = value.as_str().map_or_else(|| value.to_string(), str::to_owned);
     change(&sessions, &headers, &["set", &name, &value]).await
 }

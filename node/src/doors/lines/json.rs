@@ -5,6 +5,7 @@ use std::time::Duration;
 use driftless_core::command::CommandId;
 use driftless_core::{Liveness, NodeId};
 use serde::Deserialize;
+use serde_json::value::RawValue;
 use serde_json::{Map, Value, json};
 
 use super::super::text;
@@ -18,12 +19,14 @@ use crate::status;
 const SCAN_COUNT: u64 = 1_000;
 /// Longest list of keys.
 const MOST_KEYS: usize = 100_000;
+/// Longest array or object that is parsed.
+const MOST_PARSED: usize = 64 << 10;
 
 #[derive(Deserialize)]
 struct Request {
     command: String,
     key: Option<String>,
-    value: Option<Value>,
+    value: Option<Box<RawValue>>,
     /// In seconds.
     #[serde(alias = "seconds")]
     ttl: Option<f64>,
@@ -80,7 +83,7 @@ async fn run(
     let missing = || "Key not found".to_owned();
     match command {
         "GET" => {
-            let found = value::find(session, name).await.map_err(|why| explain(&why))?;
+            let found = value::find_shown(session, name).await.map_err(|why| explain(&why))?;
             let (found, expiry) = found.ok_or_else(missing)?;
             let value = match found {
                 Found::Text(value) => {
@@ -100,7 +103,7 @@ async fn run(
                 None => Expiry::Never,
                 Some(span) => Expiry::After(span.ok_or(INVALID_TTL)?),
             };
-            let value = value.as_str().map_or_else(|| value.to_string(), str::to_owned);
+            let value = stored(value.get())?;
             let set = session.set(name, value.as_bytes(), expiry).await;
             set.map_err(|why| explain(&why))?;
             Ok(json!({"message": "Key set successfully", "key": key}))
@@ -117,6 +120,18 @@ async fn run(
             let done = || json!({"message": message, "key": key, "ttl": ttl});
             found.then(done).ok_or_else(missing)
         }
+    }
+}
+
+/// The text to store for a JSON value. A string loses its quotes, and other JSON its spaces. A long
+/// array or object stays as it is written: its tree would take a hundred times its bytes.
+fn stored(json: &str) -> Result<String, String> {
+    if json.len() > MOST_PARSED && json.starts_with(['[', '{']) {
+        return Ok(json.to_owned());
+    }
+    match serde_json::from_str(json).map_err(|problem| format!("Invalid request: {problem}"))? {
+        Value::String(text) => Ok(text),
+        other => Ok(other.to_string()),
     }
 }
 
@@ -195,11 +210,14 @@ async fn keys(client: &mut Client) -> String {
 async fn led_keys(client: &mut Client) -> Result<(Vec<String>, bool), CommandError> {
     let status = client.context.status.clone();
     let node = client.context.node;
-    let (mut keys, mut cursor) = (Vec::new(), 0);
+    let (mut keys, mut cursor, mut escaped) = (Vec::new(), 0, 0);
     loop {
         let (next, found) = client.session.scan(cursor, b"*", SCAN_COUNT).await?;
-        let led = found.into_iter().filter(|key| status.server_of(key) == node);
-        keys.extend(led.map(|key| String::from_utf8_lossy(&key).into_owned()));
+        let led = found.iter().filter(|key| status.server_of(key) == node);
+        escaped += led.clone().map(|key| text::escaped_len(key)).sum::<usize>();
+        let fits = text::check_len(escaped, client.session.bounds());
+        fits.map_err(|what| CommandError::too_large(&["KEYS"], &what))?;
+        keys.extend(led.map(|key| String::from_utf8_lossy(key).into_owned()));
         if keys.len() > MOST_KEYS {
             keys.truncate(MOST_KEYS);
             return Ok((keys, true));

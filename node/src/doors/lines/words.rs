@@ -73,7 +73,7 @@ async fn on_key(client: &mut Client, key: &str, asked: KeyCommand<'_>) -> String
             })
         }
         KeyCommand::Get => {
-            let found = value::find(session, name).await;
+            let found = value::find_shown(session, name).await;
             let shown = |(found, _)| match found {
                 Found::Text(value) => text::show(&value),
                 Found::Collection(_, value) => Some(value.to_string()),

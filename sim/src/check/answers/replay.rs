@@ -27,10 +27,15 @@ use crate::check::partition_model::{PartitionModel, Step};
 /// The name in violations.
 pub const NAME: &str = "Replay";
 
-/// Whether an operation is a command on keys that a client can select.
-fn is_of_client(operation: &[u8]) -> bool {
+/// The operation without its bound, if it is a command on keys that a client can select.
+fn of_client(operation: &[u8]) -> Option<Vec<u8>> {
     const COMMAND: u8 = 1;
-    matches!(operation, [COMMAND, keyspace, ..] if *keyspace < KEYSPACES)
+    match operation {
+        [COMMAND | 64..=95, rest @ ..] if *rest.first()? < KEYSPACES => {
+            Some([&[COMMAND], rest].concat())
+        }
+        _ => None,
+    }
 }
 
 /// A command as its client sends it.
@@ -253,10 +258,8 @@ impl Replay {
                 return self.model.evict(keys);
             }
             let fresh = self.streams.take(forwarded);
-            if !fresh || !is_of_client(operation) {
-                return;
-            }
-            let Some(write) = self.writes.get_mut(operation) else {
+            let Some(operation) = of_client(operation).filter(|_| fresh) else { return };
+            let Some(write) = self.writes.get_mut(&operation) else {
                 return found
                     .report(NAME, || format!("no client has sent the operation {operation:?}"));
             };

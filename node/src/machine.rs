@@ -6,13 +6,13 @@ use rustix::process::{Resource, getrlimit};
 
 /// A limit of the system.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) struct Bound {
-    pub(super) bytes: u64,
-    pub(super) origin: &'static str,
+pub(crate) struct Bound {
+    pub(crate) bytes: u64,
+    pub(crate) origin: &'static str,
 }
 
 /// The least of the limits of the machine, the cgroup and the process. A simulated node has none.
-pub(super) fn memory() -> Option<Bound> {
+pub(crate) fn memory() -> Option<Bound> {
     if cfg!(madsim) {
         return None;
     }

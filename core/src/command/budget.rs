@@ -1,0 +1,144 @@
+//! The bound on what one write builds.
+//!
+//! A short write can name a large value many times. So a write claims the bytes that it
+//! takes from other keys, to store them or to return them, before it changes anything. Its own
+//! arguments are free. The commands of a transaction share one budget.
+//!
+//! **Invariant: a claim depends on the keys and the arguments alone.** It depends neither on pages
+//! nor on whether the answer is kept. The size of the budget is in the log. So a write fails on all
+//! replicas or on none.
+
+use core::cell::Cell;
+
+use crate::command::numbers::parse_integer;
+use crate::command::run::{Keys, Stop};
+use crate::command::scope::Scope;
+use crate::command::sort;
+use crate::command::spec::Spec;
+use crate::command::transaction::Transaction;
+use crate::resp::Args;
+use crate::store::{Collection, Kind};
+
+/// Bytes that an element claims besides its own, for its place in a page or an answer.
+pub(super) const ELEMENT_BYTES: usize = 16;
+
+/// The bytes that a write may still build.
+#[derive(Debug)]
+pub(crate) struct Budget {
+    most: usize,
+    claimed: Cell<usize>,
+}
+
+impl Budget {
+    /// The size of a budget without a bound, which the writes of earlier levels have.
+    pub(super) const UNBOUNDED: usize = usize::MAX;
+
+    /// A budget of `most` bytes.
+    #[inline]
+    pub(crate) fn new(most: usize) -> Self {
+        Self { most, claimed: Cell::new(0) }
+    }
+
+    /// The bytes that are claimed.
+    pub(crate) fn claimed(&self) -> usize {
+        self.claimed.get()
+    }
+
+    /// Claims bytes. A claim that fails uses up the budget, so that a transaction cannot try it
+    /// again thousands of times.
+    pub(super) fn claim(&self, bytes: usize) -> Result<(), Stop<'static>> {
+        let claimed = self.claimed.get().saturating_add(bytes);
+        self.claimed.set(claimed.min(self.most));
+        if claimed > self.most { Err(Stop::OverBudget(self.most)) } else { Ok(()) }
+    }
+
+    /// Claims the bytes of elements. `elements` is called only if the budget has a bound.
+    pub(super) fn claim_each<'e, E: Iterator<Item = &'e [u8]>>(
+        &self,
+        elements: impl FnOnce() -> E,
+    ) -> Result<(), Stop<'static>> {
+        if self.most == Self::UNBOUNDED {
+            return Ok(());
+        }
+        elements().try_for_each(|element| self.claim(element.len() + ELEMENT_BYTES))
+    }
+}
+
+impl Keys<'_> {
+    /// A new set or sorted set, in no key yet. It takes items until the budget is used up.
+    pub(super) fn collect(
+        &self,
+        kind: Kind,
+        mut items: impl Iterator<Item: AsRef<[u8]>>,
+    ) -> Result<Collection, Stop<'static>> {
+        let (mut done, mut claimed) = (Ok(()), 0);
+        let collection = self.store.collect(kind, |new| {
+            done = items.try_for_each(|item| {
+                new.put(item.as_ref());
+                let size = new.items().bytes() + new.items().len() * ELEMENT_BYTES;
+                self.budget.claim(size - core::mem::replace(&mut claimed, size))
+            });
+        });
+        done.map(|()| collection)
+    }
+}
+
+/// How far writes can multiply the data that they name. The cluster raises its level for those that
+/// can, because only writes of that level have a bound.
+#[derive(Clone, Copy, Debug, Default)]
+pub(crate) struct Growth {
+    /// How many copies of a value they can make or return.
+    copies: u32,
+}
+
+impl Growth {
+    const NONE: Self = Self { copies: 0 };
+    const ONE_COPY: Self = Self { copies: 1 };
+    const ANY: Self = Self { copies: u32::MAX };
+
+    /// More copies than this count as multiplying.
+    const FEW: u32 = 4;
+    /// SETRANGE multiplies if it may pad a string with more zeros than this.
+    const PADDING: i64 = 16 << 20;
+
+    /// The growth of a command whose number of arguments is checked.
+    pub(crate) fn of(spec: &Spec, args: &Args<'_>) -> Self {
+        let is_get = |word: &[u8]| word.eq_ignore_ascii_case(b"GET");
+        match spec.name {
+            "exec" => {
+                let commands = Transaction::parse(args).map(|it| it.commands).unwrap_or_default();
+                let each = commands.iter().map(|command| Self::of(command.spec, &command.args));
+                each.fold(Self::NONE, Self::and)
+            }
+            "sort" if sort::stores_what_it_gets(args) => Self::ANY,
+            "setrange" if parse_integer(args.at(2)) > Some(Self::PADDING) => Self::ANY,
+            "set" if args.iter().skip(3).any(is_get) => Self::ONE_COPY,
+            "blmove" | "brpoplpush" | "copy" | "getex" | "lmove" | "rpoplpush" | "setrange"
+            | "sort" => Self::ONE_COPY,
+            name if name.ends_with("store") => Self::ONE_COPY,
+            _ => Self::NONE,
+        }
+    }
+
+    /// The growth of both together.
+    pub(crate) fn and(self, other: Self) -> Self {
+        Self { copies: self.copies.saturating_add(other.copies) }
+    }
+
+    /// Whether the writes need a bound.
+    pub(crate) fn multiplies(self) -> bool {
+        self.copies > Self::FEW
+    }
+}
+
+/// Whether a command may multiply with some arguments. This is quick to find out.
+#[inline]
+pub(crate) fn may_multiply(spec: &Spec) -> bool {
+    spec.scope == Scope::Exec || matches!(spec.name, "sort" | "setrange")
+}
+
+/// Whether a write needs a bound.
+#[inline]
+pub(crate) fn multiplies(spec: &Spec, args: &Args<'_>) -> bool {
+    may_multiply(spec) && Growth::of(spec, args).multiplies()
+}

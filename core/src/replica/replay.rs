@@ -1,0 +1,73 @@
+//! Applies committed entries before the first turn, so that a long log need not fit into memory
+//! beside the keys. Nobody waits for these entries. The result is that of [`super::apply`], and the
+//! replica begins as if it had a snapshot of it.
+
+use alloc::vec::Vec;
+use core::cell::Cell;
+
+use crate::bytes::Reader;
+use crate::command::{self, Applied, Applying};
+use crate::config::EngineConfig;
+use crate::entry::{self, Entry, Kind, Operation};
+use crate::ids::Index;
+use crate::raft::Log;
+use crate::replica::changes::version_of;
+use crate::replica::forwarding::Verdict;
+use crate::replica::state::Snapshot;
+use crate::replica::verify_batch;
+use crate::resp::{ArgsBuffer, Reply};
+
+const READABLE: &str = "entries are read before they enter the log";
+
+/// Applies the first entry of a log and drops it, or all entries of its first batch. Returns false
+/// if they are not all committed.
+pub(super) fn advance(
+    state: &mut Snapshot,
+    log: &mut Log,
+    committed: Index,
+    config: &EngineConfig,
+) -> bool {
+    let read = |index| entry::decode(log.entry(index).expect("it is held").1).expect(READABLE);
+    let mut known = (log.before().0 + 1..=committed.min(log.last()).0).map(Index);
+    let Some(last) = known.find(|index| read(*index).kind != Kind::Part) else { return false };
+    let Entry { kind, stamp, body } = read(last);
+    state.stamp = stamp;
+    match kind {
+        Kind::Batch => apply_batch(state, last, body, config),
+        Kind::Rest => {
+            let parts = (log.before().0 + 1..=last.0).map(|index| read(Index(index)).body);
+            let batch = parts.collect::<Vec<_>>().concat();
+            if verify_batch(&batch).is_ok() {
+                apply_batch(state, last, &batch, config);
+            }
+        }
+        // Parts without their rest have no effect.
+        Kind::Open | Kind::Config | Kind::Check | Kind::Part => {}
+    }
+    log.release(last);
+    true
+}
+
+fn apply_batch(state: &mut Snapshot, index: Index, batch: &[u8], config: &EngineConfig) {
+    let Snapshot { store, answers, stamp, .. } = state;
+    let (mut reader, mut buffer) = (Reader::new(batch), ArgsBuffer::default());
+    let operations = core::iter::from_fn(|| entry::take_operation(&mut reader).expect(READABLE));
+    let mut answer = Vec::new();
+    for (place, Operation { forwarded, bytes }) in (0..).zip(operations) {
+        if forwarded.is_some_and(|it| answers.judge(it.node, it.sequence) != Verdict::Fresh) {
+            continue;
+        }
+        answer.clear();
+        let reply = forwarded.map_or(Reply::nowhere(), |it| Reply::new(&mut answer, it.proto));
+        let reply = &mut reply.within(config.limits.result_bytes);
+        let (now, version, visited) = (stamp.wall(), version_of(index, place), &Cell::new(0));
+        let applying = Applying { now, version, steps: usize::MAX, visited, bug: config.bug };
+        let applied = command::apply(bytes, applying, store, &mut buffer, reply).expect(READABLE);
+        assert!(!matches!(applied, Applied::Later | Applied::Long), "there is no limit of steps");
+        if let Some(forwarded) = forwarded {
+            answers.record(forwarded.node, forwarded.sequence, &answer);
+        }
+    }
+    store.take_events();
+    store.free(usize::MAX);
+}

@@ -1,0 +1,52 @@
+//! Reads the bodies of requests: after the login, and only up to a declared length.
+
+use std::time::Duration;
+
+use axum::Json;
+use axum::body::HttpBody as _;
+use axum::extract::rejection::JsonRejection;
+use axum::extract::{DefaultBodyLimit, FromRequest as _, Request};
+use axum::http::StatusCode;
+use driftless_core::resp::Size;
+use serde::de::DeserializeOwned;
+use tokio::time::timeout;
+
+use super::problem::Problem;
+use crate::doors::session::Sessions;
+
+/// Largest body of a request that has no keys or values. The membership of the largest cluster
+/// fits.
+pub(super) const SHORT: usize = 256 << 10;
+/// How long the body of a request may take to arrive.
+const TIMEOUT: Duration = Duration::from_mins(1);
+
+/// Reads a JSON body of at most `most` bytes.
+pub(super) async fn read<T: DeserializeOwned>(
+    sessions: &Sessions,
+    mut request: Request,
+    most: usize,
+) -> Result<T, Problem> {
+    sessions.admit(request.headers()).await?;
+    let too_large = || too_large(format!("This request has at most {}", Size(most)));
+    if request.body().size_hint().lower() > most as u64 {
+        return Err(too_large());
+    }
+    // A body in chunks declares no length.
+    DefaultBodyLimit::max(most).apply(&mut request);
+    let body = timeout(TIMEOUT, Json::<T>::from_request(request, &()));
+    let body = body.await.map_err(|_| {
+        Problem::new(StatusCode::REQUEST_TIMEOUT, "The body did not arrive in time")
+    })?;
+    body.map(|Json(body)| body).map_err(|rejection: JsonRejection| match rejection.status() {
+        StatusCode::PAYLOAD_TOO_LARGE => too_large(),
+        // The text may quote the body.
+        status => {
+            Problem::new(status, rejection.body_text().chars().take(1000).collect::<String>())
+        }
+    })
+}
+
+/// The problem of a request that exceeds a limit.
+pub(super) fn too_large(detail: String) -> Problem {
+    Problem::new(StatusCode::PAYLOAD_TOO_LARGE, detail)
+}
