@@ -133,8 +133,9 @@ fn expire<'a>(args: &Args<'a>, unit: Unit, apply: Apply<'_>, reply: &mut Reply<'
     if deadline > LATEST {
         return Err(Stop::ExpireTime);
     }
+    let event = if deadline <= now { "hdel" } else { keys.spec.event };
     let mut item = Vec::new();
-    let answers: Vec<_> = keys.edit(args.at(1), Kind::Hash, |hash| {
+    let answers: Vec<_> = keys.edit_as(event, args.at(1), Kind::Hash, |hash| {
         let set = |name| match find(hash, name, now) {
             None => NO_FIELD,
             Some(old) if !conditions.allow(old.expires_at, deadline) => 0,

@@ -99,6 +99,7 @@ pub(super) const ROWS: &[Spec] = &[
         .replaced("4.0.0", "`HSET` with multiple field-value pairs")
         .arguments(PAIRS),
     hash("hrandfield", -2, Run::Read(hrandfield), READONLY)
+        .random()
         .keys(TAKE)
         .tips(&["nondeterministic_output"])
         .docs(

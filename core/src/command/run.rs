@@ -325,7 +325,7 @@ pub struct Reading<'a> {
     pub log: WallTime,
     /// The clock of the log, at least `log`: some keys have ended by it, but not yet by the log.
     pub clock: WallTime,
-    /// A random number, for RANDOMKEY.
+    /// A random number, if the row of the command [asks for one](Spec::is_random).
     pub chance: u64,
     /// Counts the keys that are looked up.
     pub found: &'a Cell<Found>,

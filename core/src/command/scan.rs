@@ -24,6 +24,7 @@ pub(super) const ROWS: &[Spec] = &[
         .docs("generic", "1.0.0", "Returns all keys whose names match a pattern.", WALK)
         .arguments(&[Argument::pattern("pattern")]),
     generic("randomkey", 1, Run::Read(randomkey), READONLY)
+        .random()
         .scope(Scope::RandomKey)
         .tips(&["request_policy:all_shards", "response_policy:special", "nondeterministic_output"])
         .docs("generic", "1.0.0", "Returns the name of a random key.", "O(1)"),

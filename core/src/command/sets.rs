@@ -76,6 +76,7 @@ pub(super) const ROWS: &[Spec] = &[
         )
         .arguments(&[KEY, Argument::integer("count").optional()]),
     row("srandmember", -2, Run::Read(srandmember), READONLY)
+        .random()
         .keys(TAKE)
         .tips(&["nondeterministic_output"])
         .docs(

@@ -32,6 +32,8 @@ pub struct Spec {
     pub level: Level,
     /// Whether it may store far more bytes than its arguments have.
     pub(crate) amplifies: bool,
+    /// Whether it is a read that chooses at random, and so needs [`super::Reading::chance`].
+    pub is_random: bool,
     /// Bits of [`flag`].
     pub flags: u32,
     /// Bits of [`category`], besides those that the flags imply.
@@ -76,6 +78,7 @@ impl Spec {
             merging: Merging::Nothing,
             level: Level::FIRST,
             amplifies: false,
+            is_random: false,
             flags,
             categories: 0,
             keys: &[],
@@ -103,6 +106,10 @@ impl Spec {
 
     pub(super) const fn amplifying(self) -> Self {
         Self { amplifies: true, ..self }
+    }
+
+    pub(super) const fn random(self) -> Self {
+        Self { is_random: true, ..self }
     }
 
     pub(super) const fn categories(self, categories: u32) -> Self {

@@ -287,7 +287,7 @@ impl Replica {
     /// Lets a read look at the store now.
     pub(super) fn look(&mut self, request: &Request<'_>, context: &mut Context<'_>) -> Found {
         let Request { spec, keyspace, proto, args, .. } = request;
-        let chance = if spec.scope == Scope::RandomKey { context.chance.bits() } else { 0 };
+        let chance = if spec.is_random { context.chance.bits() } else { 0 };
         let found = Cell::new(command::Found::default());
         let log = self.applied_at();
         let reading = Reading {

@@ -20,7 +20,7 @@ pub(super) enum Bounds<'a> {
     Ranks(i64, i64),
     /// The scores from the first, up to the second without it. See [`Score`].
     Scores(u64, u64),
-    /// The members between two places, if all have the same score.
+    /// The members between two places, if the names rise with the scores.
     Names(Place<'a>, Place<'a>),
 }
 
@@ -60,6 +60,14 @@ impl<'a> Bounds<'a> {
         };
         start..end.max(start)
     }
+
+    /// The same for a write. It looks for names among the members with the lowest score only,
+    /// because entries of earlier releases must remove and store the same members for ever.
+    pub(super) fn ranks_in_log(self, set: Items<'_>) -> Range<usize> {
+        let Self::Names(low, high) = self else { return self.ranks(set) };
+        let start = low.rank_among_lowest(set);
+        start..high.rank_among_lowest(set).max(start)
+    }
 }
 
 /// Ranks from `first` to `last`, both included. Numbers below zero count from the end.
@@ -97,6 +105,31 @@ impl<'a> Place<'a> {
 
     /// The number of members before it.
     fn rank(self, set: Items<'_>) -> usize {
+        let member = |rank| set.at(rank).map(score_of);
+        let score = |rank| member(rank).map(|(score, _)| score);
+        if score(0) == score(set.len().saturating_sub(1)) {
+            return self.rank_among_lowest(set);
+        }
+        let is_before = |other: &[u8]| match self {
+            Self::First => false,
+            Self::Before(name) => other < name,
+            Self::Behind(name) => other <= name,
+            Self::Last => true,
+        };
+        let (mut low, mut high) = (0, set.len());
+        while low < high {
+            let middle = low.midpoint(high);
+            if member(middle).is_some_and(|(_, name)| is_before(name)) {
+                low = middle + 1;
+            } else {
+                high = middle;
+            }
+        }
+        low
+    }
+
+    /// The number of members before it, if it had the lowest score of the set.
+    fn rank_among_lowest(self, set: Items<'_>) -> usize {
         let before = |name| {
             let first = set.range(0..1).next().map_or(0, |item| score_of(item).0.0);
             set.rank_of(first, name)

@@ -68,6 +68,7 @@ pub(in crate::command) const ROWS: &[Spec] = &[
         )
         .arguments(&[KEY, MEMBER.multiple()]),
     row("zrandmember", -2, Run::Read(zrandmember), READONLY)
+        .random()
         .keys(TAKE)
         .tips(&["nondeterministic_output"])
         .docs(

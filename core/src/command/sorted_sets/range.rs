@@ -179,9 +179,8 @@ impl<'a> Query<'a> {
         Ok(Self { bounds: Bounds::parse(by, low, high)?, reverse, offset, count, with_scores })
     }
 
-    /// The ranks of the wanted members.
-    fn ranks(self, set: Items<'_>) -> Range<usize> {
-        let Range { start, end } = self.bounds.ranks(set);
+    /// The ranks of the wanted members, among those within the bounds.
+    fn ranks(self, set: Items<'_>, Range { start, end }: Range<usize>) -> Range<usize> {
         if let Bounds::Ranks(..) = self.bounds {
             let len = set.len();
             return if self.reverse { len - end..len - start } else { start..end };
@@ -203,7 +202,7 @@ impl<'a> Query<'a> {
             return Ok(());
         };
         let form = if self.with_scores { Form::with_scores(reply) } else { Form::Members };
-        let ranks = self.ranks(set);
+        let ranks = self.ranks(set, self.bounds.ranks(set));
         view.afford(ranks.len())?;
         let members = set.range(ranks).map(score_of);
         if self.reverse {
@@ -250,8 +249,9 @@ fn zrangestore<'a>(args: &Args<'a>, apply: Apply<'_>, reply: &mut Reply<'_>) -> 
     let query = Query::parse(args, 3, None, None)?;
     let mut keys = apply.keys()?;
     let source = keys.items(args.at(2), Kind::SortedSet)?;
-    keys.afford(source.map_or(0, |set| query.ranks(set).len()))?;
-    let items = source.into_iter().flat_map(|set| set.range(query.ranks(set)));
+    let ranks = source.map_or(0..0, |set| query.ranks(set, query.bounds.ranks_in_log(set)));
+    keys.afford(ranks.len())?;
+    let items = source.into_iter().flat_map(|set| set.range(ranks.clone()));
     let result = keys.collect(Kind::SortedSet, items)?;
     keys.replace(args.at(1), &result, reply);
     Ok(())
@@ -293,9 +293,9 @@ fn remove<'a>(by: By, args: &Args<'a>, apply: Apply<'_>, reply: &mut Reply<'_>) 
     let bounds = Bounds::parse(by, args.at(2), args.at(3))?;
     let mut keys = apply.keys()?;
     let set = keys.items(args.at(1), Kind::SortedSet)?;
-    keys.afford(set.map_or(0, |set| bounds.ranks(set).len()))?;
+    keys.afford(set.map_or(0, |set| bounds.ranks_in_log(set).len()))?;
     let removed = keys.edit(args.at(1), Kind::SortedSet, |set| {
-        let ranks = bounds.ranks(set.items());
+        let ranks = bounds.ranks_in_log(set.items());
         set.remove_at(ranks.clone());
         ranks.len()
     })?;

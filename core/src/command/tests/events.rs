@@ -112,6 +112,10 @@ fn collections_that_become_empty_are_deleted() {
          HINCRBYFLOAT h b 1 -> hincrbyfloat h
          HEXPIRE h 5 FIELDS 1 a -> hexpire h
          HPERSIST h FIELDS 1 a -> hpersist h
+         HSET h c 1 d 1 -> hset h
+         HEXPIRE h 0 FIELDS 1 c -> hdel h
+         HPEXPIREAT h 1 FIELDS 2 c d -> hdel h
+         HEXPIRE h 0 FIELDS 1 c ->
          HDEL h none ->
          HDEL h a b -> hdel h, del h
          ZADD z 1 a 2 b 3 c 4 d -> zadd z
