@@ -42,6 +42,8 @@ pub enum Situation {
     WatchedKeyChanged,
     /// A client gets an element that it may have waited for.
     ElementTaken,
+    /// A client pushes an element to one that waits, and at once looks for it.
+    ElementHandedOver,
     /// A command takes longer than a turn may, or has a long answer.
     CommandRanLong,
     /// A page of a collection has become two, or several.
@@ -96,7 +98,7 @@ pub enum Situation {
 
 impl Situation {
     /// All situations, in the order of their declaration.
-    pub const ALL: [Self; 44] = [
+    pub const ALL: [Self; 45] = [
         Self::LeaseNearlyOver,
         Self::ReadBeforeFirstCommit,
         Self::TransferOrdered,
@@ -116,6 +118,7 @@ impl Situation {
         Self::MessageHeard,
         Self::WatchedKeyChanged,
         Self::ElementTaken,
+        Self::ElementHandedOver,
         Self::CommandRanLong,
         Self::PageSplit,
         Self::PageJoined,

@@ -48,6 +48,7 @@ mod tests;
 mod texts;
 mod transaction;
 mod users;
+mod uses;
 
 pub use blocking::{awaited_keys, awaited_kind, put_back, timeout};
 pub(crate) use budget::{Budget, may_multiply, multiplies};
@@ -79,3 +80,4 @@ pub use table::{CommandId, Unresolved, all, every, lookup, resolve, subcommand};
 pub use transaction::{Collected, may_join};
 pub(crate) use transaction::{Queued, answers_most, answers_too_long, queued_in};
 pub use users::kept_users;
+pub(crate) use uses::{Use, uses};

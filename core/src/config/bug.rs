@@ -206,6 +206,8 @@ pub enum Bug {
     TimeOverWhileTaking,
     /// An element that was taken for a client is dropped if that client has disconnected.
     TakenForNobody,
+    /// A command passes a client that an earlier write has woken.
+    WaiterOvertaken,
     /// A snapshot is begun while a long write runs, between two operations of an entry.
     SnapshotWithinEntry,
     /// A leader that lacks questions of waiting clients is not asked again.

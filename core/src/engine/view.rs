@@ -109,6 +109,11 @@ impl<'e> ReplicaView<'e> {
         self.replica.raft().config_at(index)
     }
 
+    /// The number of clients that wait here for an element.
+    pub fn waiting_clients(&self) -> usize {
+        self.replica.waiting_clients()
+    }
+
     /// The store of the replica.
     pub fn store(&self) -> &'e Store {
         &self.replica.store

@@ -1,9 +1,9 @@
 //! Clients that wait for an element of a list or a sorted set, at the leader of their keys.
 //!
-//! The leader keeps them in a queue for each key. Once there is an element, it tells the engine of
-//! the client that has waited longest, and forgets that client. The engine then sends the command
-//! as an ordinary write. If another client was faster, the engine asks again. Its client keeps its
-//! place in the queue.
+//! The leader keeps them in a queue for each key. Once an element is there or on its way, it tells
+//! the engine of the client that has waited longest, and forgets that client. The engine then sends
+//! the command as an ordinary write, and later commands wait for that (see `held`). If the write
+//! finds nothing all the same, the engine asks again. Its client keeps its place in the queue.
 //!
 //! So the queue only decides which client tries next. It is not replicated, and may be lost at any
 //! time: engines compare the number of their questions with the leader's, and ask again if they
@@ -18,18 +18,22 @@ use alloc::collections::{BTreeMap, BTreeSet, VecDeque};
 use alloc::vec::Vec;
 use core::hint::cold_path;
 
-use crate::command::{self, awaited_keys, awaited_kind};
+use crate::command::{self, Use, awaited_keys, awaited_kind};
 use crate::config::planted;
-use crate::context::Context;
+use crate::context::{Context, Request};
 use crate::ids::{EngineId, Index, Key, Keyspace, Life, NodeId, PartitionId};
 use crate::message::{Finding, Query, QueryReply, Question};
 use crate::replica::Replica;
+use crate::replica::claims::{Claims, Names};
 use crate::resp::ArgsBuffer;
 use crate::store::{Content, Kind};
 use crate::time::{Instant, Span};
 
 /// Time limit for a client to take an element. After that, the leader offers it to the next client.
 const PATIENCE: Span = Span::millis(100);
+
+/// Clients of one key whose other keys a claim covers, at most.
+const MOST_COVERED: usize = 64;
 
 /// The clients that wait for keys of one partition.
 #[derive(Debug, Default)]
@@ -42,6 +46,7 @@ pub(super) struct Blocked {
     told: VecDeque<(Instant, Vec<u8>)>,
     /// The questions of each engine with clients.
     series: BTreeMap<(NodeId, EngineId), Series>,
+    pub(super) claims: Claims,
 }
 
 /// The questions that an engine has asked in a row.
@@ -57,8 +62,8 @@ struct Series {
 
 /// A waiting command, as its engine names it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-struct Waiter {
-    node: NodeId,
+pub(super) struct Waiter {
+    pub(super) node: NodeId,
     engine: EngineId,
     number: u64,
 }
@@ -69,6 +74,8 @@ struct Wait {
     kind: Kind,
     keyspace: Keyspace,
     names: Vec<Vec<u8>>,
+    /// The list into which it moves the element.
+    target: Option<Vec<u8>>,
 }
 
 /// The clients that wait for one key.
@@ -102,6 +109,7 @@ impl Blocked {
         for write in self.writes.iter_mut().rev().take_while(|write| write.index == from) {
             write.index = to;
         }
+        self.claims.move_writes(from, to);
     }
 
     /// When the first time limit for an offered element ends.
@@ -163,17 +171,48 @@ impl Blocked {
         names
     }
 
-    /// Takes the next client to get an offer, if `key` has `len` elements.
-    fn next(&mut self, key: Key<'_>, kind: Kind, len: usize, now: Instant) -> Option<Waiter> {
-        let queue = self.queues.get_mut(key.name)?.get_mut(&key.keyspace)?;
-        let waits = &self.waits;
-        let mut fitting = queue.waiters.iter().filter(|(_, waiter)| waits[waiter].kind == kind);
-        let (_, waiter) = *fitting.next().filter(|_| queue.told < len)?;
-        queue.told += 1;
-        queue.told_until = now.plus(PATIENCE);
-        self.told.push_back((queue.told_until, key.name.to_vec()));
+    fn queue(&self, key: Key<'_>) -> Option<&Queue> {
+        self.queues.get(key.name)?.get(&key.keyspace)
+    }
+
+    /// The clients that wait for a key, in order.
+    fn waiting(&self, key: Key<'_>) -> impl Iterator<Item = (Waiter, &Wait)> + use<'_> {
+        let waiters = self.queue(key).into_iter().flat_map(|queue| &queue.waiters);
+        waiters.map(|(_, waiter)| (*waiter, &self.waits[waiter]))
+    }
+
+    /// The client that has waited longest for an element of this kind.
+    fn first(&self, key: Key<'_>, kind: Kind) -> Option<Waiter> {
+        self.waiting(key).find(|(_, wait)| wait.kind == kind).map(|(waiter, _)| waiter)
+    }
+
+    /// The keys that these clients may change, and those of the clients that they wake in turn.
+    fn reach<'a>(&'a self, waits: impl Iterator<Item = &'a Wait>) -> Names {
+        let (mut open, mut names): (Vec<&Wait>, _) = (waits.collect(), Names::new());
+        let mut targets = BTreeSet::new();
+        while let Some(wait) = open.pop() {
+            names.extend(wait.names.iter().chain(&wait.target).cloned());
+            if let Some(name) = wait.target.as_deref().filter(|name| targets.insert(*name)) {
+                let next = self.waiting(Key { keyspace: wait.keyspace, name }).next();
+                open.extend(next.map(|(_, wait)| wait));
+            }
+        }
+        names
+    }
+
+    /// Takes a client out of the queues, because it gets an offer. Later commands wait for the
+    /// client if it `claims` the element.
+    fn offer(&mut self, key: Key<'_>, waiter: Waiter, claims: bool, now: Instant) {
+        let until = now.plus(PATIENCE);
+        if claims {
+            let covers = self.reach(core::iter::once(&self.waits[&waiter]));
+            self.claims.add_offer(waiter, until, key.name, covers);
+        }
+        let queue = self.queues.get_mut(key.name).and_then(|queues| queues.get_mut(&key.keyspace));
+        let queue = queue.expect("the client waits in it");
+        (queue.told, queue.told_until) = (queue.told + 1, until);
+        self.told.push_back((until, key.name.to_vec()));
         self.remove(waiter);
-        Some(waiter)
     }
 
     /// Tells the engine of a client that its command can run.
@@ -214,6 +253,7 @@ impl Blocked {
             other == node && engine.is_none_or(|engine| its == engine)
         };
         self.series.retain(|(other, its), _| !of(*other, *its));
+        self.claims.cancel(|waiter| of(waiter.node, waiter.engine));
         let first = Waiter { node, engine: engine.unwrap_or(EngineId(0)), number: 0 };
         let rest = self.waits.range(first..).map(|(waiter, _)| *waiter);
         let lost: Vec<Waiter> = rest.take_while(|waiter| of(waiter.node, waiter.engine)).collect();
@@ -243,6 +283,8 @@ impl Replica {
         series.last = place;
         series.received += 1;
         let waiter = Waiter { node: from, engine, number };
+        // The client has not taken an element that was offered to it, or has ceased to wait.
+        self.blocked.claims.cancel(|other| other == waiter);
         let mut buffer = ArgsBuffer::default();
         let spec = buffer.decode(args).ok().and_then(|args| {
             command::resolve(&args)
@@ -264,7 +306,8 @@ impl Replica {
         if refused {
             return self.blocked.tell(self.id, waiter, context);
         }
-        let wait = Wait { since, kind, keyspace, names: names.clone() };
+        let target = spec.keys_in(&args).nth(names.len()).map(|(at, _)| args.at(at).to_vec());
+        let wait = Wait { since, kind, keyspace, names: names.clone(), target };
         self.blocked.add(waiter, wait);
         // Entries on their way may bring elements too.
         let index = if self.batch.is_empty() { self.raft.log.last() } else { self.batch_index() };
@@ -291,10 +334,99 @@ impl Replica {
         self.blocked.forget(node, None);
     }
 
+    /// The number of clients that wait here for an element.
+    pub(crate) fn waiting_clients(&self) -> usize {
+        self.blocked.waits.len()
+    }
+
+    /// Whether any woken client has yet to take its element.
+    #[inline]
+    pub(crate) fn has_claims(&self) -> bool {
+        !self.blocked.claims.is_empty()
+    }
+
+    /// Whether a command could see or change an element that a woken client is about to take. A
+    /// push that wakes another client does not count, if it `may_pass`.
+    pub(super) fn meets_claim(
+        &self,
+        request: &Request<'_>,
+        may_pass: bool,
+        context: &Context<'_>,
+    ) -> bool {
+        let (claims, mut meets) = (&self.blocked.claims, false);
+        command::uses(request.spec, request.keyspace, &request.args, |one| {
+            meets |= match one {
+                Use::Adds(key, kind, _) => {
+                    claims.covers(key.name)
+                        && !(may_pass && self.woken(key, kind, context).is_some())
+                }
+                Use::MayAdd(key) | Use::Sees(key) => claims.covers(key.name),
+                Use::SeesAll => !claims.is_empty(),
+            };
+        });
+        meets
+    }
+
+    /// A write has joined the batch. Claims its elements for the clients that wait. The clients of
+    /// a push are told at once, since their writes can only come behind it in the log.
+    #[inline]
+    pub(super) fn wake_clients(&mut self, request: &Request<'_>, context: &mut Context<'_>) {
+        if self.blocked.queues.is_empty() && !self.has_claims() {
+            return;
+        }
+        cold_path();
+        let Request { spec, keyspace, ref args, forwarded, .. } = *request;
+        if spec.waits_for_element() {
+            let node = forwarded.map_or(context.config.node, |forwarded| forwarded.node);
+            self.blocked.claims.take(node, |name| awaited_keys(spec, args).any(|own| own == name));
+        }
+        if planted!(false, context.config.bug, RenameWakesNobody => spec.name == "rename") {
+            return;
+        }
+        command::uses(spec, keyspace, args, |one| match one {
+            Use::Adds(key, kind, count) if self.woken(key, kind, context).is_some() => {
+                for _ in 0..count {
+                    let Some(waiter) = self.blocked.first(key, kind) else { break };
+                    self.blocked.offer(key, waiter, true, context.now.mono);
+                    self.blocked.tell(self.id, waiter, context);
+                }
+            }
+            Use::Adds(key, ..) | Use::MayAdd(key) if self.lacks_elements(key, context) => {
+                let waits = self.blocked.waiting(key).take(MOST_COVERED).map(|(_, wait)| wait);
+                let (index, covers) = (self.batch_index(), self.blocked.reach(waits));
+                self.blocked.claims.add_write(index, key.name, covers);
+            }
+            Use::Adds(..) | Use::MayAdd(_) | Use::Sees(_) | Use::SeesAll => {}
+        });
+    }
+
+    /// The value of a key that has not ended.
+    fn content(&self, key: Key<'_>, context: &Context<'_>) -> Option<Content<'_>> {
+        let value = self.store.get(key)?;
+        value.ends_at().is_none_or(|at| at > self.clock(context)).then_some(value.content)
+    }
+
+    /// Whether clients wait for a key, and all its elements were offered to others.
+    fn lacks_elements(&self, key: Key<'_>, context: &Context<'_>) -> bool {
+        let queue = self.blocked.queue(key).filter(|queue| !queue.waiters.is_empty());
+        queue.is_some_and(|queue| match self.content(key, context) {
+            Some(Content::Items(items)) => items.len() <= queue.told,
+            _ => true,
+        })
+    }
+
+    /// The client that a push surely wakes: the key has no other type, and cannot get one first.
+    fn woken(&self, key: Key<'_>, kind: Kind, context: &Context<'_>) -> Option<Waiter> {
+        let waiter = self.blocked.first(key, kind)?;
+        let fits = self.content(key, context).is_none_or(|content| content.kind() == kind);
+        let is_sure = fits && !self.blocked.claims.has_write(key.name);
+        (is_sure && self.lacks_elements(key, context)).then_some(waiter)
+    }
+
     /// Tells clients of new elements.
     pub(super) fn serve_blocked(&mut self, context: &mut Context<'_>) {
-        let Blocked { queues, told, series, .. } = &self.blocked;
-        if queues.is_empty() && told.is_empty() && series.is_empty() {
+        let Blocked { queues, told, series, claims, .. } = &self.blocked;
+        if queues.is_empty() && told.is_empty() && series.is_empty() && claims.is_empty() {
             return self.blocked.writes.clear();
         }
         cold_path();
@@ -303,7 +435,13 @@ impl Replica {
             self.blocked = Blocked::default();
             return;
         }
+        let claimed = self.blocked.claims.advance(self.applied, context.now.mono);
         for name in self.blocked.changed(self.applied, context.now.mono) {
+            let claims = claimed.contains(&name);
+            if !claims && self.blocked.claims.has_offer(&name) {
+                // Clients that came after the elements wait for those that came before.
+                continue;
+            }
             let keyspaces: Vec<Keyspace> = self
                 .blocked
                 .queues
@@ -313,18 +451,20 @@ impl Replica {
                 .copied()
                 .collect();
             for keyspace in keyspaces {
-                self.serve_key(Key { keyspace, name: &name }, context);
+                self.serve_key(Key { keyspace, name: &name }, claims, context);
             }
             self.blocked.drop_unused(&name);
         }
     }
 
     /// Tells as many clients as a key has elements.
-    fn serve_key(&mut self, key: Key<'_>, context: &mut Context<'_>) {
-        let (clock, now) = (self.clock(context), context.now.mono);
-        let value = self.store.get(key).filter(|value| value.ends_at().is_none_or(|at| at > clock));
-        let Some(Content::Items(items)) = value.map(|value| value.content) else { return };
-        while let Some(waiter) = self.blocked.next(key, items.kind(), items.len(), now) {
+    fn serve_key(&mut self, key: Key<'_>, claims: bool, context: &mut Context<'_>) {
+        let Some(Content::Items(items)) = self.content(key, context) else { return };
+        let told = self.blocked.queue(key).map_or(0, |queue| queue.told);
+        let kind = items.kind();
+        for _ in told..items.len() {
+            let Some(waiter) = self.blocked.first(key, kind) else { return };
+            self.blocked.offer(key, waiter, claims, context.now.mono);
             self.blocked.tell(self.id, waiter, context);
         }
     }

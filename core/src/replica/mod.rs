@@ -7,11 +7,13 @@ mod apply;
 mod blocking;
 mod changes;
 mod channels;
+mod claims;
 mod closing;
 mod events;
 mod eviction;
 pub(crate) mod forwarding;
 mod freshness;
+mod held;
 mod moves;
 mod propose;
 mod queries;
@@ -87,6 +89,7 @@ pub(crate) struct Replica {
     pub(crate) freshness: Freshness,
     channels: channels::Channels,
     blocked: blocking::Blocked,
+    held: held::Held,
     touched: Touched,
     /// The last entry with background expiry.
     expiry: Index,
@@ -135,6 +138,7 @@ impl Replica {
             freshness: Freshness::default(),
             channels: channels::Channels::default(),
             blocked: blocking::Blocked::default(),
+            held: held::Held::default(),
             touched: Touched::default(),
             expiry: Index(0),
             seal_proposed: (Term(0), Epoch(0)),
@@ -206,8 +210,10 @@ impl Replica {
     pub(crate) fn busy(&self, config: &EngineConfig, writes: bool) -> bool {
         let open = self.raft.log.bytes_after(self.raft.commit());
         (writes && self.batch.is_cut())
-            || open as usize + self.batch.bytes() > config.limits.uncommitted_bytes
-            || self.reads.len() + self.channels.len() >= config.limits.waiting_reads
+            || open as usize + self.batch.bytes() + self.held.bytes()
+                > config.limits.uncommitted_bytes
+            || self.reads.len() + self.channels.len() + self.held.len()
+                >= config.limits.waiting_reads
             || !self.reads.fits(config.limits.waiting_bytes)
     }
 
@@ -274,6 +280,7 @@ impl Replica {
     /// Ends a turn of this partition: proposes, commits, applies, answers and sends, each once.
     pub(crate) fn finish(&mut self, outbox: &mut Outbox, context: &mut Context<'_>) {
         self.open_term(context);
+        self.release_held(context);
         outbox.flush_into(self, context);
         self.renew_lease(context);
         self.propose_batch(context);
@@ -284,6 +291,7 @@ impl Replica {
         self.serve_reads(outbox, context);
         self.serve_channels(outbox, context);
         self.serve_blocked(context);
+        self.return_held(outbox, context);
         self.report_running(context);
         self.serve_queries(context);
         if self.raft.leads() {
@@ -339,6 +347,9 @@ impl Replica {
         }
         if let Some(blocked) = self.blocked.deadline() {
             sooner(blocked);
+        }
+        if let Some(held) = self.held_deadline(context) {
+            sooner(held.max(Instant(now.mono.0 + 1)));
         }
         if let Some(snapshot) = self.snapshot.deadline(now.mono, config, context.peers) {
             sooner(snapshot);

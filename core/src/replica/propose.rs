@@ -117,6 +117,7 @@ impl Replica {
         if self.eviction.tracks_accesses() {
             self.note_accesses(request, context);
         }
+        self.wake_clients(request, context);
         if spec.id == command::RING_IMPORT {
             self.expect_import(args, context);
         }

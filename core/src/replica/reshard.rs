@@ -85,5 +85,6 @@ impl Replica {
         let mut reads = self.reads.take_waiting();
         reads.append(&mut self.channels.take_waiting());
         self.give_back(reads, outbox, context);
+        self.return_held(outbox, context);
     }
 }

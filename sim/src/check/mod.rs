@@ -53,7 +53,7 @@ use watch_guarantees::WatchedChanges;
 
 pub use answers::{
     acl_enforced, bounded, exactly_once, heard, linearizable, popped, replay, reply_matches_commit,
-    search, ttl_bounds, users_known, wait_is_true, watch_guarantees, whole_answer,
+    search, ttl_bounds, users_known, wait_is_true, waiter_first, watch_guarantees, whole_answer,
     whole_transaction,
 };
 pub use cluster::{

@@ -14,7 +14,8 @@ use super::{
     life_grows, linearizable, liveness, log_matching, match_index, members_converged,
     membership_lattice, message_loop, one_owner, popped, promise_is_durable, replay,
     reply_matches_commit, state_equal, state_machine_safety, term_monotonic, term_start_kept,
-    ttl_bounds, users_known, wait_is_true, watch_guarantees, whole_answer, whole_transaction,
+    ttl_bounds, users_known, wait_is_true, waiter_first, watch_guarantees, whole_answer,
+    whole_transaction,
 };
 
 const ELECTION: &str = election_safety::NAME;
@@ -554,6 +555,7 @@ const COMMANDS: &[Planted] = &[
     planted(Bug::EventsRepeated, &[HEARD], "subscribers to events, and changes of leaders"),
     planted(Bug::TimeOverWhileTaking, &[POPPED], "clients that wait for elements for a short time"),
     planted(Bug::TakenForNobody, &[POPPED], "clients that hang up while they wait for elements"),
+    planted(Bug::WaiterOvertaken, &[waiter_first::NAME], "clients that wait for elements"),
     planted(Bug::SnapshotWithinEntry, &[STATE, RECOVERY], "long writes, while snapshots are made"),
     planted(Bug::LostQuestionUnnoticed, &[LIVENESS], "clients that wait, and broken links"),
     planted(Bug::WatchedComparedOnArrival, &[LINEARIZABLE, ONCE], "clients that count with WATCH"),

@@ -31,6 +31,7 @@ use crate::check::heard::Heard;
 use crate::check::popped::Popped;
 use crate::check::rings::Rings;
 use crate::check::ttl_bounds::ClockErrors;
+use crate::check::waiter_first::WaiterFirst;
 use crate::check::whole_answer::WholeAnswer;
 use crate::check::{Checkers, Moment, Searched, Setup, Violation};
 use crate::clock::Clock;
@@ -218,6 +219,7 @@ pub struct World {
     /// Whether the setting asks for events of keys.
     has_events: bool,
     popped: Popped,
+    waiter_first: WaiterFirst,
     chances: Chances,
     args: ArgsBuffer,
     /// The checkers.
@@ -277,6 +279,7 @@ impl World {
             heard: Heard::default(),
             has_events: false,
             popped: Popped::default(),
+            waiter_first: WaiterFirst::default(),
             chances: Chances::new(root, clocks),
             eventual: EventualCheckers::default(),
             args: ArgsBuffer::default(),

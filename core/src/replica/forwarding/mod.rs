@@ -54,7 +54,11 @@ pub(crate) fn dispatch(
     let accepts = replica.serves();
     let accepts = planted!(accepts, context.config.bug, ReadsAfterOrder => accepts || reads);
     // Commands in the outbox came before this one.
-    if !accepts || !outbox.is_empty() || (write && replica.is_proposing()) {
+    let is_next = accepts && outbox.is_empty() && !(write && replica.is_proposing());
+    if replica.holds(request, is_next, context) {
+        return;
+    }
+    if !is_next {
         replica.return_reads(outbox, context);
         outbox.accept(id, request, context);
     } else if write {
@@ -116,6 +120,8 @@ pub(crate) fn receive(
     let request = Request { origin, spec, keyspace, proto, args, forwarded, local };
     if anyone_tells(&request) {
         replica.tell_changes(&request, context);
+    } else if replica.holds(&request, true, context) {
+        return Ok(true);
     } else if forwarded.is_some() {
         replica.accept_write(&request, context);
     } else {

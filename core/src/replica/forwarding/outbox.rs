@@ -136,7 +136,9 @@ impl Outbox {
         }
         let settled = self.queue.settled();
         let mut buffer = ArgsBuffer::default();
-        while let Some((id, item)) = self.queue.send_next(self.attempt) {
+        while !(replica.has_claims() && self.waits_for_claim(replica, context))
+            && let Some((id, item)) = self.queue.send_next(self.attempt)
+        {
             let args = buffer.decode(&item.args).expect("it was encoded here");
             let (spec, keyspace, proto) = (item.spec, item.keyspace, item.proto);
             if let Some(number) = item.number {
@@ -154,6 +156,16 @@ impl Outbox {
                 self.queue.finish(id);
             }
         }
+    }
+
+    /// Whether the next command has to wait until a woken client has taken its element.
+    #[cold]
+    fn waits_for_claim(&mut self, replica: &Replica, context: &Context<'_>) -> bool {
+        let Some((item, deadline)) = self.queue.peek() else { return false };
+        let since = Instant(deadline.0.saturating_sub(context.config.timing.patience.0));
+        let mut buffer = ArgsBuffer::default();
+        replica.must_wait(&item.request(&mut buffer), since, replica.held.is_idle(), context)
+            && (!self.queue.advance_woken() || self.waits_for_claim(replica, context))
     }
 
     /// Sends waiting commands to the known leader, as long as there is room for their answers.
@@ -385,6 +397,10 @@ impl Outbox {
                 // The receiver ignores the rest of the attempt, even if this command is done.
                 if self.queue.take_back(id, attempt) || current {
                     self.begin_attempt();
+                }
+                if current && fate == Fate::Busy && self.queue.advance_woken() {
+                    // The leader may wait for just these writes, so they go without a pause.
+                    return true;
                 }
                 if current && fate != Fate::Gap {
                     self.pause_or_follow(answer, context);

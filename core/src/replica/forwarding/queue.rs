@@ -45,6 +45,13 @@ pub(super) struct Item {
 }
 
 impl Item {
+    /// The command, without its number.
+    pub(super) fn request<'a>(&'a self, buffer: &'a mut ArgsBuffer) -> Request<'a> {
+        let Self { origin, spec, keyspace, proto, local, .. } = *self;
+        let args = buffer.decode(&self.args).expect("it was encoded here");
+        Request { origin, spec, keyspace, proto, args, forwarded: None, local }
+    }
+
     /// Whether it is a message in a channel that a leader may have published.
     fn may_be_published(&self) -> bool {
         self.spec.scope == Scope::Publish && !self.done && self.attempt != 0
@@ -128,6 +135,28 @@ impl Queue {
             done: false,
             deadline,
         });
+    }
+
+    /// The next command to send, and its deadline.
+    pub(super) fn peek(&self) -> Option<(&Item, Instant)> {
+        let mut unsent = self.items.range((self.next - self.first) as usize..);
+        unsent.find(|item| !item.done).map(|item| (item, item.deadline))
+    }
+
+    /// Moves the writes of woken clients before all other commands that no leader can have taken.
+    /// Such a client has no earlier command here. Returns whether the order has changed.
+    pub(super) fn advance_woken(&mut self) -> bool {
+        let free = &mut self.items.make_contiguous()[(self.reached - self.first) as usize..];
+        let comes_later = |item: &Item| !item.spec.waits_for_element();
+        // An answer to a command that is done may come twice, so no other one may get its id.
+        if free.is_sorted_by_key(comes_later) || free.iter().any(|item| item.done) {
+            return false;
+        }
+        assert!(free.iter().all(|item| item.number.is_none()), "numbers rise along the queue");
+        free.sort_by_key(comes_later);
+        self.unsettled = self.unsettled.min(self.reached);
+        self.overdue = self.overdue.min(self.reached);
+        true
     }
 
     /// Takes the next command to send, with its id. A write gets its number.
@@ -381,12 +410,13 @@ mod tests {
         queue.push(&request, Instant(9), &mut BufferPool::default());
     }
 
-    /// Reads and writes as `r` and `w`.
+    /// Reads, writes and the writes of woken clients as `r`, `w` and `b`.
     fn queue(commands: &str) -> Queue {
         let mut queue = Queue::default();
         for command in commands.chars() {
             match command {
                 'r' => push(&mut queue, &[b"GET", b"k"]),
+                'b' => push(&mut queue, &[b"BLPOP", b"k", b"0"]),
                 _ => push(&mut queue, &[b"SET", b"k", b"v"]),
             }
         }
@@ -397,6 +427,17 @@ mod tests {
     fn send(queue: &mut Queue, attempt: u64, count: usize) -> Vec<(u64, Option<u64>)> {
         let next = |_| queue.send_next(attempt).map(|(id, item)| (id, item.number));
         (0..count).map_while(next).collect()
+    }
+
+    #[test]
+    fn a_woken_client_passes_only_commands_that_no_leader_has() {
+        let mut queue = queue("wrwb");
+        send(&mut queue, 1, 4);
+        assert!(!queue.advance_woken());
+        assert!(queue.take_back(1, 1) && queue.advance_woken() && !queue.advance_woken());
+        let names: Vec<&str> = queue.items.iter().map(|item| item.spec.name).collect();
+        assert_eq!(names, ["set", "blpop", "get", "set"]);
+        assert_eq!(send(&mut queue, 2, 4), [(1, Some(2)), (2, None), (3, Some(3))]);
     }
 
     #[test]

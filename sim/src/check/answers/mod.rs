@@ -12,6 +12,7 @@ pub mod search;
 pub mod ttl_bounds;
 pub mod users_known;
 pub mod wait_is_true;
+pub mod waiter_first;
 pub mod watch_guarantees;
 pub mod whole_answer;
 pub mod whole_transaction;

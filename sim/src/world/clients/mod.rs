@@ -5,6 +5,7 @@ mod collections;
 mod contention;
 pub(super) mod eventual;
 mod eventual_commands;
+mod handover;
 mod mixed_commands;
 mod notices;
 pub(super) mod other_commands;

@@ -34,6 +34,8 @@ pub(in crate::world) enum OnAnswer {
     Popped,
     /// The client waits until the end, when it gets an element.
     Woken,
+    /// Compare it with the answer of Redis, once the handover of an element is over.
+    HandedOver,
     /// From now on the client is logged in as this user, or as none.
     LoggedIn(Option<u8>),
     /// The client watches a counter.
@@ -136,6 +138,7 @@ impl World {
             OnAnswer::FieldSet => self.check_field(answer),
             OnAnswer::Prepared => self.prepared(client, failed),
             OnAnswer::Eventual { id, .. } => self.eventual_answered(client, id, answer),
+            OnAnswer::HandedOver => self.waiter_first.answered(client, super::reply::show(answer)),
             OnAnswer::Popped => self.take_element(client, answer),
             OnAnswer::LoggedIn(_)
             | OnAnswer::Published(_)

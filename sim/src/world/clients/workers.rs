@@ -65,7 +65,14 @@ impl World {
             let number = self.popped.sent();
             let text = number.to_string();
             let parts: [&[u8]; 3] = [b"RPUSH", list, text.as_bytes()];
-            return self.send_unrecorded(client, &parts, OnAnswer::Pushed(number));
+            self.send_unrecorded(client, &parts, OnAnswer::Pushed(number));
+            // The leader holds these back while the push wakes a client.
+            let parts: &[&[u8]] = match self.chances.queues.up_to(3) {
+                0 => &[b"LLEN", list],
+                1 => &[b"RPOPLPUSH", list, LISTS[0].as_bytes()],
+                _ => return,
+            };
+            return self.send_unrecorded(client, parts, OnAnswer::Nothing);
         }
         let timeout: &[u8] = [b"0.002".as_slice(), b"0.05", b"1"][chance.up_to(2) as usize];
         let [one, two] = LISTS.map(str::as_bytes);
@@ -175,6 +182,7 @@ impl World {
             let what = "a client waits for an element that is there".to_string();
             self.report_violation(liveness::LIVENESS, what);
         }
+        self.check_handover();
     }
 
     /// Describes an element that is neither in its list nor with a client.

@@ -1,0 +1,297 @@
+//! Commands that wait at the leader, because an earlier write wakes a client of their keys.
+//!
+//! **Invariant: a client that waits for an element takes it before a later command sees it.** Only
+//! pushes that wake further clients go first. The promise ends with the leadership, and after
+//! [`MOST_HELD`] or the time limit of the offer.
+//!
+//! **Invariant: the commands of a sender keep their order.** Commands of other senders on other
+//! keys do not wait. The leader cannot tell the clients of another node apart, so such a node is
+//! one sender.
+//!
+//! The writes of a node are applied in the order of their numbers. So the write of a woken client
+//! cannot pass a held write of the same node. The leader refuses the held one instead, and the node
+//! sends both again in the right order. A node that repeats the old order loses its claims.
+
+use alloc::collections::{BTreeMap, VecDeque};
+use alloc::vec::Vec;
+use core::hint::cold_path;
+
+use crate::command::Spec;
+use crate::config::planted;
+use crate::context::{Context, Origin, Request, writes};
+use crate::entry::Forwarded;
+use crate::ids::{ClientId, EngineId, Keyspace, Life, NodeId};
+use crate::message::Fate;
+use crate::replica::{Outbox, Replica};
+use crate::resp::{ArgsBuffer, Proto};
+use crate::time::{Instant, Span};
+
+/// The longest time that a command waits for woken clients.
+const MOST_HELD: Span = Span::millis(250);
+
+/// The commands that a leader holds back.
+#[derive(Debug, Default)]
+pub(super) struct Held {
+    commands: VecDeque<Command>,
+    /// The number of commands of each sender.
+    senders: BTreeMap<Sender, usize>,
+    /// Bytes of all commands.
+    bytes: usize,
+    /// The write that each node was last asked to send again.
+    returned: BTreeMap<NodeId, Returned>,
+}
+
+/// A source of commands that keep their order.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+enum Sender {
+    Node(NodeId),
+    Client(Option<(Option<EngineId>, ClientId, u32)>),
+}
+
+impl Sender {
+    fn of(origin: Origin) -> Self {
+        match origin {
+            Origin::Peer { node, .. } => Self::Node(node),
+            Origin::None | Origin::Client(_) | Origin::Engine(..) => Self::Client(origin.client()),
+        }
+    }
+}
+
+/// A [`Request`] that owns its arguments.
+#[derive(Debug)]
+struct Command {
+    origin: Origin,
+    spec: &'static Spec,
+    keyspace: Keyspace,
+    proto: Proto,
+    args: Vec<u8>,
+    forwarded: Option<Forwarded>,
+    local: bool,
+    /// When it first came.
+    since: Instant,
+}
+
+impl Command {
+    fn new(request: &Request<'_>, since: Instant) -> Self {
+        let mut args = Vec::new();
+        request.args.put(&mut args);
+        let Request { origin, spec, keyspace, proto, forwarded, local, .. } = *request;
+        Self { origin, spec, keyspace, proto, args, forwarded, local, since }
+    }
+
+    fn request<'a>(&'a self, buffer: &'a mut ArgsBuffer) -> Request<'a> {
+        let Self { origin, spec, keyspace, proto, forwarded, local, .. } = *self;
+        let args = buffer.decode(&self.args).expect("it was encoded here");
+        Request { origin, spec, keyspace, proto, args, forwarded, local }
+    }
+}
+
+/// A write that was refused so that the write of a woken client can pass it.
+#[derive(Clone, Copy, Debug)]
+struct Returned {
+    /// Its name at its node. The id rises if the node puts another command before it.
+    name: (Life, u64),
+    since: Instant,
+    /// Whether it has not come again yet.
+    away: bool,
+}
+
+impl Held {
+    pub(super) fn len(&self) -> usize {
+        self.commands.len()
+    }
+
+    pub(super) fn bytes(&self) -> usize {
+        self.bytes
+    }
+
+    /// When the first command has waited long enough.
+    pub(super) fn deadline(&self) -> Option<Instant> {
+        self.commands.front().map(|command| command.since.plus(MOST_HELD))
+    }
+
+    #[inline]
+    pub(super) fn is_idle(&self) -> bool {
+        self.commands.is_empty() && self.returned.is_empty()
+    }
+
+    fn awaits_returned(&self) -> bool {
+        self.returned.values().any(|returned| returned.away)
+    }
+
+    /// Adds a command. One that comes again keeps its place, as far as its sender allows.
+    fn add(&mut self, command: Command, comes_again: bool) {
+        let count = self.senders.entry(Sender::of(command.origin)).or_default();
+        *count += 1;
+        self.bytes += command.args.len();
+        if comes_again && *count == 1 {
+            self.commands.push_front(command);
+        } else {
+            self.commands.push_back(command);
+        }
+    }
+
+    fn remove(&mut self, at: usize) -> Command {
+        let command = self.commands.remove(at).expect("the caller has seen it");
+        let sender = Sender::of(command.origin);
+        let count = self.senders.get_mut(&sender).expect("its commands are counted");
+        *count -= 1;
+        if *count == 0 {
+            self.senders.remove(&sender);
+        }
+        self.bytes -= command.args.len();
+        command
+    }
+
+    /// A command has come from a node. If it is one that was returned, says when it first came.
+    fn welcome(&mut self, sender: Sender) -> Option<Instant> {
+        let Sender::Node(node) = sender else { return None };
+        let returned = self.returned.get_mut(&node)?;
+        core::mem::take(&mut returned.away).then_some(returned.since)
+    }
+
+    /// The place of the first write of a sender.
+    fn first_write(&self, sender: Sender) -> Option<usize> {
+        self.senders.get(&sender)?;
+        self.commands.iter().position(|it| Sender::of(it.origin) == sender && writes(it.spec))
+    }
+
+    /// Drops the write at `at` and all later commands of its node, up to the one from `last`.
+    /// Returns the origin of that write, or `None` if the node would not change the order.
+    fn return_from(&mut self, at: usize, last: Origin) -> Option<Origin> {
+        let Command { origin, since, .. } = self.commands[at];
+        let Origin::Peer { node, life, attempt, id } = origin else { return None };
+        // One refusal ends one attempt.
+        let same_attempt = matches!(last, Origin::Peer { life: its, attempt: own, .. } if (its, own) == (life, attempt));
+        let repeated = self.returned.get(&node).is_some_and(|before| before.name == (life, id));
+        if !same_attempt || repeated {
+            return None;
+        }
+        self.returned.insert(node, Returned { name: (life, id), since, away: true });
+        for later in (at..self.commands.len()).rev() {
+            if Sender::of(self.commands[later].origin) == Sender::Node(node) {
+                self.remove(later);
+            }
+        }
+        Some(origin)
+    }
+}
+
+impl Replica {
+    /// Holds a command back if it has to wait for a woken client, or behind an earlier command of
+    /// its sender. `is_next`: nothing else keeps this replica from taking it now.
+    #[inline]
+    pub(crate) fn holds(
+        &mut self,
+        request: &Request<'_>,
+        is_next: bool,
+        context: &mut Context<'_>,
+    ) -> bool {
+        (self.has_claims() || !self.held.is_idle()) && self.hold(request, is_next, context)
+    }
+
+    #[cold]
+    fn hold(&mut self, request: &Request<'_>, is_next: bool, context: &mut Context<'_>) -> bool {
+        let (sender, now) = (Sender::of(request.origin), context.now.mono);
+        if request.spec.waits_for_element() {
+            return self.hold_taking(request, context);
+        }
+        let again = self.held.welcome(sender);
+        let since = again.unwrap_or(now);
+        let is_first = self.held.commands.is_empty() && !self.held.awaits_returned();
+        let waits = self.held.senders.contains_key(&sender)
+            || (is_next && self.must_wait(request, since, is_first, context));
+        if waits {
+            self.held.add(Command::new(request, since), again.is_some());
+        }
+        waits
+    }
+
+    /// The write of a woken client passes all commands but the writes of its own node.
+    fn hold_taking(&mut self, request: &Request<'_>, context: &mut Context<'_>) -> bool {
+        let Origin::Peer { node, .. } = request.origin else { return false };
+        let Some(at) = self.held.first_write(Sender::Node(node)) else { return false };
+        if self.blocked.claims.awaits(node) {
+            if let Some(first) = self.held.return_from(at, request.origin) {
+                self.receivers.get_mut(&node).expect("it has taken these commands").refuse();
+                context.not_taken(self.id, first, Fate::Busy, self.raft.term(), self.raft.leader());
+                return true;
+            }
+            self.blocked.claims.cancel(|waiter| waiter.node == node);
+        }
+        self.held.add(Command::new(request, context.now.mono), false);
+        true
+    }
+
+    /// Whether a command that came at `since` has to wait for a woken client. Unless it `is_first`,
+    /// even a push waits: else the claims on a busy queue would never end.
+    pub(crate) fn must_wait(
+        &self,
+        request: &Request<'_>,
+        since: Instant,
+        is_first: bool,
+        context: &Context<'_>,
+    ) -> bool {
+        let waits = context.now.mono.since(since) < MOST_HELD
+            && !request.spec.waits_for_element()
+            && self.meets_claim(request, is_first, context);
+        planted!(waits, context.config.bug, WaiterOvertaken => false)
+    }
+
+    /// Takes the commands that have to wait no longer, in order.
+    #[inline]
+    pub(super) fn release_held(&mut self, context: &mut Context<'_>) {
+        if !self.blocked.claims.take_ended() && self.held.is_idle() {
+            return;
+        }
+        cold_path();
+        let (now, mut buffer) = (context.now.mono, ArgsBuffer::default());
+        self.held.returned.retain(|_, returned| now.since(returned.since) < MOST_HELD);
+        while let Some(first) = self.held.commands.front().filter(|_| self.may_release()) {
+            let is_first = !self.held.awaits_returned();
+            if self.must_wait(&first.request(&mut buffer), first.since, is_first, context) {
+                return;
+            }
+            let command = self.held.remove(0);
+            if writes(command.spec) {
+                self.accept_write(&command.request(&mut buffer), context);
+            } else {
+                self.accept_read(&command.request(&mut buffer), context);
+            }
+        }
+    }
+
+    fn may_release(&self) -> bool {
+        self.accepts() && !self.is_proposing()
+    }
+
+    /// When held commands need a turn, here or in the outbox.
+    pub(super) fn held_deadline(&self, context: &Context<'_>) -> Option<Instant> {
+        let now = context.now.mono;
+        if self.blocked.claims.has_ended() {
+            return Some(now);
+        }
+        let first = self.held.commands.front().filter(|_| self.may_release())?;
+        let (mut buffer, is_first) = (ArgsBuffer::default(), !self.held.awaits_returned());
+        let waits = self.must_wait(&first.request(&mut buffer), first.since, is_first, context);
+        if waits { self.held.deadline() } else { Some(now) }
+    }
+
+    /// Passes the held commands on to the next leader, if this replica can no longer take them.
+    #[inline]
+    pub(super) fn return_held(&mut self, outbox: &mut Outbox, context: &mut Context<'_>) {
+        if self.held.commands.is_empty() || (self.raft.leads() && !self.is_corrupt()) {
+            return;
+        }
+        cold_path();
+        let (term, leader, mut buffer) =
+            (self.raft.term(), self.raft.leader(), ArgsBuffer::default());
+        for command in core::mem::take(&mut self.held).commands {
+            if let Origin::Peer { .. } = command.origin {
+                context.not_taken(self.id, command.origin, Fate::Overwritten, term, leader);
+            } else {
+                outbox.accept(self.id, &command.request(&mut buffer), context);
+            }
+        }
+    }
+}

@@ -1,0 +1,92 @@
+//! **`WaiterFirst`**: a client that waits for an element takes it before a later command sees it.
+//!
+//! So all clients get the answers of Redis, which serves waiting clients right after each command.
+//! That holds under one leader, and if the woken client is heard within 100 ms.
+//!
+//! Finds: `WaiterOvertaken`.
+
+use std::collections::BTreeMap;
+
+/// The name in violations.
+pub const NAME: &str = "WaiterFirst";
+
+/// Commands with the answers of Redis. Key `{h}` is missing at first, and so are `{h}2` and `{h}3`.
+#[derive(Clone, Copy, Debug)]
+pub struct Handover {
+    /// Each of these is sent by a client of its own, which then waits.
+    pub waiters: &'static [(&'static str, &'static str)],
+    /// Then another client sends all of these at once.
+    pub pipeline: &'static [(&'static str, &'static str)],
+}
+
+const POP: (&str, &str) = ("BLPOP {h} 0", "[{h}, x]");
+const PUSH: (&str, &str) = ("RPUSH {h} x", "1");
+
+/// The ways in which an element arrives, and in which a later command could see it.
+pub const HANDOVERS: &[Handover] = &[
+    Handover { waiters: &[POP], pipeline: &[PUSH, ("LPOP {h}", "nil")] },
+    Handover { waiters: &[POP], pipeline: &[PUSH, ("LLEN {h}", "0"), ("DEL {h}", "0")] },
+    Handover { waiters: &[POP], pipeline: &[PUSH, ("LPUSH {h} y", "1"), ("RPOP {h}", "y")] },
+    Handover {
+        waiters: &[POP, POP],
+        pipeline: &[("RPUSH {h} x x y", "3"), ("LPOP {h}", "y"), ("EXISTS {h}", "0")],
+    },
+    Handover {
+        waiters: &[POP],
+        pipeline: &[("RPUSH {h}2 x", "1"), ("RENAME {h}2 {h}", "OK"), ("DEL {h}", "0")],
+    },
+    Handover {
+        waiters: &[("BLPOP {h}2 {h} 0", "[{h}, x]")],
+        pipeline: &[PUSH, ("RPUSH {h}2 y", "1"), ("LLEN {h}2", "1")],
+    },
+    Handover {
+        waiters: &[("BZPOPMIN {h} 0", "[{h}, b, 2]")],
+        pipeline: &[("ZADD {h} 2 b", "1"), ("ZADD {h} 1 a", "1"), ("ZCARD {h}", "1")],
+    },
+    Handover {
+        waiters: &[("BRPOPLPUSH {h} {h}2 0", "x"), ("BRPOPLPUSH {h}2 {h}3 0", "x")],
+        pipeline: &[PUSH, ("LPOP {h}3", "x"), ("LLEN {h}2", "0")],
+    },
+    Handover {
+        waiters: &[("BRPOPLPUSH {h} {h}2 0", "x"), ("BRPOPLPUSH {h}2 {h} 0", "x")],
+        pipeline: &[PUSH, ("LRANGE {h} 0 -1", "[x]"), ("LLEN {h}2", "0")],
+    },
+];
+
+/// The answers during one handover.
+#[derive(Debug, Default)]
+pub struct WaiterFirst {
+    answers: BTreeMap<usize, Vec<String>>,
+}
+
+impl WaiterFirst {
+    /// A client gets an answer.
+    pub fn answered(&mut self, client: usize, answer: String) {
+        self.answers.entry(client).or_default().push(answer);
+    }
+
+    /// Compares the answers of a client with those of Redis. `Err` names the first wrong one.
+    pub fn check(&self, client: usize, commands: &[(&str, &str)]) -> Result<(), String> {
+        let answers = self.answers.get(&client).into_iter().flatten();
+        match commands.iter().zip(answers).find(|((_, wanted), got)| wanted != got) {
+            Some(((command, wanted), got)) => Err(format!("{command} gave {got}, not {wanted}")),
+            None => Ok(()),
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_command_that_sees_the_element_is_found() {
+        let mut checker = WaiterFirst::default();
+        for (client, answer) in [(1, "1"), (1, "nil"), (2, "1"), (2, "x")] {
+            checker.answered(client, answer.to_owned());
+        }
+        let pipeline = HANDOVERS[0].pipeline;
+        assert_eq!(checker.check(1, pipeline), Ok(()));
+        assert_eq!(checker.check(2, pipeline), Err("LPOP {h} gave x, not nil".to_owned()));
+    }
+}

@@ -1,0 +1,60 @@
+//! Answers that depend on chance, on other connections, or on the node that is asked.
+
+use std::collections::BTreeSet;
+
+use driftless_tests::cluster::{Cluster, until};
+use driftless_tests::info::{Info, connect};
+use redis::{Commands, Connection, RedisResult, cmd, pipe};
+
+const NAMES: [&str; 10] = ["a", "b", "c", "d", "e", "f", "g", "h", "i", "j"];
+
+#[test]
+fn random_reads_vary_at_every_node_and_in_every_keyspace() -> RedisResult<()> {
+    let cluster = Cluster::start(3, &["--eventual", "1"]);
+    for (at, setup) in [(0, "READWRITE"), (1, "READWRITE"), (2, "READONLY"), (0, "READONLY")] {
+        for keyspace in [0, 1] {
+            let mut client = connect(&cluster.url(at))?;
+            let mut fill = pipe();
+            fill.cmd("SELECT").arg(keyspace).cmd(setup);
+            for name in NAMES {
+                fill.sadd("set", name).hset("hash", name, 1).zadd("sorted", name, 1);
+            }
+            fill.exec(&mut client)?;
+            for read in [["SRANDMEMBER", "set"], ["HRANDFIELD", "hash"], ["ZRANDMEMBER", "sorted"]]
+            {
+                assert_eq!(chosen_by(read, &mut client)?.len(), NAMES.len(), "{read:?} at {at}");
+            }
+        }
+    }
+    Ok(())
+}
+
+/// The different answers to 400 calls. They miss one of ten names once in 10^17 runs.
+fn chosen_by([name, key]: [&str; 2], client: &mut Connection) -> RedisResult<BTreeSet<String>> {
+    let mut reads = pipe();
+    for _ in 0..400 {
+        reads.cmd(name).arg(key);
+    }
+    let answers: Vec<Option<String>> = reads.query(client)?;
+    Ok(answers.into_iter().flatten().collect())
+}
+
+#[test]
+fn a_waiting_client_comes_before_later_commands() -> RedisResult<()> {
+    let cluster = Cluster::start(1, &[]);
+    let url = cluster.url(0);
+    let (mut worker, mut producer) = (connect(&url)?, connect(&url)?);
+    for later in ["LLEN", "DEL", "EXISTS"] {
+        worker.send_packed_command(&cmd("BLPOP").arg("jobs").arg(0).get_packed_command())?;
+        let waits = || Info::ask(&url).ok().filter(|info| info.number("blocked_clients") == 1);
+        until("the worker waits", waits);
+        // The question of the worker is at the leader before this answer.
+        producer.set::<_, _, ()>("jobs:seen", 1)?;
+        let answers: (u64, u64) =
+            pipe().rpush("jobs", "job").cmd(later).arg("jobs").query(&mut producer)?;
+        assert_eq!(answers, (1, 0), "{later}");
+        let taken: [String; 2] = redis::from_redis_value(worker.recv_response()?)?;
+        assert_eq!(taken, ["jobs", "job"]);
+    }
+    Ok(())
+}
