@@ -54,6 +54,20 @@ impl Instant {
     }
 }
 
+impl WallTime {
+    /// The time `millis` later, or earlier if that is negative.
+    #[must_use]
+    pub const fn shifted(self, millis: i64) -> Self {
+        Self(self.0.saturating_add_signed(millis))
+    }
+
+    /// The milliseconds by which it is ahead of another time.
+    #[must_use]
+    pub const fn ahead_of(self, other: Self) -> i64 {
+        self.0.wrapping_sub(other.0).cast_signed()
+    }
+}
+
 impl Stamp {
     /// The first stamp in the millisecond `wall`.
     #[must_use]
@@ -78,10 +92,9 @@ impl Stamp {
 
 /// The clock of a partition's log. Followers keep it too, so it goes on under a new leader.
 ///
-/// It never goes behind the last stamp in the log, and never stands still. It approaches the wall
-/// clock gradually: it is at most a sixteenth slower than the monotonic clock, and at most a
-/// quarter faster. It jumps only if the wall clock is a minute ahead, or after a start, when it
-/// cannot know how much time has passed. Otherwise no wall clock ends a key early.
+/// It never goes behind the last stamp in the log, and runs with the monotonic clock. So a time to
+/// live does not depend on wall clocks. It approaches a wall clock that is near, by a millisecond a
+/// second. It jumps only after a start, when it cannot know how much time has passed.
 #[derive(Clone, Copy, Debug)]
 pub struct LogClock {
     /// The last stamp in the log.
@@ -93,8 +106,10 @@ pub struct LogClock {
     running: bool,
 }
 
-/// The clock jumps if it is this late.
-const JUMP_MS: u64 = 60_000;
+/// The clock does not approach a wall clock that is further off: that would take days.
+const NEAR_MS: u64 = 60_000;
+/// It gains or loses at most one part in this many.
+const SLEW: u64 = 1_000;
 
 impl LogClock {
     /// The clock of a log that ends with the stamp `last`.
@@ -112,13 +127,28 @@ impl LogClock {
     /// The current time of this clock.
     #[must_use]
     pub fn read(&self, now: Now) -> Stamp {
-        let (slowest, wall) = (self.slowest(now.mono), Stamp::at(now.wall));
-        if wall <= slowest {
-            return slowest;
+        let (passed, wall) = (now.mono.since(self.since).0, Stamp::at(now.wall));
+        let steady = self.base.plus(Span(passed));
+        if !self.running && wall > steady {
+            return wall;
         }
-        let jumps = !self.running || wall >= slowest.plus(Span::millis(JUMP_MS));
-        let passed = now.mono.since(self.since).0;
-        if jumps { wall } else { wall.min(self.base.plus(Span(passed + passed / 4))) }
+        if steady.wall().0.abs_diff(now.wall.0) > NEAR_MS {
+            return steady;
+        }
+        wall.clamp(self.slowest(now.mono), self.base.plus(Span(passed + passed / SLEW)))
+    }
+
+    /// The time closest to the wall clock that the next stamp may have. It suits a log in which
+    /// nothing has a deadline.
+    #[must_use]
+    pub fn nearest(&self, wall: WallTime) -> Stamp {
+        Stamp::at(wall).max(self.base)
+    }
+
+    /// Whether this process knows how much time has passed since the last stamp.
+    #[must_use]
+    pub const fn is_running(&self) -> bool {
+        self.running
     }
 
     /// Takes the stamp of the leader's next entry, when this clock shows `time`.
@@ -152,7 +182,7 @@ impl LogClock {
 
     fn slowest(&self, now: Instant) -> Stamp {
         let passed = now.since(self.since).0;
-        self.base.plus(Span(passed - passed / 16))
+        self.base.plus(Span(passed - passed / SLEW))
     }
 }
 
@@ -176,7 +206,7 @@ mod tests {
     fn the_log_clock_continues_while_the_wall_clock_is_behind() {
         let clock = clock_at(60_000);
         assert_eq!(shows(&clock, at(0, 100)), 60_000);
-        assert_eq!(shows(&clock, at(1_000, 1_100)), 60_937);
+        assert_eq!(shows(&clock, at(1_000, 1_100)), 60_999);
         assert_eq!(shows(&clock, at(1_000, 70_000)), 70_000);
     }
 
@@ -188,21 +218,21 @@ mod tests {
             let before = clock.last();
             assert!(clock.stamp(clock.read(now), now.mono) > before);
         }
-        assert!((60_937..=60_939).contains(&shows(&clock, at(1_000, 0))));
+        assert!((60_998..=61_001).contains(&shows(&clock, at(1_000, 0))));
     }
 
     #[test]
     fn the_log_clock_follows_the_last_entry() {
         let mut clock = clock_at(1_000);
         clock.follow(Stamp::at(WallTime(9_000)), Span(0), at(100, 0).mono);
-        assert_eq!(shows(&clock, at(1_100, 0)), 9_937);
+        assert_eq!(shows(&clock, at(1_100, 0)), 9_999);
         // The last entry was truncated.
         clock.follow(Stamp::at(WallTime(2_000)), Span(0), at(1_100, 0).mono);
-        assert_eq!(shows(&clock, at(2_100, 0)), 2_937);
+        assert_eq!(shows(&clock, at(2_100, 0)), 2_999);
         // A message without entries, then one that was slow.
         for age in [3_000, 2_000] {
             clock.follow(Stamp::at(WallTime(2_000)), Span::millis(age), at(2_100, 0).mono);
-            assert_eq!(shows(&clock, at(3_100, 0)), 5_937);
+            assert_eq!(shows(&clock, at(3_100, 0)), 5_999);
         }
     }
 
@@ -210,10 +240,10 @@ mod tests {
     fn a_new_leader_continues_the_log_clock() {
         let mut clock = clock_at(1_000);
         clock.follow(Stamp::at(WallTime(9_000)), Span::millis(500), at(100, 0).mono);
-        assert_eq!(shows(&clock, at(1_100, 40_000)), 9_500 + 1_250);
+        assert_eq!(shows(&clock, at(1_100, 40_000)), 9_500 + 1_001);
         // A snapshot does not change the time.
         clock.replace(Stamp::at(WallTime(9_100)), at(1_100, 0).mono);
-        assert_eq!(shows(&clock, at(1_100, 40_000)), 9_500 + 937);
+        assert_eq!(shows(&clock, at(1_100, 40_000)), 9_500 + 999);
         // After a start, the wall clock decides.
         assert_eq!(shows(&clock_at(9_100), at(1_100, 40_000)), 40_000);
     }
@@ -227,7 +257,7 @@ mod tests {
             clock.follow(stamp, Span(0), at(second * 1_000, 0).mono);
             clock.follow(stamp, Span::millis(405), at(second * 1_000 + 500, 0).mono);
         }
-        assert_eq!(shows(&clock, at(101_000, 0)), 60_000 + 81_000 + 937);
+        assert_eq!(shows(&clock, at(101_000, 0)), 60_000 + 81_000 + 1_000);
     }
 
     #[test]
@@ -238,11 +268,22 @@ mod tests {
         for step in 1..=100_000 {
             let now = at(step, 50_000 + step);
             let shown = clock.stamp(clock.read(now), now.mono).wall().0;
-            let exact = (30_000 + step * 5 / 4).min(50_000 + step);
-            assert!((exact..=exact + 1).contains(&shown), "{shown} instead of {exact}");
+            let exact = (30_000 + step + step / SLEW).min(50_000 + step);
+            assert!((exact..=exact + 2).contains(&shown), "{shown} instead of {exact}");
         }
-        assert_eq!(shows(&clock, at(100_004, 209_000)), 150_005);
-        assert_eq!(shows(&clock, at(100_004, 211_000)), 211_000);
+    }
+
+    #[test]
+    fn a_wall_clock_that_is_set_changes_no_span() {
+        let mut clock = clock_at(0);
+        clock.stamp(clock.read(at(0, 9_000_000)), Instant(0));
+        for wall in [0, 5_400_000, 12_600_000, u64::MAX >> 17] {
+            assert_eq!(shows(&clock, at(10_000, wall)), 9_010_000);
+        }
+        assert_eq!(shows(&clock, at(10_000, 9_040_000)), 9_010_010);
+        assert_eq!(shows(&clock, at(10_000, 8_980_000)), 9_009_990);
+        assert_eq!(clock.nearest(WallTime(0)).wall().0, 9_000_000);
+        assert_eq!(clock.nearest(WallTime(12_600_000)).wall().0, 12_600_000);
     }
 
     #[test]

@@ -348,12 +348,12 @@ fn put_deadline<'a>(
 
 /// EXPIRETIME key.
 fn expiretime<'a>(args: &Args<'a>, view: &View<'_>, reply: &mut Reply<'_>) -> Done<'a> {
-    put_deadline(args, view, reply, |at| (at.0 + 500) / 1000)
+    put_deadline(args, view, reply, |at| (view.unix_time_of(at) + 500) / 1000)
 }
 
 /// PEXPIRETIME key.
 fn pexpiretime<'a>(args: &Args<'a>, view: &View<'_>, reply: &mut Reply<'_>) -> Done<'a> {
-    put_deadline(args, view, reply, |at| at.0)
+    put_deadline(args, view, reply, |at| view.unix_time_of(at))
 }
 
 /// PTTL key.

@@ -210,12 +210,12 @@ fn put_answers(answers: &[i64], reply: &mut Reply<'_>) {
 
 /// HEXPIRETIME key FIELDS numfields field [field ...].
 fn hexpiretime<'a>(args: &Args<'a>, view: &View<'_>, reply: &mut Reply<'_>) -> Done<'a> {
-    put_deadlines(args, view, reply, |at| at.0.div_ceil(1000))
+    put_deadlines(args, view, reply, |at| view.unix_time_of(at).div_ceil(1000))
 }
 
 /// HPEXPIRETIME key FIELDS numfields field [field ...].
 fn hpexpiretime<'a>(args: &Args<'a>, view: &View<'_>, reply: &mut Reply<'_>) -> Done<'a> {
-    put_deadlines(args, view, reply, |at| at.0)
+    put_deadlines(args, view, reply, |at| view.unix_time_of(at))
 }
 
 /// HPTTL key FIELDS numfields field [field ...].

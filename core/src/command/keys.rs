@@ -171,7 +171,7 @@ fn duplicate(from: Key<'_>, to: Key<'_>, keys: &mut Keys<'_>) {
 
 /// DBSIZE.
 fn dbsize<'a>(_: &Args<'a>, view: &View<'_>, reply: &mut Reply<'_>) -> Done<'a> {
-    let View { store, keyspace, reading } = *view;
+    let View { store, keyspace, reading, .. } = *view;
     let ended = store.len_ended(keyspace, reading.log);
     if store.len_ended(keyspace, reading.clock) > ended {
         return Err(Stop::Overdue);

@@ -26,6 +26,7 @@ mod keys;
 mod lists;
 mod long;
 mod merge;
+mod moments;
 mod notes;
 mod numbers;
 mod operation;
@@ -62,14 +63,17 @@ pub use evict::encode_evict;
 pub use import::{Import, Imported, RING_IMPORT};
 pub use long::{LongCommand, LongResult, keys_of};
 pub use merge::merge;
+pub(crate) use moments::{may_name_moment, shift_moments, shows_moment};
 pub(crate) use notes::{Note, Notes};
 pub(crate) use numbers::{decimal, parse_integer};
 pub use operation::{
     Applied, SEALED, apply, check, encode, encode_bounded, encode_close, encode_expire,
     encode_seal, is_import, items_for, verify, writes_users, written,
 };
+pub(crate) use operation::{encode_offset, offset_in};
 pub use planted::{half_of, spoil};
 pub use ring::{RING_APPLY, named_node, needs_its_level, stored_ring};
+pub(crate) use run::read_with_skew;
 pub use run::{Applying, Found, Outcome, Reading, Refusal, read};
 pub(crate) use scan::put_step;
 pub use scan::{PLACE_BITS, ScanOptions, Scanned, scan, scan_cursor};

@@ -7,6 +7,7 @@
 //! | `3`, epoch u64, sealed u8 | [`Store::set_seal`] |
 //! | `4`, epoch u64, keyspaces u16 | [`Store::close`], from level 1 on |
 //! | `5`, then keys with their versions | evict them: see [`evict`] |
+//! | `32`, node u32, milliseconds i64 | the offset of the log's clock, from its level on |
 //! | `64 + n`, then as after `1` | a command with a [`Budget`] of 2^n bytes; needs its level |
 //!
 //! The log holds the arguments as the client sent them, without the name: the code stands for it
@@ -31,7 +32,7 @@ use crate::config::planted;
 use crate::ids::{Epoch, KEYSPACES, Keyspace};
 use crate::placement::KeyspaceSet;
 use crate::resp::{Args, ArgsBuffer, Reply};
-use crate::store::Store;
+use crate::store::{Offset, Store};
 
 /// Arguments of a short command: its name, a key, a field and a value.
 const SHORT: usize = 4;
@@ -41,6 +42,7 @@ const EXPIRE: u8 = 2;
 const SEAL: u8 = 3;
 const CLOSE: u8 = 4;
 pub(super) const EVICT: u8 = 5;
+const OFFSET: u8 = 32;
 const BOUNDED: u8 = 64;
 const BOUNDED_LAST: u8 = BOUNDED + 31;
 
@@ -53,6 +55,7 @@ const PLACES_KEPT: usize = 4096;
 /// An operation, borrowed from the log.
 enum Operation<'a> {
     Command(Command<'a>),
+    Offset(Offset),
     Expire { most: u32 },
     Seal { epoch: Epoch, sealed: bool },
     Close { epoch: Epoch, keyspaces: KeyspaceSet },
@@ -133,6 +136,17 @@ pub fn encode_close(epoch: Epoch, keyspaces: KeyspaceSet, op: &mut Vec<u8>) {
     put_u16(op, keyspaces.0);
 }
 
+/// Appends the operation that notes the offset of the log's clock to `op`.
+pub(crate) fn encode_offset(offset: Offset, op: &mut Vec<u8>) {
+    put_u8(op, OFFSET);
+    offset.put(op);
+}
+
+/// The offset that an operation notes, if it is of that kind.
+pub(crate) fn offset_in(op: &[u8]) -> Option<Offset> {
+    if let Ok(Operation::Offset(offset)) = Operation::take(op) { Some(offset) } else { None }
+}
+
 /// Visits the names of the keys that a write may change. `None` stands for every key.
 #[inline]
 pub fn written(spec: &Spec, args: &Args<'_>, mut visit: impl FnMut(Option<&[u8]>)) {
@@ -165,7 +179,10 @@ pub fn verify(op: &[u8]) -> Result<(), Malformed> {
         }
         Operation::Command(command) => command.walk(|_, _| ()),
         Operation::Evict(keys) => evict::each_key(keys, |_, _| ()),
-        Operation::Expire { .. } | Operation::Seal { .. } | Operation::Close { .. } => Ok(()),
+        Operation::Offset(_)
+        | Operation::Expire { .. }
+        | Operation::Seal { .. }
+        | Operation::Close { .. } => Ok(()),
     }
 }
 
@@ -222,6 +239,10 @@ pub fn apply(
             reply.integer(removed.into());
             return Ok(Applied::Whole(removed));
         }
+        Operation::Offset(offset) => {
+            store.set_offset(offset, applying.version);
+            return Ok(Applied::Whole(0));
+        }
         Operation::Seal { epoch, sealed } => {
             store.set_seal(epoch, sealed, applying.version);
             return Ok(Applied::Whole(0));
@@ -275,6 +296,11 @@ impl<'a> Operation<'a> {
                 let most = reader.u32()?;
                 reader.end()?;
                 Ok(Self::Expire { most })
+            }
+            OFFSET => {
+                let offset = Offset::take(&mut reader)?;
+                reader.end()?;
+                Ok(Self::Offset(offset))
             }
             SEAL => {
                 let (epoch, sealed) = (Epoch(reader.u64()?), reader.u8()? != 0);

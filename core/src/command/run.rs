@@ -350,6 +350,8 @@ pub struct View<'s> {
     pub(super) store: &'s Store,
     pub(super) keyspace: Keyspace,
     pub(super) reading: Reading<'s>,
+    /// Milliseconds by which the time of the log is ahead of Unix time.
+    pub(super) skew: i64,
 }
 
 impl<'s> View<'s> {
@@ -389,6 +391,11 @@ impl<'s> View<'s> {
             Some(value) => Ok(Some(value.items(kind)?)),
             None => Ok(None),
         }
+    }
+
+    /// A deadline in milliseconds since the Unix epoch.
+    pub(super) fn unix_time_of(&self, deadline: WallTime) -> u64 {
+        deadline.shifted(-self.skew).0.min(i64::MAX.cast_unsigned())
     }
 
     /// Stops a read that would visit this many items, if that takes too long for a turn. A function
@@ -454,8 +461,22 @@ pub fn read(
     store: &Store,
     reply: &mut Reply<'_>,
 ) -> Outcome {
+    read_with_skew(spec, keyspace, args, (reading, 0), store, reply)
+}
+
+/// The same, where the time of the log is some milliseconds ahead of Unix time.
+#[inline]
+pub(crate) fn read_with_skew(
+    spec: &'static Spec,
+    keyspace: Keyspace,
+    args: &Args<'_>,
+    (reading, skew): (Reading<'_>, i64),
+    store: &Store,
+    reply: &mut Reply<'_>,
+) -> Outcome {
     let Run::Read(run) = spec.run else { panic!("{} reads no keys of a partition", spec.name) };
-    match reply.bounded(|reply| run(args, &View { store, keyspace, reading }, reply).err()) {
+    let view = &View { store, keyspace, reading, skew };
+    match reply.bounded(|reply| run(args, view, reply).err()) {
         None => Outcome::Done,
         Some(Stop::Overdue) => Outcome::Overdue,
         Some(Stop::Long) => Outcome::Long,

@@ -360,7 +360,9 @@ impl Queued<'_> {
                 let chance = xxhash_rust::xxh3::xxh3_64(&chance);
                 let found = Cell::new(Found::default());
                 let reading = Reading { log: now, clock: now, chance, found: &found, steps, bug };
-                let view = &View { store, keyspace, reading };
+                // All replicas must give the same answer, so no clock can tell the skew.
+                let skew = store.offset().map_or(0, |offset| offset.millis);
+                let view = &View { store, keyspace, reading, skew };
                 reply.bounded(|reply| run(args, view, reply).err()).map_or(Ok(()), Err)
             }
             _ => unreachable!("the transaction was read"),

@@ -242,6 +242,10 @@ pub enum Bug {
     DeafSubscriberWaits,
     /// The clock of a leader's log jumps to the wall clock, however little it is behind.
     LogClockJumps,
+    /// Unix times of clients count as times of the log, although a wall clock was set.
+    SkewIgnored,
+    /// After a restart, the log's clock takes the time of a wall clock that was set before.
+    OffsetForgotten,
     /// A node compares its view of the members with random others, instead of each in turn.
     ViewsComparedAtRandom,
     /// In a joint configuration, a majority of the new voters commits an entry.

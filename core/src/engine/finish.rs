@@ -4,6 +4,7 @@ use crate::engine::Engine;
 use crate::engine::clients::users;
 use crate::engine::peers::{neighbours, relay};
 use crate::outputs::Outputs;
+use crate::replica::Replica;
 use crate::time::Instant;
 
 /// The steps at the end of a turn.
@@ -48,6 +49,9 @@ impl Engine {
                     clients.waits.announce_lost_writer(partition.id, context);
                 }
                 return;
+            }
+            if let Some(level) = partition.replica.as_ref().and_then(Replica::wanted_level) {
+                clients.raising.want(level);
             }
             if let Some(leaders) = partition.new_leader() {
                 strays.note(partition, context);

@@ -8,6 +8,7 @@ mod blocking;
 mod changes;
 mod channels;
 mod claims;
+mod clock;
 mod closing;
 mod events;
 mod eviction;
@@ -76,6 +77,7 @@ pub(crate) struct Replica {
     long_commands: LongCommands,
     /// See [`Replica::clock`].
     log_clock: LogClock,
+    noting: clock::Noting,
     /// The largest stamp of the entries applied.
     applied_stamp: Stamp,
     /// Writes accepted in this turn: they become one entry, or several if they are large.
@@ -127,6 +129,7 @@ impl Replica {
             answers: snapshot.answers,
             receivers: BTreeMap::new(),
             log_clock: LogClock::new(snapshot.stamp, now),
+            noting: clock::Noting::default(),
             applied_stamp: snapshot.stamp,
             batch: propose::Batch::default(),
             applying: Applying::default(),
@@ -171,21 +174,6 @@ impl Replica {
     /// The time of the last entry applied, by which keys expire.
     pub(crate) fn applied_at(&self) -> WallTime {
         self.applied_stamp.wall()
-    }
-
-    /// The present time for the keys of this partition.
-    pub(crate) fn clock(&self, context: &Context<'_>) -> WallTime {
-        self.log_time(context).wall()
-    }
-
-    /// The same, with its fraction of a millisecond.
-    fn log_time(&self, context: &Context<'_>) -> Stamp {
-        let wall = Stamp::at(context.now.wall);
-        let bug = context.config.bug;
-        let time = planted!(self.log_clock.read(context.now), bug, LogClockStandsStill => {
-            wall.max(self.log_clock.last())
-        });
-        planted!(time, bug, LogClockJumps => time.max(wall))
     }
 
     /// The stamp of the last entry in the log.
@@ -298,6 +286,7 @@ impl Replica {
             self.follow_ring(context);
             self.follow_reshard(context);
             self.follow_closing(context);
+            self.note_offset(context);
         }
         self.raft.acknowledge(&mut context.raft());
         self.raft.has_readers = self.reads.needs_leader();
@@ -323,6 +312,9 @@ impl Replica {
                 let wait =
                     if context.sessions.pause.lasts(now.mono) { wait.max(100) } else { wait };
                 sooner(now.mono.plus(Span::millis(wait)));
+            }
+            if self.wanted_level().is_some() {
+                sooner(now.mono.plus(config.timing.resend_every));
             }
             // Nothing comes between the parts of a large batch.
             let scrub = self.scrub.deadline(now.mono, config);

@@ -10,7 +10,7 @@ use crate::config::{Bug, EngineConfig, planted};
 use crate::context::{Context, Origin, Request};
 use crate::entry::{self, Kind};
 use crate::event::{Event, MoveStep};
-use crate::ids::Index;
+use crate::ids::{Index, Keyspace};
 use crate::message::Fate;
 use crate::quorum::Config;
 use crate::raft::Raft;
@@ -99,17 +99,16 @@ impl Replica {
             context.answer(self.id, request.origin, request.proto, |reply| refusal.put(reply));
             return;
         }
+        let is_dated = command::may_name_moment(spec, args);
+        let translated = if is_dated { self.translate(request, context) } else { None };
         let entry = &mut self.batch.entry;
         if self.batch.waiters.is_empty() {
             entry::begin(entry, Kind::Batch, Stamp(0));
         }
         let start = entry::begin_operation(entry, request.forwarded);
-        let ring = context.ring;
-        if ring.level() >= Level::BOUNDED || command::multiplies(spec, args) && ring.is_fixed() {
-            let most = context.config.limits.result_bytes;
-            command::encode_bounded(spec, *keyspace, args, most, entry);
-        } else {
-            command::encode(spec, *keyspace, args, entry);
+        match translated {
+            None => encode_write(spec, *keyspace, args, entry, context),
+            Some(operation) => entry.extend_from_slice(&operation),
         }
         command::spoil(entry, start + 4, context.config.bug, context.now.wall, &self.store);
         entry::finish_operation(entry, start);
@@ -411,5 +410,22 @@ impl Replica {
             self.has_local_writes |= local;
         }
         self.batch.clear();
+    }
+}
+
+/// Appends a write to `op`, with its bound if the cluster has that level.
+#[inline]
+pub(super) fn encode_write(
+    spec: &'static Spec,
+    keyspace: Keyspace,
+    args: &Args<'_>,
+    op: &mut Vec<u8>,
+    context: &Context<'_>,
+) {
+    let ring = context.ring;
+    if ring.level() >= Level::BOUNDED || command::multiplies(spec, args) && ring.is_fixed() {
+        command::encode_bounded(spec, keyspace, args, context.config.limits.result_bytes, op);
+    } else {
+        command::encode(spec, keyspace, args, op);
     }
 }

@@ -313,7 +313,8 @@ impl Replica {
             let partitioning = context.ring.partitioning_of(self.id);
             scan(self.id, &self.store, *keyspace, args, reading, partitioning, &mut reply)
         } else {
-            command::read(spec, *keyspace, args, reading, &self.store, &mut reply)
+            let skew = if command::shows_moment(spec) { self.skew(context) } else { 0 };
+            command::read_with_skew(spec, *keyspace, args, (reading, skew), &self.store, &mut reply)
         };
         if outcome != Outcome::Done {
             *context.scratch = bytes;

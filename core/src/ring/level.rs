@@ -14,6 +14,7 @@ const FEATURES: &[&str] = &[
     "secrets of the cluster",
     "patches in reshardings",
     "evictions",
+    "clock offsets",
 ];
 
 /// A level of the protocol. A node that announces none speaks level 0.

@@ -69,7 +69,30 @@ fn a_key_expires_in_time_though_the_wall_clock_is_behind() {
     let left = number(&mut three, leader, &["PTTL", "s"]);
     assert!((47_000..=53_000).contains(&left), "{left}");
     assert_eq!(number(&mut three, leader, &["PEXPIRETIME", "s"]), ends);
-    // Until then, the clock of the log runs at 15/16 of the speed.
-    three.run(left * MS * 16 / 15);
+    three.run((left + 1) * MS);
     assert_eq!(three.ask(leader, &["GET", "s"]), "$-1\r\n");
+}
+
+#[test]
+fn a_unix_time_holds_after_clocks_were_set() {
+    // In the first case the log is ahead of the wall clocks, in the second behind.
+    for (before, after) in [(3_600_000, 0), (0, 3_600_000)] {
+        let (mut three, leader) = led();
+        let follower = (leader + 1) % 3;
+        for ahead in [before, after] {
+            three.nodes.iter_mut().for_each(|node| node.wall_ahead = ahead);
+            three.run(SECOND);
+            assert_eq!(three.ask(leader, &["SET", "a", "1", "EX", "60"]), "+OK\r\n");
+        }
+        let time = three.ask(leader, &["TIME"]);
+        let now: u64 = time.lines().nth(2).and_then(|it| it.parse().ok()).expect("seconds");
+        let (end, past) = ((now + 10).to_string(), (now - 10).to_string());
+        assert_eq!(three.ask(follower, &["SET", "s", "v", "EXAT", &end]), "+OK\r\n");
+        assert_eq!(number(&mut three, follower, &["PEXPIRETIME", "s"]), (now + 10) * 1_000);
+        assert_eq!(three.ask(follower, &["EXPIREAT", "a", &past]), ":1\r\n");
+        three.run(8 * SECOND);
+        assert_eq!(three.ask(follower, &["MGET", "a", "s"]), "*2\r\n$-1\r\n$1\r\nv\r\n");
+        three.run(2_100 * MS);
+        assert_eq!(three.ask(follower, &["GET", "s"]), "$-1\r\n");
+    }
 }

@@ -53,8 +53,8 @@ use watch_guarantees::WatchedChanges;
 
 pub use answers::{
     acl_enforced, bounded, exactly_once, heard, linearizable, popped, replay, reply_matches_commit,
-    search, ttl_bounds, users_known, wait_is_true, waiter_first, watch_guarantees, whole_answer,
-    whole_transaction,
+    search, ttl_bounds, unix_time_kept, users_known, wait_is_true, waiter_first, watch_guarantees,
+    whole_answer, whole_transaction,
 };
 pub use cluster::{
     false_suspicion, life_grows, liveness, members_converged, membership_lattice, message_loop,
@@ -211,6 +211,9 @@ impl Checkers {
     /// An engine begins a turn, and has read its wall clock.
     pub fn clock_shows(&mut self, at: Moment, node: NodeId, wall: WallTime) {
         self.ttl_bounds.clock_shows(at, node, wall);
+        if let Some(replay) = &mut self.replay {
+            replay.unix_times.clock_shows(at, node, wall);
+        }
     }
 
     /// New partitions have taken over.

@@ -14,8 +14,8 @@ use super::{
     life_grows, linearizable, liveness, log_matching, match_index, members_converged,
     membership_lattice, message_loop, one_owner, popped, promise_is_durable, replay,
     reply_matches_commit, state_equal, state_machine_safety, term_monotonic, term_start_kept,
-    ttl_bounds, users_known, wait_is_true, waiter_first, watch_guarantees, whole_answer,
-    whole_transaction,
+    ttl_bounds, unix_time_kept, users_known, wait_is_true, waiter_first, watch_guarantees,
+    whole_answer, whole_transaction,
 };
 
 const ELECTION: &str = election_safety::NAME;
@@ -466,7 +466,12 @@ const TIME_AND_MEMBERS: &[Planted] = &[
     planted(
         Bug::LogClockJumps,
         &[TTL],
-        "a leader whose wall clock is put forward by more than locks live, and less than a minute",
+        "a leader whose wall clock is put forward by more than locks live",
+    ),
+    planted(
+        Bug::SkewIgnored,
+        &[unix_time_kept::NAME],
+        "Unix times in commands, after a clock was put back",
     ),
     planted(
         Bug::OldDeadlineStays,

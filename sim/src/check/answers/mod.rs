@@ -10,6 +10,7 @@ pub mod replay;
 pub mod reply_matches_commit;
 pub mod search;
 pub mod ttl_bounds;
+pub mod unix_time_kept;
 pub mod users_known;
 pub mod wait_is_true;
 pub mod waiter_first;

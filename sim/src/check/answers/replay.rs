@@ -15,7 +15,7 @@ use driftless_core::command::{self, Scope};
 use driftless_core::engine::{part_of_batch, stamp_of};
 use driftless_core::ids::KEYSPACES;
 use driftless_core::resp::ArgsBuffer;
-use driftless_core::{Index, Keyspace, ReplicaView, Span, Term};
+use driftless_core::{Index, Keyspace, ReplicaView, Span, Term, WallTime};
 
 use crate::check::batch::{self, Streams};
 use crate::check::cluster_view::Violations;
@@ -23,6 +23,7 @@ use crate::check::collection_model;
 use crate::check::history::Reply;
 use crate::check::observe::Moment;
 use crate::check::partition_model::{PartitionModel, Step};
+use crate::check::unix_time_kept::{self, UnixTimeKept};
 
 /// The name in violations.
 pub const NAME: &str = "Replay";
@@ -68,7 +69,7 @@ struct Call {
 }
 
 /// All writes that are equal in the log.
-#[derive(Debug)]
+#[derive(Debug, Default)]
 struct Write {
     keyspace: u8,
     words: Vec<Vec<u8>>,
@@ -76,6 +77,8 @@ struct Write {
     most: usize,
     /// The step and answer of each time it took effect.
     done: Vec<(Step, Reply)>,
+    /// If it names a Unix time: when each of them was sent, and that time.
+    times: Vec<(Moment, u64)>,
 }
 
 /// The keys that a client's SCAN has returned so far.
@@ -98,6 +101,8 @@ pub struct Replay {
     /// When each entry was first known to be committed.
     reached: Vec<(Moment, usize)>,
     streams: Streams,
+    /// Checks the Unix times in writes.
+    pub unix_times: UnixTimeKept,
     /// By operation as it is in the log.
     writes: BTreeMap<Vec<u8>, Write>,
     /// Pending commands of each client, in order; `None` for commands that are not about keys.
@@ -140,8 +145,16 @@ impl Replay {
         if writes {
             assert!(command::check(spec, &args).is_ok(), "the workload sends valid commands");
             command::encode(spec, Keyspace(keyspace), &args, &mut operation);
-            let new = || Write { keyspace, words: words.clone(), most: 0, done: Vec::new() };
-            self.writes.entry(operation.clone()).or_insert_with(new).most += 1;
+            let dated =
+                unix_time_kept::split(&operation).filter(|_| unix_time_kept::is_dated(&words));
+            let time = dated.map(|(time, rest)| {
+                operation = rest;
+                (at, time)
+            });
+            let new = || Write { keyspace, words: words.clone(), ..Write::default() };
+            let write = self.writes.entry(operation.clone()).or_insert_with(new);
+            write.most += 1;
+            write.times.extend(time);
         }
         let operation = writes.then_some(operation);
         let call = Call { keyspace, words, operation, since, in_parts };
@@ -187,7 +200,8 @@ impl Replay {
         self.entered.retain(|(other, _), _| *other > index);
         self.blind |= entry.is_none();
         let Some(entry) = entry.filter(|_| !self.blind) else { return };
-        self.model.pass(stamp_of(&entry).expect("an entry has a stamp").wall().0);
+        let stamp = stamp_of(&entry).expect("an entry has a stamp").wall();
+        self.model.pass(stamp.0);
         let part = part_of_batch(&entry);
         if let Some((part, _)) = part {
             self.parts.extend_from_slice(part);
@@ -198,7 +212,7 @@ impl Replay {
                 Some(_) => &parts[..],
                 None => batch::body_of(&entry),
             };
-            self.carry_out(index, body, found).expect("a committed entry can be read");
+            self.carry_out(index, body, stamp, found).expect("a committed entry can be read");
         }
         self.steps.push(self.model.now());
         self.reached.push((found.at, self.steps.len() - 1));
@@ -249,6 +263,7 @@ impl Replay {
         &mut self,
         index: Index,
         body: &[u8],
+        stamp: WallTime,
         found: &mut Violations,
     ) -> Result<(), Malformed> {
         let mut versions = index.0 << 16..;
@@ -259,10 +274,22 @@ impl Replay {
             }
             let fresh = self.streams.take(forwarded);
             let Some(operation) = of_client(operation).filter(|_| fresh) else { return };
-            let Some(write) = self.writes.get_mut(&operation) else {
+            let is_known = self.writes.contains_key(&operation);
+            let dated = unix_time_kept::split(&operation).filter(|_| !is_known);
+            let name = dated.as_ref().map_or(&operation, |(_, rest)| rest);
+            let Some(write) = self.writes.get_mut(name) else {
                 return found
                     .report(NAME, || format!("no client has sent the operation {operation:?}"));
             };
+            if let Some((time, _)) = dated {
+                let left = WallTime(time).ahead_of(stamp);
+                if !write.times.iter().any(|sent| self.unix_times.lasts(*sent, left, found.at)) {
+                    found.report(unix_time_kept::NAME, || {
+                        format!("a key that should end at {:?} got {left} ms", write.times)
+                    });
+                }
+                *write.words.last_mut().expect("it ends with the time") = time.to_string().into();
+            }
             let answer = self.model.write(write.keyspace, &write.words);
             write.done.push((self.model.now(), answer));
             if write.done.len() > write.most {
@@ -311,6 +338,15 @@ impl Replay {
                         answer[0] == Reply::Value(b"0".to_vec()),
                     )
             }
+            b"PEXPIRETIME" => steps.any(|step| {
+                // The answer is shifted by whole tenths of a second. `compare` checks the rest.
+                match (&self.model.read(step, *keyspace, words)[..], answer) {
+                    ([Reply::Integer(ends @ 0..)], [Reply::Integer(said @ 0..)]) => {
+                        ends % 100 == said % 100
+                    }
+                    (right, said) => right == said,
+                }
+            }),
             name if collection_model::is_unordered(name) => {
                 let sorted = |mut elements: Vec<Reply>| {
                     elements.sort_by_key(|element| format!("{element:?}"));

@@ -2,10 +2,9 @@
 //! never returns.
 //!
 //! The rule is Driftless's own: a key expires when the *log's* stamp passes its deadline. A leader
-//! that finds an overdue key waits for the log. Log time approaches the leader's wall clock, at
-//! about the speed of its monotonic clock. So a key may expire **too early** only if some wall
-//! clock has shown its deadline since it was written. Whatever wall clocks show, it lives for at
-//! least half its time, unless they differ by half a minute or a process has started since. It
+//! that finds an overdue key waits for the log. Log time runs with the monotonic clocks, to one
+//! part in a thousand. So whatever wall clocks show, a key may expire **too early** only if a
+//! process has started since it was written, and the differences of wall clocks explain it. It
 //! expires **too late** if the errors of all clocks do not explain the delay. Under a single
 //! leader, the errors of the monotonic clocks must explain it. Real-time order is that of Herlihy
 //! and Wing: the result of one read binds every read that begins after it.
@@ -59,8 +58,8 @@ pub struct TtlBounds {
     writes: Vec<Write>,
 }
 
-/// If clocks differ by less than this, log time does not jump.
-const CALM_MS: u64 = 30_000;
+/// How fast log time approaches a wall clock, in parts per million.
+const SLEW_PPM: u64 = 1_000;
 /// Allowance for rounding and the delay of an answer, in milliseconds.
 const ROUNDING_MS: u64 = 5;
 
@@ -186,8 +185,7 @@ impl TtlBounds {
         let Some((done, latest)) = self.latest_deadline(write, history) else { return };
         let mut until = latest.plus_ms(self.errors.wall_ms);
         if read.kind != Kind::GetStale && self.led_at < done {
-            // Log time is at most a sixteenth slower than the leader's monotonic clock.
-            let slowest = 15 * (1_000_000 - self.errors.ppm) / 16;
+            let slowest = 1_000_000 - self.errors.ppm - SLEW_PPM;
             let span = since(done, latest) * 1_000_000 / slowest;
             until = until.min(done.plus_ms(span + ROUNDING_MS));
         }
@@ -218,16 +216,17 @@ impl TtlBounds {
         let write = history.operation(last);
         let token = write_token(write).and_then(|token| log.copies(token));
         let written_at = token.and_then(|copies| copies.written_at);
-        let calm = self.started_at <= write.invoked_at && self.clocks.spread() < CALM_MS;
+        let restarted = self.started_at > write.invoked_at;
         let too_early = |giver: &Operation| {
             let (ttl, passed) = (ttl(giver), since(giver.invoked_at, completed_at));
             let from =
                 if self.resharded_at > giver.invoked_at { Moment(0) } else { giver.invoked_at };
+            let was_shown = |at: WallTime| self.clocks.latest(from, completed_at).0 >= at.0 + ttl;
             let explained =
-                written_at.is_none_or(|at| self.clocks.latest(from, completed_at).0 >= at.0 + ttl);
-            let fastest = 1_000_000 + self.errors.ppm;
+                written_at.is_none_or(was_shown) || passed + self.clocks.spread() >= ttl;
+            let fastest = 1_000_000 + self.errors.ppm + SLEW_PPM;
             let over = passed + ROUNDING_MS >= ttl * 1_000_000 / fastest;
-            (calm && passed < ttl / 2) || !(explained || over)
+            !(over || restarted && explained)
         };
         let mut givers = givers(write, on_key, history).peekable();
         let endless = givers.peek().is_none();
@@ -400,9 +399,9 @@ mod tests {
     #[test]
     fn under_one_leader_the_monotonic_clock_limits_the_delay() {
         let mut fixture = written_for(90);
-        read(&mut fixture, 101, value());
+        read(&mut fixture, 95, value());
         fixture.clean();
-        read(&mut fixture, 105, value());
+        read(&mut fixture, 100, value());
         fixture.violates(NAME);
         let mut fixture = written_for(90);
         fixture.pass_ms(1);
@@ -435,12 +434,15 @@ mod tests {
     }
 
     #[test]
-    fn a_key_may_expire_early_after_a_clock_jumps_far_forward() {
-        for (ahead, fine) in [(TTL, false), (CALM_MS, true)] {
+    fn a_key_may_expire_early_only_if_a_clock_jumps_and_a_process_starts() {
+        for fine in [false, true] {
             let mut fixture = written();
             fixture.clock_shows(WALL + 1);
             fixture.pass_ms(5);
-            fixture.clock_shows(WALL + 6 + ahead);
+            fixture.clock_shows(WALL + 6 + 100 * TTL);
+            if fine {
+                fixture.starts();
+            }
             read(&mut fixture, 10, Reply::Nil);
             if fine { fixture.clean() } else { fixture.violates(NAME) }
         }

@@ -41,6 +41,7 @@ pub(super) const IN_SCENARIOS: &[Planted] = &[
     in_scenario!(ContactsKnowAllUsers, "no_contact_knows_the_users"),
     in_scenario!(LogDroppedAfterSnapshot, "one_snapshot_is_enough"),
     in_scenario!(RepeatedQuestionCounts, "a_repeated_question_hides_no_lost_one"),
+    in_scenario!(OffsetForgotten, "a_span_outlasts_a_set_clock_and_a_restart"),
     in_scenario!(OvertakenAgain, "short_commands_overtake_a_long_one"),
     in_scenario!(ServesWithoutUsers, "eventual_node_without_users_serves_nobody"),
     in_scenario!(ReceiptOfAnyEpoch, "eventual_receipt_of_an_earlier_target"),

@@ -1,0 +1,158 @@
+//! The time of a partition, and how it relates to wall clocks.
+//!
+//! **Invariant: while anything has a deadline, the time of the log runs with monotonic clocks.** So
+//! setting a wall clock moves no deadline. Instead the two times drift apart, with three effects:
+//!
+//! * The leader translates the Unix times in commands and answers, by the median of all clocks.
+//! * It notes the offset to its own wall clock in the log. After a restart, only a wall clock can
+//!   tell how much time has passed, and the offset keeps that from undoing the protection.
+//! * Once nothing has a deadline, the log jumps forward to the wall clock, or waits for it.
+
+use alloc::vec::Vec;
+use core::hint::cold_path;
+
+use crate::bytes::Reader;
+use crate::command;
+use crate::config::planted;
+use crate::context::{Context, Request};
+use crate::entry;
+use crate::ids::Index;
+use crate::replica::Replica;
+use crate::replica::propose::encode_write;
+use crate::resp::ArgsBuffer;
+use crate::ring::Level;
+use crate::store::Offset;
+use crate::time::{Now, Stamp, WallTime};
+
+/// The level that the ring needs for offsets in the log.
+const OFFSETS: Level = Level::of("clock offsets");
+
+/// The skew is a multiple of this. So it is 0 while clocks agree, and a Unix time that a client has
+/// written reads back unchanged.
+const SKEW_STEP_MS: i64 = 100;
+
+/// The log gets a new offset if the last one is wrong by this much.
+const OFFSET_STEP_MS: u64 = 1_000;
+
+/// What a leader has done to note its offset.
+#[derive(Debug, Default)]
+pub(super) struct Noting {
+    /// The entry with the last offset that was proposed here.
+    proposed: Index,
+    /// Whether an offset waits for the level of the cluster.
+    lacks_level: bool,
+}
+
+impl Replica {
+    /// The present time for the keys of this partition.
+    pub(crate) fn clock(&self, context: &Context<'_>) -> WallTime {
+        self.log_time(context).wall()
+    }
+
+    /// The same, with its fraction of a millisecond.
+    pub(super) fn log_time(&self, context: &Context<'_>) -> Stamp {
+        let Context { now, config, .. } = *context;
+        let mut time = self.log_clock.read(now);
+        if time.wall().0.abs_diff(now.wall.0) > 1 || !self.log_clock.is_running() {
+            time = self.time_apart(context);
+        }
+        let wall = Stamp::at(now.wall);
+        let time =
+            planted!(time, config.bug, LogClockStandsStill => wall.max(self.log_clock.last()));
+        planted!(time, config.bug, LogClockJumps => time.max(wall))
+    }
+
+    /// The time of the log, if it may differ from the wall clock.
+    fn time_apart(&self, context: &Context<'_>) -> Stamp {
+        let Context { now, config, .. } = *context;
+        let is_current = self.raft.leads() && self.applied == self.raft.log.last();
+        if is_current && self.store.next_deadline().is_none() {
+            return self.log_clock.nearest(now.wall);
+        }
+        if self.log_clock.is_running() {
+            return self.log_clock.read(now);
+        }
+        // The wall clock of another node may be the wrong one, so its offset only delays keys.
+        let millis =
+            self.last_offset().map_or(
+                0,
+                |Offset { node, millis }| {
+                    if node == config.node { millis } else { millis.min(0) }
+                },
+            );
+        let millis = planted!(millis, config.bug, OffsetForgotten => 0);
+        self.log_clock.read(Now { wall: now.wall.shifted(millis), ..now })
+    }
+
+    /// The last offset in the log, applied or not. Each is the first operation of its entry.
+    fn last_offset(&self) -> Option<Offset> {
+        let offset_at = |index| {
+            let entry = entry::decode(self.raft.log.entry(Index(index))?.1).ok()?;
+            let body = (entry.kind == entry::Kind::Batch).then_some(entry.body)?;
+            command::offset_in(entry::take_operation(&mut Reader::new(body)).ok()??.bytes)
+        };
+        let unapplied = self.applied.0 + 1..=self.raft.log.last().0;
+        unapplied.rev().find_map(offset_at).or_else(|| self.store.offset())
+    }
+
+    /// Milliseconds by which the time of the log is ahead of Unix time.
+    pub(super) fn skew(&self, context: &Context<'_>) -> i64 {
+        let ahead = self.clock(context).ahead_of(context.peers.latest_wall(context.now, 0));
+        let skew = (ahead + SKEW_STEP_MS / 2).div_euclid(SKEW_STEP_MS) * SKEW_STEP_MS;
+        planted!(skew, context.config.bug, SkewIgnored => 0)
+    }
+
+    /// A write as the log holds it, if it names Unix times that the log counts differently.
+    pub(super) fn translate(
+        &self,
+        request: &Request<'_>,
+        context: &Context<'_>,
+    ) -> Option<Vec<u8>> {
+        let skew = Some(self.skew(context)).filter(|skew| *skew != 0)?;
+        cold_path();
+        let words = command::shift_moments(request.spec, &request.args, skew)?;
+        let words: Vec<&[u8]> = words.iter().map(AsRef::as_ref).collect();
+        let (mut buffer, mut bytes, mut operation) =
+            (ArgsBuffer::default(), Vec::new(), Vec::new());
+        let args = buffer.compose(&mut bytes, &words);
+        let Ok(spec) = command::resolve(&args) else { unreachable!("it has the same arguments") };
+        encode_write(spec, request.keyspace, &args, &mut operation, context);
+        Some(operation)
+    }
+
+    /// Proposes the offset to the wall clock here, if the log has another one.
+    #[inline]
+    pub(super) fn note_offset(&mut self, context: &mut Context<'_>) {
+        self.noting.lacks_level = false;
+        let noted = self.store.offset();
+        if noted.is_none() && !self.store.may_expire() {
+            return;
+        }
+        let (node, millis) = (context.config.node, self.clock(context).ahead_of(context.now.wall));
+        let own = noted.map_or(Some(0), |noted| (noted.node == node).then_some(noted.millis));
+        if own.is_some_and(|own| own.abs_diff(millis) < OFFSET_STEP_MS) {
+            return;
+        }
+        cold_path();
+        let matters = noted.is_some() || self.store.next_deadline().is_some();
+        if !matters || !self.serves() || self.is_proposing() || self.noting.proposed > self.applied
+        {
+            return;
+        }
+        if context.ring.level() < OFFSETS && !context.ring.is_fixed() {
+            self.noting.lacks_level = true;
+            return;
+        }
+        let millis = if millis.unsigned_abs() < OFFSET_STEP_MS { 0 } else { millis };
+        self.propose_whole(context);
+        self.push_operation(|entry| command::encode_offset(Offset { node, millis }, entry));
+        self.propose_whole(context);
+        self.noting.proposed = self.raft.log.last();
+    }
+
+    /// The level that the cluster needs before this leader can note its offset.
+    #[inline]
+    pub(crate) fn wanted_level(&self) -> Option<Level> {
+        (self.noting.lacks_level && self.raft.leads()).then_some(OFFSETS)
+    }
+}
