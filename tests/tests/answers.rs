@@ -58,3 +58,45 @@ fn a_waiting_client_comes_before_later_commands() -> RedisResult<()> {
     }
     Ok(())
 }
+
+/// The figure behind `name` in INFO, at any port.
+fn figure(client: &mut Connection, name: &str) -> u64 {
+    let text: String = cmd("INFO").query(client).expect("INFO works");
+    let rest = text.split_once(name).map_or("0", |(_, rest)| rest);
+    rest.split([',', '\r']).next().and_then(|it| it.parse().ok()).expect("it is a number")
+}
+
+#[test]
+fn info_shows_one_redis_at_one_port_and_parts_at_the_other() -> RedisResult<()> {
+    // Each node holds all partitions, or else only some.
+    for factor in ["3", "1"] {
+        let flags = ["--replication-factor", factor, "--partitions", "6", "--eventual", "1"];
+        let cluster = Cluster::start(3, &flags);
+        let mut writer = connect(&cluster.url(0))?;
+        for keyspace in 0..3 {
+            cmd("SELECT").arg(keyspace).exec(&mut writer)?;
+            for number in 0..14 {
+                writer.set::<_, _, ()>(number, "value")?;
+            }
+        }
+        let mut parts = Vec::new();
+        for at in 0..3 {
+            let mut client = connect(&cluster.url(at))?;
+            until("INFO shows all keys", || {
+                let keys =
+                    ["db0:keys=", "db1:keys=", "db2:keys="].map(|it| figure(&mut client, it));
+                (keys == [14; 3] && figure(&mut client, "connected_slaves:") == 2).then_some(())
+            });
+            let lookups = |client: &mut _| ["_hits:", "_misses:"].map(|it| figure(client, it));
+            let [hits, misses] = lookups(&mut client);
+            client.mget::<_, ()>((9..16).collect::<Vec<_>>())?;
+            assert_eq!(lookups(&mut client), [hits + 5, misses + 2], "node {at}");
+            parts.push(connect(&format!("redis://{}", cluster.cluster_address(at)))?);
+        }
+        until("each key counts once", || {
+            let mut sum = |name| parts.iter_mut().map(|it| figure(it, name)).sum::<u64>();
+            (["db0:keys=", "db1:keys=", "db2:keys="].map(&mut sum) == [14; 3]).then_some(())
+        });
+    }
+    Ok(())
+}

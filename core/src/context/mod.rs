@@ -12,6 +12,7 @@ use alloc::vec::Vec;
 use core::cell::Cell;
 
 use crate::bytes::BufferPool;
+use crate::command::Found;
 use crate::command::connection::EventualCounts;
 use crate::config::{EngineConfig, planted};
 use crate::ids::{Life, NodeId, PartitionId, Term};
@@ -107,6 +108,14 @@ pub struct Counts {
     pub void_changes: u64,
     /// The counters of eventual keyspaces.
     pub eventual: EventualCounts,
+}
+
+impl Counts {
+    /// Counts the hits and misses of a read.
+    pub(crate) fn add_lookups(&mut self, (hits, misses): (u64, u64)) {
+        self.hits += hits;
+        self.misses += misses;
+    }
 }
 
 impl Journal for Wal {
@@ -326,13 +335,27 @@ impl Context<'_> {
             Origin::Peer { node, life, attempt, id } => {
                 let (fate, leader, term) = (Fate::Done, None, Term(0));
                 let answer = Answer { partition, life, attempt, id, fate, term, leader, bytes };
-                if bytes.len() > self.config.limits.chunk_bytes {
-                    self.lines.push(node, &Message::Answer(answer));
-                } else {
-                    message::send(&mut self.out.sends, node.0, &Message::Answer(answer));
-                }
+                self.send_any_length(node, &Message::Answer(answer), bytes.len());
             }
         }
+    }
+
+    /// Answers a read. Its hits and misses count at the node of its client.
+    #[inline]
+    pub(crate) fn answer_read(
+        &mut self,
+        partition: PartitionId,
+        origin: Origin,
+        bytes: &[u8],
+        Found { hits, misses }: Found,
+    ) {
+        if let Origin::Peer { node, life, attempt, id } = origin {
+            let (fate, leader, term) = (Fate::Done, None, Answer::term_of_lookups(hits, misses));
+            let answer = Answer { partition, life, attempt, id, fate, term, leader, bytes };
+            return self.send_any_length(node, &Message::Answer(answer), bytes.len());
+        }
+        self.counts.add_lookups((hits, misses));
+        self.answer_bytes(partition, origin, bytes);
     }
 
     /// Answers a command of a partition with many bytes, which are not copied. For another node

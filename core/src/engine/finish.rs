@@ -30,6 +30,8 @@ impl Engine {
         if core::mem::take(&mut self.planner.due) {
             self.planner.run(partitions, context);
         }
+        // Answers of this turn end the round in the next one, which takes the held commands.
+        clients.census.end_round(context.now.mono);
         clients.take_caught(partitions, context);
         clients.copy_keys(partitions, context);
         clients.serve_blocked(partitions, context);
@@ -108,6 +110,7 @@ impl Engine {
         sooner(self.ring.is_asked().then_some(now), "ring");
         sooner(clients.resharding.due, "resharding");
         sooner(clients.blocked.wake(), "element");
+        sooner(clients.census.wake(now), "census");
         sooner(shared.sessions.urgent.then_some(now), "transaction");
         // The next turn takes the commands that were held back.
         sooner(shared.sessions.pause.end(now), "pause");

@@ -347,10 +347,23 @@ pub(crate) struct Answer<'a> {
     pub(crate) attempt: u64,
     pub(crate) id: u64,
     pub(crate) fate: Fate,
-    /// The sender's term, and the leader of that term if known.
+    /// The sender's term, and the leader of that term if known. See also [`Answer::lookups`].
     pub(crate) term: Term,
     pub(crate) leader: Option<NodeId>,
     pub(crate) bytes: &'a [u8],
+}
+
+impl Answer<'_> {
+    /// The hits and misses of a read that is done. They travel in place of the term, which no
+    /// release reads there.
+    pub(crate) fn lookups(&self) -> (u64, u64) {
+        (self.term.0 >> 32, self.term.0 & u64::from(u32::MAX))
+    }
+
+    /// The term that stands for these hits and misses.
+    pub(crate) fn term_of_lookups(hits: u64, misses: u64) -> Term {
+        Term(hits << 32 | misses)
+    }
 }
 
 /// A command for a partition of another engine of this node, or for that engine itself.

@@ -48,8 +48,8 @@ impl Replica {
         context: &mut Context<'_>,
     ) -> bool {
         // The leader answers long commands.
-        let Found::Answer(found) = self.look(request, context) else { return false };
-        context.answer_bytes(self.id, request.origin, &found);
+        let Found::Answer(found, lookups) = self.look(request, context) else { return false };
+        context.answer_read(self.id, request.origin, &found, lookups);
         *context.scratch = found;
         true
     }

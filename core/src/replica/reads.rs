@@ -58,16 +58,16 @@ enum State {
     Waits,
     /// It runs outside of turns, under this number.
     Runs(u64),
-    /// This is its answer.
-    Found(Vec<u8>),
+    /// This is its answer, with its hits and misses.
+    Found(Vec<u8>, command::Found),
     /// The same, as [`Context::answer_long`] takes it.
     Ran(Vec<u8>),
 }
 
 /// The result of a read in the store.
 pub(super) enum Found {
-    /// This answer.
-    Answer(Vec<u8>),
+    /// This answer, with its hits and misses.
+    Answer(Vec<u8>, command::Found),
     /// Nothing, until the log's time has passed the clock.
     Overdue,
     /// Nothing yet: the command takes longer than a turn may.
@@ -175,7 +175,7 @@ impl Reads {
         let open = |read: &mut WaitingRead| all || read.needs_leader();
         let taken: Vec<WaitingRead> = self.waiting.extract_if(.., open).collect();
         for read in &taken {
-            if let State::Found(bytes) | State::Ran(bytes) = &read.state {
+            if let State::Found(bytes, _) | State::Ran(bytes) = &read.state {
                 self.found_bytes -= bytes.len();
             }
         }
@@ -201,14 +201,14 @@ impl Replica {
         let (mut position, mut state) = (needed, State::Waits);
         if now {
             match self.look(request, context) {
-                Found::Answer(bytes) if lease => {
-                    context.answer_bytes(self.id, request.origin, &bytes);
+                Found::Answer(bytes, lookups) if lease => {
+                    context.answer_read(self.id, request.origin, &bytes, lookups);
                     *context.scratch = bytes;
                     return;
                 }
-                Found::Answer(bytes) => {
+                Found::Answer(bytes, lookups) => {
                     self.reads.found_bytes += bytes.len();
-                    state = State::Found(bytes);
+                    state = State::Found(bytes, lookups);
                 }
                 Found::Long(command) => {
                     state = State::Runs(self.run_apart(command, request.origin, context));
@@ -329,9 +329,7 @@ impl Replica {
             self.note_hit(request, &mut bytes, context);
         }
         self.reads.finds.note(bytes.len());
-        context.counts.hits += found.get().hits;
-        context.counts.misses += found.get().misses;
-        Found::Answer(bytes)
+        Found::Answer(bytes, found.get())
     }
 
     /// Lets the reads that waited for `position` read the store.
@@ -349,9 +347,9 @@ impl Replica {
             let request =
                 Request { origin, spec, keyspace, proto, args, forwarded: None, local: false };
             read.state = match self.look(&request, context) {
-                Found::Answer(bytes) => {
+                Found::Answer(bytes, lookups) => {
                     self.reads.found_bytes += bytes.len();
-                    State::Found(bytes)
+                    State::Found(bytes, lookups)
                 }
                 Found::Long(command) => State::Runs(self.run_apart(command, origin, context)),
                 Found::Overdue => State::Waits,
@@ -378,16 +376,16 @@ impl Replica {
                 read.round = 0;
             }
             match &mut read.state {
-                State::Found(found) if read.round <= confirmed => {
+                State::Found(found, lookups) if read.round <= confirmed => {
                     self.reads.found_bytes -= found.len();
-                    context.answer_bytes(self.id, read.origin, found);
+                    context.answer_read(self.id, read.origin, found, *lookups);
                 }
                 State::Ran(found) if read.round <= confirmed => {
                     self.reads.found_bytes -= found.len();
                     context.answer_long(read.origin, core::mem::take(found));
                 }
                 State::Waits if read.position <= Position::after(self.applied) => late.push(read),
-                State::Found(_) | State::Ran(_) | State::Runs(_) | State::Waits => {
+                State::Found(..) | State::Ran(_) | State::Runs(_) | State::Waits => {
                     self.reads.waiting.push(read);
                 }
             }

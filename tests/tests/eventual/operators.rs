@@ -61,7 +61,8 @@ fn operators_see_the_keys_the_outage_and_the_repair() {
 /// Waits until the figures of the running nodes add up to `keys`.
 fn each_key_counts_once(cluster: &Cluster, keys: u64) {
     let in_info = |at| {
-        let info: String = answer(&mut open(&cluster.url(at)), "INFO keyspace");
+        let url = format!("redis://{}", cluster.cluster_address(at));
+        let info: String = answer(&mut open(&url), "INFO keyspace");
         let figure = info.split_once("db0:keys=").and_then(|(_, rest)| rest.split(',').next());
         figure.map_or(0, |figure| figure.parse().expect("it is a number"))
     };

@@ -113,8 +113,8 @@ pub struct Facts<'a> {
     pub evicted: u64,
     /// Failed logins.
     pub logins_failed: u64,
-    /// Keys of each keyspace in the partitions that this node leads, so that each key is counted at
-    /// one node. Eventual keys count at the first node of their partition.
+    /// Keys of each keyspace in the cluster. In cluster mode, each key is counted at one node: at
+    /// its leader, or at the first node of its eventual partition.
     pub keyspaces: [KeyspaceFacts; KEYSPACES as usize],
     /// Whether the client is in cluster mode: it sends commands to leaders.
     pub in_cluster_mode: bool,
@@ -141,7 +141,7 @@ pub struct Facts<'a> {
     /// Entries committed in the partitions that this node holds: what Redis calls the replication
     /// offset.
     pub log_offset: u64,
-    /// The nodes that follow in partitions that this node leads.
+    /// The other nodes with replicas. In cluster mode, those that follow where this node leads.
     pub replicas: Vec<ReplicaFacts>,
     /// Bytes of log on the disk.
     pub log_bytes: u64,

@@ -70,13 +70,9 @@ fn info(args: &Args<'_>, caller: &mut Caller<'_, '_>, reply: &mut Reply<'_>) {
     if reply.is_nowhere() {
         return;
     }
-    let asked = |word: &str| {
-        args.iter().skip(1).any(|section| section.eq_ignore_ascii_case(word.as_bytes()))
-    };
-    let (usual, all) = (args.len() == 1 || asked("default"), asked("all") || asked("everything"));
     let mut text = String::new();
     for &(name, title, unasked, write) in SECTIONS {
-        if all || (usual && unasked) || asked(name) {
+        if shows(args, name, unasked) {
             if !text.is_empty() {
                 text.push_str("\r\n");
             }
@@ -88,6 +84,20 @@ fn info(args: &Args<'_>, caller: &mut Caller<'_, '_>, reply: &mut Reply<'_>) {
         }
     }
     reply.verbatim(&text);
+}
+
+/// Whether INFO with these arguments shows the numbers of keys.
+pub(crate) fn shows_keyspace(args: &Args<'_>) -> bool {
+    shows(args, "keyspace", true)
+}
+
+/// Whether INFO shows a section, which it may do `unasked`.
+fn shows(args: &Args<'_>, name: &str, unasked: bool) -> bool {
+    let asked = |word: &str| {
+        args.iter().skip(1).any(|section| section.eq_ignore_ascii_case(word.as_bytes()))
+    };
+    let (usual, all) = (args.len() == 1 || asked("default"), asked("all") || asked("everything"));
+    all || (usual && unasked) || asked(name)
 }
 
 /// Writes `name:value` lines.

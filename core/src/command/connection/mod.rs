@@ -31,6 +31,7 @@ pub use eventual::{EventualCounts, EventualFacts, EventualState};
 pub use facts::{Facts, KeyspaceFacts, Measured, Process, ReplicaFacts};
 pub use figures::merge_info;
 pub use hello::{Login, selected};
+pub(crate) use info::shows_keyspace;
 pub use multi::{MOST_BYTES, Other, TOO_LONG, Transaction};
 
 use crate::command::access::{self, Account, Users};

@@ -6,9 +6,10 @@ use crate::command::ChannelKind;
 use crate::command::connection::{Facts, Measured, ReplicaFacts};
 use crate::context::Context;
 use crate::engine::clients::Clients;
+use crate::engine::clients::census::is_here;
 use crate::engine::partitions::Partitions;
 use crate::eventual::is_first;
-use crate::ids::{Keyspace, NodeId};
+use crate::ids::{Keyspace, NodeId, PartitionId};
 use crate::store::Store;
 
 impl Clients {
@@ -72,6 +73,12 @@ impl Clients {
     ) {
         // By node: the committed entries that it lacks.
         let mut behind: BTreeMap<NodeId, u64> = BTreeMap::new();
+        if !facts.in_cluster_mode {
+            // To this client the cluster is one Redis, and all other nodes with keys are replicas.
+            let ids = context.partitioning.each_partition();
+            let nodes = ids.flat_map(|id| context.ring.row(id).voters());
+            behind.extend(nodes.filter(|node| **node != facts.node).map(|node| (*node, 0)));
+        }
         let clients = context.sessions.iter();
         let subscribed = clients.filter(|(_, client)| client.connection.is_subscriber());
         facts.subscribed_clients = subscribed.count() as u64;
@@ -83,13 +90,16 @@ impl Clients {
             facts.term = facts.term.max(replica.raft().term().0);
             let commit = replica.raft().commit().0;
             facts.log_offset += commit;
+            let leads = replica.raft().leads();
+            if counts_here(replica.id, leads, facts, context) {
+                count_keys(facts, &replica.store);
+            }
             let Some(leading) = replica.raft().leading() else { continue };
             facts.partitions_led += 1;
             facts.commit_lag += replica.raft().log.last().0 - commit;
             for (node, matched) in &leading.matched {
                 *behind.entry(*node).or_default() += commit.saturating_sub(matched.0);
             }
-            count_keys(facts, &replica.store);
         }
         add_eventual(facts, partitions, context);
         for (node, behind) in behind {
@@ -97,7 +107,7 @@ impl Clients {
             facts.replicas.push(ReplicaFacts {
                 host: address.host.clone(),
                 port: address.clients,
-                alive: context.peers.alive(node),
+                alive: context.seems_alive(node),
                 offset: facts.log_offset - behind,
             });
         }
@@ -110,11 +120,16 @@ fn add_eventual(facts: &mut Facts<'_>, partitions: &Partitions, context: &Contex
     for replica in partitions.iter().filter_map(|it| it.eventual.as_ref()?.replica()) {
         let own = replica.facts();
         facts.memory += replica.crdt().memory() as u64;
-        if is_first(own.partition, context) {
+        if counts_here(own.partition, is_first(own.partition, context), facts, context) {
             count_keys(facts, replica.crdt().view());
         }
         facts.eventual.push(own);
     }
+}
+
+/// Whether the keys of a replica count. A client in cluster mode adds up the figures of all nodes.
+fn counts_here(id: PartitionId, leads: bool, facts: &Facts<'_>, context: &Context<'_>) -> bool {
+    if facts.in_cluster_mode { leads } else { is_here(id, context) }
 }
 
 fn count_keys(facts: &mut Facts<'_>, store: &Store) {

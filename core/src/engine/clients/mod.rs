@@ -2,6 +2,7 @@
 
 mod ack;
 mod blocking;
+mod census;
 mod change_ring;
 mod channels;
 mod cluster_mode;
@@ -35,6 +36,7 @@ use crate::context::{Context, writes};
 use crate::engine::Admission;
 use crate::engine::clients::blocking::Blocked;
 use crate::engine::clients::full::RoomCheck;
+use crate::engine::clients::census::Census;
 use crate::engine::clients::idle::Idle;
 use crate::engine::clients::login::{Logins, Looked, Next};
 use crate::engine::clients::raising::Raising;
@@ -89,6 +91,7 @@ pub(super) struct Clients {
     pub(super) logins: Logins,
     pub(super) waits: Waits,
     pub(super) blocked: Blocked,
+    pub(super) census: Census,
     pub(super) raising: Raising,
     removals: Removals,
     room_check: RoomCheck,
@@ -120,6 +123,7 @@ impl Clients {
             logins: Logins::default(),
             waits: Waits::default(),
             blocked: Blocked::default(),
+            census: Census::default(),
             raising: Raising::default(),
             removals: Removals::default(),
             room_check: RoomCheck::default(),
@@ -154,6 +158,7 @@ impl Clients {
         self.leave_channels(client, partitions, context);
         self.forget_blocked(client, partitions, context);
         context.sessions.close(client);
+        self.census.client_gone(client);
         self.waits.client_gone(client);
         self.logins.client_gone(client);
         self.room_check.client_gone(client);
@@ -219,6 +224,12 @@ impl Clients {
         let runs = bar.is_none() && !queues;
         let paused = paused || runs && self.raising.holds(client, (spec, args), eventual, context);
         if runs && (paused || cramped || router::is_busy(spec, args, place, partitions, context)) {
+            return Admission::Busy;
+        }
+        if spec.id == census::INFO
+            && runs
+            && self.census.holds((client, args), &self.router, partitions, context)
+        {
             return Admission::Busy;
         }
         context.counts.commands += 1;

@@ -54,7 +54,10 @@ impl Clients {
         self.carry_out(effect, Some(ticket.client), merge, proto, &mut bytes, context);
         context.reply_bytes(ticket, &bytes);
         if merge.is_some() {
-            ask_other_engines(asked, &mut bytes, context);
+            let state = context.sessions.client(ticket.client);
+            let moves = state.is_some_and(|state| state.connection.in_cluster_mode);
+            let agreed = Agreed { moves, ..Agreed::default() };
+            ask_other_engines(&Asked { agreed, ..*asked }, &mut bytes, context);
         }
         *context.scratch = bytes;
     }
@@ -70,6 +73,7 @@ impl Clients {
         let mut bytes = core::mem::take(context.scratch);
         bytes.clear();
         let mut nobody = Connection::new(0, context.now);
+        nobody.in_cluster_mode = asked.agreed.moves;
         let looked = Looked::NotYet;
         let effect = self.execute(asked, &mut nobody, &looked, &mut bytes, partitions, context);
         let merge = merge_of(asked.spec, &effect);
@@ -106,6 +110,10 @@ impl Clients {
         // This visits every partition, which is too slow for each PING.
         if matches!(spec.name, "info" | "memory|stats" | "role") {
             self.add_partitions(&mut facts, partitions, context);
+            // Only the engine of the client has asked for them.
+            if spec.name == "info" && !connection.in_cluster_mode && connection.id != 0 {
+                self.census.add_to(&mut facts, context);
+            }
         }
         let mut reply = Reply::new(bytes, proto).within(context.config.limits.result_bytes);
         connection::execute(spec, args, connection, &facts, context.now, &mut reply)
@@ -211,12 +219,12 @@ fn merge_of(spec: &Spec, effect: &Effect) -> Option<Merge> {
 fn ask_other_engines(asked: &Asked<'_>, bytes: &mut Vec<u8>, context: &mut Context<'_>) {
     bytes.clear();
     asked.args.put(bytes);
-    let Asked { ticket, proto, keyspace, .. } = *asked;
+    let Asked { ticket, proto, keyspace, agreed, .. } = *asked;
     let own = context.config.engine.0;
     let others = (0..context.config.engines).filter(|&engine| engine != own);
     for (part, engine) in (1..).zip(others) {
         let ticket = Ticket { part, ..ticket };
-        let (partition, agreed) = (NO_PARTITION, Agreed::default());
+        let partition = NO_PARTITION;
         let handoff = Handoff { partition, ticket, proto, keyspace, agreed, args: bytes };
         message::send(&mut context.out.handoffs, engine.into(), &Message::Handoff(handoff));
     }

@@ -166,6 +166,7 @@ impl Clients {
             if ticket.client == ENGINE {
                 match ticket.generation {
                     0 => self.take_popped(ticket.sequence, &answer, context),
+                    super::census::SENDER => self.census.take_answer(ticket, &answer),
                     _ => self.resharding.take_answer(ticket, &answer),
                 }
                 continue;

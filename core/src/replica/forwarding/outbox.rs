@@ -375,6 +375,7 @@ impl Outbox {
         match fate {
             Fate::Done => {
                 if let Some(origin) = self.complete(id, answer.bytes.len(), context) {
+                    context.counts.add_lookups(answer.lookups());
                     context.answer_bytes(answer.partition, origin, answer.bytes);
                 }
             }
@@ -449,6 +450,7 @@ impl Outbox {
         if answer.life == context.life
             && let Some(origin) = self.complete(answer.id, bytes.len(), context)
         {
+            context.counts.add_lookups(answer.lookups());
             context.answer_long(origin, bytes);
         }
     }
