@@ -416,7 +416,7 @@ impl Replica {
 /// Appends a write to `op`, with its bound if the cluster has that level.
 #[inline]
 pub(super) fn encode_write(
-    spec: &'static Spec,
+    spec: &Spec,
     keyspace: Keyspace,
     args: &Args<'_>,
     op: &mut Vec<u8>,

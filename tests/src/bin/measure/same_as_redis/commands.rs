@@ -79,10 +79,24 @@ impl Maker<'_> {
             match self.chance.up_to(400) {
                 0 => commands.push(Command::of(&["PEXPIRE", self.one_of(&KEYS), "1"])),
                 1..=10 => self.transaction(&mut commands),
+                11..=14 => self.on_a_field(&mut commands),
                 _ => commands.push(self.command(&["multi", "watch"])),
             }
         }
         commands
+    }
+
+    /// Changes the deadline of a field that exists. Random arguments hardly ever name one together
+    /// with a time that has passed, so the events of that would never be compared.
+    fn on_a_field(&mut self, commands: &mut Vec<Command>) {
+        let (key, field) = (self.one_of(&KEYS), self.one_of(&VALUES));
+        let name = self.one_of(&["HEXPIRE", "HPEXPIRE", "HEXPIREAT", "HPEXPIREAT"]);
+        let time = self.one_of(&["0", "4000000000"]);
+        let command = Command::of(&[name, key, time, "FIELDS", "1", field]);
+        if self.known.specs.iter().any(|spec| spec.id == command.spec.id) {
+            commands.extend([Command::of(&["DEL", key]), Command::of(&["HSET", key, field, "1"])]);
+            commands.push(command);
+        }
     }
 
     fn transaction(&mut self, commands: &mut Vec<Command>) {

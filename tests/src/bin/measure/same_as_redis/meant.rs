@@ -42,7 +42,7 @@ pub(super) fn left_out(spec: &Spec) -> Option<&'static str> {
     let help = spec.name.ends_with("|help").then_some("the texts are our own");
     let channels = spec.has(flag::PUBSUB).then_some("they answer once for each channel");
     // These commands would wait for another client.
-    let waits = spec.has(flag::BLOCKING).then_some("they wait");
+    let waits = spec.has(flag::BLOCKING).then_some("they wait, so they are compared apart");
     listed
         .or(help)
         .or(channels)

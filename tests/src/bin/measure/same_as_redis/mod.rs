@@ -1,12 +1,15 @@
 //! `measure same-as-redis`: random commands, sent to Driftless and to redis-server. Their answers
 //! must be the same, byte for byte. With one node, the events of keys are compared as well.
+//! Before that, it compares random choices, and the answers to connections that wait.
 
 mod answers;
 mod commands;
 mod kills;
 mod meant;
 mod servers;
+mod spread;
 mod version;
+mod waiters;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::SocketAddr;
@@ -25,6 +28,8 @@ use crate::table::Table;
 
 /// Number of commands in an episode. Each episode has its own seed and starts without keys.
 const EPISODE: u64 = 200;
+/// Connections wait in one of this many episodes.
+const WAITS_EVERY: usize = 10;
 /// The comparison stops at this number of differences.
 const MOST_DIFFERENCES: usize = 20;
 
@@ -65,6 +70,10 @@ pub(crate) fn run(arguments: &SameAsRedis) -> Result<(), Failure> {
     };
     let mut doors = [connect(false)?, connect(true)?];
     println!("nodes: {}; beside {version}, with RESP2 and RESP3 in turns", arguments.nodes);
+    let episodes = arguments.commands.div_ceil(EPISODE);
+    let seeds = (arguments.seed..).take(episodes as usize);
+    let others = spread::compare(&mut doors[0])?
+        + waiters::compare(beside, &nodes, seeds.clone().step_by(WAITS_EVERY))?;
     if let [own] = nodes[..] {
         // The events of several leaders would have no common order.
         for both in &mut doors {
@@ -77,9 +86,8 @@ pub(crate) fn run(arguments: &SameAsRedis) -> Result<(), Failure> {
         None => (None, Some(cluster)),
     };
     let mut outcome = Outcome::default();
-    let episodes = arguments.commands.div_ceil(EPISODE);
     let table = Table::new(&["command               ", "answers", "errors"], episodes);
-    for seed in (arguments.seed..).take(episodes as usize) {
+    for seed in seeds {
         let chance = Chance::new(Seed::from_number(seed), 0);
         let commands = Maker { chance, known: &known }.commands(EPISODE as usize);
         let resp3 = seed % 2 == 1;
@@ -108,7 +116,7 @@ pub(crate) fn run(arguments: &SameAsRedis) -> Result<(), Failure> {
         let (killed, cut_short) = (kills.end(), outcome.cut_short);
         println!("{killed} leaders killed, which cut {cut_short} of {episodes} series short");
     }
-    match outcome.known.len() {
+    match outcome.known.len() + others {
         0 => Ok(()),
         count => Err(format!("{count} differences").into()),
     }

@@ -184,11 +184,12 @@ impl Both {
     }
 }
 
-fn words(line: &str) -> Vec<Vec<u8>> {
+pub(super) fn words(line: &str) -> Vec<Vec<u8>> {
     line.split(' ').map(|word| word.as_bytes().to_vec()).collect()
 }
 
-struct Connection {
+/// A connection to one server.
+pub(super) struct Connection {
     stream: TcpStream,
     received: Vec<u8>,
     /// The position of the next answer in `received`.
@@ -196,14 +197,20 @@ struct Connection {
 }
 
 impl Connection {
-    fn open(address: SocketAddr) -> io::Result<Self> {
+    pub(super) fn open(address: SocketAddr) -> io::Result<Self> {
         let stream = TcpStream::connect(address)?;
         stream.set_nodelay(true)?;
         stream.set_read_timeout(Some(PATIENCE))?;
         Ok(Self { stream, received: Vec::new(), next: 0 })
     }
 
-    fn send(&mut self, commands: &[Vec<Vec<u8>>]) -> io::Result<()> {
+    /// Sends one command, and returns its answer.
+    pub(super) fn ask(&mut self, line: &str) -> io::Result<Vec<u8>> {
+        self.send(&[words(line)])?;
+        self.answer()
+    }
+
+    pub(super) fn send(&mut self, commands: &[Vec<Vec<u8>>]) -> io::Result<()> {
         let mut bytes = Vec::new();
         for words in commands {
             write!(bytes, "*{}\r\n", words.len())?;
@@ -216,7 +223,7 @@ impl Connection {
         self.stream.write_all(&bytes)
     }
 
-    fn answer(&mut self) -> io::Result<Vec<u8>> {
+    pub(super) fn answer(&mut self) -> io::Result<Vec<u8>> {
         loop {
             let rest = &self.received[self.next..];
             let found = decode(rest).map_err(|_| io::Error::other("this is not an answer"))?;
