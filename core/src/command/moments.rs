@@ -82,7 +82,8 @@ fn shift_options(options: &mut [Cow<'_, [u8]>], skew: i64) {
     for at in 1..options.len() {
         let unit = Unit::of_option(&options[at - 1]);
         if let Some(number) = unit.and_then(|unit| shifted(unit, &options[at], skew)) {
-            (options[at - 1], options[at]) = (Cow::Borrowed(b"PXAT"), Cow::Owned(number));
+            (options[at - 1], options[at]) =
+                (Cow::Borrowed(b"PXAT".as_slice()), Cow::Owned(number));
         }
     }
 }
@@ -128,7 +129,9 @@ mod tests {
     #[test]
     fn unix_times_are_shifted_alone_and_in_a_transaction() {
         let mut transactions = [Collected::default(), Collected::default()];
-        transactions.iter_mut().for_each(|it| it.watch(&[0; 9], b"k"));
+        for transaction in &mut transactions {
+            transaction.watch(&[0; 9], b"k");
+        }
         for (sent, logged) in CASES {
             let mut encoded = [Vec::new(), Vec::new()];
             for (at, line) in [sent, logged].into_iter().enumerate() {

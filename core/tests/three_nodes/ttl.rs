@@ -67,7 +67,8 @@ fn a_key_expires_in_time_though_the_wall_clock_is_behind() {
     let ends = number(&mut three, leader, &["PEXPIRETIME", "s"]);
     three.run(50 * SECOND);
     let left = number(&mut three, leader, &["PTTL", "s"]);
-    assert!((47_000..=53_000).contains(&left), "{left}");
+    // Each command takes two seconds here.
+    assert!((43_990..=44_010).contains(&left), "{left}");
     assert_eq!(number(&mut three, leader, &["PEXPIRETIME", "s"]), ends);
     three.run((left + 1) * MS);
     assert_eq!(three.ask(leader, &["GET", "s"]), "$-1\r\n");
@@ -86,13 +87,13 @@ fn a_unix_time_holds_after_clocks_were_set() {
         }
         let time = three.ask(leader, &["TIME"]);
         let now: u64 = time.lines().nth(2).and_then(|it| it.parse().ok()).expect("seconds");
-        let (end, past) = ((now + 10).to_string(), (now - 10).to_string());
+        let (end, past) = ((now + 20).to_string(), (now - 10).to_string());
         assert_eq!(three.ask(follower, &["SET", "s", "v", "EXAT", &end]), "+OK\r\n");
-        assert_eq!(number(&mut three, follower, &["PEXPIRETIME", "s"]), (now + 10) * 1_000);
+        assert_eq!(number(&mut three, follower, &["PEXPIRETIME", "s"]), (now + 20) * 1_000);
         assert_eq!(three.ask(follower, &["EXPIREAT", "a", &past]), ":1\r\n");
-        three.run(8 * SECOND);
+        three.run(10 * SECOND);
         assert_eq!(three.ask(follower, &["MGET", "a", "s"]), "*2\r\n$-1\r\n$1\r\nv\r\n");
-        three.run(2_100 * MS);
+        three.run(100 * MS);
         assert_eq!(three.ask(follower, &["GET", "s"]), "$-1\r\n");
     }
 }

@@ -8,10 +8,10 @@ use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::vec::Vec;
 
 use crate::command::connection::{Facts, shows_keyspace};
-use crate::command::{self, CommandId, parse_integer};
+use crate::command::{self, CommandId, Spec, parse_integer};
 use crate::context::Context;
-use crate::engine::clients::Asked;
 use crate::engine::clients::router::{Router, partitioning_for};
+use crate::engine::clients::{Asked, Clients};
 use crate::engine::partitions::Partitions;
 use crate::ids::{ClientId, KEYSPACES, Keyspace, PartitionId};
 use crate::message::{Agreed, Ticket};
@@ -20,7 +20,7 @@ use crate::ring::Ack;
 use crate::session::ENGINE;
 use crate::time::{Instant, Span};
 
-pub(super) const INFO: CommandId = CommandId::named("info");
+const INFO: CommandId = CommandId::named("info");
 
 /// Marks the tickets of its questions.
 pub(super) const SENDER: u32 = u32::MAX - 1;
@@ -43,10 +43,25 @@ pub(in crate::engine) struct Census {
     served: BTreeSet<ClientId>,
 }
 
+impl Clients {
+    /// Whether a command has to wait until the keys elsewhere are counted.
+    #[inline]
+    pub(super) fn awaits_census(
+        &mut self,
+        client: ClientId,
+        spec: &Spec,
+        args: &Args<'_>,
+        partitions: &mut Partitions,
+        context: &mut Context<'_>,
+    ) -> bool {
+        spec.id == INFO && self.census.holds((client, args), &self.router, partitions, context)
+    }
+}
+
 impl Census {
     /// Whether the INFO of a client has to wait. Begins a round if none is under way.
     #[cold]
-    pub(super) fn holds(
+    fn holds(
         &mut self,
         (client, args): (ClientId, &Args<'_>),
         router: &Router,

@@ -226,17 +226,13 @@ impl Clients {
         if runs && (paused || cramped || router::is_busy(spec, args, place, partitions, context)) {
             return Admission::Busy;
         }
-        if spec.id == census::INFO
-            && runs
-            && self.census.holds((client, args), &self.router, partitions, context)
-        {
+        if runs && self.awaits_census(client, spec, args, partitions, context) {
             return Admission::Busy;
         }
         context.counts.commands += 1;
-        if bar.is_some() {
-            context.sessions.tally.reject(spec.id);
-        } else {
-            self.calls[spec.id.at()] += 1;
+        match bar {
+            Some(_) => context.sessions.tally.reject(spec.id),
+            None => self.calls[spec.id.at()] += 1,
         }
         let checked = Checked { spec, home, eventual, queues, bar };
         self.run(client, args, checked, partitions, context);
