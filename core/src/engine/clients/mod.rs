@@ -223,10 +223,9 @@ impl Clients {
         let place = (keyspace, partitioning, home.or(watched));
         let runs = bar.is_none() && !queues;
         let paused = paused || runs && self.raising.holds(client, (spec, args), eventual, context);
-        if runs && (paused || cramped || router::is_busy(spec, args, place, partitions, context)) {
-            return Admission::Busy;
-        }
-        if runs && self.awaits_census(client, spec, args, partitions, context) {
+        let is_busy = || router::is_busy(spec, args, place, partitions, context);
+        let waits = runs && (paused || cramped || is_busy());
+        if waits || (runs && self.awaits_census(client, spec, args, partitions, context)) {
             return Admission::Busy;
         }
         context.counts.commands += 1;
@@ -234,8 +233,7 @@ impl Clients {
             Some(_) => context.sessions.tally.reject(spec.id),
             None => self.calls[spec.id.at()] += 1,
         }
-        let checked = Checked { spec, home, eventual, queues, bar };
-        self.run(client, args, checked, partitions, context);
+        self.run(client, args, Checked { spec, home, eventual, queues, bar }, partitions, context);
         Admission::Taken
     }
 
