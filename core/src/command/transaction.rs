@@ -245,7 +245,7 @@ impl<'a> Transaction<'a> {
         let (start, most) = (reply.bytes_len(), answers_most(reply.most()));
         for (place, command) in self.commands.iter().enumerate() {
             let reads = matches!(command.spec.run, Run::Read(_));
-            if reads && reply.bytes_len() - start > most {
+            if reads && (reply.is_spent() || reply.bytes_len() - start > most) {
                 answers_too_long(most, reply);
             } else if !(reads && reply.is_nowhere()) {
                 run(command, place, reply)?;

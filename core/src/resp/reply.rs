@@ -76,7 +76,6 @@ impl<'a> Reply<'a> {
         let out = self.outgrown.take().expect("the answer has outgrown the bound");
         out.truncate(start);
         out.shrink_to(2 * start);
-        // Later parts of the same answer fail at once, and so take no time.
         (self.out, self.end) = (Some(out), 0);
         let most = Size(self.most);
         self.error_format(format_args!("ERR the answer would have more than {most}"));
@@ -86,6 +85,11 @@ impl<'a> Reply<'a> {
     #[inline]
     pub fn is_full(&self) -> bool {
         self.outgrown.is_some()
+    }
+
+    /// Whether an earlier part of the answer has outgrown the bound, and so used it up.
+    pub(crate) fn is_spent(&self) -> bool {
+        self.end == 0
     }
 
     /// Announces `bytes` more bytes. Returns whether they are written: the answer is neither
