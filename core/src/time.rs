@@ -170,8 +170,8 @@ impl LogClock {
 
     /// Shows at least this time from now on.
     pub fn catch_up(&mut self, time: Stamp, now: Instant) {
-        if time > self.slowest(now) {
-            (self.base, self.since) = (time, now);
+        if time > self.base {
+            (self.base, self.since) = (time.max(self.slowest(now)), now);
         }
     }
 
@@ -284,6 +284,13 @@ mod tests {
         assert_eq!(shows(&clock, at(10_000, 8_980_000)), 9_009_990);
         assert_eq!(clock.nearest(WallTime(0)).wall().0, 9_000_000);
         assert_eq!(clock.nearest(WallTime(12_600_000)).wall().0, 12_600_000);
+    }
+
+    #[test]
+    fn a_clock_that_has_caught_up_does_not_wait_at_an_earlier_time() {
+        let mut clock = clock_at(5_000);
+        clock.catch_up(Stamp::at(WallTime(5_500)), at(1_000, 0).mono);
+        assert!(clock.nearest(WallTime(0)).wall() >= WallTime(5_500));
     }
 
     #[test]
