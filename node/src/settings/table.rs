@@ -157,6 +157,10 @@ Own {
     /// Password of the user `default`
     password: String,
         env "DRIFTLESS_PASSWORD", value "PASSWORD", secret true;
+    /// Token that lets a program read GET /metrics without a password (`Authorization: Bearer
+    /// TOKEN`)
+    metrics_token: String,
+        env "DRIFTLESS_METRICS_TOKEN", value "TOKEN", secret true;
     /// Secret that nodes prove to each other, the same on every node; without it, they prove the
     /// password
     cluster_secret: String,
@@ -168,10 +172,6 @@ Own {
     /// always work
     http_hosts: Vec<String> = Vec::new() => "none on loopback without a password, else any",
         env "DRIFTLESS_HTTP_HOSTS", value "NAME,..";
-    /// Token that lets a program read GET /metrics without a password (`Authorization: Bearer
-    /// TOKEN`)
-    metrics_token: String,
-        env "DRIFTLESS_METRICS_TOKEN", value "TOKEN", secret true;
     /// Allow other machines to connect without a password
     allow_open: bool = false,
         env "DRIFTLESS_ALLOW_OPEN", value "BOOL";

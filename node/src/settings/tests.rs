@@ -215,8 +215,11 @@ fn the_shown_default_is_the_one_in_use() {
 #[test]
 fn secrets_are_not_shown() {
     let password = Some("swordfish".to_owned());
-    let settings = Settings::check(&Flags { password, ..Flags::default() }).unwrap();
-    assert!(settings.describe().contains("\npassword = (set)\nmetrics-token = (none)\n"));
+    let (cluster_secret, accepted_secret) = (password.clone(), password.clone());
+    let flags = Flags { password, cluster_secret, accepted_secret, ..Flags::default() };
+    let shown = Settings::check(&flags).unwrap().describe();
+    assert!(shown.contains("\npassword = (set)\nmetrics-token = (none)\n"));
+    assert!(!shown.contains("swordfish"));
 }
 
 #[test]
