@@ -214,7 +214,7 @@ fn put_names(
 fn scan_store<'a>(args: &Args<'a>, view: &View<'_>, reply: &mut Reply<'_>) -> Done<'a> {
     let (cursor, options) = (scan_cursor(args.at(1))?, ScanOptions::parse(args)?);
     let place = cursor & ((1 << PLACE_BITS) - 1);
-    let View { store, keyspace, reading } = *view;
+    let View { store, keyspace, reading, .. } = *view;
     match put_step(store, keyspace, place, &options, reading, |next| next.unwrap_or(0), reply) {
         Outcome::Overdue => Err(Stop::Overdue),
         Outcome::Done | Outcome::Long => Ok(()),
@@ -297,7 +297,7 @@ pub(super) fn scan_items<'a>(
 /// KEYS pattern.
 fn keys<'a>(args: &Args<'a>, view: &View<'_>, reply: &mut Reply<'_>) -> Done<'a> {
     let options = ScanOptions { pattern: Some(args.at(1)), count: usize::MAX, kind: None };
-    let View { store, keyspace, reading } = *view;
+    let View { store, keyspace, reading, .. } = *view;
     let (names, step) =
         reply.aside(|names| put_names(store, keyspace, 0, &options, reading, names));
     let Scanned::Names { count, .. } = step else { return Err(Stop::Overdue) };
