@@ -10,8 +10,8 @@ use core::fmt;
 use crate::bytes::Malformed;
 
 /// Leaders evict until this part of the limit is free. It takes the writes that arrive while an
-/// eviction is committed, and the buffers of the process.
-const HEADROOM_PART: u64 = 8;
+/// eviction is committed, the old values that a snapshot keeps, and the buffers of the process.
+const HEADROOM_PART: u64 = 5;
 /// Keys may take this part of the disk. A new snapshot is written beside the old one and the log.
 const DATA_PART: u64 = 3;
 /// This part of the disk stays free for deletions, and for writes that are on their way.
@@ -291,7 +291,7 @@ mod tests {
         for (used, lack, excess) in [
             (Usage { memory: 799, data: 399, ..none }, None, 0),
             (Usage { memory: 800, ..none }, Some(Full(Memory)), 0),
-            (Usage { memory: 750, evictable: 700, ..none }, None, 50),
+            (Usage { memory: 750, evictable: 700, ..none }, None, 110),
             (Usage { memory: 800, evictable: 30, ..none }, Some(ForNow(Memory)), 30),
             (Usage { memory: 700, pending: 100, ..none }, Some(ForNow(Memory)), 0),
             (Usage { data: 400, ..none }, Some(Full(Disk)), 0),
