@@ -423,11 +423,11 @@ impl Clients {
                 halt
             }
         };
-        self.halt(turn, id, halt);
+        self.halt(turn, id, &halt);
     }
 
     /// Notes why the engine has taken no further command of a client.
-    fn halt(&mut self, turn: &mut Turn<'_>, id: u32, halt: Halt) {
+    fn halt(&mut self, turn: &mut Turn<'_>, id: u32, halt: &Halt) {
         let (client, client_id) = (&mut self.open[id as usize], ClientId(id));
         let connection = client.connection.as_mut().expect("its commands were just taken");
         client.halted = matches!(halt, Halt::Busy | Halt::Enough);
@@ -439,7 +439,7 @@ impl Clients {
                 connection.ready().notify();
             }
         }
-        match halt {
+        match *halt {
             Halt::Incomplete(at_least) => {
                 client.needs = at_least;
                 if at_least > PARTIAL_BYTES {
@@ -448,7 +448,7 @@ impl Clients {
             }
             Halt::Busy => (),
             Halt::Enough => self.resume = true,
-            Halt::Broken(error) => {
+            Halt::Broken(ref error) => {
                 client.ended = true;
                 turn.client_ended(client_id, Some(&error.to_string()));
             }
