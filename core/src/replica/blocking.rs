@@ -406,11 +406,14 @@ impl Replica {
         value.ends_at().is_none_or(|at| at > self.clock(context)).then_some(value.content)
     }
 
-    /// Whether clients wait for a key, and all its elements were offered to others.
+    /// Whether clients wait for a key that has nothing for them: its elements were offered to
+    /// others, or are of another kind.
     fn lacks_elements(&self, key: Key<'_>, context: &Context<'_>) -> bool {
         let queue = self.blocked.queue(key).filter(|queue| !queue.waiters.is_empty());
         queue.is_some_and(|queue| match self.content(key, context) {
-            Some(Content::Items(items)) => items.len() <= queue.told,
+            Some(Content::Items(items)) if self.blocked.first(key, items.kind()).is_some() => {
+                items.len() <= queue.told
+            }
             _ => true,
         })
     }

@@ -28,6 +28,10 @@ pub const HANDOVERS: &[Handover] = &[
     Handover { waiters: &[POP], pipeline: &[PUSH, ("LLEN {h}", "0"), ("DEL {h}", "0")] },
     Handover { waiters: &[POP], pipeline: &[PUSH, ("LPUSH {h} y", "1"), ("RPOP {h}", "y")] },
     Handover {
+        waiters: &[POP],
+        pipeline: &[("ZADD {h} 1 a", "1"), ("DEL {h}", "1"), PUSH, ("DEL {h}", "0")],
+    },
+    Handover {
         waiters: &[POP, POP],
         pipeline: &[("RPUSH {h} x x y", "3"), ("LPOP {h}", "y"), ("EXISTS {h}", "0")],
     },

@@ -107,7 +107,12 @@ impl Round {
         sender.send(&self.pipeline.iter().map(|line| words(line)).collect::<Vec<_>>())?;
         let answers = self.pipeline.iter().map(|_| sender.answer());
         let answers = answers.chain(waiting.iter_mut().map(Connection::answer));
-        answers.map(|answer| Ok(answer?.escape_ascii().to_string())).collect()
+        // A connection whose element was taken from it waits in vain.
+        let text = |answer: io::Result<Vec<u8>>| match answer {
+            Ok(answer) => answer.escape_ascii().to_string(),
+            Err(error) => format!("(no answer: {error})"),
+        };
+        Ok(answers.map(text).collect())
     }
 }
 
