@@ -56,19 +56,17 @@ impl Replica {
 
     /// Begins the history of changes at `index`, the last entry applied to the store.
     pub(super) fn remember_changes(&mut self, index: Index) {
-        self.store.remember_changes(self.history_bytes(), version_of(index, 0xFFFF));
+        let none = self.changes_bytes == 0;
+        let most = if none { 0 } else { self.changes_bytes.max(LEAST_BYTES) };
+        self.store.remember_changes(most, version_of(index, 0xFFFF));
+        self.store.limit_changes(self.spare_bytes.max(LEAST_BYTES));
     }
 
     /// Limits the history of changes, and the log that this replica keeps as a follower.
     pub(crate) fn limit_spare_memory(&mut self, bytes: usize) {
         if core::mem::replace(&mut self.spare_bytes, bytes) != bytes {
-            self.store.limit_changes(self.history_bytes());
+            self.store.limit_changes(bytes.max(LEAST_BYTES));
         }
-    }
-
-    fn history_bytes(&self) -> usize {
-        let none = self.changes_bytes == 0;
-        if none { 0 } else { self.changes_bytes.min(self.spare_bytes).max(LEAST_BYTES) }
     }
 }
 

@@ -82,8 +82,10 @@ pub struct Change<'a> {
 #[derive(Debug, Default)]
 pub struct Changes {
     chunks: VecDeque<Chunk>,
-    /// Limit for the bytes of all chunks.
+    /// The usual bytes of all chunks. It decides which values are kept, so replicas agree on it.
     most: usize,
+    /// The bytes of all chunks here: less than `most` on a node with little memory.
+    limit: usize,
     before: Version,
     last: Version,
     /// See [`crate::store::Store::dirty_keys`].
@@ -103,7 +105,7 @@ impl Changes {
     /// Starts to remember changes later than `before`, in about `most` bytes. With 0, it remembers
     /// none.
     pub(super) fn begin(most: usize, before: Version) -> Self {
-        Self { most, before, last: before, ..Self::default() }
+        Self { most, limit: most, before, last: before, ..Self::default() }
     }
 
     /// All changes later than this version are remembered.
@@ -121,13 +123,9 @@ impl Changes {
         self.most
     }
 
-    pub(super) fn limit(&mut self, most: usize) {
-        self.most = most;
-        while self.memory() > most
-            && let Some(oldest) = self.chunks.pop_front()
-        {
-            self.before = oldest.last;
-        }
+    pub(super) fn limit(&mut self, bytes: usize) {
+        self.limit = bytes.min(self.most);
+        self.shrink_to(self.limit);
     }
 
     /// Adds the changes of another history, which began where this one ends.
@@ -206,8 +204,9 @@ impl Changes {
             return self.forget_all(change.version);
         }
         self.last = change.version;
+        let room = self.limit / CHUNKS;
         if self.chunks.back().is_none_or(|chunk| chunk.records.len() + size > room) {
-            self.begin_chunk(room);
+            self.begin_chunk(room.max(size));
         }
         let chunk = self.chunks.back_mut().expect("a chunk was just added");
         chunk.last = change.version;
@@ -236,18 +235,23 @@ impl Changes {
     }
 
     fn begin_chunk(&mut self, room: usize) {
-        let oldest = if self.chunks.len() == CHUNKS { self.chunks.pop_front() } else { None };
-        let chunk = match oldest {
-            Some(mut oldest) => {
-                self.before = oldest.last;
-                oldest.records.clear();
-                oldest.records.shrink_to(room);
-                oldest
-            }
-            // Full size at once: growing step by step would allocate and copy repeatedly.
-            None => Chunk { records: Vec::with_capacity(room), last: self.last },
-        };
-        self.chunks.push_back(chunk);
+        let mut records = self.shrink_to(self.limit.saturating_sub(room));
+        records.clear();
+        records.shrink_to(room);
+        // Full size at once: growing step by step would allocate and copy repeatedly.
+        records.reserve_exact(room);
+        self.chunks.push_back(Chunk { records, last: self.last });
+    }
+
+    /// Drops the oldest chunks until the others fit. Returns the buffer of the last one dropped.
+    fn shrink_to(&mut self, bytes: usize) -> Vec<u8> {
+        let mut records = Vec::new();
+        while self.memory() > bytes
+            && let Some(oldest) = self.chunks.pop_front()
+        {
+            (self.before, records) = (oldest.last, oldest.records);
+        }
+        records
     }
 }
 
@@ -348,6 +352,18 @@ mod tests {
         let found = changes.since(Version(0)).expect("both are remembered");
         let lengths: Vec<_> = found.map(|change| change.value.map(<[u8]>::len)).collect();
         assert_eq!(lengths, [Some(VALUE_MOST), None]);
+    }
+
+    #[test]
+    fn a_node_with_little_memory_has_a_shorter_history_of_the_same_changes() {
+        let (mut changes, value) = (Changes::begin(1 << 20, Version(0)), [b'v'; 1_000]);
+        changes.limit(4_096);
+        for number in 1..=20 {
+            note(&mut changes, set(number, b"k", &value));
+            assert!(changes.memory() <= 4_096, "the memory is limited");
+        }
+        let found: Vec<_> = changes.since(changes.before()).expect("it begins there").collect();
+        assert_eq!(found, [18, 19, 20].map(|number| set(number, b"k", &value)));
     }
 
     #[test]

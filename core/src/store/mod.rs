@@ -172,9 +172,10 @@ impl Store {
         self.changes = Changes::begin(most, before);
     }
 
-    /// Gives the latest changes another size. A smaller one forgets the oldest.
-    pub(crate) fn limit_changes(&mut self, most: usize) {
-        self.changes.limit(most);
+    /// Lets the latest changes take less memory than usual. The history is shorter then, but each
+    /// change in it is the same as on other replicas.
+    pub(crate) fn limit_changes(&mut self, bytes: usize) {
+        self.changes.limit(bytes);
     }
 
     /// The latest changes.
