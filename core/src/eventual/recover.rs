@@ -115,6 +115,9 @@ impl Restore {
                 read.crdt.forget_seen();
             }
             (read.is_filled, read.snapshots) = (false, Snapshots::salvage());
+        } else if config.accept_loss && found.damaged && found.snapshot.is_some() {
+            // Damage may have hit only the footer. An ordinary start would refuse that file too.
+            read.snapshots = Snapshots::salvage();
         }
         read.crdt.set_actor(actor);
         (read.is_filled || read.last > Index(0)).then_some(read)
