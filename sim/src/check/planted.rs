@@ -548,7 +548,11 @@ const SEVERAL_KEYS: &[Planted] = &[
 const COMMANDS: &[Planted] = &[
     planted(Bug::PopsByPages, &[STATE, RECOVERY], "SPOP on a large set, and snapshots"),
     planted(Bug::FieldDeadlineStays, &[TTL], "fields of hashes with a time to live"),
-    planted(Bug::RenameWakesNobody, &[LIVENESS], "a client that waits for a renamed list"),
+    planted(
+        Bug::RenameWakesNobody,
+        &[waiter_first::NAME, LIVENESS],
+        "a client that waits for a renamed list",
+    ),
     planted(Bug::UnreachableLeaderFollowed, &[message_loop::NAME], "nodes without a replica"),
     planted(Bug::TurnUnbounded, &[BOUNDED], "reads of large collections"),
     planted(Bug::PutOffWriteSkipped, &[RECOVERY, STATE], "turns with many writes"),
