@@ -381,6 +381,7 @@ mod tests {
     fn a_key_that_expires_near_its_deadline_is_fine() {
         let mut fixture = written();
         read(&mut fixture, TTL - 1, value());
+        fixture.begins_to_lead();
         read(&mut fixture, TTL + TTL_BOUND_MS - 5, value());
         read(&mut fixture, TTL + TTL_BOUND_MS + 5, Reply::Nil);
         fixture.clean();
@@ -392,6 +393,8 @@ mod tests {
     #[test]
     fn a_key_shown_too_late_is_found() {
         let mut fixture = written();
+        fixture.pass_ms(1);
+        fixture.begins_to_lead();
         read(&mut fixture, TTL + TTL_BOUND_MS + 5, value());
         fixture.violates(NAME);
     }
