@@ -253,7 +253,6 @@ impl Blocked {
             other == node && engine.is_none_or(|engine| its == engine)
         };
         self.series.retain(|(other, its), _| !of(*other, *its));
-        self.claims.cancel(|waiter| of(waiter.node, waiter.engine));
         let first = Waiter { node, engine: engine.unwrap_or(EngineId(0)), number: 0 };
         let rest = self.waits.range(first..).map(|(waiter, _)| *waiter);
         let lost: Vec<Waiter> = rest.take_while(|waiter| of(waiter.node, waiter.engine)).collect();
@@ -283,8 +282,6 @@ impl Replica {
         series.last = place;
         series.received += 1;
         let waiter = Waiter { node: from, engine, number };
-        // The client has not taken an element that was offered to it, or has ceased to wait.
-        self.blocked.claims.cancel(|other| other == waiter);
         let mut buffer = ArgsBuffer::default();
         let spec = buffer.decode(args).ok().and_then(|args| {
             command::resolve(&args)
@@ -292,7 +289,14 @@ impl Replica {
                 .filter(|spec| spec.waits_for_element())
                 .map(|spec| (spec, args))
         });
-        let Some((spec, args)) = spec else { return self.blocked.remove(waiter) };
+        let Some((spec, args)) = spec else {
+            self.blocked.claims.cancel(|other| other == waiter);
+            return self.blocked.remove(waiter);
+        };
+        if self.blocked.claims.has_offer_to(waiter) {
+            // Its engine has begun a new series, and so ignores the first answer.
+            return self.blocked.tell(self.id, waiter, context);
+        }
         let now = context.now.mono;
         let names: Vec<Vec<u8>> = awaited_keys(spec, &args).map(<[u8]>::to_vec).collect();
         let since = Instant(now.0.saturating_sub(waited.0));
@@ -332,6 +336,7 @@ impl Replica {
     /// A node is lost or has restarted: forgets its clients. If they still wait, it asks again.
     pub(super) fn forget_clients(&mut self, node: NodeId) {
         self.blocked.forget(node, None);
+        self.blocked.claims.cancel(|waiter| waiter.node == node);
     }
 
     /// The number of clients that wait here for an element.

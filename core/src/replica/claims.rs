@@ -54,6 +54,11 @@ impl Claims {
         self.covers(name) && self.offers.iter().any(|(.., claim)| claim.name == name)
     }
 
+    /// Whether an element was offered to this client.
+    pub(super) fn has_offer_to(&self, waiter: Waiter) -> bool {
+        self.offers.iter().any(|(to, ..)| *to == waiter)
+    }
+
     /// Whether a client of a node is about to take an element.
     pub(super) fn awaits(&self, node: NodeId) -> bool {
         self.offers.iter().any(|(waiter, ..)| waiter.node == node)
