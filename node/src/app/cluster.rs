@@ -4,6 +4,7 @@ use std::path::Path;
 use std::process::Child;
 use std::time::{Duration, Instant};
 
+use driftless::disk::create_directory;
 use driftless::settings::{EventualKeyspaces, Flags, Settings, Value as _, find};
 use driftless_core::config::Fsync;
 use indicatif::ProgressFinish;
@@ -64,8 +65,7 @@ pub(crate) fn start(wanted: &Start) -> Result<(), Failure> {
         None => plan(wanted)?,
     };
     let nodes = cluster.nodes.len() as u32;
-    driftless::disk::create_directory(dir)
-        .map_err(|error| format!("{}: {error}", dir.display()))?;
+    create_directory(dir).map_err(|error| format!("{}: {error}", dir.display()))?;
     let secure = cluster.tls.secure();
     let output = Output::new();
     let bar = output.progress("of the nodes serve", nodes.into());
