@@ -207,6 +207,12 @@ impl Replica {
         waits
     }
 
+    /// Whether a command of a node is the write of a woken client. No limit may refuse that one,
+    /// because the commands that wait for it count towards the limits.
+    pub(super) fn awaits(&self, node: NodeId, spec: &Spec) -> bool {
+        spec.waits_for_element() && self.blocked.claims.awaits(node) && !self.is_proposing()
+    }
+
     /// The write of a woken client passes all commands but the writes of its own node.
     fn hold_taking(&mut self, request: &Request<'_>, context: &mut Context<'_>) -> bool {
         let Origin::Peer { node, .. } = request.origin else { return false };

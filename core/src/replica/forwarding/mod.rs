@@ -89,7 +89,7 @@ pub(crate) fn receive(
     };
     let fate = if !replica.accepts() || replica.raft.term() != forward.term {
         Fate::NotLeader
-    } else if replica.busy(context.config, writes(spec))
+    } else if replica.busy(context.config, writes(spec)) && !replica.awaits(from, spec)
         || context.clogged(from)
         || !replica.serves()
         // Its node has waited for the level, and this one has not heard of it yet.
