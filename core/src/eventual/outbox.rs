@@ -315,6 +315,8 @@ impl Outbox {
         let (mut perhaps, mut surely) = (Written::default(), Written::default());
         let (mut closed, mut buffer) = (BTreeSet::new(), ArgsBuffer::default());
         let until = context.now.mono.plus(context.config.timing.patience);
+        // Behind a long backlog, a write is late only after a long time. All commands would wait.
+        let may_repeat = self.late_at <= until;
         for item in self.items.range_mut(..self.sent).rev() {
             let Item { origin, spec, proto, .. } = *item;
             let client = origin.client().expect("only commands of clients come here");
@@ -322,7 +324,7 @@ impl Outbox {
             if writes(spec) {
                 if item.is_done {
                     surely.add(client, spec, &args);
-                } else if (!item.is_repeatable || surely.by(client, spec, &args))
+                } else if (!(item.is_repeatable && may_repeat) || surely.by(client, spec, &args))
                     && closed.insert(client)
                 {
                     context.lose(id, origin);
