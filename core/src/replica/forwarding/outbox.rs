@@ -210,8 +210,7 @@ impl Outbox {
             return;
         }
         let settled = self.queue.settled();
-        while self.queue.flying() < most && self.answer_budget.fits(self.queue.flying(), 0, budget)
-        {
+        while self.queue.flying() < most && self.has_room(budget) {
             if self.queue.flying() == 0 {
                 self.quiet_since = context.now.mono;
             }
@@ -235,6 +234,14 @@ impl Outbox {
             self.sent_to = Some(target.0);
             self.place += 1;
         }
+    }
+
+    /// Whether the answer to one more command fits. The write of a woken client may exceed the
+    /// budget by one, because the leader may hold all other commands until it comes.
+    fn has_room(&mut self, budget: usize) -> bool {
+        let (flying, answers) = (self.queue.flying(), self.answer_budget);
+        answers.fits(flying, 0, budget)
+            || (answers.fits(flying - 1, 0, budget) && self.queue.is_woken_next())
     }
 
     /// Refuses commands that were sent and cannot be repeated. Returns false instead while their

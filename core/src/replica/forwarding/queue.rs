@@ -81,6 +81,8 @@ pub(super) struct Queue {
     overdue: u64,
     /// Some items will be sent again.
     rewound: bool,
+    /// The write of a woken client may be among the unsent items.
+    has_woken: bool,
     spare: Vec<Vec<u8>>,
     /// The last buffer that was too large to keep here.
     pub(super) freed: Vec<u8>,
@@ -121,6 +123,7 @@ impl Queue {
         args.clear();
         request.args.put(&mut args);
         self.bytes += args.len();
+        self.has_woken |= request.spec.waits_for_element();
         self.items.push_back(Item {
             origin: request.origin,
             spec: request.spec,
@@ -157,6 +160,15 @@ impl Queue {
         self.unsettled = self.unsettled.min(self.reached);
         self.overdue = self.overdue.min(self.reached);
         true
+    }
+
+    /// Whether the write of a woken client is the next command to send, or has now become that.
+    pub(super) fn is_woken_next(&mut self) -> bool {
+        if self.has_woken {
+            self.advance_woken();
+            self.has_woken = self.peek().is_some_and(|(item, _)| item.spec.waits_for_element());
+        }
+        self.has_woken
     }
 
     /// Takes the next command to send, with its id. A write gets its number.
