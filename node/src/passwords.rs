@@ -100,12 +100,12 @@ impl Job {
 fn serve(checker: &Checker, requests: &Receiver<(String, Job)>) {
     let mut queue = Queue::default();
     loop {
-        let first = if queue.is_empty() { requests.recv().ok() } else { None };
+        let Ok(first) = queue.is_empty().then(|| requests.recv()).transpose() else { return };
         for (host, job) in first.into_iter().chain(requests.try_iter()) {
             let Some(job) = checker.answer_if_cached(job) else { continue };
             queue.push(host, checker.identify(&job.work), job).unwrap_or_else(Job::refuse);
         }
-        let Some((job, twins)) = queue.pop() else { return };
+        let Some((job, twins)) = queue.pop() else { continue };
         checker.check_all(&job.from, &job.work);
         // Only a correct password saves its twins the work. Otherwise, the time of an answer could
         // reveal that two names are both unknown.
@@ -312,6 +312,12 @@ mod tests {
         let count = 2 * queue::MOST_OF_ONE_HOST as u64;
         (0..count).for_each(|at| ask(at, "10.0.0.1:1", "right", &known));
         (0..count).for_each(|at| assert_eq!(outcome(at), right, "login {at}"));
+        // The password of this one was cached on its way to the thread, which then has no work.
+        let secrets = vec![secret(password("right"), &known, false)];
+        let work = SecretWork { number: 1_000, client: ClientId(0), secrets };
+        let sent = passwords.jobs.send(("10.0.0.1".to_owned(), Job { from: inbox.clone(), work }));
+        assert!(sent.is_ok(), "the thread runs");
+        assert_eq!(outcome(1_000), right);
         // These arrive faster than they are checked.
         (1..=count).for_each(|at| ask(at, "10.0.0.2:7", "wrong", &known));
         ask(1_001, "10.0.0.2:8", "right", &known);
