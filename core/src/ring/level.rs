@@ -15,6 +15,9 @@ const FEATURES: &[&str] = &[
     "patches in reshardings",
     "evictions",
     "clock offsets",
+    "further commands of Redis",
+    "streams",
+    "scripts",
 ];
 
 /// A level of the protocol. A node that announces none speaks level 0.
@@ -37,6 +40,12 @@ impl Level {
     pub const PATCHES: Self = Self::of("patches in reshardings");
     /// The level that the ring needs for evictions. A node that speaks it reads reports of room.
     pub const EVICTION: Self = Self::of("evictions");
+    /// The level of bitmaps, cardinalities, places, `RESTORE` and the writes of Redis 8.
+    pub const FURTHER_COMMANDS: Self = Self::of("further commands of Redis");
+    /// The level that the ring needs for streams.
+    pub const STREAMS: Self = Self::of("streams");
+    /// The level that the ring needs for scripts and functions.
+    pub const SCRIPTS: Self = Self::of("scripts");
 
     /// The level that adds a feature. A wrong name in a constant does not compile.
     pub const fn of(feature: &str) -> Self {
