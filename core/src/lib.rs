@@ -23,6 +23,7 @@ mod peers;
 pub mod placement;
 mod quorum;
 mod raft;
+pub mod rdb;
 mod replica;
 pub mod resp;
 pub mod ring;

@@ -4,6 +4,7 @@
 
 mod crdt;
 mod entries;
+mod restore;
 mod ring;
 mod texts;
 
@@ -32,6 +33,7 @@ use xxhash_rust::xxh3::xxh3_64;
 
 pub use crdt::{batches, comparisons, records};
 pub use entries::entries;
+pub use restore::restore;
 pub use ring::{changes, ring};
 pub use texts::{answers, greeting, settings, stories};
 
@@ -39,7 +41,7 @@ pub use texts::{answers, greeting, settings, stories};
 pub type Decoder = (&'static str, fn(&[u8]), fn() -> Vec<Vec<u8>>);
 
 /// All decoders.
-pub const DECODERS: [Decoder; 19] = [
+pub const DECODERS: [Decoder; 20] = [
     ("resp", resp, resp_samples),
     ("arguments", arguments, arguments_samples),
     ("frames", frames, frames_samples),
@@ -50,6 +52,7 @@ pub const DECODERS: [Decoder; 19] = [
     ("ops", ops, ops_samples),
     ("snapshot", snapshot, snapshot_samples),
     ("entries", entries, entries::samples),
+    ("restore", restore, restore::samples),
     ("ring", ring, ring::ring_samples),
     ("changes", changes, ring::changes_samples),
     ("batches", batches, crdt::batches_samples),

@@ -126,6 +126,11 @@ fn writes_out_of_entries() {
 }
 
 #[test]
+fn payloads_of_restore() {
+    check("restore");
+}
+
+#[test]
 fn files_of_state_snapshots() {
     check("snapshot");
 }

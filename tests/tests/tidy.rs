@@ -29,7 +29,7 @@ const LAYERS: [(&str, &[&str]); 6] = [
             "time",
         ],
     ),
-    ("data", &["dots", "entry", "message", "peers", "placement", "quorum", "resp", "ring"]),
+    ("data", &["dots", "entry", "message", "peers", "placement", "quorum", "rdb", "resp", "ring"]),
     ("machine", &["command", "crdt", "raft", "store", "swim", "wal"]),
     ("surroundings", &["context", "session"]),
     ("composition", &["cluster", "eventual", "replica"]),
@@ -264,7 +264,7 @@ const OLD_WORDS: &[(&str, &str, &[&str])] = &[
     (
         "group",
         "partition or replica",
-        &["core/src/command/", "tests/tests/bounds/", "tests/tests/manual.rs"],
+        &["core/src/command/", "core/src/rdb/", "tests/tests/bounds/", "tests/tests/manual.rs"],
     ),
     ("house", "context", &[]),
     ("image", "snapshot", &["tests/tests/packaging.rs"]),

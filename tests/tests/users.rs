@@ -265,3 +265,23 @@ fn acl_commands_work_as_in_redis() {
     assert_eq!(send(&mut client, "FLUSHALL"), OK);
     assert_eq!(texts(send(&mut client, "ACL USERS")), ["bob", "carol", "default"]);
 }
+
+#[test]
+fn requirepass_is_the_password_of_default_at_all_nodes() {
+    let cluster = Cluster::start(3, &[]);
+    let mut operator = connect(&cluster, 0);
+    until("the node serves", || send(&mut operator, "SET k v").ok());
+    assert_eq!(send(&mut operator, "CONFIG SET timeout 0 requirepass first"), refused("ERR"));
+    assert_eq!(send(&mut operator, "CONFIG SET requirepass first"), OK);
+    assert_eq!(send(&mut operator, "CONFIG SET REQUIREPASS second"), OK);
+    for at in 0..3 {
+        until("only the second password is accepted", || {
+            let mut client = connect(&cluster, at);
+            let answers = ["GET k", "AUTH first", "AUTH second"].map(|it| send(&mut client, it));
+            (answers == [refused("NOAUTH"), refused("WRONGPASS"), OK]).then_some(())
+        });
+    }
+    // The space stands before an empty password.
+    assert_eq!(send(&mut operator, "CONFIG SET requirepass "), OK);
+    until("no password is needed", || send(&mut connect(&cluster, 2), "GET k").ok());
+}

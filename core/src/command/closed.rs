@@ -1,6 +1,6 @@
 //! The commands that a consensus partition refuses because it has closed one of their keyspaces.
 
-use crate::command::long::keys_of;
+use crate::command::keyspaces::{crosses_keyspaces, keyspaces_of};
 use crate::command::scope::Scope;
 use crate::command::spec::Spec;
 use crate::command::table::CommandId;
@@ -13,7 +13,6 @@ use crate::store::Store;
 /// The answer to such a command.
 pub const CLOSED: &str = "TRYAGAIN The keyspace changes its kind; nothing was done";
 
-const COPY: CommandId = CommandId::named("copy");
 /// These ask all partitions, whichever keyspace their client has selected.
 const OF_NO_KEYSPACE: [CommandId; 2] =
     [CommandId::named("flushall"), CommandId::named("config|setshared")];
@@ -23,7 +22,7 @@ const OF_NO_KEYSPACE: [CommandId; 2] =
 pub fn meets_closed(spec: &Spec, keyspace: Keyspace, args: &Args<'_>, store: &Store) -> bool {
     // A closed keyspace is empty, so most commands need no look at the list.
     store.may_have_closed()
-        && (store.len(keyspace) == 0 || spec.scope == Scope::Exec || spec.id == COPY)
+        && (store.len(keyspace) == 0 || spec.scope == Scope::Exec || crosses_keyspaces(spec))
         && uses_any(spec, keyspace, args, store.closed().1)
 }
 
@@ -35,6 +34,6 @@ fn uses_any(spec: &Spec, keyspace: Keyspace, args: &Args<'_>, closed: KeyspaceSe
                 || commands.iter().any(|it| uses_any(it.spec, it.keyspace, &it.args, closed))
         });
     }
-    let mut keyspaces = keys_of(spec, args, keyspace).map(|key| key.keyspace).chain([keyspace]);
+    let mut keyspaces = keyspaces_of(spec, args, keyspace);
     may_join(spec) && !OF_NO_KEYSPACE.contains(&spec.id) && keyspaces.any(|it| closed.has(it))
 }

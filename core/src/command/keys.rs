@@ -160,7 +160,7 @@ pub(super) fn target_keyspace(spec: &Spec, args: &Args<'_>) -> Option<Keyspace> 
 }
 
 /// Copies a value that exists, with its deadline.
-fn duplicate(from: Key<'_>, to: Key<'_>, keys: &mut Keys<'_>) {
+pub(super) fn duplicate(from: Key<'_>, to: Key<'_>, keys: &mut Keys<'_>) {
     if keys.store.has_event_setting() {
         keys.note_creation(to, true);
     }

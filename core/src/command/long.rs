@@ -11,6 +11,7 @@ use core::ops::Range;
 
 use crate::command::budget::Budget;
 use crate::command::keys::target_keyspace;
+use crate::command::keyspaces::{MOVE, keyspace_in};
 use crate::command::operation::{Command, command_of};
 use crate::command::run::{Apply, Applying, Found, Keys, Outcome, Reading, Refusal, Run, read};
 use crate::command::scope::Scope;
@@ -188,7 +189,7 @@ fn needed_by<'a>(spec: &Spec, args: &Args<'a>, keyspace: Keyspace) -> Vec<Key<'a
     transaction.keys().expect("only a transaction that names its keys takes long")
 }
 
-/// The keys that a command names. The second one of COPY may be in another keyspace.
+/// The keys that a command names. The second one of COPY and MOVE may be in another keyspace.
 pub fn keys_of<'a, 'b>(
     spec: &Spec,
     args: &'b Args<'a>,
@@ -197,5 +198,6 @@ pub fn keys_of<'a, 'b>(
     let target = target_keyspace(spec, args).unwrap_or(keyspace);
     let keyspaces = core::iter::once(keyspace).chain(core::iter::repeat(target));
     let names = spec.keys_in(args).map(|(at, _)| args.at(at));
-    keyspaces.zip(names).map(|(keyspace, name)| Key { keyspace, name })
+    let moved = if spec.id == MOVE { keyspace_in(args.at(2)).zip(args.get(1)) } else { None };
+    keyspaces.zip(names).chain(moved).map(|(keyspace, name)| Key { keyspace, name })
 }

@@ -7,6 +7,7 @@ use alloc::vec::Vec;
 
 use crate::command::expiry::{End, Unit};
 use crate::command::numbers::parse_integer;
+use crate::command::restore::has_absolute_time;
 use crate::command::spec::Spec;
 use crate::command::table::CommandId;
 use crate::command::transaction::Transaction;
@@ -15,6 +16,7 @@ use crate::resp::Args;
 const SET: CommandId = CommandId::named("set");
 const GETEX: CommandId = CommandId::named("getex");
 const EXEC: CommandId = CommandId::named("exec");
+const RESTORE: CommandId = CommandId::named("restore");
 const EXPIREAT: CommandId = CommandId::named("expireat");
 const PEXPIREAT: CommandId = CommandId::named("pexpireat");
 const HEXPIREAT: CommandId = CommandId::named("hexpireat");
@@ -28,7 +30,7 @@ const HPEXPIRETIME: CommandId = CommandId::named("hpexpiretime");
 #[inline]
 pub(crate) fn may_name_moment(spec: &Spec, args: &Args<'_>) -> bool {
     match spec.id {
-        SET => args.len() > 4,
+        SET | RESTORE => args.len() > 4,
         id => matches!(id, GETEX | EXEC | EXPIREAT | PEXPIREAT | HEXPIREAT | HPEXPIREAT),
     }
 }
@@ -69,6 +71,7 @@ fn shift(spec: &Spec, words: &mut [Cow<'_, [u8]>], skew: i64) {
         PEXPIREAT => (b"pexpireat", Unit::AtMillis),
         HEXPIREAT => (b"hpexpireat", Unit::AtSeconds),
         HPEXPIREAT => (b"hpexpireat", Unit::AtMillis),
+        RESTORE if has_absolute_time(words) => (b"restore", Unit::AtMillis),
         SET => return shift_options(&mut words[3..], skew),
         GETEX => return shift_options(&mut words[2..], skew),
         _ => return,
@@ -102,7 +105,9 @@ mod tests {
     use crate::ids::Keyspace;
     use crate::resp::ArgsBuffer;
 
-    const CASES: [(&str, &str); 9] = [
+    const CASES: [(&str, &str); 11] = [
+        ("restore k 900 payload ABSTTL", "restore k 400 payload ABSTTL"),
+        ("RESTORE k 900 ABSTTL REPLACE", "RESTORE k 900 ABSTTL REPLACE"),
         ("SET exat 7 NX exat 10", "SET exat 7 NX PXAT 9500"),
         ("SET k v PX 900", "SET k v PX 900"),
         ("SET k v PXAT 0", "SET k v PXAT 0"),

@@ -160,7 +160,7 @@ impl Spec {
     pub const fn only_key(&self) -> Option<usize> {
         match self.keys {
             [KeySpec { places: Places::Range { first, last: 0, .. }, access, .. }]
-                if *access & access::NOT_KEY == 0 =>
+                if *access & (access::NOT_KEY | access::TWO_KEYSPACES) == 0 =>
             {
                 Some(*first as usize)
             }
@@ -512,4 +512,7 @@ pub mod access {
     pub const VARIABLE: u32 = 1 << 8;
     /// Is no key, but decides about the slot like one.
     pub const NOT_KEY: u32 = 1 << 9;
+    /// Names a key in the keyspace of the client, and one in that of the next argument. Redis has
+    /// no name for this bit.
+    pub const TWO_KEYSPACES: u32 = 1 << 10;
 }

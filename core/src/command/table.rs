@@ -13,6 +13,7 @@ use crate::command::{
     blocking, changes, channels, expiry, field_expiry, hashes, inspect, keys, lists, numbers, ring,
     scan, set_operations, sets, shared_settings, sort, strings, substrings, transaction, users,
 };
+use crate::command::{dump, keyspaces, restore};
 use crate::resp::{Args, Reply};
 
 /// The rows of all families, each family sorted by name. A new file of commands is added here.
@@ -24,6 +25,7 @@ const FAMILIES: &[&[Spec]] = &[
     client::ROWS,
     cluster::ROWS,
     config::ROWS,
+    dump::ROWS,
     expiry::ROWS,
     field_expiry::ROWS,
     hashes::ROWS,
@@ -32,9 +34,11 @@ const FAMILIES: &[&[Spec]] = &[
     inspect::ROWS,
     introspect::ROWS,
     keys::ROWS,
+    keyspaces::ROWS,
     lists::ROWS,
     multi::ROWS,
     numbers::ROWS,
+    restore::ROWS,
     ring::ROWS,
     scan::ROWS,
     server::ROWS,

@@ -63,7 +63,8 @@ fn uses_of_one<'a>(command: &Queued<'a>, mut visit: impl FnMut(Use<'a>)) {
     if !names_its_keys(spec, args) {
         visit(Use::SeesAll);
     }
-    for (key, (_, keys)) in keys_of(spec, args, keyspace).zip(spec.keys_in(args)) {
+    // The one argument of MOVE names two keys.
+    for (key, (_, keys)) in keys_of(spec, args, keyspace).zip(spec.keys_in(args).cycle()) {
         visit(match (spec.name, args.len()) {
             ("lpush" | "rpush", count) => Use::Adds(key, Kind::List, count - 2),
             ("zadd", 4) => Use::Adds(key, Kind::SortedSet, 1),
@@ -105,6 +106,8 @@ mod tests {
         check(&["ZADD a 1 m"], &[Use::Adds(A, Kind::SortedSet, 1)]);
         check(&["ZADD a XX 1 m"], &[Use::MayAdd(A)]);
         check(&["RENAME a b"], &[Use::Sees(A), Use::MayAdd(B)]);
+        let moved = Key { keyspace: Keyspace(1), ..A };
+        check(&["MOVE a 1"], &[Use::MayAdd(A), Use::MayAdd(moved)]);
         check(&["LPOP a"], &[Use::Sees(A)]);
         check(&["FLUSHDB"], &[Use::SeesAll]);
         check(&["PUBLISH a b"], &[]);

@@ -104,6 +104,13 @@ impl Blocked {
         }
     }
 
+    /// Notes a write that names no keys. SWAPDB may bring elements to any of them.
+    #[cold]
+    pub(super) fn note_all(&mut self, index: Index) {
+        let names = self.queues.keys().cloned();
+        self.writes.extend(names.map(|name| Write { index, name, takes: false }));
+    }
+
     /// The batch that was to become the entry `from` becomes several, the last at `to`.
     pub(super) fn move_writes(&mut self, from: Index, to: Index) {
         for write in self.writes.iter_mut().rev().take_while(|write| write.index == from) {

@@ -130,14 +130,15 @@ impl Replica {
     fn note_touched(&mut self, spec: &Spec, args: &Args<'_>, bug: Bug) {
         let index = self.raft.log.last().next();
         let takes = spec.waits_for_element();
-        command::written(spec, args, |name| match name {
-            Some(name) => {
-                self.touched.note(name, index);
-                if planted!(true, bug, RenameWakesNobody => spec.name != "rename") {
-                    self.blocked.note(index, name, takes);
-                }
+        command::written(spec, args, |name| {
+            let Some(name) = name else {
+                self.touched.note_all(index);
+                return self.blocked.note_all(index);
+            };
+            self.touched.note(name, index);
+            if planted!(true, bug, RenameWakesNobody => spec.name != "rename") {
+                self.blocked.note(index, name, takes);
             }
-            None => self.touched.note_all(index),
         });
     }
 

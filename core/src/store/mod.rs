@@ -25,6 +25,7 @@ mod segment;
 mod slots;
 mod snapshot;
 mod stream;
+mod swap;
 mod table;
 #[cfg(test)]
 mod tests;

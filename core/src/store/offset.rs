@@ -8,7 +8,7 @@ use crate::bytes::{Malformed, Reader, put_u32, put_u64};
 use crate::ids::{Key, Keyspace, NodeId};
 use crate::store::{Store, Version};
 
-const OFFSET: Key<'_> = Key { keyspace: Keyspace::IMPORTS, name: b"offset" };
+pub(super) const OFFSET: Key<'_> = Key { keyspace: Keyspace::IMPORTS, name: b"offset" };
 
 /// The offset between the clock of a log and the wall clock of one node.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

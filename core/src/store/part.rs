@@ -4,6 +4,7 @@ use crate::ids::Key;
 use crate::store::changes::Changes;
 use crate::store::content::{Body, Content};
 use crate::store::events::EVENTS_SETTING;
+use crate::store::offset::OFFSET;
 use crate::store::segment::Entry;
 use crate::store::{SEGMENT_ENTRIES, Store, Text, Version};
 use crate::time::WallTime;
@@ -14,8 +15,8 @@ impl Store {
     pub fn part<'k>(&self, keys: impl Iterator<Item = Key<'k>>) -> Self {
         let mut part = Self::sized(SEGMENT_ENTRIES, self.tables[0].layout);
         part.changes = Changes::begin(self.changes.most(), self.changes.last());
-        // The setting decides which writes leave events.
-        for key in keys.chain([EVENTS_SETTING]) {
+        // The setting decides which writes leave events, and the offset translates Unix times.
+        for key in keys.chain([EVENTS_SETTING, OFFSET]) {
             if let Some(entry) = self.entry(key) {
                 part.put_entry(key, entry);
             }

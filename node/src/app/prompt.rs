@@ -160,6 +160,7 @@ fn tells_password(line: &str) -> bool {
     match words.next() {
         Some("auth" | "hello") => true,
         Some("acl") => words.next() == Some("setuser"),
+        Some("config") => words.any(|word| word == "requirepass"),
         _ => false,
     }
 }
@@ -191,6 +192,7 @@ mod tests {
         {
             assert!(tells_password(line), "{line}");
         }
+        assert!(tells_password("CONFIG SET requirepass x"));
         for line in ["", "GET auth", "ACL LIST", "author"] {
             assert!(!tells_password(line), "{line}");
         }

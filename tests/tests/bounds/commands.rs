@@ -3,6 +3,7 @@
 use driftless::answer::Answer;
 use driftless_core::command::spec::flag::WRITE;
 use driftless_core::command::{Spec, every, may_join};
+use driftless_core::rdb;
 use driftless_tests::cluster::{Cluster, until};
 
 use crate::requests::{self, HASH, LIST, NEW, SET, SORTED_SET, STRING, key_of};
@@ -12,6 +13,8 @@ use crate::{BOUND, Client, LARGE, REPEATS, capped, encoded, error, serves, small
 const DATA: &[&str] = &["generic", "hash", "list", "pubsub", "set", "sorted-set", "string"];
 /// Rows of these groups that have no result.
 const ALWAYS_REFUSED: &[&str] = &["object", "object|freq", "pubsub"];
+/// These need a payload, or another keyspace in the same partition.
+const TESTED_APART: &[&str] = &["move", "restore"];
 
 #[test]
 fn no_command_of_the_table_ends_a_node() {
@@ -24,7 +27,7 @@ fn no_command_of_the_table_ends_a_node() {
         };
         let needs_result = DATA.contains(&spec.docs.group) && !ALWAYS_REFUSED.contains(&spec.name);
         assert!(
-            !needs_result || answers.iter().any(has_run),
+            !needs_result || TESTED_APART.contains(&spec.name) || answers.iter().any(has_run),
             "{} has no request: {answers:?}",
             spec.name
         );
@@ -126,6 +129,25 @@ fn the_parts_of_a_command_share_the_bound() {
     }
     client.send(&encoded(&["EXEC"]));
     assert!(client.answer().1 <= 3 * BOUND);
+}
+
+#[test]
+fn a_payload_that_expands_beyond_the_bound_is_refused() {
+    let cluster = small_node(&[]);
+    let repeats = BOUND / 264 + 1;
+    let (compressed, mut payload) =
+        ([b"\0a".to_vec(), b"\xE0\xFF\0".repeat(repeats)].concat(), Vec::new());
+    rdb::put_payload(&mut payload, |out| {
+        out.push(0xC3);
+        rdb::put_length(out, compressed.len() as u64);
+        rdb::put_length(out, 1 + 264 * repeats as u64);
+        out.extend_from_slice(&compressed);
+        rdb::Form::String
+    });
+    let mut client = Client::to(cluster.address(0));
+    client.send(&redis::cmd("RESTORE").arg("k").arg(0).arg(payload).get_packed_command());
+    let refusal = error("ERR the write would store or return more than 1 MB; nothing was changed");
+    assert_eq!(client.answer().0, refusal);
 }
 
 #[test]

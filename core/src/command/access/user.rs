@@ -70,7 +70,7 @@ impl User {
             b"resetpass" => self.passwords = Passwords::Hashes(Vec::new()),
             b"clearselectors" => self.selectors.clear(),
             b"reset" => *self = Self::nobody(),
-            // There is no RESTORE whose payload would need a check.
+            // RESTORE checks each payload in full.
             b"sanitize-payload" | b"skip-sanitize-payload" => {}
             _ => return self.apply_signed(rule),
         }

@@ -148,7 +148,7 @@ fn key_spec(keys: &KeySpec, reply: &mut Reply<'_>) {
         pair("notes", keys.notes, reply);
     }
     reply.bulk(b"flags");
-    words(keys.access, access::NAMES, reply);
+    words(keys.access & !access::TWO_KEYSPACES, access::NAMES, reply);
     reply.bulk(b"begin_search");
     match keys.places {
         Places::Range { first: at, .. } | Places::Counted(at) => {
@@ -346,7 +346,7 @@ fn keys_of(spec: &Spec, with_flags: bool, args: &Args<'_>, reply: &mut Reply<'_>
         }
         reply.bulk(args.at(at));
         if with_flags {
-            words(keys.access_by(args), access::NAMES, reply);
+            words(keys.access_by(args) & !access::TWO_KEYSPACES, access::NAMES, reply);
         }
     }
 }

@@ -3,6 +3,7 @@
 mod blocking;
 mod bounds;
 mod changes;
+mod dump;
 mod events;
 mod eventual;
 mod field_expiry;

@@ -11,8 +11,6 @@ use crate::ring::{Ack, Ring};
 
 /// It clears keyspaces of both kinds.
 pub(super) const FLUSHALL: CommandId = CommandId::named("flushall");
-/// Its second key may be in another keyspace.
-const COPY: CommandId = CommandId::named("copy");
 
 /// The keyspace of a command. Within a transaction, an earlier SELECT has not run yet.
 fn keyspace_of(connection: &Connection) -> Keyspace {
@@ -59,8 +57,8 @@ pub(super) fn refusal(
     }
     let keyspace = keyspace_of(connection);
     let copies_into = || {
-        spec.id == COPY
-            && command::keys_of(spec, args, keyspace).any(|key| eventual.has(key.keyspace))
+        command::crosses_keyspaces(spec)
+            && command::keyspaces_of(spec, args, keyspace).any(|other| eventual.has(other))
     };
     (eventual.has(keyspace) || copies_into()).then(|| command::refusal_in_eventual(spec, args))?
 }

@@ -60,6 +60,9 @@ impl Router {
             Scope::SplitRead(merge) | Scope::SplitWrite(merge) => {
                 self.ask_split(asked, merge, partitions, context);
             }
+            _ if command::swaps_apart(asked.spec, &asked.args, context.partitioning) => {
+                context.reply(asked.ticket, asked.proto, |reply| reply.error(command::SWAP_APART));
+            }
             Scope::EveryRead(merge) | Scope::EveryWrite(merge) => {
                 self.ask_every(asked, merge, partitions, context);
             }
@@ -397,7 +400,7 @@ pub(super) fn partition_of(
     let mut homes = homes_of(spec, args, keyspace, partitioning);
     let Some(home) = homes.next() else { return Ok(None) };
     if homes.any(|other| other != home) {
-        return Err(CROSS_SLOT);
+        return Err(if spec.id == command::MOVE { command::MOVE_APART } else { CROSS_SLOT });
     }
     match command::strays(spec, args, home, partitioning) {
         Some(text) if partitioning.whole(keyspace).is_none() => Err(text),

@@ -1,4 +1,6 @@
 //! CONFIG GET and CONFIG SET for the settings that the partitions keep.
+//!
+//! `requirepass` is one of them: it is the password of the user `default`.
 
 use alloc::vec::Vec;
 
@@ -12,24 +14,34 @@ use crate::store::EVENTS;
 const GET: CommandId = CommandId::named("config|get");
 const SET: CommandId = CommandId::named("config|set");
 
+const REQUIREPASS: &str = "requirepass";
+const ALONE: &str = "ERR CONFIG SET failed (possibly related to argument 'requirepass') - it concerns all nodes: set it by itself";
+
 /// Whether a command names a shared setting.
 pub(super) fn names_shared_setting(spec: &Spec, args: &Args<'_>) -> bool {
-    let mut words = args.iter().skip(2);
     match spec.id {
-        GET => words.any(|pattern| glob::matches(pattern, EVENTS.as_bytes(), true)),
-        SET => words.step_by(2).any(|name| name.eq_ignore_ascii_case(EVENTS.as_bytes())),
+        GET => args.iter().skip(2).any(|pattern| glob::matches(pattern, EVENTS.as_bytes(), true)),
+        SET => sets(args, EVENTS) || sets(args, REQUIREPASS),
         _ => false,
     }
+}
+
+/// Whether a CONFIG SET names this setting.
+fn sets(args: &Args<'_>, setting: &str) -> bool {
+    args.iter().skip(2).step_by(2).any(|name| name.eq_ignore_ascii_case(setting.as_bytes()))
 }
 
 impl Clients {
     /// Asks the partitions. They refuse to change other settings at the same time.
     pub(super) fn ask_for_shared_setting(
-        &self,
+        &mut self,
         asked: &Asked<'_>,
         partitions: &mut Partitions,
         context: &mut Context<'_>,
     ) {
+        if asked.spec.id == SET && sets(&asked.args, REQUIREPASS) {
+            return self.set_password(asked, partitions, context);
+        }
         let found = self.settings.find(&asked.args);
         let others = found.iter().filter(|(name, _)| *name != EVENTS);
         let mut words: Vec<&[u8]> = Vec::new();
@@ -44,5 +56,26 @@ impl Clients {
         let args = buffer.compose(&mut bytes, &words);
         let spec = command::resolve(&args).expect("it is in the table");
         self.router.route(&Asked { spec, args, ..*asked }, partitions, context);
+    }
+
+    /// CONFIG SET requirepass: replaces the passwords of `default`, as ACL SETUSER does.
+    fn set_password(
+        &mut self,
+        asked: &Asked<'_>,
+        partitions: &mut Partitions,
+        context: &mut Context<'_>,
+    ) {
+        if asked.args.len() != 4 {
+            return context.reply(asked.ticket, asked.proto, |reply| reply.error(ALONE));
+        }
+        let rule = match asked.args.at(3) {
+            b"" => b"nopass".to_vec(),
+            password => [b">", password].concat(),
+        };
+        let (mut buffer, mut bytes) = (ArgsBuffer::default(), Vec::new());
+        let args =
+            buffer.compose(&mut bytes, &[b"acl", b"setuser", b"default", b"resetpass", &rule]);
+        let spec = command::resolve(&args).expect("it is in the table");
+        self.start(&Asked { spec, args, ..*asked }, partitions, context);
     }
 }

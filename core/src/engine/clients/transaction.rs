@@ -15,7 +15,7 @@ use crate::command::connection::{
     CLIENT_REPLY, Connection, MOST_BYTES, Other, TOO_LONG, Transaction,
 };
 use crate::command::spec::flag::NO_MULTI;
-use crate::command::{Scope, Spec, answers_most, answers_too_long, may_join};
+use crate::command::{SWAPDB, Scope, Spec, answers_most, answers_too_long, may_join};
 use crate::context::Context;
 use crate::engine::clients::blocking::put_nothing;
 use crate::engine::clients::eventual::{FLUSHALL, level_of};
@@ -341,7 +341,7 @@ fn home_of(
     let home = partition_of(spec, args, keyspace, partitioning).and_then(|home| {
         // Without keys, it uses all keys of its keyspace, or of all keyspaces.
         let one = partitioning.partitions() == 1;
-        let all = spec.id == FLUSHALL || spec.scope == Scope::Scan;
+        let all = matches!(spec.id, FLUSHALL | SWAPDB) || spec.scope == Scope::Scan;
         home.or(partitioning.whole(keyspace).filter(|_| one || !all)).ok_or(CROSS_SLOT)
     });
     match spec.scope {

@@ -9,6 +9,7 @@ mod counters;
 mod crashes;
 #[cfg(not(madsim))]
 mod doors;
+mod dump_restore;
 mod elastic;
 mod eviction;
 #[cfg(not(madsim))]
@@ -55,6 +56,8 @@ enum Command {
     BesideRedis(beside_redis::BesideRedis),
     /// Uses three nodes as a cache: measures their memory, and compares the hit rate with Redis.
     Eviction(eviction::Eviction),
+    /// Carries values of each type to redis-server and back, by DUMP and RESTORE.
+    DumpRestore(dump_restore::DumpRestore),
     /// Works on a set of millions of members, and measures how long other clients wait.
     BigKey(big_key::BigKey),
     /// Checks that this machine does not count its own pauses as processor time.
@@ -92,6 +95,7 @@ fn main() -> ExitCode {
         Command::PowerCuts(arguments) => power_cuts::run(&arguments),
         Command::BesideRedis(arguments) => beside_redis::run(&arguments),
         Command::Eviction(arguments) => eviction::run(&arguments),
+        Command::DumpRestore(arguments) => dump_restore::run(&arguments),
         Command::BigKey(arguments) => big_key::run(&arguments),
         Command::Pauses(arguments) => pauses::run(&arguments),
         Command::Queue(arguments) => queue::run(&arguments),

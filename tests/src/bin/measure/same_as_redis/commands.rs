@@ -1,9 +1,11 @@
 //! Random commands, made from the arguments in the command table. Some are wrong on purpose.
 
 use std::fmt;
+use std::iter::once;
 
 use driftless_core::command::lookup;
 use driftless_core::command::spec::{Argument, Spec};
+use driftless_core::rdb::{self, HashField};
 use driftless_core::rng::Chance;
 
 use crate::same_as_redis::version::Known;
@@ -191,6 +193,8 @@ impl Maker<'_> {
                 return self.arguments(&[Argument { optional: false, ..one }], count, command);
             }
             "block" => return self.arguments(argument.arguments, count, command),
+            _ if argument.name == "serialized-value" => return command.words.push(self.payload()),
+            _ if argument.name == "ttl" => self.one_of(&["0", "0", "-1", "4000000000000"]).into(),
             "key" => self.one_of(&KEYS).to_owned(),
             "double" => self.one_of(&DOUBLES).to_owned(),
             "pattern" => self.one_of(&PATTERNS).to_owned(),
@@ -198,6 +202,19 @@ impl Maker<'_> {
             _ => self.one_of(&VALUES).to_owned(),
         };
         command.words.push(word.into_bytes());
+    }
+
+    /// A payload of RESTORE with one of the values.
+    fn payload(&mut self) -> Vec<u8> {
+        let (value, mut payload) = (self.one_of(&VALUES).as_bytes(), Vec::new());
+        rdb::put_payload(&mut payload, |out| match self.chance.up_to(4) {
+            0 => rdb::put_text(out, value.len(), once(value)),
+            1 => rdb::put_list(out, 1, once(value)),
+            2 => rdb::put_set(out, 1, once(value)),
+            3 => rdb::put_sorted_set(out, 1, once((value, 1.5))),
+            _ => rdb::put_hash(out, || once(HashField { name: value, value, expires_at: None })),
+        });
+        payload
     }
 
     /// A number that fits the argument's name.

@@ -1,0 +1,260 @@
+//! RESTORE: a key from a payload of DUMP, of this store or of Redis.
+//!
+//! It reads the payload twice. The first reading checks it and claims its size, and builds nothing.
+//! The second builds the value in no key. So a payload that is refused changes nothing.
+
+use alloc::vec::Vec;
+
+use crate::bytes::Malformed;
+use crate::command::budget::ELEMENT_BYTES;
+use crate::command::dump::Skew;
+use crate::command::eventual::{Merging, Reason};
+use crate::command::keys::generic;
+use crate::command::numbers::integer;
+use crate::command::run::{Apply, Done, Keys, Run, Stop};
+use crate::command::spec::category::DANGEROUS;
+use crate::command::spec::flag::{DENYOOM, WRITE};
+use crate::command::spec::{Argument, KEY, REPLACE, Spec};
+use crate::command::texts;
+use crate::rdb::{HashField, Payload, Piece, Sink};
+use crate::resp::{Args, Reply};
+use crate::ring::Level;
+use crate::store::{Collection, Edit, EventClass, Field, Kind, Score};
+use crate::time::WallTime;
+
+/// The rows, by name.
+pub(super) const ROWS: &[Spec] = &[generic("restore", -4, Run::Write(restore), WRITE | DENYOOM)
+    .level(Level::STREAMS)
+    .amplifying()
+    .merges(Merging::Refused(Reason::Copies))
+    .categories(DANGEROUS)
+    .keys(REPLACE)
+    .docs(
+        "generic",
+        "2.6.0",
+        "Creates a key from a payload of DUMP.",
+        "O(N) where N is the size of the value.",
+    )
+    .arguments(&[
+        KEY,
+        Argument::integer("ttl"),
+        Argument::string("serialized-value"),
+        Argument::word("replace", "REPLACE").optional(),
+        Argument::word("absttl", "ABSTTL").optional(),
+        Argument::integer("seconds").after("IDLETIME").optional(),
+        Argument::integer("frequency").after("FREQ").optional(),
+    ])];
+
+const BUSY: &str = "BUSYKEY Target key name already exists.";
+const NEGATIVE_TTL: &str = "ERR Invalid TTL value, must be >= 0";
+const NEGATIVE_IDLETIME: &str = "ERR Invalid IDLETIME value, must be >= 0";
+const WRONG_FREQ: &str = "ERR Invalid FREQ value, must be >= 0 and <= 255";
+const WRONG_FOOTER: &str = "ERR DUMP payload version or checksum are wrong";
+const BAD_DATA: &str = "ERR Bad data format";
+
+/// The longest string.
+const STRING_MOST: usize = 512 << 20;
+/// Expanding and checking this many compressed bytes takes as long as a visit of one item.
+const EXPANDED_PER_ITEM: usize = 128;
+
+/// RESTORE key ttl payload [REPLACE] [ABSTTL] [IDLETIME seconds] [FREQ frequency].
+fn restore<'a>(args: &Args<'a>, apply: Apply<'_>, reply: &mut Reply<'_>) -> Done<'a> {
+    let (name, options) = (args.at(1), Options::parse(args)?);
+    let mut keys = apply.keys()?;
+    if !options.replaces && keys.get(name).is_some() {
+        return Err(BUSY.into());
+    }
+    let deadline = match u64::try_from(integer(args.at(2))?).map_err(|_| NEGATIVE_TTL)? {
+        0 => None,
+        moment if options.is_absolute => Some(WallTime(moment)),
+        millis => Some(WallTime(keys.now().0.saturating_add(millis))),
+    };
+    let payload = Payload::open(args.at(3)).map_err(|_| WRONG_FOOTER)?;
+    let value = Restored::read(payload, &keys).map_err(|Refused(stop)| stop)?;
+    if value.is_empty() || deadline.is_some_and(|at| at <= keys.now()) {
+        keys.remove(name);
+    } else {
+        value.store(name, deadline, &mut keys);
+    }
+    reply.ok();
+    Ok(())
+}
+
+/// Whether the time of a RESTORE is a Unix time.
+pub(super) fn has_absolute_time<W: AsRef<[u8]>>(words: &[W]) -> bool {
+    words.iter().skip(4).any(|word| word.as_ref().eq_ignore_ascii_case(b"ABSTTL"))
+}
+
+#[derive(Debug, Default)]
+struct Options {
+    replaces: bool,
+    is_absolute: bool,
+}
+
+impl Options {
+    /// IDLETIME and FREQ are checked and have no effect, because times of use are not replicated.
+    fn parse(args: &Args<'_>) -> Result<Self, &'static str> {
+        let (mut options, mut words) = (Self::default(), args.iter().skip(4));
+        let (mut has_idle_time, mut has_frequency) = (false, false);
+        while let Some(word) = words.next() {
+            let is = |option: &str| word.eq_ignore_ascii_case(option.as_bytes());
+            let mut number = || integer(words.next().ok_or(texts::SYNTAX)?);
+            if is("REPLACE") {
+                options.replaces = true;
+            } else if is("ABSTTL") {
+                options.is_absolute = true;
+            } else if is("IDLETIME") && !has_frequency {
+                u64::try_from(number()?).map_err(|_| NEGATIVE_IDLETIME)?;
+                has_idle_time = true;
+            } else if is("FREQ") && !has_idle_time {
+                u8::try_from(number()?).map_err(|_| WRONG_FREQ)?;
+                has_frequency = true;
+            } else {
+                return Err(texts::SYNTAX);
+            }
+        }
+        Ok(options)
+    }
+}
+
+/// Why the reading of a payload has stopped.
+#[derive(Debug)]
+struct Refused(Stop<'static>);
+
+impl From<Malformed> for Refused {
+    fn from(_: Malformed) -> Self {
+        Self(Stop::Error(BAD_DATA))
+    }
+}
+
+/// A value in no key yet.
+#[derive(Debug)]
+enum Restored {
+    String(Vec<u8>),
+    Collection(Collection),
+}
+
+impl Restored {
+    fn read(payload: Payload<'_>, keys: &Keys<'_>) -> Result<Self, Refused> {
+        let mut survey = Survey { keys, kind: None };
+        payload.read(&mut survey)?;
+        // Redis refuses an empty collection too.
+        let kind = survey.kind.ok_or(Malformed)?;
+        if kind == Kind::String {
+            let mut string = Copied(Vec::new());
+            payload.read(&mut string)?;
+            return Ok(Self::String(string.0));
+        }
+        let (now, skew, mut done) = (keys.now(), Skew::of(keys.store), Ok(()));
+        let collection = keys.store.collect(kind, |new| {
+            done = payload.read(&mut Filling { new, now, skew, item: Vec::new() });
+        });
+        Ok(done.map(|()| Self::Collection(collection))?)
+    }
+
+    /// Whether it is a hash whose fields have all ended.
+    fn is_empty(&self) -> bool {
+        matches!(self, Self::Collection(collection) if collection.items().is_empty())
+    }
+
+    fn store(self, name: &[u8], deadline: Option<WallTime>, keys: &mut Keys<'_>) {
+        let (key, version) = (keys.key(name), keys.applying.version);
+        if keys.store.has_event_setting() {
+            keys.note_creation(key, true);
+        }
+        match self {
+            Self::String(string) => keys.store.set(key, &string, deadline, version),
+            Self::Collection(collection) => {
+                keys.store.set_items(key, &collection, version);
+                if deadline.is_some() {
+                    keys.store.set_expiry(key, deadline, version);
+                }
+            }
+        }
+        keys.note(EventClass::Generic, "restore", key);
+    }
+}
+
+/// The first reading: finds the type, and claims the time and the bytes that the value needs beyond
+/// those of its payload.
+struct Survey<'k, 's> {
+    keys: &'k Keys<'s>,
+    kind: Option<Kind>,
+}
+
+impl Sink for Survey<'_, '_> {
+    type Error = Refused;
+
+    fn take(&mut self, piece: Piece<'_>) -> Result<(), Refused> {
+        self.kind = Some(match piece {
+            Piece::String(string) if string.len() > STRING_MOST => {
+                return Err(Refused(texts::TOO_LONG.into()));
+            }
+            Piece::String(_) => Kind::String,
+            Piece::Element(_) => Kind::List,
+            Piece::Member(_) => Kind::Set,
+            Piece::Scored(..) => Kind::SortedSet,
+            Piece::Field(_) => Kind::Hash,
+            _ => return Err(Malformed.into()),
+        });
+        self.keys.afford(1).and_then(|()| self.keys.budget.claim(ELEMENT_BYTES)).map_err(Refused)
+    }
+
+    fn allow(&mut self, bytes: usize) -> Result<(), Refused> {
+        let keys = self.keys;
+        keys.afford(bytes / EXPANDED_PER_ITEM)
+            .and_then(|()| keys.budget.claim(bytes))
+            .map_err(Refused)
+    }
+}
+
+/// The second reading of a string.
+struct Copied(Vec<u8>);
+
+impl Sink for Copied {
+    type Error = Malformed;
+
+    fn take(&mut self, piece: Piece<'_>) -> Result<(), Malformed> {
+        let Piece::String(string) = piece else { unreachable!("the first reading found a string") };
+        self.0.extend_from_slice(string);
+        Ok(())
+    }
+}
+
+/// The second reading of a collection.
+struct Filling<'e, 'c> {
+    new: &'e mut Edit<'c>,
+    now: WallTime,
+    skew: Skew,
+    item: Vec<u8>,
+}
+
+impl Sink for Filling<'_, '_> {
+    type Error = Malformed;
+
+    fn take(&mut self, piece: Piece<'_>) -> Result<(), Malformed> {
+        let (before, item) = (self.new.items().len(), &mut self.item);
+        item.clear();
+        match piece {
+            Piece::Element(element) => self.new.push(element),
+            Piece::Member(member) => self.new.put(member),
+            Piece::Scored(member, score) => {
+                item.extend_from_slice(&Score::new(score).0.to_be_bytes());
+                item.extend_from_slice(member);
+                self.new.put(item);
+            }
+            Piece::Field(HashField { name, value, expires_at }) => {
+                let expires_at = expires_at.map(|at| self.skew.log_time(at));
+                let field = Field { name, value, expires_at };
+                if field.has_ended(self.now) {
+                    return Ok(());
+                }
+                field.put(item);
+                self.new.put(item);
+            }
+            _ => unreachable!("the first reading found a collection"),
+        }
+        // A name that comes twice adds nothing.
+        if self.new.items().len() > before { Ok(()) } else { Err(Malformed) }
+    }
+}

@@ -1,0 +1,88 @@
+//! Values in the format of Redis: the payloads of DUMP and RESTORE, and the values of RDB files.
+//!
+//! A value is a byte that names its [`Form`], and a body. In a file, the key lies between the two.
+//! [`Source`] reads all forms up to Redis 8.8 and Valkey 9, except those of modules and arrays. It
+//! passes a value to a [`Sink`] piece by piece. The `put_` functions write the oldest form that
+//! holds a value, so that old servers can read it too.
+//!
+//! **Invariant: no length is believed before its bytes are there.** This module knows no store.
+
+mod form;
+mod lzf;
+mod packed;
+mod payload;
+mod source;
+mod stream;
+#[cfg(test)]
+mod tests;
+mod value;
+mod word;
+mod write;
+
+pub use form::{Form, Version};
+pub use payload::{Payload, checksum, put_payload};
+pub use source::Source;
+pub use stream::{
+    Consumer, ConsumerGroup, EntryFields, Pending, StreamId, StreamState, StreamWriter,
+};
+pub use word::Word;
+pub use write::{put_hash, put_length, put_list, put_set, put_sorted_set, put_string, put_text};
+
+use crate::bytes::Malformed;
+
+/// A part of a value.
+#[derive(Clone, Copy, Debug)]
+pub enum Piece<'a> {
+    /// A whole string.
+    String(&'a [u8]),
+    /// The next element of a list.
+    Element(&'a [u8]),
+    /// A member of a set.
+    Member(&'a [u8]),
+    /// A member of a sorted set, and its score, which is not NaN.
+    Scored(&'a [u8], f64),
+    /// A field of a hash.
+    Field(HashField<'a>),
+    /// The next entry of a stream. Ids rise.
+    Entry(StreamId, EntryFields<'a>),
+    /// The state of a stream. It follows the entries.
+    Stream(StreamState),
+    /// A consumer group of the stream.
+    ConsumerGroup(ConsumerGroup<'a>),
+    /// A consumer of the latest group.
+    Consumer(Consumer<'a>),
+    /// An entry that is pending for the latest consumer.
+    Pending(Pending),
+    /// An entry that is pending in the latest group, and that XNACK has taken from its consumer.
+    Released(Pending),
+}
+
+/// A field of a hash.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct HashField<'a> {
+    /// Its name.
+    pub name: &'a [u8],
+    /// Its value.
+    pub value: &'a [u8],
+    /// Its deadline in milliseconds since the Unix epoch, above 0.
+    pub expires_at: Option<u64>,
+}
+
+/// Takes the pieces of a value. Only the sink can notice a name that comes twice.
+pub trait Sink {
+    /// Why the reading stops.
+    type Error: From<Malformed>;
+
+    /// Takes the next piece.
+    fn take(&mut self, piece: Piece<'_>) -> Result<(), Self::Error>;
+
+    /// Allows a compressed string to expand. It is intact and has exactly this many bytes.
+    fn allow(&mut self, _bytes: usize) -> Result<(), Self::Error> {
+        Ok(())
+    }
+}
+
+/// `Malformed` unless a condition holds.
+fn ensure(holds: bool) -> Result<(), Malformed> {
+    if holds { Ok(()) } else { Err(Malformed) }
+}

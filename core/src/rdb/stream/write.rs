@@ -1,0 +1,160 @@
+//! Writing a stream.
+
+use alloc::vec::Vec;
+
+use crate::bytes::put_u64;
+use crate::rdb::packed::Listpack;
+use crate::rdb::stream::{NEVER, SAME_NAMES, UNKNOWN};
+use crate::rdb::write::put_each;
+use crate::rdb::{
+    Consumer, ConsumerGroup, Form, Pending, StreamId, StreamState, put_length, put_string,
+};
+
+/// A node ends at either of these, as in Redis by default.
+const NODE_ENTRIES: i64 = 100;
+const NODE_BYTES: usize = 4096;
+
+/// Collects a stream. Its form is known only at the end.
+#[derive(Debug, Default)]
+pub struct StreamWriter<'a> {
+    /// The complete nodes, and their number.
+    nodes: (Vec<u8>, u64),
+    open: Option<Node>,
+    first_id: Option<StreamId>,
+    len: u64,
+    groups: Vec<(ConsumerGroup<'a>, Vec<Owner<'a>>)>,
+}
+
+/// A consumer and its pending entries.
+type Owner<'a> = (Consumer<'a>, Vec<Pending>);
+
+#[derive(Debug)]
+struct Node {
+    first: StreamId,
+    names: Vec<Vec<u8>>,
+    entries: Listpack,
+    len: i64,
+}
+
+impl<'a> StreamWriter<'a> {
+    /// Adds an entry with its names and values. Ids must rise.
+    pub fn entry(&mut self, id: StreamId, fields: &[[Vec<u8>; 2]]) {
+        let names = || fields.iter().map(|[name, _]| name);
+        let new = || Node {
+            first: id,
+            names: names().cloned().collect(),
+            entries: Listpack::new(),
+            len: 0,
+        };
+        let node = self.open.get_or_insert_with(new);
+        let (entries, count) = (&mut node.entries, (fields.len() as u64).cast_signed());
+        let same_names = names().eq(&node.names);
+        entries.push_integer(if same_names { SAME_NAMES } else { 0 });
+        entries.push_integer(id.millis.wrapping_sub(node.first.millis).cast_signed());
+        entries.push_integer(id.sequence.wrapping_sub(node.first.sequence).cast_signed());
+        if !same_names {
+            entries.push_integer(count);
+        }
+        for [name, value] in fields {
+            if !same_names {
+                entries.push(name);
+            }
+            entries.push(value);
+        }
+        entries.push_integer(if same_names { count + 3 } else { 2 * count + 4 });
+        node.len += 1;
+        if node.len == NODE_ENTRIES || node.entries.bytes_len() >= NODE_BYTES {
+            self.close_node();
+        }
+        self.first_id.get_or_insert(id);
+        self.len += 1;
+    }
+
+    /// Adds a consumer group.
+    pub fn group(&mut self, group: ConsumerGroup<'a>) {
+        self.groups.push((group, Vec::new()));
+    }
+
+    /// Adds a consumer to the latest group, with its pending entries by id.
+    pub fn consumer(&mut self, consumer: Consumer<'a>, pending: Vec<Pending>) {
+        self.groups.last_mut().expect("a group comes first").1.push((consumer, pending));
+    }
+
+    /// Appends the body of the stream to `out`, and returns its form.
+    pub fn finish(mut self, state: StreamState, out: &mut Vec<u8>) -> Form {
+        self.close_node();
+        let form = self.oldest_form(state);
+        put_length(out, self.nodes.1);
+        out.extend_from_slice(&self.nodes.0);
+        put_length(out, self.len);
+        put_id(out, state.last_id);
+        if form >= Form::Stream2 {
+            put_id(out, self.first_id.unwrap_or_default());
+            put_id(out, state.max_deleted_id);
+            put_length(out, state.entries_added);
+        }
+        put_each(out, self.groups.len(), self.groups.iter(), |out, (group, owners)| {
+            put_group(out, form, group, owners);
+        });
+        form
+    }
+
+    fn oldest_form(&self, state: StreamState) -> Form {
+        let mut owners = self.groups.iter().flat_map(|(_, owners)| owners);
+        let has_all =
+            state.entries_added == self.len && state.max_deleted_id == StreamId::default();
+        if owners.any(|(consumer, _)| consumer.active_at != Some(consumer.seen_at)) {
+            Form::Stream3
+        } else if has_all && self.groups.is_empty() {
+            Form::Stream
+        } else {
+            Form::Stream2
+        }
+    }
+
+    fn close_node(&mut self) {
+        let Some(Node { first, names, entries, len }) = self.open.take() else { return };
+        let mut node = Listpack::new();
+        for number in [len, 0, (names.len() as u64).cast_signed()] {
+            node.push_integer(number);
+        }
+        for name in names {
+            node.push(&name);
+        }
+        node.push_integer(0);
+        node.append(&entries);
+        put_string(&mut self.nodes.0, &bytes_of(first));
+        put_string(&mut self.nodes.0, &node.finish());
+        self.nodes.1 += 1;
+    }
+}
+
+fn put_group(out: &mut Vec<u8>, form: Form, group: &ConsumerGroup<'_>, owners: &[Owner<'_>]) {
+    put_string(out, group.name);
+    put_id(out, group.last_id);
+    put_length(out, group.entries_read.unwrap_or(UNKNOWN));
+    let mut all: Vec<&Pending> = owners.iter().flat_map(|(_, pending)| pending).collect();
+    all.sort_unstable_by_key(|pending| pending.id);
+    put_each(out, all.len(), all.into_iter(), |out, pending| {
+        out.extend(bytes_of(pending.id));
+        put_u64(out, pending.delivered_at);
+        put_length(out, pending.deliveries);
+    });
+    put_each(out, owners.len(), owners.iter(), |out, (consumer, own)| {
+        put_string(out, consumer.name);
+        put_u64(out, consumer.seen_at);
+        if form >= Form::Stream3 {
+            put_u64(out, consumer.active_at.unwrap_or(NEVER));
+        }
+        put_each(out, own.len(), own.iter(), |out, pending| out.extend(bytes_of(pending.id)));
+    });
+}
+
+fn put_id(out: &mut Vec<u8>, id: StreamId) {
+    put_length(out, id.millis);
+    put_length(out, id.sequence);
+}
+
+fn bytes_of(id: StreamId) -> [u8; 16] {
+    (u128::from(id.millis) << 64 | u128::from(id.sequence)).to_be_bytes()
+}

@@ -1,0 +1,70 @@
+//! The payloads of RESTORE.
+
+use std::cell::Cell;
+
+use driftless_core::command::{self, Applying, Reading};
+use driftless_core::config::Bug;
+use driftless_core::rdb::checksum;
+use driftless_core::resp::{ArgsBuffer, Proto, Reply, Value, decode};
+use driftless_core::store::{Store, Version};
+use driftless_core::{Key, Keyspace};
+
+use super::WALL;
+
+const RECORDED: &str = include_str!("../../../core/src/rdb/recorded.txt");
+
+/// A value and its version. It gets the right checksum, so that damaged bytes reach the decoder.
+pub fn restore(bytes: &[u8]) {
+    let mut store = Store::new(11);
+    let payload = [bytes, &checksum(0, bytes).to_le_bytes()].concat();
+    if !restores(&mut store, b"first", &payload) {
+        return assert!(store.is_empty(), "a payload that is refused stores nothing");
+    }
+    store.check();
+    let Some(again) = dump(&store, b"first") else { return };
+    assert!(restores(&mut store, b"second", &again), "each value can be restored from its dump");
+    let [first, second] = [&b"first"[..], b"second"].map(|name| {
+        let content = store.get(Key { keyspace: Keyspace(0), name }).expect("it exists").content;
+        (content.kind(), dump(&store, name).map(|payload| payload.len()))
+    });
+    assert_eq!(first, second, "a dump holds the whole value");
+}
+
+fn restores(store: &mut Store, name: &[u8], payload: &[u8]) -> bool {
+    let (mut buffer, mut bytes, mut op) = (ArgsBuffer::default(), Vec::new(), Vec::new());
+    let args = buffer.compose(&mut bytes, &[b"RESTORE", name, b"0", payload]);
+    let spec = command::resolve(&args).expect("it is a command");
+    command::encode_bounded(spec, Keyspace(0), &args, 64 << 20, &mut op);
+    let (steps, visited, mut answer) = (usize::MAX, &Cell::new(0), Vec::new());
+    let applying = Applying { now: WALL, version: Version(1), steps, visited, bug: Bug::None };
+    let reply = &mut Reply::new(&mut answer, Proto::Resp2);
+    let applied = command::apply(&op, applying, store, &mut ArgsBuffer::default(), reply);
+    assert!(applied.is_ok(), "the operation is well formed");
+    answer == b"+OK\r\n"
+}
+
+fn dump(store: &Store, name: &[u8]) -> Option<Vec<u8>> {
+    let (mut buffer, mut bytes, mut answer) = (ArgsBuffer::default(), Vec::new(), Vec::new());
+    let args = buffer.compose(&mut bytes, &[b"DUMP", name]);
+    let spec = command::resolve(&args).expect("it is a command");
+    let (found, steps) = (&Cell::default(), usize::MAX);
+    let reading = Reading { log: WALL, clock: WALL, chance: 0, found, steps, bug: Bug::None };
+    let reply = &mut Reply::new(&mut answer, Proto::Resp2);
+    let _ = command::read(spec, Keyspace(0), &args, reading, store, reply);
+    match decode(&answer) {
+        Ok(Some((Value::Bulk(payload), _))) => Some(payload.to_vec()),
+        _ => None,
+    }
+}
+
+pub(super) fn samples() -> Vec<Vec<u8>> {
+    let without_checksum = |hex: &str| {
+        let byte = |at| u8::from_str_radix(&hex[at..at + 2], 16).expect("it is hexadecimal");
+        (0..hex.len() - 16).step_by(2).map(byte).collect()
+    };
+    RECORDED
+        .lines()
+        .filter_map(|line| line.strip_prefix("payload "))
+        .map(without_checksum)
+        .collect()
+}
