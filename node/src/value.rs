@@ -6,8 +6,7 @@ use crate::answer::Answer;
 
 /// The type with this name, as TYPE replies with it. `None` for a missing key or an unknown type.
 pub fn kind_named(name: &str) -> Option<Kind> {
-    let all = [Kind::String, Kind::List, Kind::Set, Kind::Hash, Kind::SortedSet];
-    all.into_iter().find(|kind| kind.name() == name)
+    Kind::ALL.into_iter().find(|kind| kind.name() == name)
 }
 
 /// The command that reads the whole value of a key.
@@ -18,15 +17,29 @@ pub fn read_command(kind: Kind, key: &[u8]) -> Vec<&[u8]> {
         Kind::Set => vec![b"SMEMBERS", key],
         Kind::Hash => vec![b"HGETALL", key],
         Kind::SortedSet => vec![b"ZRANGE", key, b"0", b"-1", b"WITHSCORES"],
+        Kind::Stream => vec![b"XRANGE", key, b"-", b"+"],
     }
 }
 
 /// The elements in the answer to [`read_command`], in either version of the protocol. A string is
 /// one element, and a missing key has none. Names and values of a hash alternate, as do members and
-/// scores. `None`: this is not such an answer.
+/// scores. For a stream, see [`entries`]. `None`: this is not such an answer.
 pub fn elements(answer: Answer) -> Option<Vec<Vec<u8>>> {
     let mut elements = Vec::new();
     add(answer, &mut elements).then_some(elements)
+}
+
+/// An entry of a stream: its id, and its fields and values alternately.
+pub type StreamEntry = (Vec<u8>, Vec<Vec<u8>>);
+
+/// The entries of a stream in the answer to [`read_command`]. `None`: this is not such an answer.
+pub fn entries(answer: Answer) -> Option<Vec<StreamEntry>> {
+    let Answer::Array(entries) = answer else { return None };
+    let entry = |entry| {
+        let mut words = elements(entry).filter(|words| !words.is_empty())?;
+        Some((words.remove(0), words))
+    };
+    entries.into_iter().map(entry).collect()
 }
 
 fn add(answer: Answer, elements: &mut Vec<Vec<u8>>) -> bool {

@@ -42,6 +42,8 @@ pub enum Situation {
     WatchedKeyChanged,
     /// A client gets an element that it may have waited for.
     ElementTaken,
+    /// A consumer acknowledges an entry of a stream.
+    EntryAcknowledged,
     /// A client pushes an element to one that waits, and at once looks for it.
     ElementHandedOver,
     /// A command takes longer than a turn may, or has a long answer.
@@ -98,7 +100,7 @@ pub enum Situation {
 
 impl Situation {
     /// All situations, in the order of their declaration.
-    pub const ALL: [Self; 45] = [
+    pub const ALL: [Self; 46] = [
         Self::LeaseNearlyOver,
         Self::ReadBeforeFirstCommit,
         Self::TransferOrdered,
@@ -118,6 +120,7 @@ impl Situation {
         Self::MessageHeard,
         Self::WatchedKeyChanged,
         Self::ElementTaken,
+        Self::EntryAcknowledged,
         Self::ElementHandedOver,
         Self::CommandRanLong,
         Self::PageSplit,

@@ -67,6 +67,9 @@ enum Command {
         /// Plays only the seeds in which nodes run short of memory and disk.
         #[arg(long)]
         full_nodes: bool,
+        /// Plays only the seeds in which workers use a stream.
+        #[arg(long)]
+        streams: bool,
         #[command(flatten)]
         changes: Changes,
     },
@@ -173,8 +176,11 @@ fn main() -> ExitCode {
     let arguments = Arguments::parse();
     let result = match arguments.command {
         Command::Run { seed, changes, bug, trace } => one(seed, &changes, bug.as_deref(), trace),
-        Command::Swarm { seeds, jobs, full_nodes, changes } => {
-            Ok(many(seeds, jobs, full_nodes, &changes))
+        Command::Swarm { seeds, jobs, full_nodes, streams, changes } => {
+            let is_wanted = |options: &Options| {
+                (!full_nodes || options.pressure.is_some()) && (!streams || options.workload.stream)
+            };
+            Ok(many(seeds, jobs, &is_wanted, &changes))
         }
         Command::Replay { file } => replay(&file),
         Command::Planted { only, seeds, jobs } => bugs(only.as_deref(), seeds, jobs),
@@ -287,8 +293,12 @@ fn progress(length: u64, what: &str) -> ProgressBar {
     bar
 }
 
-fn many(seeds: Range<u64>, jobs: Option<usize>, full_nodes: bool, changes: &Changes) -> ExitCode {
-    let is_wanted = |options: &Options| !full_nodes || options.pressure.is_some();
+fn many(
+    seeds: Range<u64>,
+    jobs: Option<usize>,
+    is_wanted: &(dyn Fn(&Options) -> bool + Sync),
+    changes: &Changes,
+) -> ExitCode {
     let bar = progress(seeds.end - seeds.start, "seeds");
     let drawn = |seed| Some(changes.world(seed)).filter(is_wanted);
     let before = usage().0;

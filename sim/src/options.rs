@@ -202,6 +202,8 @@ pub struct Workload {
     pub subscribers: usize,
     /// Number of further clients that use lists as queues, and wait for elements.
     pub workers: usize,
+    /// Whether the workers use a stream instead.
+    pub stream: bool,
     /// Whether a further client in cluster mode wants notices of moves.
     pub notices: bool,
     /// Longest value, in bytes.
@@ -388,6 +390,7 @@ impl Workload {
             watchers: 0,
             subscribers: 0,
             workers: 0,
+            stream: false,
             notices: false,
             value_bytes: 8,
             large_bytes: 0,

@@ -292,6 +292,34 @@ fn saved_collections_keep_their_elements_and_deadlines() {
 }
 
 #[test]
+fn saved_streams_keep_their_groups_and_pending_entries() {
+    let (first, second) = (Cluster::start(1, &[]), Cluster::start(1, &[]));
+    let ports = [&first, &second].map(|cluster| cluster.address(0).port());
+    // Two pending entries are gone: one is trimmed, and one is deleted.
+    let lines = "flushall\nxadd s 1 a 1\nxadd s 2 a 2 b 3\nxadd s 3 a 4\nxadd s 4 a 5\nxadd s 5 a 6\n\
+                 xgroup create s g 0\nxgroup create s late $\nxgroup createconsumer s g idle\n\
+                 xreadgroup group g ann count 3 streams s >\nxclaim s g bob 0 2 retrycount 7\n\
+                 xtrim s minid 2\nxdel s 3 5\npexpireat s 4000000000000\nxadd empty maxlen 0 9 a 1\n";
+    until("all is loaded", || load(ports[0], lines.as_bytes(), &[]).2.then_some(()));
+    let (file, well) = session(&["-p", &ports[0].to_string(), "--save", "-"], "");
+    assert!(well, "{file}");
+    until("all is loaded", || load(ports[1], file.as_bytes(), &[]).2.then_some(()));
+    for command in ["xinfo stream s full", "xinfo stream empty", "pexpiretime s"] {
+        let answers = ports.map(|port| {
+            let (said, well) = session(&["-p", &port.to_string()], command);
+            assert!(well, "{command}: {said}");
+            // No command sets the times of a consumer.
+            let lines: Vec<&str> = said.lines().collect();
+            let is_time = |at: usize| at > 0 && lines[at - 1].contains("-time");
+            let kept = (0..lines.len()).filter(|at| !is_time(*at) && !lines[*at].contains("-time"));
+            kept.map(|at| lines[at].to_owned()).collect::<Vec<_>>()
+        });
+        assert!(!answers[0].is_empty());
+        assert_eq!(answers[0], answers[1], "{command}");
+    }
+}
+
+#[test]
 fn watching_continues_after_a_crash_of_the_node() {
     let mut cluster = Cluster::start(1, SEVERAL);
     let port = cluster.address(0).port().to_string();

@@ -275,3 +275,36 @@ fn invalid_bytes_are_refused_while_others_are_served(cluster: &Cluster) {
         assert_eq!(pong, "PONG", "after {what}");
     }
 }
+
+#[test]
+fn readers_of_a_stream_wait_at_any_node() -> RedisResult<()> {
+    let cluster = Cluster::start(3, &[]);
+    let mut producer = connect(&cluster.url(0));
+    let add = |id: &str| cmd("XADD").arg(&["jobs", id, "kind", "mail"]).clone();
+    until("the cluster takes streams", || add("1-*").exec(&mut producer).ok());
+    cmd("XGROUP").arg(&["CREATE", "jobs", "workers", "$"]).exec(&mut producer)?;
+    let reads = [
+        "XREAD BLOCK 0 STREAMS jobs $",
+        "XREADGROUP GROUP workers ann BLOCK 0 STREAMS jobs >",
+        "XREAD BLOCK 0 STREAMS other jobs $ 1-9",
+    ];
+    let readers = (0..).zip(reads).map(|(at, read)| {
+        let url = cluster.url(at);
+        let mut reader = connect(&url);
+        let words: Vec<&str> = read.split(' ').collect();
+        reader.send_packed_command(&cmd(words[0]).arg(&words[1..]).get_packed_command())?;
+        let waits = || Info::ask(&url).expect("INFO works").number("blocked_clients") == 1;
+        until("the reader waits", || waits().then_some(()));
+        // This write reaches the leader behind the first try of the reader.
+        connect(&url).del::<_, ()>("none")?;
+        Ok(reader)
+    });
+    let readers = readers.collect::<RedisResult<Vec<_>>>()?;
+    add("2-0").exec(&mut producer)?;
+    let wanted: Value = cmd("XREAD").arg(&["STREAMS", "jobs", "1-9"]).query(&mut producer)?;
+    for mut reader in readers {
+        assert_eq!(reader.recv_response()?, wanted);
+    }
+    assert_eq!(cmd("XACK").arg(&["jobs", "workers", "2-0"]).query::<u64>(&mut producer)?, 1);
+    Ok(())
+}

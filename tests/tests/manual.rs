@@ -18,12 +18,13 @@ const MARK: &str =
     "<!-- The rest of this page comes from the code: see tests/tests/manual.rs. -->\n";
 
 /// The families of commands in the order of the page: the name in `COMMAND DOCS`, and the heading.
-const FAMILIES: [(&str, &str); 11] = [
+const FAMILIES: [(&str, &str); 12] = [
     ("string", "Strings"),
     ("hash", "Hashes"),
     ("list", "Lists"),
     ("set", "Sets"),
     ("sorted-set", "Sorted sets"),
+    ("stream", "Streams"),
     ("generic", "Keys of any type"),
     ("transactions", "Transactions"),
     ("pubsub", "Channels"),

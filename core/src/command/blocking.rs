@@ -156,22 +156,32 @@ pub(super) const ROWS: &[Spec] = &[
 impl Spec {
     /// Whether the command waits for an element.
     pub fn waits_for_element(&self) -> bool {
-        self.has(WRITE | BLOCKING)
+        self.has(WRITE | BLOCKING) && !self.may_wait_for_entries()
     }
 }
 
 /// The type of the elements that a command waits for.
 pub fn awaited_kind(spec: &Spec) -> Kind {
-    if spec.categories & LIST != 0 { Kind::List } else { Kind::SortedSet }
+    match spec.categories {
+        LIST => Kind::List,
+        SORTEDSET => Kind::SortedSet,
+        _ => Kind::Stream,
+    }
 }
 
 /// The keys from which a command takes an element, in order.
 pub fn awaited_keys<'a>(spec: &Spec, args: &'a Args<'_>) -> impl Iterator<Item = &'a [u8]> {
-    spec.keys_in(args).filter(|(_, keys)| keys.access & DELETE != 0).map(|(at, _)| args.at(at))
+    let all = spec.may_wait_for_entries();
+    spec.keys_in(args)
+        .filter(move |(_, keys)| all || keys.access & DELETE != 0)
+        .map(|(at, _)| args.at(at))
 }
 
 /// How long a command waits; `None` if there is no limit. `Err` is the error to reply with.
 pub fn timeout(spec: &Spec, args: &Args<'_>) -> Result<Option<Span>, &'static str> {
+    if let Some(millis) = spec.wait_for_entries(args) {
+        return Ok((1..=MOST_MILLIS).contains(&millis).then(|| Span::millis(millis)));
+    }
     let counted = matches!(spec.keys[0].places, Places::Counted(_));
     parse_timeout(args.at(if counted { 1 } else { args.len() - 1 }))
 }

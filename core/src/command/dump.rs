@@ -49,6 +49,9 @@ fn dump<'a>(args: &Args<'a>, view: &View<'_>, reply: &mut Reply<'_>) -> Done<'a>
         reply.null();
         return Ok(());
     };
+    if value.content.kind() == Kind::Stream {
+        return Err("ERR DUMP does not know streams".into());
+    }
     afford(value.content, view)?;
     // The payload is about as long as the value. So one that is too long is never built.
     if reply.takes(value.content.bytes()) {
@@ -75,6 +78,7 @@ fn put(content: Content<'_>, now: WallTime, skew: Skew, out: &mut Vec<u8>) -> Fo
     };
     match items.kind() {
         Kind::String => unreachable!("a string has no items"),
+        Kind::Stream => unreachable!("streams are refused"),
         Kind::List => rdb::put_list(out, items.len(), items.iter()),
         Kind::Set => rdb::put_set(out, items.len(), items.iter()),
         Kind::Hash => rdb::put_hash(out, || fields(items, now, skew)),

@@ -39,6 +39,8 @@ pub enum Reason {
     Copies,
     /// It reads the history of a partition.
     Follows,
+    /// It changes a stream, or waits for its entries.
+    Numbers,
 }
 
 impl Reason {
@@ -50,6 +52,7 @@ impl Reason {
             Self::Orders => "the order of a list cannot be merged",
             Self::Copies => "it copies a whole value",
             Self::Follows => "replicas have no common order of changes",
+            Self::Numbers => "two nodes could give entries the same id",
         }
     }
 }
@@ -66,7 +69,7 @@ impl Unmergeable {
     /// Replies with an error that names the command and the reason.
     #[cold]
     pub fn put(&self, reply: &mut Reply<'_>) {
-        let (name, reason) = (self.name.to_ascii_uppercase(), self.reason.text());
+        let (name, reason) = (self.name.to_ascii_uppercase().replace('|', " "), self.reason.text());
         let (space, option) = self.option.map_or(("", ""), |option| (" ", option));
         reply.error_format(format_args!(
             "ERR {name}{space}{option} is not available in an eventual keyspace: {reason}"
@@ -140,6 +143,8 @@ mod tests {
             ("WATCH k", "WATCH", "it cannot see writes on other nodes"),
             ("BLPOP k 0", "BLPOP", "the order of a list cannot be merged"),
             ("lpush k v", "LPUSH", "the order of a list cannot be merged"),
+            ("XADD k * f v", "XADD", "two nodes could give entries the same id"),
+            ("XGROUP DESTROY k g", "XGROUP DESTROY", "two nodes could give entries the same id"),
             ("SORT k STORE d", "SORT STORE", "it copies a whole value"),
             ("CHANGES 1 $", "CHANGES", "replicas have no common order of changes"),
         ] {

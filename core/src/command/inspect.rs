@@ -150,6 +150,7 @@ fn encoding_of(content: Content<'_>) -> &'static str {
         Kind::Set | Kind::Hash => "hashtable",
         Kind::SortedSet if listed(128, |item| score_of(item).1.len() <= LISTED_ITEM) => "listpack",
         Kind::SortedSet => "skiplist",
+        Kind::Stream => "stream",
         Kind::List if items.bytes() <= LISTED_LIST => "listpack",
         Kind::List | Kind::String => "quicklist",
     }

@@ -14,6 +14,29 @@ pub fn spoil(op: &mut Vec<u8>, start: usize, bug: Bug, wall: WallTime, store: &S
     if planted!(WatchedComparedOnArrival, bug) {
         compare_watched(op, start, wall, store);
     }
+    if planted!(IdFromLeadersClock, bug) {
+        id_from_wall_clock(op, start, wall);
+    }
+}
+
+#[cfg(not(feature = "planted"))]
+fn id_from_wall_clock(_: &mut Vec<u8>, _: usize, _: WallTime) {}
+
+/// Replaces the `*` of XADD with the millisecond of the leader's wall clock.
+#[cfg(feature = "planted")]
+fn id_from_wall_clock(op: &mut Vec<u8>, start: usize, wall: WallTime) {
+    use crate::command::operation::{command_of, encode};
+    use crate::resp::ArgsBuffer;
+
+    let (encoded, id) = (op[start..].to_vec(), alloc::format!("{}-*", wall.0));
+    let Some(command) = command_of(&encoded).filter(|it| it.spec.name == "xadd") else { return };
+    let (mut places, mut buffer, mut bytes) =
+        (ArgsBuffer::default(), ArgsBuffer::default(), Vec::new());
+    let args = command.args(&mut places).expect("it was just encoded");
+    let words: Vec<&[u8]> =
+        args.iter().map(|it| if it == b"*" { id.as_bytes() } else { it }).collect();
+    op.truncate(start);
+    encode(command.spec, command.keyspace, &buffer.compose(&mut bytes, &words), op);
 }
 
 #[cfg(not(feature = "planted"))]

@@ -131,7 +131,7 @@ impl<'a> Options<'a> {
     ) -> Result<Vec<&'s [u8]>, Stop<'static>> {
         let Some(value) = source.value(name)? else { return Ok(Vec::new()) };
         let items = match value.content {
-            Content::Items(items) if items.kind() != Kind::Hash => items,
+            Content::Items(items) if !matches!(items.kind(), Kind::Hash | Kind::Stream) => items,
             _ => return Err(texts::WRONG_TYPE.into()),
         };
         // Patterns read keys that the arguments do not name.

@@ -9,6 +9,7 @@ use crate::command::connection::{
 use crate::command::run::Run;
 use crate::command::sorted_sets::{combine, members, pop, range};
 use crate::command::spec::Spec;
+use crate::command::streams;
 use crate::command::{
     blocking, changes, channels, expiry, field_expiry, hashes, inspect, keys, lists, numbers, ring,
     scan, set_operations, sets, shared_settings, sort, strings, substrings, transaction, users,
@@ -50,6 +51,11 @@ const FAMILIES: &[&[Spec]] = &[
     pop::ROWS,
     range::ROWS,
     sort::ROWS,
+    streams::entries::ROWS,
+    streams::groups::ROWS,
+    streams::info::ROWS,
+    streams::pending::ROWS,
+    streams::read::ROWS,
     strings::ROWS,
     substrings::ROWS,
     transaction::ROWS,

@@ -408,6 +408,8 @@ pub enum Bug {
     EvictedByName,
     /// A follower that is short of memory evicts keys by itself.
     ReplicaEvictsAlone,
+    /// `XADD *` takes its id from the wall clock of the leader.
+    IdFromLeadersClock,
 }
 
 impl Bug {

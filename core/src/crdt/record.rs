@@ -286,7 +286,10 @@ impl<'a> Record<'a> {
 
     #[inline]
     fn named_kind(self) -> Option<Kind> {
-        Kind::ALL.get(usize::from(self.0[0] >> KIND_SHIFT & 7)).copied()
+        Kind::ALL
+            .get(usize::from(self.0[0] >> KIND_SHIFT & 7))
+            .copied()
+            .filter(|it| *it != Kind::Stream)
     }
 
     #[inline]

@@ -9,6 +9,9 @@
 //! time: engines compare the number of their questions with the leader's, and ask again if they
 //! differ.
 //!
+//! Clients that wait for entries of a stream are its *readers*. They get neither offers nor claims.
+//! After each write of their key, the leader tells those that would find something.
+//!
 //! **Invariant: while clients wait for a key, each of its elements was offered to one of them
 //! within the last 100 ms.**
 //!
@@ -18,7 +21,7 @@ use alloc::collections::{BTreeMap, BTreeSet, VecDeque};
 use alloc::vec::Vec;
 use core::hint::cold_path;
 
-use crate::command::{self, Use, awaited_keys, awaited_kind};
+use crate::command::{self, Awaited, Use, awaited_keys, awaited_kind};
 use crate::config::planted;
 use crate::context::{Context, Request};
 use crate::ids::{EngineId, Index, Key, Keyspace, Life, NodeId, PartitionId};
@@ -26,7 +29,7 @@ use crate::message::{Finding, Query, QueryReply, Question};
 use crate::replica::Replica;
 use crate::replica::claims::{Claims, Names};
 use crate::resp::ArgsBuffer;
-use crate::store::{Content, Kind};
+use crate::store::{Content, Kind, Stream};
 use crate::time::{Instant, Span};
 
 /// Time limit for a client to take an element. After that, the leader offers it to the next client.
@@ -76,6 +79,8 @@ struct Wait {
     names: Vec<Vec<u8>>,
     /// The list into which it moves the element.
     target: Option<Vec<u8>>,
+    /// The entries for which a reader waits.
+    entries: Option<Awaited>,
 }
 
 /// The clients that wait for one key.
@@ -83,9 +88,17 @@ struct Wait {
 struct Queue {
     /// The client that has waited longest comes first.
     waiters: BTreeSet<(Instant, Waiter)>,
+    readers: BTreeSet<(Instant, Waiter)>,
     /// Number of clients that were offered an element and have not tried to take it yet.
     told: usize,
     told_until: Instant,
+}
+
+impl Queue {
+    /// The clients that wait as this one does.
+    fn line_of(&mut self, wait: &Wait) -> &mut BTreeSet<(Instant, Waiter)> {
+        if wait.entries.is_some() { &mut self.readers } else { &mut self.waiters }
+    }
 }
 
 #[derive(Debug)]
@@ -111,6 +124,19 @@ impl Blocked {
         self.writes.extend(names.map(|name| Write { index, name, takes: false }));
     }
 
+    /// Notes that the keys of the consumers at an engine may be gone after the entry at `index`.
+    fn note_consumers(&mut self, index: Index, of: (NodeId, EngineId)) {
+        let consumers = self.waits.iter().filter(|(waiter, wait)| {
+            matches!(wait.entries, Some(Awaited::Unread(..))) && (waiter.node, waiter.engine) == of
+        });
+        let names: BTreeSet<_> = consumers.flat_map(|(_, wait)| &wait.names).collect();
+        self.writes.extend(names.into_iter().map(|it| Write {
+            index,
+            name: it.clone(),
+            takes: false,
+        }));
+    }
+
     /// The batch that was to become the entry `from` becomes several, the last at `to`.
     pub(super) fn move_writes(&mut self, from: Index, to: Index) {
         for write in self.writes.iter_mut().rev().take_while(|write| write.index == from) {
@@ -129,7 +155,7 @@ impl Blocked {
         for name in &wait.names {
             let queue = self.queues.entry(name.clone()).or_default();
             let queue = queue.entry(wait.keyspace).or_default();
-            queue.waiters.insert((wait.since, waiter));
+            queue.line_of(&wait).insert((wait.since, waiter));
         }
         self.waits.insert(waiter, wait);
     }
@@ -139,7 +165,7 @@ impl Blocked {
         for name in &wait.names {
             if let Some(queues) = self.queues.get_mut(name) {
                 let queue = queues.get_mut(&wait.keyspace);
-                queue.map(|queue| queue.waiters.remove(&(wait.since, waiter)));
+                queue.map(|queue| queue.line_of(&wait).remove(&(wait.since, waiter)));
             }
             self.drop_unused(name);
         }
@@ -147,7 +173,7 @@ impl Blocked {
 
     fn drop_unused(&mut self, name: &[u8]) {
         if let Some(queues) = self.queues.get_mut(name) {
-            queues.retain(|_, queue| queue.told > 0 || !queue.waiters.is_empty());
+            queues.retain(|_, queue| queue.told + queue.waiters.len() + queue.readers.len() > 0);
             if queues.is_empty() {
                 self.queues.remove(name);
             }
@@ -293,7 +319,7 @@ impl Replica {
         let spec = buffer.decode(args).ok().and_then(|args| {
             command::resolve(&args)
                 .ok()
-                .filter(|spec| spec.waits_for_element())
+                .filter(|spec| spec.waits_for_element() || spec.may_wait_for_entries())
                 .map(|spec| (spec, args))
         });
         let Some((spec, args)) = spec else {
@@ -306,10 +332,12 @@ impl Replica {
         }
         let now = context.now.mono;
         let names: Vec<Vec<u8>> = awaited_keys(spec, &args).map(<[u8]>::to_vec).collect();
+        let entries = Awaited::of(spec, &args);
         let since = Instant(now.0.saturating_sub(waited.0));
         let kind = awaited_kind(spec);
         // The command refuses a key of another type only when it begins.
         let refused = waited == Span(0)
+            && entries.is_none()
             && names.iter().any(|name| {
                 let value = self.store.get(Key { keyspace, name });
                 value.is_some_and(|value| value.content.kind() != kind)
@@ -318,13 +346,17 @@ impl Replica {
             return self.blocked.tell(self.id, waiter, context);
         }
         let target = spec.keys_in(&args).nth(names.len()).map(|(at, _)| args.at(at).to_vec());
-        let wait = Wait { since, kind, keyspace, names: names.clone(), target };
+        let wait = Wait { since, kind, keyspace, names: names.clone(), target, entries };
         self.blocked.add(waiter, wait);
         // Entries on their way may bring elements too.
-        let index = if self.batch.is_empty() { self.raft.log.last() } else { self.batch_index() };
         for name in names {
-            self.blocked.note(index, &name, false);
+            self.blocked.note(self.last_write(), &name, false);
         }
+    }
+
+    /// The entry of the last write that this leader has taken.
+    fn last_write(&self) -> Index {
+        if self.batch.is_empty() { self.raft.log.last() } else { self.batch_index() }
     }
 
     /// Counts the questions of a series for the engine that has asked them.
@@ -335,6 +367,8 @@ impl Replica {
         series: u64,
         sent: u64,
     ) -> Finding<'static> {
+        // No write names a stream that expires or is evicted.
+        self.blocked.note_consumers(self.last_write(), (from, query.engine));
         let known = self.blocked.series_of((from, query.engine), query.life, series);
         let (received, answered) = known.map_or((0, 0), |known| (known.received, known.answered));
         Finding::Received { series, sent, received, answered }
@@ -453,10 +487,8 @@ impl Replica {
         let claimed = self.blocked.claims.advance(self.applied, context.now.mono);
         for name in self.blocked.changed(self.applied, context.now.mono) {
             let claims = claimed.contains(&name);
-            if !claims && self.blocked.claims.has_offer(&name) {
-                // Clients that came after the elements wait for those that came before.
-                continue;
-            }
+            // Clients that came after the elements wait for those that came before.
+            let is_open = claims || !self.blocked.claims.has_offer(&name);
             let keyspaces: Vec<Keyspace> = self
                 .blocked
                 .queues
@@ -466,9 +498,36 @@ impl Replica {
                 .copied()
                 .collect();
             for keyspace in keyspaces {
-                self.serve_key(Key { keyspace, name: &name }, claims, context);
+                let key = Key { keyspace, name: &name };
+                self.serve_readers(key, context);
+                if is_open {
+                    self.serve_key(key, claims, context);
+                }
             }
             self.blocked.drop_unused(&name);
+        }
+    }
+
+    /// Tells the readers of a key that would find something.
+    fn serve_readers(&mut self, key: Key<'_>, context: &mut Context<'_>) {
+        let Some(queue) = self.blocked.queue(key).filter(|it| !it.readers.is_empty()) else {
+            return;
+        };
+        let stream = match self.content(key, context) {
+            Some(Content::Items(items)) if items.kind() == Kind::Stream => Some(Stream::of(items)),
+            _ => None,
+        };
+        let awaited =
+            |waiter: &Waiter| Some((*waiter, self.blocked.waits[waiter].entries.as_ref()?));
+        let woken =
+            Awaited::woken(key.name, stream, queue.readers.iter().filter_map(|it| awaited(&it.1)));
+        if !woken.is_empty() && woken.len() < queue.readers.len() {
+            // If a woken consumer does not come, its entries go to the next one.
+            self.blocked.told.push_back((context.now.mono.plus(PATIENCE), key.name.to_vec()));
+        }
+        for waiter in woken {
+            self.blocked.remove(waiter);
+            self.blocked.tell(self.id, waiter, context);
         }
     }
 

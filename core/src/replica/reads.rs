@@ -16,6 +16,7 @@ use crate::replica::Replica;
 use crate::replica::changes::anyone_tells;
 use crate::replica::forwarding::{OVERTAKEN, Outbox};
 use crate::resp::{Args, ArgsBuffer, Proto};
+use crate::ring::Level;
 use crate::time::Span;
 
 /// The expected size of the first reads, in bytes.
@@ -292,8 +293,12 @@ impl Replica {
         let log = self.applied_at();
         let reading = Reading {
             log,
-            // Without deadlines, the time does not matter.
-            clock: if self.store.may_expire() { self.clock(context) } else { log },
+            // Without deadlines, the time matters only for the idle times in streams.
+            clock: if self.store.may_expire() || spec.level == Level::STREAMS {
+                self.clock(context)
+            } else {
+                log
+            },
             chance,
             found: &found,
             steps: context.config.limits.steps,

@@ -17,11 +17,14 @@ pub enum Kind {
     Hash,
     /// Different members, ordered by their scores.
     SortedSet,
+    /// Entries in the order of their ids.
+    Stream,
 }
 
 impl Kind {
     /// All types, in the order of their numbers.
-    pub const ALL: [Self; 5] = [Self::String, Self::List, Self::Set, Self::Hash, Self::SortedSet];
+    pub const ALL: [Self; 6] =
+        [Self::String, Self::List, Self::Set, Self::Hash, Self::SortedSet, Self::Stream];
 
     /// The name that TYPE replies with.
     pub fn name(self) -> &'static str {
@@ -31,6 +34,7 @@ impl Kind {
             Self::Set => "set",
             Self::Hash => "hash",
             Self::SortedSet => "zset",
+            Self::Stream => "stream",
         }
     }
 
@@ -45,7 +49,7 @@ impl Kind {
 pub enum Content<'a> {
     /// A string.
     Text(Text<'a>),
-    /// A list, set, hash or sorted set.
+    /// A list, set, hash, sorted set or stream.
     Items(Items<'a>),
 }
 
@@ -106,7 +110,7 @@ impl<'a> Content<'a> {
 pub(super) enum Body {
     /// A string.
     Text(Blocks),
-    /// A list, set, hash or sorted set.
+    /// A list, set, hash, sorted set or stream.
     Items(Collection),
 }
 

@@ -47,6 +47,8 @@ pub enum EventClass {
     Expired = 6,
     /// Keys that are evicted.
     Evicted = 7,
+    /// Streams.
+    Stream = 8,
     /// Keys that are created.
     New = 10,
 }
@@ -59,6 +61,7 @@ impl From<Kind> for EventClass {
             Kind::Set => Self::Set,
             Kind::Hash => Self::Hash,
             Kind::SortedSet => Self::SortedSet,
+            Kind::Stream => Self::Stream,
         }
     }
 }

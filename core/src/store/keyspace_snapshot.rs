@@ -15,10 +15,10 @@ use crate::store::Version;
 use crate::store::collection::{Layout, verify};
 use crate::store::content::{Body, Content, Kind};
 use crate::store::deadline::Deadline;
+use crate::store::pieces::{Partial, Place};
 use crate::store::record::INLINE_MOST;
 use crate::store::segment::{Entry, Segment};
 use crate::store::slots::prefix;
-use crate::store::stream::{Partial, Place};
 use crate::store::table::Directory;
 use crate::store::waste::Waste;
 

@@ -19,6 +19,7 @@ mod offset;
 mod order;
 mod part;
 mod patch;
+mod pieces;
 mod record;
 mod scan;
 mod segment;
@@ -47,6 +48,9 @@ pub(crate) use eviction::Candidate;
 pub(crate) use offset::Offset;
 pub(crate) use order::Due;
 pub(crate) use patch::{Baseline, Patch};
+pub use stream::{
+    Consumer, ConsumerGroup, Pending, Stream, StreamEdit, StreamEntry, StreamHead, StreamId, Word,
+};
 pub use table::Edited;
 pub use text::{Blocks, Text};
 pub use transfer::{Exported, ITEM_COST, KeySet};

@@ -40,6 +40,11 @@ impl Store {
         Offset::take(&mut Reader::new(self.get(OFFSET)?.text().ok()?.whole()?)).ok()
     }
 
+    /// Milliseconds by which the time of the log is ahead of Unix time, as far as the log says.
+    pub(crate) fn skew(&self) -> i64 {
+        self.offset().map_or(0, |offset| offset.millis)
+    }
+
     /// Notes an offset.
     pub(crate) fn set_offset(&mut self, offset: Offset, version: Version) {
         if offset.millis == 0 {

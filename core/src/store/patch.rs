@@ -221,7 +221,7 @@ mod tests {
 
     #[test]
     fn a_small_change_of_a_large_value_costs_little() {
-        for kind in Kind::ALL {
+        for kind in Kind::ALL.into_iter().filter(|kind| *kind != Kind::Stream) {
             let mut pair = Pair::new(1_024);
             match kind {
                 Kind::String => pair.source.set(KEY, &vec![1; 4 << 20], None, Version(0)),

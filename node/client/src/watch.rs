@@ -51,10 +51,10 @@ pub enum ChangeKind {
         /// When the key expires; `None`: never.
         ends_at: Option<SystemTime>,
     },
-    /// The key has a new or changed list, set, hash or sorted set. The elements are not reported:
+    /// The key has a new or changed collection, such as a list. The elements are not reported:
     /// read them with a Redis client.
     Edited {
-        /// The type of the collection, as Redis names it: `list`, `set`, `hash` or `zset`.
+        /// The type of the collection, as Redis names it: `list`, `set`, `hash`, `zset`, `stream`.
         collection: String,
         /// When the key expires; `None`: never.
         ends_at: Option<SystemTime>,

@@ -9,7 +9,7 @@ use super::text;
 use crate::answer::Answer;
 use crate::bounds::Bounds;
 use crate::local_client::{CommandError, Expiry, Session};
-use crate::value::{elements, kind_named, read_command};
+use crate::value::{elements, entries, kind_named, read_command};
 
 /// Longest JSON of a collection.
 const MOST_JSON: usize = 1 << 20;
@@ -74,11 +74,17 @@ async fn find_collection(
     if matches!(memory, Answer::Integer(bytes) if bytes > MOST_MEMORY) {
         return Err(too_long());
     }
-    let found = elements(session.run(&read_command(kind, key)).await?).unwrap_or_default();
+    let answer = session.run(&read_command(kind, key)).await?;
     let expiry = match session.run(&[b"PTTL", key]).await? {
         Answer::Integer(left @ 0..) => Expiry::After(Duration::from_millis(left.cast_unsigned())),
+        // The key was deleted meanwhile.
+        Answer::Integer(-2) if kind == Kind::Stream => return Ok(None),
         _ => Expiry::Never,
     };
+    if kind == Kind::Stream {
+        return shown(kind, stream_to_json(answer), expiry);
+    }
+    let found = elements(answer).unwrap_or_default();
     // The key may have been deleted meanwhile.
     if found.is_empty() {
         return Ok(None);
@@ -86,8 +92,17 @@ async fn find_collection(
     if found.iter().map(|element| element.len() + 1).sum::<usize>() > MOST_JSON {
         return Err(too_long());
     }
+    shown(kind, to_json(kind, found), expiry)
+}
+
+/// A collection, unless it has no JSON or a long one.
+fn shown(
+    kind: Kind,
+    json: Option<Value>,
+    expiry: Expiry,
+) -> Result<Option<(Found, Expiry)>, CommandError> {
     let not_text = || CommandError::Invalid("the collection has elements that are not text".into());
-    let value = to_json(kind, found).ok_or_else(not_text)?;
+    let value = json.ok_or_else(not_text)?;
     if value.to_string().len() > MOST_JSON {
         return Err(too_long());
     }
@@ -115,8 +130,16 @@ fn to_json(kind: Kind, elements: Vec<Vec<u8>>) -> Option<Value> {
             let score = |text: String| serde_json::from_str(&text).unwrap_or(Value::String(text));
             pairs.map(|(member, text)| json!({"member": member, "score": score(text)})).collect()
         }
-        Kind::String | Kind::List | Kind::Set => texts.collect(),
+        Kind::String | Kind::List | Kind::Set | Kind::Stream => texts.collect(),
     })
+}
+
+/// The entries of a stream as JSON. An entry may repeat a field, so its fields are an array.
+fn stream_to_json(answer: Answer) -> Option<Value> {
+    let entry = |(id, words)| {
+        Some(json!({"id": String::from_utf8(id).ok()?, "fields": to_json(Kind::Stream, words)?}))
+    };
+    entries(answer)?.into_iter().map(entry).collect()
 }
 
 #[cfg(test)]

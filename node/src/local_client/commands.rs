@@ -324,7 +324,15 @@ pub fn check_fits<A: AsRef<[u8]>>(command: &[A]) -> Outcome<()> {
     let words: Vec<&[u8]> = words.map(|word| &word[..word.len().min(64)]).collect();
     let (mut buffer, mut bytes) = (ArgsBuffer::default(), Vec::new());
     let args = buffer.compose(&mut bytes, &words);
-    let fits = |spec: &Spec| may_join(spec) && !spec.has(BLOCKING) && spec.name != "watch";
+    let waits = |spec: &Spec| {
+        if !spec.may_wait_for_entries() {
+            return spec.has(BLOCKING);
+        }
+        // Only the whole command shows which word is an option.
+        let words: Vec<&[u8]> = command.iter().map(AsRef::as_ref).collect();
+        spec.wait_for_entries(&ArgsBuffer::default().compose(&mut Vec::new(), &words)).is_some()
+    };
+    let fits = |spec: &Spec| may_join(spec) && !waits(spec) && spec.name != "watch";
     // The engine refuses unknown commands.
     if args.is_empty() || resolve(&args).is_ok_and(|spec| !fits(spec)) {
         return Err(CommandError::Invalid(DOES_NOT_FIT.to_owned()));

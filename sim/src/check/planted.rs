@@ -5,6 +5,7 @@ mod eventual;
 mod eviction;
 mod moves;
 mod scenarios;
+mod streams;
 
 use driftless_core::config::Bug;
 
@@ -97,6 +98,7 @@ pub fn all() -> Vec<Planted> {
         moves::MOVES,
         eventual::EVENTUAL,
         eviction::EVICTION,
+        streams::STREAMS,
     ];
     let mut all = tables.concat();
     all.sort_by_key(|planted| planted.bug);

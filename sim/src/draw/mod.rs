@@ -4,6 +4,7 @@
 
 mod eventual;
 mod pressure;
+mod streams;
 
 use driftless_core::cluster::GossipTiming;
 use driftless_core::config::{Bug, EngineConfig, Fsync, Limits, Reads, Timing};
@@ -46,6 +47,8 @@ pub mod stream {
     pub const FSYNC: u64 = 12;
     /// Whether there are large values.
     pub const LARGE: u64 = 13;
+    /// Whether workers use a stream.
+    pub const STREAMS: u64 = 70;
     /// Events at the end of leases.
     pub const LEASE_ENDS: u64 = 14;
     /// Whether clients send all kinds of commands.
@@ -142,6 +145,7 @@ pub fn draw(seed: u64) -> Options {
     draw_mixed_commands(&mut Chance::new(root, stream::MIXED_COMMANDS), &mut options);
     draw_subscribers(&mut Chance::new(root, stream::CHANNELS), &mut options.workload);
     draw_workers(&mut Chance::new(root, stream::QUEUES), &mut options);
+    streams::draw(&mut Chance::new(root, stream::STREAMS), &mut options);
     draw_collections(&mut Chance::new(root, stream::COLLECTIONS), &mut options);
     draw_elastic(&mut Chance::new(root, stream::ELASTIC), &mut options);
     draw_ack(&mut Chance::new(root, stream::ACK), &mut options);
@@ -422,6 +426,7 @@ fn draw_workload(chance: &mut Chance, options: &Options) -> Workload {
         subscribers: 0,
         notices: false,
         workers: 0,
+        stream: false,
         users: pick(chance, &[0, 0, 0, 3, 15]),
         permanent_keys: 0,
         in_cluster_mode: pick(chance, &[0, 0, 30, 100]),

@@ -26,6 +26,7 @@ use driftless_core::resp::ArgsBuffer;
 use driftless_core::rng::{Chance, Seed};
 use driftless_core::{NodeId, Outputs, PartitionId, Role, SyncToken};
 
+use crate::check::delivered::Delivered;
 use crate::check::eventual::EventualCheckers;
 use crate::check::heard::Heard;
 use crate::check::popped::Popped;
@@ -219,6 +220,7 @@ pub struct World {
     /// Whether the setting asks for events of keys.
     has_events: bool,
     popped: Popped,
+    delivered: Delivered,
     waiter_first: WaiterFirst,
     chances: Chances,
     args: ArgsBuffer,
@@ -279,6 +281,7 @@ impl World {
             heard: Heard::default(),
             has_events: false,
             popped: Popped::default(),
+            delivered: Delivered::default(),
             waiter_first: WaiterFirst::default(),
             chances: Chances::new(root, clocks),
             eventual: EventualCheckers::default(),

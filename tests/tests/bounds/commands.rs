@@ -6,13 +6,14 @@ use driftless_core::command::{Spec, every, may_join};
 use driftless_core::rdb;
 use driftless_tests::cluster::{Cluster, until};
 
-use crate::requests::{self, HASH, LIST, NEW, SET, SORTED_SET, STRING, key_of};
+use crate::requests::{self, HASH, LIST, NEW, SET, SORTED_SET, STREAM, STRING, key_of};
 use crate::{BOUND, Client, LARGE, REPEATS, capped, encoded, error, serves, small_node};
 
 /// The groups of commands on data. One request of each of their rows must get past its arguments.
-const DATA: &[&str] = &["generic", "hash", "list", "pubsub", "set", "sorted-set", "string"];
+const DATA: &[&str] =
+    &["generic", "hash", "list", "pubsub", "set", "sorted-set", "stream", "string"];
 /// Rows of these groups that have no result.
-const ALWAYS_REFUSED: &[&str] = &["object", "object|freq", "pubsub"];
+const ALWAYS_REFUSED: &[&str] = &["object", "object|freq", "pubsub", "xgroup", "xinfo"];
 /// These need a payload, or another keyspace in the same partition.
 const TESTED_APART: &[&str] = &["move", "restore"];
 
@@ -37,7 +38,8 @@ fn no_command_of_the_table_ends_a_node() {
 #[test]
 fn no_command_on_eventual_keys_ends_a_node() {
     let cluster = small_node(&["--eventual", "0"]);
-    for spec in every().filter(|spec| may_join(spec) && spec.docs.group != "list") {
+    let merges = |spec: &Spec| !matches!(spec.docs.group, "list" | "stream");
+    for spec in every().filter(|spec| may_join(spec) && merges(spec)) {
         walk(&cluster, spec);
     }
 }
@@ -78,6 +80,11 @@ fn fill(client: &mut Client, spec: &Spec) {
         SET => client.run(&["SADD", SET, large]),
         HASH => client.run(&["HSET", HASH, "1", large]),
         SORTED_SET => client.run(&["ZADD", SORTED_SET, "1", large]),
+        STREAM => {
+            client.run(&["XADD", STREAM, "1", "field", large]);
+            client.run(&["XGROUP", "CREATE", STREAM, "1", "0"]);
+            client.run(&["XCLAIM", STREAM, "1", "1", "0", "1", "FORCE", "JUSTID"]);
+        }
         _ => {}
     }
     if key_of(spec) == STRING && may_join(spec) || spec.name.starts_with("sort") {

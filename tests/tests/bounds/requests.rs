@@ -10,6 +10,7 @@ pub(crate) const LIST: &str = "{t}list";
 pub(crate) const SET: &str = "{t}set";
 pub(crate) const HASH: &str = "{t}hash";
 pub(crate) const SORTED_SET: &str = "{t}sorted";
+pub(crate) const STREAM: &str = "{t}stream";
 /// Stands for a new key, which differs for each command of a transaction.
 pub(crate) const NEW: &str = "{t}new";
 
@@ -18,6 +19,8 @@ const OWN: &[(&str, &str)] = &[
     ("shutdown", "ABORT"),
     ("debug|sleep", "0"),
     ("changes", "1 $ COUNT 1000000"),
+    ("xgroup|create", "{t}stream new 0"),
+    ("xtrim", "{t}stream MAXLEN 0"),
     ("zrangestore", "{t}new {t}sorted 0 -1"),
 ];
 
@@ -29,6 +32,7 @@ pub(crate) fn key_of(spec: &Spec) -> &'static str {
         "list" => LIST,
         "set" => SET,
         "hash" => HASH,
+        "stream" => STREAM,
         "sorted-set" => SORTED_SET,
         _ => STRING,
     }
@@ -88,6 +92,9 @@ impl Request<'_> {
             (_, "key") => key_of(self.spec),
             ("count" | "num-matches", _) => self.count,
             ("offset", _) if group == "string" => "500000000",
+            ("id", _) if self.spec.name.starts_with("xread") => "0",
+            ("end", _) if group == "stream" => "+",
+            ("milliseconds", _) if group == "stream" => "1",
             ("min", _) => {
                 if by_name {
                     "-"
@@ -103,7 +110,7 @@ impl Request<'_> {
                 }
             }
             ("end" | "stop", _) => "-1",
-            ("cursor" | "index" | "offset" | "start", _) => "0",
+            ("cursor" | "index" | "min-idle-time" | "offset" | "start", _) => "0",
             ("command", _) => "mget",
             ("command-name", _) => "client",
             ("node", _) => "9999",

@@ -109,8 +109,15 @@ impl KeySpec {
                 (at + 1, usize::try_from(parse_integer(args.get(at)?)?).ok()?)
             }
             Places::Behind(word, from) => (behind(word, from)?, 1),
-            Places::HalfBehind(word, from) => {
-                let first = behind(word, from)?;
+            Places::HalfBehind(word, _) => {
+                let is_at = |at, word: &str| {
+                    args.get(at).map(|it| it.eq_ignore_ascii_case(word.as_bytes()))
+                };
+                let mut first = 2;
+                while !is_at(first - 1, word)? {
+                    // A group and its consumer may have any names.
+                    first += if is_at(first - 1, "GROUP")? { 3 } else { 1 };
+                }
                 (first, (args.len() - first) / 2)
             }
             Places::Found(find) => (find(args)?, 1),

@@ -160,3 +160,22 @@ fn the_setting_chooses_events() {
     assert!(refused.contains("Invalid event class character"), "{refused}");
     assert_eq!(leader.line("CONFIG GETSHARED"), "*2 $22 notify-keyspace-events $0");
 }
+
+#[test]
+fn streams() {
+    check(
+        &mut with_events("KEtn"),
+        "XADD s 1 a 1 -> new s, xadd s
+         XADD s MAXLEN 1 2 a 1 -> xadd s, xtrim s
+         XTRIM s MAXLEN 1 ->
+         XGROUP CREATE s g 0 -> xgroup-create s
+         XREADGROUP GROUP g c STREAMS s > -> xgroup-createconsumer s
+         XCLAIM s g c 0 2 ->
+         XACK s g 2 ->
+         XGROUP SETID s g 0 -> xgroup-setid s
+         XGROUP DELCONSUMER s g c -> xgroup-delconsumer s
+         XGROUP DESTROY s g -> xgroup-destroy s
+         XDEL s 2 -> xdel s
+         XSETID s 5 -> xsetid s",
+    );
+}

@@ -5,6 +5,8 @@
 //! the write finds nothing, and the engine asks again. It also asks again after a loss of messages
 //! or a change of leader (see `questions`).
 //!
+//! XREAD and XREADGROUP wait in the same way, but run once before the first question.
+//!
 //! **Invariant: no element is taken for a client that has got a timeout.** So a timeout waits for
 //! the answer of a write that has begun. If the client disconnects meanwhile, the engine puts the
 //! element back.
@@ -12,9 +14,9 @@
 use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::vec::Vec;
 
-use crate::command::{self, put_back, timeout};
+use crate::command::{self, Spec, put_back, timeout};
 use crate::config::planted;
-use crate::context::Context;
+use crate::context::{Context, writes};
 use crate::engine::clients::questions::{Place, Questions};
 use crate::engine::clients::router::partition_of;
 use crate::engine::clients::{Asked, Clients};
@@ -59,17 +61,22 @@ struct Wait {
     unblocked: bool,
     /// Whether the command puts elements back.
     puts_back: bool,
+    /// Whether the command has to run before the leader is asked.
+    runs_first: bool,
     state: State,
     /// When the engine checks the command again.
     timer: Option<Instant>,
 }
 
 impl Wait {
-    /// Whether its element goes into another list. Then it is safe, whatever happens to the client.
+    /// Whether its element goes into another list, or stays in a stream. Then it is safe, whatever
+    /// happens to the client.
     fn moves(&self) -> bool {
         let mut buffer = ArgsBuffer::default();
         let name = buffer.decode(&self.args).expect("it was encoded here").at(0);
-        name.eq_ignore_ascii_case(b"blmove") || name.eq_ignore_ascii_case(b"brpoplpush")
+        name.eq_ignore_ascii_case(b"blmove")
+            || name.eq_ignore_ascii_case(b"brpoplpush")
+            || command::lookup(name).is_some_and(Spec::may_wait_for_entries)
     }
 }
 
@@ -155,6 +162,18 @@ impl Blocked {
         self.set(number, State::Ready, Some(now));
     }
 
+    /// A command has found nothing, so the leader is asked. XREAD may have found the last ids.
+    fn ask_next(&mut self, number: u64, last_ids: Option<&[u8]>, now: Instant) {
+        let wait = self.waits.get_mut(&number).expect("its answer has come");
+        wait.runs_first = false;
+        if let Some(last_ids) = last_ids {
+            let mut buffer = ArgsBuffer::default();
+            let first = buffer.decode(&wait.args).expect("it was encoded here");
+            wait.args = command::later_try(&first, last_ids);
+        }
+        self.set(number, State::Behind, Some(now));
+    }
+
     /// Forgets a command.
     fn remove(&mut self, number: u64) -> Option<Wait> {
         let wait = self.waits.remove(&number)?;
@@ -172,7 +191,9 @@ impl Clients {
     /// Begins to wait for an element.
     pub(super) fn block(&mut self, asked: &Asked<'_>, context: &mut Context<'_>) {
         let Asked { spec, ref args, ticket, proto, keyspace, .. } = *asked;
-        if let Err(refusal) = command::check(spec, args) {
+        if writes(spec)
+            && let Err(refusal) = command::check(spec, args)
+        {
             return context.reply(ticket, proto, |reply| refusal.put(reply));
         }
         let home = partition_of(spec, args, keyspace, context.partitioning);
@@ -194,15 +215,15 @@ impl Clients {
         let client = context.sessions.client_mut(ticket.client).expect("it has just asked");
         client.held = true;
         client.connection.blocked = true;
-        client.written.add(partition);
-        let now = context.now.mono;
-        let mut bytes = Vec::new();
-        args.put(&mut bytes);
+        if writes(spec) {
+            client.written.add(partition);
+        }
+        let (now, runs_first) = (context.now.mono, spec.may_wait_for_entries());
         let blocked = &mut self.blocked;
         blocked.last += 1;
         let number = blocked.last;
         let (since, until) = (None, span.map(|span| now.plus(span)));
-        let (state, timer, args) = (State::Behind, Some(now), bytes);
+        let (state, timer, args) = (State::Behind, Some(now), command::first_try(spec, args));
         let (unblocked, puts_back) = (false, false);
         let wait = Wait {
             ticket,
@@ -214,6 +235,7 @@ impl Clients {
             until,
             unblocked,
             puts_back,
+            runs_first,
             state,
             timer,
         };
@@ -288,6 +310,7 @@ impl Clients {
             self.withdraw(number, partitions, context);
             return self.end_blocked(number, |reply| reply.raw(&error), context);
         }
+        let over = wait.until.is_some_and(|until| until <= now);
         match wait.state {
             State::Ready if self.resharding.is_paused(now) => {
                 self.blocked.set(number, State::Ready, Some(now.plus(RETRY_AFTER)));
@@ -295,8 +318,12 @@ impl Clients {
             State::Behind if !context.sessions.is_first(wait.ticket) => {
                 self.blocked.set(number, State::Behind, Some(now.plus(CHECK_EVERY)));
             }
+            State::Behind if wait.runs_first && (wait.since.is_none() || !over) => {
+                wait.since.get_or_insert(now);
+                self.blocked.set(number, State::Ready, Some(now));
+            }
             State::Behind | State::Asked => {
-                if wait.until.is_some_and(|until| until <= now) {
+                if over {
                     let write = if wait.unblocked { put_unblocked } else { put_nothing };
                     self.withdraw(number, partitions, context);
                     return self.end_blocked(number, write, context);
@@ -314,7 +341,6 @@ impl Clients {
                 let ticket = Ticket { client: ENGINE, generation: 0, sequence: number, part: 0 };
                 let agreed = Agreed::default();
                 let asked = Asked { spec, args, ticket, keyspace, proto, agreed, home: None };
-                let over = wait.until.is_some_and(|until| until <= now);
                 self.router.ask(partition, &asked, 0, &args, partitions, context);
                 self.blocked.set(number, State::Running, None);
                 if over && planted!(TimeOverWhileTaking, context.config.bug) {
@@ -372,7 +398,8 @@ impl Clients {
                 self.blocked.remove(number);
                 context.sessions.lose(ticket, context.out);
             }
-            Some(Value::Null) if !gone => self.blocked.set(number, State::Behind, Some(now)),
+            Some(Value::Null) if !gone => self.blocked.ask_next(number, None, now),
+            Some(Value::Simple(ids)) if !gone => self.blocked.ask_next(number, Some(ids), now),
             Some(Value::Error(text)) if !gone && is_temporary(text) => {
                 self.blocked.set(number, State::Behind, Some(now.plus(RETRY_AFTER)));
             }

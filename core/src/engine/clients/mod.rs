@@ -266,7 +266,11 @@ impl Clients {
         }
         let notifies = agreed.moves && state.connection.wants_notices();
         let ack = state.connection.ack;
-        let kind = if queues { Kind::Other } else { kind_of(spec) };
+        let kind = if queues || spec.wait_for_entries(args).is_some() {
+            Kind::Other
+        } else {
+            kind_of(spec)
+        };
         if notifies {
             let key = || cluster_mode::routing_key(spec, args);
             let id = home.or_else(|| key().map(|key| context.partitioning.partition_of(key)));
@@ -333,6 +337,7 @@ impl Clients {
                 self.change_subscriptions(asked, partitions, context);
             }
             Scope::Write if asked.spec.waits_for_element() => self.block(asked, context),
+            _ if asked.spec.wait_for_entries(&asked.args).is_some() => self.block(asked, context),
             Scope::Read if asked.spec.id == WATCH => self.watch(asked, partitions, context),
             Scope::WriteUsers if asked.spec.name == "acl|setuser" => {
                 if self.logins.on_set_user(asked, &self.users, context) {

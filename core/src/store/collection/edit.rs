@@ -4,7 +4,7 @@ use alloc::vec::Vec;
 use core::ops::Range;
 
 use crate::bytes::{Malformed, put_short};
-use crate::store::collection::large::{Large, Named};
+use crate::store::collection::large::Large;
 use crate::store::collection::list::List;
 use crate::store::collection::{Collection, Form, Items, Layout, is_item, name_of, packed};
 use crate::store::content::Kind;
@@ -91,7 +91,7 @@ impl<'c> Edit<'c> {
             self.changed = true;
             let old = old.map_or(bytes.len()..bytes.len(), |(range, _)| range);
             if bytes.len() - old.len() + packed::size_of(item) <= self.layout.packed {
-                if kind != Kind::SortedSet {
+                if !matches!(kind, Kind::SortedSet | Kind::Stream) {
                     return packed::put(bytes, old, item);
                 }
                 bytes.drain(old);
@@ -99,9 +99,9 @@ impl<'c> Edit<'c> {
                 let at = next.map_or(bytes.len(), |(range, _)| range.start);
                 return packed::put(bytes, at..at, item);
             }
-            self.named().put(item);
+            self.large().push(item);
         } else {
-            self.changed |= self.named().put_if(item, wanted);
+            self.changed |= self.large().put_if(item, wanted);
         }
     }
 
@@ -115,6 +115,7 @@ impl<'c> Edit<'c> {
             }
             Form::Large(large) => match &mut **large {
                 Large::Named(named) => named.remove(name),
+                Large::Records(records) => records.remove(name),
                 Large::List(_) => unreachable!("the items of a list have no names"),
             },
         };
@@ -184,7 +185,7 @@ impl<'c> Edit<'c> {
         }
     }
 
-    /// Removes a range of elements of a list or a sorted set.
+    /// Removes a range of elements of a list, a sorted set or a stream.
     pub fn remove_at(&mut self, ranks: Range<usize>) {
         self.changed |= !ranks.is_empty();
         if let Some(names) = &mut self.names {
@@ -208,6 +209,11 @@ impl<'c> Edit<'c> {
             Large::Named(named) => {
                 let removed = named.cut(ranks);
                 self.waste.trees.add(removed);
+            }
+            Large::Records(records) => {
+                if let Some(removed) = records.cut(ranks) {
+                    self.waste.trees.add(removed);
+                }
             }
         }
     }
@@ -245,17 +251,12 @@ impl<'c> Edit<'c> {
         }
     }
 
-    fn named(&mut self) -> &mut Named {
-        match self.large() {
-            Large::Named(named) => named,
-            Large::List(_) => unreachable!("the items of a list have no names"),
-        }
-    }
-
     fn list(&mut self) -> &mut List {
         match self.large() {
             Large::List(list) => list,
-            Large::Named(_) => unreachable!("only a list has elements at places"),
+            Large::Named(_) | Large::Records(_) => {
+                unreachable!("only a list has elements at places")
+            }
         }
     }
 }

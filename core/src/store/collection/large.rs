@@ -7,6 +7,7 @@ use core::ops::Range;
 use xxhash_rust::xxh3::{xxh3_64_with_seed, xxh3_128};
 
 use crate::store::collection::list::List;
+use crate::store::collection::records::Records;
 use crate::store::collection::{DEADLINE_SHIFT, Layout, name_of, order_of};
 use crate::store::content::{Kind, Parts};
 use crate::store::tree::{ByHash, Found, Hashed, Keyed, Ordered, Sorted};
@@ -27,12 +28,14 @@ const fn larger(kind: Kind) -> usize {
 pub(super) enum Large {
     Named(Named),
     List(List),
+    Records(Records),
 }
 
 impl Large {
     pub(super) fn new(kind: Kind, layout: Layout) -> Self {
         match kind {
             Kind::List => Self::List(List::new(layout.page)),
+            Kind::Stream => Self::Records(Records::new(layout.page)),
             _ => Self::Named(Named::new(kind, layout)),
         }
     }
@@ -42,6 +45,21 @@ impl Large {
         match self {
             Self::Named(named) => named.put(item),
             Self::List(list) => list.insert(list.items().len(), item),
+            Self::Records(records) => _ = records.put_if(item, |_| true),
+        }
+    }
+
+    /// Adds an item or replaces the one with its name, if `wanted` returns true for that one.
+    #[inline]
+    pub(super) fn put_if(
+        &mut self,
+        item: &[u8],
+        wanted: impl FnOnce(Option<&[u8]>) -> bool,
+    ) -> bool {
+        match self {
+            Self::Named(named) => named.put_if(item, wanted),
+            Self::Records(records) => records.put_if(item, wanted),
+            Self::List(_) => unreachable!("the items of a list have no names"),
         }
     }
 
@@ -49,6 +67,7 @@ impl Large {
         match self {
             Self::Named(named) => named.items.len(),
             Self::List(list) => list.items().len(),
+            Self::Records(records) => records.items.len(),
         }
     }
 
@@ -57,6 +76,7 @@ impl Large {
         match self {
             Self::Named(named) => named.items.bytes(),
             Self::List(list) => list.items().bytes(),
+            Self::Records(records) => records.items.bytes(),
         }
     }
 
@@ -65,6 +85,7 @@ impl Large {
         match self {
             Self::Named(named) => named.items.pages(),
             Self::List(list) => list.items().pages(),
+            Self::Records(records) => records.items.pages(),
         }
     }
 
@@ -86,6 +107,7 @@ impl Large {
         match self {
             Self::Named(named) => named.sum,
             Self::List(list) => list.sum(),
+            Self::Records(records) => records.sum,
         }
     }
 
@@ -94,6 +116,7 @@ impl Large {
         match self {
             Self::Named(named) => named.items.items().fold(0, add),
             Self::List(list) => list.recompute_sum(),
+            Self::Records(records) => records.items.items().fold(0, add),
         }
     }
 
@@ -111,6 +134,9 @@ impl Large {
                 named.items.walk(from..named.items.len()).all(|(_, item)| add(item, 1))
             }
             Self::List(list) => list.factors(from).all(|(item, factor)| add(item, factor)),
+            Self::Records(Records { items, .. }) => {
+                items.walk(from..items.len()).all(|(_, item)| add(item, 1))
+            }
         };
         let complete = parts.done == self.len();
         parts.wrong = complete && parts.sum != self.sum();
@@ -124,12 +150,14 @@ impl Large {
         match self {
             Self::Named(Named { items, .. }) => items.replace(&items.place(last), item),
             Self::List(list) => list.spoil(last, item),
+            Self::Records(Records { items, .. }) => items.replace(&items.place(last), item),
         }
         if rehash {
             let sum = self.recompute_sum();
             match self {
                 Self::Named(named) => named.sum = sum,
                 Self::List(list) => list.set_sum(sum),
+                Self::Records(records) => records.sum = sum,
             }
         }
     }
@@ -140,6 +168,7 @@ impl Large {
                 items.memory() + index.as_ref().map_or(0, Ordered::memory)
             }
             Self::List(list) => list.items().memory(),
+            Self::Records(records) => records.items.memory(),
         };
         size_of::<Self>() + trees
     }
@@ -154,6 +183,7 @@ impl Large {
                 }
             }
             Self::List(list) => waste.trees.add(list.into_items()),
+            Self::Records(records) => waste.trees.add(records.items),
         }
     }
 
@@ -163,6 +193,7 @@ impl Large {
         match self {
             Self::Named(named) => named.check(),
             Self::List(list) => list.items().check(),
+            Self::Records(records) => records.check(),
         }
     }
 }

@@ -75,7 +75,7 @@ impl List {
     /// Inserts an element. Those from `rank` on move up.
     pub(super) fn insert(&mut self, rank: usize, item: &[u8]) {
         let (before, behind) = self.parts(rank..rank, 0);
-        self.items.insert(rank, item);
+        self.items.insert_at(rank, item);
         self.power = self.power.wrapping_mul(BASE);
         self.join(before, xxh3_128(item).wrapping_add(behind.wrapping_mul(BASE)), rank);
     }
@@ -83,7 +83,7 @@ impl List {
     /// Inserts several elements, and hashes the rest of the list only once.
     pub(super) fn insert_all(&mut self, rank: usize, items: &[&[u8]]) {
         let (before, behind) = self.parts(rank..rank, 0);
-        (rank..).zip(items).for_each(|(at, item)| self.items.insert(at, item));
+        (rank..).zip(items).for_each(|(at, item)| self.items.insert_at(at, item));
         let shift = power(BASE, items.len());
         self.power = self.power.wrapping_mul(shift);
         let inserted = self.hash_of(rank..rank + items.len());

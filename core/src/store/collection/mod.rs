@@ -1,4 +1,4 @@
-//! Lists, sets, hashes and sorted sets.
+//! Lists, sets, hashes, sorted sets and streams.
 //!
 //! A collection consists of items, which are byte strings:
 //!
@@ -8,6 +8,7 @@
 //! | set | the member |
 //! | hash | see [`hash`] |
 //! | sorted set | the score in 8 bytes that sort as the scores do, then the member |
+//! | stream | a record: see [`stream`] |
 //!
 //! The items of a small collection are packed: they follow one another, each after its length. A
 //! collection that outgrows [`Layout::packed`] moves into trees of pages and stays there. Trees are
@@ -15,7 +16,7 @@
 //!
 //! What a client can see must not depend on the pages. Items of a packed set or hash have the order
 //! of their arrival; in a tree they are sorted by the hash of their names. A sorted set is sorted
-//! by its items in both forms.
+//! by its items in both forms, and so is a stream.
 
 mod edit;
 mod hash;
@@ -24,6 +25,7 @@ mod list;
 mod packed;
 mod patch;
 mod read;
+mod records;
 mod sorted;
 #[cfg(test)]
 mod tests;
@@ -40,6 +42,7 @@ pub use sorted::{Score, score_of};
 
 use crate::store::collection::large::Large;
 use crate::store::content::{Kind, Parts};
+use crate::store::stream;
 use crate::store::waste::Waste;
 use crate::time::WallTime;
 
@@ -115,6 +118,9 @@ impl Collection {
         let last = self.items().len() - 1;
         let item = self.items().range(last..last + 1).next().map(<[u8]>::to_vec);
         let Some(mut item) = item.filter(|_| self.kind != Kind::SortedSet) else { return false };
+        if self.kind == Kind::Stream && !stream::ends_with_text(&item) {
+            return false;
+        }
         let kept = if self.kind == Kind::Hash { Field::of(&item).value.len() } else { item.len() };
         let Some(byte) = item.last_mut().filter(|_| kept > 0) else { return false };
         *byte ^= 1;
@@ -148,6 +154,7 @@ pub(super) fn is_item(kind: Kind, item: &[u8]) -> bool {
     match kind {
         Kind::String | Kind::List | Kind::Set => true,
         Kind::Hash => Field::parse(item).is_some(),
+        Kind::Stream => stream::is_record(item),
         Kind::SortedSet => {
             let score = item.first_chunk().map(|score| Score(u64::from_be_bytes(*score)));
             score.is_some_and(|score| !score.number().is_nan())
@@ -160,6 +167,7 @@ fn name_of(kind: Kind, item: &[u8]) -> &[u8] {
     match kind {
         Kind::Hash => Field::of(item).name,
         Kind::SortedSet => score_of(item).1,
+        Kind::Stream => stream::name_of(item).expect("records are well formed"),
         Kind::String | Kind::List | Kind::Set => item,
     }
 }
@@ -177,6 +185,6 @@ fn order_of(kind: Kind, item: &[u8]) -> Option<u64> {
     match kind {
         Kind::Hash => Field::of(item).expires_at.map(|at| at.0 << DEADLINE_SHIFT),
         Kind::SortedSet => Some(score_of(item).0.0),
-        Kind::String | Kind::List | Kind::Set => None,
+        Kind::String | Kind::List | Kind::Set | Kind::Stream => None,
     }
 }

@@ -4,7 +4,7 @@ use alloc::vec::Vec;
 use core::ops::Range;
 
 use crate::bytes::Malformed;
-use crate::store::collection::is_item;
+use crate::store::collection::{is_item, name_of};
 use crate::store::content::Kind;
 
 /// The longest item whose length can be written. No packed collection has room for a longer one.
@@ -94,6 +94,10 @@ pub(in crate::store) fn verify(kind: Kind, bytes: &[u8]) -> Result<(), Malformed
         if !is_item(kind, item) || (first >= 128 && len < 128) {
             return Err(Malformed);
         }
+    }
+    let names = fields(bytes).map(|(_, item)| name_of(kind, item));
+    if kind == Kind::Stream && !names.is_sorted_by(|one, next| one < next) {
+        return Err(Malformed);
     }
     if bytes.is_empty() { Err(Malformed) } else { Ok(()) }
 }

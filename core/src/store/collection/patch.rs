@@ -9,11 +9,11 @@ use alloc::vec::Vec;
 use core::cmp::Ordering;
 
 use crate::bytes::{Malformed, Reader, put_short, put_u8, put_u64};
-use crate::store::ITEM_COST;
 use crate::store::collection::large::Large;
 use crate::store::collection::{Collection, Edit, Form, is_item, name_of};
 use crate::store::content::Kind;
-use crate::store::tree::{ByHash, Sequence};
+use crate::store::tree::{Sequence, Slot, Tree};
+use crate::store::{ITEM_COST, stream};
 
 /// Items that are compared before the next search for a shared page. That costs as much as to copy
 /// a few.
@@ -52,6 +52,9 @@ impl Comparison {
             (Large::Named(before), Large::Named(after)) => {
                 self.put_named(new.kind, [before.items(), after.items()], most, out)
             }
+            (Large::Records(before), Large::Records(after)) => {
+                self.put_named(new.kind, [&before.items, &after.items], most, out)
+            }
             _ => unreachable!("both have one kind"),
         };
         (cost, self.ranks == [before.len(), after.len()])
@@ -84,10 +87,10 @@ impl Comparison {
         count * ITEM_COST
     }
 
-    fn put_named(
+    fn put_named<S: Slot>(
         &mut self,
         kind: Kind,
-        [old, new]: [&ByHash; 2],
+        [old, new]: [&Tree<S>; 2],
         most: usize,
         out: &mut Vec<u8>,
     ) -> usize {
@@ -148,7 +151,9 @@ impl Edit<'_> {
         }
         while !reader.is_empty() {
             match (reader.u8()?, reader.short()?) {
-                (0, name) => _ = self.remove(name),
+                (0, name) if kind != Kind::Stream || stream::name_of(name) == Some(name) => {
+                    self.remove(name);
+                }
                 (1, item) if is_item(kind, item) => self.put(item),
                 _ => return Err(Malformed),
             }

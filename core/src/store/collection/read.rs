@@ -75,11 +75,15 @@ impl<'a> Items<'a> {
     /// The item with this name. For all but lists.
     pub fn get(self, name: &[u8]) -> Option<&'a [u8]> {
         match self.form {
+            Form::Packed(bytes) if self.kind == Kind::Stream => {
+                packed::fields(bytes).map(|(_, item)| item).find(|item| item.starts_with(name))
+            }
             Form::Packed(bytes) => {
                 let mut items = packed::fields(bytes).map(|(_, item)| item);
                 items.find(|item| name_of(self.kind, item) == name)
             }
             Form::Large(Large::Named(named)) => named.get(name),
+            Form::Large(Large::Records(records)) => records.find(name).item,
             Form::Large(Large::List(_)) => unreachable!("the items of a list have no names"),
         }
     }
@@ -88,6 +92,7 @@ impl<'a> Items<'a> {
     pub fn at(self, rank: usize) -> Option<&'a [u8]> {
         match self.form {
             Form::Packed(bytes) => packed::fields(bytes).nth(rank).map(|(_, item)| item),
+            Form::Large(Large::Records(records)) => records.items.get(rank),
             Form::Large(_) => self.range(rank..rank.saturating_add(1)).next(),
         }
     }
@@ -110,6 +115,9 @@ impl<'a> Items<'a> {
             Form::Large(Large::List(list)) => {
                 Walk(Source::Sequence(list.items().walk(clamp(list.items().len()))))
             }
+            Form::Large(Large::Records(records)) => {
+                Walk(Source::Sequence(records.items.walk(clamp(records.items.len()))))
+            }
             Form::Large(Large::Named(named)) => {
                 match named.index().filter(|_| self.kind == Kind::SortedSet) {
                     Some(index) => Walk(Source::Ordered(index.walk(clamp(index.len())))),
@@ -128,7 +136,16 @@ impl<'a> Items<'a> {
                 orders.take_while(|other| *other < (Some(order), name)).count()
             }
             Form::Large(Large::Named(named)) => named.rank_of(order, name),
-            Form::Large(Large::List(_)) => unreachable!("the items of a list have no order"),
+            Form::Large(_) => unreachable!("only a sorted set has scores"),
+        }
+    }
+
+    /// The number of records of a stream that are less than a name, or than its first bytes.
+    pub(in crate::store) fn rank_by_name(self, name: &[u8]) -> usize {
+        match self.form {
+            Form::Packed(bytes) => packed::fields(bytes).take_while(|(_, it)| *it < name).count(),
+            Form::Large(Large::Records(records)) => records.rank_of(name),
+            Form::Large(_) => unreachable!("only a stream has records"),
         }
     }
 
@@ -210,7 +227,7 @@ impl<'a> Items<'a> {
         match self.form {
             Form::Packed(bytes) => deadlines(bytes).flatten().filter(|at| *at <= now).count(),
             Form::Large(Large::Named(named)) => named.rank_of(last_order(now), b""),
-            Form::Large(Large::List(_)) => unreachable!("only a hash has fields"),
+            Form::Large(_) => unreachable!("only a hash has fields"),
         }
     }
 

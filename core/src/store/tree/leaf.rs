@@ -71,6 +71,11 @@ impl Slot for Unkeyed {
     }
 }
 
+impl Sorted for Unkeyed {
+    const KEY_BITS: u32 = 0;
+    const EVEN: bool = false;
+}
+
 /// The slot of a tree with keys: the key in the upper 48 bits, the start in the lower 16.
 #[derive(Clone, Copy, Debug)]
 pub(in crate::store) struct Keyed(u64);

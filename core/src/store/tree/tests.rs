@@ -70,11 +70,11 @@ fn a_sequence_behaves_like_a_vector() {
                     model[at] = new;
                 }
                 21..=40 => {
-                    tree.insert(tree.len(), &new);
+                    tree.insert_at(tree.len(), &new);
                     model.push(new);
                 }
                 number if at == model.len() || growing || number < 50 => {
-                    tree.insert(at, &new);
+                    tree.insert_at(at, &new);
                     model.insert(at, new);
                 }
                 _ => {
@@ -154,12 +154,12 @@ fn check_sorted<S: Sorted>() {
 fn neighbours_do_not_copy_a_long_item() {
     let mut tree = Sequence::new(PAGE);
     for item in [&b"a"[..], &vec![7; 100_000], b"b"] {
-        tree.insert(tree.len(), item);
+        tree.insert_at(tree.len(), item);
     }
     let held = tree.clone();
     tree.replace(&tree.place(0), b"c");
-    tree.insert(1, b"d");
-    tree.insert(3, b"e");
+    tree.insert_at(1, b"d");
+    tree.insert_at(3, b"e");
     tree.remove(&tree.place(4));
     let part = tree.cut(1..3);
     let long = |tree: &Sequence| tree.get(1).map(<[u8]>::as_ptr);
@@ -172,7 +172,7 @@ fn neighbours_do_not_copy_a_long_item() {
 fn a_bin_frees_trees_in_steps() {
     let (mut list, mut set) = (Sequence::new(40), Ordered::new(40));
     for number in 0..3000 {
-        list.insert(list.len(), b"0123456789");
+        list.insert_at(list.len(), b"0123456789");
         set.insert(set.gap(set.len()), number, b"01");
     }
     let held = list.clone();
@@ -206,7 +206,7 @@ fn memory_of_items(len: usize) -> usize {
 fn little_memory_is_wasted() {
     let mut list = Sequence::new(PAGE);
     for _ in 0..100_000 {
-        list.insert(list.len(), &[0; 16]);
+        list.insert_at(list.len(), &[0; 16]);
     }
     assert!(list.memory() / list.len() < 16 + 2 + 1);
     assert!(memory_of_items(18) < 18 + 6 + 2);

@@ -5,6 +5,7 @@
 //! deadlines are the exception: see [`fields`].
 
 mod fields;
+mod streams;
 
 use std::collections::BTreeMap;
 use std::fs::{self, File};
@@ -43,7 +44,7 @@ const COMMAND_BYTES: usize = 1 << 20;
 struct Entry {
     key: Vec<u8>,
     kind: Kind,
-    /// See [`elements`].
+    /// See [`elements`]. Of a stream, these are whole commands.
     elements: Vec<Vec<u8>>,
     ends_at: Option<i64>,
     /// Fields of a hash by their deadlines, as far as they have any.
@@ -203,7 +204,9 @@ fn look(
     let mut found = Vec::with_capacity(keys.len());
     let commands = keys.iter().flat_map(|(key, kind)| {
         let deadline = || vec![b"PEXPIRETIME", &key[..]];
-        [deadline(), read_command(*kind, key), deadline()]
+        let is_stream = *kind == Kind::Stream;
+        let read = if is_stream { streams::read_command(key) } else { read_command(*kind, key) };
+        [deadline(), read, deadline()]
     });
     let mut answers = connection.call_all(commands)?.into_iter();
     let mut next = || answers.next().ok_or_else(unexpected);
@@ -214,7 +217,12 @@ fn look(
             again.push(key);
             continue;
         }
-        let elements = elements(refused(all.1)?).ok_or_else(unexpected)?;
+        let elements = match all.1 {
+            Answer::Error(text) if text == "ERR no such key" => continue,
+            answer if kind == Kind::Stream => streams::commands(&key, refused(answer)?),
+            answer => elements(refused(answer)?),
+        };
+        let elements = elements.ok_or_else(unexpected)?;
         match (refused(all.0)?, refused(all.2)?) {
             // The key was gone when its value was read.
             _ if elements.is_empty() => (),
@@ -268,6 +276,11 @@ fn write_entry(out: &mut impl io::Write, entry: &Entry) -> io::Result<()> {
         Kind::Set => ("SADD", 1),
         Kind::Hash => ("HSET", 2),
         Kind::SortedSet => ("ZADD", 2),
+        Kind::Stream => {
+            write_command(out, &[b"DEL", &key[..]])?;
+            elements.iter().try_for_each(|command| out.write_all(command))?;
+            return write_deadline(out, key, ends_at.as_deref());
+        }
     };
     // Without this, a repeated load would add the elements of a list again.
     write_command(out, &[b"DEL", &key[..]])?;
@@ -289,10 +302,11 @@ fn write_entry(out: &mut impl io::Write, entry: &Entry) -> io::Result<()> {
             write_command(out, &command)?;
         }
     }
-    match &ends_at {
-        Some(at) => write_command(out, &[b"PEXPIREAT", &key[..], at.as_bytes()]),
-        None => Ok(()),
-    }
+    write_deadline(out, key, ends_at.as_deref())
+}
+
+fn write_deadline(out: &mut impl io::Write, key: &[u8], at: Option<&str>) -> io::Result<()> {
+    at.map_or(Ok(()), |at| write_command(out, &[b"PEXPIREAT", key, at.as_bytes()]))
 }
 
 /// Cuts elements into parts, each for one command. A part gets no more elements after `most` bytes.

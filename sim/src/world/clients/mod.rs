@@ -11,6 +11,7 @@ mod notices;
 pub(super) mod other_commands;
 mod permanent_keys;
 mod reply;
+mod streams;
 mod strings;
 mod subscribers;
 mod transactions;
@@ -262,6 +263,8 @@ impl World {
         };
         let text: Vec<String> = words.iter().map(shown).collect();
         self.send_command(client, &parts, operations, text.join(" "));
+        let on_answer = self.on_stream_answer(words);
+        self.clients[client].pending.back_mut().expect("it was just sent").on_answer = on_answer;
     }
 
     /// From its next connection on, a client of a scenario uses cluster mode.

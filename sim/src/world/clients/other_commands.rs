@@ -32,6 +32,8 @@ pub(in crate::world) enum OnAnswer {
     Pushed(usize),
     /// The client gets an element, if there is one.
     Popped,
+    /// Check the answer to the command on the stream that has this number.
+    Stream(usize),
     /// The client waits until the end, when it gets an element.
     Woken,
     /// Compare it with the answer of Redis, once the handover of an element is over.
@@ -139,6 +141,7 @@ impl World {
             OnAnswer::Prepared => self.prepared(client, failed),
             OnAnswer::Eventual { id, .. } => self.eventual_answered(client, id, answer),
             OnAnswer::HandedOver => self.waiter_first.answered(client, super::reply::show(answer)),
+            OnAnswer::Stream(number) => self.check_delivery(number, answer),
             OnAnswer::Popped => self.take_element(client, answer),
             OnAnswer::LoggedIn(_)
             | OnAnswer::Published(_)

@@ -54,6 +54,9 @@ impl World {
     }
 
     fn use_queue(&mut self, client: usize) {
+        if self.options.workload.stream {
+            return self.use_stream(client);
+        }
         if client + LAST_WAITERS >= self.clients.len() {
             // The last workers do nothing else.
             let parts: [&[u8]; 3] = [b"BLPOP", LAST.as_bytes(), b"0"];
@@ -140,6 +143,9 @@ impl World {
 
     /// Once the cluster has settled, no element is missing, and a waiting client still gets one.
     pub(in crate::world) fn check_queues(&mut self) {
+        if self.options.workload.stream {
+            return self.check_stream();
+        }
         let workers: Vec<usize> =
             (0..self.clients.len()).filter(|client| self.clients[*client].works).collect();
         let Some(&worker) = workers.first() else { return };

@@ -4,6 +4,7 @@ use driftless_core::command::spec::{Spec, flag};
 use driftless_core::resp::{Items, Value, decode};
 
 use crate::same_as_redis::commands::Command;
+use crate::same_as_redis::streams;
 
 /// What must be equal in the answers to a command.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -52,6 +53,9 @@ pub(super) fn are_same(command: &Command, one: &[u8], other: &[u8]) -> bool {
         return true;
     }
     let spec = command.spec;
+    if spec.docs.group == "stream" {
+        return streams::are_same(command, &value(one), &value(other));
+    }
     let what = if spec.name.ends_with("ttl") || spec.name.ends_with("expiretime") {
         Same::Times
     } else if spec.tips.contains(&"nondeterministic_output_order") {

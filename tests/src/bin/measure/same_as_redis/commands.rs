@@ -82,6 +82,7 @@ impl Maker<'_> {
                 0 => commands.push(Command::of(&["PEXPIRE", self.one_of(&KEYS), "1"])),
                 1..=10 => self.transaction(&mut commands),
                 11..=14 => self.on_a_field(&mut commands),
+                399 | 400 => self.on_streams(&mut commands),
                 _ => commands.push(self.command(&["multi", "watch"])),
             }
         }
@@ -108,7 +109,8 @@ impl Maker<'_> {
             commands.extend(keys.map(|key| Command::of(&["SETNX", key, "1"])));
             commands.push(Command::of(&["WATCH", keys[0], keys[1]]));
             let others = 0..self.chance.up_to(3);
-            commands.extend(others.map(|_| self.command(&["multi", "watch", "ltrim"])));
+            let others = others.map(|_| self.command(&["multi", "watch", "ltrim"]));
+            commands.extend(others.filter(|command| command.spec.docs.group != "stream"));
         }
         commands.push(Command::of(&["MULTI"]));
         let queued = 0..self.chance.up_to(6);
@@ -156,7 +158,7 @@ impl Maker<'_> {
         command
     }
 
-    fn one_of<T: Copy>(&mut self, all: &[T]) -> T {
+    pub(super) fn one_of<T: Copy>(&mut self, all: &[T]) -> T {
         all[self.chance.up_to(all.len() as u64 - 1) as usize]
     }
 
@@ -242,7 +244,7 @@ impl Maker<'_> {
     }
 
     /// Makes one mistake.
-    fn spoil(&mut self, words: &mut Vec<Vec<u8>>) {
+    pub(super) fn spoil(&mut self, words: &mut Vec<Vec<u8>>) {
         let at = self.chance.up_to(words.len() as u64 - 1) as usize;
         // The name of the command stays.
         match if at == 0 { 0 } else { self.chance.up_to(3) } {

@@ -28,9 +28,11 @@ const LEFT_OUT: [(&str, &str); 20] = [
 ];
 
 /// Cases that the random commands avoid, each with its reason.
-pub(super) const AVOIDED: [(&str, &str); 3] = [
+pub(super) const AVOIDED: [(&str, &str); 5] = [
     ("keys created and removed between WATCH and EXEC", "Redis alone counts them as changed"),
     ("LTRIM between WATCH and EXEC", "Redis alone counts a key as changed if nothing is removed"),
+    ("groups and XSETID between WATCH and EXEC", "Driftless alone counts them as changes"),
+    ("the fields of XINFO on radix trees, IDMP and XNACK", "Driftless has none of these"),
     ("SORT by equal texts, or of sets without order", "Redis leaves the order open"),
 ];
 

@@ -8,6 +8,7 @@ mod kills;
 mod meant;
 mod servers;
 mod spread;
+mod streams;
 mod version;
 mod waiters;
 

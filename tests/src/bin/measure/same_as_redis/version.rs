@@ -38,6 +38,10 @@ impl Known {
                 others.entry("this Redis lacks them").or_default().insert(spec.name.to_owned());
                 continue;
             };
+            // These have series of their own.
+            if spec.docs.group == "stream" && (is_random(spec) || spec.may_wait_for_entries()) {
+                continue;
+            }
             if let Some(why) = left_out(spec) {
                 others.entry(why).or_default().insert(spec.name.to_owned());
                 continue;

@@ -84,6 +84,16 @@ impl Filler {
         })
     }
 
+    /// A stream with entries of three fields, whose values have 3, 4 and 16 bytes.
+    pub(super) fn stream(&mut self, key: &str, count: u64) -> Result<(), Failure> {
+        (0..count).try_for_each(|at| {
+            self.add("XADD", key, 1, |_, command| {
+                command.arg("*").arg("sensor").arg(100 + at % 900).arg("value").arg("19.5");
+                command.arg("place").arg(format!("room{at:012}"));
+            })
+        })
+    }
+
     /// A sorted set with members of 18 bytes and random scores, `changes` of which are changed.
     pub(super) fn sorted(&mut self, key: &str, count: u64, changes: u64) -> Result<(), Failure> {
         let mut chance = Chance::new(Seed::from_number(1), 0);

@@ -35,7 +35,7 @@ struct Load {
     most_ratio: f64,
 }
 
-const LOADS: [Load; 5] = [
+const LOADS: [Load; 6] = [
     Load {
         piece: "hash: a field of 18 + 16 bytes",
         copies: 50,
@@ -63,6 +63,13 @@ const LOADS: [Load; 5] = [
         fill: |filler, copy| filler.list(&format!("list{copy}"), COUNT),
         most_bytes: 21.0,
         most_ratio: 1.2,
+    },
+    Load {
+        piece: "stream: an entry of three fields",
+        copies: 40,
+        fill: |filler, copy| filler.stream(&format!("stream{copy}"), COUNT),
+        most_bytes: 44.0,
+        most_ratio: 1.1,
     },
     Load {
         piece: "a key with ten fields of 7 + 8 bytes",

@@ -1,0 +1,287 @@
+//! The entries of a stream: adding, removing and listing them.
+
+use alloc::vec::Vec;
+
+use crate::command::numbers::{integer, length};
+use crate::command::run::{Apply, Done, Keys, Run, Stop, View};
+use crate::command::spec::access::{DELETE, RO, RW};
+use crate::command::spec::flag::{DENYOOM, FAST, READONLY, WRITE};
+use crate::command::spec::{Argument, EDIT, KEY, KeySpec, ONLY_KEY, Spec, TAKE};
+use crate::command::streams::trim::Trim;
+use crate::command::streams::{
+    COUNT, ID, REMOVED_IN_A_STEP, TIMED, ids, is, put_entries, put_id, row,
+};
+use crate::command::texts;
+use crate::resp::{Args, Reply};
+use crate::store::{Stream, StreamId};
+
+const REMOVE: &[KeySpec] = &[KeySpec::one(1, RW | DELETE)];
+
+const STRATEGIES: &[Argument] =
+    &[Argument::word("maxlen", "MAXLEN"), Argument::word("minid", "MINID")];
+const SIGNS: &[Argument] = &[Argument::word("equal", "="), Argument::word("approximately", "~")];
+const TRIM: Argument = Argument::block(
+    "trim",
+    &[
+        Argument::one_of("strategy", STRATEGIES),
+        Argument::one_of("operator", SIGNS).optional(),
+        Argument::string("threshold"),
+        Argument::integer("count").after("LIMIT").optional(),
+    ],
+);
+const START: Argument = Argument::string("start");
+const END: Argument = Argument::string("end");
+
+const EACH_RETURNED: &str = "O(log(N)+M) where M is the number of returned entries.";
+const EACH_REMOVED: &str = "O(log(N)+M) where M is the number of removed entries.";
+
+/// The rows, by name.
+pub(in crate::command) const ROWS: &[Spec] = &[
+    row("xadd", -5, Run::Write(xadd), WRITE | DENYOOM | FAST)
+        .keys(EDIT)
+        .tips(TIMED)
+        .docs("stream", "5.0.0", "Adds an entry to a stream, and returns its id.", EACH_REMOVED)
+        .arguments(&[
+            KEY,
+            Argument::word("nomkstream", "NOMKSTREAM").optional(),
+            TRIM.optional(),
+            Argument::one_of("id-selector", &[Argument::word("auto-id", "*"), ID]),
+            Argument::block("data", &[Argument::string("field"), Argument::string("value")])
+                .multiple(),
+        ]),
+    row("xdel", -3, Run::Write(xdel), WRITE | FAST)
+        .keys(REMOVE)
+        .docs("stream", "5.0.0", "Removes entries from a stream.", "O(log(N)) for each id.")
+        .arguments(&[KEY, ID.multiple()]),
+    row("xlen", 2, Run::Read(xlen), READONLY | FAST)
+        .keys(&[KeySpec::one(1, RO)])
+        .docs("stream", "5.0.0", "Returns the number of entries of a stream.", "O(log(N))")
+        .arguments(ONLY_KEY),
+    row("xrange", -4, Run::Read(xrange), READONLY)
+        .keys(TAKE)
+        .docs("stream", "5.0.0", "Returns the entries in a range of ids.", EACH_RETURNED)
+        .arguments(&[KEY, START, END, COUNT]),
+    row("xrevrange", -4, Run::Read(xrevrange), READONLY)
+        .keys(TAKE)
+        .docs(
+            "stream",
+            "5.0.0",
+            "Returns the entries in a range of ids, the last one first.",
+            EACH_RETURNED,
+        )
+        .arguments(&[KEY, END, START, COUNT]),
+    row("xsetid", -3, Run::Write(xsetid), WRITE | DENYOOM | FAST)
+        .keys(EDIT)
+        .docs("stream", "5.0.0", "Sets the last id and the counters of a stream.", "O(log(N))")
+        .arguments(&[
+            KEY,
+            Argument::string("last-id"),
+            Argument::integer("entries-added").after("ENTRIESADDED").optional(),
+            Argument::string("max-deleted-id").after("MAXDELETEDID").optional(),
+        ]),
+    row("xtrim", -4, Run::Write(xtrim), WRITE)
+        .keys(REMOVE)
+        .tips(TIMED)
+        .docs("stream", "5.0.0", "Removes the oldest entries of a stream.", EACH_REMOVED)
+        .arguments(&[KEY, TRIM]),
+];
+
+/// The id that XADD asks for.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum Wanted {
+    /// `*`.
+    Now,
+    /// `millis-*`.
+    Within(u64),
+    Exact(StreamId),
+}
+
+impl Wanted {
+    fn parse(text: &[u8]) -> Result<Self, &'static str> {
+        if text == b"*" {
+            return Ok(Self::Now);
+        }
+        match ids::parts(text)? {
+            (millis, Some(b"*")) => Ok(Self::Within(millis)),
+            _ => ids::exact(text).map(Self::Exact),
+        }
+    }
+
+    /// The id of the entry that follows `last`.
+    fn after(self, last: StreamId, keys: &Keys<'_>) -> Result<StreamId, &'static str> {
+        let next = last
+            .next()
+            .ok_or("ERR The stream has exhausted the last possible ID, unable to add more items")?;
+        let id = match self {
+            Self::Now => next.max(StreamId::new(keys.now().shifted(-keys.store.skew()).0, 0)),
+            Self::Within(millis) if millis == next.millis => next,
+            Self::Within(millis) => StreamId::new(millis, 0),
+            Self::Exact(id) => id,
+        };
+        if id < next {
+            return Err(
+                "ERR The ID specified in XADD is equal or smaller than the target stream top item",
+            );
+        }
+        Ok(id)
+    }
+}
+
+/// XADD key [NOMKSTREAM] [MAXLEN | MINID [= | ~] threshold [LIMIT count]] * | id field value ....
+fn xadd<'a>(args: &Args<'a>, apply: Apply<'_>, reply: &mut Reply<'_>) -> Done<'a> {
+    let (name, mut trim, mut creates, mut at) = (args.at(1), Trim::default(), true, 2);
+    while let Some(option) = args.get(at) {
+        if let Some(next) = trim.take(args, at)? {
+            at = next;
+        } else if is(option, "NOMKSTREAM") {
+            (creates, at) = (false, at + 1);
+        } else {
+            break;
+        }
+    }
+    let wanted = args.get(at).map(Wanted::parse).transpose()?;
+    trim.check(false)?;
+    let words = args.len().saturating_sub(at + 1);
+    let wanted = wanted.filter(|_| words > 0 && words.is_multiple_of(2)).ok_or(Stop::Arity)?;
+    if wanted == Wanted::Exact(StreamId::MIN) {
+        return Err("ERR The ID specified in XADD must be greater than 0-0".into());
+    }
+    let mut keys = apply.keys()?;
+    let stream = keys.stream(name)?;
+    if stream.is_none() && !creates {
+        reply.null();
+        return Ok(());
+    }
+    let id = wanted.after(stream.map_or(StreamId::MIN, |it| it.head().last_id), &keys)?;
+    let removed = trim.count(stream, Some(id));
+    keys.afford(removed / REMOVED_IN_A_STEP)?;
+    keys.edit_stream(name, |stream| {
+        stream.add(id, (at + 1..args.len()).step_by(2).map(|at| [args.at(at), args.at(at + 1)]));
+        stream.trim(removed);
+    });
+    keys.note_stream("xadd", name);
+    if removed > 0 {
+        keys.note_stream("xtrim", name);
+    }
+    put_id(id, reply);
+    Ok(())
+}
+
+/// XTRIM key MAXLEN | MINID [= | ~] threshold [LIMIT count].
+fn xtrim<'a>(args: &Args<'a>, apply: Apply<'_>, reply: &mut Reply<'_>) -> Done<'a> {
+    let (name, mut trim, mut at) = (args.at(1), Trim::default(), 2);
+    while at < args.len() {
+        at = trim.take(args, at)?.ok_or(texts::SYNTAX)?;
+    }
+    trim.check(true)?;
+    let mut keys = apply.keys()?;
+    let removed = trim.count(keys.stream(name)?, None);
+    keys.afford(removed / REMOVED_IN_A_STEP)?;
+    if removed > 0 {
+        keys.edit_stream(name, |stream| stream.trim(removed));
+        keys.note_stream("xtrim", name);
+    }
+    reply.integer(length(removed));
+    Ok(())
+}
+
+/// XDEL key id [id ...].
+fn xdel<'a>(args: &Args<'a>, apply: Apply<'_>, reply: &mut Reply<'_>) -> Done<'a> {
+    let (name, mut keys, mut removed) = (args.at(1), apply.keys()?, 0);
+    if keys.stream(name)?.is_some() {
+        let ids = args.iter().skip(2).map(ids::exact).collect::<Result<Vec<_>, _>>()?;
+        removed = keys.edit_stream(name, |it| ids.into_iter().filter(|id| it.remove(*id)).count());
+    }
+    if removed > 0 {
+        keys.note_stream("xdel", name);
+    }
+    reply.integer(length(removed));
+    Ok(())
+}
+
+/// XSETID key last-id [ENTRIESADDED entries-added] [MAXDELETEDID max-deleted-id].
+fn xsetid<'a>(args: &Args<'a>, apply: Apply<'_>, reply: &mut Reply<'_>) -> Done<'a> {
+    let (name, id, mut added, mut deleted) = (args.at(1), ids::exact(args.at(2))?, None, None);
+    for at in (3..args.len()).step_by(2) {
+        let (option, value) = (args.at(at), args.get(at + 1).ok_or(texts::SYNTAX)?);
+        if is(option, "ENTRIESADDED") {
+            let count = u64::try_from(integer(value)?);
+            added = Some(count.map_err(|_| "ERR entries_added must be positive")?);
+        } else if is(option, "MAXDELETEDID") {
+            deleted = Some(ids::exact(value)?);
+            if Some(id) < deleted {
+                return Err("ERR The ID specified in XSETID is smaller than the provided max_deleted_entry_id".into());
+            }
+        } else {
+            return Err(texts::SYNTAX.into());
+        }
+    }
+    let mut keys = apply.keys()?;
+    let stream = keys.stream(name)?.ok_or(texts::NO_SUCH_KEY)?;
+    if id < stream.head().max_deleted_id {
+        return Err(
+            "ERR The ID specified in XSETID is smaller than current max_deleted_entry_id".into()
+        );
+    }
+    if Some(id) < stream.last_id() {
+        return Err(
+            "ERR The ID specified in XSETID is smaller than the target stream top item".into()
+        );
+    }
+    if added.is_some_and(|added| added < stream.len() as u64) {
+        return Err(
+            "ERR The entries_added specified in XSETID is smaller than the target stream length"
+                .into(),
+        );
+    }
+    keys.edit_stream(name, |stream| {
+        stream.change_head(|head| {
+            head.last_id = id;
+            head.entries_added = added.unwrap_or(head.entries_added);
+            let deleted = deleted.filter(|id| *id != StreamId::MIN);
+            head.max_deleted_id = deleted.unwrap_or(head.max_deleted_id);
+        });
+    });
+    keys.note_stream("xsetid", name);
+    reply.ok();
+    Ok(())
+}
+
+/// XLEN key.
+fn xlen<'a>(args: &Args<'a>, view: &View<'_>, reply: &mut Reply<'_>) -> Done<'a> {
+    reply.integer(length(view.look_stream(args.at(1))?.map_or(0, Stream::len)));
+    Ok(())
+}
+
+/// XRANGE key start end [COUNT count].
+fn xrange<'a>(args: &Args<'a>, view: &View<'_>, reply: &mut Reply<'_>) -> Done<'a> {
+    range(args, false, view, reply)
+}
+
+/// XREVRANGE key end start [COUNT count].
+fn xrevrange<'a>(args: &Args<'a>, view: &View<'_>, reply: &mut Reply<'_>) -> Done<'a> {
+    range(args, true, view, reply)
+}
+
+fn range<'a>(args: &Args<'a>, reverse: bool, view: &View<'_>, reply: &mut Reply<'_>) -> Done<'a> {
+    let [first, last] = if reverse { [3, 2] } else { [2, 3] }.map(|at| args.at(at));
+    let (first, last, mut count) = (ids::first(first)?, ids::last(last)?, usize::MAX);
+    for at in (4..args.len()).step_by(2) {
+        let value = args.get(at + 1).filter(|_| is(args.at(at), "COUNT")).ok_or(texts::SYNTAX)?;
+        count = usize::try_from(integer(value)?).unwrap_or(0);
+    }
+    match view.look_stream(args.at(1))? {
+        None => reply.array(0),
+        Some(_) if count == 0 => reply.null_array(),
+        Some(stream) => {
+            let entries = stream.entries(stream.ranks(first, last));
+            view.afford(entries.len().min(count))?;
+            if reverse {
+                put_entries(entries.rev().take(count), reply);
+            } else {
+                put_entries(entries.take(count), reply);
+            }
+        }
+    }
+    Ok(())
+}

@@ -1,0 +1,342 @@
+//! The bytes of the records of a stream. Numbers, ids and names sort as their bytes do.
+//!
+//! | part | bytes |
+//! |---|---|
+//! | number | 1 byte below 188, 2 bytes below 12,476; else its length, then the highest byte first |
+//! | id | two numbers |
+//! | name | its bytes, with 255 behind each zero; then two zeros |
+//! | word | twice its length and its bytes; or twice its value plus 1, if it is a decimal number |
+
+use alloc::vec::Vec;
+
+use crate::store::stream::{Consumer, ConsumerGroup, Pending, StreamHead, StreamId};
+use crate::time::WallTime;
+
+/// The first byte of a record.
+pub(super) const HEAD: u8 = 0;
+pub(super) const SHAPE: u8 = 1;
+pub(super) const GROUP: u8 = 2;
+pub(super) const WITHIN_GROUP: u8 = 3;
+/// No number begins with a lower byte. So an entry needs no byte before its id.
+pub(super) const ENTRIES: u8 = 4;
+
+/// The byte behind the number of a group.
+pub(super) const CONSUMER: u8 = 0;
+pub(super) const CONSUMER_NAME: u8 = 1;
+pub(super) const PENDING: u8 = 2;
+pub(super) const OWNED: u8 = 3;
+/// No number begins with this byte, so it ends a range of names.
+pub(super) const END: u8 = u8::MAX;
+
+/// The first bytes of numbers with two bytes, and of longer ones.
+const TWO_BYTES: u8 = 192;
+const LONG: u8 = 240;
+/// The least of these numbers.
+const LEAST_OF_TWO: u64 = (TWO_BYTES - ENTRIES) as u64;
+const LEAST_LONG: u64 = LEAST_OF_TWO + (LONG - TWO_BYTES) as u64 * 256;
+
+/// Most digits of a word that is stored as a number.
+const DIGITS: usize = 18;
+
+/// A field or a value of an entry.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Word<'a> {
+    /// These bytes.
+    Bytes(&'a [u8]),
+    /// The decimal digits of this number.
+    Number(u64),
+}
+
+impl<'a> Word<'a> {
+    /// The shortest form of some bytes.
+    pub(super) fn of(bytes: &'a [u8]) -> Self {
+        let is_plain = matches!(bytes, [b'0'] | [b'1'..=b'9', ..]) && bytes.len() <= DIGITS;
+        if !is_plain || !bytes.iter().all(u8::is_ascii_digit) {
+            return Self::Bytes(bytes);
+        }
+        Self::Number(bytes.iter().fold(0, |sum, digit| 10 * sum + u64::from(digit - b'0')))
+    }
+
+    /// The number of its bytes.
+    pub fn size(self) -> usize {
+        match self {
+            Self::Bytes(bytes) => bytes.len(),
+            Self::Number(number) => number.checked_ilog10().map_or(1, |log| log as usize + 1),
+        }
+    }
+
+    /// Its bytes. Those of a number are written to `digits`.
+    pub fn bytes<'b>(self, digits: &'b mut [u8; 20]) -> &'b [u8]
+    where
+        'a: 'b,
+    {
+        match self {
+            Self::Bytes(bytes) => bytes,
+            Self::Number(mut rest) => {
+                let digits = &mut digits[..self.size()];
+                for digit in digits.iter_mut().rev() {
+                    (*digit, rest) = (b'0' + (rest % 10) as u8, rest / 10);
+                }
+                digits
+            }
+        }
+    }
+
+    /// A copy of its bytes.
+    pub fn to_vec(self) -> Vec<u8> {
+        self.bytes(&mut [0; 20]).to_vec()
+    }
+}
+
+/// A record that is being written, or the first bytes of some names.
+#[derive(Debug)]
+pub(super) struct Record(Vec<u8>);
+
+impl Record {
+    pub(super) fn new() -> Self {
+        Self(Vec::with_capacity(64))
+    }
+
+    /// The first bytes of some records of a group.
+    pub(super) fn within(group: u64, part: u8) -> Self {
+        Self::new().byte(WITHIN_GROUP).number(group).byte(part)
+    }
+
+    pub(super) fn of_head(head: StreamHead) -> Self {
+        let ids = Self::new().byte(HEAD).id(head.last_id).id(head.max_deleted_id);
+        ids.number(head.entries_added).number(head.numbered)
+    }
+
+    pub(super) fn of_group(name: &[u8], group: ConsumerGroup) -> Self {
+        let record = Self::new().byte(GROUP).name(name).number(group.number);
+        record.id(group.last_id).optional(group.entries_read).rest(name)
+    }
+
+    pub(super) fn of_consumer(name: &[u8], consumer: Consumer) -> Self {
+        let record = Self::within(consumer.group, CONSUMER).name(name).number(consumer.number);
+        record.number(consumer.seen_at.0).optional(consumer.active_at.map(|at| at.0)).rest(name)
+    }
+
+    pub(super) fn of_pending(group: u64, pending: Pending) -> Self {
+        let record = Self::within(group, PENDING).id(pending.id).number(pending.owner);
+        record.number(pending.delivered_at.0).number(pending.deliveries)
+    }
+
+    pub(super) fn byte(mut self, byte: u8) -> Self {
+        self.0.push(byte);
+        self
+    }
+
+    pub(super) fn number(self, number: u64) -> Self {
+        if number < LEAST_OF_TWO {
+            self.byte(ENTRIES + number as u8)
+        } else if number < LEAST_LONG {
+            let above = number - LEAST_OF_TWO;
+            self.rest(&[TWO_BYTES + (above >> 8) as u8, above as u8])
+        } else {
+            let bytes = &number.to_be_bytes()[number.leading_zeros() as usize / 8..];
+            self.byte(LONG + bytes.len() as u8).rest(bytes)
+        }
+    }
+
+    fn optional(self, number: Option<u64>) -> Self {
+        self.number(number.map_or(0, |number| number.wrapping_add(1)))
+    }
+
+    pub(super) fn id(self, id: StreamId) -> Self {
+        self.number(id.millis).number(id.sequence)
+    }
+
+    pub(super) fn name(mut self, name: &[u8]) -> Self {
+        for part in name.split_inclusive(|byte| *byte == 0) {
+            self.0.extend_from_slice(part);
+            self.0.extend(part.ends_with(&[0]).then_some(u8::MAX));
+        }
+        self.rest(&[0, 0])
+    }
+
+    pub(super) fn word(self, bytes: &[u8]) -> Self {
+        match Word::of(bytes) {
+            Word::Bytes(bytes) => self.number(2 * bytes.len() as u64).rest(bytes),
+            Word::Number(number) => self.number(2 * number + 1),
+        }
+    }
+
+    pub(super) fn rest(mut self, bytes: &[u8]) -> Self {
+        self.0.extend_from_slice(bytes);
+        self
+    }
+}
+
+impl core::ops::Deref for Record {
+    type Target = [u8];
+
+    fn deref(&self) -> &[u8] {
+        &self.0
+    }
+}
+
+/// The parts of a record that are not read yet. As an iterator, it reads words.
+#[derive(Clone, Debug)]
+pub(super) struct Parts<'a>(pub(super) &'a [u8]);
+
+impl Parts<'_> {
+    fn byte(&mut self) -> Option<u8> {
+        self.0.split_off_first().copied()
+    }
+
+    fn number(&mut self) -> Option<u64> {
+        match self.byte()? {
+            ..ENTRIES => None,
+            first @ ENTRIES..TWO_BYTES => Some((first - ENTRIES).into()),
+            first @ TWO_BYTES..LONG => {
+                Some(LEAST_OF_TWO + (u64::from(first - TWO_BYTES) << 8 | u64::from(self.byte()?)))
+            }
+            first => {
+                let bytes = self.0.split_off(..usize::from(first - LONG))?;
+                let number = bytes.iter().fold(0, |sum, byte| sum << 8 | u64::from(*byte));
+                (number >= LEAST_LONG && bytes.len() <= 8 && bytes[0] != 0).then_some(number)
+            }
+        }
+    }
+
+    fn id(&mut self) -> Option<StreamId> {
+        Some(StreamId::new(self.number()?, self.number()?))
+    }
+
+    /// Passes the end of the next name.
+    fn skip_name(&mut self) -> Option<()> {
+        let end = self.0.windows(2).position(|pair| pair == [0, 0])?;
+        self.0 = &self.0[end + 2..];
+        Some(())
+    }
+
+    /// Passes the first bytes of a record within a group. Returns the group, and the next byte.
+    fn within(&mut self) -> Option<(u64, u8)> {
+        self.byte()?;
+        Some((self.number()?, self.byte()?))
+    }
+
+    /// Whether the rest consists of these words.
+    pub(super) fn are<'w>(&self, mut words: impl Iterator<Item = &'w [u8]>) -> bool {
+        let mut own = self.clone();
+        words.all(|word| own.next() == Some(Word::of(word))) && own.0.is_empty()
+    }
+
+    fn are_words(mut self) -> bool {
+        while !self.0.is_empty() {
+            if self.next().is_none() {
+                return false;
+            }
+        }
+        true
+    }
+}
+
+impl<'a> Iterator for Parts<'a> {
+    type Item = Word<'a>;
+
+    fn next(&mut self) -> Option<Word<'a>> {
+        let number = self.number()?;
+        if number & 1 == 1 {
+            return Some(Word::Number(number >> 1));
+        }
+        self.0.split_off(..usize::try_from(number >> 1).ok()?).map(Word::Bytes)
+    }
+}
+
+pub(super) fn head(record: &[u8]) -> Option<StreamHead> {
+    let mut parts = Parts(record.strip_prefix(&[HEAD])?);
+    let (last_id, max_deleted_id) = (parts.id()?, parts.id()?);
+    let (entries_added, numbered) = (parts.number()?, parts.number()?);
+    Some(StreamHead { last_id, max_deleted_id, entries_added, numbered })
+}
+
+/// The number of a shape, the last millisecond of its entries, and the names of its fields.
+pub(super) fn shape(record: &[u8]) -> Option<(u64, u64, Parts<'_>)> {
+    let mut parts = Parts(record.strip_prefix(&[SHAPE])?);
+    Some((parts.number()?, parts.number()?, parts))
+}
+
+pub(super) fn group(record: &[u8]) -> Option<(&[u8], ConsumerGroup)> {
+    let mut parts = Parts(record);
+    parts.skip_name()?;
+    let (number, last_id) = (parts.number()?, parts.id()?);
+    let entries_read = parts.number()?.checked_sub(1);
+    Some((parts.0, ConsumerGroup { number, last_id, entries_read }))
+}
+
+pub(super) fn consumer(record: &[u8]) -> Option<(&[u8], Consumer)> {
+    let mut parts = Parts(record);
+    let (group, _) = parts.within()?;
+    parts.skip_name()?;
+    let (number, seen_at) = (parts.number()?, WallTime(parts.number()?));
+    let active_at = parts.number()?.checked_sub(1).map(WallTime);
+    Some((parts.0, Consumer { group, number, seen_at, active_at }))
+}
+
+pub(super) fn pending(record: &[u8]) -> Option<Pending> {
+    let mut parts = Parts(record);
+    parts.within()?;
+    let (id, owner) = (parts.id()?, parts.number()?);
+    Some(Pending {
+        id,
+        owner,
+        delivered_at: WallTime(parts.number()?),
+        deliveries: parts.number()?,
+    })
+}
+
+/// The id in the index of a consumer.
+pub(super) fn owned(record: &[u8]) -> Option<StreamId> {
+    let mut parts = Parts(record);
+    parts.within()?;
+    parts.number()?;
+    parts.id()
+}
+
+/// The id of an entry, its shape, and its words.
+pub(super) fn entry(record: &[u8]) -> Option<(StreamId, u64, Parts<'_>)> {
+    let mut parts = Parts(record);
+    Some((parts.id()?, parts.number()?, parts))
+}
+
+/// The name of a record; `None` if it is malformed.
+pub(in crate::store) fn name_of(record: &[u8]) -> Option<&[u8]> {
+    let mut parts = Parts(record);
+    match *record.first()? {
+        HEAD => _ = parts.byte()?,
+        SHAPE => _ = (parts.byte()?, parts.number()?),
+        GROUP => parts.skip_name()?,
+        WITHIN_GROUP => match parts.within()?.1 {
+            CONSUMER => parts.skip_name()?,
+            CONSUMER_NAME => _ = parts.number()?,
+            PENDING => _ = parts.id()?,
+            OWNED => _ = (parts.number()?, parts.id()?),
+            _ => return None,
+        },
+        _ => _ = parts.id()?,
+    }
+    Some(&record[..record.len() - parts.0.len()])
+}
+
+/// Whether bytes of unknown origin are a record.
+pub(in crate::store) fn is_record(record: &[u8]) -> bool {
+    name_of(record).is_some()
+        && match record[0] {
+            HEAD => head(record).is_some(),
+            SHAPE => shape(record).is_some_and(|(.., names)| names.are_words()),
+            GROUP => group(record).is_some(),
+            WITHIN_GROUP => match Parts(record).within() {
+                Some((_, CONSUMER)) => consumer(record).is_some(),
+                Some((_, PENDING)) => pending(record).is_some(),
+                _ => true,
+            },
+            _ => entry(record).is_some_and(|(.., words)| words.are_words()),
+        }
+}
+
+/// Whether the last byte of a record belongs to a value, so that any other byte could stand there.
+pub(in crate::store) fn ends_with_text(record: &[u8]) -> bool {
+    matches!(entry(record).and_then(|(.., words)| words.last()), Some(Word::Bytes([_, ..])))
+}

@@ -1,0 +1,122 @@
+//! Streams. Random arguments hardly ever name a group or an entry that exists, so their commands
+//! come in series, from patterns.
+
+use driftless_core::command::{lookup, subcommand};
+use driftless_core::resp::Value;
+
+use crate::same_as_redis::commands::{Command, Maker};
+
+/// Commands in a series.
+const SERIES: u64 = 60;
+
+/// The word `K` stands for a key, `G` for a group, `C` for a consumer, `I` for an id, `N` for a
+/// number, and `V` for a value. A bar separates choices, and dots separate the words of one.
+const PATTERNS: [&str; 30] = [
+    "XADD K NEXT f V",
+    "XADD K NEXT f V",
+    "XADD K NEXT f|g V |g.V|f.V",
+    "XADD K |NOMKSTREAM MAXLEN.N|MAXLEN.=.N|MAXLEN.~.N|MINID.I NEXT f V",
+    "XADD K I|3-*|0-* V V",
+    "XDEL K I |I",
+    "XTRIM K MAXLEN.N|MINID.I|MAXLEN.~.N|MAXLEN.~.N.LIMIT.N|MAXLEN.N.LIMIT.N",
+    "XSETID K I|NEXT |ENTRIESADDED.N |MAXDELETEDID.I",
+    "XLEN K",
+    "XRANGE|XREVRANGE K I|-|+|(3 I|-|+|(5-0 |COUNT.N",
+    "XREAD |COUNT.N STREAMS K.I|K.+|K.$|K.K.I.I|K.K.+.0",
+    "XGROUP CREATE K G 0|$|I |MKSTREAM |ENTRIESREAD.N",
+    "XGROUP CREATE K G 0 MKSTREAM",
+    "XGROUP SETID K G 0|$|I |ENTRIESREAD.N",
+    "XGROUP CREATECONSUMER.K.G.C|DELCONSUMER.K.G.C|DESTROY.K.G",
+    "XREADGROUP GROUP G C |COUNT.N STREAMS K >",
+    "XREADGROUP GROUP G C COUNT.1 ||NOACK STREAMS K >",
+    "XREADGROUP GROUP G C |COUNT.N STREAMS K.0|K.I|K.K.>.>|K.K.>.0",
+    "XACK K G I |I",
+    "XPENDING K G",
+    "XPENDING K G |IDLE.300000 -|I|(2 +|I N |C",
+    "XCLAIM K G C 0|300000 I |I |IDLE.500000 |RETRYCOUNT.N |FORCE |JUSTID ||LASTID.I",
+    "XCLAIM K G C 0 I I FORCE |TIME.1700000000000",
+    "XAUTOCLAIM K G C 0|300000 0|I|(3 |COUNT.N |JUSTID",
+    "XINFO STREAM K",
+    "XINFO STREAM K FULL |COUNT.N",
+    "XINFO GROUPS K",
+    "XINFO GROUPS K",
+    "XINFO CONSUMERS K G",
+    "COPY|RENAME K K",
+];
+
+/// Fields of XINFO that are not compared: the tree of Redis, and features of Redis 8.6 and later.
+const UNCOMPARED: [&str; 5] = ["radix-tree-", "idmp-", "pids-", "iids-", "nacked-"];
+
+/// Times that differ by less than this many milliseconds count as equal.
+const BETWEEN: u64 = 10_000;
+
+impl Maker<'_> {
+    /// Adds a series of commands on two streams.
+    pub(super) fn on_streams(&mut self, commands: &mut Vec<Command>) {
+        let (mut last, mut words) = (0, Vec::new());
+        commands.push(Command::of(&["DEL", "a", "b"]));
+        for _ in 0..SERIES {
+            for choices in self.one_of(&PATTERNS).split(' ') {
+                let choice = self.one_of(&choices.split('|').collect::<Vec<_>>());
+                for word in choice.split('.').filter(|word| !word.is_empty()) {
+                    words.push(self.stream_word(word, &mut last).into_bytes());
+                }
+            }
+            let named = lookup(&words[0]).expect("it is a command");
+            let spec = subcommand(named, &words[1]).unwrap_or(named);
+            if self.chance.chance(1, 12) && !matches!(spec.name, "xreadgroup" | "xadd") {
+                self.spoil(&mut words);
+            }
+            commands.push(Command { spec, words: std::mem::take(&mut words) });
+        }
+    }
+
+    fn stream_word(&mut self, word: &str, last: &mut u64) -> String {
+        match word {
+            "K" => self.one_of(&["a", "a", "a", "a", "b"]).to_owned(),
+            "G" => self.one_of(&["g", "g", "g", "streams", "G"]).to_owned(),
+            "C" => self.one_of(&["ann", "bob", ""]).to_owned(),
+            "V" => self.one_of(&["", "7", "007", "-1", "text", "1234567890123456789"]).to_owned(),
+            "N" => self.one_of(&["-1", "0", "1", "2", "3", "5", "20"]).to_owned(),
+            "I" => {
+                format!("{}{}", self.chance.up_to(*last + 1), self.one_of(&["", "-0", "-0", "-1"]))
+            }
+            "NEXT" => {
+                *last += 1;
+                format!("{last}-*")
+            }
+            _ => word.to_owned(),
+        }
+    }
+}
+
+/// Whether two answers to a command on streams are equal, except for the time between them.
+pub(super) fn are_same(command: &Command, one: &Value<'_>, other: &Value<'_>) -> bool {
+    let name = command.spec.name;
+    match (one, other) {
+        (Value::Array(ones), Value::Array(others)) | (Value::Map(ones), Value::Map(others)) => {
+            let [ones, others] = [ones, others].map(|all| compared(all.clone().collect()));
+            let is_same = |(at, (one, other)): (usize, (&Value<'_>, &Value<'_>))| match (one, other)
+            {
+                (Value::Integer(one @ 0..), Value::Integer(other @ 0..)) => {
+                    let is_idle = name == "xpending" && at == 2
+                        || at > 0 && matches!(ones[at - 1], Value::Bulk(b"idle" | b"inactive"));
+                    let is_time = is_idle || *one > 1 << 40;
+                    one.abs_diff(*other) <= if is_time { BETWEEN } else { 0 }
+                }
+                _ => are_same(command, one, other),
+            };
+            ones.len() == others.len() && ones.iter().zip(&others).enumerate().all(is_same)
+        }
+        _ => one == other,
+    }
+}
+
+/// The parts of an answer, without the fields that are not compared.
+fn compared(mut parts: Vec<Value<'_>>) -> Vec<Value<'_>> {
+    let is_left_out = |part: &Value<'_>| matches!(part, Value::Bulk(name) if UNCOMPARED.iter().any(|it| name.starts_with(it.as_bytes())));
+    while let Some(at) = parts.iter().position(is_left_out) {
+        parts.drain(at..parts.len().min(at + 2));
+    }
+    parts
+}
