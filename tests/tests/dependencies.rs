@@ -10,6 +10,13 @@ fn the_core_depends_on_little() {
 }
 
 #[test]
+fn lua_knows_nothing_of_the_store() {
+    let tree = tree(&["-p", "driftless-lua", "-e", "normal", "--prefix", "none"]);
+    let names: Vec<&str> = tree.lines().filter_map(|line| line.split(' ').next()).collect();
+    assert_eq!(names, ["driftless-lua", "libm", "memchr", "xxhash-rust"]);
+}
+
+#[test]
 fn the_node_has_no_planted_bug() {
     let features = tree(&["-p", "driftless", "-e", "features,normal", "--prefix", "none"]);
     let of_core: Vec<&str> =

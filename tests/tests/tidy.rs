@@ -180,22 +180,27 @@ fn files_and_functions_are_short() {
 /// Banned words in shipped code: the folders, the word, the reason, and the exceptions.
 type Ban = (&'static [&'static str], &'static str, &'static str, &'static [&'static str]);
 
+/// The crates without a standard library.
+const CORES: &[&str] = &["core/src", "core/lua/src"];
+/// The crates that must be deterministic.
+const PURE: &[&str] = &["core/src", "core/lua/src", "sim/src"];
+
 const BANS: &[Ban] = &[
-    (&["core/src"], "std::", "the core has no std", &[]),
-    (&["core/src"], "extern crate std", "the core has no std", &[]),
-    (&["core/src", "sim/src"], "SystemTime", "time is an argument", &[]),
-    (&["core/src", "sim/src"], "std::time", "time is an argument", SIM_TOOL),
-    (&["core/src", "sim/src"], "Instant::now", "time is an argument", SIM_TOOL),
-    (&["core/src", "sim/src"], "thread_rng", "chance is an argument", &[]),
-    (&["core/src", "sim/src"], "rand::rng", "chance is an argument", &[]),
-    (&["core/src", "sim/src"], "getrandom", "chance is an argument", &[]),
-    (&["core/src", "sim/src"], "RandomState", "no order that differs from run to run", &[]),
-    (&["core/src", "sim/src"], ".unwrap()", "`expect` says why it holds", &[]),
-    (&["core/src", "sim/src"], "tokio", "nothing here does I/O", &[]),
-    (&["core/src", "sim/src"], "TcpStream", "nothing here opens a socket", &[]),
-    (&["core/src", "sim/src"], "UdpSocket", "nothing here opens a socket", &[]),
-    (&["core/src"], "println!", "the core does no I/O", &[]),
-    (&["core/src"], "eprintln!", "the core does no I/O", &[]),
+    (CORES, "std::", "the core has no std", &[]),
+    (CORES, "extern crate std", "the core has no std", &[]),
+    (PURE, "SystemTime", "time is an argument", &[]),
+    (PURE, "std::time", "time is an argument", SIM_TOOL),
+    (PURE, "Instant::now", "time is an argument", SIM_TOOL),
+    (PURE, "thread_rng", "chance is an argument", &[]),
+    (PURE, "rand::rng", "chance is an argument", &[]),
+    (PURE, "getrandom", "chance is an argument", &[]),
+    (PURE, "RandomState", "no order that differs from run to run", &[]),
+    (PURE, ".unwrap()", "`expect` says why it holds", &[]),
+    (PURE, "tokio", "nothing here does I/O", &[]),
+    (PURE, "TcpStream", "nothing here opens a socket", &[]),
+    (PURE, "UdpSocket", "nothing here opens a socket", &[]),
+    (CORES, "println!", "the core does no I/O", &[]),
+    (CORES, "eprintln!", "the core does no I/O", &[]),
     (&["core", "node", "sim"], "dbg!", "left over", &[]),
     (&["core", "node", "sim"], "todo!", "unfinished", &[]),
     (&["core", "node", "sim"], "unimplemented!", "unfinished", &[]),
@@ -347,10 +352,12 @@ fn old_words_are_gone() {
 
 #[test]
 fn the_core_has_no_standard_library() {
-    let root =
-        sources(&["core/src"]).into_iter().find(|source| source.path.ends_with("src/lib.rs"));
-    let root = root.expect("the core has a root");
-    assert!(root.code.contains("#![no_std]"), "the core cannot do I/O because it has no std");
+    for folder in CORES {
+        let root =
+            sources(&[folder]).into_iter().find(|source| source.path.ends_with("src/lib.rs"));
+        let root = root.expect("the crate has a root");
+        assert!(root.code.contains("#![no_std]"), "{folder} cannot do I/O because it has no std");
+    }
 }
 
 /// These files set up the allocator, which is written in C.
