@@ -3,7 +3,11 @@
 # cache of Django, ioredis, and the adapter of socket.io. None of them knows that it is a cluster.
 # Keyspace 1 is eventual. There, the answers of a pipeline are compared with those of redis-server.
 #
+# Then come locks, rate limiters, a cache in the client, Sentinel, and the queues Celery, RQ, BullMQ
+# and Sidekiq. Nodes are killed meanwhile.
+#
 # First run `tests/ordinary_clients.sh --install`, which installs the libraries in target/clients.
+# DRIFTLESS names a program to use instead of a release build.
 set -euo pipefail
 cd "$(dirname "$0")/.."
 installed=$PWD/target/clients
@@ -11,9 +15,10 @@ installed=$PWD/target/clients
 if [[ ${1:-} == --install ]]; then
     mkdir -p "$installed"
     python3 -m venv "$installed/python"
-    "$installed/python/bin/pip" install --quiet redis django
-    npm install --silent --prefix "$installed" ioredis socket.io socket.io-client @socket.io/redis-adapter
-elif [[ ! -x $installed/python/bin/python || ! -d $installed/node_modules/ioredis ]]; then
+    "$installed/python/bin/pip" install --quiet redis django celery rq
+    npm install --silent --prefix "$installed" ioredis socket.io socket.io-client @socket.io/redis-adapter \
+        bullmq redlock@4 rate-limiter-flexible
+elif [[ ! -x $installed/python/bin/python || ! -d $installed/node_modules/bullmq ]]; then
     echo "The clients are not installed: run \`tests/ordinary_clients.sh --install\`. This needs python3 and npm." >&2
     exit 1
 fi
@@ -23,8 +28,13 @@ if ! command -v redis-server >/dev/null; then
     exit 1
 fi
 
-cargo build --release --bin driftless
-driftless=target/release/driftless
+if ! command -v sidekiq >/dev/null; then
+    echo "This needs Sidekiq: gem install sidekiq. On Debian and Ubuntu: apt install ruby-sidekiq" >&2
+    exit 1
+fi
+
+[[ -n ${DRIFTLESS:-} ]] || cargo build --release --bin driftless
+driftless=${DRIFTLESS:-target/release/driftless}
 data=$(mktemp -d)
 port=$((20000 + RANDOM % 20000))
 stop() {
@@ -32,8 +42,11 @@ stop() {
     rm -rf "$data"
 }
 trap stop EXIT
-"$driftless" cluster start --nodes 3 --first-port "$port" --data-dir "$data" --eventual 1 --detach >/dev/null
+start=("$driftless" cluster start --nodes 3 --first-port "$port" --data-dir "$data" --eventual 1 --detach)
+"${start[@]}" >/dev/null
 
+export NODE_PATH=$installed/node_modules PYTHONDONTWRITEBYTECODE=1 PYTHONUNBUFFERED=1
 "$installed/python/bin/python" tests/ordinary_clients/clients.py "$port"
-NODE_PATH=$installed/node_modules node tests/ordinary_clients/clients.cjs "$port"
+node tests/ordinary_clients/clients.cjs "$port"
+"$installed/python/bin/python" tests/ordinary_clients/applications.py "$port" "${start[@]}"
 echo "all ordinary clients work"
