@@ -7,9 +7,10 @@ use crate::command::operation::items_for;
 use crate::command::run::{Done, Run, Stop, View};
 use crate::command::spec::flag::READONLY;
 use crate::command::spec::{ONLY_KEY, Spec, TAKE};
+use crate::command::stream_payload::put_stream;
 use crate::rdb::{self, Form, HashField};
 use crate::resp::{Args, Reply};
-use crate::store::{Content, Field, Items, Kind, Store, score_of};
+use crate::store::{Content, Field, Items, Kind, Store, Stream, score_of};
 use crate::time::WallTime;
 
 /// The rows, by name.
@@ -31,10 +32,10 @@ pub(super) struct Skew(i64);
 
 impl Skew {
     pub(super) fn of(store: &Store) -> Self {
-        Self(store.offset().map_or(0, |offset| offset.millis))
+        Self(store.skew())
     }
 
-    fn unix_time(self, at: WallTime) -> u64 {
+    pub(super) fn unix_time(self, at: WallTime) -> u64 {
         at.shifted(-self.0).0
     }
 
@@ -49,14 +50,12 @@ fn dump<'a>(args: &Args<'a>, view: &View<'_>, reply: &mut Reply<'_>) -> Done<'a>
         reply.null();
         return Ok(());
     };
-    if value.content.kind() == Kind::Stream {
-        return Err("ERR DUMP does not know streams".into());
-    }
     afford(value.content, view)?;
     // The payload is about as long as the value. So one that is too long is never built.
     if reply.takes(value.content.bytes()) {
-        let (now, skew) = (view.reading.log, Skew::of(view.store));
-        reply.bulk_with(|out| rdb::put_payload(out, |out| put(value.content, now, skew, out)));
+        let mut payload = Vec::new();
+        rdb::put_payload(&mut payload, |out| put(value.content, view, reply, out));
+        reply.bulk(&payload);
     }
     Ok(())
 }
@@ -71,14 +70,15 @@ fn afford(content: Content<'_>, view: &View<'_>) -> Result<(), Stop<'static>> {
     view.afford(items.len() + items_for(items.bytes()))
 }
 
-fn put(content: Content<'_>, now: WallTime, skew: Skew, out: &mut Vec<u8>) -> Form {
+fn put(content: Content<'_>, view: &View<'_>, reply: &mut Reply<'_>, out: &mut Vec<u8>) -> Form {
+    let (now, skew) = (view.reading.log, Skew::of(view.store));
     let items = match content {
         Content::Text(text) => return rdb::put_text(out, text.len(), text.pieces()),
         Content::Items(items) => items,
     };
     match items.kind() {
         Kind::String => unreachable!("a string has no items"),
-        Kind::Stream => unreachable!("streams are refused"),
+        Kind::Stream => put_stream(Stream::of(items), skew, |bytes| reply.takes(bytes), out),
         Kind::List => rdb::put_list(out, items.len(), items.iter()),
         Kind::Set => rdb::put_set(out, items.len(), items.iter()),
         Kind::Hash => rdb::put_hash(out, || fields(items, now, skew)),

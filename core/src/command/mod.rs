@@ -44,6 +44,7 @@ mod shared_settings;
 mod sort;
 mod sorted_sets;
 pub mod spec;
+mod stream_payload;
 mod streams;
 mod strings;
 mod substrings;

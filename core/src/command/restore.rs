@@ -11,15 +11,17 @@ use crate::command::dump::Skew;
 use crate::command::eventual::{Merging, Reason};
 use crate::command::keys::generic;
 use crate::command::numbers::integer;
+use crate::command::operation::items_for;
 use crate::command::run::{Apply, Done, Keys, Run, Stop};
 use crate::command::spec::category::DANGEROUS;
 use crate::command::spec::flag::{DENYOOM, WRITE};
 use crate::command::spec::{Argument, KEY, REPLACE, Spec};
+use crate::command::stream_payload::StreamFilling;
 use crate::command::texts;
 use crate::rdb::{HashField, Payload, Piece, Sink};
 use crate::resp::{Args, Reply};
 use crate::ring::Level;
-use crate::store::{Collection, Edit, EventClass, Field, Kind, Score};
+use crate::store::{Collection, Edit, EventClass, Field, Kind, Score, StreamEdit};
 use crate::time::WallTime;
 
 /// The rows, by name.
@@ -147,7 +149,10 @@ impl Restored {
         }
         let (now, skew, mut done) = (keys.now(), Skew::of(keys.store), Ok(()));
         let collection = keys.store.collect(kind, |new| {
-            done = payload.read(&mut Filling { new, now, skew, item: Vec::new() });
+            done = match kind {
+                Kind::Stream => payload.read(&mut StreamFilling::new(StreamEdit::new(new), skew)),
+                _ => payload.read(&mut Filling { new, now, skew, item: Vec::new() }),
+            };
         });
         Ok(done.map(|()| Self::Collection(collection))?)
     }
@@ -182,6 +187,12 @@ struct Survey<'k, 's> {
     kind: Option<Kind>,
 }
 
+impl Survey<'_, '_> {
+    fn claim(&self, items: usize, bytes: usize) -> Result<(), Refused> {
+        self.keys.afford(items).and_then(|()| self.keys.budget.claim(bytes)).map_err(Refused)
+    }
+}
+
 impl Sink for Survey<'_, '_> {
     type Error = Refused;
 
@@ -195,16 +206,23 @@ impl Sink for Survey<'_, '_> {
             Piece::Member(_) => Kind::Set,
             Piece::Scored(..) => Kind::SortedSet,
             Piece::Field(_) => Kind::Hash,
-            _ => return Err(Malformed.into()),
+            Piece::Entry(_, fields) => {
+                // A payload has the names once for many entries. The store may repeat them.
+                let names = fields.pairs().map(|[name, _]| name.len() + ELEMENT_BYTES).sum();
+                self.claim(items_for(names), names)?;
+                Kind::Stream
+            }
+            Piece::Stream(_)
+            | Piece::ConsumerGroup(_)
+            | Piece::Consumer(_)
+            | Piece::Pending(_)
+            | Piece::Released(_) => Kind::Stream,
         });
-        self.keys.afford(1).and_then(|()| self.keys.budget.claim(ELEMENT_BYTES)).map_err(Refused)
+        self.claim(1, ELEMENT_BYTES)
     }
 
     fn allow(&mut self, bytes: usize) -> Result<(), Refused> {
-        let keys = self.keys;
-        keys.afford(bytes / EXPANDED_PER_ITEM)
-            .and_then(|()| keys.budget.claim(bytes))
-            .map_err(Refused)
+        self.claim(bytes / EXPANDED_PER_ITEM, bytes)
     }
 }
 

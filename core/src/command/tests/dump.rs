@@ -6,11 +6,11 @@ use alloc::vec::Vec;
 use core::cell::Cell;
 
 use super::{Leader, carry_out, check_in, check_story, words_of};
-use crate::command::{Applying, encode_bounded, resolve};
+use crate::command::{Applying, Reading, encode_bounded, read, resolve};
 use crate::config::Bug;
 use crate::ids::{Key, Keyspace, NodeId};
 use crate::rdb::checksum;
-use crate::resp::{ArgsBuffer, Value, decode};
+use crate::resp::{ArgsBuffer, Proto, Reply, Value, decode};
 use crate::store::{Offset, Version};
 use crate::time::WallTime;
 
@@ -155,6 +155,22 @@ fn compressed_strings_count_against_the_bound_of_a_write() {
         assert_eq!(answer.starts_with(b"-ERR the write would store"), stored == ":0");
         assert_eq!(leader.line("STRLEN k"), stored);
     }
+}
+
+#[test]
+fn the_dump_of_a_stream_ends_at_the_bound_of_an_answer() {
+    let mut leader = Leader::new();
+    for name in ["a", "b"].repeat(50) {
+        leader.line(&format!("XADD k * {} 1", name.repeat(900)));
+    }
+    let (mut buffer, mut bytes, mut out) = (ArgsBuffer::default(), Vec::new(), Vec::new());
+    let args = buffer.compose(&mut bytes, &[b"DUMP", b"k"]);
+    let (log, found, bug) = (WallTime(1000), &Cell::default(), Bug::None);
+    let reading = Reading { log, clock: log, chance: 0, found, steps: usize::MAX, bug };
+    let reply = &mut Reply::new(&mut out, Proto::Resp2).within(8192);
+    let _ =
+        read(resolve(&args).expect("a command"), Keyspace(0), &args, reading, &leader.store, reply);
+    assert!(out.starts_with(b"-ERR the answer would have more than"));
 }
 
 #[test]

@@ -70,6 +70,11 @@ impl<'a> StreamWriter<'a> {
         self.len += 1;
     }
 
+    /// The bytes of its complete nodes. The body has more.
+    pub fn bytes_len(&self) -> usize {
+        self.nodes.0.len()
+    }
+
     /// Adds a consumer group.
     pub fn group(&mut self, group: ConsumerGroup<'a>) {
         self.groups.push((group, Vec::new()));

@@ -27,6 +27,8 @@ struct Case {
 }
 
 const HASH: &[&str] = &["HGETALL k", "HPEXPIRETIME k FIELDS 3 f1 f2 f3"];
+const ENTRIES: &[&str] = &["XADD k #-1 a ? b #", "XADD k #-2 f# ?"];
+const STREAM: &[&str] = &["XINFO STREAM k FULL COUNT 0"];
 
 const CASES: &[Case] = &[
     Case { name: "string", each: &["APPEND k ?"], then: &[], reads: &["GET k"] },
@@ -46,6 +48,23 @@ const CASES: &[Case] = &[
         each: &["HSET k f# ?", "HPEXPIREAT k 4000000000000 FIELDS 1 f#"],
         then: &["HPERSIST k FIELDS 1 f2", "HPEXPIREAT k 4000000000707 FIELDS 1 f3"],
         reads: HASH,
+    },
+    Case { name: "stream", each: ENTRIES, then: &[], reads: STREAM },
+    Case { name: "empty stream", each: ENTRIES, then: &["XTRIM k MAXLEN 0"], reads: STREAM },
+    Case {
+        name: "stream with groups",
+        each: ENTRIES,
+        then: &[
+            "XGROUP CREATE k idle $",
+            "XGROUP CREATE k busy 0",
+            "XREADGROUP GROUP busy one COUNT 3 STREAMS k >",
+            "XREADGROUP GROUP busy two COUNT 50000 STREAMS k >",
+            "XGROUP CREATECONSUMER k busy three",
+            "XCLAIM k busy two 0 1-1 RETRYCOUNT 7",
+            "XACK k busy 2-1",
+            "XDEL k 1-2 3-1",
+        ],
+        reads: STREAM,
     },
 ];
 
@@ -122,6 +141,24 @@ fn words(count: usize) -> Vec<String> {
     words
 }
 
+/// Drops the parts of XINFO that show how a stream is stored, or that only Redis 8 has.
+fn without_internals(answer: Value) -> Value {
+    const INTERNAL: [&str; 5] = ["radix-tree-", "idmp-", "pids-", "iids-", "nacked-"];
+    let Value::Array(values) = answer else { return answer };
+    let (mut values, mut kept) = (values.into_iter(), Vec::new());
+    while let Some(value) = values.next() {
+        match &value {
+            Value::BulkString(name)
+                if INTERNAL.iter().any(|it| name.starts_with(it.as_bytes())) =>
+            {
+                values.next();
+            }
+            _ => kept.push(without_internals(value)),
+        }
+    }
+    Value::Array(kept)
+}
+
 fn command(line: &str) -> redis::Cmd {
     let mut words = line.split(' ');
     let mut command = cmd(words.next().expect("a command has a name"));
@@ -138,7 +175,7 @@ fn comparable(line: &str, answer: Value) -> Vec<String> {
     let together = match line {
         "SMEMBERS k" => 1,
         "HGETALL k" => 2,
-        _ => return vec![format!("{answer:?}")],
+        _ => return vec![format!("{:?}", without_internals(answer))],
     };
     let elements = answer.into_sequence().unwrap_or_default();
     let mut all: Vec<String> = elements.chunks(together).map(|it| format!("{it:?}")).collect();
