@@ -32,10 +32,38 @@ impl Histogram {
     /// Adds a duration.
     #[inline]
     pub fn note(&mut self, span: Span) {
+        self.note_many(span, 1);
+    }
+
+    /// Adds a duration several times.
+    #[inline]
+    pub fn note_many(&mut self, span: Span, count: u64) {
         let units = span.0.saturating_sub(1) / SHORTEST;
         let bucket = (u64::BITS - units.leading_zeros()) as usize;
-        self.counts[bucket.min(BUCKETS - 1)] += 1;
-        self.sum += span.0;
+        self.fill(bucket, count);
+        self.sum += span.0 * count;
+    }
+
+    /// Adds to the count of a bucket, but not to the sum.
+    #[inline]
+    pub(crate) fn fill(&mut self, bucket: usize, count: u64) {
+        self.counts[bucket.min(BUCKETS - 1)] += count;
+    }
+
+    /// For each bucket with durations: its bound in microseconds, and the number of all durations
+    /// up to it. The last bucket counts as if it had a bound.
+    pub(crate) fn cumulative(&self) -> impl Iterator<Item = (u64, u64)> {
+        let filled = self.counts.iter().enumerate().filter(|(_, count)| **count > 0);
+        filled.scan(0, |below, (bucket, count)| {
+            *below += count;
+            Some((1 << bucket, *below))
+        })
+    }
+
+    /// The least bound in microseconds that `share` of 1,000 durations do not exceed.
+    pub(crate) fn quantile_micros(&self, share: u64) -> u64 {
+        let wanted = (self.count() * share).div_ceil(1_000);
+        self.cumulative().find(|(_, below)| *below >= wanted).map_or(0, |(micros, _)| micros)
     }
 
     /// The upper bound and count of each bucket. The last one has no bound.
@@ -66,6 +94,14 @@ impl Histogram {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_quantile_is_the_bound_of_its_bucket() {
+        let mut histogram = Histogram::default();
+        histogram.note_many(Span(3_000), 990);
+        histogram.note_many(Span::millis(1), 10);
+        assert_eq!([500, 990, 999].map(|share| histogram.quantile_micros(share)), [4, 4, 1_024]);
+    }
 
     #[test]
     fn each_duration_is_in_the_first_bucket_that_fits() {

@@ -2,6 +2,8 @@
 
 #[path = "engines/connections.rs"]
 mod connections;
+#[path = "engines/observers.rs"]
+mod observers;
 
 use std::sync::Arc;
 

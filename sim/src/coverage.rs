@@ -38,6 +38,8 @@ pub enum Situation {
     Overruled,
     /// A subscriber gets a message.
     MessageHeard,
+    /// A tracking client gets an invalidation.
+    KeyInvalidated,
     /// EXEC does nothing, because another client has changed a watched key.
     WatchedKeyChanged,
     /// A client gets an element that it may have waited for.
@@ -100,7 +102,7 @@ pub enum Situation {
 
 impl Situation {
     /// All situations, in the order of their declaration.
-    pub const ALL: [Self; 46] = [
+    pub const ALL: [Self; 47] = [
         Self::LeaseNearlyOver,
         Self::ReadBeforeFirstCommit,
         Self::TransferOrdered,
@@ -118,6 +120,7 @@ impl Situation {
         Self::RepairedDuringWrites,
         Self::Overruled,
         Self::MessageHeard,
+        Self::KeyInvalidated,
         Self::WatchedKeyChanged,
         Self::ElementTaken,
         Self::EntryAcknowledged,

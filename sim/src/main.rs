@@ -70,6 +70,9 @@ enum Command {
         /// Plays only the seeds in which workers use a stream.
         #[arg(long)]
         streams: bool,
+        /// Plays only the seeds in which clients cache keys with CLIENT TRACKING.
+        #[arg(long)]
+        caches: bool,
         #[command(flatten)]
         changes: Changes,
     },
@@ -176,9 +179,11 @@ fn main() -> ExitCode {
     let arguments = Arguments::parse();
     let result = match arguments.command {
         Command::Run { seed, changes, bug, trace } => one(seed, &changes, bug.as_deref(), trace),
-        Command::Swarm { seeds, jobs, full_nodes, streams, changes } => {
+        Command::Swarm { seeds, jobs, full_nodes, streams, caches, changes } => {
             let is_wanted = |options: &Options| {
-                (!full_nodes || options.pressure.is_some()) && (!streams || options.workload.stream)
+                (!full_nodes || options.pressure.is_some())
+                    && (!streams || options.workload.stream)
+                    && (!caches || options.workload.caches > 0)
             };
             Ok(many(seeds, jobs, &is_wanted, &changes))
         }

@@ -200,6 +200,8 @@ pub struct Workload {
     pub watchers: usize,
     /// Number of further clients that subscribe to channels. If there are any, others publish.
     pub subscribers: usize,
+    /// Number of further clients that cache counters with CLIENT TRACKING.
+    pub caches: usize,
     /// Number of further clients that use lists as queues, and wait for elements.
     pub workers: usize,
     /// Whether the workers use a stream instead.
@@ -389,6 +391,7 @@ impl Workload {
             collections: 0,
             watchers: 0,
             subscribers: 0,
+            caches: 0,
             workers: 0,
             stream: false,
             notices: false,

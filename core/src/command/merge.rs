@@ -4,7 +4,7 @@ use alloc::string::String;
 use alloc::vec::Vec;
 
 use crate::bytes::Malformed;
-use crate::command::connection::{NO_SUCH_CLIENT, merge_info};
+use crate::command::connection::{NO_SUCH_CLIENT, merge_info, spikes};
 use crate::command::scope::Merge;
 use crate::resp::{Items, Reply, Value, decode};
 
@@ -47,6 +47,7 @@ pub fn merge(
         }
         Merge::ByKey => by_key(arrays(values)?, order, reply),
         Merge::Counts => counts(arrays(values)?, reply),
+        Merge::Histograms => spikes::merge_histograms(arrays(values)?, reply),
         Merge::First => {
             reply.raw(parts.first().ok_or(Malformed)?);
             Ok(())

@@ -7,6 +7,7 @@ use alloc::format;
 use alloc::string::{String, ToString as _};
 use alloc::vec::Vec;
 
+use crate::command::connection::tracking;
 use crate::command::connection::{Caller, OPERATOR, container, help};
 use crate::command::import::import;
 use crate::command::run::{Apply, Done, Keys, Run, Stop};
@@ -109,6 +110,9 @@ pub fn needs_its_level(spec: &Spec, args: &Args<'_>, ring: &Ring) -> bool {
         Setting::Kind(keyspace, Kind::Eventual) => ring.would_close(keyspace) == Ok(true),
         _ => false,
     };
+    if spec.id == tracking::CLIENT_TRACKING {
+        return tracking::turns_on(args);
+    }
     spec.level > Level::FIRST && (spec.id != SET || setting(args).is_ok_and(closes))
 }
 

@@ -66,4 +66,6 @@ pub enum Merge {
     Counts,
     /// The first answer, once the others are there. An error closes the client (SUBSCRIBE).
     First,
+    /// The buckets of each command are added (LATENCY HISTOGRAM).
+    Histograms,
 }

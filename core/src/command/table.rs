@@ -4,7 +4,7 @@
 mod tests;
 
 use crate::command::connection::{
-    acl, client, cluster, config, hello, info, introspect, multi, server,
+    acl, client, cluster, config, hello, info, introspect, multi, sentinel, server, slowlog, spikes,
 };
 use crate::command::run::Run;
 use crate::command::sorted_sets::{combine, members, pop, range};
@@ -42,6 +42,7 @@ const FAMILIES: &[&[Spec]] = &[
     restore::ROWS,
     ring::ROWS,
     scan::ROWS,
+    sentinel::ROWS,
     server::ROWS,
     set_operations::ROWS,
     sets::ROWS,
@@ -50,7 +51,9 @@ const FAMILIES: &[&[Spec]] = &[
     members::ROWS,
     pop::ROWS,
     range::ROWS,
+    slowlog::ROWS,
     sort::ROWS,
+    spikes::ROWS,
     streams::entries::ROWS,
     streams::groups::ROWS,
     streams::info::ROWS,
@@ -93,6 +96,11 @@ impl CommandId {
             at += 1;
         }
         panic!("no command has this name")
+    }
+
+    /// Its row.
+    pub(crate) fn spec(self) -> &'static Spec {
+        &TABLE[self.at()]
     }
 
     /// The position, to index arrays of [`CommandId::COUNT`] elements.

@@ -410,6 +410,10 @@ pub enum Bug {
     ReplicaEvictsAlone,
     /// `XADD *` takes its id from the wall clock of the leader.
     IdFromLeadersClock,
+    /// An invalidation is not repeated behind the answer to a read that it may have overtaken.
+    NewsOvertakesAnswer,
+    /// Tracking clients keep their keys although the leader does not answer.
+    SilentFeedTrusted,
 }
 
 impl Bug {

@@ -15,10 +15,10 @@ use crate::bytes::BufferPool;
 use crate::command::Found;
 use crate::command::connection::EventualCounts;
 use crate::config::{EngineConfig, planted};
-use crate::ids::{Life, NodeId, PartitionId, Term};
+use crate::ids::{EngineId, Life, NodeId, PartitionId, Term};
 use crate::message::{
-    self, Answer, Eventual, Fate, Finding, Forward, Handback, Lines, Message, QueryReply, Ticket,
-    UserList,
+    self, Answer, Eventual, Fate, Finding, Forward, Handback, Lines, Memo, Message, QueryReply,
+    Ticket,
 };
 use crate::outputs::{Outputs, Work, WorkDone};
 use crate::peers::Peers;
@@ -376,19 +376,22 @@ impl Context<'_> {
     pub(crate) fn answer_query(&mut self, to: NodeId, reply: &QueryReply<'_>) {
         let message = Message::QueryReply(*reply);
         if to != self.config.node {
-            let long = |list: UserList<'_>| {
-                list.users.map_or(0, <[u8]>::len) > self.config.limits.chunk_bytes
+            let long_part = match reply.finding {
+                Finding::Users(list) => list.users,
+                Finding::Changes(changed) => changed.keys,
+                _ => None,
             };
-            if matches!(reply.finding, Finding::Users(list) if long(list)) {
-                self.lines.push(to, &message);
-            } else {
-                message::send(&mut self.out.sends, to.0, &message);
-            }
+            self.send_any_length(to, &message, long_part.map_or(0, <[u8]>::len));
         } else if reply.engine != self.config.engine {
             message::send(&mut self.out.handoffs, reply.engine.0.into(), &message);
         } else {
             message::put(self.inbox, &message);
         }
+    }
+
+    /// Sends a memo to another engine of this node.
+    pub(crate) fn send_memo(&mut self, to: EngineId, memo: Memo<'_>) {
+        message::send(&mut self.out.handoffs, to.0.into(), &Message::Memo(memo));
     }
 
     /// A write of `node` was not applied, because the log holds writes of a later life. Tells

@@ -15,6 +15,8 @@ use crate::wal::Durable;
 pub(super) struct Disk {
     /// When the disk counts as stalled, unless the sync on its way returns first.
     pub(super) stalls_at: Option<Instant>,
+    /// When that sync began.
+    pub(super) syncs_since: Instant,
     /// Reused memory for what a sync made durable.
     pub(super) durable: Vec<Durable>,
 }
@@ -53,6 +55,7 @@ impl Disk {
                 let config = context.config;
                 let patience = Span(config.timing.disk_stall.0 + config.way_of(bytes).0);
                 self.stalls_at = Some(now.plus(patience));
+                self.syncs_since = now;
             }
             Some(_) => {}
         }

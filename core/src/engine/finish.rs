@@ -21,6 +21,7 @@ impl Engine {
             self.ring.reports.extend(users::news(partitions, context));
             self.ring.reports.extend(clients.raising.tick(context));
             clients.resharding.repeat_reports();
+            clients.tick(context);
             self.planner.due = true;
         }
         if core::mem::take(&mut heartbeats.has_new_contact) {
@@ -36,6 +37,7 @@ impl Engine {
         clients.copy_keys(partitions, context);
         clients.serve_blocked(partitions, context);
         clients.waits.go_on(partitions, context);
+        clients.tracking.go_on(partitions, context);
         clients.idle.hang_up(context);
         let awaited = clients.logins.await_users();
         clients.users.ask(awaited, &clients.router, partitions, context);
@@ -74,6 +76,8 @@ impl Engine {
         clients.hear_of_users(partitions, context);
         clients.waits.notice_answers(context);
         clients.router.send_notices(context);
+        clients.tracking.end_turn(context);
+        clients.delays.end_turn(context);
         self.meter.end_turn(!partitions.finished().is_empty());
     }
 
@@ -111,6 +115,7 @@ impl Engine {
         sooner(clients.resharding.due, "resharding");
         sooner(clients.blocked.wake(), "element");
         sooner(clients.census.wake(now), "census");
+        sooner(clients.tracking.wake(now), "tracking");
         sooner(shared.sessions.urgent.then_some(now), "transaction");
         // The next turn takes the commands that were held back.
         sooner(shared.sessions.pause.end(now), "pause");

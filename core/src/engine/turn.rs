@@ -4,7 +4,7 @@ use alloc::vec::Vec;
 
 use crate::bytes::Malformed;
 use crate::command;
-use crate::command::connection::{Buffered, Measured, NodeAddress};
+use crate::command::connection::{Buffered, LatencyEvent, Measured, NodeAddress};
 use crate::context::{Done, Origin, Request, open_apart};
 use crate::engine::clients::node_wide::NO_PARTITION;
 use crate::engine::clients::{self, Asked};
@@ -46,12 +46,15 @@ pub struct Turn<'t> {
 impl Turn<'_> {
     /// The sync or report named `token` has returned.
     pub fn disk_synced(&mut self, token: SyncToken) {
-        let Engine { shared, partitions, disk, failed: false, .. } = &mut *self.engine else {
+        let Engine { shared, partitions, disk, clients, failed: false, .. } = &mut *self.engine
+        else {
             return;
         };
         let mut durable = core::mem::take(&mut disk.durable);
         shared.wal.synced(token, &mut self.out.disk, &mut |news| durable.push(news));
-        disk.stalls_at = None;
+        if disk.stalls_at.take().is_some() {
+            clients.delays.note(LatencyEvent::DiskSync, shared.now.mono.since(disk.syncs_since));
+        }
         let mut has_ring = false;
         for news in durable.drain(..) {
             has_ring |= matches!(news, Durable::Snapshot { partition: PartitionId::RING_COPY, .. });
@@ -266,6 +269,7 @@ impl Turn<'_> {
                 }
             }
             Message::MessagesLost
+            | Message::Memo(_)
             | Message::Relay(_)
             | Message::Handoff(_)
             | Message::Handback(_)
@@ -383,6 +387,7 @@ impl Turn<'_> {
                 Message::Eventual(id, Eventual::WriterLost) => {
                     clients.waits.lose_writer(id, &mut shared.context(self.out));
                 }
+                Message::Memo(memo) => clients.on_memo(from, memo, &mut shared.context(self.out)),
                 Message::MessagesLost => {
                     shared.context(self.out).close_subscribers();
                 }
@@ -455,6 +460,13 @@ impl Turn<'_> {
         admission
     }
 
+    /// The bytes of the commands that were taken from a client since the last call. Without them,
+    /// the slow log shows only the names of commands.
+    #[inline]
+    pub fn client_sent(&mut self, client: ClientId, bytes: &[u8]) {
+        self.engine.shared.sessions.note_sent(client, bytes);
+    }
+
     /// The sizes of the driver's buffers for a client have changed.
     pub fn client_buffered(&mut self, client: ClientId, buffered: Buffered) {
         let shared = &mut self.engine.shared;
@@ -511,6 +523,7 @@ impl Turn<'_> {
         let before = core::mem::replace(&mut clients.measured, *measured);
         let took = Span(measured.busy.0.saturating_sub(before.busy.0));
         shared.sessions.tally.last_turn_took(took);
+        clients.delays.note(LatencyEvent::Turn, took);
     }
 }
 
@@ -523,6 +536,7 @@ impl<'t> Turn<'t> {
             let context = &mut shared.context(out);
             ring::pass_on(context.ring, context);
             clients.users.begin(partitions, context);
+            clients.delays.configure(&clients.settings, context);
             heartbeats.begin(context.now.mono);
             partitions.each(context, Partition::begin);
         }

@@ -7,10 +7,10 @@ use super::{
     ASK_USERS, Agreed, Answer, AppendEntries, AppendRefused, AppendReply, BLANK, DIGEST, EVENTUAL,
     EventPlace, FORWARD, Fate, Forward, HANDBACK, HANDOFF, HEADER, HEARTBEAT, Handback, Handoff,
     Heartbeat, INSTALL_SNAPSHOT, INSTALL_SNAPSHOT_REPLY, InstallSnapshot, InstallSnapshotReply,
-    LEADS, LED, MESSAGES_LOST, MOST, Message, PIECE, PUBLISHED, Piece, Published, QUERY,
+    LEADS, LED, MEMO, MESSAGES_LOST, MOST, Message, PIECE, PUBLISHED, Piece, Published, QUERY,
     QUERY_REPLY, RELAY, REQUEST_VOTE, REQUEST_VOTE_REPLY, RESIGNED, RING, RING_CHANGES, ROOM,
     Relay, RequestVote, RequestVoteReply, STORED_USERS, SUBSCRIBERS, Sequence, SubscriberList,
-    TIMEOUT_NOW, Ticket, check, eventual, query, room,
+    TIMEOUT_NOW, Ticket, check, eventual, memo, query, room,
 };
 use crate::bytes::{Malformed, Reader};
 use crate::config::Limits;
@@ -138,6 +138,7 @@ fn decode_body(kind: u8, reader: Reader<'_>) -> Result<Message<'_>, Malformed> {
         SUBSCRIBERS => Message::Subscribers(take_subscribers(&mut reader)?),
         PUBLISHED => Message::Published(take_published(&mut reader)?),
         MESSAGES_LOST => Message::MessagesLost,
+        MEMO => Message::Memo(memo::take(&mut reader)?),
         _ => return Err(Malformed),
     };
     reader.end()?;

@@ -9,12 +9,13 @@ use super::{
     INSTALL_SNAPSHOT_REPLY, InstallSnapshot, InstallSnapshotReply, LEADS, LED, MESSAGES_LOST,
     Message, PIECE, PUBLISHED, Piece, Published, RELAY, REQUEST_VOTE, REQUEST_VOTE_REPLY, RESIGNED,
     RING, RING_CHANGES, ROOM, Relay, RequestVote, RequestVoteReply, STORED_USERS, SUBSCRIBERS,
-    Sequence, SubscriberList, TIMEOUT_NOW, Ticket, check, eventual, query, room,
+    Sequence, SubscriberList, TIMEOUT_NOW, Ticket, check, eventual, memo, query, room,
 };
 use crate::bytes::{patch_u32, put_bytes, put_u8, put_u16, put_u32, put_u64, put_u128};
 use crate::ids::{Index, NodeId, PartitionId, Term};
 use crate::outputs::Buffers;
 use crate::resp::Proto;
+use crate::room::Occupancy;
 
 /// Opens a frame in the buffer of a node; [`finish`] closes it.
 pub(super) fn begin(buffer: &mut Vec<u8>, kind: u8) -> usize {
@@ -58,6 +59,12 @@ pub(crate) fn put_proto(buffer: &mut Vec<u8>, proto: Proto) {
     put_u8(buffer, if proto == Proto::Resp3 { 3 } else { 2 });
 }
 
+fn put_room(buffer: &mut Vec<u8>, report: &Occupancy) -> usize {
+    let start = begin(buffer, ROOM);
+    room::put(buffer, report);
+    start
+}
+
 fn put_digest(
     buffer: &mut Vec<u8>,
     partition: PartitionId,
@@ -98,11 +105,7 @@ pub(crate) fn put(buffer: &mut Vec<u8>, message: &Message<'_>) {
         Message::AskRing => begin(buffer, ASK_RING),
         Message::Ring(bytes) => put_opaque(buffer, RING, bytes),
         Message::RingChanges(bytes) => put_opaque(buffer, RING_CHANGES, bytes),
-        Message::Room(report) => {
-            let start = begin(buffer, ROOM);
-            room::put(buffer, report);
-            start
-        }
+        Message::Room(report) => put_room(buffer, report),
         Message::AskLeads => begin(buffer, ASK_LEADS),
         Message::AskUsers => begin(buffer, ASK_USERS),
         Message::StoredUsers(bytes) => put_opaque(buffer, STORED_USERS, bytes),
@@ -158,6 +161,7 @@ pub(crate) fn put(buffer: &mut Vec<u8>, message: &Message<'_>) {
         Message::Subscribers(list) => put_subscribers(buffer, list),
         Message::Published(published) => put_published(buffer, published),
         Message::MessagesLost => begin(buffer, MESSAGES_LOST),
+        Message::Memo(note) => memo::put(buffer, note),
     };
     finish(buffer, start);
 }

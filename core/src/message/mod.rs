@@ -8,6 +8,7 @@
 mod decode;
 mod encode;
 mod eventual;
+mod memo;
 mod pieces;
 mod query;
 mod room;
@@ -32,8 +33,9 @@ pub(crate) use decode::{
 };
 pub(crate) use encode::{begin_append, finish, push_entry, put, put_proto, put_sequence, send};
 pub(crate) use eventual::{Command, Eventual, Receipt, Summary, SummaryHead};
+pub(crate) use memo::Memo;
 pub(crate) use pieces::Lines;
-pub(crate) use query::{Finding, Query, QueryReply, Question, UserList};
+pub(crate) use query::{ChangedKeys, Finding, Query, QueryReply, Question, UserList};
 
 /// The largest frame accepted, which is larger than the largest command.
 const MOST: usize = 1 << 30;
@@ -119,6 +121,8 @@ pub(crate) enum Message<'a> {
     Published(Published<'a>),
     /// From another engine of this node: messages in channels were lost.
     MessagesLost,
+    /// From another engine of this node.
+    Memo(Memo<'a>),
     /// From another engine of this node: the leader of one of its partitions, as far as it knows.
     Led {
         partition: PartitionId,
@@ -480,6 +484,7 @@ const RING_CHANGES: u8 = 31;
 const EVENTUAL: u8 = 32;
 const STORED_USERS: u8 = 33;
 const ROOM: u8 = 34;
+const MEMO: u8 = 35;
 
 /// Splits whole frames between engines.
 pub fn frames(mut bytes: &[u8]) -> impl Iterator<Item = &[u8]> {

@@ -71,6 +71,15 @@ pub(crate) enum Question<'a> {
         /// The number of questions in this series so far.
         sent: u64,
     },
+    /// The keys that have changed, for tracking clients. The answer waits a while for a change.
+    Changes {
+        /// When the question was asked, by the clock of the sender.
+        asked: Instant,
+        /// The last version that the sender knows. Without one, it asks only for the present one.
+        after: Option<u64>,
+        /// Whether its node wants to know the versions of its writes.
+        wants_authors: bool,
+    },
 }
 
 impl Question<'_> {
@@ -109,6 +118,52 @@ pub(crate) enum Finding<'a> {
     Elements { series: u64, place: u64, number: u64 },
     /// Answers [`Question::Received`], with the questions received and answered in this series.
     Received { series: u64, sent: u64, received: u64, answered: u64 },
+    /// Answers [`Question::Changes`].
+    Changes(ChangedKeys<'a>),
+    /// The version of a write that the node has forwarded, if it `wants_authors`.
+    Forwarded { attempt: u64, id: u64, term: Term, version: u64 },
+    /// The same for the engine of its client.
+    Written { ticket: Ticket, term: Term, version: u64 },
+}
+
+/// The keys that have changed in a partition between two versions.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) struct ChangedKeys<'a> {
+    /// As in the question.
+    pub(crate) asked: Instant,
+    pub(crate) after: Option<u64>,
+    /// The term of the leader, and the version of the last change.
+    pub(crate) term: Term,
+    pub(crate) last: u64,
+    /// The keys, by [`Self::put`]; `None` if any key may have changed.
+    pub(crate) keys: Option<&'a [u8]>,
+}
+
+impl<'a> ChangedKeys<'a> {
+    /// Encodes a change.
+    pub(crate) fn put(keys: &mut Vec<u8>, version: u64, name: &[u8]) {
+        put_u64(keys, version);
+        put_bytes(keys, name);
+    }
+
+    /// The version and the key of each change; `None` if they are not known or malformed.
+    pub(crate) fn each(&self) -> Option<Vec<(u64, &'a [u8])>> {
+        let (mut reader, mut changes) = (Reader::new(self.keys?), Vec::new());
+        while !reader.is_empty() {
+            changes.push((reader.u64().ok()?, reader.bytes().ok()?));
+        }
+        Some(changes)
+    }
+}
+
+fn put_place(buffer: &mut Vec<u8>, asked: Instant, after: Option<u64>) {
+    put_u64(buffer, asked.0);
+    put_u8(buffer, u8::from(after.is_some()));
+    put_u64(buffer, after.unwrap_or(0));
+}
+
+fn take_place(reader: &mut Reader<'_>) -> Result<(Instant, Option<u64>), Malformed> {
+    Ok((Instant(reader.u64()?), flag(reader.u8()?)?.then_some(reader.u64()?)))
 }
 
 /// The users of the cluster at one index of the first partition's log.
@@ -167,6 +222,11 @@ fn put_question(buffer: &mut Vec<u8>, question: &Question<'_>) {
             put_u64(buffer, series);
             put_u64(buffer, sent);
         }
+        Question::Changes { asked, after, wants_authors } => {
+            put_u8(buffer, 7);
+            put_place(buffer, asked, after);
+            put_u8(buffer, u8::from(wants_authors));
+        }
     }
 }
 
@@ -192,6 +252,10 @@ fn take_question<'a>(reader: &mut Reader<'a>) -> Result<Question<'a>, Malformed>
             args: reader.bytes()?,
         },
         6 => Question::Received { series: reader.u64()?, sent: reader.u64()? },
+        7 => {
+            let (asked, after) = take_place(reader)?;
+            Question::Changes { asked, after, wants_authors: flag(reader.u8()?)? }
+        }
         _ => return Err(Malformed),
     })
 }
@@ -239,6 +303,26 @@ pub(super) fn put_query_reply(buffer: &mut Vec<u8>, reply: &QueryReply<'_>) -> u
             put_u64(buffer, received);
             put_u64(buffer, answered);
         }
+        Finding::Changes(ChangedKeys { asked, after, term, last, keys }) => {
+            put_u8(buffer, 6);
+            put_place(buffer, asked, after);
+            put_u64(buffer, term.0);
+            put_u64(buffer, last);
+            put_u8(buffer, u8::from(keys.is_some()));
+            put_bytes(buffer, keys.unwrap_or_default());
+        }
+        Finding::Forwarded { attempt, id, term, version } => {
+            put_u8(buffer, 7);
+            for number in [attempt, id, term.0, version] {
+                put_u64(buffer, number);
+            }
+        }
+        Finding::Written { ticket, term, version } => {
+            put_u8(buffer, 8);
+            put_ticket(buffer, ticket);
+            put_u64(buffer, term.0);
+            put_u64(buffer, version);
+        }
     }
     start
 }
@@ -270,6 +354,23 @@ pub(super) fn take_query_reply<'a>(reader: &mut Reader<'a>) -> Result<QueryReply
             sent: reader.u64()?,
             received: reader.u64()?,
             answered: reader.u64()?,
+        },
+        6 => {
+            let (asked, after) = take_place(reader)?;
+            let (term, last) = (Term(reader.u64()?), reader.u64()?);
+            let keys = flag(reader.u8()?)?.then_some(reader.bytes()?);
+            Finding::Changes(ChangedKeys { asked, after, term, last, keys })
+        }
+        7 => Finding::Forwarded {
+            attempt: reader.u64()?,
+            id: reader.u64()?,
+            term: Term(reader.u64()?),
+            version: reader.u64()?,
+        },
+        8 => Finding::Written {
+            ticket: take_ticket(reader)?,
+            term: Term(reader.u64()?),
+            version: reader.u64()?,
         },
         _ => return Err(Malformed),
     };

@@ -4,10 +4,10 @@ use alloc::vec::Vec;
 
 use super::encode::put;
 use super::{
-    Agreed, Answer, AppendEntries, AppendRefused, AppendReply, EventPlace, Fate, Finding, Forward,
-    Handback, Handoff, Heartbeat, InstallSnapshot, InstallSnapshotReply, Lines, Message, Piece,
-    Published, Query, QueryReply, Question, Relay, RequestVote, RequestVoteReply, Sequence,
-    SubscriberList, Ticket, UserList, decode,
+    Agreed, Answer, AppendEntries, AppendRefused, AppendReply, ChangedKeys, EventPlace, Fate,
+    Finding, Forward, Handback, Handoff, Heartbeat, InstallSnapshot, InstallSnapshotReply, Lines,
+    Memo, Message, Piece, Published, Query, QueryReply, Question, Relay, RequestVote,
+    RequestVoteReply, Sequence, SubscriberList, Ticket, UserList, decode,
 };
 use crate::bytes::Malformed;
 use crate::ids::{ClientId, EngineId, Index, Keyspace, Life, NodeId, PartitionId, Term};
@@ -132,6 +132,29 @@ fn messages_about_channels_come_back() {
         message: b"",
     }));
     check(&Message::MessagesLost);
+}
+
+#[test]
+fn memos_and_the_messages_of_tracking_are_decoded() {
+    for memo in [
+        Memo::Slow(b"entry"),
+        Memo::Spike { event: 3, millis: 20 },
+        Memo::Unmonitored,
+        Memo::Line(b"line"),
+        Memo::AskConnection(257),
+        Memo::Connection { id: 257, is_open: true },
+        Memo::Invalidation { id: 257, keys: b"keys" },
+    ] {
+        check(&Message::Memo(memo));
+    }
+    let (asked, term) = (Instant(3), TERM);
+    for (after, keys) in [(None, None), (Some(4), Some(b"keys".as_slice()))] {
+        let question = Question::Changes { asked, after, wants_authors: true };
+        check_reply(Finding::NotLeader { question, term, leader: None });
+        check_reply(Finding::Changes(ChangedKeys { asked, after, term, last: 5, keys }));
+    }
+    check_reply(Finding::Forwarded { attempt: 1, id: 2, term, version: 6 });
+    check_reply(Finding::Written { ticket: TICKET, term, version: 6 });
 }
 
 #[test]

@@ -180,13 +180,12 @@ impl Replica {
                 Applied::Whole(expired) => {
                     context.visited.update(|visited| before + (visited - before) * weight);
                     context.counts.expired += u64::from(expired) * leads;
+                    self.name_author(waiter.origin, version, context);
                     self.answer_write(waiter, forwarded, &answer, outbox, context);
                 }
                 Applied::Evicted(keys) => context.counts.evicted += u64::from(keys) * leads,
                 Applied::Later => {
-                    if let Some(waiter) = known {
-                        waiters.push_front(waiter);
-                    }
+                    known.inspect(|waiter| waiters.push_front(*waiter));
                     self.applying.place = Some(planted!(place, bug, PutOffWriteSkipped => next));
                     break;
                 }

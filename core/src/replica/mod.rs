@@ -27,6 +27,7 @@ mod scrub;
 mod snapshot;
 mod state;
 mod touched;
+mod tracking;
 mod users;
 
 use alloc::collections::{BTreeMap, VecDeque};
@@ -49,6 +50,7 @@ pub(crate) use forwarding::Outbox;
 pub(crate) use queries::put_users;
 pub(crate) use recover::{Loss, Restore};
 pub(crate) use scrub::VERIFIED_A_TURN;
+pub(crate) use tracking::CHANGES_HOLD;
 
 use apart::LongCommands;
 use apply::Applying;
@@ -88,6 +90,7 @@ pub(crate) struct Replica {
     has_local_writes: bool,
     reads: Reads,
     queries: Vec<WaitingQuery>,
+    authors: tracking::Authors,
     pub(crate) freshness: Freshness,
     channels: channels::Channels,
     blocked: blocking::Blocked,
@@ -138,6 +141,7 @@ impl Replica {
             has_local_writes: false,
             reads: Reads::default(),
             queries: Vec::new(),
+            authors: tracking::Authors::default(),
             freshness: Freshness::default(),
             channels: channels::Channels::default(),
             blocked: blocking::Blocked::default(),

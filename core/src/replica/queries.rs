@@ -10,8 +10,8 @@ use crate::config::{Reads, planted};
 use crate::context::Context;
 use crate::ids::{Index, Keyspace, NodeId};
 use crate::message::{Finding, Query, Question, UserList};
-use crate::replica::Replica;
 use crate::replica::changes::index_of;
+use crate::replica::{CHANGES_HOLD, Replica};
 use crate::time::{Instant, Span};
 
 /// The longest time that a query may wait here. Its sender repeats it anyway.
@@ -56,6 +56,12 @@ impl Replica {
             }
             Question::LastChange { asked } => (Question::LastChange { asked }, MOST_HOLD),
             Question::Users { known } => (Question::Users { known }, MOST_HOLD),
+            Question::Changes { asked, after, wants_authors } => {
+                if wants_authors {
+                    self.authors.want(from, context.now.mono);
+                }
+                (Question::Changes { asked, after, wants_authors }, CHANGES_HOLD)
+            }
         };
         let query = Query { question, ..*query };
         let lease = context.config.reads == Reads::Lease && self.raft.lease_holds(&context.raft());
@@ -82,7 +88,12 @@ impl Replica {
     }
 
     /// Answers a query of which leadership is confirmed. Returns whether it was ready.
-    fn serve_query(&self, waiting: &WaitingQuery, over: bool, context: &mut Context<'_>) -> bool {
+    fn serve_query(
+        &mut self,
+        waiting: &WaitingQuery,
+        over: bool,
+        context: &mut Context<'_>,
+    ) -> bool {
         let question = waiting.query.question;
         let applied = self.applied >= waiting.index;
         let finding = match question {
@@ -98,7 +109,13 @@ impl Replica {
             }
             _ if !applied => return false,
             // Its place in the log would be wrong.
-            Question::Users { .. } if self.is_within_entry() => return false,
+            Question::Users { .. } | Question::Changes { .. } if self.is_within_entry() => {
+                return false;
+            }
+            Question::Changes { asked, after, .. } => {
+                let sender = (waiting.from, &waiting.query);
+                return self.list_changes(sender, (asked, after), over, context);
+            }
             Question::Users { .. } => {
                 self.list_users(waiting.from, &waiting.query, context);
                 return true;

@@ -18,6 +18,7 @@ const FEATURES: &[&str] = &[
     "further commands of Redis",
     "streams",
     "scripts",
+    "tracked keys",
 ];
 
 /// A level of the protocol. A node that announces none speaks level 0.
@@ -46,6 +47,8 @@ impl Level {
     pub const STREAMS: Self = Self::of("streams");
     /// The level that the ring needs for scripts and functions.
     pub const SCRIPTS: Self = Self::of("scripts");
+    /// The level at which leaders list changed keys for `CLIENT TRACKING`.
+    pub const TRACKING: Self = Self::of("tracked keys");
 
     /// The level that adds a feature. A wrong name in a constant does not compile.
     pub const fn of(feature: &str) -> Self {

@@ -133,6 +133,30 @@ impl Sessions {
         }
     }
 
+    /// The bytes of the messages that this turn has delivered.
+    pub(crate) fn delivered(&self) -> usize {
+        self.channels.delivered
+    }
+
+    /// Sends an encoded message to one client. Once a turn has delivered `most` bytes, the client
+    /// is closed instead, so that it notices the loss.
+    pub(crate) fn send_message(
+        &mut self,
+        id: ClientId,
+        bytes: &[u8],
+        most: usize,
+        out: &mut Outputs,
+    ) {
+        let has_room = self.channels.delivered <= most;
+        let Some(client) = self.client_mut(id).filter(|client| !client.closing) else { return };
+        if has_room {
+            client.push(id, &mut out.replies, |_, reply| reply.raw(bytes));
+            self.channels.delivered += bytes.len();
+        } else {
+            client.kill(&mut out.closes);
+        }
+    }
+
     /// Sends a message to the subscribed clients of this engine. A client gets it only after the
     /// answer to its SUBSCRIBE, and not in the middle of an answer. Once a turn has delivered
     /// `most` bytes, further subscribers are closed instead, so that they notice the loss.

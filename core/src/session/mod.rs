@@ -1,15 +1,17 @@
 //! Clients and their open commands. Answers leave in the order of the commands, whichever partition
 //! answers first.
 
+mod answers;
 mod channels;
 mod gather;
 mod joined;
 mod pause;
+mod sent;
 mod standing;
 mod tally;
 mod written;
 
-use alloc::collections::VecDeque;
+use alloc::collections::{BTreeSet, VecDeque};
 use alloc::vec::Vec;
 
 use crate::answer_budget::AnswerBudget;
@@ -25,18 +27,17 @@ use crate::session::gather::Gather;
 use crate::time::Instant;
 
 pub use standing::Standing;
+pub(crate) use tally::Slow;
 
 use channels::Channels;
 use joined::Joined;
 use pause::Pause;
+use sent::Sent;
 use tally::Tally;
 use written::WrittenPartitions;
 
 /// Open commands of a new client, at most.
 const FIRST_OPEN: usize = 16;
-
-/// The capacity that an empty buffer may keep.
-const KEEP_BYTES: usize = 4 << 10;
 
 /// Stands for the engine itself: it sends commands on behalf of clients that wait, and to reshard.
 pub(crate) const ENGINE: ClientId = ClientId(u32::MAX);
@@ -53,6 +54,8 @@ pub(crate) struct Sessions {
     caught: Vec<(Ticket, Vec<u8>)>,
     /// Clients whose next answer is long, and waits for the next turn.
     long: Vec<ClientId>,
+    /// Clients that keep many bytes for the slow log.
+    keepers: BTreeSet<ClientId>,
     /// Whether the next turn has work at once.
     pub(crate) urgent: bool,
     pub(crate) tally: Tally,
@@ -100,6 +103,7 @@ pub(crate) struct Client {
     /// Bytes in the answers to parts of split commands.
     gathered: usize,
     answer_budget: AnswerBudget,
+    sent: Sent,
     pub(crate) joined: Joined,
     pub(crate) written: WrittenPartitions,
     /// The number of leaders lost before its first write of level `local`.
@@ -126,6 +130,8 @@ struct Slot {
     /// `None` if the command does not exist or may not run.
     command: Option<CommandId>,
     kind: Kind,
+    /// The number of the request that has opened it: see [`Sent`].
+    request: u64,
     /// When the command was taken.
     begun: Instant,
     /// Its answer is the next part of the one before it.
@@ -172,6 +178,7 @@ impl Sessions {
             reads: 0,
             gathered: 0,
             answer_budget: AnswerBudget::new(budget, FIRST_OPEN),
+            sent: Sent::default(),
             joined: Joined::default(),
             written: WrittenPartitions::default(),
             unconfirmed_since: None,
@@ -187,6 +194,7 @@ impl Sessions {
     pub(crate) fn close(&mut self, client: ClientId) {
         if self.clients.get_mut(client.0 as usize).and_then(Option::take).is_some() {
             self.count -= 1;
+            self.tally.forget(client);
         }
     }
 
@@ -229,11 +237,26 @@ impl Sessions {
         kind: Kind,
         command: Option<CommandId>,
     ) -> Ticket {
+        self.open_slot(client, None, mute, kind, command)
+    }
+
+    /// Opens a command for an earlier request, or else for a new one.
+    #[inline(always)]
+    fn open_slot(
+        &mut self,
+        client: ClientId,
+        request: Option<u64>,
+        mute: bool,
+        kind: Kind,
+        command: Option<CommandId>,
+    ) -> Ticket {
         let begun = self.tally.now();
         let state = self.client_mut(client).expect("only a client that is open asks");
+        let request = request.unwrap_or_else(|| state.sent.next_number());
         let sequence = state.first + state.slots.len() as u64;
         let (continues, is_eventual, waiting) = (false, false, State::Waiting);
-        let slot = Slot { mute, command, kind, begun, continues, is_eventual, state: waiting };
+        let slot =
+            Slot { mute, command, kind, request, begun, continues, is_eventual, state: waiting };
         state.slots.push_back(slot);
         state.reads += usize::from(kind == Kind::Read);
         Ticket { client, generation: state.generation, sequence, part: 0 }
@@ -247,8 +270,8 @@ impl Sessions {
         kind: Kind,
         command: Option<CommandId>,
     ) -> Ticket {
-        let mute = self.slot(ticket).is_none_or(|slot| slot.mute);
-        let ticket = self.begin(ticket.client, mute, kind, command);
+        let (mute, request) = self.slot(ticket).map_or((true, 0), |slot| (slot.mute, slot.request));
+        let ticket = self.open_slot(ticket.client, Some(request), mute, kind, command);
         self.slot(ticket).expect("it was just opened").continues = true;
         ticket
     }
@@ -259,7 +282,8 @@ impl Sessions {
         let slot = self.slot(ticket).expect("it was just opened");
         let (mute, kind, command) = (slot.mute, slot.kind, slot.command.take());
         (slot.mute, slot.kind) = (true, Kind::Other);
-        self.begin(ticket.client, mute, kind, command)
+        let request = Some(slot.request);
+        self.open_slot(ticket.client, request, mute, kind, command)
     }
 
     /// Whether the command behind an open one was carried out; `None` while it has no answer.
@@ -496,104 +520,5 @@ impl Client {
         }
         let held = buffers.len(self.number) + self.stash.len() + self.gathered;
         self.answer_budget.fits(self.slots.len(), held, limits.client_bytes)
-    }
-
-    /// Whether the client has got only a part of an answer.
-    fn is_within_answer(&self) -> bool {
-        self.slots.front().is_some_and(|slot| slot.continues)
-    }
-
-    /// Answers slot `at`: into the buffer if it is the oldest, else into the stash.
-    fn put(
-        &mut self,
-        at: usize,
-        buffers: &mut Buffers,
-        lost: &mut Vec<u8>,
-        tally: &mut Tally,
-        write: impl FnOnce(&mut Vec<u8>),
-    ) {
-        let number = self.number;
-        let Slot { mute, command, kind, begun, continues, .. } = self.slots[at];
-        self.reads -= usize::from(kind == Kind::Read);
-        let joined = &mut self.joined;
-        let write = |out: &mut Vec<u8>| {
-            let start = out.len();
-            write(out);
-            if continues && command.is_some() {
-                joined.admit(kind, out, start);
-            }
-        };
-        if at == 0 && !mute && self.stashed == 0 && self.messages.is_empty() {
-            // Most often no other answer waits.
-            let buffer = buffers.buffer(number);
-            let start = buffer.len();
-            write(buffer);
-            self.answer_budget.note(buffer.len() - start);
-            tally.note(command, kind, begun, &buffer[start..]);
-            self.slots.pop_front();
-            self.first += 1;
-            return;
-        }
-        let state = if mute {
-            write(lost);
-            self.answer_budget.note(lost.len());
-            tally.note(command, kind, begun, lost);
-            State::Ready(0, 0)
-        } else if at == 0 {
-            let buffer = buffers.buffer(number);
-            let start = buffer.len();
-            write(buffer);
-            self.answer_budget.note(buffer.len() - start);
-            tally.note(command, kind, begun, &buffer[start..]);
-            State::Ready(0, 0)
-        } else {
-            let start = self.stash.len();
-            write(&mut self.stash);
-            self.answer_budget.note(self.stash.len() - start);
-            tally.note(command, kind, begun, &self.stash[start..]);
-            State::Ready(start, self.stash.len())
-        };
-        self.slots[at].state = state;
-        self.stashed += 1;
-        self.drain(buffers);
-    }
-
-    /// Answers slot `at` with many bytes.
-    fn put_long(&mut self, at: usize, answer: Vec<u8>, buffers: &mut Buffers, tally: &mut Tally) {
-        let Slot { command, kind, begun, .. } = self.slots[at];
-        self.answer_budget.note(answer.len());
-        tally.note(command, kind, begun, &answer);
-        self.slots[at].state = State::Long(answer);
-        self.reads -= usize::from(kind == Kind::Read);
-        self.stashed += 1;
-        self.drain(buffers);
-    }
-
-    /// Moves answers into the buffer of the client, up to the first one that is missing.
-    fn drain(&mut self, buffers: &mut Buffers) {
-        let number = self.number;
-        while let Some(slot) = self.slots.front_mut() {
-            match &mut slot.state {
-                State::Ready(start, end) => {
-                    if start < end {
-                        buffers.buffer(number).extend_from_slice(&self.stash[*start..*end]);
-                    }
-                }
-                State::Long(answer) if buffers.len(number) == 0 => {
-                    core::mem::swap(buffers.buffer(number), answer);
-                }
-                State::Long(_) | State::Waiting | State::Caught | State::Split(_) => break,
-            }
-            self.slots.pop_front();
-            self.stashed -= 1;
-            self.first += 1;
-            if !self.messages.is_empty() && !self.is_within_answer() {
-                buffers.buffer(number).append(&mut self.messages);
-            }
-        }
-        if self.stashed == 0 {
-            self.stash.clear();
-            self.stash.shrink_to(KEEP_BYTES);
-        }
     }
 }

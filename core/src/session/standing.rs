@@ -30,7 +30,7 @@ impl Client {
             Standing::Killed
         } else if !is_admitted {
             Standing::Stranger
-        } else if self.connection.is_subscriber() {
+        } else if self.connection.is_listening() {
             Standing::Subscriber
         } else if self.connection.is_blocked(now) {
             Standing::Waiting

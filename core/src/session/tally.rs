@@ -4,8 +4,9 @@ use alloc::string::String;
 use alloc::vec;
 use alloc::vec::Vec;
 
-use super::Kind;
+use super::{Kind, Slot};
 use crate::command::CommandId;
+use crate::ids::ClientId;
 use crate::latency::{Histogram, Times};
 use crate::time::{Instant, Span};
 
@@ -23,8 +24,13 @@ pub(crate) struct Tally {
     /// By the id of the command.
     times: Vec<Times>,
     /// The commands answered in this turn, and in the last one, whose duration is known only now.
-    answered: Vec<CommandId>,
-    before: Vec<CommandId>,
+    answered: Vec<Run>,
+    before: Vec<Run>,
+    /// The durations of each command, including the turn of its answer.
+    histograms: Vec<Histogram>,
+    /// The least duration of a slow command, and those of this turn.
+    slow_from: Span,
+    slow: Vec<Slow>,
     /// The number of errors by code.
     errors: Vec<(String, u64)>,
     /// Answers so far.
@@ -32,6 +38,28 @@ pub(crate) struct Tally {
     /// The last measurement of the rate: its time, the count at that time, and the rate.
     rated: (Instant, u64, u64),
 }
+
+/// Calls of one command that were answered in a row, after the same time. A pipeline is one run, so
+/// most statistics cost nothing for each command.
+#[derive(Clone, Copy, Debug)]
+struct Run {
+    command: CommandId,
+    took: Span,
+    count: u64,
+}
+
+/// A command that took long.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct Slow {
+    pub(crate) client: ClientId,
+    /// Its number among the requests of its client.
+    pub(crate) request: u64,
+    pub(crate) command: CommandId,
+    pub(crate) took: Span,
+}
+
+/// No command takes this long.
+const NEVER: Span = Span(u64::MAX);
 
 impl Default for Tally {
     fn default() -> Self {
@@ -41,6 +69,9 @@ impl Default for Tally {
             times: vec![Times::default(); CommandId::COUNT],
             answered: Vec::new(),
             before: Vec::new(),
+            histograms: vec![Histogram::default(); CommandId::COUNT],
+            slow_from: NEVER,
+            slow: Vec::new(),
             errors: Vec::new(),
             count: 0,
             rated: <_>::default(),
@@ -51,8 +82,12 @@ impl Default for Tally {
 impl Tally {
     pub(super) fn begin_turn(&mut self, now: Instant) {
         self.now = now;
-        self.before.clear();
+        // Some drivers do not measure their turns.
+        self.last_turn_took(Span(0));
         core::mem::swap(&mut self.before, &mut self.answered);
+        for Run { command, took, count } in &self.before {
+            self.times[command.at()].spent.0 += took.0 * count;
+        }
         let (at, count, _) = self.rated;
         let since = now.since(at);
         if since >= RATE_EVERY {
@@ -67,30 +102,67 @@ impl Tally {
 
     /// Takes the duration of the last turn, until its answers had left.
     pub(crate) fn last_turn_took(&mut self, span: Span) {
-        for command in &self.before {
-            self.times[command.at()].spent.0 += span.0;
+        for Run { command, took, count } in &self.before {
+            self.times[command.at()].spent.0 += span.0 * count;
+            self.histograms[command.at()].note_many(Span(took.0 + span.0), *count);
         }
+        self.before.clear();
     }
 
-    /// A command that was taken at `begun` is answered.
-    #[inline]
-    pub(super) fn note(
-        &mut self,
-        command: Option<CommandId>,
-        kind: Kind,
-        begun: Instant,
-        answer: &[u8],
-    ) {
-        let span = self.now.since(begun);
-        self.latency[kind as usize].note(span);
+    /// A command of a client is answered. Returns whether it was slow.
+    #[inline(always)]
+    pub(super) fn note(&mut self, client: u32, slot: &Slot, answer: &[u8]) -> bool {
+        let took = self.now.since(slot.begun);
+        self.latency[slot.kind as usize].note(took);
         self.count += 1;
-        if let Some(command) = command {
-            self.times[command.at()].spent.0 += span.0;
-            self.answered.push(command);
-        }
         if answer.first() == Some(&b'-') {
-            self.note_error(command, &answer[1..]);
+            self.note_error(slot.command, &answer[1..]);
         }
+        let Some(command) = slot.command else { return false };
+        match self.answered.last_mut() {
+            Some(run) if run.command == command && run.took == took => run.count += 1,
+            _ => self.answered.push(Run { command, took, count: 1 }),
+        }
+        if took < self.slow_from {
+            return false;
+        }
+        core::hint::cold_path();
+        // The later parts of a transaction's answer have no request of their own.
+        let request = if slot.continues { 0 } else { slot.request };
+        self.slow.push(Slow { client: ClientId(client), request, command, took });
+        true
+    }
+
+    /// Sets the least duration of a slow command; `None` if none is slow.
+    pub(crate) fn log_from(&mut self, least: Option<Span>) {
+        self.slow_from = least.unwrap_or(NEVER);
+    }
+
+    pub(super) fn is_logging(&self) -> bool {
+        self.slow_from != NEVER
+    }
+
+    pub(crate) fn has_slow(&self) -> bool {
+        !self.slow.is_empty()
+    }
+
+    /// Takes the slow commands of this turn.
+    pub(crate) fn take_slow(&mut self) -> Vec<Slow> {
+        core::mem::take(&mut self.slow)
+    }
+
+    /// The client of some slow commands is gone, and another one may get its number.
+    pub(super) fn forget(&mut self, client: ClientId) {
+        self.slow.retain(|slow| slow.client != client);
+    }
+
+    /// The commands answered in this turn, with their durations.
+    pub(crate) fn answered(&self) -> impl Iterator<Item = (CommandId, Span)> {
+        self.answered.iter().map(|run| (run.command, run.took))
+    }
+
+    pub(crate) fn histograms(&self) -> &[Histogram] {
+        &self.histograms
     }
 
     #[cold]
@@ -113,9 +185,11 @@ impl Tally {
         self.times[command.at()].rejected += 1;
     }
 
-    /// Resets all counters except latencies.
+    /// Resets all counters except the latencies by kind.
     pub(crate) fn reset(&mut self) {
         self.times.fill(Times::default());
+        self.histograms.fill(Histogram::default());
+        self.answered.clear();
         self.errors.clear();
     }
 

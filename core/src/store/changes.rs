@@ -36,6 +36,8 @@ const NO_VALUE: u32 = u32::MAX;
 /// The deadline field of a key without expiry.
 const NEVER: u64 = u64::MAX;
 const HEADER: usize = 26;
+/// The least bytes between two marks in a chunk.
+const MARK_EVERY: usize = 512;
 
 /// The kind of a change.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -99,6 +101,16 @@ struct Chunk {
     records: Vec<u8>,
     /// The version of the last record.
     last: Version,
+    /// Places between records, each with the version of the record before it.
+    marks: Vec<(Version, usize)>,
+}
+
+impl Chunk {
+    /// Its records, without some of those up to a version.
+    fn records_after(&self, after: Version) -> Records<'_> {
+        let passed = &self.marks[..self.marks.partition_point(|(version, _)| *version <= after)];
+        Records(Reader::new(&self.records[passed.last().map_or(0, |(_, place)| *place)..]))
+    }
 }
 
 impl Changes {
@@ -146,8 +158,17 @@ impl Changes {
     /// The changes later than `after`, oldest first; `None` if some of them are forgotten.
     pub fn since(&self, after: Version) -> Option<impl Iterator<Item = Change<'_>>> {
         let later = self.chunks.iter().filter(move |chunk| chunk.last > after);
-        let records = later.flat_map(|chunk| Records(Reader::new(&chunk.records)));
+        let records = later.flat_map(move |chunk| chunk.records_after(after));
         (after >= self.before).then(|| records.filter(move |change| change.version > after))
+    }
+
+    /// Marks the present end, so that [`Self::since`] finds it without reading its whole chunk.
+    pub(super) fn mark(&mut self) {
+        if let Some(Chunk { records, last, marks }) = self.chunks.back_mut()
+            && records.len() >= marks.last().map_or(0, |(_, place)| *place) + MARK_EVERY
+        {
+            marks.push((*last, records.len()));
+        }
     }
 
     /// Whether changes are remembered at all.
@@ -240,7 +261,7 @@ impl Changes {
         records.shrink_to(room);
         // Full size at once: growing step by step would allocate and copy repeatedly.
         records.reserve_exact(room);
-        self.chunks.push_back(Chunk { records, last: self.last });
+        self.chunks.push_back(Chunk { records, last: self.last, marks: Vec::new() });
     }
 
     /// Drops the oldest chunks until the others fit. Returns the buffer of the last one dropped.
@@ -330,6 +351,22 @@ mod tests {
         assert!(changes.before() > Version(100), "the oldest changes are forgotten");
         let last = changes.since(Version(198)).expect("the last change is remembered").next();
         assert_eq!(last, Some(set(199, &199_u64.to_le_bytes(), b"value")));
+    }
+
+    #[test]
+    fn marks_hide_no_change() {
+        let mut changes = Changes::begin(1 << 20, Version(0));
+        for number in 1..=200 {
+            note(&mut changes, set(number, b"k", b"v"));
+            changes.mark();
+        }
+        assert!(changes.chunks[0].marks.len() > 5, "there are marks");
+        for after in 0..=200 {
+            assert_eq!(
+                changes.since(Version(after)).map(Iterator::count),
+                Some(200 - after as usize)
+            );
+        }
     }
 
     #[test]

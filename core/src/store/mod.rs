@@ -183,6 +183,11 @@ impl Store {
         self.changes.limit(bytes);
     }
 
+    /// A reader of the latest changes will go on from their present end.
+    pub(crate) fn mark_changes(&mut self) {
+        self.changes.mark();
+    }
+
     /// The latest changes.
     pub fn changes(&self) -> &Changes {
         &self.changes

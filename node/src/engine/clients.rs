@@ -538,6 +538,7 @@ fn resume(
             if turn.request(client, &args.args(bytes)) == Admission::Busy {
                 return (0, Halt::Busy);
             }
+            turn.client_sent(client, &bytes[..used]);
             let (more, halt) = request_all(turn, client, &bytes[used..], args, most);
             (used + more, halt)
         }
@@ -545,6 +546,18 @@ fn resume(
 }
 
 fn request_all(
+    turn: &mut Turn<'_>,
+    client: ClientId,
+    bytes: &[u8],
+    args: &mut ArgsBuffer,
+    most: usize,
+) -> (usize, Halt) {
+    let (used, halt) = request_each(turn, client, bytes, args, most);
+    turn.client_sent(client, &bytes[..used]);
+    (used, halt)
+}
+
+fn request_each(
     turn: &mut Turn<'_>,
     client: ClientId,
     bytes: &[u8],

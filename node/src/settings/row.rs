@@ -61,6 +61,7 @@ impl Row {
             .env(self.variable)
             .hide_env_values(self.secret)
             .value_name(self.value)
+            .allow_negative_numbers(true)
             .value_parser(T::parser())
             .help(self.help());
         match T::SHAPE {

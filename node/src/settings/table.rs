@@ -15,7 +15,7 @@ use driftless_core::room::Policy;
 use serde::{Deserialize, Serialize};
 
 use super::row::{self, Row, name_of, settings, with_default};
-use super::value::{Bytes, EventualKeyspaces, Keyspaces, Value};
+use super::value::{Bytes, EventualKeyspaces, Keyspaces, Threshold, Value};
 use super::{ClientCertificates, Followers, count_nodes, node_dir, other_nodes};
 use crate::error::NodeError;
 use crate::log::LogFormat;
@@ -209,6 +209,18 @@ Own {
     /// Bytes of the largest answer or stored result, rounded down to a power of two; 0: by memory
     max_result_bytes: u64 = 0,
         env "DRIFTLESS_MAX_RESULT_BYTES", value "BYTES", in 0..=512 << 20;
+    /// Name under which Sentinel clients ask for the cluster; the same on every node
+    sentinel_master_name: String = "mymaster".to_owned(),
+        env "DRIFTLESS_SENTINEL_MASTER_NAME", value "NAME";
+    /// Microseconds until its answer from which a command enters the slow log; -1: none does
+    slowlog_log_slower_than: Threshold = Threshold(10_000),
+        env "DRIFTLESS_SLOWLOG_LOG_SLOWER_THAN", value "MICROSECONDS";
+    /// Number of entries that the slow log keeps
+    slowlog_max_len: u32 = 128,
+        env "DRIFTLESS_SLOWLOG_MAX_LEN", value "COUNT", in 0..=MOST_NUMBER;
+    /// Milliseconds from which LATENCY records a command, a sync or a turn; 0: it records none
+    latency_monitor_threshold: u32 = 0,
+        env "DRIFTLESS_LATENCY_MONITOR_THRESHOLD", value "MS", in 0..=MOST_NUMBER;
     /// Format of the log: text or json
     log: LogFormat = LogFormat::Text,
         env "DRIFTLESS_LOG", value "FORMAT";

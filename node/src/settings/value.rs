@@ -72,6 +72,21 @@ macro_rules! numbers {
 }
 numbers!(u8 u16 u32 u64 usize);
 
+/// A number from which something happens, or -1 for never, as in Redis.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Threshold(pub i32);
+
+impl Value for Threshold {
+    fn read(text: &str) -> Result<Self, String> {
+        let number = text.parse().ok().filter(|number| *number >= -1);
+        number.map(Self).ok_or_else(|| format!("{text:?} is not a number from -1 to {}", i32::MAX))
+    }
+
+    fn show(&self) -> String {
+        self.0.to_string()
+    }
+}
+
 /// Values that are one of a few words.
 macro_rules! words {
     ($($type:ty { $($value:ident $word:literal)* })*) => {

@@ -6,6 +6,7 @@ mod eviction;
 mod moves;
 mod scenarios;
 mod streams;
+mod tracking;
 
 use driftless_core::config::Bug;
 
@@ -99,6 +100,7 @@ pub fn all() -> Vec<Planted> {
         eventual::EVENTUAL,
         eviction::EVICTION,
         streams::STREAMS,
+        tracking::TRACKING,
     ];
     let mut all = tables.concat();
     all.sort_by_key(|planted| planted.bug);

@@ -2,6 +2,7 @@
 //! absent in about half of the seeds. A fault that always happens would hide the effects of the
 //! others.
 
+mod caches;
 mod eventual;
 mod pressure;
 mod streams;
@@ -63,6 +64,10 @@ pub mod stream {
     pub const CHANNELS: u64 = 22;
     /// The random choices of those clients.
     pub const CHANNEL_CHOICES: u64 = 23;
+    /// Whether clients cache keys.
+    pub const CACHES: u64 = 70;
+    /// The random choices of those clients.
+    pub const CACHE_CHOICES: u64 = 71;
     /// Whether clients use queues.
     pub const QUEUES: u64 = 24;
     /// The random choices of those clients.
@@ -144,6 +149,7 @@ pub fn draw(seed: u64) -> Options {
     draw_extras(&mut Chance::new(root, stream::EXTRAS), &mut options);
     draw_mixed_commands(&mut Chance::new(root, stream::MIXED_COMMANDS), &mut options);
     draw_subscribers(&mut Chance::new(root, stream::CHANNELS), &mut options.workload);
+    caches::draw(&mut Chance::new(root, stream::CACHES), &mut options);
     draw_workers(&mut Chance::new(root, stream::QUEUES), &mut options);
     streams::draw(&mut Chance::new(root, stream::STREAMS), &mut options);
     draw_collections(&mut Chance::new(root, stream::COLLECTIONS), &mut options);
@@ -424,6 +430,7 @@ fn draw_workload(chance: &mut Chance, options: &Options) -> Workload {
         collections: 0,
         watchers: 0,
         subscribers: 0,
+        caches: 0,
         notices: false,
         workers: 0,
         stream: false,

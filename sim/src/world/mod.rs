@@ -26,6 +26,7 @@ use driftless_core::resp::ArgsBuffer;
 use driftless_core::rng::{Chance, Seed};
 use driftless_core::{NodeId, Outputs, PartitionId, Role, SyncToken};
 
+use crate::check::cache_is_fresh::CacheIsFresh;
 use crate::check::delivered::Delivered;
 use crate::check::eventual::EventualCheckers;
 use crate::check::heard::Heard;
@@ -107,6 +108,7 @@ struct Chances {
     lease_ends: Chance,
     extras: Chance,
     channels: Chance,
+    caches: Chance,
     queues: Chance,
     collections: Chance,
     operator: Chance,
@@ -126,6 +128,7 @@ impl Chances {
             lease_ends: Chance::new(root, stream::LEASE_ENDS + 1_000),
             extras: Chance::new(root, stream::EXTRA_CHOICES),
             channels: Chance::new(root, stream::CHANNEL_CHOICES),
+            caches: Chance::new(root, stream::CACHE_CHOICES),
             queues: Chance::new(root, stream::QUEUE_CHOICES),
             collections: Chance::new(root, stream::COLLECTION_CHOICES),
             operator: Chance::new(root, stream::OPERATOR),
@@ -217,6 +220,7 @@ pub struct World {
     next_leader_retires: bool,
     whole_answer: WholeAnswer,
     heard: Heard,
+    caches: CacheIsFresh,
     /// Whether the setting asks for events of keys.
     has_events: bool,
     popped: Popped,
@@ -279,6 +283,7 @@ impl World {
             next_leader_retires: false,
             whole_answer: WholeAnswer::default(),
             heard: Heard::default(),
+            caches: CacheIsFresh::default(),
             has_events: false,
             popped: Popped::default(),
             delivered: Delivered::default(),
@@ -309,6 +314,10 @@ impl World {
         for _ in 0..subscribers {
             let client = self.add_client();
             self.start_listening(client);
+        }
+        for _ in 0..self.options.workload.caches {
+            let client = self.add_client();
+            self.start_caching(client);
         }
         for _ in 0..workers {
             let client = self.add_client();

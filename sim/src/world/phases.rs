@@ -268,6 +268,7 @@ impl World {
         }
         self.checkers.at_end(Moment(self.now));
         self.check_subscribers();
+        self.check_caches();
         self.check_queues();
         self.count_void_changes();
         self.counts.searched = self.checkers.searched();

@@ -186,7 +186,7 @@ impl World {
     /// not.
     pub(super) fn await_silence(&mut self) -> Option<String> {
         let Options { workload, limits, .. } = &self.options;
-        let idle = workload.subscribers + workload.workers == 0;
+        let idle = workload.subscribers + workload.caches + workload.workers == 0;
         let whole = self.core().count() == self.nodes.len() && self.network.cut.is_empty();
         if !idle || !whole || self.nodes.len() <= limits.mesh_nodes {
             return None;

@@ -3,5 +3,6 @@
 
 mod buffers;
 mod client;
+mod observers;
 mod process;
 mod transcripts;

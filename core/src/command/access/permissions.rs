@@ -201,7 +201,7 @@ impl Permissions {
         })
     }
 
-    fn may(&self, name: &[u8], read: bool, write: bool) -> bool {
+    pub(super) fn may(&self, name: &[u8], read: bool, write: bool) -> bool {
         let ways = self.keys.iter().filter(|key| (key.read || !read) && (key.write || !write));
         ways.into_iter().any(|key| glob::matches(&key.glob, name, false))
     }

@@ -156,6 +156,11 @@ impl User {
         Err(denied)
     }
 
+    /// Whether some of its rules let it read a key.
+    pub fn may_read(&self, name: &[u8]) -> bool {
+        core::iter::once(&self.root).chain(&self.selectors).any(|it| it.may(name, true, false))
+    }
+
     /// Whether it may keep all these subscriptions.
     pub fn may_listen(&self, subscriptions: &ByChannel<u64>) -> bool {
         let all = || core::iter::once(&self.root).chain(&self.selectors);

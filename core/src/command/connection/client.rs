@@ -5,13 +5,14 @@ use alloc::vec::Vec;
 
 use crate::command::connection::described::line;
 use crate::command::connection::{
-    Caller, Connection, Effect, Facts, container, hello, help, integer, unknown_or_arity,
+    Caller, Connection, Effect, Facts, container, hello, help, integer, tracking, unknown_or_arity,
 };
 use crate::command::run::Run;
 use crate::command::spec::category::CONNECTION;
 use crate::command::spec::flag::{ADMIN, LOADING, NOSCRIPT, STALE};
 use crate::command::spec::{Argument, Spec};
 use crate::resp::{Args, Reply};
+use crate::ring::Level;
 use crate::time::{Now, Span};
 
 /// A type of clients, in the words of Redis.
@@ -82,6 +83,12 @@ pub(in crate::command) const ROWS: &[Spec] = &[
         "A container for commands on connections.",
         "Depends on subcommand.",
     ),
+    row("client|caching", 3, Run::Answer(tracking::caching), 0)
+        .docs("connection", "6.0.0", "Decides whether the next command is tracked.", "O(1)")
+        .arguments(&[Argument::one_of(
+            "mode",
+            &[Argument::word("yes", "YES"), Argument::word("no", "NO")],
+        )]),
     row("client|capa", -3, Run::Answer(|_, _, reply| reply.ok()), 0)
         .docs(
             "connection",
@@ -96,7 +103,7 @@ pub(in crate::command) const ROWS: &[Spec] = &[
         "Returns the name of the connection.",
         "O(1)",
     ),
-    row("client|getredir", 2, Run::Answer(|_, _, reply| reply.integer(-1)), 0).docs(
+    row("client|getredir", 2, Run::Answer(tracking::redirection), 0).docs(
         "connection",
         "6.0.0",
         "Returns where invalidations for this connection are sent.",
@@ -212,10 +219,19 @@ pub(in crate::command) const ROWS: &[Spec] = &[
         .tips(&["request_policy:all_nodes", "response_policy:all_succeeded"])
         .docs("connection", "2.6.9", "Names the connection.", "O(1)")
         .arguments(&[Argument::string("connection-name")]),
-    row("client|tracking", -3, Run::Answer(tracking), 0)
+    row("client|tracking", -3, Run::Session(tracking::tracking), 0)
+        .level(Level::TRACKING)
         .docs("connection", "6.0.0", "Turns notices of changed keys on or off.", "O(1)")
-        .arguments(&[Argument::one_of("status", &[ON, OFF])]),
-    row("client|trackinginfo", 2, Run::Answer(tracking_info), 0).docs(
+        .arguments(&[
+            Argument::one_of("status", &[ON, OFF]),
+            Argument::integer("client-id").after("REDIRECT").optional(),
+            Argument::string("prefix").after("PREFIX").optional().multiple(),
+            Argument::word("bcast", "BCAST").optional(),
+            Argument::word("optin", "OPTIN").optional(),
+            Argument::word("optout", "OPTOUT").optional(),
+            Argument::word("noloop", "NOLOOP").optional(),
+        ]),
+    row("client|trackinginfo", 2, Run::Answer(tracking::info), 0).docs(
         "connection",
         "6.2.0",
         "Describes the notices of changed keys that the client gets.",
@@ -261,18 +277,6 @@ fn reply_mode(args: &Args<'_>, _: &mut Caller<'_, '_>, reply: &mut Reply<'_>) {
     }
 }
 
-/// CLIENT TRACKINGINFO.
-fn tracking_info(_: &Args<'_>, _: &mut Caller<'_, '_>, reply: &mut Reply<'_>) {
-    reply.map(3);
-    reply.bulk(b"flags");
-    reply.set(1);
-    reply.bulk(b"off");
-    reply.bulk(b"redirect");
-    reply.integer(-1);
-    reply.bulk(b"prefixes");
-    reply.array(0);
-}
-
 /// CLIENT UNBLOCK client-id [TIMEOUT|ERROR].
 fn unblock(args: &Args<'_>, _: &mut Caller<'_, '_>, reply: &mut Reply<'_>) -> Effect {
     let error = match args.get(3) {
@@ -311,15 +315,6 @@ fn switch(args: &Args<'_>, value: &mut bool, reply: &mut Reply<'_>) {
             *value = on;
             reply.ok();
         }
-        None => reply.error(SYNTAX),
-    }
-}
-
-/// CLIENT TRACKING ON|OFF.
-fn tracking(args: &Args<'_>, _: &mut Caller<'_, '_>, reply: &mut Reply<'_>) {
-    match on_or_off(args.at(2)) {
-        Some(true) => reply.error("ERR CLIENT TRACKING is not supported"),
-        Some(false) => reply.ok(),
         None => reply.error(SYNTAX),
     }
 }

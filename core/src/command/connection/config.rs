@@ -3,7 +3,7 @@
 use alloc::string::{String, ToString as _};
 use alloc::vec::Vec;
 
-use crate::command::connection::{Caller, Effect, OPERATOR, container, help};
+use crate::command::connection::{Caller, Effect, MASTER_NAME, OPERATOR, container, help};
 use crate::command::glob;
 use crate::command::run::Run;
 use crate::command::spec::{Argument, Spec};
@@ -44,12 +44,12 @@ const fn row(name: &'static str, value: &'static str, kind: Kind) -> Parameter {
 }
 
 /// All settings, by name. Every change takes effect.
-static PARAMETERS: [Parameter; 16] = [
+static PARAMETERS: &[Parameter] = &[
     row("appendfsync", "always", Kind::Fixed),
     row("appendonly", "yes", Kind::Fixed),
     row("client-output-bytes", "", Kind::Memory(1 << 20)),
     row("databases", "16", Kind::Fixed),
-    row("latency-monitor-threshold", "0", Kind::Without),
+    row("latency-monitor-threshold", "0", Kind::Number(0)),
     row("loglevel", "notice", Kind::Choice(&["debug", "verbose", "notice", "warning", "nothing"])),
     row("maxclients", "", Kind::Number(1)),
     row("maxmemory", "0", Kind::Memory(0)),
@@ -58,7 +58,9 @@ static PARAMETERS: [Parameter; 16] = [
     row("port", "", Kind::Fixed),
     row("proto-max-bulk-len", "536870912", Kind::Fixed),
     row("save", "", Kind::Without),
-    row("slowlog-log-slower-than", "-1", Kind::Without),
+    row(MASTER_NAME, "mymaster", Kind::Fixed),
+    row("slowlog-log-slower-than", "10000", Kind::Number(-1)),
+    row("slowlog-max-len", "128", Kind::Number(0)),
     row("tcp-keepalive", "300", Kind::Number(0)),
     row("timeout", "0", Kind::Number(0)),
 ];

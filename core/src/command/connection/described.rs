@@ -4,7 +4,7 @@ use alloc::string::{String, ToString as _};
 use core::fmt::Write as _;
 
 use crate::command::channels::ChannelKind;
-use crate::command::connection::Connection;
+use crate::command::connection::{Connection, TrackingMode};
 use crate::resp::Proto;
 use crate::time::Now;
 
@@ -31,11 +31,16 @@ pub(super) fn line(connection: &Connection, now: Now) -> String {
     };
     let transaction = connection.transaction.as_ref();
     let open = transaction.filter(|transaction| transaction.open);
+    let tracking = connection.tracking.as_ref();
     let letters = [
+        (connection.is_monitor, 'O'),
         (connection.is_subscriber(), 'P'),
         (open.is_some(), 'x'),
         (connection.read_only, 'r'),
         (connection.is_blocked(now.mono), 'b'),
+        (tracking.is_some(), 't'),
+        (tracking.is_some_and(|options| options.is_redirect_broken), 'R'),
+        (tracking.is_some_and(|options| options.mode == TrackingMode::Broadcast), 'B'),
         (connection.no_evict, 'e'),
         (connection.no_touch, 'T'),
     ];
@@ -51,9 +56,9 @@ pub(super) fn line(connection: &Connection, now: Now) -> String {
         "id={} addr={} laddr={} fd=-1 name={} age={} idle={} flags={} db={} sub={} psub={} ssub={} \
          multi={} watch={} qbuf={input} qbuf-free={input_free} argv-mem=0 multi-mem={queued} \
          rbs={output_capacity} rbp=0 obl=0 oll={waiting} omem={output} tot-mem={total} \
-         events={events} cmd={} user={} redir=-1 resp={} lib-name={} lib-ver={}",
+         events={events} cmd={} user={} redir={} resp={} lib-name={} lib-ver={}",
         connection.id,
-        or_unknown(&connection.address),
+        connection.address_or_unknown(),
         or_unknown(&connection.local),
         String::from_utf8_lossy(&connection.name),
         seconds(connection.created),
@@ -67,6 +72,7 @@ pub(super) fn line(connection: &Connection, now: Now) -> String {
         transaction.map_or(0, |transaction| transaction.collected.watched()),
         connection.last_command,
         String::from_utf8_lossy(connection.user()),
+        connection.redirection(),
         if connection.proto == Proto::Resp3 { 3 } else { 2 },
         String::from_utf8_lossy(&connection.library_name),
         String::from_utf8_lossy(&connection.library_version),

@@ -8,8 +8,9 @@ use crate::command::connection::acl::Refusals;
 use crate::command::connection::cluster::ClusterFacts;
 use crate::command::connection::config::Settings;
 use crate::command::connection::eventual::{EventualCounts, EventualFacts};
+use crate::command::connection::{SentinelFacts, SlowLog, Spikes};
 use crate::ids::{KEYSPACES, NodeId};
-use crate::latency::Times;
+use crate::latency::{Histogram, Times};
 use crate::placement::KeyspaceSet;
 use crate::ring::{Ring, Silent, Space};
 use crate::room::{Occupancy, Resource};
@@ -99,6 +100,18 @@ pub struct Facts<'a> {
     pub calls: &'a [u64],
     /// How those calls went, in the same order.
     pub times: &'a [Times],
+    /// Their durations, in the same order.
+    pub histograms: &'a [Histogram],
+    /// Whether the answer will be merged with those of other engines.
+    pub is_part: bool,
+    /// The slow log of the node. Only SLOWLOG needs it.
+    pub slow_log: &'a SlowLog,
+    /// The spikes of the node. Only LATENCY needs them.
+    pub spikes: &'a Spikes,
+    /// The cluster, for a Sentinel client. Only SENTINEL needs it.
+    pub sentinel: Option<SentinelFacts>,
+    /// Figures that need a look at all clients. Only INFO needs them.
+    pub client_counts: ClientCounts,
     /// Errors answered, by their code.
     pub errors: &'a [(String, u64)],
     /// Commands answered in a second, lately.
@@ -166,6 +179,28 @@ pub struct ReplicaFacts {
     pub offset: u64,
 }
 
+/// The facts of INFO about all clients.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct ClientCounts {
+    /// The figures of CLIENT TRACKING.
+    pub tracking: TrackingCounts,
+    /// Clients that watch keys for a transaction.
+    pub watching: u64,
+    /// Bytes in the buffers of clients.
+    pub buffered: u64,
+}
+
+/// The facts of INFO about CLIENT TRACKING.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct TrackingCounts {
+    /// Clients that track keys.
+    pub clients: u64,
+    /// Keys that they may have cached.
+    pub keys: u64,
+    /// Prefixes of those in broadcast mode.
+    pub prefixes: u64,
+}
+
 /// The facts of INFO about one keyspace.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct KeyspaceFacts {
@@ -183,6 +218,8 @@ impl<'a> Facts<'a> {
         users: &'a Users,
         refusals: &'a Refusals,
     ) -> Self {
+        static NO_ENTRIES: SlowLog = SlowLog::new();
+        static NO_SPIKES: Spikes = Spikes::new();
         Self {
             node,
             run_id: "0000000000000000000000000000000000000000",
@@ -210,6 +247,12 @@ impl<'a> Facts<'a> {
             commands: 0,
             calls: &[],
             times: &[],
+            histograms: &[],
+            is_part: false,
+            slow_log: &NO_ENTRIES,
+            spikes: &NO_SPIKES,
+            sentinel: None,
+            client_counts: ClientCounts::default(),
             errors: &[],
             commands_per_second: 0,
             hits: 0,

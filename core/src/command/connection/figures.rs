@@ -5,7 +5,8 @@ use alloc::string::String;
 use alloc::vec::Vec;
 use core::fmt::{self, Write as _};
 
-use crate::command::connection::info::{Human, Hundredths};
+use crate::command::connection::info::{Human, Hundredths, PERCENTILES, Percentiles};
+use crate::latency::Histogram;
 
 /// Figures that are sums over the engines. All others come from the engine of the client.
 const SUMMED: &[&str] = &[
@@ -22,6 +23,12 @@ const SUMMED: &[&str] = &[
     "keyspace_misses",
     "blocked_clients",
     "pubsub_clients",
+    "tracking_clients",
+    "watching_clients",
+    "mem_clients_normal",
+    "tracking_total_keys",
+    "tracking_total_prefixes",
+    "eventloop_duration_sum",
     "pubsub_channels",
     "pubsub_patterns",
     "pubsubshard_channels",
@@ -51,6 +58,7 @@ const COMPOSED: &[(&str, &str)] = &[
     ("slave", "connected_slaves:"),
     ("cmdstat_", "# Commandstats"),
     ("errorstat_", "# Errorstats"),
+    (PERCENTILES, "# Latencystats"),
     ("partition", "eventual_replicas:"),
     ("db", "# Keyspace"),
 ];
@@ -86,7 +94,13 @@ pub fn merge_info(parts: &[&str]) -> String {
             (None, None) => put(&mut text, format_args!("{name}:{value}")),
         }
         let following = composed.iter().filter(|(of, _)| line.starts_with(COMPOSED[of.kind].1));
-        following.for_each(|(of, figures)| put(&mut text, format_args!("{}:{figures}", of.name)));
+        for (Line { name, .. }, figures) in following {
+            if name.starts_with(PERCENTILES) {
+                put(&mut text, format_args!("{name}:{}", Percentiles(&figures.histogram())));
+            } else {
+                put(&mut text, format_args!("{name}:{figures}"));
+            }
+        }
     }
     text
 }
@@ -122,6 +136,13 @@ impl<'a> Figures<'a> {
                 None => self.0.push((name, figure, number)),
             }
         }
+    }
+
+    /// The figures as the counts of buckets.
+    fn histogram(&self) -> Histogram {
+        let mut histogram = Histogram::default();
+        self.0.iter().enumerate().for_each(|(bucket, (.., count))| histogram.fill(bucket, *count));
+        histogram
     }
 
     fn sum(&self, name: &str) -> u64 {

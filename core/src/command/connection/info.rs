@@ -11,7 +11,7 @@ use crate::command::spec::flag::{LOADING, STALE};
 use crate::command::spec::{Argument, Spec};
 use crate::command::table;
 use crate::config;
-use crate::latency::Times;
+use crate::latency::{Histogram, Times};
 use crate::resp::{Args, Reply};
 use crate::room::Resource;
 
@@ -31,6 +31,7 @@ const SECTIONS: &[(&str, &str, bool, Option<Write>)] = &[
     ("modules", "Modules", true, None),
     ("commandstats", "Commandstats", false, Some(commands)),
     ("errorstats", "Errorstats", true, Some(errors)),
+    ("latencystats", "Latencystats", false, Some(latencies)),
     ("cluster", "Cluster", true, Some(cluster)),
     ("eventual", "Eventual", true, Some(eventual::section)),
     ("keyspace", "Keyspace", true, Some(keyspace)),
@@ -132,6 +133,8 @@ fn clients(facts: &Facts<'_>, out: &mut String) -> fmt::Result {
         "maxclients": facts.most_clients,
         "blocked_clients": facts.blocked_clients,
         "pubsub_clients": facts.subscribed_clients,
+        "tracking_clients": facts.client_counts.tracking.clients,
+        "watching_clients": facts.client_counts.watching,
     )
 }
 
@@ -140,6 +143,7 @@ fn memory(facts: &Facts<'_>, out: &mut String) -> fmt::Result {
         "used_memory": facts.memory,
         "used_memory_human": Human(facts.memory),
         "used_memory_dataset": facts.memory,
+        "mem_clients_normal": facts.client_counts.buffered,
     )?;
     if let Some(process) = facts.measured.process {
         fields!(out,
@@ -185,6 +189,9 @@ fn stats(facts: &Facts<'_>, out: &mut String) -> fmt::Result {
         "pubsub_channels": facts.subscriptions[0],
         "pubsub_patterns": facts.subscriptions[1],
         "pubsubshard_channels": facts.subscriptions[2],
+        "tracking_total_keys": facts.client_counts.tracking.keys,
+        "tracking_total_prefixes": facts.client_counts.tracking.prefixes,
+        "eventloop_duration_sum": facts.measured.busy.0 / 1_000,
         "acl_access_denied_auth": facts.logins_failed,
         "total_error_replies": facts.errors.iter().map(|(_, count)| count).sum::<u64>(),
     )
@@ -238,6 +245,21 @@ fn commands(facts: &Facts<'_>, out: &mut String) -> fmt::Result {
     Ok(())
 }
 
+/// Percentiles cannot be added. So an engine with only a part writes the counts of its buckets.
+fn latencies(facts: &Facts<'_>, out: &mut String) -> fmt::Result {
+    for (spec, histogram) in table::every().zip(facts.histograms).filter(|(_, it)| it.count() > 0) {
+        write!(out, "{PERCENTILES}{}:", spec.name)?;
+        if facts.is_part {
+            let mut counts = histogram.counts().enumerate();
+            counts.try_for_each(|(bucket, (_, count))| write!(out, "{bucket}={count},"))?;
+        } else {
+            write!(out, "{}", Percentiles(histogram))?;
+        }
+        out.push_str("\r\n");
+    }
+    Ok(())
+}
+
 fn errors(facts: &Facts<'_>, out: &mut String) -> fmt::Result {
     facts
         .errors
@@ -258,6 +280,19 @@ fn keyspace(facts: &Facts<'_>, out: &mut String) -> fmt::Result {
         }
     }
     Ok(())
+}
+
+/// The start of a line with [`Percentiles`].
+pub(super) const PERCENTILES: &str = "latency_percentiles_usec_";
+
+/// The percentiles of some durations, in microseconds.
+pub(super) struct Percentiles<'a>(pub(super) &'a Histogram);
+
+impl fmt::Display for Percentiles<'_> {
+    fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let [half, most, nearly_all] = [500, 990, 999].map(|share| self.0.quantile_micros(share));
+        write!(formatter, "p50={half}.000,p99={most}.000,p99.9={nearly_all}.000")
+    }
 }
 
 /// Hundredths, shown with a point.

@@ -13,9 +13,14 @@ pub(super) mod hello;
 pub(super) mod info;
 pub(super) mod introspect;
 pub(super) mod multi;
+pub(super) mod sentinel;
 pub(super) mod server;
+mod shown;
+pub(super) mod slowlog;
+pub(super) mod spikes;
 #[cfg(test)]
 mod tests;
+pub(super) mod tracking;
 
 use alloc::boxed::Box;
 use alloc::string::String;
@@ -28,11 +33,19 @@ pub use cluster::{ClusterFacts, NodeAddress, NodeFacts};
 pub use config::{Changes, Settings};
 pub use described::Buffered;
 pub use eventual::{EventualCounts, EventualFacts, EventualState};
-pub use facts::{Facts, KeyspaceFacts, Measured, Process, ReplicaFacts};
+pub use facts::{
+    ClientCounts, Facts, KeyspaceFacts, Measured, Process, ReplicaFacts, TrackingCounts,
+};
 pub use figures::merge_info;
 pub use hello::{Login, selected};
 pub(crate) use info::shows_keyspace;
 pub use multi::{MOST_BYTES, Other, TOO_LONG, Transaction};
+pub(crate) use sentinel::MASTER_NAME;
+pub use sentinel::SentinelFacts;
+pub(crate) use shown::{monitor_line, put_shortened};
+pub use slowlog::SlowLog;
+pub use spikes::{LatencyEvent, Spikes};
+pub use tracking::{TrackingMode, TrackingOptions};
 
 use crate::command::access::{self, Account, Users};
 use crate::command::channels::{ByChannel, ChannelKind};
@@ -108,6 +121,10 @@ pub struct Connection {
     pub last_command: &'static str,
     /// Its transaction, from WATCH or MULTI to EXEC.
     pub transaction: Option<Box<Transaction>>,
+    /// Whether it has sent MONITOR.
+    pub is_monitor: bool,
+    /// Its options, while CLIENT TRACKING is on.
+    pub tracking: Option<Box<TrackingOptions>>,
     replies: Replies,
 }
 
@@ -169,6 +186,14 @@ pub enum Effect {
     SetConfig(Changes),
     /// Reset the counters of [`Facts`].
     ResetCounters,
+    /// Empty the [`SlowLog`].
+    ResetSlowLog,
+    /// Forget the [`Spikes`] of these events.
+    ForgetSpikes(Vec<LatencyEvent>),
+    /// Show the client all commands from now on.
+    Monitor,
+    /// There is no answer yet. Turn tracking on with these options, then answer.
+    Track(Box<TrackingOptions>),
 }
 
 impl Connection {
@@ -206,6 +231,8 @@ impl Connection {
             last_used: now.mono,
             last_command: "NULL",
             transaction: None,
+            is_monitor: false,
+            tracking: None,
             replies: Replies::On,
         }
     }
@@ -224,6 +251,21 @@ impl Connection {
     /// Whether it waits for an element, for replicas or for the end of a pause.
     pub fn is_blocked(&self, now: Instant) -> bool {
         self.blocked || self.is_paused(now)
+    }
+
+    /// Its address, as commands show it.
+    pub(crate) fn address_or_unknown(&self) -> &str {
+        if self.address.is_empty() { "0.0.0.0:0" } else { &self.address }
+    }
+
+    /// The connection that gets its invalidations: 0 for its own, and -1 without tracking.
+    fn redirection(&self) -> i64 {
+        self.tracking.as_ref().map_or(-1, |options| options.redirect.unwrap_or(0).cast_signed())
+    }
+
+    /// Whether it may get messages at any time, and so is never silent.
+    pub fn is_listening(&self) -> bool {
+        self.is_monitor || self.is_subscriber()
     }
 
     /// The name of its user.
@@ -313,6 +355,7 @@ impl Connection {
         self.no_touch = false;
         self.read_only = false;
         (self.notices, self.ack) = (false, None);
+        (self.is_monitor, self.tracking) = (false, None);
         self.transaction = None;
         self.replies = Replies::On;
     }

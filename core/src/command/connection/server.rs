@@ -1,4 +1,4 @@
-//! The other commands on the server: ROLE, SHUTDOWN, TIME, WAIT, and those that are refused.
+//! The other commands on the server: MONITOR, ROLE, SHUTDOWN, TIME, WAIT, and refused ones.
 
 use crate::command::connection::{Caller, Effect, OPERATOR, ReplicaFacts, container, help};
 use crate::command::run::Run;
@@ -15,16 +15,12 @@ const SAVED: Run = Run::Answer(|_, _, reply| {
         "ERR there is nothing to save: the log has every write; `driftless cli --save FILE` makes a backup",
     );
 });
-const NOT_TIMED: Run = Run::Answer(|_, _, reply| {
-    reply.error("ERR single commands are not timed: see INFO commandstats and /metrics");
-});
 const NOT_REDIS: Run = Run::Answer(|_, _, reply| {
     reply.error("ERR replication of Redis is not supported: this cluster replicates by itself");
 });
 const NO_SLEEP: Run = Run::Answer(|_, _, reply| {
     reply.error("ERR DEBUG SLEEP would stop the whole node: not allowed");
 });
-const NO_MONITOR: Run = Run::Answer(|_, _, reply| reply.error("ERR MONITOR is not supported"));
 
 /// The rows, by name.
 pub(in crate::command) const ROWS: &[Spec] = &[
@@ -53,12 +49,6 @@ pub(in crate::command) const ROWS: &[Spec] = &[
         "Not supported: nodes save every write.",
         "O(1)",
     ),
-    Spec::new("latency", -2, NOT_TIMED, OPERATOR).docs(
-        "server",
-        "2.8.13",
-        "Not supported: see INFO commandstats and /metrics.",
-        "O(1)",
-    ),
     container("memory").docs(
         "server",
         "4.0.0",
@@ -66,7 +56,12 @@ pub(in crate::command) const ROWS: &[Spec] = &[
         "Depends on subcommand.",
     ),
     help("memory|help", "server", "4.0.0"),
-    Spec::new("monitor", 1, NO_MONITOR, OPERATOR).docs("server", "1.0.0", "Not supported.", ""),
+    Spec::new("monitor", 1, Run::Session(monitor), OPERATOR | NO_MULTI).docs(
+        "server",
+        "1.0.0",
+        "Shows the commands that the clients of the node send.",
+        "O(1)",
+    ),
     container("object").docs(
         "generic",
         "2.2.3",
@@ -114,12 +109,6 @@ pub(in crate::command) const ROWS: &[Spec] = &[
         .docs("server", "1.0.0", "Not supported: the cluster has its own replication.", "O(1)")
         .arguments(&[Argument::string("host"), Argument::integer("port")])
         .replaced("5.0.0", "`REPLICAOF`"),
-    Spec::new("slowlog", -2, NOT_TIMED, OPERATOR).docs(
-        "server",
-        "2.2.12",
-        "Not supported: see INFO commandstats and /metrics.",
-        "O(1)",
-    ),
     Spec::new("sync", 1, NOT_REDIS, ADMIN | NOSCRIPT | NO_ASYNC_LOADING | NO_MULTI).docs(
         "server",
         "1.0.0",
@@ -146,6 +135,13 @@ pub(in crate::command) const ROWS: &[Spec] = &[
             Argument::integer("timeout"),
         ]),
 ];
+
+/// MONITOR.
+fn monitor(_: &Args<'_>, caller: &mut Caller<'_, '_>, reply: &mut Reply<'_>) -> Effect {
+    caller.connection.is_monitor = true;
+    reply.ok();
+    Effect::Monitor
+}
 
 /// ROLE: this node as a master, and those that follow it.
 fn role(_: &Args<'_>, caller: &mut Caller<'_, '_>, reply: &mut Reply<'_>) {

@@ -221,8 +221,8 @@ fn settings_are_shown_and_changed() {
             ("CONFIG SET timeout 5", "+OK\\r\\n"),
             ("CONFIG SET maxmemory 0 databases 16", "+OK\\r\\n"),
             (
-                "CONFIG SET slowlog-log-slower-than 1",
-                "-ERR CONFIG SET failed (possibly related to argument \\'slowlog-log-slower-than\\') - the server \
+                "CONFIG SET save 1",
+                "-ERR CONFIG SET failed (possibly related to argument \\'save\\') - the server \
                  does not support it: it stays as it is\\r\\n",
             ),
             (
@@ -286,7 +286,6 @@ fn settings_are_shown_and_changed() {
 fn unsupported_commands_have_clear_errors() {
     let saved = "-ERR there is nothing to save: the log has every write; `driftless cli --save FILE` \
                  makes a backup\\r\\n";
-    let untimed = "-ERR single commands are not timed: see INFO commandstats and /metrics\\r\\n";
     check(
         None,
         &[
@@ -296,15 +295,7 @@ fn unsupported_commands_have_clear_errors() {
             ("SAVE", saved),
             ("BGREWRITEAOF", saved),
             ("ROLE", "*3\\r\\n$6\\r\\nmaster\\r\\n:0\\r\\n*0\\r\\n"),
-            ("SLOWLOG GET", untimed),
-            (
-                "CONFIG SET slowlog-log-slower-than 1",
-                "-ERR CONFIG SET failed (possibly related to argument \\'slowlog-log-slower-than\\') - \
-                 the server does not support it: it stays as it is\\r\\n",
-            ),
-            ("LATENCY LATEST", untimed),
             ("DISCARD", "-ERR DISCARD without MULTI\\r\\n"),
-            ("MONITOR", "-ERR MONITOR is not supported\\r\\n"),
             (
                 "REPLICAOF h 1",
                 "-ERR replication of Redis is not supported: this cluster replicates by itself\\r\\n",
@@ -313,7 +304,6 @@ fn unsupported_commands_have_clear_errors() {
             ("DEBUG SLEEP 1", "-ERR DEBUG SLEEP would stop the whole node: not allowed\\r\\n"),
             ("SHUTDOWN SAVE NOSAVE", "-ERR syntax error\\r\\n"),
             ("SHUTDOWN ABORT", "-ERR No shutdown in progress.\\r\\n"),
-            ("CLIENT TRACKING ON", "-ERR CLIENT TRACKING is not supported\\r\\n"),
             ("CLIENT PAUSE -1", "-ERR timeout is negative\\r\\n"),
             ("CLIENT KILL ID 0", "-ERR client-id should be greater than 0\\r\\n"),
             ("CLIENT KILL TYPE x", "-ERR Unknown client type \\'x\\'\\r\\n"),

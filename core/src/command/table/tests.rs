@@ -111,7 +111,7 @@ fn every_row_makes_sense() {
 #[test]
 fn subcommands_follow_their_container() {
     let client = lookup(b"client").expect("it is a command");
-    assert_eq!(client.subcommands().len(), 20);
+    assert_eq!(client.subcommands().len(), 21);
     let sub = |spec: &&Spec| spec.name.contains('|');
     assert_eq!(
         all().map(|spec| spec.subcommands().len()).sum::<usize>(),

@@ -209,7 +209,11 @@ impl Router {
     }
 
     /// The address of this node: for a client, the one that it has connected to.
-    fn own_address(&self, connection: &Connection, context: &Context<'_>) -> NodeAddress {
+    pub(super) fn own_address(
+        &self,
+        connection: &Connection,
+        context: &Context<'_>,
+    ) -> NodeAddress {
         let config = context.config;
         let known = self.address(config.node);
         let connected = connection.local.rsplit_once(':').and_then(|(host, port)| {

@@ -3,7 +3,7 @@
 use alloc::collections::BTreeMap;
 
 use crate::command::ChannelKind;
-use crate::command::connection::{Facts, Measured, ReplicaFacts};
+use crate::command::connection::{Buffered, ClientCounts, Facts, Measured, ReplicaFacts};
 use crate::context::Context;
 use crate::engine::clients::Clients;
 use crate::engine::clients::census::is_here;
@@ -11,6 +11,7 @@ use crate::engine::partitions::Partitions;
 use crate::eventual::is_first;
 use crate::ids::{Keyspace, NodeId, PartitionId};
 use crate::store::Store;
+use crate::time::Span;
 
 impl Clients {
     /// All facts except those of the partitions.
@@ -36,6 +37,10 @@ impl Clients {
             commands: context.counts.commands,
             calls: &self.calls,
             times: context.sessions.tally.times(),
+            histograms: context.sessions.tally.histograms(),
+            is_part: config.engines > 1,
+            slow_log: &self.delays.slow_log,
+            spikes: &self.delays.spikes,
             errors: context.sessions.tally.errors(),
             commands_per_second: context.sessions.tally.per_second(),
             hits: context.counts.hits,
@@ -59,9 +64,21 @@ impl Clients {
         Measured {
             input_bytes: now.input_bytes - before.input_bytes,
             output_bytes: now.output_bytes - before.output_bytes,
+            busy: Span(now.busy.0 - before.busy.0),
             refused_clients: now.refused_clients - before.refused_clients,
             ..now
         }
+    }
+
+    fn client_counts(&self, context: &Context<'_>) -> ClientCounts {
+        let mut counts = ClientCounts { tracking: self.tracking.counts(context), ..<_>::default() };
+        for (_, client) in context.sessions.iter() {
+            let Buffered { input, input_free, output_capacity, .. } = client.connection.buffered;
+            let transaction = client.connection.transaction.as_ref();
+            counts.buffered += (input + input_free + output_capacity) as u64;
+            counts.watching += u64::from(transaction.is_some_and(|it| it.collected.watched() > 0));
+        }
+        counts
     }
 
     /// Adds the facts of the partitions.
@@ -82,6 +99,7 @@ impl Clients {
         let clients = context.sessions.iter();
         let subscribed = clients.filter(|(_, client)| client.connection.is_subscriber());
         facts.subscribed_clients = subscribed.count() as u64;
+        facts.client_counts = self.client_counts(context);
         facts.room = context.peers.rooms.of(context.config.node).copied();
         facts.full = context.peers.rooms.full;
         for replica in partitions.with_keys(context.partitioning) {

@@ -42,7 +42,7 @@ impl Idle {
         self.check_at = Some(now.plus(CHECK_EVERY));
         for (_, client) in context.sessions.iter_mut() {
             let connection = &client.connection;
-            if client.pending() > 0 || connection.is_subscriber() || connection.within {
+            if client.pending() > 0 || connection.is_listening() || connection.within {
                 // Its wait may end at any time before the next check.
                 client.active_until = now.plus(CHECK_EVERY);
             } else if connection.last_used.max(client.active_until).plus(self.most) <= now {

@@ -6,20 +6,25 @@ mod census;
 mod change_ring;
 mod channels;
 mod cluster_mode;
+mod delays;
 mod eventual;
 mod facts;
 mod full;
 mod idle;
 mod login;
+mod monitors;
 pub(super) mod node_wide;
 pub(super) mod notices;
+mod observers;
 mod queries;
 mod questions;
 mod raising;
 mod removal;
 mod reshard;
 mod router;
+mod sentinel;
 mod shared_settings;
+mod tracking;
 mod transaction;
 pub(super) mod users;
 pub(super) mod users_copy;
@@ -36,14 +41,18 @@ use crate::context::{Context, writes};
 use crate::engine::Admission;
 use crate::engine::clients::blocking::Blocked;
 use crate::engine::clients::census::Census;
+use crate::engine::clients::delays::Delays;
 use crate::engine::clients::full::RoomCheck;
 use crate::engine::clients::idle::Idle;
 use crate::engine::clients::login::{Logins, Looked, Next};
+use crate::engine::clients::monitors::Monitors;
 use crate::engine::clients::raising::Raising;
 use crate::engine::clients::removal::Removals;
 use crate::engine::clients::reshard::Resharding;
 use crate::engine::clients::router::Router;
+use crate::engine::clients::sentinel::Sentinel;
 use crate::engine::clients::shared_settings::names_shared_setting;
+use crate::engine::clients::tracking::Tracking;
 use crate::engine::clients::users::{Bar, Users};
 use crate::engine::clients::users_copy::UsersCopy;
 use crate::engine::clients::wait::Waits;
@@ -99,6 +108,12 @@ pub(super) struct Clients {
     pub(super) router: Router,
     pub(super) resharding: Resharding,
     pub(super) refusals: Refusals,
+    pub(super) delays: Delays,
+    pub(super) tracking: Tracking,
+    monitors: Monitors,
+    /// Whether there are monitors or tracking clients.
+    is_observed: bool,
+    sentinel: Sentinel,
     /// The settings, with the changes by CONFIG SET.
     pub(super) settings: Settings,
     /// Clients that ever connected.
@@ -131,6 +146,11 @@ impl Clients {
             router: Router::default(),
             resharding: Resharding::default(),
             refusals: Refusals::default(),
+            delays: Delays::default(),
+            tracking: Tracking::default(),
+            monitors: Monitors::default(),
+            is_observed: false,
+            sentinel: Sentinel::default(),
             settings,
             connections: 0,
             calls: vec![0; CommandId::COUNT],
@@ -158,11 +178,19 @@ impl Clients {
         self.leave_channels(client, partitions, context);
         self.forget_blocked(client, partitions, context);
         context.sessions.close(client);
+        self.review_observer(client, context);
         self.census.client_gone(client);
         self.waits.client_gone(client);
         self.logins.client_gone(client);
         self.room_check.client_gone(client);
         context.out.replies.drop_buffer(client.0);
+    }
+
+    /// At each heartbeat.
+    pub(super) fn tick(&mut self, context: &mut Context<'_>) {
+        self.delays.tick(context);
+        self.sentinel.announce(&self.router, &self.settings, context);
+        self.count_observers();
     }
 
     /// Takes a command of a client, or refuses to for now.
@@ -228,13 +256,22 @@ impl Clients {
         if waits || (runs && self.awaits_census(client, spec, args, partitions, context)) {
             return Admission::Busy;
         }
+        let checked = Checked { spec, home, eventual, queues, bar };
+        if self.is_observed {
+            return self.run_observed(client, args, checked, partitions, context);
+        }
+        self.count(&checked, context);
+        self.run(client, args, checked, partitions, context);
+        Admission::Taken
+    }
+
+    #[inline(always)]
+    fn count(&mut self, Checked { spec, bar, .. }: &Checked, context: &mut Context<'_>) {
         context.counts.commands += 1;
         match bar {
             Some(_) => context.sessions.tally.reject(spec.id),
             None => self.calls[spec.id.at()] += 1,
         }
-        self.run(client, args, Checked { spec, home, eventual, queues, bar }, partitions, context);
-        Admission::Taken
     }
 
     /// Runs a command that fits into all queues.
@@ -426,7 +463,7 @@ pub(super) fn kind_of(spec: &Spec) -> Kind {
 
 /// The answers that a client accepts for this command. Only commands with keys can be redirected,
 /// or answered by another replica. What a client reads while it watches keys must not be older than
-/// their versions.
+/// their versions, and what it tracks not older than the changes that it was told.
 #[inline]
 fn agreed(connection: &Connection, spec: &Spec, max_staleness: Span) -> Agreed {
     if !connection.in_cluster_mode && !connection.read_only {
@@ -442,6 +479,7 @@ fn agreed(connection: &Connection, spec: &Spec, max_staleness: Span) -> Agreed {
         stale: connection.read_only
             && reads
             && max_staleness > Span(0)
+            && connection.tracking.is_none()
             && connection.transaction.is_none()
             && spec.id != WATCH,
     }

@@ -6,9 +6,10 @@ use alloc::vec::Vec;
 use crate::command::connection::{self, Connection, Effect, KillFilter, put_list};
 use crate::command::{Merge, Spec};
 use crate::context::Context;
+use crate::engine::clients::delays::{KEEPER, needs_keeper};
 use crate::engine::clients::idle::Idle;
 use crate::engine::clients::login::Looked;
-use crate::engine::clients::{Asked, Clients};
+use crate::engine::clients::{Asked, Clients, sentinel};
 use crate::engine::partitions::Partitions;
 use crate::event::Event;
 use crate::ids::{ClientId, EngineId, PartitionId};
@@ -31,6 +32,11 @@ impl Clients {
         let Asked { spec, ticket, proto, .. } = *asked;
         let mut bytes = core::mem::take(context.scratch);
         bytes.clear();
+        if context.config.engine != KEEPER && needs_keeper(spec) {
+            ask_engines([(0, KEEPER.0)].into_iter(), asked, &mut bytes, context);
+            *context.scratch = bytes;
+            return;
+        }
         let now = context.now;
         let state = context.sessions.client_mut(ticket.client).expect("it was just looked at");
         // The command may read all connections while it changes its own.
@@ -46,6 +52,17 @@ impl Clients {
             }
             return;
         }
+        if let Effect::Track(options) = effect {
+            *context.scratch = bytes;
+            self.tracking.join(ticket, options, context);
+            return self.count_observers();
+        }
+        if effect == Effect::Monitor {
+            self.monitors.add(ticket);
+        }
+        if self.is_observed || effect == Effect::Monitor {
+            self.review_observer(ticket.client, context);
+        }
         let merge = merge_of(spec, &effect).filter(|_| context.config.engines > 1);
         if let Some(merge) = merge {
             let engines = usize::from(context.config.engines);
@@ -57,7 +74,9 @@ impl Clients {
             let state = context.sessions.client(ticket.client);
             let moves = state.is_some_and(|state| state.connection.in_cluster_mode);
             let agreed = Agreed { moves, ..Agreed::default() };
-            ask_other_engines(&Asked { agreed, ..*asked }, &mut bytes, context);
+            let own = context.config.engine.0;
+            let others = (0..context.config.engines).filter(|&engine| engine != own);
+            ask_engines((1..).zip(others), &Asked { agreed, ..*asked }, &mut bytes, context);
         }
         *context.scratch = bytes;
     }
@@ -76,6 +95,10 @@ impl Clients {
         nobody.in_cluster_mode = asked.agreed.moves;
         let looked = Looked::NotYet;
         let effect = self.execute(asked, &mut nobody, &looked, &mut bytes, partitions, context);
+        if effect == Effect::Monitor {
+            self.monitors.note_engine(from, true);
+            self.count_observers();
+        }
         let merge = merge_of(asked.spec, &effect);
         self.carry_out(effect, None, merge, asked.proto, &mut bytes, context);
         let handback = Handback { ticket: asked.ticket, bytes: &bytes };
@@ -102,6 +125,9 @@ impl Clients {
         facts.in_cluster_mode = connection.in_cluster_mode;
         if connection.in_cluster_mode && spec.name.starts_with("cluster|") {
             facts.cluster = Some(self.router.cluster_facts(connection, partitions, context));
+        }
+        if spec.name.starts_with("sentinel|") {
+            facts.sentinel = Some(sentinel::facts(&self.router, connection, context));
         }
         if spec.name.starts_with("ring|") {
             facts.ring = Some((context.ring, crate::engine::ring::silent(context.ring, context)));
@@ -132,7 +158,7 @@ impl Clients {
         let now = context.now;
         match effect {
             // The answer is complete already.
-            Effect::None | Effect::ShowRefusals => {}
+            Effect::None | Effect::ShowRefusals | Effect::Monitor => {}
             Effect::Pause { span, reads } => {
                 context.sessions.pause.extend(now.mono.plus(span), reads, now.mono);
             }
@@ -142,7 +168,9 @@ impl Clients {
                     state.closing = true;
                 }
             }
-            Effect::CheckLogin(_) => unreachable!("the login is checked before"),
+            Effect::CheckLogin(_) | Effect::Track(_) => unreachable!("it has no answer yet"),
+            Effect::ResetSlowLog => self.delays.slow_log.truncate(0),
+            Effect::ForgetSpikes(events) => self.delays.spikes.forget(&events),
             Effect::LoginFailed(user) => self.note_failed_login(own, &user, context),
             Effect::GeneratePassword { digits } => {
                 let hexadecimal = |_| b"0123456789abcdef"[context.chance.up_to(15) as usize];
@@ -173,14 +201,17 @@ impl Clients {
                 self.settings.apply(&changes);
                 context.out.settings.extend(changes.named());
                 self.idle = Idle::new(&self.settings, now.mono);
+                self.delays.configure(&self.settings, context);
             }
-            Effect::ResetCounters => {
-                *context.counts = <_>::default();
-                self.calls.fill(0);
-                context.sessions.tally.reset();
-                self.measured_before = self.measured;
-            }
+            Effect::ResetCounters => self.reset_counters(context),
         }
+    }
+
+    fn reset_counters(&mut self, context: &mut Context<'_>) {
+        *context.counts = <_>::default();
+        self.calls.fill(0);
+        context.sessions.tally.reset();
+        self.measured_before = self.measured;
     }
 
     /// Counts and logs a login with a wrong name or password.
@@ -198,7 +229,11 @@ impl Clients {
 fn merge_of(spec: &Spec, effect: &Effect) -> Option<Merge> {
     match effect {
         Effect::None if spec.name == "info" => Some(Merge::Info),
+        Effect::None if spec.name == "latency|histogram" => Some(Merge::Histograms),
         Effect::None
+        | Effect::ResetSlowLog
+        | Effect::ForgetSpikes(_)
+        | Effect::Track(_)
         | Effect::Close
         | Effect::CheckLogin(_)
         | Effect::LoginFailed(_)
@@ -210,19 +245,24 @@ fn merge_of(spec: &Spec, effect: &Effect) -> Option<Merge> {
         Effect::Kill(_) | Effect::Unblock { .. } => Some(Merge::Sum),
         Effect::Pause { .. }
         | Effect::Unpause
+        | Effect::Monitor
         | Effect::SetConfig(_)
         | Effect::ForgetRefusals
         | Effect::ResetCounters => Some(Merge::AllOk),
     }
 }
 
-fn ask_other_engines(asked: &Asked<'_>, bytes: &mut Vec<u8>, context: &mut Context<'_>) {
+/// Sends a command to other engines, each with the number of its part.
+fn ask_engines(
+    engines: impl Iterator<Item = (u16, u8)>,
+    asked: &Asked<'_>,
+    bytes: &mut Vec<u8>,
+    context: &mut Context<'_>,
+) {
     bytes.clear();
     asked.args.put(bytes);
     let Asked { ticket, proto, keyspace, agreed, .. } = *asked;
-    let own = context.config.engine.0;
-    let others = (0..context.config.engines).filter(|&engine| engine != own);
-    for (part, engine) in (1..).zip(others) {
+    for (part, engine) in engines {
         let ticket = Ticket { part, ..ticket };
         let partition = NO_PARTITION;
         let handoff = Handoff { partition, ticket, proto, keyspace, agreed, args: bytes };

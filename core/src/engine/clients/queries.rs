@@ -4,7 +4,7 @@
 use core::hint::cold_path;
 
 use crate::config::planted;
-use crate::context::Context;
+use crate::context::{Context, Origin};
 use crate::engine::clients::Clients;
 use crate::engine::clients::questions::Place;
 use crate::engine::partitions::Partitions;
@@ -75,6 +75,17 @@ impl Partitions {
         if life != context.life {
             return;
         }
+        if let Finding::Forwarded { attempt, id: command, term, version } = finding {
+            let (engine, ticket) =
+                match self.get(id).and_then(|it| it.outbox.origin(attempt, command)) {
+                    Some(Origin::Client(ticket)) => (context.config.engine, ticket),
+                    Some(Origin::Engine(engine, ticket)) => (engine, ticket),
+                    Some(Origin::None | Origin::Peer { .. }) | None => return,
+                };
+            let finding = Finding::Written { ticket, term, version };
+            let reply = QueryReply { engine, finding, ..*reply };
+            return context.answer_query(context.config.node, &reply);
+        }
         let Finding::NotLeader { question, term, leader } = finding else {
             return context.answer_query(context.config.node, reply);
         };
@@ -133,8 +144,16 @@ impl Clients {
                     let bug = context.config.bug;
                     self.blocked.questions.compared(id, series, numbers, bug);
                 }
+                Finding::Changes(changed) => {
+                    let users = &self.users.accounts;
+                    self.tracking.take_changes(reply.partition, &changed, users, context);
+                }
+                Finding::Written { ticket, term, version } => {
+                    self.tracking.note_author(reply.partition, ticket, (term, version), context);
+                }
                 // The part will ask again.
                 Finding::NotLeader { .. } => {}
+                Finding::Forwarded { .. } => unreachable!("the engine of its partition takes it"),
             }
         }
         inbox.clear();

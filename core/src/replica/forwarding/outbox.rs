@@ -480,6 +480,11 @@ impl Outbox {
         Some(origin)
     }
 
+    /// The origin of a command of the present attempt that has no answer yet.
+    pub(crate) fn origin(&self, attempt: u64, id: u64) -> Option<Origin> {
+        self.queue.origin(id).filter(|_| attempt == self.attempt)
+    }
+
     /// Answers a write of this node that was applied here, whichever leader took it.
     pub(crate) fn complete_write(
         &mut self,

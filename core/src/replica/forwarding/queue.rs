@@ -219,6 +219,11 @@ impl Queue {
         (item.number == Some(number) && !item.done).then_some(self.unsettled + at as u64)
     }
 
+    /// The origin of a command that is not done.
+    pub(super) fn origin(&self, id: u64) -> Option<Origin> {
+        self.item(id).filter(|item| !item.done).map(|item| item.origin)
+    }
+
     /// Finishes a command. Returns its origin unless it was done before.
     pub(super) fn finish(&mut self, id: u64) -> Option<Origin> {
         let at = id.checked_sub(self.first)? as usize;

@@ -2,6 +2,7 @@
 
 pub mod acl_enforced;
 pub mod bounded;
+pub mod cache_is_fresh;
 pub mod delivered;
 pub mod exactly_once;
 pub mod heard;

@@ -1,6 +1,7 @@
 //! Clients: their connections, commands and timeouts.
 
 mod answers;
+mod caches;
 mod collections;
 mod contention;
 pub(super) mod eventual;
@@ -68,6 +69,8 @@ pub(super) struct Client {
     pub(super) listens: bool,
     /// If it wants notices: the ranges of slots that `SMIGRATED` has named on this connection.
     pub(super) notices: Option<Vec<[u16; 2]>>,
+    /// Its connection, if it caches keys.
+    cache: Option<caches::Cache>,
     /// Whether it uses queues.
     pub(super) works: bool,
     /// What it does in eventual keyspaces, if it uses them.
@@ -151,6 +154,7 @@ impl World {
             watch: None,
             listens: false,
             notices: None,
+            cache: None,
             works: false,
             eventual: None,
             keyspace: Keyspace(0),
@@ -274,6 +278,9 @@ impl World {
 
     /// A client of the workload acts.
     pub(super) fn client_acts(&mut self, client: usize) {
+        if self.clients[client].cache.is_some() {
+            return self.cache_acts(client);
+        }
         if self.clients[client].listens {
             return self.subscriber_acts(client);
         }
@@ -433,6 +440,7 @@ impl World {
         self.checkers.gone(client as u32);
         self.eventual.gone(client as u32);
         self.heard.gone(client);
+        self.caches.drop(client, None);
         if self.nodes[node].boot == boot {
             self.input(node, thread, Input::Gone(ClientId(client as u32)));
         }

@@ -28,6 +28,8 @@ pub(in crate::world) enum OnAnswer {
     EventsBegun,
     /// The client has subscribed to a name, or no longer.
     Subscribed(&'static str, bool),
+    /// It concerns the cache of the client.
+    Cache(super::caches::CacheAnswer),
     /// The element with this number was pushed.
     Pushed(usize),
     /// The client gets an element, if there is one.
@@ -137,6 +139,7 @@ impl World {
             OnAnswer::Counted => self.counted(client, answer),
             OnAnswer::Together => self.read_whole(client, answer),
             OnAnswer::Items => self.check_bounded(answer),
+            OnAnswer::Cache(meaning) => self.cache_answered(client, meaning, answer),
             OnAnswer::FieldSet => self.check_field(answer),
             OnAnswer::Prepared => self.prepared(client, failed),
             OnAnswer::Eventual { id, .. } => self.eventual_answered(client, id, answer),

@@ -1,0 +1,82 @@
+//! The way of a command while clients observe others or track keys.
+//!
+//! Monitors and tracking both need to see each command. One flag tells whether there are any, so
+//! other commands pay one comparison.
+
+use crate::context::Context;
+use crate::engine::Admission;
+use crate::engine::clients::{Checked, Clients};
+use crate::engine::partitions::Partitions;
+use crate::ids::{ClientId, EngineId};
+use crate::message::Memo;
+use crate::resp::Args;
+
+impl Clients {
+    /// Runs a command that fits into all queues, unless tracking is not ready for its keys.
+    #[cold]
+    #[inline(never)]
+    pub(super) fn run_observed(
+        &mut self,
+        client: ClientId,
+        args: &Args<'_>,
+        checked: Checked,
+        partitions: &mut Partitions,
+        context: &mut Context<'_>,
+    ) -> Admission {
+        let command = (checked.spec, args);
+        let runs = checked.bar.is_none() && !checked.queues;
+        let uses = if runs {
+            self.tracking.prepare(client, command, context)
+        } else {
+            Some(<_>::default())
+        };
+        let Some(uses) = uses else { return Admission::Busy };
+        if checked.bar.is_none() {
+            self.monitors.show(client, command, context);
+        }
+        let spec = checked.spec;
+        self.count(&checked, context);
+        self.run(client, args, checked, partitions, context);
+        self.tracking.note_command(client, spec, uses, context);
+        Admission::Taken
+    }
+
+    /// Forgets a client as a monitor or for tracking, if it has turned them off or is gone.
+    pub(super) fn review_observer(&mut self, client: ClientId, context: &mut Context<'_>) {
+        let connection = context.sessions.client(client).map(|client| &client.connection);
+        let (monitors, tracks) =
+            connection.map_or((false, false), |it| (it.is_monitor, it.tracking.is_some()));
+        if !monitors {
+            self.monitors.remove(client, context);
+        }
+        if !tracks {
+            self.tracking.remove(client);
+        }
+        self.count_observers();
+    }
+
+    pub(super) fn count_observers(&mut self) {
+        self.is_observed = !self.monitors.is_empty() || !self.tracking.is_empty();
+    }
+
+    /// Takes a memo from another engine of this node.
+    pub(in crate::engine) fn on_memo(
+        &mut self,
+        from: EngineId,
+        memo: Memo<'_>,
+        context: &mut Context<'_>,
+    ) {
+        match memo {
+            Memo::Slow(entry) => self.delays.add_entry(entry),
+            Memo::Spike { event, millis } => self.delays.add_spike(event, millis, context.now.wall),
+            Memo::Unmonitored => self.monitors.note_engine(from, false),
+            Memo::Line(line) => self.monitors.deliver(line, context),
+            Memo::AskConnection(id) => self.tracking.answer_engine(from, id, None, context),
+            Memo::Invalidation { id, keys } => {
+                self.tracking.answer_engine(from, id, Some(keys), context);
+            }
+            Memo::Connection { id, is_open } => self.tracking.note_target(id, is_open, context),
+        }
+        self.count_observers();
+    }
+}

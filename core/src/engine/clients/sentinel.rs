@@ -1,0 +1,86 @@
+//! Chooses the node that Sentinel clients should use, and announces it in `+switch-master`.
+//!
+//! That node is the leader of the first partition. While there is none, a node names itself: it
+//! runs, and its commands wait for the next leader.
+
+use alloc::format;
+use alloc::vec::Vec;
+
+use crate::command::connection::{
+    Connection, MASTER_NAME, NodeAddress, NodeFacts, SentinelFacts, Settings,
+};
+use crate::context::Context;
+use crate::engine::clients::router::Router;
+use crate::ids::{NodeId, Term};
+use crate::message::{EventPlace, Published};
+
+/// The master that subscribers know.
+#[derive(Debug, Default)]
+pub(in crate::engine) struct Sentinel {
+    announced: Option<NodeId>,
+}
+
+impl Sentinel {
+    /// Tells the subscribers of this engine if another node leads now.
+    pub(in crate::engine) fn announce(
+        &mut self,
+        router: &Router,
+        settings: &Settings,
+        context: &mut Context<'_>,
+    ) {
+        let Some(new) = leader(router, context) else { return };
+        let old = self.announced.replace(new.node).filter(|old| *old != new.node);
+        let Some(old) = old else { return };
+        // A node that was removed has no address any more.
+        let old = router.anywhere(old).unwrap_or(new);
+        let name = settings.value(MASTER_NAME).unwrap_or_default();
+        let text = format!("{name} {} {} {} {}", old.host, old.clients, new.host, new.clients);
+        let published = Published {
+            partition: context.partitioning.first(),
+            term: Term(0),
+            number: 0,
+            shard: false,
+            event: EventPlace::default(),
+            channel: b"+switch-master",
+            message: text.as_bytes(),
+        };
+        context.sessions.deliver(&published, context.config.limits.result_bytes, context.out);
+    }
+}
+
+/// The facts that SENTINEL shows a client.
+pub(super) fn facts(
+    router: &Router,
+    connection: &Connection,
+    context: &Context<'_>,
+) -> SentinelFacts {
+    let own = context.config.node;
+    let advertised = router.anywhere(own).filter(|it| !matches!(&*it.host, "0.0.0.0" | "::"));
+    let here = advertised.cloned().unwrap_or_else(|| router.own_address(connection, context));
+    let is_other = |it: &&NodeAddress| it.node != own && context.ring.member(it.node).is_some();
+    let nodes: Vec<NodeFacts> = core::iter::once(here)
+        .chain(router.addresses.iter().filter(is_other).cloned())
+        .map(|address| NodeFacts { alive: runs(address.node, context), address })
+        .collect();
+    let leader = leader(router, context).map(|address| address.node);
+    let voters = context.ring.row(context.partitioning.first()).voters();
+    let heard = voters.iter().filter(|node| runs(**node, context)).count();
+    // Eventual keyspaces need no majority.
+    let is_cut_off = 2 * heard <= voters.len() && context.ring.eventual_keyspaces().is_empty();
+    SentinelFacts { nodes, master: leader.unwrap_or(own), is_cut_off }
+}
+
+/// The leader of the first partition, if it runs.
+fn leader<'r>(router: &'r Router, context: &Context<'_>) -> Option<&'r NodeAddress> {
+    let first = context.partitioning.first();
+    let row = context.ring.row(first);
+    // Without a replica here, this node learns the leader only when it forwards a command.
+    let preferred = Some(row.target[0]).filter(|_| !row.voters().contains(&context.config.node));
+    let mut candidates = preferred.into_iter().chain(router.leader(first));
+    router.anywhere(candidates.find(|node| runs(*node, context))?)
+}
+
+fn runs(node: NodeId, context: &Context<'_>) -> bool {
+    let is_doubted = context.peers.peer(node).is_some_and(|peer| peer.doubted);
+    node == context.config.node || context.seems_alive(node) && !is_doubted
+}

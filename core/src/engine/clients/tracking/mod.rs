@@ -1,0 +1,411 @@
+//! CLIENT TRACKING: tells clients when keys that they may have cached change.
+//!
+//! **Invariant: if a key changes after a tracked read of it, the client gets an invalidation behind
+//! the answer, at most [`feed::SILENCE`] after the write was acknowledged.**
+//!
+//! * The engine of the client follows the history of changes of each partition that its clients
+//!   read: see [`Feed`]. Leaders keep nothing that a failure could lose.
+//! * A read leaves only once the feed has a place in that history. The read is linearizable, so it
+//!   sees all changes up to that place, and the feed brings all later ones.
+//! * If a feed may have missed a change, its clients are told that all keys are invalid.
+//! * A change may overtake the answer to a read. So the invalidation is repeated behind that
+//!   answer: see [`Trackers`].
+//! * A key that no feed covers is invalidated right behind its answer.
+//! * Writes through this engine do not wait for the feed: see [`OpenWrites`].
+
+mod feed;
+mod trackers;
+mod writes;
+
+use alloc::boxed::Box;
+use alloc::collections::{BTreeMap, BTreeSet};
+use alloc::vec::Vec;
+
+use crate::command::access::Users;
+use crate::command::connection::{Connection, TrackingCounts, TrackingMode, TrackingOptions};
+use crate::command::spec::{access, category, flag};
+use crate::command::{Scope, Spec};
+use crate::config::planted;
+use crate::context::Context;
+use crate::engine::partitions::Partitions;
+use crate::ids::{ClientId, EngineId, Epoch, Key, Keyspace, PartitionId, Term};
+use crate::message::{ChangedKeys, Memo, Ticket};
+use crate::resp::{Args, Proto};
+use crate::time::Instant;
+
+use feed::{Feed, News, PATIENCE};
+use trackers::{Reader, Trackers, engine_of};
+use writes::{OpenWrite, OpenWrites};
+
+/// Bytes for the names of all tracked keys of an engine, with their readers.
+const TABLE_BYTES: usize = 32 << 20;
+
+const NO_TARGET: &str = "ERR The client ID you want redirect to does not exist";
+
+/// The keys of a command that matter for tracking.
+#[derive(Debug, Default)]
+pub(super) struct Uses {
+    /// Those that its client may cache, each with its partition if a feed covers that.
+    reads: Vec<(Option<PartitionId>, Vec<u8>)>,
+    /// Those that it may change, and that some client may have cached.
+    writes: Vec<(PartitionId, Vec<u8>)>,
+}
+
+/// The tracking of one engine.
+#[derive(Debug, Default)]
+pub(in crate::engine) struct Tracking {
+    trackers: Trackers,
+    feeds: BTreeMap<PartitionId, Feed>,
+    /// The bytes of the tables of all feeds.
+    bytes: usize,
+    joining: Vec<Joining>,
+    writes: OpenWrites,
+    /// The epoch of the ring whose partitions the feeds follow.
+    epoch: Option<Epoch>,
+}
+
+/// A CLIENT TRACKING ON that waits for its feeds, or for the engine of its target.
+#[derive(Debug)]
+struct Joining {
+    ticket: Ticket,
+    options: Box<TrackingOptions>,
+    /// Whether the connection for its invalidations is open, once that is known.
+    has_target: Option<bool>,
+}
+
+/// Clients.
+impl Tracking {
+    /// Whether no client tracks, or is about to.
+    pub(super) fn is_empty(&self) -> bool {
+        self.trackers.is_empty() && self.joining.is_empty()
+    }
+
+    /// Runs CLIENT TRACKING ON. Later commands of the client wait for its answer.
+    pub(super) fn join(
+        &mut self,
+        ticket: Ticket,
+        options: Box<TrackingOptions>,
+        context: &mut Context<'_>,
+    ) {
+        let has_target = match options.redirect.map(|id| (id, engine_of(id, context))) {
+            None => Some(true),
+            Some((id, None)) => Some(self.trackers.find_target(id, context).is_some()),
+            Some((id, Some(engine))) => {
+                context.send_memo(engine, Memo::AskConnection(id));
+                None
+            }
+        };
+        if options.mode == TrackingMode::Broadcast {
+            self.follow_all(context);
+        }
+        context.sessions.client_mut(ticket.client).expect("it has just asked").held = true;
+        self.joining.push(Joining { ticket, options, has_target });
+        self.admit(context);
+    }
+
+    /// A client does not track, or no longer.
+    pub(super) fn remove(&mut self, client: ClientId) {
+        self.trackers.remove(client);
+        if self.is_empty() {
+            self.feeds.clear();
+            self.bytes = 0;
+        }
+    }
+
+    /// Looks at the keys of a command. `None`: the command waits for a new feed.
+    pub(super) fn prepare(
+        &mut self,
+        client: ClientId,
+        command: (&'static Spec, &Args<'_>),
+        context: &Context<'_>,
+    ) -> Option<Uses> {
+        let (mut uses, mut waits, now) = (Uses::default(), false, context.now.mono);
+        let connection = &context.sessions.client(client)?.connection;
+        let covers = |name: &[u8]| connection.tracking.as_ref().is_some_and(|it| it.covers(name));
+        each_key(command, connection, |key, is_written| {
+            let is_eventual = context.ring.eventual_keyspaces().has(key.keyspace);
+            let home = (!is_eventual).then(|| context.partitioning.home_of(key));
+            if is_written {
+                let is_cached =
+                    |id: &_| self.feeds.get(id).is_some_and(|it| it.has_readers(key.name));
+                uses.writes.extend(home.filter(is_cached).map(|id| (id, key.name.to_vec())));
+            } else if covers(key.name) {
+                let home = home.filter(|id| {
+                    let feed = self.feeds.entry(*id).or_insert_with(|| Feed::new(now));
+                    feed.used_at = now;
+                    waits |= feed.is_starting(now);
+                    feed.has_place()
+                });
+                uses.reads.push((home, key.name.to_vec()));
+            }
+        });
+        (!waits).then_some(uses)
+    }
+
+    /// A command has its place in the order of answers. Its keys come from [`Self::prepare`].
+    pub(super) fn note_command(
+        &mut self,
+        client: ClientId,
+        spec: &Spec,
+        Uses { reads, writes }: Uses,
+        context: &mut Context<'_>,
+    ) {
+        for (id, name) in writes {
+            self.writes.add(client, id, name, context);
+        }
+        let Some(state) = context.sessions.client_mut(client) else { return };
+        let Connection { tracking: Some(options), transaction, .. } = &mut state.connection else {
+            return;
+        };
+        options.is_caching &=
+            spec.name.starts_with("client|") || transaction.as_ref().is_some_and(|it| it.open);
+        let is_broadcast = options.mode == TrackingMode::Broadcast;
+        let reader = self.trackers.reader(client).expect("it has options");
+        for (home, name) in reads {
+            match home.and_then(|id| self.feeds.get_mut(&id)) {
+                None => self.trackers.invalidate_behind_last(client, name, context),
+                Some(feed) => {
+                    self.trackers.note_read(client, &name, context);
+                    if !is_broadcast {
+                        self.bytes += feed.add_reader(&name, reader);
+                        self.make_room(home, &name, context);
+                    }
+                }
+            }
+        }
+    }
+
+    /// Another engine has an invalidation for a connection here, or asks whether that is open.
+    pub(super) fn answer_engine(
+        &mut self,
+        from: EngineId,
+        id: u64,
+        keys: Option<&[u8]>,
+        context: &mut Context<'_>,
+    ) {
+        let target = self.trackers.find_target(id, context);
+        match target.zip(keys) {
+            Some((target, keys)) => trackers::deliver(target, keys, context),
+            None => context.send_memo(from, Memo::Connection { id, is_open: target.is_some() }),
+        }
+    }
+
+    /// Another engine tells whether one of its connections is open.
+    pub(super) fn note_target(&mut self, id: u64, is_open: bool, context: &mut Context<'_>) {
+        for joining in self.joining.iter_mut().filter(|it| it.options.redirect == Some(id)) {
+            joining.has_target = Some(is_open);
+        }
+        if !is_open {
+            self.trackers.lose_target(id, context);
+        }
+    }
+
+    /// The figures of INFO.
+    pub(super) fn counts(&self, context: &Context<'_>) -> TrackingCounts {
+        let keys = self.feeds.values().map(Feed::keys).sum::<usize>() as u64;
+        TrackingCounts { keys, ..self.trackers.counts(context) }
+    }
+
+    /// Answers the clients whose CLIENT TRACKING ON waits no longer.
+    fn admit(&mut self, context: &mut Context<'_>) {
+        let is_starting = self.feeds.values().any(|feed| feed.is_starting(context.now.mono));
+        let is_ready = |it: &mut Joining| {
+            it.has_target.is_some() && !(is_starting && it.options.mode == TrackingMode::Broadcast)
+        };
+        for Joining { ticket, options, has_target } in self.joining.extract_if(.., is_ready) {
+            if !context.sessions.is_open(ticket) {
+                continue;
+            }
+            let client = context.sessions.client_mut(ticket.client).expect("it is open");
+            client.held = false;
+            if has_target == Some(true) {
+                if options.no_loop {
+                    self.feeds.values_mut().for_each(|feed| feed.ask_now(context.now.mono));
+                }
+                self.trackers.add(ticket.client, &options);
+                client.connection.tracking = Some(options);
+                context.reply(ticket, Proto::Resp2, |reply| reply.simple("OK"));
+            } else {
+                context.reply(ticket, Proto::Resp2, |reply| reply.error(NO_TARGET));
+            }
+        }
+    }
+
+    /// Forgets keys as if they had changed, while the tables are too large. The neighbours of the
+    /// newest key go first, so no range of names is preferred.
+    fn make_room(&mut self, id: Option<PartitionId>, newest: &[u8], context: &mut Context<'_>) {
+        while self.bytes > TABLE_BYTES
+            && let Some((id, name)) =
+                id.and_then(|id| Some((id, self.feeds.get(&id)?.key_after(newest)?)))
+        {
+            self.invalidate_key(id, &name, None, context);
+        }
+    }
+
+    /// Tells the readers of a key that it may have changed, except its author, and forgets them.
+    fn invalidate_key(
+        &mut self,
+        id: PartitionId,
+        name: &[u8],
+        author: Option<Reader>,
+        context: &mut Context<'_>,
+    ) {
+        let Some(feed) = self.feeds.get_mut(&id) else { return };
+        for reader in feed.take_readers(name, author, &mut self.bytes) {
+            if let Some(client) = self.trackers.client(reader) {
+                self.trackers.invalidate(client, Some(&[name]), context);
+            }
+        }
+    }
+}
+
+/// Feeds.
+impl Tracking {
+    /// Asks the leaders for changes, and gives up the places of feeds that have been silent.
+    #[inline]
+    pub(in crate::engine) fn go_on(
+        &mut self,
+        partitions: &mut Partitions,
+        context: &mut Context<'_>,
+    ) {
+        if !self.feeds.is_empty() {
+            self.run_feeds(partitions, context);
+        }
+    }
+
+    /// Sends what has waited for the answers of this turn.
+    #[inline]
+    pub(in crate::engine) fn end_turn(&mut self, context: &mut Context<'_>) {
+        if !self.joining.is_empty() {
+            self.admit(context);
+        }
+        if !self.writes.is_empty() {
+            for OpenWrite { client, partition, name, .. } in self.writes.take_answered(context) {
+                self.invalidate_key(partition, &name, self.trackers.author(client), context);
+            }
+        }
+        self.trackers.send_repeated(context);
+    }
+
+    /// When a feed needs a turn.
+    #[inline]
+    pub(in crate::engine) fn wake(&self, now: Instant) -> Option<Instant> {
+        self.feeds.values().map(|feed| feed.wake(now)).min()
+    }
+
+    /// Takes the answer of a leader.
+    pub(super) fn take_changes(
+        &mut self,
+        id: PartitionId,
+        changed: &ChangedKeys<'_>,
+        users: &Users,
+        context: &mut Context<'_>,
+    ) {
+        let Some(feed) = self.feeds.get_mut(&id) else { return };
+        // Commands may wait for its place.
+        context.sessions.urgent |= !feed.has_place();
+        let changes = match feed.take(changed, context.now.mono) {
+            News::Late => return,
+            News::Gap => return self.lose_changes(id, false, context),
+            News::AllKeys => return self.lose_changes(id, true, context),
+            News::Keys(changes) => changes,
+        };
+        let mut by_client: BTreeMap<ClientId, Vec<&[u8]>> = BTreeMap::new();
+        for (name, author) in changes {
+            let readers = feed.take_readers(name, author, &mut self.bytes);
+            let readers = readers.into_iter().filter_map(|reader| self.trackers.client(reader));
+            let author = author.and_then(|author| self.trackers.client(author));
+            let listeners = self.trackers.listeners(name, users, context);
+            for client in readers.chain(listeners.filter(|it| Some(*it) != author)) {
+                by_client.entry(client).or_default().push(name);
+            }
+        }
+        for (client, mut names) in by_client {
+            names.sort_unstable();
+            names.dedup();
+            self.trackers.invalidate(client, Some(&names), context);
+        }
+    }
+
+    /// A write of a client of this engine has this version.
+    pub(super) fn note_author(
+        &mut self,
+        id: PartitionId,
+        ticket: Ticket,
+        write: (Term, u64),
+        context: &Context<'_>,
+    ) {
+        if context.sessions.is_open(ticket)
+            && let Some(feed) = self.feeds.get_mut(&id)
+            && let Some(author) = self.trackers.author(ticket.client)
+        {
+            feed.note_author(write, author);
+        }
+    }
+
+    #[cold]
+    fn run_feeds(&mut self, partitions: &mut Partitions, context: &mut Context<'_>) {
+        let now = context.now.mono;
+        let is_wanted = self.trackers.has_listeners() || !self.joining.is_empty();
+        if self.epoch.replace(context.ring.epoch()) != Some(context.ring.epoch()) && is_wanted {
+            self.follow_all(context);
+        }
+        let is_lost = |(id, feed): &(&PartitionId, &Feed)| {
+            let is_silent =
+                planted!(feed.is_silent(now), context.config.bug, SilentFeedTrusted => false);
+            is_silent || !context.partitioning.has(**id)
+        };
+        let lost: Vec<PartitionId> = self.feeds.iter().filter(is_lost).map(|(id, _)| *id).collect();
+        for id in lost {
+            self.feeds.entry(id).and_modify(|feed| feed.give_up_place(now));
+            self.lose_changes(id, false, context);
+        }
+        self.feeds
+            .retain(|id, feed| context.partitioning.has(*id) && (is_wanted || feed.is_used(now)));
+        for (id, feed) in &mut self.feeds {
+            if let Some(query) = feed.next_query(*id, self.trackers.has_no_loop(), context) {
+                partitions.ask(&query, context);
+            }
+        }
+    }
+
+    fn follow_all(&mut self, context: &Context<'_>) {
+        for id in context.partitioning.each_partition() {
+            self.feeds.entry(id).or_insert_with(|| Feed::new(context.now.mono));
+        }
+    }
+
+    /// Any key of a partition may have changed. Tells the clients that may have one, or `all`.
+    fn lose_changes(&mut self, id: PartitionId, all: bool, context: &mut Context<'_>) {
+        let Some(feed) = self.feeds.get_mut(&id) else { return };
+        let readers = feed.take_all_readers(&mut self.bytes).into_iter();
+        let readers = readers.filter_map(|reader| self.trackers.client(reader));
+        let clients: BTreeSet<ClientId> = readers.chain(self.trackers.clients(all)).collect();
+        for client in clients {
+            self.trackers.invalidate(client, None, context);
+        }
+    }
+}
+
+/// Visits the keys that a read or a script returns, and with `true` those that a write may change.
+/// EXEC stands for its transaction.
+fn each_key(
+    (spec, args): (&'static Spec, &Args<'_>),
+    connection: &Connection,
+    mut visit: impl FnMut(Key<'_>, bool),
+) {
+    let mut visit_command = |spec: &'static Spec, keyspace: Keyspace, args: &Args<'_>| {
+        let reads = spec.has(flag::READONLY) || spec.categories & category::SCRIPTING != 0;
+        for (at, keys) in spec.keys_in(args) {
+            if reads || spec.has(flag::WRITE) && keys.access & access::RO == 0 {
+                visit(Key { keyspace, name: args.at(at) }, !reads);
+            }
+        }
+    };
+    match &connection.transaction {
+        Some(transaction) if spec.scope == Scope::Exec => transaction.collected.each(visit_command),
+        _ => visit_command(spec, connection.keyspace, args),
+    }
+}
+
+const _: () = assert!(PATIENCE.0 < feed::SILENCE.0, "a new feed has time for its first answer");

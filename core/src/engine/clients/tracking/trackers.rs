@@ -1,0 +1,312 @@
+//! The clients that track keys, and the last step of an invalidation: to their connections.
+//!
+//! An invalidation leaves at once, because the client may hold an earlier value. If a read of the
+//! key is still open, its answer may be older than the change. So the invalidation is sent again
+//! behind that answer.
+
+use alloc::collections::{BTreeMap, BTreeSet, VecDeque};
+use alloc::vec::Vec;
+
+use crate::command::access::Users;
+use crate::command::connection::{TrackingCounts, TrackingMode, TrackingOptions};
+use crate::config::planted;
+use crate::context::Context;
+use crate::ids::{ClientId, EngineId};
+use crate::message::Memo;
+use crate::placement::slot_of;
+use crate::resp::{Proto, Reply};
+
+/// The open reads of a client that are searched for a key. With more, the last one counts for all.
+const SEARCHED_READS: usize = 256;
+/// The bytes of the keys that wait for the answers of one client. With more, all its keys go.
+const REPEATED_BYTES: usize = 64 << 10;
+
+/// A client from one CLIENT TRACKING ON until it turns that off. Tables may name it for longer.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) struct Reader {
+    pub(super) client: ClientId,
+    serial: u32,
+}
+
+/// The tracking clients of one engine.
+#[derive(Debug, Default)]
+pub(super) struct Trackers {
+    clients: BTreeMap<ClientId, Tracker>,
+    /// Those in broadcast mode.
+    listeners: BTreeSet<ClientId>,
+    /// Those that want no invalidations for their own writes.
+    no_loop: BTreeSet<ClientId>,
+    /// Those with invalidations that wait for answers.
+    repeating: BTreeSet<ClientId>,
+    /// The connections of this engine that get the invalidations of others, by their numbers.
+    targets: BTreeMap<u64, ClientId>,
+    last_serial: u32,
+}
+
+#[derive(Debug, Default)]
+struct Tracker {
+    serial: u32,
+    /// The reads that may be open, oldest first: the number of the command and the slot of the key.
+    reads: VecDeque<(u64, u16)>,
+    /// Invalidations, each with the command whose answer comes first. `None` stands for all keys.
+    repeated: BTreeSet<(u64, Option<Vec<u8>>)>,
+    repeated_bytes: usize,
+}
+
+impl Tracker {
+    /// The last open command that may read a key, or any key.
+    fn last_read(&self, name: Option<&[u8]>) -> Option<u64> {
+        let slot = name.filter(|_| (1..=SEARCHED_READS).contains(&self.reads.len())).map(slot_of);
+        let mut reads = self.reads.iter().rev();
+        reads.find(|(_, of)| slot.is_none_or(|slot| slot == *of)).map(|(command, _)| *command)
+    }
+
+    fn repeat_behind(&mut self, command: u64, name: Option<Vec<u8>>) {
+        self.repeated_bytes += size_of::<(u64, Vec<u8>)>() + name.as_ref().map_or(0, Vec::len);
+        let name = name.filter(|_| self.repeated_bytes <= REPEATED_BYTES);
+        self.repeated.insert((command, name));
+    }
+}
+
+impl Trackers {
+    pub(super) fn is_empty(&self) -> bool {
+        self.clients.is_empty()
+    }
+
+    pub(super) fn has_listeners(&self) -> bool {
+        !self.listeners.is_empty()
+    }
+
+    pub(super) fn has_no_loop(&self) -> bool {
+        !self.no_loop.is_empty()
+    }
+
+    /// A client tracks with these options from now on.
+    pub(super) fn add(&mut self, client: ClientId, options: &TrackingOptions) {
+        self.last_serial = self.last_serial.wrapping_add(1);
+        self.clients
+            .entry(client)
+            .or_insert(Tracker { serial: self.last_serial, ..<_>::default() });
+        self.listeners.extend((options.mode == TrackingMode::Broadcast).then_some(client));
+        self.no_loop.remove(&client);
+        self.no_loop.extend(options.no_loop.then_some(client));
+    }
+
+    /// A client as tables name it, if it tracks.
+    pub(super) fn reader(&self, client: ClientId) -> Option<Reader> {
+        self.clients.get(&client).map(|tracker| Reader { client, serial: tracker.serial })
+    }
+
+    /// The same, if it wants no invalidations for its own writes.
+    pub(super) fn author(&self, client: ClientId) -> Option<Reader> {
+        self.reader(client).filter(|_| self.no_loop.contains(&client))
+    }
+
+    /// The client of a reader, if it still tracks.
+    pub(super) fn client(&self, reader: Reader) -> Option<ClientId> {
+        (self.reader(reader.client) == Some(reader)).then_some(reader.client)
+    }
+
+    pub(super) fn remove(&mut self, client: ClientId) {
+        self.clients.remove(&client);
+        self.listeners.remove(&client);
+        self.repeating.remove(&client);
+        self.no_loop.remove(&client);
+    }
+
+    /// The clients in broadcast mode, or `all`.
+    pub(super) fn clients(&self, all: bool) -> impl Iterator<Item = ClientId> {
+        self.clients.keys().copied().filter(move |client| all || self.listeners.contains(client))
+    }
+
+    /// The clients in broadcast mode that ask for a key, and may read it.
+    pub(super) fn listeners(
+        &self,
+        name: &[u8],
+        users: &Users,
+        context: &Context<'_>,
+    ) -> impl Iterator<Item = ClientId> {
+        let sessions = &*context.sessions;
+        self.listeners.iter().copied().filter(move |id| {
+            let connection = &sessions.client(*id).expect("a closed client is removed").connection;
+            let account = connection.account.as_ref().unwrap_or_else(|| users.default_account());
+            connection.tracking.as_ref().is_some_and(|it| it.covers(name))
+                && account.user.may_read(name)
+        })
+    }
+
+    /// The figures of INFO, except for the keys.
+    pub(super) fn counts(&self, context: &Context<'_>) -> TrackingCounts {
+        let options = self.listeners.iter().filter_map(|id| options_of(*id, context));
+        let prefixes = options.map(|options| options.prefixes.len() as u64).sum();
+        TrackingCounts { clients: self.clients.len() as u64, prefixes, keys: 0 }
+    }
+
+    /// The last command of a client reads a key.
+    pub(super) fn note_read(&mut self, id: ClientId, name: &[u8], context: &Context<'_>) {
+        let client = context.sessions.client(id).filter(|client| client.pending() > 0);
+        if let (Some(client), Some(tracker)) = (client, self.open_reads(id, context)) {
+            tracker.reads.push_back((client.last_command(), slot_of(name)));
+        }
+    }
+
+    /// Invalidates a key behind the answer to the last command of a client.
+    pub(super) fn invalidate_behind_last(
+        &mut self,
+        id: ClientId,
+        name: Vec<u8>,
+        context: &Context<'_>,
+    ) {
+        if let Some((client, tracker)) = context.sessions.client(id).zip(self.clients.get_mut(&id))
+        {
+            tracker.repeat_behind(client.last_command(), Some(name));
+            self.repeating.insert(id);
+        }
+    }
+
+    /// Tells a client that some keys have changed, or any.
+    pub(super) fn invalidate(
+        &mut self,
+        id: ClientId,
+        names: Option<&[&[u8]]>,
+        context: &mut Context<'_>,
+    ) {
+        let overtakes = planted!(NewsOvertakesAnswer, context.config.bug);
+        let Some(tracker) = self.open_reads(id, context) else { return };
+        let each = names.into_iter().flatten().map(|name| Some(*name));
+        for name in each.chain(names.is_none().then_some(None)).filter(|_| !overtakes) {
+            if let Some(command) = tracker.last_read(name) {
+                tracker.repeat_behind(command, name.map(<[u8]>::to_vec));
+            }
+        }
+        if !tracker.repeated.is_empty() {
+            self.repeating.insert(id);
+        }
+        self.send(id, names, context);
+    }
+
+    /// Sends the invalidations whose answers have left.
+    #[inline]
+    pub(super) fn send_repeated(&mut self, context: &mut Context<'_>) {
+        if self.repeating.is_empty() {
+            return;
+        }
+        for id in core::mem::take(&mut self.repeating) {
+            let client = context.sessions.client(id).expect("a closed client is removed");
+            let tracker = self.clients.get_mut(&id).expect("only trackers repeat");
+            let mut due = Vec::new();
+            while tracker.repeated.first().is_some_and(|(command, _)| client.has_answered(*command))
+            {
+                due.extend(tracker.repeated.pop_first().map(|(_, name)| name));
+            }
+            if tracker.repeated.is_empty() {
+                tracker.repeated_bytes = 0;
+            } else {
+                self.repeating.insert(id);
+            }
+            if !due.is_empty() {
+                let names: Option<Vec<&[u8]>> = due.iter().map(Option::as_deref).collect();
+                self.send(id, names.as_deref(), context);
+            }
+        }
+    }
+
+    /// The client of this engine whose connection has a number.
+    pub(super) fn find_target(&mut self, id: u64, context: &Context<'_>) -> Option<ClientId> {
+        let is_open = |id: u64, client: ClientId| {
+            context.sessions.client(client).is_some_and(|it| it.connection.id == id)
+        };
+        if let Some(known) = self.targets.get(&id).filter(|client| is_open(id, **client)) {
+            return Some(*known);
+        }
+        self.targets.retain(|id, client| is_open(*id, *client));
+        let (client, _) = context.sessions.iter().find(|(client, _)| is_open(id, *client))?;
+        self.targets.insert(id, client);
+        Some(client)
+    }
+
+    /// A connection is closed. Tells the clients that have redirected their invalidations there.
+    pub(super) fn lose_target(&self, target: u64, context: &mut Context<'_>) {
+        for id in self.clients.keys() {
+            let client = context.sessions.client_mut(*id).expect("a closed client is removed");
+            let Some(options) = &mut client.connection.tracking else { continue };
+            if options.redirect != Some(target) || options.is_redirect_broken {
+                continue;
+            }
+            options.is_redirect_broken = true;
+            if client.connection.proto == Proto::Resp3 {
+                client.push(*id, &mut context.out.replies, |_, reply| {
+                    reply.push(2);
+                    reply.bulk(b"tracking-redir-broken");
+                    reply.count(target);
+                });
+            }
+        }
+    }
+
+    /// A tracker, without the reads that are answered.
+    fn open_reads(&mut self, id: ClientId, context: &Context<'_>) -> Option<&mut Tracker> {
+        let (client, tracker) = context.sessions.client(id).zip(self.clients.get_mut(&id))?;
+        while tracker.reads.pop_front_if(|(command, _)| client.has_answered(*command)).is_some() {}
+        Some(tracker)
+    }
+
+    fn send(&mut self, id: ClientId, names: Option<&[&[u8]]>, context: &mut Context<'_>) {
+        let Some(options) = options_of(id, context).filter(|it| !it.is_redirect_broken) else {
+            return;
+        };
+        let (redirect, mut keys) = (options.redirect, Vec::new());
+        // Many clients may listen to many keys. Then the later ones lose all their keys instead.
+        let has_room = context.sessions.delivered() < context.config.limits.result_bytes / 2;
+        if let Some(names) = names.filter(|_| has_room) {
+            let mut reply = Reply::new(&mut keys, Proto::Resp2);
+            reply.array(names.len());
+            for name in names {
+                reply.bulk(name);
+            }
+        }
+        match redirect.map(|target| (target, engine_of(target, context))) {
+            None => deliver(id, &keys, context),
+            Some((id, Some(engine))) => {
+                context.send_memo(engine, Memo::Invalidation { id, keys: &keys });
+            }
+            Some((target, None)) => match self.find_target(target, context) {
+                Some(target) => deliver(target, &keys, context),
+                None => self.lose_target(target, context),
+            },
+        }
+    }
+}
+
+/// Sends an invalidation to a connection: an encoded array of keys, or nothing for all keys. In
+/// RESP2, only subscribers can tell it from an answer.
+pub(super) fn deliver(id: ClientId, keys: &[u8], context: &mut Context<'_>) {
+    let Some(client) = context.sessions.client(id) else { return };
+    let (connection, mut bytes) = (&client.connection, Vec::new());
+    let words: &[&[u8]] = match connection.proto {
+        Proto::Resp3 => &[b"invalidate"],
+        Proto::Resp2 if connection.is_subscriber() => &[b"message", b"__redis__:invalidate"],
+        Proto::Resp2 => return,
+    };
+    let mut reply = Reply::new(&mut bytes, connection.proto);
+    reply.push(words.len() + 1);
+    for word in words {
+        reply.bulk(word);
+    }
+    if keys.is_empty() {
+        reply.null();
+    } else {
+        reply.raw(keys);
+    }
+    context.sessions.send_message(id, &bytes, context.config.limits.result_bytes, context.out);
+}
+
+/// The other engine of this node that a connection belongs to, by the last byte of its number.
+pub(super) fn engine_of(id: u64, context: &Context<'_>) -> Option<EngineId> {
+    Some(EngineId(id as u8))
+        .filter(|it| *it != context.config.engine && it.0 < context.config.engines)
+}
+
+fn options_of<'c>(id: ClientId, context: &'c Context<'_>) -> Option<&'c TrackingOptions> {
+    context.sessions.client(id)?.connection.tracking.as_deref()
+}

@@ -1,0 +1,56 @@
+//! Lets clients read their own writes, although they cache keys.
+//!
+//! The feed may bring a change a moment after the answer to its write. A client that reads from its
+//! cache right then would miss its own write. So a write through this engine also invalidates the
+//! keys that it names, together with its answer, whether or not it has changed them.
+
+use alloc::vec::Vec;
+
+use crate::context::Context;
+use crate::ids::{ClientId, PartitionId};
+
+/// The open writes of an engine's clients that name tracked keys.
+#[derive(Debug, Default)]
+pub(super) struct OpenWrites(Vec<OpenWrite>);
+
+/// A tracked key in a write.
+#[derive(Debug)]
+pub(super) struct OpenWrite {
+    pub(super) client: ClientId,
+    /// The number of its connection, and that of the command.
+    connection: u64,
+    command: u64,
+    pub(super) partition: PartitionId,
+    pub(super) name: Vec<u8>,
+}
+
+impl OpenWrites {
+    pub(super) fn is_empty(&self) -> bool {
+        self.0.is_empty()
+    }
+
+    /// The last command of a client may change a tracked key.
+    pub(super) fn add(
+        &mut self,
+        client: ClientId,
+        partition: PartitionId,
+        name: Vec<u8>,
+        context: &Context<'_>,
+    ) {
+        if let Some(state) = context.sessions.client(client) {
+            let (connection, command) = (state.connection.id, state.last_command());
+            self.0.push(OpenWrite { client, connection, command, partition, name });
+        }
+    }
+
+    /// Takes the writes that are answered, and forgets those whose client is gone.
+    pub(super) fn take_answered(&mut self, context: &Context<'_>) -> Vec<OpenWrite> {
+        let client = |write: &OpenWrite| {
+            context.sessions.client(write.client).filter(|it| it.connection.id == write.connection)
+        };
+        self.0.retain(|write| client(write).is_some());
+        self.0
+            .extract_if(.., |write| client(write).is_some_and(|it| it.has_answered(write.command)))
+            .collect()
+    }
+}

@@ -1,0 +1,58 @@
+//! Memos: short messages between the engines of one node, which no client waits for.
+
+use alloc::vec::Vec;
+
+use super::MEMO;
+use super::decode::flag;
+use super::encode::begin;
+use crate::bytes::{Malformed, Reader, put_bytes, put_u8, put_u64};
+
+/// What one engine tells another about its clients.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Memo<'a> {
+    /// An entry for the slow log.
+    Slow(&'a [u8]),
+    /// The event with this number has taken long.
+    Spike { event: u8, millis: u64 },
+    /// The last monitor of the sender is gone.
+    Unmonitored,
+    /// A line for monitors.
+    Line(&'a [u8]),
+    /// Asks whether the connection with this number is open.
+    AskConnection(u64),
+    /// The answer. It also comes unasked if an invalidation finds the connection closed.
+    Connection { id: u64, is_open: bool },
+    /// An invalidation for a connection: an encoded array of keys, or nothing for all keys.
+    Invalidation { id: u64, keys: &'a [u8] },
+}
+
+pub(super) fn put(buffer: &mut Vec<u8>, memo: &Memo<'_>) -> usize {
+    let (kind, small, number, bytes): (u8, u8, u64, &[u8]) = match *memo {
+        Memo::Slow(entry) => (0, 0, 0, entry),
+        Memo::Spike { event, millis } => (1, event, millis, &[]),
+        Memo::Unmonitored => (2, 0, 0, &[]),
+        Memo::Line(line) => (3, 0, 0, line),
+        Memo::AskConnection(id) => (4, 0, id, &[]),
+        Memo::Connection { id, is_open } => (5, is_open.into(), id, &[]),
+        Memo::Invalidation { id, keys } => (6, 0, id, keys),
+    };
+    let start = begin(buffer, MEMO);
+    put_u8(buffer, kind);
+    put_u8(buffer, small);
+    put_u64(buffer, number);
+    put_bytes(buffer, bytes);
+    start
+}
+
+pub(super) fn take<'a>(reader: &mut Reader<'a>) -> Result<Memo<'a>, Malformed> {
+    Ok(match (reader.u8()?, reader.u8()?, reader.u64()?, reader.bytes()?) {
+        (0, 0, 0, entry) => Memo::Slow(entry),
+        (1, event, millis, []) => Memo::Spike { event, millis },
+        (2, 0, 0, []) => Memo::Unmonitored,
+        (3, 0, 0, line) => Memo::Line(line),
+        (4, 0, id, []) => Memo::AskConnection(id),
+        (5, is_open, id, []) => Memo::Connection { id, is_open: flag(is_open)? },
+        (6, 0, id, keys) => Memo::Invalidation { id, keys },
+        _ => return Err(Malformed),
+    })
+}

@@ -1,0 +1,102 @@
+//! The leader's side of CLIENT TRACKING: it lists the keys that have changed since a place.
+//!
+//! The history of changes has them already, so the leader knows no tracked keys and no clients.
+
+use alloc::vec::Vec;
+
+use crate::context::{Context, Origin};
+use crate::ids::{KEYSPACES, NodeId};
+use crate::message::{ChangedKeys, Finding, Query, QueryReply};
+use crate::replica::Replica;
+use crate::store::{CLOSED, ChangeKind, Changes, Version};
+use crate::time::{Instant, Span};
+
+/// How long a question waits for a change. The answer then shows that there was none.
+pub(crate) const CHANGES_HOLD: Span = Span::millis(250);
+/// The bytes of the keys in one answer. Beyond them, it says that any key may have changed.
+const KEYS_BYTES: usize = 1 << 20;
+
+/// The nodes that want to know the versions of their writes (NOLOOP), each until some time.
+#[derive(Debug, Default)]
+pub(super) struct Authors(Vec<(NodeId, Instant)>);
+
+impl Authors {
+    /// A node wants them until its next questions are overdue.
+    pub(super) fn want(&mut self, node: NodeId, now: Instant) {
+        self.0.retain(|(known, _)| *known != node);
+        self.0.push((node, now.plus(Span(4 * CHANGES_HOLD.0))));
+    }
+}
+
+impl Replica {
+    /// Answers a question for changes, if there are some or it has waited long enough (`over`).
+    /// Returns whether it is answered.
+    pub(super) fn list_changes(
+        &mut self,
+        (from, query): (NodeId, &Query<'_>),
+        (asked, after): (Instant, Option<u64>),
+        over: bool,
+        context: &mut Context<'_>,
+    ) -> bool {
+        let (last, term) = (self.store.changes().last().0, self.raft.term());
+        if after == Some(last) && !over {
+            return false;
+        }
+        let keys = after.and_then(|after| keys_since(Version(after), self.store.changes()));
+        self.store.mark_changes();
+        let changed = ChangedKeys { asked, after, term, last, keys: keys.as_deref() };
+        context.answer_query(from, &query.reply(Finding::Changes(changed)));
+        true
+    }
+
+    /// Tells the node of a client the version of its write, before the answer and the change.
+    #[inline(always)]
+    pub(super) fn name_author(
+        &mut self,
+        origin: Origin,
+        version: Version,
+        context: &mut Context<'_>,
+    ) {
+        if !self.authors.0.is_empty() {
+            self.send_version(origin, version, context);
+        }
+    }
+
+    #[cold]
+    fn send_version(&mut self, origin: Origin, version: Version, context: &mut Context<'_>) {
+        self.authors.0.retain(|(_, until)| context.now.mono < *until);
+        let (own, term, version) = (context.config.engine, self.raft.term(), version.0);
+        let written = |ticket| Finding::Written { ticket, term, version };
+        let (node, life, engine, finding) = match origin {
+            Origin::None => return,
+            Origin::Client(ticket) => (context.config.node, context.life, own, written(ticket)),
+            Origin::Engine(from, ticket) => {
+                (context.config.node, context.life, from, written(ticket))
+            }
+            Origin::Peer { node, life, attempt, id } => {
+                (node, life, own, Finding::Forwarded { attempt, id, term, version })
+            }
+        };
+        if self.authors.0.iter().any(|(known, _)| *known == node) {
+            context.answer_query(node, &QueryReply { partition: self.id, engine, life, finding });
+        }
+    }
+}
+
+/// The encoded keys that have changed after a version; `None` if any key may have changed.
+fn keys_since(after: Version, changes: &Changes) -> Option<Vec<u8>> {
+    let mut keys = Vec::new();
+    for change in changes.since(after)? {
+        // A keyspace that closes may get writes elsewhere.
+        if change.key == CLOSED || keys.len() + change.key.name.len() > KEYS_BYTES {
+            return None;
+        }
+        if change.key.keyspace.0 < KEYSPACES {
+            if change.kind == ChangeKind::Cleared {
+                return None;
+            }
+            ChangedKeys::put(&mut keys, change.version.0, change.key.name);
+        }
+    }
+    Some(keys)
+}

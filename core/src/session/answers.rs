@@ -1,0 +1,127 @@
+//! Puts the answers of one client into the order of its commands.
+
+use alloc::vec::Vec;
+
+use crate::outputs::Buffers;
+use crate::session::tally::Tally;
+use crate::session::{Client, Kind, Slot, State};
+
+/// The capacity that an empty buffer may keep.
+const KEEP_BYTES: usize = 4 << 10;
+
+impl Client {
+    /// The number of its newest command, as in a ticket. It must have sent one.
+    pub(crate) fn last_command(&self) -> u64 {
+        self.first + self.slots.len() as u64 - 1
+    }
+
+    /// Whether the answer to the command with this number has left.
+    pub(crate) fn has_answered(&self, command: u64) -> bool {
+        command < self.first
+    }
+
+    /// Whether the client has got only a part of an answer.
+    pub(super) fn is_within_answer(&self) -> bool {
+        self.slots.front().is_some_and(|slot| slot.continues)
+    }
+
+    /// Answers slot `at`: into the buffer if it is the oldest, else into the stash.
+    pub(super) fn put(
+        &mut self,
+        at: usize,
+        buffers: &mut Buffers,
+        lost: &mut Vec<u8>,
+        tally: &mut Tally,
+        write: impl FnOnce(&mut Vec<u8>),
+    ) {
+        let number = self.number;
+        let Slot { mute, command, kind, continues, .. } = self.slots[at];
+        self.reads -= usize::from(kind == Kind::Read);
+        let joined = &mut self.joined;
+        let write = |out: &mut Vec<u8>| {
+            let start = out.len();
+            write(out);
+            if continues && command.is_some() {
+                joined.admit(kind, out, start);
+            }
+        };
+        if at == 0 && !mute && self.stashed == 0 && self.messages.is_empty() {
+            // Most often no other answer waits.
+            let buffer = buffers.buffer(number);
+            let start = buffer.len();
+            write(buffer);
+            self.answer_budget.note(buffer.len() - start);
+            self.sent.has_slow |= tally.note(number, &self.slots[at], &buffer[start..]);
+            self.slots.pop_front();
+            self.first += 1;
+            return;
+        }
+        let state = if mute {
+            write(lost);
+            self.answer_budget.note(lost.len());
+            self.sent.has_slow |= tally.note(number, &self.slots[at], lost);
+            State::Ready(0, 0)
+        } else if at == 0 {
+            let buffer = buffers.buffer(number);
+            let start = buffer.len();
+            write(buffer);
+            self.answer_budget.note(buffer.len() - start);
+            self.sent.has_slow |= tally.note(number, &self.slots[at], &buffer[start..]);
+            State::Ready(0, 0)
+        } else {
+            let start = self.stash.len();
+            write(&mut self.stash);
+            self.answer_budget.note(self.stash.len() - start);
+            self.sent.has_slow |= tally.note(number, &self.slots[at], &self.stash[start..]);
+            State::Ready(start, self.stash.len())
+        };
+        self.slots[at].state = state;
+        self.stashed += 1;
+        self.drain(buffers);
+    }
+
+    /// Answers slot `at` with many bytes.
+    pub(super) fn put_long(
+        &mut self,
+        at: usize,
+        answer: Vec<u8>,
+        buffers: &mut Buffers,
+        tally: &mut Tally,
+    ) {
+        let kind = self.slots[at].kind;
+        self.answer_budget.note(answer.len());
+        self.sent.has_slow |= tally.note(self.number, &self.slots[at], &answer);
+        self.slots[at].state = State::Long(answer);
+        self.reads -= usize::from(kind == Kind::Read);
+        self.stashed += 1;
+        self.drain(buffers);
+    }
+
+    /// Moves answers into the buffer of the client, up to the first one that is missing.
+    pub(super) fn drain(&mut self, buffers: &mut Buffers) {
+        let number = self.number;
+        while let Some(slot) = self.slots.front_mut() {
+            match &mut slot.state {
+                State::Ready(start, end) => {
+                    if start < end {
+                        buffers.buffer(number).extend_from_slice(&self.stash[*start..*end]);
+                    }
+                }
+                State::Long(answer) if buffers.len(number) == 0 => {
+                    core::mem::swap(buffers.buffer(number), answer);
+                }
+                State::Long(_) | State::Waiting | State::Caught | State::Split(_) => break,
+            }
+            self.slots.pop_front();
+            self.stashed -= 1;
+            self.first += 1;
+            if !self.messages.is_empty() && !self.is_within_answer() {
+                buffers.buffer(number).append(&mut self.messages);
+            }
+        }
+        if self.stashed == 0 {
+            self.stash.clear();
+            self.stash.shrink_to(KEEP_BYTES);
+        }
+    }
+}
