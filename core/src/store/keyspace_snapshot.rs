@@ -250,7 +250,7 @@ const SMALL_KEPT: usize = 1 << 20;
 const HAS_DEADLINE: u8 = 1;
 /// Flag of an entry: key and value follow in pieces.
 const IS_LARGE: u8 = 2;
-/// Flag of a large entry: the value is a collection in trees.
+/// Flag of a large entry: the value is a collection in trees, or a sparse string.
 const HAS_TREES: u8 = 4;
 /// The kind of the value has the bits above the flags.
 const KIND_SHIFT: u32 = 3;
@@ -386,7 +386,7 @@ pub(super) fn take_entry<'a>(reader: &mut Reader<'a>) -> Result<SnapshotItem<'a>
     let flags = reader.u8()?;
     let kind = Kind::numbered(flags >> KIND_SHIFT).ok_or(Malformed)?;
     let has_trees = flags & HAS_TREES != 0;
-    if keyspace > Keyspace::SEAL || (has_trees && (flags & IS_LARGE == 0 || kind == Kind::String)) {
+    if keyspace > Keyspace::SEAL || (has_trees && flags & IS_LARGE == 0) {
         return Err(Malformed);
     }
     let version = Version(reader.u64()?);

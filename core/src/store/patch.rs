@@ -89,6 +89,13 @@ impl Patch {
     /// Appends the next record, of about the cost `most`. Returns its cost, and whether it is the
     /// last one.
     pub(crate) fn export(&mut self, key: Key<'_>, most: usize, out: &mut Vec<u8>) -> (usize, bool) {
+        if let (Body::Text(old), Body::Text(new)) = (&self.old, &self.new)
+            && new.text().sparse().is_some()
+        {
+            let record = new.export(Some(old), (key, self.expires_at), self.offset, most, out);
+            self.offset = record.rest.unwrap_or(self.offset);
+            return (record.cost, record.rest.is_none());
+        }
         let record = Record::begin(key, Part::Patch, self.new.content().kind(), out);
         let (work, is_last) = match (&self.old, &self.new) {
             (Body::Text(old), Body::Text(new)) => {

@@ -1,14 +1,14 @@
 //! Large values as bytes, for snapshots: read in pieces, and put together again.
 //!
 //! A string or a packed collection is its own bytes. The items of a collection in trees follow one
-//! another, each after its length (4 bytes).
+//! another, each after its length (4 bytes). So do the blocks of a sparse string.
 
 use alloc::vec::Vec;
 
 use crate::bytes::{Malformed, Reader};
 use crate::store::collection::{Collection, Edit, Items, Layout, verify};
 use crate::store::content::{Body, Content, Kind};
-use crate::store::text::Text;
+use crate::store::text::{Blocks, Text};
 use crate::store::waste::Waste;
 
 /// Bytes of the length of an item.
@@ -17,22 +17,25 @@ const LENGTH: usize = 4;
 /// How far a value has been read.
 #[derive(Clone, Copy, Debug, Default)]
 pub(super) struct Place {
-    /// The next item, if the value consists of items.
+    /// The next item or block, if the value consists of these.
     rank: usize,
     /// The next byte of the item or of the whole value.
     offset: usize,
 }
 
 impl Body {
-    /// Whether the value is a collection in trees.
+    /// Whether the value is a collection in trees, or a sparse string.
     pub(super) fn has_trees(&self) -> bool {
-        self.content().contiguous().is_none() && self.content().kind() != Kind::String
+        match self.content() {
+            Content::Text(text) => text.sparse().is_some(),
+            Content::Items(items) => items.packed().is_none(),
+        }
     }
 
     /// The number of bytes to read.
     pub(super) fn stream_len(&self) -> usize {
         match self.content() {
-            Content::Text(text) => text.len(),
+            Content::Text(text) => text.sparse().map_or(text.len(), Blocks::encoded_len),
             Content::Items(items) => match items.packed() {
                 Some(bytes) => bytes.len(),
                 None => items.bytes() + items.len() * LENGTH,
@@ -43,7 +46,10 @@ impl Body {
     /// Appends the next bytes to `out`, at most `most`.
     pub(super) fn read(&self, place: &mut Place, most: usize, out: &mut Vec<u8>) {
         let text = match self.content() {
-            Content::Text(text) => text,
+            Content::Text(text) => match text.sparse() {
+                Some(blocks) => return blocks.read(&mut place.rank, &mut place.offset, most, out),
+                None => text,
+            },
             Content::Items(items) => match items.packed() {
                 Some(bytes) => Text::Whole(bytes),
                 None => return read_items(items, place, most, out),
@@ -96,6 +102,12 @@ impl Partial {
     /// Takes the next bytes.
     pub(super) fn take(&mut self, piece: &[u8], layout: Layout) -> Result<(), Malformed> {
         let collection = match &mut self.body {
+            Body::Text(blocks) if self.has_trees => {
+                self.rest.extend_from_slice(piece);
+                let loaded = blocks.load(&self.rest)?;
+                self.rest.drain(..loaded);
+                return Ok(());
+            }
             Body::Text(blocks) => {
                 blocks.splice(blocks.text().len(), piece);
                 return Ok(());
@@ -121,6 +133,7 @@ impl Partial {
     /// The value, once all bytes are taken.
     pub(super) fn finish(self) -> Result<Body, Malformed> {
         match self.body {
+            Body::Text(_) if !self.rest.is_empty() => Err(Malformed),
             Body::Text(blocks) => Ok(Body::Text(blocks)),
             Body::Items(items) if self.has_trees => {
                 let whole = self.rest.is_empty() && !items.items().is_empty();

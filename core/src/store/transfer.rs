@@ -4,7 +4,7 @@
 //! have their length in front. The body is a part of a string, or some items with their lengths.
 //! The first record of a key replaces its old value, so one without items removes the key. Only the
 //! last one has the deadline, so that no key ends halfway. The records of a [patch](super::patch)
-//! have other bodies.
+//! have other bodies, and so have the later records of a sparse string.
 
 use alloc::collections::BTreeSet;
 use alloc::vec::Vec;
@@ -14,7 +14,7 @@ use crate::ids::{Epoch, Key, Keyspace};
 use crate::placement::KeyspaceSet;
 use crate::store::collection::is_item;
 use crate::store::deadline::Deadline;
-use crate::store::{CLOSED, Content, Kind, Store, Version};
+use crate::store::{CLOSED, Content, Kind, Store, Text, Version};
 use crate::time::WallTime;
 
 /// The work for one item or key, in bytes that take as long to copy.
@@ -43,6 +43,8 @@ pub(super) enum Part {
     First,
     /// It changes the value.
     Patch,
+    /// It replaces or adds blocks of a sparse string.
+    Blocks,
 }
 
 /// A record whose body is being written.
@@ -77,6 +79,15 @@ impl Store {
     pub fn export(&self, key: Key<'_>, from: usize, most: usize, out: &mut Vec<u8>) -> Exported {
         let (value, part) = (self.get(key), if from == 0 { Part::First } else { Part::Later });
         let kind = value.map_or(Kind::Set, |value| value.content.kind());
+        let mut most = most;
+        if let Some(blocks) = value.and_then(|value| value.text().ok()?.sparse()) {
+            if from > 0 && from.is_multiple_of(Text::WHOLE_MOST) {
+                let expires_at = value.and_then(|value| value.expires_at);
+                return blocks.export(None, (key, expires_at), from, most, out);
+            }
+            // The first block travels as plain bytes, which replace the old value.
+            most = most.min(Text::WHOLE_MOST - from % Text::WHOLE_MOST);
+        }
         let record = Record::begin(key, part, kind, out);
         let (body_at, mut count) = (out.len(), 0);
         let (end, len) = match value.map(|value| value.content) {
@@ -117,6 +128,9 @@ impl Store {
                 _ if key.keyspace > Keyspace::SETTINGS && key != CLOSED => return Err(Malformed),
                 _ if part == Part::Patch as u8 => {
                     count += self.import_patch((key, kind), body, deadline, version)?;
+                }
+                _ if part == Part::Blocks as u8 => {
+                    self.import_blocks(key, body, deadline, version)?;
                 }
                 Kind::String if first => self.set(key, body, deadline, version),
                 Kind::String => {

@@ -1,6 +1,9 @@
 //! Strings. A long string consists of blocks that are shared by reference. A snapshot or a copy of
 //! the string holds the same blocks. A write copies only the blocks that it changes.
 
+mod block;
+mod sparse;
+
 use alloc::sync::Arc;
 use alloc::vec::Vec;
 use core::cmp::Ordering;
@@ -9,10 +12,7 @@ use core::ops::Range;
 use xxhash_rust::xxh3::xxh3_128;
 
 use crate::store::content::Parts;
-
-/// Bytes of each block but the last. The digest depends on it, so all replicas must use the same
-/// size.
-const BLOCK: usize = 16 << 10;
+use crate::store::text::block::{BLOCK, Block, OVERHEAD, ZEROS};
 
 /// The bytes of a string.
 #[derive(Clone, Copy, Debug)]
@@ -63,6 +63,28 @@ impl<'a> Text<'a> {
         })
     }
 
+    /// Like [`Text::range`], with the place of each piece.
+    pub(crate) fn placed(
+        self,
+        start: usize,
+        end: usize,
+    ) -> impl Iterator<Item = (usize, &'a [u8])> {
+        self.range(start, end).scan(start, |next, piece| {
+            *next += piece.len();
+            Some((*next - piece.len(), piece))
+        })
+    }
+
+    /// The same, without the zeros that take no memory.
+    pub(crate) fn runs(self, start: usize, end: usize) -> impl Iterator<Item = (usize, &'a [u8])> {
+        self.placed(start, end).filter(|(_, piece)| piece.as_ptr() != ZEROS.as_ptr())
+    }
+
+    /// The byte at a place; 0 beyond the end.
+    pub(crate) fn byte(self, at: usize) -> u8 {
+        if at < self.len() { self.piece(at, at + 1)[0] } else { 0 }
+    }
+
     /// A contiguous copy.
     pub fn to_vec(self) -> Vec<u8> {
         let mut bytes = Vec::with_capacity(self.len());
@@ -88,9 +110,10 @@ impl<'a> Text<'a> {
         match self {
             Self::Whole(bytes) => &bytes[start..end],
             Self::Blocks(blocks) => {
-                let (number, from) = (start / BLOCK, start % BLOCK);
-                let block = &blocks.blocks[number].bytes;
-                &block[from..block.len().min(from + end - start)]
+                let (block, from) = (&blocks.list[start / BLOCK], start % BLOCK);
+                let piece = block.as_ref().map_or(Err(BLOCK - from), |block| block.piece(from));
+                let piece = piece.unwrap_or_else(|zeros| &ZEROS[..zeros]);
+                &piece[..piece.len().min(end - start)]
             }
         }
     }
@@ -124,12 +147,16 @@ impl Ord for Text<'_> {
             }
             _ => {}
         }
-        let common = self.len().min(other.len());
-        let mut orders = (0..common).step_by(BLOCK).map(|start| {
-            let end = common.min(start + BLOCK);
-            self.piece(start, end).cmp(other.piece(start, end))
-        });
-        orders.find(|order| order.is_ne()).unwrap_or(self.len().cmp(&other.len()))
+        let (mut start, common) = (0, self.len().min(other.len()));
+        while start < common {
+            let theirs = other.piece(start, common);
+            let own = self.piece(start, start + theirs.len());
+            match own.cmp(&theirs[..own.len()]) {
+                Ordering::Equal => start += own.len(),
+                order => return order,
+            }
+        }
+        self.len().cmp(&other.len())
     }
 }
 
@@ -145,32 +172,26 @@ impl<'a> From<&'a [u8]> for Text<'a> {
     }
 }
 
-/// A sequence of blocks. None is empty, and all but the last are full.
+/// A sequence of blocks. No block is empty, and all but the last are full. The only block of a
+/// string is dense.
 #[derive(Clone, Debug, Default)]
 pub struct Blocks {
-    blocks: Vec<Arc<Block>>,
+    /// `None` is a full block of zeros.
+    list: Vec<Option<Arc<Block>>>,
     len: usize,
-}
-
-#[derive(Debug)]
-struct Block {
-    bytes: Vec<u8>,
-    /// Not keyed: all replicas apply the same bytes, so a collision gives an attacker nothing.
-    hash: u128,
-}
-
-impl Clone for Block {
-    fn clone(&self) -> Self {
-        Self { bytes: self.bytes.clone(), hash: self.hash }
-    }
+    /// Whether the string leaves out its zeros in snapshots and records too: see [`sparse`].
+    is_sparse: bool,
+    /// The sum of [`held_by`] for all blocks.
+    held: usize,
 }
 
 impl Blocks {
     /// The string. It is contiguous if it has at most one block.
     pub fn text(&self) -> Text<'_> {
-        match &self.blocks[..] {
+        match &self.list[..] {
             [] => Text::Whole(&[]),
-            [block] => Text::Whole(&block.bytes),
+            [None] => Text::Whole(&ZEROS),
+            [Some(block)] => Text::Whole(block.stored().1),
             _ => Text::Blocks(self),
         }
     }
@@ -178,30 +199,39 @@ impl Blocks {
     /// The hashes of the blocks, in order: the stored ones, or computed from the bytes if
     /// `recompute`.
     pub(super) fn hashes(&self, recompute: bool) -> impl Iterator<Item = [u8; 16]> {
-        let hash =
-            move |block: &Arc<Block>| if recompute { xxh3_128(&block.bytes) } else { block.hash };
-        self.blocks.iter().map(move |block| hash(block).to_le_bytes())
+        let mut of_zeros = None;
+        let hash = move |block: &Option<Arc<Block>>| match block {
+            Some(block) if recompute => block.computed_hash(),
+            Some(block) => block.hash(),
+            None => *of_zeros.get_or_insert_with(|| xxh3_128(&ZEROS)),
+        };
+        self.list.iter().map(hash).map(u128::to_le_bytes)
     }
 
     /// The next bytes from `offset` on that lie in a block which `other` does not have there. The
     /// range is empty at the end.
     pub(super) fn next_unshared(&self, other: &Self, offset: usize) -> Range<usize> {
-        let is_shared = |at: &usize| {
-            other.blocks.get(*at).is_some_and(|block| Arc::ptr_eq(block, &self.blocks[*at]))
-        };
-        let unshared = (offset / BLOCK..self.blocks.len()).find(|at| !is_shared(at));
+        let unshared = (offset / BLOCK..self.list.len()).find(|at| !self.shares(other, *at));
         let start = unshared.map_or(self.len, |at| offset.max(at * BLOCK));
         start..self.len.min((start / BLOCK + 1) * BLOCK)
     }
 
+    /// Whether another string has the same block at this place.
+    fn shares(&self, other: &Self, number: usize) -> bool {
+        let address = |block: &Option<Arc<Block>>| block.as_ref().map(Arc::as_ptr);
+        other.list.get(number).map(address) == Some(address(&self.list[number]))
+    }
+
     /// Compares blocks with their hashes. Returns whether all are compared.
     pub(super) fn verify(&self, parts: &mut Parts, budget: &mut usize) -> bool {
-        for block in &self.blocks[parts.done..] {
+        for block in &self.list[parts.done..] {
             if *budget == 0 {
                 return false;
             }
-            *budget = budget.saturating_sub(block.bytes.len());
-            parts.wrong |= xxh3_128(&block.bytes) != block.hash;
+            if let Some(block) = block {
+                *budget = budget.saturating_sub(block.len());
+                parts.wrong |= block.computed_hash() != block.hash();
+            }
             parts.done += 1;
         }
         true
@@ -210,28 +240,25 @@ impl Blocks {
     /// Corrupts the last byte, as failing memory does. With `rehash`, as if before the hash was
     /// computed. Returns whether there is a byte.
     pub(super) fn spoil(&mut self, rehash: bool) -> bool {
-        let Some(block) = self.blocks.last_mut().map(Arc::make_mut) else { return false };
-        if let Some(last) = block.bytes.last_mut() {
-            *last ^= 1;
-        }
-        if rehash {
-            block.hash = xxh3_128(&block.bytes);
-        }
-        true
+        let last = self.list.len().checked_sub(1);
+        last.map(|last| self.edit(last, |block| block.spoil(rehash))).is_some()
     }
 
-    /// Frees the last block. Returns whether there was one.
+    /// Frees the last block that takes memory. Returns whether there was one.
     pub(super) fn free_last(&mut self) -> bool {
-        self.blocks.pop().is_some()
+        core::iter::from_fn(|| self.list.pop()).any(|block| block.is_some())
     }
 
-    /// Bytes of memory. Shared blocks are counted in full.
+    /// Bytes of memory. Shared blocks are counted in full. So are zeros, unless the string is
+    /// sparse, because they take their memory once a snapshot is loaded.
     pub(super) fn memory(&self) -> usize {
-        let full = self.blocks.len().saturating_sub(1) * BLOCK;
-        let last = self.blocks.last().map_or(0, |block| block.bytes.capacity());
-        full + last
-            + self.blocks.len() * OVERHEAD
-            + self.blocks.capacity() * size_of::<Arc<Block>>()
+        let list = self.list.capacity() * size_of::<Arc<Block>>();
+        if self.is_sparse {
+            return self.held + list;
+        }
+        let full = self.list.len().saturating_sub(1) * BLOCK;
+        let last = self.list.last().map_or(0, |it| it.as_deref().map_or(BLOCK, Block::capacity));
+        full + last + self.list.len() * OVERHEAD + list
     }
 
     /// Replaces the whole string.
@@ -241,114 +268,101 @@ impl Blocks {
             Text::Blocks(blocks) => return *self = blocks.clone(),
         };
         let count = bytes.len().div_ceil(BLOCK);
-        self.blocks.truncate(count);
-        if self.blocks.capacity() / 2 > count {
-            self.blocks.shrink_to(count);
+        self.list.truncate(count);
+        if self.list.capacity() / 2 > count {
+            self.list.shrink_to(count);
         }
-        self.blocks.reserve_exact(count - self.blocks.len());
-        for (number, piece) in bytes.chunks(BLOCK).enumerate() {
-            match self.blocks.get_mut(number).map(Arc::get_mut) {
-                Some(Some(block)) => block.replace(piece),
-                Some(None) => self.blocks[number] = Arc::new(Block::new(piece)),
-                None => self.blocks.push(Arc::new(Block::new(piece))),
+        self.list.reserve_exact(count - self.list.len());
+        self.list.resize(count, None);
+        for (block, piece) in self.list.iter_mut().zip(bytes.chunks(BLOCK)) {
+            match block.as_mut().and_then(Arc::get_mut) {
+                Some(block) => block.replace(piece),
+                None => *block = Some(Arc::new(Block::new(piece))),
             }
         }
-        self.len = bytes.len();
+        (self.len, self.is_sparse) = (bytes.len(), false);
+        self.held = bytes.len() + count * OVERHEAD;
     }
 
     /// Overwrites the bytes from `at` on, padded with zeros up to `at`.
-    pub(super) fn splice(&mut self, at: usize, bytes: &[u8]) {
-        if at > self.len {
-            self.grow(at);
-        }
-        let (mut at, mut rest) = (at, bytes);
+    pub(crate) fn splice(&mut self, at: usize, bytes: &[u8]) {
+        let former_last = self.list.len().checked_sub(1).filter(|_| at + bytes.len() > self.len);
+        self.grow(at);
+        let (mut end, mut rest) = (at, bytes);
         while !rest.is_empty() {
-            let (number, from) = (at / BLOCK, at % BLOCK);
+            let (number, from) = (end / BLOCK, end % BLOCK);
             let (piece, later) = rest.split_at(rest.len().min(BLOCK - from));
-            match self.blocks.get_mut(number) {
-                Some(block) => Arc::make_mut(block).write(from, piece),
-                None => self.blocks.push(Arc::new(Block::new(piece))),
+            if number < self.list.len() {
+                self.edit(number, |block| block.write(from, piece));
+            } else {
+                self.set(number, Some(Block::new(piece)));
             }
-            (at, rest) = (at + piece.len(), later);
+            (end, rest) = (end + piece.len(), later);
         }
-        self.len = self.len.max(at);
+        self.len = self.len.max(end);
+        for number in former_last.into_iter().chain(at / BLOCK..end.div_ceil(BLOCK)) {
+            self.compact(number);
+        }
     }
 
-    /// Appends zeros up to a length. All blocks of zeros are the same shared block.
+    /// Appends zeros up to a length, if the string is shorter.
     fn grow(&mut self, len: usize) {
-        const ZEROS: [u8; BLOCK] = [0; BLOCK];
-        if let Some(last) = self.blocks.last_mut() {
-            let held = last.bytes.len();
-            let missing = (BLOCK - held).min(len - self.len);
-            if missing > 0 {
-                Arc::make_mut(last).write(held, &ZEROS[..missing]);
-                self.len += missing;
-            }
+        if len <= self.len {
+            return;
         }
-        let (full, rest) = ((len - self.len) / BLOCK, (len - self.len) % BLOCK);
-        if full > 0 {
-            let zeros = Arc::new(Block::new(&ZEROS));
-            self.blocks.extend(core::iter::repeat_n(zeros, full));
+        let (last, filled) = (self.len / BLOCK, self.len % BLOCK);
+        if filled > 0 {
+            let missing = (BLOCK - filled).min(len - self.len);
+            self.edit(last, |block| block.write(filled, &ZEROS[..missing]));
         }
-        if rest > 0 {
-            self.blocks.push(Arc::new(Block::new(&ZEROS[..rest])));
+        self.list.reserve(len.div_ceil(BLOCK) - self.list.len());
+        self.list.resize(self.list.len().max(len / BLOCK), None);
+        if self.list.len() * BLOCK < len {
+            self.set(len / BLOCK, Some(Block::new(&ZEROS[..len % BLOCK])));
         }
         self.len = len;
     }
 
+    /// Changes a block. Other strings that share it keep the old one.
+    fn edit(&mut self, number: usize, edit: impl FnOnce(&mut Block)) {
+        let place = &mut self.list[number];
+        self.held -= held_by(place.as_deref());
+        edit(Arc::make_mut(place.get_or_insert_with(|| Arc::new(Block::new(&ZEROS)))));
+        self.held += held_by(place.as_deref());
+    }
+
+    /// Replaces a block, or adds one behind the last.
+    fn set(&mut self, number: usize, block: Option<Block>) {
+        if number == self.list.len() {
+            self.list.push(None);
+        }
+        self.held += held_by(block.as_ref());
+        let old = core::mem::replace(&mut self.list[number], block.map(Arc::new));
+        self.held -= held_by(old.as_deref());
+    }
+
     /// Panics if an invariant is violated.
     pub(super) fn check(&self) {
-        let (mut sum, count) = (0, self.blocks.len());
-        for (number, block) in self.blocks.iter().enumerate() {
-            let last = number + 1 == count;
-            assert!(block.bytes.len() == BLOCK || last, "only the last block may be partly full");
-            assert!(
-                (1..=BLOCK).contains(&block.bytes.len()),
-                "the length of a block is out of range"
-            );
-            assert_eq!(block.hash, xxh3_128(&block.bytes), "a block has the hash of other bytes");
-            sum += block.bytes.len();
+        let (mut sum, mut held, count) = (0, 0, self.list.len());
+        for (number, block) in self.list.iter().enumerate() {
+            let len = block.as_deref().map_or(BLOCK, Block::len);
+            assert!(len == BLOCK || number + 1 == count, "only the last block may be partly full");
+            assert!((1..=BLOCK).contains(&len), "the length of a block is out of range");
+            if let Some(block) = block {
+                assert_eq!(block.hash(), block.computed_hash(), "a block has another's hash");
+                let may_be_sparse = self.is_sparse && count > 1;
+                assert!(may_be_sparse || !block.stored().0, "a block must be dense");
+            }
+            (sum, held) = (sum + len, held + held_by(block.as_deref()));
         }
         assert_eq!(sum, self.len, "the length of a string is wrong");
+        assert_eq!(held, self.held, "the memory count of a string is wrong");
     }
 }
 
-/// Bytes of memory of a block besides its content: reference counts, hash and the `Vec`.
-const OVERHEAD: usize = size_of::<Block>() + 2 * size_of::<usize>();
-
-impl Block {
-    fn new(bytes: &[u8]) -> Self {
-        Self { bytes: bytes.to_vec(), hash: xxh3_128(bytes) }
-    }
-
-    fn replace(&mut self, bytes: &[u8]) {
-        self.bytes.clear();
-        self.bytes.reserve_exact(bytes.len());
-        self.bytes.extend_from_slice(bytes);
-        // A block that became much shorter frees memory.
-        if self.bytes.capacity() / 2 > bytes.len() {
-            self.bytes.shrink_to_fit();
-        }
-        self.hash = xxh3_128(bytes);
-    }
-
-    /// Overwrites the bytes from `from` on, which must not leave a gap.
-    fn write(&mut self, from: usize, bytes: &[u8]) {
-        let end = from + bytes.len();
-        assert!(
-            from <= self.bytes.len() && end <= BLOCK,
-            "a write leaves a gap or exceeds the block"
-        );
-        if end > self.bytes.capacity() {
-            // A block that grows a little may grow again. Its capacity never exceeds a full block.
-            let most = (2 * self.bytes.capacity()).clamp(end, BLOCK);
-            self.bytes.reserve_exact(most - self.bytes.len());
-        }
-        let within = bytes.len().min(self.bytes.len() - from);
-        self.bytes[from..from + within].copy_from_slice(&bytes[..within]);
-        self.bytes.extend_from_slice(&bytes[within..]);
-        self.hash = xxh3_128(&self.bytes);
-    }
+/// Bytes of memory of a block, without its spare capacity.
+fn held_by(block: Option<&Block>) -> usize {
+    block.map_or(0, |block| OVERHEAD + block.stored().1.len())
 }
 
 #[cfg(test)]
@@ -398,15 +412,13 @@ mod tests {
         let mut blocks = Text::Whole(&vec![1; 10 * BLOCK]).to_blocks();
         let held = blocks.clone();
         blocks.splice(4 * BLOCK + 7, b"other");
-        let shared = |at: usize| Arc::ptr_eq(&blocks.blocks[at], &held.blocks[at]);
-        assert!((0..10).all(|at| shared(at) == (at != 4)));
+        assert!((0..10).all(|at| blocks.shares(&held, at) == (at != 4)));
     }
 
     #[test]
-    fn zero_padding_shares_one_block() {
+    fn zero_padding_takes_no_blocks() {
         let mut blocks = Blocks::default();
         blocks.splice(200 << 20, b"x");
-        let zeros = &blocks.blocks[0];
-        assert!(Arc::strong_count(zeros) == (200 << 20) / BLOCK && blocks.len == (200 << 20) + 1);
+        assert!(blocks.list.iter().flatten().count() == 1 && blocks.len == (200 << 20) + 1);
     }
 }
