@@ -18,13 +18,16 @@ const MARK: &str =
     "<!-- The rest of this page comes from the code: see tests/tests/manual.rs. -->\n";
 
 /// The families of commands in the order of the page: the name in `COMMAND DOCS`, and the heading.
-const FAMILIES: [(&str, &str); 12] = [
+const FAMILIES: [(&str, &str); 15] = [
     ("string", "Strings"),
+    ("bitmap", "Bitmaps"),
+    ("hyperloglog", "HyperLogLog"),
     ("hash", "Hashes"),
     ("list", "Lists"),
     ("set", "Sets"),
     ("sorted-set", "Sorted sets"),
     ("stream", "Streams"),
+    ("geo", "Places"),
     ("generic", "Keys of any type"),
     ("transactions", "Transactions"),
     ("pubsub", "Channels"),
@@ -47,15 +50,15 @@ fn the_manual_lists_all_commands() {
     compare("commands.md", &tables.join("\n"));
 }
 
-fn command_row(spec: &Spec) -> String {
+fn command_row(spec: &'static Spec) -> String {
     let name = spec.name.replace('|', " ").to_uppercase();
     format!("| `{name}` | {} | {} |\n", spec.docs.summary, eventual_cell(spec))
 }
 
 /// How a command merges in an eventual keyspace, and which of its options change that.
-fn eventual_cell(spec: &Spec) -> String {
+fn eventual_cell(spec: &'static Spec) -> String {
     let merging_with = |arguments: &[&str]| {
-        let words = [spec.name, "key"].into_iter().chain(arguments.iter().copied());
+        let words = [spec.name, "1"].into_iter().chain(arguments.iter().copied());
         let words: Vec<&[u8]> = words.map(str::as_bytes).collect();
         let (mut buffer, mut bytes) = (ArgsBuffer::default(), Vec::new());
         match spec.merging_of(&buffer.compose(&mut bytes, &words)) {
@@ -67,16 +70,34 @@ fn eventual_cell(spec: &Spec) -> String {
             Merging::Varies(_) => unreachable!("the arguments have decided"),
         }
     };
-    let usual = merging_with(&["1"]);
+    let usual = merging_with(&[]);
     let mut parts = vec![usual.to_owned()];
-    for option in options(spec.docs.arguments) {
-        // An option follows the key, or the key and a value.
-        let mergings = [merging_with(&[option, "1", "1"]), merging_with(&["1", option])];
-        if let Some(other) = mergings.into_iter().find(|merging| *merging != usual) {
+    let varies = matches!(spec.merging, Merging::Varies(_));
+    for option in options(spec.docs.arguments).into_iter().filter(|_| varies) {
+        // The option stands in each place where one can, and is followed by what it may need.
+        let around = BEFORE.iter().flat_map(|before| BEHIND.map(|behind| (*before, behind)));
+        let lines = around.map(|(before, behind)| [before, &[option], behind].concat());
+        let mut known =
+            lines.filter(|words| is_valid(spec, words)).map(|words| merging_with(&words));
+        if let Some(other) = known.find(|merging| *merging != usual) {
             parts.push(format!("with `{option}` {other}"));
         }
     }
     parts.join("; ")
+}
+
+/// Words between the first argument and an option, and behind it.
+const BEFORE: [&[&str]; 5] = [&[], &["1"], &["1", "1"], &["1", "1", "m"], &["1", "1", "1", "m"]];
+const BEHIND: [&[&str]; 6] =
+    [&[], &["1"], &["1", "1"], &["u8", "1"], &["u8", "1", "1"], &["FIELDS", "1", "1", "1"]];
+
+/// Whether the leader accepts a write with these words behind its first argument.
+fn is_valid(spec: &'static Spec, arguments: &[&str]) -> bool {
+    let words = [spec.name, "1"].into_iter().chain(arguments.iter().copied());
+    let words: Vec<&[u8]> = words.map(str::as_bytes).collect();
+    let (mut buffer, mut bytes) = (ArgsBuffer::default(), Vec::new());
+    let args = buffer.compose(&mut bytes, &words);
+    spec.accepts(args.len()) && command::check(spec, &args).is_ok()
 }
 
 fn options(arguments: &[Argument]) -> Vec<&'static str> {

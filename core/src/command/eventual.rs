@@ -41,6 +41,8 @@ pub enum Reason {
     Follows,
     /// It changes a stream, or waits for its entries.
     Numbers,
+    /// It adds to a string that many clients change, such as a bitmap.
+    Accumulates,
 }
 
 impl Reason {
@@ -53,6 +55,7 @@ impl Reason {
             Self::Copies => "it copies a whole value",
             Self::Follows => "replicas have no common order of changes",
             Self::Numbers => "two nodes could give entries the same id",
+            Self::Accumulates => "a merge would lose the bits that other nodes have set",
         }
     }
 }
@@ -146,6 +149,12 @@ mod tests {
             ("XADD k * f v", "XADD", "two nodes could give entries the same id"),
             ("XGROUP DESTROY k g", "XGROUP DESTROY", "two nodes could give entries the same id"),
             ("SORT k STORE d", "SORT STORE", "it copies a whole value"),
+            ("SET k v ifeq w", "SET IFEQ", "two nodes could both say yes"),
+            ("DELEX k IFDNE w", "DELEX IFDNE", "two nodes could both say yes"),
+            ("MSETEX 1 k v NX", "MSETEX NX", "two nodes could both say yes"),
+            ("HSETEX k FIELDS 1 f v FNX", "HSETEX FNX", "two nodes could both say yes"),
+            ("PFADD k a", "PFADD", "a merge would lose the bits that other nodes have set"),
+            ("GEORADIUS k 0 0 1 m STORE d", "GEORADIUS STORE", "it copies a whole value"),
             ("CHANGES 1 $", "CHANGES", "replicas have no common order of changes"),
         ] {
             let wanted = alloc::format!(

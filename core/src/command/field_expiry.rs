@@ -24,13 +24,13 @@ const fn ttl_row(name: &'static str, run: Run) -> Spec {
     hash(name, -5, run, READONLY | FAST).keys(TAKE).arguments(&[KEY, FIELDS])
 }
 
-const FIELDS: Argument = Argument::block(
+pub(super) const FIELDS: Argument = Argument::block(
     "fields",
     &[Argument::integer("numfields"), Argument::string("field").multiple()],
 )
 .after("FIELDS");
 
-const EACH: &str = "O(N) where N is the number of fields in the command.";
+pub(super) const EACH: &str = "O(N) where N is the number of fields in the command.";
 
 /// The rows, by name.
 pub(super) const ROWS: &[Spec] = &[
@@ -90,7 +90,7 @@ pub(super) const ROWS: &[Spec] = &[
 ];
 
 /// The latest deadline of a field, as in Redis.
-const LATEST: WallTime = WallTime((1 << 46) - 1);
+pub(super) const LATEST: WallTime = WallTime((1 << 46) - 1);
 
 /// The answer for a field that does not exist.
 const NO_FIELD: i64 = -2;
@@ -99,7 +99,7 @@ const NO_DEADLINE: i64 = -1;
 
 /// Reads `FIELDS numfields field [field ...]` from position `at` on. `no_count` is the error for a
 /// wrong number.
-fn fields<'a>(
+pub(super) fn fields<'a>(
     args: &Args<'a>,
     at: usize,
     no_count: &'static str,

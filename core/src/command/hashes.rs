@@ -337,7 +337,7 @@ fn hmget<'a>(args: &Args<'a>, view: &View<'_>, reply: &mut Reply<'_>) -> Done<'a
     Ok(())
 }
 
-fn put_value(field: Option<Field<'_>>, reply: &mut Reply<'_>) {
+pub(super) fn put_value(field: Option<Field<'_>>, reply: &mut Reply<'_>) {
     match field {
         Some(field) => reply.bulk(field.value),
         None => reply.null(),

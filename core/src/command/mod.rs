@@ -5,12 +5,14 @@
 #![expect(clippy::unnecessary_wraps, reason = "the functions of commands have one type")]
 
 pub mod access;
+mod bitmaps;
 mod blocking;
 mod budget;
 mod changes;
 mod channels;
 mod choice;
 mod closed;
+mod comparisons;
 pub mod connection;
 mod dump;
 mod events;
@@ -18,9 +20,11 @@ mod eventual;
 mod evict;
 mod expiry;
 mod field_expiry;
+mod field_values;
 mod first_of;
 pub mod glob;
 mod hashes;
+mod hyperloglog;
 mod import;
 mod inspect;
 mod keys;
@@ -63,6 +67,7 @@ pub use channels::{
     ByChannel, ChannelKind, Subscribers, encode_message, is_of_events, put_subscription,
 };
 pub use closed::{CLOSED, meets_closed};
+pub(crate) use comparisons::exceeds_level;
 pub use eventual::{Merging, Reason, Unmergeable, refusal_in_eventual};
 pub use evict::encode_evict;
 pub use import::{Import, Imported, RING_IMPORT};

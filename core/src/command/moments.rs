@@ -6,6 +6,7 @@ use alloc::string::ToString as _;
 use alloc::vec::Vec;
 
 use crate::command::expiry::{End, Unit};
+use crate::command::field_values::Options;
 use crate::command::numbers::parse_integer;
 use crate::command::restore::has_absolute_time;
 use crate::command::spec::Spec;
@@ -15,6 +16,9 @@ use crate::resp::Args;
 
 const SET: CommandId = CommandId::named("set");
 const GETEX: CommandId = CommandId::named("getex");
+const MSETEX: CommandId = CommandId::named("msetex");
+const HGETEX: CommandId = CommandId::named("hgetex");
+const HSETEX: CommandId = CommandId::named("hsetex");
 const EXEC: CommandId = CommandId::named("exec");
 const RESTORE: CommandId = CommandId::named("restore");
 const EXPIREAT: CommandId = CommandId::named("expireat");
@@ -31,6 +35,7 @@ const HPEXPIRETIME: CommandId = CommandId::named("hpexpiretime");
 pub(crate) fn may_name_moment(spec: &Spec, args: &Args<'_>) -> bool {
     match spec.id {
         SET | RESTORE => args.len() > 4,
+        MSETEX | HGETEX | HSETEX => true,
         id => matches!(id, GETEX | EXEC | EXPIREAT | PEXPIREAT | HEXPIREAT | HPEXPIREAT),
     }
 }
@@ -55,17 +60,17 @@ pub(crate) fn shift_moments<'a>(
             // One word of the transaction stands before each command.
             let own;
             (own, rest) = rest[1..].split_at_mut(command.args.len());
-            shift(command.spec, own, skew);
+            shift(command.spec, &command.args, own, skew);
         }
     } else {
-        shift(spec, &mut words, skew);
+        shift(spec, args, &mut words, skew);
     }
     words.iter().any(|word| matches!(word, Cow::Owned(_))).then_some(words)
 }
 
 /// Shifts the times of one command. Seconds become milliseconds, so the command or its option gets
 /// another name.
-fn shift(spec: &Spec, words: &mut [Cow<'_, [u8]>], skew: i64) {
+fn shift(spec: &Spec, args: &Args<'_>, words: &mut [Cow<'_, [u8]>], skew: i64) {
     let (name, unit): (&[u8], _) = match spec.id {
         EXPIREAT => (b"pexpireat", Unit::AtSeconds),
         PEXPIREAT => (b"pexpireat", Unit::AtMillis),
@@ -74,6 +79,17 @@ fn shift(spec: &Spec, words: &mut [Cow<'_, [u8]>], skew: i64) {
         RESTORE if has_absolute_time(words) => (b"restore", Unit::AtMillis),
         SET => return shift_options(&mut words[3..], skew),
         GETEX => return shift_options(&mut words[2..], skew),
+        MSETEX => {
+            let Some((last_key, _)) = spec.keys_in(args).last() else { return };
+            return shift_options(&mut words[last_key + 2..], skew);
+        }
+        HGETEX | HSETEX => {
+            let Ok(Options { fields, .. }) = Options::parse(args, spec.id == HSETEX) else {
+                return;
+            };
+            shift_options(&mut words[2..fields.start], skew);
+            return shift_options(&mut words[fields.end..], skew);
+        }
         _ => return,
     };
     if let Some(number) = shifted(unit, &words[2], skew) {
@@ -105,12 +121,16 @@ mod tests {
     use crate::ids::Keyspace;
     use crate::resp::ArgsBuffer;
 
-    const CASES: [(&str, &str); 11] = [
+    const CASES: [(&str, &str); 15] = [
         ("restore k 900 payload ABSTTL", "restore k 400 payload ABSTTL"),
         ("RESTORE k 900 ABSTTL REPLACE", "RESTORE k 900 ABSTTL REPLACE"),
         ("SET exat 7 NX exat 10", "SET exat 7 NX PXAT 9500"),
         ("SET k v PX 900", "SET k v PX 900"),
         ("SET k v PXAT 0", "SET k v PXAT 0"),
+        ("SET k v IFEQ exat EXAT 10", "SET k v IFEQ exat PXAT 9500"),
+        ("MSETEX 1 exat 7 EXAT 10", "MSETEX 1 exat 7 PXAT 9500"),
+        ("HGETEX k EXAT 10 FIELDS 2 exat 7", "HGETEX k PXAT 9500 FIELDS 2 exat 7"),
+        ("HSETEX k FIELDS 1 exat 7 EXAT 10", "HSETEX k FIELDS 1 exat 7 PXAT 9500"),
         ("GETEX k PXAT 400", "GETEX k PXAT 1"),
         ("GETEX k EXAT soon", "GETEX k EXAT soon"),
         ("EXPIREAT k 10 GT", "pexpireat k 9500 GT"),

@@ -1,26 +1,38 @@
 //! Strings as a whole: SET, GET and their relatives.
 
+use crate::command::comparisons::{COMPARISONS, Test};
 use crate::command::eventual::{Merging, Reason};
 use crate::command::expiry::{DEADLINES, End, Unit, end_of};
+use crate::command::numbers::natural;
 use crate::command::run::{Apply, Done, Keys, Run, Stop, View};
 use crate::command::scope::{Merge, Scope};
 use crate::command::spec::access::{ACCESS, DELETE, INSERT, OW, RO, RW, UPDATE};
 use crate::command::spec::category::STRING;
 use crate::command::spec::flag::{DENYOOM, FAST, READONLY, WRITE};
-use crate::command::spec::{ADD, Argument, CHANGE, KEY, KeySpec, REPLACE, Spec, TAKE};
+use crate::command::spec::{ADD, Argument, CHANGE, KEY, KeySpec, Places, REPLACE, Spec, TAKE};
 use crate::command::texts;
 use crate::config::planted;
 use crate::resp::{Args, Reply};
-use crate::store::{Text, Value, WrongType};
+use crate::ring::Level;
+use crate::store::{EventClass, Text, Value, WrongType};
 use crate::time::WallTime;
 
 /// Copying this many bytes costs about as much as visiting an item.
-const STEP_BYTES: usize = 64;
+pub(super) const STEP_BYTES: usize = 64;
 
 /// A command on strings.
 pub(super) const fn string(name: &'static str, arity: i8, run: Run, flags: u32) -> Spec {
     Spec::new(name, arity, run, flags).categories(STRING)
 }
+
+const NX: Argument = Argument::word("nx", "NX");
+const XX: Argument = Argument::word("xx", "XX");
+/// The deadline of a value that is set.
+pub(super) const EXPIRATION: Argument = Argument::one_of(
+    "expiration",
+    &[DEADLINES[0], DEADLINES[1], DEADLINES[2], DEADLINES[3], Argument::word("keepttl", "KEEPTTL")],
+)
+.optional();
 
 /// The rows, by name.
 pub(super) const ROWS: &[Spec] = &[
@@ -73,6 +85,26 @@ pub(super) const ROWS: &[Spec] = &[
             "O(N) where N is the number of keys.",
         )
         .arguments(&[Argument::block("data", &[KEY, Argument::string("value")]).multiple()]),
+    string("msetex", -4, Run::Write(msetex), WRITE | DENYOOM)
+        .level(Level::FURTHER_COMMANDS)
+        .merges(Merging::Varies(|args| {
+            SetOptions::of_msetex(args).map_or(Merging::Assign, |(options, _)| options.merging())
+        }))
+        .event("set")
+        .keys(&[KeySpec::new(Places::CountedPairs(1), OW | UPDATE)])
+        .tips(&["request_policy:multi_shard", "response_policy:all_succeeded"])
+        .docs(
+            "string",
+            "8.4.0",
+            "Sets several keys to their values with one deadline, if the conditions are met.",
+            "O(N) where N is the number of keys.",
+        )
+        .arguments(&[
+            Argument::integer("numkeys"),
+            Argument::block("data", &[KEY, Argument::string("value")]).multiple(),
+            Argument::one_of("condition", &[NX, XX]).optional(),
+            EXPIRATION,
+        ]),
     string("msetnx", -3, Run::Write(msetnx), WRITE | DENYOOM)
         .merges(Merging::Refused(Reason::Claims))
         .event("set")
@@ -97,11 +129,21 @@ pub(super) const ROWS: &[Spec] = &[
         .arguments(&[KEY, Argument::integer("milliseconds"), Argument::string("value")])
         .replaced("2.6.12", "`SET` with the `PX` argument"),
     string("set", -3, Run::Write(set), WRITE | DENYOOM)
+        // Only its comparisons need the level.
+        .level(Level::FURTHER_COMMANDS)
         .merges(Merging::Varies(merging_of_set))
         .keys(&[KeySpec::one(1, RW | ACCESS | UPDATE)
             .varies(|args| {
                 let get = args.iter().skip(3).any(|option| option.eq_ignore_ascii_case(b"get"));
-                if get { RW | ACCESS | UPDATE } else { OW | UPDATE }
+                let compares = Test::of_set(args).is_some();
+                UPDATE
+                    | if get {
+                        RW | ACCESS
+                    } else if compares {
+                        RW
+                    } else {
+                        OW
+                    }
             })
             .notes("RW and ACCESS due to the optional `GET` argument")])
         .docs("string", "1.0.0", "Sets a key to a value if the conditions are met.", "O(1)")
@@ -110,21 +152,11 @@ pub(super) const ROWS: &[Spec] = &[
             Argument::string("value"),
             Argument::one_of(
                 "condition",
-                &[Argument::word("nx", "NX"), Argument::word("xx", "XX")],
+                &[NX, XX, COMPARISONS[0], COMPARISONS[1], COMPARISONS[2], COMPARISONS[3]],
             )
             .optional(),
             Argument::word("get", "GET").optional(),
-            Argument::one_of(
-                "expiration",
-                &[
-                    DEADLINES[0],
-                    DEADLINES[1],
-                    DEADLINES[2],
-                    DEADLINES[3],
-                    Argument::word("keepttl", "KEEPTTL"),
-                ],
-            )
-            .optional(),
+            EXPIRATION,
         ]),
     string("setex", 4, Run::Write(setex), WRITE | DENYOOM)
         .merges(Merging::Assign)
@@ -263,6 +295,40 @@ fn mset<'a>(args: &Args<'a>, apply: Apply<'_>, reply: &mut Reply<'_>) -> Done<'a
     Ok(())
 }
 
+/// MSETEX numkeys key value [key value ...] [NX | XX] [EX seconds | PX milliseconds | EXAT time |
+/// PXAT time | KEEPTTL].
+fn msetex<'a>(args: &Args<'a>, apply: Apply<'_>, reply: &mut Reply<'_>) -> Done<'a> {
+    let (options, end) = SetOptions::of_msetex(args)?;
+    let mut pairs = (2..end).step_by(2).map(|at| (args.at(at), args.at(at + 1)));
+    let mut keys = apply.keys()?;
+    let sets = pairs.clone().all(|(name, _)| options.allows(keys.get(name).is_some()));
+    while sets && let Some((name, value)) = pairs.next() {
+        let old = keys.get(name).and_then(|old| old.expires_at);
+        let deadline = options.deadline(name, old, &keys);
+        match deadline.filter(|_| options.end.is_some()) {
+            Some(deadline) => set_after_deadline(name, value, deadline, &mut keys),
+            None => keys.set(name, value, deadline),
+        }
+    }
+    reply.integer(sets.into());
+    Ok(())
+}
+
+/// Like [`Keys::set`], but the event of the deadline comes before that of the value, as in Redis.
+fn set_after_deadline(name: &[u8], value: &[u8], deadline: WallTime, keys: &mut Keys<'_>) {
+    let (key, version) = (keys.key(name), keys.applying.version);
+    keys.touch(key);
+    keys.note_creation(key, false);
+    keys.note(EventClass::Generic, "expire", key);
+    keys.note(EventClass::String, "set", key);
+    if deadline > keys.now() {
+        keys.store.set(key, value, Some(deadline), version);
+    } else {
+        keys.note(EventClass::Expired, "expired", key);
+        keys.store.remove(key, version);
+    }
+}
+
 /// MSETNX key value [key value ...].
 fn msetnx<'a>(args: &Args<'a>, apply: Apply<'_>, reply: &mut Reply<'_>) -> Done<'a> {
     let pairs = pairs(args)?;
@@ -310,9 +376,9 @@ fn setnx<'a>(args: &Args<'a>, apply: Apply<'_>, reply: &mut Reply<'_>) -> Done<'
     Ok(())
 }
 
-/// The options of SET.
+/// The options of SET and MSETEX.
 #[derive(Clone, Copy, Debug, Default)]
-struct SetOptions {
+struct SetOptions<'a> {
     /// Only if the key is missing.
     only_new: bool,
     /// Only if the key exists.
@@ -322,31 +388,52 @@ struct SetOptions {
     /// Keep the old deadline.
     keep_ttl: bool,
     end: Option<End>,
+    /// Only if the old value passes a comparison with these bytes.
+    comparison: Option<(Test, &'a [u8])>,
 }
 
-impl SetOptions {
-    fn parse<'a>(args: &Args<'a>) -> Result<Self, Stop<'a>> {
+impl<'a> SetOptions<'a> {
+    fn of_set(args: &Args<'a>) -> Result<Self, Stop<'a>> {
+        Self::parse(args, 3, true)
+    }
+
+    /// Also returns the position behind the last value.
+    fn of_msetex(args: &Args<'a>) -> Result<(Self, usize), Stop<'a>> {
+        let count = natural(args.at(1)).filter(|count| (1..1 << 31).contains(count));
+        let end = 2 + 2 * count.ok_or("ERR invalid numkeys value")?;
+        if end > args.len() {
+            return Err("ERR wrong number of key-value pairs".into());
+        }
+        Ok((Self::parse(args, end, false)?, end))
+    }
+
+    /// Reads the options from position `at` on. Some need a command with one key.
+    fn parse(args: &Args<'a>, mut at: usize, has_one_key: bool) -> Result<Self, Stop<'a>> {
         let mut options = Self::default();
         let mut ends: Option<(Unit, &[u8])> = None;
-        let mut at = 3;
         while let Some(option) = args.get(at) {
             let is = |name: &[u8]| option.eq_ignore_ascii_case(name);
             if is(b"NX") && !options.only_old {
                 options.only_new = true;
             } else if is(b"XX") && !options.only_new {
                 options.only_old = true;
-            } else if is(b"GET") {
+            } else if is(b"GET") && has_one_key {
                 options.get = true;
             } else if is(b"KEEPTTL") && ends.is_none() {
                 options.keep_ttl = true;
-            } else {
-                let unit = Unit::of_option(option).ok_or(texts::SYNTAX)?;
+            } else if let Some(unit) = Unit::of_option(option) {
                 at += 1;
                 let number = args.get(at).ok_or(texts::SYNTAX)?;
                 if options.keep_ttl || ends.is_some_and(|(old, _)| old != unit) {
                     return Err(texts::SYNTAX.into());
                 }
                 ends = Some((unit, number));
+            } else {
+                let is_free = has_one_key && !options.only_new && !options.only_old;
+                let fits = |test: &Test| options.comparison.is_none_or(|(old, _)| old == *test);
+                let test = Test::named(option).filter(|test| is_free && fits(test));
+                at += 1;
+                options.comparison = Some(test.zip(args.get(at)).ok_or(texts::SYNTAX)?);
             }
             at += 1;
         }
@@ -355,20 +442,43 @@ impl SetOptions {
         }
         Ok(options)
     }
+
+    /// Only NX and comparisons depend on other replicas.
+    fn merging(&self) -> Merging {
+        match self.comparison {
+            Some((test, _)) => test.merging(),
+            None if self.only_new => Merging::RefusedWith("NX", Reason::Claims),
+            None => Merging::Assign,
+        }
+    }
+
+    /// Whether NX and XX allow to set a key.
+    fn allows(&self, exists: bool) -> bool {
+        if exists { !self.only_new } else { !self.only_old }
+    }
+
+    /// The deadline of a key that is set.
+    fn deadline(&self, name: &[u8], old: Option<WallTime>, keys: &Keys<'_>) -> Option<WallTime> {
+        match self.end {
+            Some(end) => Some(end.deadline(keys.now())),
+            None if self.keep_ttl => old,
+            None => deadline_of_new(keys, name),
+        }
+    }
 }
 
-/// Only NX makes SET depend on other replicas.
 #[inline]
 fn merging_of_set(args: &Args<'_>) -> Merging {
-    let claims = args.len() > 3 && SetOptions::parse(args).is_ok_and(|options| options.only_new);
-    if claims { Merging::RefusedWith("NX", Reason::Claims) } else { Merging::Assign }
+    let options = (args.len() > 3).then(|| SetOptions::of_set(args).ok()).flatten();
+    options.map_or(Merging::Assign, |options| options.merging())
 }
 
-/// SET key value [NX | XX] [GET] [EX seconds | PX milliseconds | EXAT time | PXAT time | KEEPTTL].
+/// SET key value [NX | XX | IFEQ value | IFNE value | IFDEQ digest | IFDNE digest] [GET]
+/// [EX seconds | PX milliseconds | EXAT time | PXAT time | KEEPTTL].
 fn set<'a>(args: &Args<'a>, apply: Apply<'_>, reply: &mut Reply<'_>) -> Done<'a> {
     let (name, value) = (args.at(1), args.at(2));
     if args.len() > 3 {
-        return set_if(name, value, SetOptions::parse(args)?, apply.keys()?, reply);
+        return set_if(name, value, SetOptions::of_set(args)?, apply.keys()?, reply);
     }
     let mut keys = apply.keys()?;
     let deadline = deadline_of_new(&keys, name);
@@ -387,12 +497,15 @@ fn deadline_of_new(keys: &Keys<'_>, name: &[u8]) -> Option<WallTime> {
 fn set_if<'a>(
     name: &[u8],
     value: &[u8],
-    options: SetOptions,
+    options: SetOptions<'_>,
     mut keys: Keys<'_>,
     reply: &mut Reply<'_>,
 ) -> Done<'a> {
     let old = keys.get(name);
-    let refused = if old.is_some() { options.only_new } else { options.only_old };
+    let mut refused = !options.allows(old.is_some());
+    if !refused && let Some((test, given)) = options.comparison {
+        refused = !test.is_passed(old.map(Value::text).transpose()?, given, &keys)?;
+    }
     match old {
         Some(old) if options.get => {
             let text = old.text()?;
@@ -405,11 +518,7 @@ fn set_if<'a>(
     if refused {
         return Ok(());
     }
-    let deadline = match options.end {
-        Some(end) => Some(end.deadline(keys.now())),
-        None if options.keep_ttl => old.and_then(|old| old.expires_at),
-        None => deadline_of_new(&keys, name),
-    };
+    let deadline = options.deadline(name, old.and_then(|old| old.expires_at), &keys);
     keys.set(name, value, deadline);
     if let (Some(_), Some(deadline)) = (options.end, deadline) {
         keys.note_deadline(name, deadline);

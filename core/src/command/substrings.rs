@@ -18,7 +18,7 @@ use crate::time::WallTime;
 /// The largest table of LCS, in cells of 4 bytes: 64 MB.
 const MOST_CELLS: usize = 1 << 24;
 /// The longest string, as in Redis.
-const LONGEST: usize = 512 << 20;
+pub(super) const LONGEST: usize = 512 << 20;
 
 /// The rows, by name.
 pub(super) const ROWS: &[Spec] = &[

@@ -7,9 +7,10 @@ use crate::command::connection::{
     acl, client, cluster, config, hello, info, introspect, multi, sentinel, server, slowlog, spikes,
 };
 use crate::command::run::Run;
-use crate::command::sorted_sets::{combine, members, pop, range};
+use crate::command::sorted_sets::{combine, geo, members, pop, range};
 use crate::command::spec::Spec;
 use crate::command::streams;
+use crate::command::{bitmaps, comparisons, field_values, hyperloglog};
 use crate::command::{
     blocking, changes, channels, expiry, field_expiry, hashes, inspect, keys, lists, numbers, ring,
     scan, set_operations, sets, shared_settings, sort, strings, substrings, transaction, users,
@@ -20,17 +21,21 @@ use crate::resp::{Args, Reply};
 /// The rows of all families, each family sorted by name. A new file of commands is added here.
 const FAMILIES: &[&[Spec]] = &[
     acl::ROWS,
+    bitmaps::ROWS,
     blocking::ROWS,
     changes::ROWS,
     channels::ROWS,
     client::ROWS,
     cluster::ROWS,
+    comparisons::ROWS,
     config::ROWS,
     dump::ROWS,
     expiry::ROWS,
     field_expiry::ROWS,
+    field_values::ROWS,
     hashes::ROWS,
     hello::ROWS,
+    hyperloglog::ROWS,
     info::ROWS,
     inspect::ROWS,
     introspect::ROWS,
@@ -48,6 +53,7 @@ const FAMILIES: &[&[Spec]] = &[
     sets::ROWS,
     shared_settings::ROWS,
     combine::ROWS,
+    geo::ROWS,
     members::ROWS,
     pop::ROWS,
     range::ROWS,
@@ -99,7 +105,7 @@ impl CommandId {
     }
 
     /// Its row.
-    pub(crate) fn spec(self) -> &'static Spec {
+    pub(crate) const fn spec(self) -> &'static Spec {
         &TABLE[self.at()]
     }
 

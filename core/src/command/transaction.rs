@@ -8,7 +8,7 @@
 //! |---|---|
 //! | 1 | the number of watched keys, u32 |
 //! | 2 for each of them | its state: keyspace u8, version u64; its name |
-//! | 1 for each command | keyspace u8, the number of its arguments u32 |
+//! | 1 for each command | keyspace u8, the number of its arguments u32; `1` u8 before SET with a comparison |
 //! | ... | these arguments, the name first |
 
 use alloc::vec::Vec;
@@ -16,6 +16,7 @@ use core::cell::Cell;
 
 use crate::bytes::{Malformed, Reader, patch_u32, put_bytes, put_u8, put_u32, put_u64};
 use crate::command::budget::Budget;
+use crate::command::comparisons::{SET_WITHOUT_COMPARISONS, is_comparing_set};
 use crate::command::eventual::{Merging, Reason};
 use crate::command::long::keys_of;
 use crate::command::notes::Notes;
@@ -64,6 +65,9 @@ pub(super) const ROWS: &[Spec] = &[
         .arguments(&[KEY.multiple()]),
 ];
 
+/// Ends the word before a SET with a comparison. Without it, that SET fails as in earlier releases.
+const COMPARES: u8 = 1;
+
 /// The arguments of EXEC while a session collects them, as [`Args::put`] writes them.
 #[derive(Clone, Debug)]
 pub struct Collected {
@@ -111,7 +115,8 @@ impl Collected {
     pub fn add(&mut self, keyspace: Keyspace, args: &Args<'_>) {
         self.commands += 1;
         let [a, b, c, d] = (args.len() as u32).to_le_bytes();
-        self.push(&[keyspace.0, a, b, c, d]);
+        let head = [keyspace.0, a, b, c, d, COMPARES];
+        self.push(&head[..5 + usize::from(is_comparing_set(args))]);
         args.iter().for_each(|argument| self.push(argument));
     }
 
@@ -169,10 +174,13 @@ impl<'a> Transaction<'a> {
         while let Some(head) = args.get(at) {
             let mut head = Reader::new(head);
             let (keyspace, count) = (Keyspace(head.u8()?), head.u32()? as usize);
-            head.end()?;
             let end = (at + 1).checked_add(count).ok_or(Malformed)?;
             let args = args.part(at + 1, end).ok_or(Malformed)?;
-            let spec = resolve(&args).map_err(|_| Malformed)?;
+            let spec = match (head.rest(), is_comparing_set(&args)) {
+                ([], true) => &SET_WITHOUT_COMPARISONS,
+                ([], false) | ([COMPARES], true) => resolve(&args).map_err(|_| Malformed)?,
+                _ => return Err(Malformed),
+            };
             if !may_join(spec) {
                 return Err(Malformed);
             }

@@ -10,8 +10,19 @@ use crate::requests::{self, HASH, LIST, NEW, SET, SORTED_SET, STREAM, STRING, ke
 use crate::{BOUND, Client, LARGE, REPEATS, capped, encoded, error, serves, small_node};
 
 /// The groups of commands on data. One request of each of their rows must get past its arguments.
-const DATA: &[&str] =
-    &["generic", "hash", "list", "pubsub", "set", "sorted-set", "stream", "string"];
+const DATA: &[&str] = &[
+    "bitmap",
+    "generic",
+    "geo",
+    "hash",
+    "hyperloglog",
+    "list",
+    "pubsub",
+    "set",
+    "sorted-set",
+    "stream",
+    "string",
+];
 /// Rows of these groups that have no result.
 const ALWAYS_REFUSED: &[&str] = &["object", "object|freq", "pubsub", "xgroup", "xinfo"];
 /// These need a payload, or another keyspace in the same partition.
@@ -79,6 +90,9 @@ fn fill(client: &mut Client, spec: &Spec) {
         LIST => _ = client.call(&[&["RPUSH", LIST, large], &[""; REPEATS][..]].concat()),
         SET => client.run(&["SADD", SET, large]),
         HASH => client.run(&["HSET", HASH, "1", large]),
+        SORTED_SET if spec.docs.group == "geo" => {
+            client.run(&["GEOADD", SORTED_SET, "1", "1", large, "1", "1", "1"]);
+        }
         SORTED_SET => client.run(&["ZADD", SORTED_SET, "1", large]),
         STREAM => {
             client.run(&["XADD", STREAM, "1", "field", large]);

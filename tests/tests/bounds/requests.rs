@@ -29,11 +29,12 @@ pub(crate) fn key_of(spec: &Spec) -> &'static str {
     match spec.docs.group {
         _ if spec.name.starts_with("sort") => LIST,
         "string" | "hash" if spec.name.contains("incr") || spec.name.contains("decr") => NEW,
+        "hyperloglog" => NEW,
         "list" => LIST,
         "set" => SET,
         "hash" => HASH,
         "stream" => STREAM,
-        "sorted-set" => SORTED_SET,
+        "geo" | "sorted-set" => SORTED_SET,
         _ => STRING,
     }
 }
@@ -88,13 +89,15 @@ impl Request<'_> {
         let word = match (argument.name, argument.kind) {
             ("numkeys" | "numfields", _) => return self.repeats.to_string(),
             ("by-pattern" | "get-pattern", _) => return format!("{STRING}*"),
-            ("destination" | "dst" | "newkey", _) if group != "list" => NEW,
+            ("destination" | "destkey" | "dst" | "newkey", _) if group != "list" => NEW,
             (_, "key") => key_of(self.spec),
             ("count" | "num-matches", _) => self.count,
             ("offset", _) if group == "string" => "500000000",
             ("id", _) if self.spec.name.starts_with("xread") => "0",
             ("end", _) if group == "stream" => "+",
             ("milliseconds", _) if group == "stream" => "1",
+            ("offset", _) if group == "bitmap" => "4000000000",
+            ("encoding", _) => "i64",
             ("min", _) => {
                 if by_name {
                     "-"

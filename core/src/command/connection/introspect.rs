@@ -151,7 +151,7 @@ fn key_spec(keys: &KeySpec, reply: &mut Reply<'_>) {
     words(keys.access & !access::TWO_KEYSPACES, access::NAMES, reply);
     reply.bulk(b"begin_search");
     match keys.places {
-        Places::Range { first: at, .. } | Places::Counted(at) => {
+        Places::Range { first: at, .. } | Places::Counted(at) | Places::CountedPairs(at) => {
             method("index", &[("index", at.into())], reply);
         }
         Places::Behind(word, from) | Places::HalfBehind(word, from) => {
@@ -167,8 +167,9 @@ fn key_spec(keys: &KeySpec, reply: &mut Reply<'_>) {
         Places::Range { last, step, .. } => {
             method("range", &range(last.into(), step.into(), 0), reply);
         }
-        Places::Counted(_) => {
-            method("keynum", &[("keynumidx", 0), ("firstkey", 1), ("keystep", 1)], reply);
+        Places::Counted(_) | Places::CountedPairs(_) => {
+            let step = 1 + i64::from(matches!(keys.places, Places::CountedPairs(_)));
+            method("keynum", &[("keynumidx", 0), ("firstkey", 1), ("keystep", step)], reply);
         }
         Places::Behind(..) => method("range", &range(0, 1, 0), reply),
         Places::HalfBehind(..) => method("range", &range(-1, 1, 2), reply),

@@ -463,7 +463,7 @@ fn commands_are_described_as_redis_does() {
             ),
             (
                 "COMMAND LIST FILTERBY PATTERN s[ae]*t",
-                "*2\\r\\n$6\\r\\nselect\\r\\n$3\\r\\nset\\r\\n",
+                "*3\\r\\n$6\\r\\nselect\\r\\n$3\\r\\nset\\r\\n$6\\r\\nsetbit\\r\\n",
             ),
             ("COMMAND LIST FILTERBY MODULE x", "*0\\r\\n"),
             ("COMMAND LIST FILTERBY X x", "-ERR syntax error\\r\\n"),

@@ -129,7 +129,7 @@ const RANK: &[Argument] = &[KEY, MEMBER, Argument::word("withscore", "WITHSCORE"
 
 /// The options of ZADD.
 #[derive(Clone, Copy, Debug, Default)]
-struct Options {
+pub(super) struct Options {
     /// NX: changes no score.
     only_add: bool,
     /// XX: adds no member.
@@ -162,6 +162,14 @@ impl Options {
             at += 1;
         }
         (options, at)
+    }
+
+    /// The same for GEOADD, which has only NX, XX and CH.
+    pub(super) fn parse_for_places(args: &Args<'_>) -> Result<(Self, usize), &'static str> {
+        let (options, start) = Self::parse(args);
+        let Self { only_add, only_change, only_raise, only_lower, increment, .. } = options;
+        let is_wrong = only_add && only_change || only_raise || only_lower || increment;
+        if is_wrong { Err(texts::SYNTAX) } else { Ok((options, start)) }
     }
 
     fn check(self, members: usize) -> Result<(), &'static str> {
@@ -243,9 +251,21 @@ fn zadd<'a>(args: &Args<'a>, apply: Apply<'_>, reply: &mut Reply<'_>) -> Done<'a
     for at in (start..args.len()).step_by(2) {
         members.push((parse_score(args.at(at))?, args.at(at + 1)));
     }
-    let edit = |set: &mut Edit<'_>| add(set, options, &members);
+    add_and_reply(args.at(1), options, &members, apply, reply)
+}
+
+/// The rest of ZADD, once its arguments are read.
+#[inline]
+pub(super) fn add_and_reply(
+    name: &[u8],
+    options: Options,
+    members: &[(f64, &[u8])],
+    apply: Apply<'_>,
+    reply: &mut Reply<'_>,
+) -> Done<'static> {
+    let edit = |set: &mut Edit<'_>| add(set, options, members);
     let event = if options.increment { "zincr" } else { "zadd" };
-    let done = apply.keys()?.edit_as(event, args.at(1), Kind::SortedSet, edit)??;
+    let done = apply.keys()?.edit_as(event, name, Kind::SortedSet, edit)??;
     match done.score {
         Some(score) if options.increment => put_score(score, reply),
         None if options.increment => reply.null(),

@@ -2,6 +2,7 @@
 
 mod bounds;
 pub(super) mod combine;
+pub(super) mod geo;
 pub(super) mod members;
 pub(super) mod pop;
 pub(super) mod range;

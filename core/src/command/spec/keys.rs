@@ -32,6 +32,8 @@ pub enum Places {
     /// Behind their count, which is at this position. The command reads the count as
     /// `parse_integer` does, and refuses a wrong one.
     Counted(u8),
+    /// The same, each with a value behind it.
+    CountedPairs(u8),
     /// Behind the first such word at or after a position: one key.
     Behind(&'static str, u8),
     /// Behind such a word as well: the first half of the rest.
@@ -77,7 +79,11 @@ impl KeySpec {
 
     /// The distance from one key to the next.
     pub fn step(&self) -> usize {
-        if let Places::Range { step, .. } = self.places { step.into() } else { 1 }
+        match self.places {
+            Places::Range { step, .. } => step.into(),
+            Places::CountedPairs(_) => 2,
+            _ => 1,
+        }
     }
 
     /// The positions of the keys: the first, the end and the step. `None` if a word is missing, a
@@ -104,7 +110,7 @@ impl KeySpec {
         };
         let (first, count) = match self.places {
             Places::Range { .. } => unreachable!("no search is needed"),
-            Places::Counted(at) => {
+            Places::Counted(at) | Places::CountedPairs(at) => {
                 let at = usize::from(at);
                 (at + 1, usize::try_from(parse_integer(args.get(at)?)?).ok()?)
             }
@@ -122,8 +128,8 @@ impl KeySpec {
             }
             Places::Found(find) => (find(args)?, 1),
         };
-        let rest = args.len().checked_sub(first)?;
-        (1..=rest).contains(&count).then_some((first, first + count, 1))
+        let (rest, step) = (args.len().checked_sub(first)?, self.step());
+        (1..=rest / step).contains(&count).then(|| (first, first + count * step, step))
     }
 }
 
@@ -144,7 +150,10 @@ impl Spec {
 
     /// Whether a count of keys is wrong.
     pub(in crate::command) fn miscounts(&self, args: &Args<'_>) -> bool {
-        let mut counted = self.keys.iter().filter(|keys| matches!(keys.places, Places::Counted(_)));
+        let mut counted = self
+            .keys
+            .iter()
+            .filter(|keys| matches!(keys.places, Places::Counted(_) | Places::CountedPairs(_)));
         counted.any(|keys| keys.positions(args).is_none())
     }
 

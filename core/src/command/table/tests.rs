@@ -82,6 +82,8 @@ fn every_row_makes_sense() {
         for keys in spec.keys.iter().filter(|keys| keys.access & access::NOT_KEY == 0) {
             if let Places::Range { first, last, step } = keys.places {
                 let first = i8::try_from(first).expect("small");
+                // The sources of PFMERGE may be none.
+                let least = least + i8::from(name == "pfmerge" && last < 0) * 2;
                 assert!(first >= 1 && step >= 1 && first + last.max(0) < least, "{name}");
                 assert!(first - last.min(0) <= least, "{name}");
             }

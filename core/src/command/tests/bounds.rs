@@ -72,6 +72,8 @@ fn a_write_beyond_its_bound_changes_nothing_and_an_older_entry_has_none() {
         BLMPOP 0 1 list RIGHT COUNT 3, ZPOPMIN sorted 3, ZMPOP 1 sorted MAX COUNT 3, \
         SUNIONSTORE new set, SINTERSTORE new set set, SDIFFSTORE new set, ZUNIONSTORE new 1 sorted, \
         ZINTERSTORE new 2 sorted set, ZDIFFSTORE new 1 sorted, ZRANGESTORE new sorted 0 -1, \
+        SETBIT new 9000 1, BITFIELD new SET u8 9000 1, BITOP NOT new string, \
+        GEORADIUS sorted -180 -85 100 km STORE new, \
         SORT list ALPHA STORE new, SORT list ALPHA LIMIT 0 1 GET # GET # GET # STORE new";
     for (line, steps) in lines.split(", ").flat_map(|line| [(line, 0), (line, usize::MAX)]) {
         let mut leader = filled();
@@ -105,7 +107,7 @@ fn a_read_beyond_its_bound_gets_only_an_error() {
     let lines = "GET string, MGET string, GETRANGE string 0 -1, LRANGE list 0 -1, SMEMBERS set, \
         SUNION set set, SRANDMEMBER set -3, SSCAN set 0, HGETALL hash, HRANDFIELD hash -3, \
         HSCAN hash 0, ZRANGE sorted 0 -1, ZUNION 2 set sorted, ZRANDMEMBER sorted -3, KEYS *, \
-        SCAN 0 COUNT 100, SORT_RO list ALPHA";
+        SCAN 0 COUNT 100, SORT_RO list ALPHA, GEORADIUS_RO sorted -180 -85 100 km";
     for line in lines.split(", ") {
         let (mut out, found, now) = (Vec::new(), &Cell::default(), WallTime(leader.log));
         let (steps, bug) = (usize::MAX, Bug::None);

@@ -69,6 +69,35 @@ fn strings_and_deadlines() {
 }
 
 #[test]
+fn bitmaps_estimates_places_and_conditional_writes() {
+    check(
+        &mut with_events("KEAn"),
+        "SETBIT a 1 1 -> new a, setbit a
+         SETBIT a 1 1 ->
+         SETBIT a 9 0 -> setbit a
+         BITFIELD a GET u8 0 SET u1 1 1 ->
+         BITFIELD a INCRBY u8 0 1 -> setbit a
+         BITOP NOT b a -> new b, set b
+         BITOP NOT b missing -> del b
+         PFADD p x -> new p, pfadd p
+         PFADD p x ->
+         PFMERGE p -> pfadd p
+         GEOADD g 1 1 m -> new g, zadd g
+         GEORADIUS g 1 1 1 km STORE b -> new b, georadiusstore b
+         GEOSEARCHSTORE b g FROMMEMBER m BYRADIUS 1 m -> geosearchstore b
+         MSETEX 2 a 1 b 2 EX 9 -> expire a, set a, expire b, set b
+         SET a 2 IFEQ 0 ->
+         DELEX a IFEQ 1 -> del a
+         HSETEX h EX 9 FIELDS 2 f 1 g 2 -> new h, hset h, hexpire h
+         HGETEX h PERSIST FIELDS 1 f -> hpersist h
+         HGETEX h PERSIST FIELDS 1 f ->
+         HGETEX h EX 9 FIELDS 1 f -> hexpire h
+         HGETDEL h FIELDS 2 f g -> hdel h, del h
+         HSETEX h EX 0 FIELDS 1 f 1 -> new h, hset h, hdel h, del h",
+    );
+}
+
+#[test]
 fn collections_that_become_empty_are_deleted() {
     check(
         &mut with_events("KEA"),

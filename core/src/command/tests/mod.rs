@@ -1,14 +1,18 @@
 //! The replies of commands, by tables. [`model`] runs random commands.
 
+mod bitmaps;
 mod blocking;
 mod bounds;
 mod changes;
+mod conditions;
 mod dump;
 mod events;
 mod eventual;
 mod field_expiry;
+mod geo;
 mod hash_model;
 mod hashes;
+mod hyperloglog;
 mod lists;
 mod model;
 mod operations;

@@ -36,6 +36,15 @@ impl Leader {
 }
 
 #[test]
+fn a_comparison_in_a_transaction_of_an_earlier_release_still_fails() {
+    let mut leader = Leader::new();
+    let earlier: [&[u8]; 8] =
+        [b"exec", &[0; 4], &[0, 5, 0, 0, 0], b"SET", b"k", b"v", b"IFNE", b"w"];
+    assert_eq!(leader.run(&earlier), "*1 -ERR syntax error");
+    assert_eq!(leader.exec(Collected::default(), "GET k\nSET k v IFNE w"), "*2 $-1 +OK");
+}
+
+#[test]
 fn all_commands_run_and_errors_stay_in_their_places() {
     let mut leader = Leader::new();
     let answer = leader.exec(

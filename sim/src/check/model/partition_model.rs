@@ -148,6 +148,7 @@ impl PartitionModel {
                 self.put_if_other(key, held.map(|held| StoredValue { held: held.into(), ends }));
                 reply
             }
+            b"SETBIT" | b"DELEX" | b"MSETEX" => self.write_strings(keyspace, words, old),
             b"FLUSHDB" => self.clear(Some(keyspace)),
             b"FLUSHALL" => self.clear(None),
             _ => self.write_keys(keyspace, words, old),
@@ -160,6 +161,43 @@ impl PartitionModel {
         for (place, version) in keys {
             if self.versions.get(&place) == Some(&version) {
                 self.put(place, None);
+            }
+        }
+    }
+
+    /// SETBIT, `DELEX key IFNE value`, and MSETEX of two keys.
+    fn write_strings(
+        &mut self,
+        keyspace: u8,
+        words: &[Vec<u8>],
+        old: Option<StoredValue>,
+    ) -> Reply {
+        let key = |at: usize| (keyspace, words[at].clone());
+        match words[0].as_slice() {
+            b"SETBIT" => {
+                let mut value = old.as_ref().map_or(Vec::new(), |held| held.bytes().to_vec());
+                let (byte, bit) = (number(&words[2]) as usize / 8, 128 >> (number(&words[2]) % 8));
+                value.resize(value.len().max(byte + 1), 0);
+                let was_set = value[byte] & bit != 0;
+                value[byte] = if words[3] == b"1" { value[byte] | bit } else { value[byte] & !bit };
+                let ends = old.and_then(|old| old.ends);
+                self.put_if_other(
+                    key(1),
+                    Some(StoredValue { ends, ..StoredValue::forever(&value) }),
+                );
+                Reply::Integer(was_set.into())
+            }
+            b"DELEX" => {
+                let differs = old.is_some_and(|old| old.bytes() != words[3]);
+                Reply::Integer((differs && self.put(key(1), None)).into())
+            }
+            _ => {
+                let sets =
+                    words[6] != b"XX" || [2, 4].iter().all(|at| self.last(&key(*at)).is_some());
+                for at in [2, 4].into_iter().filter(|_| sets) {
+                    self.set(key(at), &words[at + 1], &words[6..]);
+                }
+                Reply::Integer(sets.into())
             }
         }
     }
@@ -222,7 +260,12 @@ impl PartitionModel {
     fn set(&mut self, key: Place, value: &[u8], options: &[Vec<u8>]) -> Reply {
         let old = self.last(&key);
         let has = |option: &[u8]| options.iter().any(|word| word == option);
-        let refused = has(b"NX") && old.is_some() || has(b"XX") && old.is_none();
+        let is_old = |given: &[u8]| old.as_ref().is_some_and(|old| old.bytes() == given);
+        let refused = match options {
+            [test, given, ..] if test == b"IFEQ" => !is_old(given),
+            [test, given, ..] if test == b"IFNE" => is_old(given),
+            _ => has(b"NX") && old.is_some() || has(b"XX") && old.is_none(),
+        };
         let answer = match &old {
             Some(old) if has(b"GET") => old.value(),
             None if has(b"GET") => Reply::Nil,

@@ -175,7 +175,27 @@ fn write(chance: &mut Chance, keys: u64, value: &str, (keyspace, wall): (u8, u64
         33 => format!("DEL {c} {d}"),
         34 if chance.chance(1, 3) => "FLUSHDB".into(),
         35 if chance.chance(1, 3) => "FLUSHALL".into(),
+        36..=38 => write_of_a_later_level(chance, (&a, &b), value, span),
         _ => format!("SET {a} {value}"),
+    }
+}
+
+/// A write for which the cluster must raise its level first.
+fn write_of_a_later_level(
+    chance: &mut Chance,
+    (a, b): (&str, &str),
+    value: &str,
+    span: u64,
+) -> String {
+    let number = chance.up_to(9);
+    match chance.up_to(6) {
+        // These bits leave the value text, but no number.
+        0 | 1 => format!("SETBIT {a} {} {}", 8 * (20 + number) + chance.between(1, 7), number % 2),
+        2 => format!("SET {a} {value} IFEQ {number}"),
+        3 => format!("SET {a} {number} IFNE {number} GET"),
+        4 => format!("DELEX {a} IFNE {number}"),
+        5 => format!("MSETEX 2 {a} {value} {b} {number} PX {span}"),
+        _ => format!("MSETEX 2 {a} {value} {b} {number} XX KEEPTTL"),
     }
 }
 

@@ -184,10 +184,12 @@ impl World {
     pub(super) fn send_large_value(&mut self, client: usize) {
         let (most, chance) = (self.options.workload.large_bytes, &mut self.chances.workload);
         let name = format!("l{}", chance.up_to(1));
-        let offset = chance.up_to(most).to_string();
+        let byte = chance.up_to(most);
+        let (offset, bit) = (byte.to_string(), (8 * byte).to_string());
         let value = |part: u64| "v".repeat((most / part) as usize);
         let words: &[&str] = match chance.up_to(9) {
-            0..=2 => &["SETRANGE", &name, &offset, "x"],
+            0 | 1 => &["SETRANGE", &name, &offset, "x"],
+            2 => &["SETBIT", &name, &bit, "1"],
             3 | 4 => &["SET", &name, &value(2)],
             5 => &["APPEND", &name, &value(20)],
             6 => &["GET", &name],

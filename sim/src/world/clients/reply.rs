@@ -89,7 +89,9 @@ fn error(line: &[u8]) -> Reply {
     if line.starts_with(b"UNKNOWN") {
         return Reply::Unknown;
     }
-    let refused = REFUSALS.iter().any(|word| line.starts_with(word));
+    // The last one names a node that keeps the level of the cluster from rising.
+    let refused =
+        REFUSALS.iter().any(|word| line.starts_with(word)) || line.starts_with(b"ERR node ");
     if refused { Reply::Refused } else { Reply::Error }
 }
 

@@ -8,6 +8,7 @@ use driftless_core::command::spec::{Argument, Spec};
 use driftless_core::rdb::{self, HashField};
 use driftless_core::rng::Chance;
 
+use crate::same_as_redis::encoded::{DIGESTS, ENCODINGS};
 use crate::same_as_redis::version::Known;
 
 /// A command and its row in the table.
@@ -40,7 +41,7 @@ impl Command {
 }
 
 /// Few keys, so that many commands use the same one.
-const KEYS: [&str; 5] = ["a", "b", "c", "d", "e"];
+pub(super) const KEYS: [&str; 5] = ["a", "b", "c", "d", "e"];
 /// No value has an `x`, because only Redis accepts 0x25 as a number.
 const VALUES: [&str; 14] = [
     "0",
@@ -83,6 +84,7 @@ impl Maker<'_> {
                 1..=10 => self.transaction(&mut commands),
                 11..=14 => self.on_a_field(&mut commands),
                 399 | 400 => self.on_streams(&mut commands),
+                397 | 398 => self.on_encoded_values(&mut commands),
                 _ => commands.push(self.command(&["multi", "watch"])),
             }
         }
@@ -123,7 +125,8 @@ impl Maker<'_> {
     fn command(&mut self, but: &[&str]) -> Command {
         loop {
             let command = self.any_command();
-            let agreed = self.known.agrees(command.spec, command.words.len());
+            let agreed =
+                self.known.agrees(command.spec, command.words.len()) && !command.is_avoided();
             if agreed && !command.sorts_equal_weights() && !but.contains(&command.spec.name) {
                 return command;
             }
@@ -197,6 +200,9 @@ impl Maker<'_> {
             "block" => return self.arguments(argument.arguments, count, command),
             _ if argument.name == "serialized-value" => return command.words.push(self.payload()),
             _ if argument.name == "ttl" => self.one_of(&["0", "0", "-1", "4000000000000"]).into(),
+            _ if argument.name == "encoding" => self.one_of(&ENCODINGS).to_owned(),
+            _ if argument.name == "bit" => self.chance.up_to(1).to_string(),
+            _ if argument.name.ends_with("-digest") => self.one_of(&DIGESTS).to_owned(),
             "key" => self.one_of(&KEYS).to_owned(),
             "double" => self.one_of(&DOUBLES).to_owned(),
             "pattern" => self.one_of(&PATTERNS).to_owned(),

@@ -28,11 +28,15 @@ const LEFT_OUT: [(&str, &str); 20] = [
 ];
 
 /// Cases that the random commands avoid, each with its reason.
-pub(super) const AVOIDED: [(&str, &str); 5] = [
+pub(super) const AVOIDED: [(&str, &str); 9] = [
     ("keys created and removed between WATCH and EXEC", "Redis alone counts them as changed"),
     ("LTRIM between WATCH and EXEC", "Redis alone counts a key as changed if nothing is removed"),
     ("groups and XSETID between WATCH and EXEC", "Driftless alone counts them as changes"),
     ("the fields of XINFO on radix trees, IDMP and XNACK", "Driftless has none of these"),
+    ("the bytes of a key after PFCOUNT", "Redis alone stores the count in them"),
+    ("SET with GET and a digest of a wrong length", "Redis sends two answers"),
+    ("malformed HEXPIRE and its relatives", "Redis 8 reads their arguments in another order"),
+    ("scans from a negative cursor", "Redis 8 refuses them, and Redis 7.0 does not"),
     ("SORT by equal texts, or of sets without order", "Redis leaves the order open"),
 ];
 
@@ -63,7 +67,18 @@ pub(super) struct Meant {
 }
 
 /// At most 30: a longer list would no longer be "the same as Redis".
-const MEANT: [Meant; 8] = [
+const MEANT: [Meant; 10] = [
+    Meant {
+        command: "command|info",
+        fits: |redis, _| OWN_KEYS.iter().any(|row| redis.contains(row)),
+        why: "COMMAND INFO: PFCOUNT only reads its keys, GEORADIUS names only the key that it \
+              stores, and the note on BITFIELD is our own",
+    },
+    Meant {
+        command: "geosearch",
+        fits: |redis, own| redis.starts_with("-ERR exactly one") && redis.eq_ignore_ascii_case(own),
+        why: "GEOSEARCH: an error names the command in capitals, not as the client wrote it",
+    },
     Meant {
         command: "command|info",
         fits: |redis, _| OTHER_ROWS.iter().any(|row| redis.contains(row)),
@@ -126,6 +141,9 @@ const OTHER_ROWS: [&str; 7] = [
     "\nzrank\r",
     "\nzrevrank\r",
 ];
+/// More of them.
+const OWN_KEYS: [&str; 4] =
+    ["\nbitfield\r", "\ngeoradius\r", "\ngeoradiusbymember\r", "\npfcount\r"];
 /// The encodings of large collections in Redis. A collection that shrinks may keep its encoding.
 const LARGE: [&str; 3] = ["hashtable", "quicklist", "skiplist"];
 /// The encodings of strings in Redis.

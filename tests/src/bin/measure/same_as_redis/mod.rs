@@ -3,7 +3,9 @@
 //! Before that, it compares random choices, and the answers to connections that wait.
 
 mod answers;
+mod avoided;
 mod commands;
+mod encoded;
 mod kills;
 mod meant;
 mod servers;

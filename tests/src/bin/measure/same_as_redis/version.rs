@@ -9,6 +9,7 @@ use driftless_core::resp::{Value, decode};
 
 use crate::Failure;
 use crate::same_as_redis::answers::is_random;
+use crate::same_as_redis::commands::Command;
 use crate::same_as_redis::meant::{AVOIDED, left_out};
 use crate::same_as_redis::servers::Both;
 
@@ -72,6 +73,14 @@ impl Known {
     /// Whether Redis has an option of a command.
     pub(super) fn has(&self, spec: &Spec, option: &Argument) -> bool {
         !option.token.is_some_and(|word| self.lacking.contains(&(spec.name, word)))
+    }
+
+    /// Whether a command is compared, and Redis has all its options.
+    pub(super) fn knows(&self, command: &Command) -> bool {
+        let lacks = |(name, option): &(&str, &str)| {
+            *name == command.spec.name && command.words.iter().any(|word| word == option.as_bytes())
+        };
+        self.arities.contains_key(command.spec.name) && !self.lacking.iter().any(lacks)
     }
 
     /// Whether both servers accept this number of arguments, or neither does.
