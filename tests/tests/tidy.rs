@@ -278,6 +278,7 @@ const OLD_WORDS: &[(&str, &str, &[&str])] = &[
             "sim/src/check/answers/delivered.rs",
             "sim/src/world/clients/streams.rs",
             "tests/src/bin/measure/same_as_redis/",
+            "tests/src/bin/measure/types/time.rs",
             "tests/tests/bounds/",
             "tests/tests/cli.rs",
             "tests/tests/clients.rs",

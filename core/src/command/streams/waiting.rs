@@ -30,7 +30,7 @@ impl Spec {
     }
 }
 
-/// The encoded arguments of the first try of a waiting command. An XREAD with `$` asks for the last ids.
+/// The encoded arguments of a waiting command for its first try. With `$`, it asks for the ids.
 pub(crate) fn first_try(spec: &Spec, args: &Args<'_>) -> Vec<u8> {
     let mut words: Vec<&[u8]> = args.iter().collect();
     let is_xread = spec.may_wait_for_entries() && !spec.has(WRITE);

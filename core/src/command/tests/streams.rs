@@ -131,7 +131,6 @@ fn xread_tells_the_engine_the_last_ids() {
     );
 }
 
-/// Redis 8 needs 28 bytes for such an entry.
 #[test]
 fn an_entry_takes_little_more_than_its_values() {
     let mut leader = Leader::new().at(1_800_000_000_000);
@@ -139,5 +138,5 @@ fn an_entry_takes_little_more_than_its_values() {
         leader.line(&format!("XADD s * sensor {} temperature 19.5 room hall", number % 1000));
     }
     let bytes: usize = leader.line("MEMORY USAGE s")[1..].parse().expect("a number");
-    assert!(bytes < 20_000 * 28, "an entry takes {} bytes", bytes / 20_000);
+    assert!(bytes < 20_000 * 26, "an entry takes {} bytes", bytes / 20_000);
 }

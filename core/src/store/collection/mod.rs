@@ -118,7 +118,7 @@ impl Collection {
         let last = self.items().len() - 1;
         let item = self.items().range(last..last + 1).next().map(<[u8]>::to_vec);
         let Some(mut item) = item.filter(|_| self.kind != Kind::SortedSet) else { return false };
-        if self.kind == Kind::Stream && !stream::ends_with_text(&item) {
+        if self.kind == Kind::Stream && !stream::ends_with_value(&item) {
             return false;
         }
         let kept = if self.kind == Kind::Hash { Field::of(&item).value.len() } else { item.len() };

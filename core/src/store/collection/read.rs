@@ -8,6 +8,7 @@ use xxhash_rust::xxh3::xxh3_128;
 use crate::store::collection::large::{Large, key_of};
 use crate::store::collection::{Collection, Field, last_order, name_of, order_of, packed};
 use crate::store::content::Kind;
+use crate::store::stream::is_entry;
 use crate::store::tree::{self, Hashed, Keyed, Sorted as _, Unkeyed};
 use crate::time::WallTime;
 
@@ -137,6 +138,17 @@ impl<'a> Items<'a> {
             }
             Form::Large(Large::Named(named)) => named.rank_of(order, name),
             Form::Large(_) => unreachable!("only a sorted set has scores"),
+        }
+    }
+
+    /// The number of records of a stream that are no entries.
+    pub(in crate::store) fn before_entries(self) -> usize {
+        match self.form {
+            Form::Large(Large::Records(records)) => records.before_entries,
+            Form::Packed(bytes) => {
+                packed::fields(bytes).take_while(|(_, it)| !is_entry(it)).count()
+            }
+            Form::Large(_) => unreachable!("only a stream has records"),
         }
     }
 

@@ -10,6 +10,7 @@ use xxhash_rust::xxh3::xxh3_128;
 
 use crate::store::collection::name_of;
 use crate::store::content::Kind;
+use crate::store::stream::is_entry;
 use crate::store::tree::{Found, Sequence};
 
 /// Sorted items with unique names.
@@ -18,11 +19,13 @@ pub(super) struct Records {
     pub(super) items: Sequence,
     /// The sum of the hashes of all items.
     pub(super) sum: u128,
+    /// The number of items that are no entries. Most commands need it, so it saves many searches.
+    pub(super) before_entries: usize,
 }
 
 impl Records {
     pub(super) fn new(page: usize) -> Self {
-        Self { items: Sequence::new(page), sum: 0 }
+        Self { items: Sequence::new(page), sum: 0, before_entries: 0 }
     }
 
     /// Searches the item with this name.
@@ -55,12 +58,13 @@ impl Records {
             return false;
         }
         let sum = self.sum.wrapping_add(xxh3_128(item)).wrapping_sub(old.map_or(0, xxh3_128));
+        let before_entries = self.before_entries + usize::from(old.is_none() && !is_entry(item));
         match found.map(|found| (found.place, found.item.is_some())) {
             None => self.items.insert_at(len, item),
             Some((place, false)) => self.items.insert(place, 0, item),
             Some((place, true)) => self.items.replace(&place, item),
         }
-        self.sum = sum;
+        (self.sum, self.before_entries) = (sum, before_entries);
         true
     }
 
@@ -68,6 +72,7 @@ impl Records {
     pub(super) fn remove(&mut self, name: &[u8]) -> bool {
         let Found { place, item: Some(item) } = self.find(name) else { return false };
         self.sum = self.sum.wrapping_sub(xxh3_128(item));
+        self.before_entries -= usize::from(!is_entry(name));
         self.items.remove(&place);
         true
     }
@@ -76,6 +81,7 @@ impl Records {
     pub(super) fn cut(&mut self, ranks: Range<usize>) -> Option<Sequence> {
         let hashes = self.items.walk(ranks.clone()).map(|(_, item)| xxh3_128(item));
         self.sum = hashes.fold(self.sum, u128::wrapping_sub);
+        self.before_entries -= (ranks.start..ranks.end.min(self.before_entries)).len();
         if ranks.len() == 1 {
             self.items.remove(&self.items.place(ranks.start));
             return None;
@@ -86,6 +92,8 @@ impl Records {
     /// Panics if an invariant is violated.
     pub(super) fn check(&self) {
         self.items.check();
+        let others = self.items.items().take_while(|item| !is_entry(item));
+        assert_eq!(others.count(), self.before_entries, "a count of records is wrong");
         let names = self.items.items().map(|item| name_of(Kind::Stream, item));
         assert!(names.is_sorted_by(|one, next| one < next), "records are out of order");
     }

@@ -48,11 +48,7 @@ impl<'e, 'c> StreamEdit<'e, 'c> {
             (head.last_id, head.entries_added) = (id, head.entries_added.wrapping_add(1));
         });
         let shape = self.shape_for(id, pairs.clone().map(|[field, _]| field));
-        let mut entry = Record::new().id(id).number(shape.unwrap_or(0));
-        for [field, value] in pairs {
-            entry = if shape.is_some() { entry } else { entry.word(field) }.word(value);
-        }
-        self.0.put(&entry);
+        self.0.put(&Record::of_entry(id, shape, pairs));
     }
 
     /// Removes an entry, as XDEL does. Returns whether it existed.

@@ -3,7 +3,7 @@
 use core::ops::Range;
 
 use crate::store::stream::record::{
-    self, CONSUMER, CONSUMER_NAME, END, ENTRIES, GROUP, OWNED, PENDING, Parts, Record, WITHIN_GROUP,
+    self, CONSUMER, CONSUMER_NAME, END, GROUP, OWNED, PENDING, Parts, Record, WITHIN_GROUP,
 };
 use crate::store::stream::{Consumer, ConsumerGroup, Pending, StreamHead, StreamId, Word};
 use crate::store::{Items, Kind};
@@ -22,14 +22,17 @@ pub struct StreamEntry<'a> {
     /// The fields, if a shape has them. Else they stand between the values.
     fields: Option<Parts<'a>>,
     values: Parts<'a>,
+    ends_bare: bool,
 }
 
 impl<'a> StreamEntry<'a> {
     /// Its fields, each with its value.
     pub fn pairs(&self) -> impl Iterator<Item = [Word<'a>; 2]> + Clone + use<'a> {
-        let Self { mut fields, mut values, .. } = self.clone();
+        let Self { mut fields, mut values, ends_bare, .. } = self.clone();
         core::iter::from_fn(move || {
-            Some([fields.as_mut().unwrap_or(&mut values).next()?, values.next()?])
+            let field = fields.as_mut().unwrap_or(&mut values).next()?;
+            let is_bare = ends_bare && fields.as_ref().is_some_and(|rest| rest.0.is_empty());
+            Some([field, if is_bare { Word::Bytes(values.0) } else { values.next()? }])
         })
     }
 }
@@ -88,17 +91,22 @@ impl<'a> Stream<'a> {
         let records = self.0.range(start + ranks.start..start.saturating_add(ranks.end));
         records.map(move |record| {
             let (id, shape, values) = record::entry(record).expect(SOUND);
-            if shape != known.0 {
-                known = (shape, self.fields_of(shape));
+            if shape.number != known.0 {
+                known = (shape.number, self.fields_of(shape.number));
             }
-            StreamEntry { id, fields: known.1.clone(), values }
+            StreamEntry { id, fields: known.1.clone(), values, ends_bare: shape.ends_bare }
         })
     }
 
     /// The entry with an id.
     pub fn entry(self, id: StreamId) -> Option<StreamEntry<'a>> {
         let (id, shape, values) = record::entry(self.0.get(&Record::new().id(id))?)?;
-        Some(StreamEntry { id, fields: self.fields_of(shape), values })
+        Some(StreamEntry {
+            id,
+            fields: self.fields_of(shape.number),
+            values,
+            ends_bare: shape.ends_bare,
+        })
     }
 
     /// Its groups, in the order of their names.
@@ -177,7 +185,7 @@ impl<'a> Stream<'a> {
 
     /// The rank of the first entry among all records.
     pub(super) fn start(self) -> usize {
-        self.0.rank_by_name(&[ENTRIES])
+        self.0.before_entries()
     }
 
     fn pending_in(self, group: u64, id: StreamId) -> Option<Pending> {

@@ -2,10 +2,13 @@
 //!
 //! | part | bytes |
 //! |---|---|
-//! | number | 1 byte below 188, 2 bytes below 12,476; else its length, then the highest byte first |
+//! | number | 1 byte below 188, 2 bytes below 12,476; else a byte for its length, then its bytes |
 //! | id | two numbers |
 //! | name | its bytes, with 255 behind each zero; then two zeros |
 //! | word | twice its length and its bytes; or twice its value plus 1, if it is a decimal number |
+//!
+//! Two exceptions save a byte of each entry. The first byte of a present Unix time holds its length
+//! and its highest bits. And the last value of an entry with a shape needs no length.
 
 use alloc::vec::Vec;
 
@@ -18,7 +21,7 @@ pub(super) const SHAPE: u8 = 1;
 pub(super) const GROUP: u8 = 2;
 pub(super) const WITHIN_GROUP: u8 = 3;
 /// No number begins with a lower byte. So an entry needs no byte before its id.
-pub(super) const ENTRIES: u8 = 4;
+const ENTRIES: u8 = 4;
 
 /// The byte behind the number of a group.
 pub(super) const CONSUMER: u8 = 0;
@@ -31,7 +34,12 @@ pub(super) const END: u8 = u8::MAX;
 /// The first bytes of numbers with two bytes, and of longer ones.
 const TWO_BYTES: u8 = 192;
 const LONG: u8 = 240;
-/// The least of these numbers.
+/// The first bytes of the Unix times from 2004 to 2144, which have five more bytes. Those of longer
+/// numbers are higher by as many.
+const TIME: u8 = LONG + 6;
+const TIMES: u8 = 4;
+const TIME_BITS: u32 = 40;
+/// The least numbers with two bytes, and with more.
 const LEAST_OF_TWO: u64 = (TWO_BYTES - ENTRIES) as u64;
 const LEAST_LONG: u64 = LEAST_OF_TWO + (LONG - TWO_BYTES) as u64 * 256;
 
@@ -88,6 +96,15 @@ impl<'a> Word<'a> {
     }
 }
 
+/// How the words of an entry are stored.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct Shape {
+    /// The shape that has its fields; 0 if they stand between the values.
+    pub(super) number: u64,
+    /// Whether the last value is the rest of the record, without a length.
+    pub(super) ends_bare: bool,
+}
+
 /// A record that is being written, or the first bytes of some names.
 #[derive(Debug)]
 pub(super) struct Record(Vec<u8>);
@@ -122,6 +139,21 @@ impl Record {
         record.number(pending.delivered_at.0).number(pending.deliveries)
     }
 
+    pub(super) fn of_entry<'w>(
+        id: StreamId,
+        shape: Option<u64>,
+        pairs: impl Iterator<Item = [&'w [u8]; 2]> + Clone,
+    ) -> Self {
+        let Some(shape) = shape else {
+            return pairs.flatten().fold(Self::new().id(id).number(0), Self::word);
+        };
+        let (values, count) = (pairs.clone().map(|[_, value]| value), pairs.count());
+        let bare = values.clone().last().filter(|last| matches!(Word::of(last), Word::Bytes(_)));
+        let start = Self::new().id(id).number(2 * shape + u64::from(bare.is_some()));
+        let words = values.take(count - usize::from(bare.is_some()));
+        words.fold(start, Self::word).rest(bare.unwrap_or_default())
+    }
+
     pub(super) fn byte(mut self, byte: u8) -> Self {
         self.0.push(byte);
         self
@@ -133,9 +165,12 @@ impl Record {
         } else if number < LEAST_LONG {
             let above = number - LEAST_OF_TWO;
             self.rest(&[TWO_BYTES + (above >> 8) as u8, above as u8])
+        } else if (1..=TIMES.into()).contains(&(number >> TIME_BITS)) {
+            self.byte(TIME - 1 + (number >> TIME_BITS) as u8).rest(&number.to_be_bytes()[3..])
         } else {
             let bytes = &number.to_be_bytes()[number.leading_zeros() as usize / 8..];
-            self.byte(LONG + bytes.len() as u8).rest(bytes)
+            let first = LONG + bytes.len() as u8;
+            self.byte(if first < TIME { first } else { first + TIMES }).rest(bytes)
         }
     }
 
@@ -193,9 +228,13 @@ impl Parts<'_> {
                 Some(LEAST_OF_TWO + (u64::from(first - TWO_BYTES) << 8 | u64::from(self.byte()?)))
             }
             first => {
-                let bytes = self.0.split_off(..usize::from(first - LONG))?;
-                let number = bytes.iter().fold(0, |sum, byte| sum << 8 | u64::from(*byte));
-                (number >= LEAST_LONG && bytes.len() <= 8 && bytes[0] != 0).then_some(number)
+                let (highest, len) = match first.checked_sub(TIME) {
+                    None => (0, first - LONG),
+                    Some(above @ ..TIMES) => (above + 1, 5),
+                    Some(_) => (0, first - TIMES - LONG),
+                };
+                let bytes = self.0.split_off(..usize::from(len)).filter(|_| len <= 8)?;
+                Some(bytes.iter().fold(highest.into(), |sum, byte| sum << 8 | u64::from(*byte)))
             }
         }
     }
@@ -296,9 +335,15 @@ pub(super) fn owned(record: &[u8]) -> Option<StreamId> {
 }
 
 /// The id of an entry, its shape, and its words.
-pub(super) fn entry(record: &[u8]) -> Option<(StreamId, u64, Parts<'_>)> {
+pub(super) fn entry(record: &[u8]) -> Option<(StreamId, Shape, Parts<'_>)> {
     let mut parts = Parts(record);
-    Some((parts.id()?, parts.number()?, parts))
+    let (id, shape) = (parts.id()?, parts.number()?);
+    Some((id, Shape { number: shape >> 1, ends_bare: shape & 1 == 1 }, parts))
+}
+
+/// Whether a record is an entry.
+pub(in crate::store) fn is_entry(record: &[u8]) -> bool {
+    record[0] >= ENTRIES
 }
 
 /// The name of a record; `None` if it is malformed.
@@ -332,11 +377,11 @@ pub(in crate::store) fn is_record(record: &[u8]) -> bool {
                 Some((_, PENDING)) => pending(record).is_some(),
                 _ => true,
             },
-            _ => entry(record).is_some_and(|(.., words)| words.are_words()),
+            _ => entry(record).is_some(),
         }
 }
 
 /// Whether the last byte of a record belongs to a value, so that any other byte could stand there.
-pub(in crate::store) fn ends_with_text(record: &[u8]) -> bool {
-    matches!(entry(record).and_then(|(.., words)| words.last()), Some(Word::Bytes([_, ..])))
+pub(in crate::store) fn ends_with_value(record: &[u8]) -> bool {
+    entry(record).is_some_and(|(.., words)| !words.0.is_empty())
 }

@@ -23,7 +23,8 @@ fn stream(store: &Store) -> Stream<'_> {
 #[test]
 fn numbers_and_names_sort_as_their_bytes() {
     let edges = (8..64).flat_map(|bit| [(1 << bit) - 1, 1 << bit]);
-    let mut numbers: Vec<u64> = (0..13_000).chain(edges).chain([u64::MAX]).collect();
+    let mut numbers: Vec<u64> =
+        (0..13_000).chain(edges).chain([(5 << 40) - 1, 5 << 40, u64::MAX]).collect();
     numbers.sort_unstable();
     numbers.dedup();
     let entry = |number| Record::new().id(StreamId::new(number, number)).number(0).to_vec();
@@ -71,7 +72,10 @@ fn entries_keep_their_fields_in_any_layout() {
         let (mut chance, mut model) = (Chance::new(Seed::from_number(2), 0), BTreeMap::new());
         for round in 1..600 {
             let (baseline, id) = (store.baseline(KEY), StreamId::new(round * 700, round % 300));
-            let pair = [format!("f{}", round / 9 + chance.up_to(40)), format!("{round}")];
+            let pair = [
+                format!("f{}", round / 9 + chance.up_to(40)),
+                format!("{round}{}", ["", "x"][round as usize % 2]),
+            ];
             let pair = pair.map(alloc::string::String::into_bytes);
             let trimmed = if chance.chance(1, 30) { model.len() / 2 } else { 0 };
             edit(&mut store, |stream| {

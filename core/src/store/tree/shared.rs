@@ -22,7 +22,7 @@ impl<S: Slot> Tree<S> {
     /// begins at a leaf of each, and goes about as far as the longer of the two distances.
     pub(in crate::store) fn next_shared(&self, other: &Self, mut ranks: [usize; 2]) -> [usize; 2] {
         let (trees, ends) = ([self, other], [self.len(), other.len()]);
-        // The ranks of the leaves so far. No result depends on the order of the addresses.
+        // The ranks of the leaves so far. Addresses are only looked up, so they decide no result.
         let mut passed = BTreeMap::new();
         while ranks != ends {
             for side in [0, 1] {

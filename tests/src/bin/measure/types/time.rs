@@ -13,8 +13,8 @@ const ELEMENTS: u64 = 100_000;
 const NEW: &str = "new";
 
 /// A command, and the limit of the ratio to Redis. `__rand_int__` becomes a number of 12 digits.
-/// LPOP comes after RPUSH, so the list keeps its length.
-const LOADS: [(&str, f64); 9] = [
+/// LPOP comes after RPUSH, so the list keeps its length. XREADGROUP reads what XADD has added.
+const LOADS: [(&str, f64); 11] = [
     ("HSET hash field:__rand_int__ 0123456789abcdef", 0.95),
     ("HGET hash field:__rand_int__", 0.95),
     ("SADD new member__rand_int__", 0.95),
@@ -24,12 +24,14 @@ const LOADS: [(&str, f64); 9] = [
     ("ZRANGE zset 50000 50099", 0.95),
     ("RPUSH list 0123456789abcdef", 1.15),
     ("LPOP list", 1.15),
+    ("XADD stream * field 0123456789abcdef", 1.0),
+    ("XREADGROUP GROUP readers reader COUNT 1 STREAMS stream >", 1.0),
 ];
 
 /// Prints a table. Returns the results above their limits.
 pub(super) fn run(arguments: &Types) -> Result<Vec<String>, Failure> {
     println!("\nredis-benchmark -c 50 -P 16; microseconds of the server's processor time");
-    let headings = ["command  ", "redis", "driftless", "ratio", "limit"];
+    let headings = ["command   ", "redis", "driftless", "ratio", "limit"];
     let table = Table::new(&headings, u64::from(arguments.rounds) * LOADS.len() as u64);
     let both = Both::start()?;
     let servers = both.servers();
@@ -40,6 +42,9 @@ pub(super) fn run(arguments: &Types) -> Result<Vec<String>, Failure> {
         filler.set("set", ELEMENTS)?;
         filler.list("list", ELEMENTS)?;
         filler.sorted("zset", ELEMENTS, 0)?;
+        filler.add("XGROUP", "CREATE", 1, |_, command| {
+            command.arg(&["stream", "readers", "0", "MKSTREAM"]);
+        })?;
         filler.flush()?;
     }
     let mut costs = LOADS.map(|_| Costs::default());
@@ -63,7 +68,7 @@ pub(super) fn run(arguments: &Types) -> Result<Vec<String>, Failure> {
         let [redis, own] = costs.median();
         let ratio = own / redis;
         table.row(&[
-            format!("{name:<9}"),
+            format!("{name:<10}"),
             format!("{redis:.2}"),
             format!("{own:.2}"),
             format!("{ratio:.2}"),
