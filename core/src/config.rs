@@ -204,6 +204,9 @@ pub struct Limits {
     /// shares their pages. Further writes wait for the next turn. A write that is too long even for
     /// a turn of its own runs outside of turns. Two kilobytes count as an item.
     pub write_steps: usize,
+    /// Steps of a script, after which it ends and its writes are undone: a few seconds. Nodes may
+    /// differ: the node of the client writes its own into the command.
+    pub script_steps: u64,
     /// Bytes for the latest changes of all partitions of an engine, for watchers. With 0, clients
     /// cannot watch changes, and leaders answer READONLY clients.
     pub changes_bytes: usize,
@@ -246,6 +249,7 @@ impl Default for Limits {
             freed_pages: 512,
             steps: 20_000,
             write_steps: 256,
+            script_steps: 250_000_000,
             changes_bytes: 32 << 20,
             mesh_nodes: 16,
             unsettled_bytes: 64 << 20,

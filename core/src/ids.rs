@@ -71,8 +71,10 @@ impl Keyspace {
     /// The hidden keyspace in which a new partition notes what it has got from the old ones. Any
     /// partition also notes there which keyspaces it has closed.
     pub const IMPORTS: Self = Self(KEYSPACES + 2);
-    /// The hidden keyspace in which an old partition notes its seal. It is the last one.
+    /// The hidden keyspace in which an old partition notes its seal.
     pub const SEAL: Self = Self(KEYSPACES + 3);
+    /// The hidden keyspace in which each partition keeps scripts and functions. It is the last one.
+    pub const SCRIPTS: Self = Self(KEYSPACES + 4);
 }
 
 /// The number of keyspaces that clients can select.

@@ -54,6 +54,10 @@ pub enum Situation {
     PageSplit,
     /// Pages of a collection have become one.
     PageJoined,
+    /// A client takes a lock by script.
+    LockTakenByScript,
+    /// A script passes its limit of steps, and its writes are undone.
+    ScriptUndone,
     /// A node joins the ring, or returns to it.
     NodeJoined,
     /// An operator drains a node.
@@ -102,7 +106,7 @@ pub enum Situation {
 
 impl Situation {
     /// All situations, in the order of their declaration.
-    pub const ALL: [Self; 47] = [
+    pub const ALL: [Self; 49] = [
         Self::LeaseNearlyOver,
         Self::ReadBeforeFirstCommit,
         Self::TransferOrdered,
@@ -128,6 +132,8 @@ impl Situation {
         Self::CommandRanLong,
         Self::PageSplit,
         Self::PageJoined,
+        Self::LockTakenByScript,
+        Self::ScriptUndone,
         Self::NodeJoined,
         Self::NodeDrained,
         Self::DeadNodeReplaced,

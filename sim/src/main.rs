@@ -73,6 +73,9 @@ enum Command {
         /// Plays only the seeds in which clients cache keys with CLIENT TRACKING.
         #[arg(long)]
         caches: bool,
+        /// Plays only the seeds in which clients use scripts.
+        #[arg(long)]
+        scripts: bool,
         #[command(flatten)]
         changes: Changes,
     },
@@ -179,11 +182,12 @@ fn main() -> ExitCode {
     let arguments = Arguments::parse();
     let result = match arguments.command {
         Command::Run { seed, changes, bug, trace } => one(seed, &changes, bug.as_deref(), trace),
-        Command::Swarm { seeds, jobs, full_nodes, streams, caches, changes } => {
+        Command::Swarm { seeds, jobs, full_nodes, streams, caches, scripts, changes } => {
             let is_wanted = |options: &Options| {
                 (!full_nodes || options.pressure.is_some())
                     && (!streams || options.workload.stream)
                     && (!caches || options.workload.caches > 0)
+                    && (!scripts || options.workload.scripts > 0)
             };
             Ok(many(seeds, jobs, &is_wanted, &changes))
         }

@@ -206,6 +206,8 @@ pub struct Workload {
     pub workers: usize,
     /// Whether the workers use a stream instead.
     pub stream: bool,
+    /// Commands in 100 that are scripts, and about as many that run within one.
+    pub scripts: u64,
     /// Whether a further client in cluster mode wants notices of moves.
     pub notices: bool,
     /// Longest value, in bytes.
@@ -394,6 +396,7 @@ impl Workload {
             caches: 0,
             workers: 0,
             stream: false,
+            scripts: 0,
             notices: false,
             value_bytes: 8,
             large_bytes: 0,

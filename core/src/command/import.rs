@@ -13,6 +13,7 @@ use alloc::vec::Vec;
 
 use crate::bytes::{Malformed, Reader, put_u8, put_u32, put_u64};
 use crate::command::run::{Apply, Done, Keys, Stop};
+use crate::command::scripts::clear_scripts;
 use crate::command::table::CommandId;
 use crate::config::planted;
 use crate::ids::{Epoch, KEYSPACES, Key, Keyspace, PartitionId, Term};
@@ -116,6 +117,10 @@ impl Progress {
                     self.sweep = (Keyspace(keyspace), 0);
                 }
                 (Keyspace(keyspace), &[][..])
+            }
+            [CLEAR, keyspace] if Keyspace(keyspace) == Keyspace::SCRIPTS => {
+                clear_scripts(keys.store, keys.applying.version);
+                (Keyspace::USERS, &[][..])
             }
             _ => (Keyspace::USERS, records),
         };

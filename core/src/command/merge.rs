@@ -17,6 +17,10 @@ pub fn merge(
     order: impl Iterator<Item = usize>,
     reply: &mut Reply<'_>,
 ) -> Result<(), Malformed> {
+    if how == Merge::AnyOk {
+        let rank = |part: &&&[u8]| (part.starts_with(b"-"), part.starts_with(b"-NOTBUSY"));
+        return parts.iter().min_by_key(rank).map(|part| reply.raw(part)).ok_or(Malformed);
+    }
     let mut values = Vec::with_capacity(parts.len());
     for part in parts {
         match decode(part)? {
@@ -48,7 +52,8 @@ pub fn merge(
         Merge::ByKey => by_key(arrays(values)?, order, reply),
         Merge::Counts => counts(arrays(values)?, reply),
         Merge::Histograms => spikes::merge_histograms(arrays(values)?, reply),
-        Merge::First => {
+        Merge::AllHave => all_have(arrays(values)?, reply),
+        Merge::First | Merge::AnyOk => {
             reply.raw(parts.first().ok_or(Malformed)?);
             Ok(())
         }
@@ -101,6 +106,19 @@ fn counts(mut parts: Vec<Items<'_>>, reply: &mut Reply<'_>) -> Result<(), Malfor
     for (name, sum) in sums {
         reply.bulk(name);
         reply.integer(sum);
+    }
+    Ok(())
+}
+
+fn all_have(mut parts: Vec<Items<'_>>, reply: &mut Reply<'_>) -> Result<(), Malformed> {
+    let count = parts.first().map_or(0, Items::len);
+    if parts.iter().any(|part| part.len() != count) {
+        return Err(Malformed);
+    }
+    reply.array(count);
+    for _ in 0..count {
+        let lacking = parts.iter_mut().map(Items::next).filter(|it| *it != Some(Value::Integer(1)));
+        reply.count((lacking.count() == 0).into());
     }
     Ok(())
 }

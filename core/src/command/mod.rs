@@ -42,6 +42,7 @@ mod ring;
 mod run;
 mod scan;
 mod scope;
+mod scripts;
 mod set_operations;
 mod sets;
 mod shared_settings;
@@ -91,6 +92,10 @@ pub use run::{Applying, Found, Outcome, Reading, Refusal, read};
 pub(crate) use scan::put_step;
 pub use scan::{PLACE_BITS, ScanOptions, Scanned, scan, scan_cursor};
 pub use scope::{Merge, Scope};
+pub(crate) use scripts::{
+    Effects, Envelope, Interpreter, KILLED, MOST_TEXT, NOT_BUSY, Publication, Retry, ScriptRead,
+    ScriptWrite, Sha, UNKILLABLE, keeps_script, read_without_scripts,
+};
 pub use sort::{patterns, strays};
 pub use spec::Spec;
 pub(crate) use streams::waiting::{Awaited, first_try, later_try};

@@ -23,6 +23,7 @@ use crate::command::closed::{CLOSED, meets_closed};
 use crate::command::evict;
 use crate::command::run::{Apply, Applying, Keys, Refusal, Run, Stop};
 use crate::command::scope::Scope;
+use crate::command::scripts::has_script;
 use crate::command::sort::patterns;
 use crate::command::spec::Spec;
 use crate::command::spec::access::RO;
@@ -73,10 +74,11 @@ pub(super) struct Command<'a> {
     start: usize,
 }
 
-/// Whether a command names all keys that it needs. Commands on all keys do not, nor do patterns.
+/// Whether a command names all keys that it needs. Commands on all keys, patterns and scripts
+/// do not.
 #[inline]
 pub(super) fn names_its_keys(spec: &Spec, args: &Args<'_>) -> bool {
-    !spec.keys.is_empty() && patterns(spec, args).is_empty()
+    !spec.keys.is_empty() && !spec.runs_script() && patterns(spec, args).is_empty()
 }
 
 /// Checks the arguments of a write, with the function that will carry it out.
@@ -162,7 +164,7 @@ pub fn written(spec: &Spec, args: &Args<'_>, mut visit: impl FnMut(Option<&[u8]>
 
 #[inline]
 fn written_by_one(spec: &Spec, args: &Args<'_>, mut visit: impl FnMut(Option<&[u8]>)) {
-    if spec.keys.is_empty() {
+    if spec.keys.is_empty() || spec.runs_script() {
         return visit(None);
     }
     for (at, _) in spec.keys_in(args).filter(|(_, keys)| keys.access & RO == 0) {
@@ -208,6 +210,8 @@ pub enum Applied {
     Later,
     /// Nothing yet: the command takes longer than a turn may: see [`super::LongCommand`].
     Long,
+    /// Nothing yet: the command runs a script, which may take several turns.
+    Script,
 }
 
 /// The items that take as long as it takes to copy this many bytes.
@@ -270,6 +274,10 @@ pub fn apply(
     let long = affords.is_err() && names_its_keys(spec, &args);
     match if long { affords } else { run(&args, Apply::to(keys), reply) } {
         Ok(()) => {}
+        Err(Stop::Long) if has_script(spec, &args) => {
+            applying.visited.set(before);
+            return Ok(Applied::Script);
+        }
         Err(Stop::Long) => {
             applying.visited.set(before);
             return Ok(if before > 0 { Applied::Later } else { Applied::Long });

@@ -68,4 +68,8 @@ pub enum Merge {
     First,
     /// The buckets of each command are added (LATENCY HISTOGRAM).
     Histograms,
+    /// Arrays of 0 and 1: an element is 1 if it is in all parts (SCRIPT EXISTS).
+    AllHave,
+    /// OK, if any part says OK. Otherwise the error that says most (SCRIPT KILL).
+    AnyOk,
 }

@@ -7,6 +7,7 @@ use crate::command::connection::{
     acl, client, cluster, config, hello, info, introspect, multi, sentinel, server, slowlog, spikes,
 };
 use crate::command::run::Run;
+use crate::command::scripts;
 use crate::command::sorted_sets::{combine, geo, members, pop, range};
 use crate::command::spec::Spec;
 use crate::command::streams;
@@ -48,6 +49,9 @@ const FAMILIES: &[&[Spec]] = &[
     ring::ROWS,
     scan::ROWS,
     sentinel::ROWS,
+    scripts::ROWS,
+    scripts::functions::ROWS,
+    scripts::texts::ROWS,
     server::ROWS,
     set_operations::ROWS,
     sets::ROWS,

@@ -129,6 +129,22 @@ impl Collected {
         }
     }
 
+    /// Gives each script one more argument: its envelope.
+    pub(crate) fn add_envelopes(&mut self, envelope: impl Fn(&Spec, &Args<'_>) -> Vec<u8>) {
+        let (bytes, mut buffer) = (core::mem::take(self).finish(), ArgsBuffer::default());
+        let args = buffer.decode(&bytes).expect("it was encoded here");
+        let Transaction { watched, commands } = Transaction::parse(&args).expect("it is whole");
+        for at in 1..=watched.len() {
+            self.watch(args.at(2 * at), args.at(2 * at + 1));
+        }
+        let (mut places, mut words) = (ArgsBuffer::default(), Vec::new());
+        for Queued { spec, keyspace, args } in commands {
+            let last = spec.runs_script().then(|| envelope(spec, &args));
+            let all: Vec<&[u8]> = args.iter().chain(last.as_deref()).collect();
+            self.add(keyspace, &places.compose(&mut words, &all));
+        }
+    }
+
     fn push(&mut self, argument: &[u8]) {
         put_bytes(&mut self.bytes, argument);
         self.arguments += 1;
@@ -193,6 +209,11 @@ impl<'a> Transaction<'a> {
             return Err(Malformed);
         }
         Ok(Self { watched, commands })
+    }
+
+    /// Whether one of its commands runs a script.
+    pub(super) fn has_script(&self) -> bool {
+        self.commands.iter().any(|command| command.spec.runs_script())
     }
 
     /// Whether no watched key has changed. The version of a key that is missing or has ended is 0.
@@ -284,7 +305,7 @@ pub(crate) fn queued_in<'a>(args: &Args<'a>) -> Result<Vec<Queued<'a>>, Malforme
 /// Whether a command can be part of the write: it reads or changes keys of one partition.
 pub fn may_join(spec: &Spec) -> bool {
     match spec.scope {
-        _ if spec.has(PUBSUB) => false,
+        _ if spec.has(PUBSUB) || spec.manages_scripts() => false,
         Scope::Read
         | Scope::Write
         | Scope::SplitRead(_)
@@ -310,6 +331,9 @@ pub fn may_join(spec: &Spec) -> bool {
 fn exec<'a>(args: &Args<'a>, apply: Apply<'_>, reply: &mut Reply<'_>) -> Done<'a> {
     let transaction = Transaction::parse(args).map_err(|_| MALFORMED)?;
     let Keys { store, applying, budget, .. } = apply.keys()?;
+    if transaction.has_script() {
+        return Err(Stop::Long);
+    }
     if !transaction.is_current(store, applying.now) {
         reply.null_array();
         return Ok(());

@@ -60,6 +60,10 @@ fn uses_of_one<'a>(command: &Queued<'a>, mut visit: impl FnMut(Use<'a>)) {
     if !may_join(spec) {
         return;
     }
+    if spec.runs_script() {
+        // A claim for each script that may push would let one script through for each commit.
+        return keys_of(spec, args, keyspace).map(Use::Sees).for_each(visit);
+    }
     if !names_its_keys(spec, args) {
         visit(Use::SeesAll);
     }

@@ -414,6 +414,16 @@ pub enum Bug {
     NewsOvertakesAnswer,
     /// Tracking clients keep their keys although the leader does not answer.
     SilentFeedTrusted,
+    /// The random numbers of a script depend on the memory of its replica.
+    ScriptDrawsOwnChance,
+    /// A read sees the keys while a script is half done.
+    ScriptSeenHalfDone,
+    /// A script that has passed a limit keeps its writes.
+    AbortedScriptKept,
+    /// EVALSHA runs the text that the engine has compiled, although the partition lacks it.
+    CachedScriptRun,
+    /// A script that pushes an element wakes no client.
+    ScriptWakesNobody,
 }
 
 impl Bug {

@@ -12,8 +12,8 @@ use alloc::vec::Vec;
 use core::cell::Cell;
 
 use crate::bytes::BufferPool;
-use crate::command::Found;
 use crate::command::connection::EventualCounts;
+use crate::command::{Found, Interpreter, Publication};
 use crate::config::{EngineConfig, planted};
 use crate::ids::{EngineId, Life, NodeId, PartitionId, Term};
 use crate::message::{
@@ -73,6 +73,9 @@ pub(crate) struct Context<'a> {
     pub(crate) lines: &'a mut Lines,
     /// Answers to queries of this engine, as frames. It takes them at the end of the turn.
     pub(crate) inbox: &'a mut Vec<u8>,
+    pub(crate) interpreter: &'a mut Interpreter,
+    /// The messages of scripts, until the engine sends them to their channels.
+    pub(crate) published: &'a mut Vec<Publication>,
 }
 
 /// Counters of an engine, for INFO and metrics.

@@ -34,6 +34,7 @@ impl Engine {
         // Answers of this turn end the round in the next one, which takes the held commands.
         clients.census.end_round(context.now.mono);
         clients.take_caught(partitions, context);
+        clients.publish_for_scripts(partitions, context);
         clients.copy_keys(partitions, context);
         clients.serve_blocked(partitions, context);
         clients.waits.go_on(partitions, context);

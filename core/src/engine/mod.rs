@@ -21,6 +21,7 @@ use alloc::vec::Vec;
 use core::cell::Cell;
 
 use crate::bytes::BufferPool;
+use crate::command::{Interpreter, Publication};
 use crate::config::EngineConfig;
 use crate::context::Context;
 use crate::event::Event;
@@ -102,6 +103,9 @@ struct Shared {
     lines: Lines,
     /// Answers to queries of this engine, as frames.
     inbox: Vec<u8>,
+    interpreter: Interpreter,
+    /// Messages of scripts that are not sent yet.
+    published: Vec<Publication>,
 }
 
 impl Shared {
@@ -127,6 +131,8 @@ impl Shared {
             visited: &self.visited,
             lines: &mut self.lines,
             inbox: &mut self.inbox,
+            interpreter: &mut self.interpreter,
+            published: &mut self.published,
         }
     }
 }

@@ -8,6 +8,7 @@ use core::cell::Cell;
 use core::task::Poll;
 
 use crate::bytes::BufferPool;
+use crate::command::Interpreter;
 use crate::command::connection::Settings;
 use crate::config::EngineConfig;
 use crate::context::Counts;
@@ -265,6 +266,8 @@ fn assemble(
             visited: Cell::new(0),
             lines: Lines::default(),
             inbox: Vec::new(),
+            interpreter: Interpreter::default(),
+            published: Vec::new(),
             config,
         },
     }

@@ -8,6 +8,7 @@
 //! **Invariant: no length is believed before its bytes are there.** This module knows no store.
 
 mod form;
+mod libraries;
 mod lzf;
 mod packed;
 mod payload;
@@ -20,6 +21,7 @@ mod word;
 mod write;
 
 pub use form::{Form, Version};
+pub use libraries::{libraries, put_libraries};
 pub use payload::{Payload, checksum, put_payload};
 pub use source::Source;
 pub use stream::{

@@ -39,7 +39,7 @@ pub fn put_payload(out: &mut Vec<u8>, put_body: impl FnOnce(&mut Vec<u8>) -> For
 #[derive(Clone, Copy, Debug)]
 pub struct Payload<'a> {
     version: Version,
-    value: &'a [u8],
+    pub(super) value: &'a [u8],
 }
 
 impl<'a> Payload<'a> {

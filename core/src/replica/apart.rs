@@ -39,6 +39,14 @@ impl LongCommands {
         self.running.is_some()
     }
 
+    /// A command begins that takes longer than a turn may. Returns its number.
+    pub(super) fn begin(&mut self, context: &mut Context<'_>) -> u64 {
+        context.counts.long += 1;
+        self.report_at.get_or_insert(context.now.mono.plus(context.config.timing.resend_every));
+        self.number += 1;
+        self.number
+    }
+
     /// Gives up the write that runs, and returns its waiter.
     pub(super) fn abandon_write(&mut self) -> Option<Waiter> {
         self.running.take().map(|running| running.waiter)
@@ -73,16 +81,12 @@ impl Replica {
         origin: Origin,
         context: &mut Context<'_>,
     ) -> u64 {
-        self.long_commands.number += 1;
-        let (partition, number) = (self.id, self.long_commands.number);
+        let (partition, number) = (self.id, self.long_commands.begin(context));
         context.out.work.push(Work::new(move || {
             let mut result = command.run();
             result.reply = result.reply.map(|reply| origin.prepare(partition, reply));
             Done::Command { partition, number, result: Box::new(result) }
         }));
-        context.counts.long += 1;
-        let next = context.now.mono.plus(context.config.timing.resend_every);
-        self.long_commands.report_at.get_or_insert(next);
         number
     }
 

@@ -36,7 +36,7 @@ pub(super) struct Applying {
     /// The entry before the one that is applied now, or before its first part, and its stamp.
     before: (Index, Stamp),
     /// Reused memory for the places of a command's arguments.
-    arguments: ArgsBuffer,
+    pub(super) arguments: ArgsBuffer,
 }
 
 impl Applying {
@@ -122,7 +122,9 @@ impl Replica {
 
     /// Whether committed entries wait for the next turn.
     pub(crate) fn is_behind(&self) -> bool {
-        self.applied < self.raft.commit() && !self.long_commands.has_write()
+        self.applied < self.raft.commit()
+            && !self.long_commands.has_write()
+            && !self.scripts.holds_store()
     }
 
     /// Whether a part of the entry behind the last one applied is applied.
@@ -153,7 +155,7 @@ impl Replica {
             if planted!(TransactionSeenHalfDone, bug) {
                 self.show_half(position, &body[place.start..], now, context);
             }
-            let Self { store, answers, waiters, .. } = self;
+            let Self { answers, waiters, .. } = self;
             let mut reader = Reader::new(&body[place.start..]);
             let operation = entry::take_operation(&mut reader).expect(READABLE);
             let Some(Operation { forwarded, bytes }) = operation else { break };
@@ -175,8 +177,7 @@ impl Replica {
             let mut reply = reply_for(&waiter, forwarded, &mut answer, context.config);
             let applying = command::Applying { now, version, steps, visited: context.visited, bug };
             let before = context.visited.get();
-            let arguments = &mut self.applying.arguments;
-            match command::apply(bytes, applying, store, arguments, &mut reply).expect(READABLE) {
+            match self.apply_operation(bytes, applying, known.is_some(), &mut reply, context) {
                 Applied::Whole(expired) => {
                     context.visited.update(|visited| before + (visited - before) * weight);
                     context.counts.expired += u64::from(expired) * leads;
@@ -184,14 +185,14 @@ impl Replica {
                     self.answer_write(waiter, forwarded, &answer, outbox, context);
                 }
                 Applied::Evicted(keys) => context.counts.evicted += u64::from(keys) * leads,
-                Applied::Later => {
-                    known.inspect(|waiter| waiters.push_front(*waiter));
+                Applied::Later | Applied::Script => {
+                    known.inspect(|waiter| self.waiters.push_front(*waiter));
                     self.applying.place = Some(planted!(place, bug, PutOffWriteSkipped => next));
                     break;
                 }
                 Applied::Long => {
                     let (operation, proto) = (next.start - bytes.len()..next.start, reply.proto());
-                    let batch = core::mem::take(&mut body);
+                    let (batch, store) = (core::mem::take(&mut body), &self.store);
                     let command = LongCommand::write(batch, operation, proto, applying, store);
                     self.write_apart(command, waiter, forwarded, next, context);
                 }
@@ -200,6 +201,23 @@ impl Replica {
         }
         *context.scratch = answer;
         self.applying.parts = body;
+    }
+
+    /// Applies one operation. `proposed`: this replica has put it into the log.
+    #[inline(always)]
+    fn apply_operation(
+        &mut self,
+        op: &[u8],
+        applying: command::Applying<'_>,
+        proposed: bool,
+        reply: &mut Reply<'_>,
+        context: &mut Context<'_>,
+    ) -> Applied {
+        let arguments = &mut self.applying.arguments;
+        match command::apply(op, applying, &mut self.store, arguments, reply).expect(READABLE) {
+            Applied::Script => self.apply_script(op, applying, proposed, reply, context),
+            applied => applied,
+        }
     }
 
     /// Lets reads look at the store between two operations. They use the same memory for their
@@ -321,6 +339,7 @@ impl Replica {
     pub(super) fn lose_waiters(&mut self, index: Index, context: &mut Context<'_>) {
         let running = self.long_commands.abandon_write();
         self.applying.place = None;
+        self.scripts.forget_store();
         if let Some(waiter) = running {
             context.lose(self.id, waiter.origin);
         }

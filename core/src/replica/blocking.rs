@@ -137,6 +137,13 @@ impl Blocked {
         }));
     }
 
+    /// Notes a key that a script of the entry at `index` has written. Only its run shows its keys.
+    pub(super) fn note_applied(&mut self, index: Index, name: &[u8]) {
+        if self.queues.contains_key(name) {
+            self.writes.push_front(Write { index, name: name.to_vec(), takes: false });
+        }
+    }
+
     /// The batch that was to become the entry `from` becomes several, the last at `to`.
     pub(super) fn move_writes(&mut self, from: Index, to: Index) {
         for write in self.writes.iter_mut().rev().take_while(|write| write.index == from) {

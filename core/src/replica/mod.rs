@@ -23,6 +23,7 @@ mod reads;
 mod recover;
 mod replay;
 mod reshard;
+mod scripts;
 mod scrub;
 mod snapshot;
 mod state;
@@ -77,6 +78,7 @@ pub(crate) struct Replica {
     applied: Index,
     applying: Applying,
     long_commands: LongCommands,
+    scripts: scripts::Scripts,
     /// See [`Replica::clock`].
     log_clock: LogClock,
     noting: clock::Noting,
@@ -137,6 +139,7 @@ impl Replica {
             batch: propose::Batch::default(),
             applying: Applying::default(),
             long_commands: LongCommands::default(),
+            scripts: scripts::Scripts::default(),
             waiters: VecDeque::new(),
             has_local_writes: false,
             reads: Reads::default(),
@@ -279,6 +282,7 @@ impl Replica {
         self.mark_damage(context);
         self.raft.advance_commit(&mut context.raft());
         self.apply(outbox, context);
+        self.resume_script_read(context);
         self.answer_local_writes(context);
         self.serve_reads(outbox, context);
         self.serve_channels(outbox, context);
@@ -329,7 +333,8 @@ impl Replica {
         if let Some(repair) = self.scrub.repair_deadline(now.mono, config) {
             sooner(repair);
         }
-        if self.has_part_due(config) || self.store.has_waste() || self.is_behind() {
+        let runs_script = self.scripts.has_reads() && !self.long_commands.has_write();
+        if self.has_part_due(config) || self.store.has_waste() || self.is_behind() || runs_script {
             sooner(Instant(now.mono.0 + 1));
         }
         if let Some(report) = self.long_commands.deadline() {

@@ -133,7 +133,11 @@ impl Replica {
         command::written(spec, args, |name| {
             let Some(name) = name else {
                 self.touched.note_all(index);
-                return self.blocked.note_all(index);
+                // The run of a script names its keys.
+                if !spec.runs_script() {
+                    self.blocked.note_all(index);
+                }
+                return;
             };
             self.touched.note(name, index);
             if planted!(true, bug, RenameWakesNobody => spec.name != "rename") {

@@ -41,7 +41,7 @@ impl Position {
 pub(crate) struct WaitingRead {
     pub(super) origin: Origin,
     pub(super) spec: &'static Spec,
-    keyspace: Keyspace,
+    pub(super) keyspace: Keyspace,
     pub(super) proto: Proto,
     /// [`Args::put`].
     pub(super) args: Vec<u8>,
@@ -69,10 +69,12 @@ enum State {
 pub(super) enum Found {
     /// This answer, with its hits and misses.
     Answer(Vec<u8>, command::Found),
-    /// Nothing, until the log's time has passed the clock.
+    /// Nothing, until the log's time has passed the clock, or a script has ended.
     Overdue,
     /// Nothing yet: the command takes longer than a turn may.
     Long(Box<LongCommand>),
+    /// Nothing yet: its script takes longer than a turn may.
+    Script,
 }
 
 impl WaitingRead {
@@ -163,6 +165,25 @@ impl Reads {
         read.state = result.reply.map_or(State::Waits, State::Ran);
     }
 
+    /// The read that runs under a number, unless the replica has returned it.
+    pub(super) fn numbered(&self, number: u64) -> Option<&WaitingRead> {
+        self.waiting.iter().find(|read| matches!(read.state, State::Runs(run) if run == number))
+    }
+
+    /// The script of a read has ended: with an answer, or at a key that is overdue.
+    pub(super) fn end_script(
+        &mut self,
+        number: u64,
+        answer: Option<Vec<u8>>,
+        found: command::Found,
+    ) {
+        let mut reads = self.waiting.iter_mut();
+        let read = reads.find(|read| matches!(read.state, State::Runs(run) if run == number));
+        self.found_bytes += answer.as_ref().map_or(0, Vec::len);
+        let state = answer.map_or(State::Waits, |answer| State::Found(answer, found));
+        read.expect("its script has just run").state = state;
+    }
+
     /// The reads that run outside of turns.
     pub(super) fn running(&self) -> impl Iterator<Item = Origin> {
         let runs = |read: &&WaitingRead| matches!(read.state, State::Runs(_));
@@ -197,6 +218,9 @@ impl Replica {
             let command = WaitingRead::new(request, position, State::Waits, 0);
             return self.accept_channel_command(command);
         }
+        if request.spec.keys.is_empty() && self.kills_scripts(request, context) {
+            return;
+        }
         let needed = self.needed_by(request.spec, &request.args, context);
         let now = needed <= Position::after(self.applied);
         let (mut position, mut state) = (needed, State::Waits);
@@ -214,6 +238,7 @@ impl Replica {
                 Found::Long(command) => {
                     state = State::Runs(self.run_apart(command, request.origin, context));
                 }
+                Found::Script => state = State::Runs(self.run_script_later(context)),
                 Found::Overdue => position = self.catch_up(context),
             }
         }
@@ -252,7 +277,7 @@ impl Replica {
         {
             needed = needed.max(leading.inherited);
         }
-        if spec.keys.is_empty() || !command::patterns(spec, args).is_empty() {
+        if spec.keys.is_empty() || spec.runs_script() || !command::patterns(spec, args).is_empty() {
             needed = if self.batch.is_empty() { last } else { self.batch_index() };
         }
         for (at, _) in spec.keys_in(args) {
@@ -288,13 +313,19 @@ impl Replica {
     /// Lets a read look at the store now.
     pub(super) fn look(&mut self, request: &Request<'_>, context: &mut Context<'_>) -> Found {
         let Request { spec, keyspace, proto, args, .. } = request;
+        // The history of changes hides a script that is half done, but the keys do not.
+        if self.store.has_open_journal()
+            && planted!(spec.scope != Scope::Changes, context.config.bug, ScriptSeenHalfDone => false)
+        {
+            return Found::Overdue;
+        }
         let chance = if spec.is_random { context.chance.bits() } else { 0 };
         let found = Cell::new(command::Found::default());
         let log = self.applied_at();
         let reading = Reading {
             log,
-            // Without deadlines, the time matters only for the idle times in streams.
-            clock: if self.store.may_expire() || spec.level == Level::STREAMS {
+            // Without deadlines, the time matters only for idle times in streams, and for scripts.
+            clock: if self.store.may_expire() || spec.level >= Level::STREAMS {
                 self.clock(context)
             } else {
                 log
@@ -321,12 +352,21 @@ impl Replica {
             let skew = if command::shows_moment(spec) { self.skew(context) } else { 0 };
             command::read_with_skew(spec, *keyspace, args, (reading, skew), &self.store, &mut reply)
         };
+        let outcome = match outcome {
+            Outcome::Long if spec.runs_script() => {
+                self.try_script(request, reading, &mut reply, context)
+            }
+            outcome => outcome,
+        };
         if outcome != Outcome::Done {
             *context.scratch = bytes;
             if outcome == Outcome::Overdue {
                 return Found::Overdue;
             }
             self.note_accesses(request, context);
+            if spec.runs_script() {
+                return Found::Script;
+            }
             let command = LongCommand::read(spec, *keyspace, *proto, args, reading, &self.store);
             return Found::Long(Box::new(command.within(most)));
         }
@@ -357,6 +397,7 @@ impl Replica {
                     State::Found(bytes, lookups)
                 }
                 Found::Long(command) => State::Runs(self.run_apart(command, origin, context)),
+                Found::Script => State::Runs(self.run_script_later(context)),
                 Found::Overdue => State::Waits,
             };
         }
@@ -425,7 +466,7 @@ impl Replica {
             }),
             Origin::None | Origin::Peer { .. } => false,
         };
-        let last = |at| self.touched.last_write(args.at(at));
+        let last = |at| self.touched.last_write(args.at(at)).max(self.touched.last_write_of_all());
         let within = u64::from(read.position.place < u32::MAX);
         let after = |at| last(at).0 + within > read.position.index.0;
         written && read.spec.keys_in(args).any(|(at, _)| after(at))

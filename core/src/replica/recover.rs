@@ -5,6 +5,7 @@ use alloc::vec::Vec;
 
 use super::{Replica, changes, replay, state::Snapshot, verify};
 use crate::bytes::Malformed;
+use crate::command::Interpreter;
 use crate::config::{Bug, EngineConfig, planted};
 use crate::entry::{self, Kind};
 use crate::ids::{Epoch, Index, NodeId, PartitionId, Term};
@@ -79,6 +80,7 @@ pub(crate) struct Restore {
     /// The keys before the first entry of `reading`.
     state: Snapshot,
     reading: Reading,
+    interpreter: Interpreter,
     /// The number of chunks so far, and the last entry of the snapshot.
     chunks: u32,
     snapshot: Index,
@@ -107,6 +109,7 @@ impl Restore {
         Self {
             id,
             reading: Reading::after(Index(0), Term(0), &state, &settings, config.bug),
+            interpreter: Interpreter::default(),
             settings,
             state,
             chunks: 0,
@@ -146,7 +149,7 @@ impl Restore {
 
     /// Takes the next entry. Applies the oldest committed ones if the log grows long.
     pub(crate) fn add_entry(&mut self, entry: LoggedEntry<'_>, config: &EngineConfig) {
-        let Self { reading, state, .. } = self;
+        let Self { reading, state, interpreter, .. } = self;
         let follows = entry.index == reading.log.last().next();
         if !follows || reading.add(entry.term, entry.bytes).is_err() {
             self.damaged = true;
@@ -156,7 +159,7 @@ impl Restore {
             if reading.log.before() == self.snapshot {
                 changes::remember_after(self.snapshot, self.changes_bytes, &mut state.store);
             }
-            if !replay::advance(state, &mut reading.log, entry.committed, config) {
+            if !replay::advance((state, interpreter), &mut reading.log, entry.committed, config) {
                 break;
             }
         }

@@ -6,7 +6,7 @@ use alloc::vec::Vec;
 use core::cell::Cell;
 
 use crate::bytes::Reader;
-use crate::command::{self, Applied, Applying};
+use crate::command::{self, Applied, Applying, Interpreter, ScriptWrite};
 use crate::config::EngineConfig;
 use crate::entry::{self, Entry, Kind, Operation};
 use crate::ids::Index;
@@ -22,7 +22,7 @@ const READABLE: &str = "entries are read before they enter the log";
 /// Applies the first entry of a log and drops it, or all entries of its first batch. Returns false
 /// if they are not all committed.
 pub(super) fn advance(
-    state: &mut Snapshot,
+    (state, interpreter): (&mut Snapshot, &mut Interpreter),
     log: &mut Log,
     committed: Index,
     config: &EngineConfig,
@@ -33,12 +33,12 @@ pub(super) fn advance(
     let Entry { kind, stamp, body } = read(last);
     state.stamp = stamp;
     match kind {
-        Kind::Batch => apply_batch(state, last, body, config),
+        Kind::Batch => apply_batch((state, interpreter), last, body, config),
         Kind::Rest => {
             let parts = (log.before().0 + 1..=last.0).map(|index| read(Index(index)).body);
             let batch = parts.collect::<Vec<_>>().concat();
             if verify_batch(&batch).is_ok() {
-                apply_batch(state, last, &batch, config);
+                apply_batch((state, interpreter), last, &batch, config);
             }
         }
         // Parts without their rest have no effect.
@@ -48,7 +48,12 @@ pub(super) fn advance(
     true
 }
 
-fn apply_batch(state: &mut Snapshot, index: Index, batch: &[u8], config: &EngineConfig) {
+fn apply_batch(
+    (state, interpreter): (&mut Snapshot, &mut Interpreter),
+    index: Index,
+    batch: &[u8],
+    config: &EngineConfig,
+) {
     let Snapshot { store, answers, stamp, .. } = state;
     let (mut reader, mut buffer) = (Reader::new(batch), ArgsBuffer::default());
     let operations = core::iter::from_fn(|| entry::take_operation(&mut reader).expect(READABLE));
@@ -64,6 +69,11 @@ fn apply_batch(state: &mut Snapshot, index: Index, batch: &[u8], config: &Engine
         let applying = Applying { now, version, steps: usize::MAX, visited, bug: config.bug };
         let applied = command::apply(bytes, applying, store, &mut buffer, reply).expect(READABLE);
         assert!(!matches!(applied, Applied::Later | Applied::Long), "there is no limit of steps");
+        if matches!(applied, Applied::Script) {
+            let state = (&mut *store, &mut *interpreter);
+            let effects = ScriptWrite::default().resume(bytes, applying, state, &mut buffer, reply);
+            assert!(effects.is_some(), "there is no limit of steps");
+        }
         if let Some(forwarded) = forwarded {
             answers.record(forwarded.node, forwarded.sequence, &answer);
         }

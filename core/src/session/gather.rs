@@ -104,7 +104,7 @@ impl Gather {
             out.extend_from_slice(failed.unwrap_or(&parts[0]));
             return;
         }
-        if let Some(failed) = failed
+        if let Some(failed) = failed.filter(|_| self.merge != Merge::AnyOk)
             && parts.iter().any(|part| part.first() != Some(&b'-'))
         {
             if planted!(MissingPartIsEmpty, bug) {

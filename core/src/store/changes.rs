@@ -94,6 +94,8 @@ pub struct Changes {
     pub(super) dirty: Option<KeySet>,
     /// See [`crate::store::Store::take_cleared`].
     pub(super) cleared: KeyspaceSet,
+    /// The write whose journal is open. Its changes are not shown yet.
+    pub(super) hidden: Option<Version>,
 }
 
 #[derive(Debug)]
@@ -127,7 +129,7 @@ impl Changes {
 
     /// The version of the last change, or the version at which the history begins.
     pub fn last(&self) -> Version {
-        self.last
+        self.hidden.map_or(self.last, |hidden| self.last.min(Version(hidden.0 - 1)))
     }
 
     /// The limit for the bytes of all changes.
@@ -159,7 +161,10 @@ impl Changes {
     pub fn since(&self, after: Version) -> Option<impl Iterator<Item = Change<'_>>> {
         let later = self.chunks.iter().filter(move |chunk| chunk.last > after);
         let records = later.flat_map(move |chunk| chunk.records_after(after));
-        (after >= self.before).then(|| records.filter(move |change| change.version > after))
+        let shown = move |change: &Change<'_>| {
+            change.version > after && Some(change.version) != self.hidden
+        };
+        (after >= self.before).then(|| records.filter(shown))
     }
 
     /// Marks the present end, so that [`Self::since`] finds it without reading its whole chunk.
@@ -249,7 +254,7 @@ impl Changes {
 
     /// Drops the history, because a change is too large for it: a gap would make the earlier
     /// changes useless.
-    fn forget_all(&mut self, version: Version) {
+    pub(super) fn forget_all(&mut self, version: Version) {
         self.chunks.clear();
         self.before = version;
         self.last = version;

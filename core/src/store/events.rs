@@ -123,7 +123,7 @@ pub struct KeyEvent {
 /// The events that were not taken yet.
 #[derive(Debug, Default)]
 pub(super) struct Events {
-    noted: Vec<KeyEvent>,
+    pub(super) noted: Vec<KeyEvent>,
     /// The last write with events, and their number.
     last: (Version, u32),
 }

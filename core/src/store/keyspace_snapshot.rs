@@ -386,7 +386,7 @@ pub(super) fn take_entry<'a>(reader: &mut Reader<'a>) -> Result<SnapshotItem<'a>
     let flags = reader.u8()?;
     let kind = Kind::numbered(flags >> KIND_SHIFT).ok_or(Malformed)?;
     let has_trees = flags & HAS_TREES != 0;
-    if keyspace > Keyspace::SEAL || (has_trees && flags & IS_LARGE == 0) {
+    if keyspace > Keyspace::SCRIPTS || (has_trees && flags & IS_LARGE == 0) {
         return Err(Malformed);
     }
     let version = Version(reader.u64()?);

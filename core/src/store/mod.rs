@@ -13,6 +13,7 @@ mod deadline;
 mod events;
 mod eviction;
 mod hash;
+mod journal;
 mod keyspace_snapshot;
 mod large;
 mod offset;
@@ -132,6 +133,7 @@ pub struct Store {
     filled: u32,
     changes: Changes,
     events: Events,
+    journal: Option<journal::Journal>,
     /// The table that [`Store::verify`] is reading.
     verifying: usize,
     /// State between two chunks of a snapshot that is being loaded.
@@ -167,6 +169,7 @@ impl Store {
             filled: 0,
             changes: Changes::default(),
             events: Events::default(),
+            journal: None,
             verifying: 0,
             loading: snapshot::Loading::default(),
         }

@@ -74,6 +74,11 @@ impl Record {
     }
 }
 
+/// Whether a key describes its own partition, so that no other takes it over.
+fn is_local(key: Key<'_>) -> bool {
+    key.keyspace > Keyspace::SETTINGS && key.keyspace != Keyspace::SCRIPTS && key != CLOSED
+}
+
 impl Store {
     /// Appends a record of about the cost `most`, with the bytes or items of a key from `from` on.
     pub fn export(&self, key: Key<'_>, from: usize, most: usize, out: &mut Vec<u8>) -> Exported {
@@ -125,7 +130,7 @@ impl Store {
             let deadline = reader.take(6)?.try_into().map_err(|_| Malformed)?;
             let (deadline, body) = (Deadline::from_bytes(deadline).time(), reader.bytes()?);
             match kind {
-                _ if key.keyspace > Keyspace::SETTINGS && key != CLOSED => return Err(Malformed),
+                _ if is_local(key) => return Err(Malformed),
                 _ if part == Part::Patch as u8 => {
                     count += self.import_patch((key, kind), body, deadline, version)?;
                 }
@@ -203,7 +208,7 @@ impl Store {
     /// Whether other partitions may have taken over these keys. Then no command may use them.
     #[inline]
     pub fn is_sealed(&self) -> bool {
-        self.table(Keyspace::SEAL).is_some() && self.seal().1
+        self.len(Keyspace::SEAL) > 0 && self.seal().1
     }
 
     /// The arguments of the last [`Store::set_seal`].

@@ -80,7 +80,7 @@ impl CommandError {
     /// A door cannot pass on the answer to a command, because it has `what`.
     pub fn too_large<A: AsRef<[u8]>>(command: &[A], what: &str) -> Self {
         let spec = command.first().and_then(|name| lookup(name.as_ref()));
-        Self::of(if spec.is_some_and(|spec| spec.has(WRITE)) {
+        Self::of(if spec.is_some_and(|spec| spec.has(WRITE) || spec.runs_script()) {
             format!("UNKNOWN The write has run, but its answer has {what}")
         } else {
             format!("ERR the answer has {what}: read less at once")

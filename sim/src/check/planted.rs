@@ -5,8 +5,11 @@ mod eventual;
 mod eviction;
 mod moves;
 mod scenarios;
+mod scripts;
 mod streams;
 mod tracking;
+
+pub use scripts::is_of_scripts;
 
 use driftless_core::config::Bug;
 
@@ -101,6 +104,7 @@ pub fn all() -> Vec<Planted> {
         eviction::EVICTION,
         streams::STREAMS,
         tracking::TRACKING,
+        scripts::SCRIPTS,
     ];
     let mut all = tables.concat();
     all.sort_by_key(|planted| planted.bug);

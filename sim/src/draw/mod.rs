@@ -5,6 +5,7 @@
 mod caches;
 mod eventual;
 mod pressure;
+mod scripts;
 mod streams;
 
 use driftless_core::cluster::GossipTiming;
@@ -86,6 +87,8 @@ pub mod stream {
     pub const EVENTUAL_CHOICES: u64 = 31;
     /// Whether nodes run short of memory and disk.
     pub const PRESSURE: u64 = 40;
+    /// Whether clients use scripts, and their choices from 1,000 above on.
+    pub const SCRIPTS: u64 = 60;
     /// Settings of each run of a node, from this number on.
     pub const SETTINGS: u64 = 1 << 32;
     /// The limits of each node in each period, from this number on.
@@ -157,6 +160,7 @@ pub fn draw(seed: u64) -> Options {
     draw_ack(&mut Chance::new(root, stream::ACK), &mut options);
     eventual::draw(&mut Chance::new(root, stream::EVENTUAL), &mut options);
     pressure::draw(&mut Chance::new(root, stream::PRESSURE), &mut options);
+    scripts::draw(&mut Chance::new(root, stream::SCRIPTS), &mut options);
     options.recover_every = draw_recover_every(&mut Chance::new(root, stream::CHECKS));
     options
 }
@@ -434,6 +438,7 @@ fn draw_workload(chance: &mut Chance, options: &Options) -> Workload {
         notices: false,
         workers: 0,
         stream: false,
+        scripts: 0,
         users: pick(chance, &[0, 0, 0, 3, 15]),
         permanent_keys: 0,
         in_cluster_mode: pick(chance, &[0, 0, 30, 100]),

@@ -156,7 +156,14 @@ impl Parser<'_> {
     fn take_command(&mut self, text: &str) -> Parsed<Vec<String>> {
         let (head, command) = text.split_once(':').ok_or("expected `:` before the command")?;
         (self.words, self.at) = (tokens(head), 1);
-        let words: Vec<_> = command.split_whitespace().map(repeated).collect();
+        let mut words = Vec::new();
+        for (at, part) in command.split('"').enumerate() {
+            if at % 2 == 1 {
+                words.push(part.to_string());
+            } else {
+                words.extend(part.split_whitespace().map(repeated));
+            }
+        }
         if words.is_empty() { Err("expected a command after `:`".into()) } else { Ok(words) }
     }
 

@@ -65,6 +65,7 @@ fn setting(options: &mut Options, name: &str, value: &str) -> Parsed<()> {
         "segment_bytes" => limits.segment_bytes = number(value)?,
         "wal_bytes" => limits.wal_bytes = number(value)?,
         "result_bytes" => limits.result_bytes = number(value)? as usize,
+        "script_steps" => limits.script_steps = number(value)?,
         "log_bytes" => limits.log_bytes = number(value)? as usize,
         "snapshot_bytes" => limits.snapshot_bytes = number(value)? as usize,
         "peer_bytes" => limits.peer_bytes = number(value)? as usize,

@@ -30,6 +30,7 @@ use crate::check::cache_is_fresh::CacheIsFresh;
 use crate::check::delivered::Delivered;
 use crate::check::eventual::EventualCheckers;
 use crate::check::heard::Heard;
+use crate::check::one_holder::OneHolder;
 use crate::check::popped::Popped;
 use crate::check::rings::Rings;
 use crate::check::ttl_bounds::ClockErrors;
@@ -111,6 +112,7 @@ struct Chances {
     caches: Chance,
     queues: Chance,
     collections: Chance,
+    scripts: Chance,
     operator: Chance,
     eventual: Chance,
 }
@@ -131,6 +133,7 @@ impl Chances {
             caches: Chance::new(root, stream::CACHE_CHOICES),
             queues: Chance::new(root, stream::QUEUE_CHOICES),
             collections: Chance::new(root, stream::COLLECTION_CHOICES),
+            scripts: Chance::new(root, stream::SCRIPTS + 1_000),
             operator: Chance::new(root, stream::OPERATOR),
             eventual: Chance::new(root, stream::EVENTUAL_CHOICES),
         }
@@ -225,6 +228,7 @@ pub struct World {
     has_events: bool,
     popped: Popped,
     delivered: Delivered,
+    locks: OneHolder,
     waiter_first: WaiterFirst,
     chances: Chances,
     args: ArgsBuffer,
@@ -287,6 +291,7 @@ impl World {
             has_events: false,
             popped: Popped::default(),
             delivered: Delivered::default(),
+            locks: OneHolder::default(),
             waiter_first: WaiterFirst::default(),
             chances: Chances::new(root, clocks),
             eventual: EventualCheckers::default(),

@@ -180,6 +180,15 @@ impl User {
                 put_words(&mut text, hashes.iter().map(|hash| [b"#", hash.as_bytes()].concat()));
             }
         }
+        self.put_rights(text)
+    }
+
+    /// The rules without those for logins. [`User::parse`] reads them too.
+    pub(crate) fn rights(&self) -> Vec<u8> {
+        self.put_rights(b"on".to_vec())
+    }
+
+    fn put_rights(&self, mut text: Vec<u8>) -> Vec<u8> {
         self.root.put(&mut text);
         for selector in &self.selectors {
             text.extend_from_slice(b" (");

@@ -36,6 +36,8 @@ pub struct Transaction {
     pub has_new_rights: bool,
     /// Whether one of its commands [replicates](Spec::replicates).
     pub replicates: bool,
+    /// Whether one of its commands runs a script.
+    pub has_script: bool,
     /// The keyspace of the next command: SELECT counts for what follows it.
     pub keyspace: Keyspace,
     /// The partition of all its keys, once it has some.
@@ -88,6 +90,7 @@ impl Transaction {
             return Err(TOO_LONG);
         }
         self.replicates |= spec.replicates();
+        self.has_script |= spec.runs_script();
         if may_join(spec) {
             self.growth = self.growth.and(Growth::of(spec, args));
             self.collected.add(self.keyspace, args);
@@ -131,7 +134,11 @@ impl Transaction {
 impl Spec {
     /// Whether the command changes keys or the ring, or publishes. A pause of writes holds it.
     pub fn replicates(&self) -> bool {
-        self.has(WRITE) || matches!(self.scope, Scope::Publish | Scope::WriteRing)
+        self.has(WRITE)
+            || matches!(
+                self.scope,
+                Scope::Write | Scope::EveryWrite(_) | Scope::Publish | Scope::WriteRing
+            )
     }
 }
 

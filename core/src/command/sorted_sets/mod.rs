@@ -10,6 +10,8 @@ mod score;
 
 use alloc::vec::Vec;
 
+pub(super) use score::ScoreText;
+
 use crate::command::run::Run;
 use crate::command::sorted_sets::score::put_score;
 use crate::command::spec::category::SORTEDSET;

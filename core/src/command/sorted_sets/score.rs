@@ -23,14 +23,21 @@ pub(super) fn put_score(score: Score, reply: &mut Reply<'_>) {
 }
 
 /// A score in the fewest digits that read back as the same number.
-pub(super) struct ScoreText {
+pub(in crate::command) struct ScoreText {
     bytes: [u8; LONGEST],
     len: usize,
 }
 
 impl ScoreText {
     pub(super) fn new(score: Score) -> Self {
-        let number = score.number();
+        Self::of(score.number())
+    }
+
+    /// The same for any number.
+    pub(in crate::command) fn of(number: f64) -> Self {
+        if number.is_nan() {
+            return Self::format(format_args!("nan"));
+        }
         if let Some(whole) = whole(number) {
             return Self::format(format_args!("{whole}"));
         }
@@ -49,7 +56,7 @@ impl ScoreText {
         }
     }
 
-    pub(super) fn as_str(&self) -> &str {
+    pub(in crate::command) fn as_str(&self) -> &str {
         core::str::from_utf8(&self.bytes[..self.len]).expect("numbers are plain text")
     }
 

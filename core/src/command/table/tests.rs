@@ -92,7 +92,9 @@ fn every_row_makes_sense() {
         assert!(!split || spec.keys.len() == 1, "{name}: all words but the first go with a key");
         let writes =
             matches!(spec.scope, Scope::Write | Scope::SplitWrite(_) | Scope::EveryWrite(_));
-        assert_eq!(writes, spec.has(flag::WRITE), "{name}");
+        // In Redis, the category of writes has neither EVAL nor SCRIPT.
+        let is_scripting = spec.runs_script() || name.starts_with("script|");
+        assert_eq!(writes && !is_scripting, spec.has(flag::WRITE), "{name}");
         let changes =
             writes || matches!(spec.scope, Scope::WriteUsers | Scope::WriteRing | Scope::Exec);
         assert_eq!(changes, matches!(spec.run, Run::Write(_)), "{name}");

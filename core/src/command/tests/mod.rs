@@ -66,6 +66,7 @@ fn carry_out(op: &[u8], applying: Applying<'_>, store: &mut Store) -> Vec<u8> {
     match apply(op, applying, store, &mut places, &mut reply).expect("well formed") {
         Applied::Whole(_) | Applied::Evicted(_) => out,
         Applied::Later => unreachable!("it is the first of its turn"),
+        Applied::Script => unreachable!("only an engine makes the envelope of a script"),
         Applied::Long => {
             assert!(out.is_empty(), "a command that stops has written nothing");
             let command = LongCommand::write(op.into(), 0..op.len(), Proto::Resp2, applying, store);

@@ -56,6 +56,10 @@ fn written_by(asked: &Asked<'_>, context: &Context<'_>) -> BTreeSet<PartitionId>
     let partitioning = context.partitioning;
     match asked.spec.scope {
         Scope::EveryWrite(_) => partitioning.each_partition().collect(),
+        // Only its run tells the partition of a script without keys.
+        _ if asked.spec.runs_script() && asked.spec.keys_in(&asked.args).next().is_none() => {
+            partitioning.each_partition().collect()
+        }
         Scope::Exec => {
             let client = context.sessions.client(asked.ticket.client);
             client

@@ -26,6 +26,7 @@ pub(super) fn level_of(spec: &Spec, connection: &Connection, ring: &Ring) -> Opt
     }
     let keyspace = match (spec.scope, &connection.transaction) {
         (Scope::Exec, Some(it)) if it.partition.is_some() || it.eventual.is_some() => it.eventual?,
+        (Scope::Exec, Some(it)) if it.has_script => return None,
         (Scope::Exec | Scope::Wait, _) => keyspace_of(connection),
         _ if uses_keys(spec) && spec.id != FLUSHALL => keyspace_of(connection),
         _ => return None,

@@ -67,7 +67,10 @@ impl RoomCheck {
             return false;
         }
         let verdict = self.judge(client, (spec, args), partitions, context);
-        if let Verdict::Refused(node) = verdict {
+        // A script may only read or delete. So its envelope refuses the calls that need room.
+        if let Verdict::Refused(node) = verdict
+            && !spec.runs_script()
+        {
             *bar = Some(Bar::Full(node));
         }
         verdict == Verdict::Waits
@@ -140,7 +143,8 @@ fn holders(
 ) -> Vec<NodeId> {
     let (ring, mut nodes) = (context.ring, Vec::new());
     let mut add = |spec: &Spec, keyspace: Keyspace, args: &Args<'_>| {
-        for key in command::keys_of(spec, args, keyspace).filter(|_| spec.has(DENYOOM)) {
+        let may_grow = spec.has(DENYOOM) || spec.runs_script() && writes(spec);
+        for key in command::keys_of(spec, args, keyspace).filter(|_| may_grow) {
             let id = ring.partitioning_for(key.keyspace).home_of(key);
             let copy =
                 ring.reshard().filter(|_| !ring.is_eventual(id)).map(|it| it.to.home_of(key));

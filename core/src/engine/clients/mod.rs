@@ -22,6 +22,7 @@ mod raising;
 mod removal;
 mod reshard;
 mod router;
+mod scripts;
 mod sentinel;
 mod shared_settings;
 mod tracking;
@@ -50,6 +51,7 @@ use crate::engine::clients::raising::Raising;
 use crate::engine::clients::removal::Removals;
 use crate::engine::clients::reshard::Resharding;
 use crate::engine::clients::router::Router;
+use crate::engine::clients::scripts::Scripts;
 use crate::engine::clients::sentinel::Sentinel;
 use crate::engine::clients::shared_settings::names_shared_setting;
 use crate::engine::clients::tracking::Tracking;
@@ -104,6 +106,7 @@ pub(super) struct Clients {
     pub(super) raising: Raising,
     removals: Removals,
     room_check: RoomCheck,
+    scripts: Scripts,
     pub(super) idle: Idle,
     pub(super) router: Router,
     pub(super) resharding: Resharding,
@@ -142,6 +145,7 @@ impl Clients {
             raising: Raising::default(),
             removals: Removals::default(),
             room_check: RoomCheck::default(),
+            scripts: Scripts::default(),
             idle: Idle::new(&settings, now),
             router: Router::default(),
             resharding: Resharding::default(),
@@ -183,6 +187,7 @@ impl Clients {
         self.waits.client_gone(client);
         self.logins.client_gone(client);
         self.room_check.client_gone(client);
+        self.scripts.client_gone(client);
         context.out.replies.drop_buffer(client.0);
     }
 
@@ -325,7 +330,7 @@ impl Clients {
             return context.reply(ticket, proto, |reply| put_barred(spec, reply));
         }
         if queues {
-            return self.queue(&asked, context);
+            return self.queue(&asked, partitions, context);
         }
         if spec.name == "reset" {
             self.leave_channels(client, partitions, context);
@@ -373,6 +378,8 @@ impl Clients {
             Scope::Subscribe(_) | Scope::Unsubscribe(_) => {
                 self.change_subscriptions(asked, partitions, context);
             }
+            _ if asked.spec.runs_script() => self.start_script(asked, partitions, context),
+            _ if asked.spec.manages_scripts() => self.manage_scripts(asked, partitions, context),
             Scope::Write if asked.spec.waits_for_element() => self.block(asked, context),
             _ if asked.spec.wait_for_entries(&asked.args).is_some() => self.block(asked, context),
             Scope::Read if asked.spec.id == WATCH => self.watch(asked, partitions, context),

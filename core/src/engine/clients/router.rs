@@ -472,6 +472,6 @@ fn homes_of<'a>(
 /// any case.
 fn asks_for_part(asked: &Asked<'_>, context: &Context<'_>) -> bool {
     let client = context.sessions.client(asked.ticket.client);
-    let whole = writes(asked.spec) || asked.spec.has(flag::PUBSUB);
+    let whole = writes(asked.spec) || asked.spec.has(flag::PUBSUB) || asked.spec.manages_scripts();
     client.is_some_and(|client| client.connection.in_cluster_mode) && !whole
 }

@@ -43,7 +43,12 @@ const LONG_BYTES: usize = 128 << 10;
 
 impl Clients {
     /// Adds a command to the transaction of its client, or refuses it.
-    pub(super) fn queue(&self, asked: &Asked<'_>, context: &mut Context<'_>) {
+    pub(super) fn queue(
+        &mut self,
+        asked: &Asked<'_>,
+        partitions: &mut Partitions,
+        context: &mut Context<'_>,
+    ) {
         let Asked { spec, ref args, ticket, proto, .. } = *asked;
         let keyspace = connection(ticket, context).transaction.as_ref().map(|own| own.keyspace);
         let keyspace = keyspace.unwrap_or(asked.keyspace);
@@ -58,6 +63,9 @@ impl Clients {
         let added = home.and_then(|home| home.join(keyspace, transaction));
         let added = added.and_then(|()| transaction.add(spec, args));
         transaction.failed |= added.is_err();
+        if !transaction.failed {
+            self.spread_queued(asked, partitions, context);
+        }
         context.reply(ticket, proto, |reply| match added {
             Ok(()) => reply.simple("QUEUED"),
             Err(text) => reply.error(text),
@@ -117,9 +125,15 @@ impl Clients {
         if transaction.spread {
             transaction.spread_out();
         }
-        let Some(home) = transaction.partition else {
+        let first = transaction.has_script.then(|| context.partitioning.first());
+        let Some(home) = transaction.partition.or(first) else {
             return self.run_others(ticket, &transaction.others, b"*0\r\n", partitions, context);
         };
+        if transaction.has_script {
+            transaction.collected.add_envelopes(|spec, args| {
+                self.envelope_in_transaction((ticket.client, home), (spec, args), context)
+            });
+        }
         let write = core::mem::take(&mut transaction.collected).finish();
         if !transaction.others.is_empty() {
             transaction.open = false;
@@ -167,8 +181,12 @@ impl Clients {
                 match ticket.generation {
                     0 => self.take_popped(ticket.sequence, &answer, context),
                     super::census::SENDER => self.census.take_answer(ticket, &answer),
+                    super::scripts::SENDER => {}
                     _ => self.resharding.take_answer(ticket, &answer),
                 }
+                continue;
+            }
+            if self.end_trial(ticket, &answer, partitions, context) {
                 continue;
             }
             let own = &mut connection(ticket, context).transaction;
@@ -252,6 +270,7 @@ pub(super) fn switch(client: &mut Client, ring: &Ring) {
     transaction.collected.each(|spec, keyspace, args| {
         let home = match home_of(spec, args, keyspace, ring) {
             Ok(Home::Consensus(home)) => Some(home),
+            Ok(Home::Scripted) => return,
             Ok(Home::Anywhere | Home::Eventual(_)) | Err(_) => None,
         };
         transaction.partition = transaction.partition.or(home);
@@ -288,6 +307,8 @@ fn client<'c>(ticket: Ticket, context: &'c mut Context<'_>) -> &'c mut Client {
 enum Home {
     /// It uses no keys.
     Anywhere,
+    /// A script without keys runs in the consensus partition of the other commands.
+    Scripted,
     Consensus(PartitionId),
     /// In one eventual partition, or else in several.
     Eventual(Option<PartitionId>),
@@ -298,13 +319,15 @@ impl Home {
     fn join(self, keyspace: Keyspace, transaction: &mut Transaction) -> Result<(), &'static str> {
         let (known, is_eventual) = (transaction.partition, transaction.eventual.is_some());
         match self {
-            Self::Anywhere => {}
-            Self::Consensus(_) if is_eventual => return Err(BOTH_KINDS),
+            Self::Scripted | Self::Consensus(_) if is_eventual => return Err(BOTH_KINDS),
+            Self::Anywhere | Self::Scripted => {}
             Self::Consensus(home) if known.is_some_and(|known| known != home) => {
                 return Err(CROSS_SLOT);
             }
             Self::Consensus(home) => transaction.partition = Some(home),
-            Self::Eventual(_) if known.is_some() && !is_eventual => return Err(BOTH_KINDS),
+            Self::Eventual(_) if (known.is_some() || transaction.has_script) && !is_eventual => {
+                return Err(BOTH_KINDS);
+            }
             Self::Eventual(home) => {
                 transaction.eventual.get_or_insert(keyspace);
                 transaction.partition = known.or(home);
@@ -338,7 +361,11 @@ fn home_of(
     let is_eventual = ring.eventual_keyspaces().has(keyspace) && uses_keys(spec);
     let partitioning =
         if is_eventual { ring.partitioning_for(keyspace) } else { ring.partitioning() };
-    let home = partition_of(spec, args, keyspace, partitioning).and_then(|home| {
+    let home = partition_of(spec, args, keyspace, partitioning);
+    if spec.runs_script() && home == Ok(None) && partitioning.whole(keyspace).is_none() {
+        return Ok(Home::Scripted);
+    }
+    let home = home.and_then(|home| {
         // Without keys, it uses all keys of its keyspace, or of all keyspaces.
         let one = partitioning.partitions() == 1;
         let all = matches!(spec.id, FLUSHALL | SWAPDB) || spec.scope == Scope::Scan;

@@ -5,6 +5,7 @@
 //! deadlines are the exception: see [`fields`].
 
 mod fields;
+mod functions;
 mod streams;
 
 use std::collections::BTreeMap;
@@ -129,6 +130,7 @@ fn save(connection: &mut Connection, out: &mut impl io::Write) -> io::Result<u64
             }
         }
     }
+    functions::save(connection, out)?;
     out.flush()?;
     let keys = bar.position();
     bar.finish_and_clear();

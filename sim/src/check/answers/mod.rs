@@ -7,6 +7,7 @@ pub mod delivered;
 pub mod exactly_once;
 pub mod heard;
 pub mod linearizable;
+pub mod one_holder;
 pub mod popped;
 pub mod replay;
 pub mod reply_matches_commit;

@@ -1,9 +1,9 @@
 //! **`WholeTransaction`**: no client sees part of a transaction.
 //!
-//! Some keys are only written together, by transactions that give all of them the same value. So
-//! every answer about all of them has equal values.
+//! Some keys are only written together, by transactions and scripts that give all of them the same
+//! value. So every answer about all of them has equal values.
 //!
-//! Finds: `TransactionSeenHalfDone`.
+//! Finds: `TransactionSeenHalfDone`, `ScriptSeenHalfDone`, `AbortedScriptKept`.
 
 use driftless_core::resp::{Value, decode};
 

@@ -12,6 +12,7 @@ mod notices;
 pub(super) mod other_commands;
 mod permanent_keys;
 mod reply;
+mod scripts;
 mod streams;
 mod strings;
 mod subscribers;

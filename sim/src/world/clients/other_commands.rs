@@ -50,6 +50,10 @@ pub(in crate::world) enum OnAnswer {
     Executed(i64),
     /// Check the keys that are written together.
     Together,
+    /// The client has the lock with this token, if no other has it.
+    Locked(usize),
+    /// Count it, if the script has passed its limit.
+    Undone,
     /// Check the number of items in the answer.
     Items,
     /// Check the deadline of a field that was just set.
@@ -69,6 +73,10 @@ impl World {
         }
         if self.options.workload.subscribers > 0 && self.chances.channels.chance(1, 4) {
             self.publish(client);
+            return true;
+        }
+        if self.wants_script() {
+            self.use_scripts(client);
             return true;
         }
         let collections = self.options.workload.collections;
@@ -138,6 +146,8 @@ impl World {
             OnAnswer::Watched => self.watched(client, answer),
             OnAnswer::Counted => self.counted(client, answer),
             OnAnswer::Together => self.read_whole(client, answer),
+            OnAnswer::Locked(token) => self.locked(token, answer),
+            OnAnswer::Undone => self.undone(answer),
             OnAnswer::Items => self.check_bounded(answer),
             OnAnswer::Cache(meaning) => self.cache_answered(client, meaning, answer),
             OnAnswer::FieldSet => self.check_field(answer),

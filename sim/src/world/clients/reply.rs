@@ -74,7 +74,7 @@ fn one(bytes: &[u8]) -> Result<(Reply, usize), String> {
 /// Classifies errors: most promise that nothing was written, `UNKNOWN` promises nothing, and others
 /// come from the command itself.
 fn error(line: &[u8]) -> Reply {
-    const REFUSALS: [&[u8]; 10] = [
+    const REFUSALS: [&[u8]; 12] = [
         b"TRYAGAIN",
         b"CLUSTERDOWN",
         b"NOREPLICAS",
@@ -85,6 +85,9 @@ fn error(line: &[u8]) -> Reply {
         b"NOAUTH",
         b"NOPERM",
         b"OOM",
+        // A script is denied its only write, or is killed before it.
+        b"ERR ACL failure in script",
+        b"ERR Script killed",
     ];
     if line.starts_with(b"UNKNOWN") {
         return Reply::Unknown;

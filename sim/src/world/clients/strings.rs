@@ -96,7 +96,11 @@ impl World {
             Kind::Increment => &[b"INCRBY", key, digits],
             Kind::Append => &[b"APPEND", key, &value],
         };
-        self.send_command(client, parts, (first, 1), String::new());
+        if self.wants_script() {
+            self.send_in_script(client, parts, (first, 1));
+        } else {
+            self.send_command(client, parts, (first, 1), String::new());
+        }
         self.pool.give(value);
     }
 

@@ -5,6 +5,7 @@ use driftless_core::PartitionId;
 use driftless_core::store::Version;
 
 use super::other_commands::OnAnswer;
+use crate::check::OperationId;
 use crate::check::watch_guarantees::{self, ChangesRequest, WatchedChanges};
 use crate::coverage::Situation;
 use crate::world::World;
@@ -81,6 +82,9 @@ impl World {
             _ => &["FLUSHDB"],
         };
         let parts: Vec<_> = words.iter().map(|word| word.as_bytes()).collect();
+        if parts.len() > 1 && self.wants_script() {
+            return self.send_in_script(client, &parts, (OperationId(0), 0));
+        }
         self.send_unrecorded(client, &parts, OnAnswer::ManyKeys);
     }
 

@@ -7,7 +7,7 @@ use driftless_core::store::{Content, Kind};
 use driftless_core::{Key, Keyspace};
 
 use super::other_commands::OnAnswer;
-use crate::check::{liveness, popped};
+use crate::check::{OperationId, liveness, popped};
 use crate::coverage::Situation;
 use crate::queue::{MS, SECOND};
 use crate::world::{SimEvent, World};
@@ -127,7 +127,11 @@ impl World {
         let (list, last) = (if renames { OTHER } else { LAST }.as_bytes(), LAST.as_bytes());
         let mut parts: Vec<&[u8]> = vec![b"RPUSH", list];
         parts.extend(waiting.iter().map(|_| b"x".as_slice()));
-        self.send_unrecorded(pusher, &parts, OnAnswer::Nothing);
+        if self.has_scripts() {
+            self.send_in_script(pusher, &parts, (OperationId(0), 0));
+        } else {
+            self.send_unrecorded(pusher, &parts, OnAnswer::Nothing);
+        }
         if renames {
             self.send_unrecorded(pusher, &[b"RENAME", list, last], OnAnswer::Nothing);
         }

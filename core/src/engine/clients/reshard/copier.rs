@@ -29,6 +29,8 @@ use crate::time::{Instant, Span, Stamp};
 const SCANNED: usize = 64;
 /// After this many passes, further ones will not get shorter.
 const MOST_PASSES: u32 = 4;
+/// Bytes of scripts in one import. They are copied under the seal, so few imports are better.
+const SCRIPTS_AT_ONCE: usize = 1 << 20;
 /// The least time between two passes, and between two tries of an import.
 const PAUSE: Span = Span::millis(10);
 
@@ -270,6 +272,11 @@ impl Copier {
             for (id, stream) in &mut self.streams {
                 let mut last = Batch { seal, ..Batch::default() };
                 if context.partitioning.partition_of_slot(self.to.slots_of(*id).0) == self.source {
+                    // An earlier seal may have copied scripts that are flushed by now.
+                    let has_any = replica.store.len(Keyspace::SCRIPTS) > 0;
+                    if has_any || context.ring.level() >= Level::SCRIPTS {
+                        stream.add_scripts(&replica.store);
+                    }
                     replica.store.export(EVENTS_SETTING, 0, usize::MAX, &mut last.records);
                     if replica.store.get(CLOSED).is_some() {
                         replica.store.export(CLOSED, 0, usize::MAX, &mut last.records);
@@ -340,6 +347,20 @@ impl Pass {
 }
 
 impl Stream {
+    /// Adds imports that replace all scripts and functions with those of a store.
+    fn add_scripts(&mut self, store: &Store) {
+        let keyspace = Keyspace::SCRIPTS;
+        self.batches.push_back(Batch { records: Import::clear(keyspace), ..Batch::default() });
+        let mut batch = Batch::default();
+        store.scan(keyspace, 0, usize::MAX, &mut |name, _| {
+            store.export(Key { keyspace, name }, 0, usize::MAX, &mut batch.records);
+            if batch.records.len() >= SCRIPTS_AT_ONCE {
+                self.batches.push_back(core::mem::take(&mut batch));
+            }
+        });
+        self.batches.extend(Some(batch).filter(|batch| !batch.records.is_empty()));
+    }
+
     /// A batch that was never sent, and costs less than `most`.
     fn open_batch(&mut self, most: usize) -> &mut Batch {
         let sent = self.batches.len() == 1 && self.sent_at.is_some();

@@ -9,6 +9,7 @@ use driftless_core::rdb::{self, HashField};
 use driftless_core::rng::Chance;
 
 use crate::same_as_redis::encoded::{DIGESTS, ENCODINGS};
+use crate::same_as_redis::scripts;
 use crate::same_as_redis::version::Known;
 
 /// A command and its row in the table.
@@ -85,6 +86,14 @@ impl Maker<'_> {
                 11..=14 => self.on_a_field(&mut commands),
                 399 | 400 => self.on_streams(&mut commands),
                 397 | 398 => self.on_encoded_values(&mut commands),
+                394..=396 => {
+                    let (key, value) = (self.one_of(&KEYS), self.one_of(&VALUES));
+                    commands.extend(scripts::series(key, value, &mut self.chance));
+                }
+                360..394 => {
+                    let command = self.command(&["multi", "watch"]);
+                    commands.push(scripts::within_script(command, &mut self.chance));
+                }
                 _ => commands.push(self.command(&["multi", "watch"])),
             }
         }

@@ -4,7 +4,7 @@ use driftless_core::command::Spec;
 use driftless_core::command::spec::flag;
 
 /// Commands that are not compared. A container stands for all its subcommands.
-const LEFT_OUT: [(&str, &str); 20] = [
+const LEFT_OUT: [(&str, &str); 22] = [
     ("acl", "the permissions of users have their own tests"),
     ("asking", "one node of Redis is no cluster"),
     ("auth", "the servers have no passwords"),
@@ -14,6 +14,7 @@ const LEFT_OUT: [(&str, &str); 20] = [
     ("command|count", "the tables have other commands"),
     ("command|docs", "the texts are our own"),
     ("command|list", "the tables have other commands"),
+    ("function", "libraries need code, so they are compared in series of their own"),
     ("hello", "it shows the version"),
     ("info", "it shows internals of a server"),
     ("lastsave", "nodes save every write"),
@@ -24,6 +25,7 @@ const LEFT_OUT: [(&str, &str); 20] = [
     ("reset", "it returns to RESP2"),
     ("role", "one node of Redis is no cluster"),
     ("scan", "the cursors differ"),
+    ("script", "scripts need code, so they are compared in series of their own"),
     ("wait", "one node of Redis is no cluster"),
 ];
 
@@ -83,7 +85,8 @@ const MEANT: [Meant; 10] = [
         command: "command|info",
         fits: |redis, _| OTHER_ROWS.iter().any(|row| redis.contains(row)),
         why: "COMMAND INFO: Redis 7.0 has other hints about MSETNX and RANDOMKEY, and other \
-              numbers of arguments for ZRANK and COMMAND GETKEYS; the notes on SORT are our own",
+              numbers of arguments for ZRANK and COMMAND GETKEYS; the notes on SORT and scripts \
+              are our own",
     },
     Meant {
         command: "command|getkeys",
@@ -132,7 +135,9 @@ const MEANT: [Meant; 10] = [
 const _: () = assert!(MEANT.len() <= 30, "differences are the exception");
 
 /// Names in the answer of `COMMAND INFO`.
-const OTHER_ROWS: [&str; 7] = [
+const OTHER_ROWS: [&str; 9] = [
+    "\neval",
+    "\nfcall",
     "\ncommand|getkeys",
     "\nmsetnx\r",
     "\nrandomkey\r",

@@ -8,6 +8,7 @@ mod commands;
 mod encoded;
 mod kills;
 mod meant;
+mod scripts;
 mod servers;
 mod spread;
 mod streams;

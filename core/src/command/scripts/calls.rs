@@ -1,0 +1,451 @@
+//! `redis.call`: the commands of a script.
+//!
+//! A call runs the same function as the command of a client, and counts steps for its work. These
+//! counts decide where a script passes its limit. So they are part of the format of the log.
+
+use alloc::string::ToString as _;
+use alloc::sync::Arc;
+use alloc::vec::Vec;
+use core::cell::Cell;
+
+use driftless_lua::{Run, Value};
+
+use crate::command::access::User;
+use crate::command::budget::Budget;
+use crate::command::closed::{CLOSED, meets_closed};
+use crate::command::connection::{put_denied, selected};
+use crate::command::long::keys_of;
+use crate::command::moments::{may_name_moment, shift_moments};
+use crate::command::run::{self, Apply, Applying, Found, Keys, Outcome, Reading, Refusal, Stop};
+use crate::command::scope::Scope;
+use crate::command::scripts::envelope::{Envelope, Retry};
+use crate::command::scripts::redis_table::raise;
+use crate::command::scripts::script::MOST_MEMORY;
+use crate::command::scripts::shebang::Flags;
+use crate::command::scripts::values::{Allowance, TooLarge, VALUE_BYTES, to_lua};
+use crate::command::sort::strays;
+use crate::command::sorted_sets::ScoreText;
+use crate::command::spec::Spec;
+use crate::command::spec::flag::{ADMIN, BLOCKING, DENYOOM, NOSCRIPT};
+use crate::command::table::{Unresolved, resolve};
+use crate::command::transaction::may_join;
+use crate::command::{ScanOptions, exceeds_level, read_with_skew};
+use crate::ids::Keyspace;
+use crate::resp::{self, Args, ArgsBuffer, Proto, Reply};
+use crate::store::Store;
+use crate::time::WallTime;
+
+/// Steps that a call counts by itself, and for each item that it visits or key that it saves.
+const CALL_STEPS: u64 = 100;
+const ITEM_STEPS: u64 = 20;
+/// Bytes of its arguments and its answer that count as a step.
+const STEP_BYTES: usize = 8;
+/// A read of up to this many items counts only its answer.
+const FEW_ITEMS: usize = 64;
+
+pub(super) const OOM: &str = "OOM command not allowed when used memory > 'maxmemory'.";
+const NO_ARGUMENT: &str = "ERR Please specify at least one argument for this redis lib call";
+const NO_STRING: &str = "ERR Lua redis lib command arguments must be strings or integers";
+const UNKNOWN: &str = "ERR Unknown Redis command called from script";
+const ARITY: &str = "ERR Wrong number of args calling Redis command from script";
+const NOT_ALLOWED: &str = "ERR This Redis command is not allowed from script";
+const READ_ONLY: &str = "ERR Write commands are not allowed from read-only scripts.";
+const EVENTUAL: &str = "ERR a script cannot use an eventual keyspace";
+const CROSS_SLOT: &str = "CROSSSLOT The script uses keys of another partition: give all its keys \
+                          one {hash tag}, or use a keyspace of --whole-keyspaces, such as SELECT 1";
+
+/// Their answers differ from replica to replica.
+const OF_ONE_REPLICA: [&str; 3] = ["memory|usage", "object|freq", "object|idletime"];
+
+/// A message that a script has published.
+#[derive(Debug)]
+pub(crate) struct Publication {
+    /// PUBLISH or SPUBLISH, with its arguments: [`Args::put`].
+    pub(crate) command: Vec<u8>,
+}
+
+/// The keys that a script works on.
+#[derive(Debug)]
+pub(super) enum Access<'a> {
+    Read {
+        store: &'a Store,
+        reading: Reading<'a>,
+    },
+    /// The journal of the store is open.
+    Write {
+        store: &'a mut Store,
+        applying: Applying<'a>,
+        budget: &'a Budget,
+        published: &'a mut Vec<Publication>,
+    },
+}
+
+/// Why a script ends in a way that it cannot catch.
+#[derive(Clone, Copy, Debug)]
+pub(super) enum Halt {
+    Steps,
+    Memory,
+    /// The write would build more than this many bytes.
+    Budget(usize),
+    Overdue,
+    Retry(Retry),
+}
+
+impl From<TooLarge> for Halt {
+    fn from(_: TooLarge) -> Self {
+        Self::Memory
+    }
+}
+
+/// Why a call has no answer of its command.
+enum Failed {
+    Refused(&'static str),
+    Halted(Halt),
+}
+
+impl From<&'static str> for Failed {
+    fn from(text: &'static str) -> Self {
+        Self::Refused(text)
+    }
+}
+
+impl From<Halt> for Failed {
+    fn from(halt: Halt) -> Self {
+        Self::Halted(halt)
+    }
+}
+
+/// A script as the sender of commands.
+#[derive(Debug)]
+pub(super) struct Caller {
+    envelope: Envelope<'static>,
+    /// The name and the rights of the client's user, unless it may do all.
+    user: Option<(Vec<u8>, Arc<User>)>,
+    keyspace: Keyspace,
+    /// The version of the protocol in which it gets answers.
+    pub(super) proto: Proto,
+    may_write: bool,
+    /// Whether growing writes are refused. After its first write, a script may go on.
+    lacks_room: bool,
+    /// Changes with each call.
+    chance: u64,
+    /// Reused memory for a command, and for its answer.
+    places: ArgsBuffer,
+    words: Vec<u8>,
+    answer: Vec<u8>,
+}
+
+impl Caller {
+    /// `flags` are those of a shebang or a function. `only_reads`: the command forbids writes.
+    pub(super) fn new(
+        envelope: Envelope<'_>,
+        user: Option<Arc<User>>,
+        keyspace: Keyspace,
+        (flags, only_reads): (Option<Flags>, bool),
+        chance: u64,
+    ) -> Self {
+        Self {
+            envelope: envelope.without_strings(),
+            user: user.map(|user| (envelope.user.to_vec(), user)),
+            keyspace,
+            proto: Proto::Resp2,
+            may_write: !only_reads && !flags.is_some_and(Flags::forbid_writes),
+            lacks_room: envelope.is_full && flags.is_none(),
+            chance,
+            places: ArgsBuffer::default(),
+            words: Vec::new(),
+            answer: Vec::new(),
+        }
+    }
+
+    pub(super) fn most_steps(&self) -> u64 {
+        self.envelope.steps
+    }
+
+    /// `redis.call`, or `redis.pcall` if it is `protected`.
+    pub(super) fn call(
+        &mut self,
+        run: &mut Run,
+        protected: bool,
+        access: &mut Access<'_>,
+    ) -> Result<(), Halt> {
+        let (mut places, mut words) =
+            (core::mem::take(&mut self.places), core::mem::take(&mut self.words));
+        let mut answer = core::mem::take(&mut self.answer);
+        answer.clear();
+        let reply = &mut Reply::new(&mut answer, self.proto).within(MOST_MEMORY);
+        let done = compose(run, &mut places, &mut words)
+            .and_then(|()| self.carry_out(&places.args(&words), access, reply));
+        let items = match done {
+            Ok(items) => items as u64,
+            Err(Failed::Halted(halt)) => return Err(halt),
+            Err(Failed::Refused(text)) => {
+                reply.error(text);
+                0
+            }
+        };
+        let bytes = words.len() + answer.len() + run.arguments().len() * VALUE_BYTES;
+        run.charge(CALL_STEPS + items.saturating_mul(ITEM_STEPS) + (bytes / STEP_BYTES) as u64);
+        let (value, _) = resp::decode(&answer).ok().flatten().expect("a command has one answer");
+        match value {
+            resp::Value::Error(text) if !protected => raise(run, text),
+            value => {
+                let value = to_lua(run, value, self.proto, &mut Allowance(MOST_MEMORY))?;
+                run.answer(&[value]);
+            }
+        }
+        (self.places, self.words, self.answer) = (places, words, answer);
+        Ok(())
+    }
+
+    /// `redis.acl_check_cmd`.
+    pub(super) fn check_rights(&mut self, run: &mut Run) -> Result<(), Halt> {
+        let (mut places, mut words) = (ArgsBuffer::default(), Vec::new());
+        let allowed = compose(run, &mut places, &mut words).and_then(|()| {
+            let args = places.args(&words);
+            let spec = self.resolve(&args).map_err(|text| match text {
+                ARITY => "ERR Wrong number of args for redis.acl_check_cmd()",
+                _ => "ERR Invalid command passed to redis.acl_check_cmd()",
+            })?;
+            Ok(self.user.as_ref().is_none_or(|(_, user)| user.check(spec, &args).is_ok()))
+        });
+        run.charge(CALL_STEPS + (words.len() / STEP_BYTES) as u64);
+        match allowed {
+            Ok(allowed) => run.answer(&[Value::from(allowed)]),
+            Err(Failed::Refused(text)) => raise(run, text.as_bytes()),
+            Err(Failed::Halted(halt)) => return Err(halt),
+        }
+        Ok(())
+    }
+
+    /// The row of a command. One of a later level is unknown, as it is to replicas of this level.
+    fn resolve(&self, args: &Args<'_>) -> Result<&'static Spec, &'static str> {
+        let is_known = |spec: &Spec| !exceeds_level(spec, args, self.envelope.level);
+        match resolve(args) {
+            Ok(spec) if is_known(spec) => Ok(spec),
+            Err(Unresolved::Arity(spec)) if is_known(spec) => Err(ARITY),
+            Ok(_) | Err(_) => Err(UNKNOWN),
+        }
+    }
+
+    /// Checks a command and runs it. Returns the items that it has visited.
+    fn carry_out(
+        &mut self,
+        args: &Args<'_>,
+        access: &mut Access<'_>,
+        reply: &mut Reply<'_>,
+    ) -> Result<usize, Failed> {
+        let spec = self.resolve(args)?;
+        // A command that waits does not do so here, as in a transaction.
+        let is_barred = spec.has(NOSCRIPT) && !spec.has(BLOCKING) || spec.has(ADMIN);
+        if is_barred || OF_ONE_REPLICA.contains(&spec.name) {
+            return Err(NOT_ALLOWED.into());
+        }
+        if let Some((name, user)) = &self.user
+            && let Err(denied) = user.check(spec, args)
+        {
+            let mut text = Vec::new();
+            put_denied(spec, denied, name, &mut Reply::new(&mut text, Proto::Resp2));
+            let reason = text.trim_ascii_end().splitn(2, |byte| *byte == b' ').last();
+            reply.error_bytes(&[b"ERR ACL failure in script: ", reason.unwrap_or_default()]);
+            return Ok(0);
+        }
+        if spec.replicates() && !self.may_write {
+            return Err(READ_ONLY.into());
+        }
+        if !may_join(spec) {
+            return self.run_without_keys(spec, args, access, reply).map(|()| 0);
+        }
+        self.check_keys(spec, args, access.store())?;
+        self.chance = xxhash_rust::xxh3::xxh3_64(&self.chance.to_le_bytes());
+        match spec.run {
+            run::Run::Read(_) => Ok(self.read(spec, args, access, reply)?),
+            _ if self.lacks_room && spec.has(DENYOOM) => Err(OOM.into()),
+            _ => {
+                self.lacks_room = false;
+                Ok(self.write(spec, args, access, reply)?)
+            }
+        }
+    }
+
+    /// Refuses a command that needs keys which the partition does not have.
+    fn check_keys(&mut self, spec: &Spec, args: &Args<'_>, store: &Store) -> Result<(), Failed> {
+        let Envelope { partitioning, partition, eventual, .. } = self.envelope;
+        let mut may_move = core::mem::take(&mut self.envelope.may_move);
+        if spec.keys.is_empty() && matches!(spec.run, run::Run::Write(_)) {
+            // The journal would have to hold all keys.
+            return Err(NOT_ALLOWED.into());
+        }
+        if eventual.has(self.keyspace) {
+            return Err(EVENTUAL.into());
+        }
+        let is_whole = partitioning.whole(self.keyspace) == Some(partition);
+        if spec.keys.is_empty() && !is_whole {
+            return Err(CROSS_SLOT.into());
+        }
+        for key in keys_of(spec, args, self.keyspace) {
+            match partitioning.home_of(key) {
+                _ if eventual.has(key.keyspace) => return Err(EVENTUAL.into()),
+                home if home == partition => may_move = false,
+                home if may_move => return Err(Halt::Retry(Retry::At(home)).into()),
+                _ => return Err(CROSS_SLOT.into()),
+            }
+        }
+        if let Some(text) = strays(spec, args, partition, &partitioning).filter(|_| !is_whole) {
+            return Err(text.into());
+        }
+        if meets_closed(spec, self.keyspace, args, store) { Err(CLOSED.into()) } else { Ok(()) }
+    }
+
+    fn run_without_keys(
+        &mut self,
+        spec: &'static Spec,
+        args: &Args<'_>,
+        access: &mut Access<'_>,
+        reply: &mut Reply<'_>,
+    ) -> Result<(), Failed> {
+        match (spec.name, args.len()) {
+            ("ping", 1) => reply.simple("PONG"),
+            ("ping" | "echo", 2) => reply.bulk(args.at(1)),
+            ("ping", _) => Unresolved::Arity(spec).put(args, reply),
+            ("select", _) => {
+                self.keyspace = selected(args)?;
+                reply.ok();
+            }
+            ("time", _) => {
+                let millis = access.now().shifted(-access.store().skew()).0;
+                reply.array(2);
+                for part in [millis / 1_000, millis % 1_000 * 1_000] {
+                    reply.bulk(part.to_string().as_bytes());
+                }
+            }
+            _ if spec.scope == Scope::Publish => {
+                access.claim(args.encoded_len() + 4 * VALUE_BYTES)?;
+                let Access::Write { published, .. } = access else {
+                    return Err(Halt::Retry(Retry::AsWrite).into());
+                };
+                let mut command = Vec::new();
+                args.put(&mut command);
+                published.push(Publication { command });
+                reply.integer(0);
+            }
+            _ => return Err(NOT_ALLOWED.into()),
+        }
+        Ok(())
+    }
+
+    /// A read only tells whether it visits more items than it may. So this allows it twice as many
+    /// again and again.
+    fn read(
+        &self,
+        spec: &'static Spec,
+        args: &Args<'_>,
+        access: &Access<'_>,
+        reply: &mut Reply<'_>,
+    ) -> Result<usize, Halt> {
+        let (store, unused) = (access.store(), Cell::new(Found::default()));
+        let reading = match *access {
+            Access::Read { reading, .. } => reading,
+            Access::Write { applying: Applying { now, bug, .. }, .. } => {
+                Reading { log: now, clock: now, chance: 0, found: &unused, steps: 0, bug }
+            }
+        };
+        let (before, mut steps) = (reading.found.get(), FEW_ITEMS);
+        loop {
+            let reading = (Reading { chance: self.chance, steps, ..reading }, store.skew());
+            match read_with_skew(spec, self.keyspace, args, reading, store, reply) {
+                Outcome::Done => break,
+                Outcome::Overdue => return Err(Halt::Overdue),
+                Outcome::Long => steps = steps.saturating_mul(2),
+            }
+            reading.0.found.set(before);
+        }
+        let walked = match spec.name {
+            "keys" => usize::MAX,
+            "scan" => ScanOptions::parse(args).map_or(0, |options| options.count),
+            _ => 0,
+        };
+        Ok(steps - FEW_ITEMS + walked.min(store.len(self.keyspace) as usize))
+    }
+
+    fn write(
+        &self,
+        spec: &'static Spec,
+        args: &Args<'_>,
+        access: &mut Access<'_>,
+        reply: &mut Reply<'_>,
+    ) -> Result<usize, Halt> {
+        access.claim(args.bytes_len() + args.len() * VALUE_BYTES)?;
+        let Access::Write { store, applying, budget, .. } = access else {
+            return Err(Halt::Retry(Retry::AsWrite));
+        };
+        let (keyspace, visited) = (self.keyspace, &Cell::new(0));
+        for key in keys_of(spec, args, keyspace) {
+            if store.save(key) {
+                visited.update(|visited| visited + 1);
+            }
+        }
+        let (mut places, mut bytes) = (ArgsBuffer::default(), Vec::new());
+        let skew = if may_name_moment(spec, args) { store.skew() } else { 0 };
+        let shifted = if skew == 0 { None } else { shift_moments(spec, args, skew) };
+        let args = &shifted.map_or(*args, |words| {
+            places.compose(&mut bytes, &words.iter().map(AsRef::as_ref).collect::<Vec<_>>())
+        });
+        let spec = if skew == 0 { spec } else { resolve(args).unwrap_or(spec) };
+        let run::Run::Write(run) = spec.run else { unreachable!("it reads or writes keys") };
+        let applying = Applying { steps: usize::MAX, visited, ..*applying };
+        let keys = Keys { store, keyspace, applying, spec, budget, notes: None };
+        match run(args, Apply::to(keys), reply) {
+            Ok(()) => {}
+            Err(Stop::OverBudget(most)) => return Err(Halt::Budget(most)),
+            Err(stop) => Refusal { spec, stop }.put(reply),
+        }
+        Ok(visited.get())
+    }
+}
+
+impl Access<'_> {
+    pub(super) fn store(&self) -> &Store {
+        match self {
+            Self::Read { store, .. } => store,
+            Self::Write { store, .. } => store,
+        }
+    }
+
+    /// The time of the log, which stands still during a script.
+    fn now(&self) -> WallTime {
+        match self {
+            Self::Read { reading, .. } => reading.clock,
+            Self::Write { applying, .. } => applying.now,
+        }
+    }
+
+    /// Claims bytes that the script has made, if it is a write.
+    pub(super) fn claim(&self, bytes: usize) -> Result<(), Halt> {
+        match self {
+            Self::Write { budget, .. } if let Err(Stop::OverBudget(most)) = budget.claim(bytes) => {
+                Err(Halt::Budget(most))
+            }
+            Self::Read { .. } | Self::Write { .. } => Ok(()),
+        }
+    }
+}
+
+/// Turns the arguments of a call into a command.
+fn compose(run: &Run, places: &mut ArgsBuffer, words: &mut Vec<u8>) -> Result<(), Failed> {
+    places.clear();
+    words.clear();
+    for value in run.arguments() {
+        let start = words.len();
+        match (value.as_string(), value.as_number()) {
+            (Some(string), _) => words.extend_from_slice(run.bytes(string)),
+            (_, Some(number)) => words.extend_from_slice(ScoreText::of(number).as_str().as_bytes()),
+            (None, None) => return Err(NO_STRING.into()),
+        }
+        if words.len() > MOST_MEMORY {
+            return Err(Halt::Memory.into());
+        }
+        places.push(start, words.len());
+    }
+    if run.arguments().is_empty() { Err(NO_ARGUMENT.into()) } else { Ok(()) }
+}

@@ -1,0 +1,110 @@
+//! What an engine prepares once for many runs: Lua's libraries, compiled texts and parsed rights.
+//!
+//! **Invariant: no result depends on what is cached here.** A text is compared in full, because two
+//! texts can have one SHA-1.
+
+use alloc::collections::BTreeMap;
+use alloc::sync::Arc;
+use alloc::vec::Vec;
+
+use driftless_lua::Program;
+
+use crate::command::access::User;
+use crate::command::scripts::redis_table::Globals;
+use crate::command::scripts::shebang::{self, Complaint, Flags};
+use crate::command::scripts::texts::{MOST_TEXT, Sha, TOO_LONG};
+use crate::store::Text;
+
+/// Bytes of the cached texts and programs. Beyond, the cache begins anew.
+const MOST_CACHED: u64 = 32 << 20;
+/// Users whose rights are cached.
+const MOST_USERS: usize = 64;
+
+/// What a text is.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) enum Source {
+    Script,
+    Library,
+}
+
+/// A text that is ready to run.
+#[derive(Clone, Debug)]
+pub(super) struct Compiled {
+    pub(super) program: Program,
+    /// The flags of a script with a shebang.
+    pub(super) flags: Option<Flags>,
+}
+
+/// The caches of one engine.
+#[derive(Debug, Default)]
+pub(crate) struct Interpreter {
+    globals: Option<Globals>,
+    programs: BTreeMap<(Source, Sha), (Vec<u8>, Compiled)>,
+    bytes: u64,
+    /// By their rules.
+    users: BTreeMap<Vec<u8>, Arc<User>>,
+}
+
+impl Interpreter {
+    pub(super) fn globals(&mut self) -> &Globals {
+        self.globals.get_or_insert_with(Globals::new)
+    }
+
+    /// Compiles a text with this SHA-1, unless it is cached.
+    pub(super) fn compiled(
+        &mut self,
+        source: Source,
+        sha: Sha,
+        text: Text<'_>,
+    ) -> Result<Compiled, Complaint> {
+        let cached = self.programs.get(&(source, sha));
+        if let Some((_, compiled)) = cached.filter(|(known, _)| Text::Whole(known) == text) {
+            return Ok(compiled.clone());
+        }
+        let text = text.to_vec();
+        let compiled = compile(source, &text)?;
+        if self.bytes > MOST_CACHED {
+            (self.programs, self.bytes) = (BTreeMap::new(), 0);
+        }
+        self.bytes += text.len() as u64 + compiled.program.memory();
+        self.programs.insert((source, sha), (text, compiled.clone()));
+        Ok(compiled)
+    }
+
+    /// For a planted bug: the script that was last compiled under a SHA-1.
+    pub(super) fn cached(&self, sha: Sha) -> Option<Compiled> {
+        self.programs.get(&(Source::Script, sha)).map(|(_, compiled)| compiled.clone())
+    }
+
+    /// The user with these rules; `None` without rules, which stands for all rights.
+    pub(super) fn user(&mut self, rules: &[u8]) -> Option<Arc<User>> {
+        if rules.is_empty() {
+            return None;
+        }
+        if !self.users.contains_key(rules) {
+            if self.users.len() == MOST_USERS {
+                self.users.clear();
+            }
+            let user = User::parse(rules).unwrap_or_else(|_| User::nobody());
+            self.users.insert(rules.to_vec(), Arc::new(user));
+        }
+        self.users.get(rules).cloned()
+    }
+}
+
+/// Reads the shebang of a text, and compiles the rest.
+pub(super) fn compile(source: Source, text: &[u8]) -> Result<Compiled, Complaint> {
+    if text.len() > MOST_TEXT {
+        return Err(TOO_LONG.into());
+    }
+    let ((flags, lua), chunk, context) = match source {
+        Source::Script => (shebang::of_script(text)?, "@user_script", "script (new function)"),
+        Source::Library => ((None, shebang::of_library(text)?.1), "@user_function", "function"),
+    };
+    match Program::compile(lua, chunk) {
+        Ok(program) => Ok(Compiled { program, flags }),
+        Err(error) => {
+            Err([b"ERR Error compiling ", context.as_bytes(), b": ", &error.message].concat())
+        }
+    }
+}

@@ -1,0 +1,154 @@
+//! Scripts and functions in Lua. `core/ARCHITECTURE.md` shows their path through a cluster.
+//!
+//! * `envelope`: the argument that an engine adds to each command that runs a script.
+//! * `texts`, `functions`: the scripts and libraries that each partition keeps.
+//! * `interpreter`: the compiled texts of an engine.
+//! * `script`: one run of a script. `calls` and `redis_table` answer it, and `values` translates.
+//! * `read`, `write`: a run as a read, or as an operation of the log. Both may span turns.
+//!
+//! **Invariant: a run depends on the store, the arguments, the stamp and the version alone.** Even
+//! its count of steps does, so a script that passes a limit does so on all replicas.
+
+mod calls;
+mod envelope;
+pub(super) mod functions;
+mod interpreter;
+mod read;
+mod redis_table;
+mod registration;
+mod script;
+mod shebang;
+pub(super) mod texts;
+mod values;
+mod write;
+
+use core::cell::Cell;
+
+pub(crate) use calls::Publication;
+pub(crate) use envelope::{Envelope, Retry};
+pub(crate) use interpreter::Interpreter;
+pub(crate) use read::ScriptRead;
+pub(crate) use script::KILLED;
+pub(super) use texts::clear_scripts;
+pub(crate) use texts::{MOST_TEXT, NOT_BUSY, Sha, UNKILLABLE, keeps_script};
+pub(crate) use write::{Effects, ScriptWrite};
+
+use crate::command::eventual::{Merging, Reason};
+use crate::command::run::{Apply, Done, Outcome, Reading, Run, Stop, View};
+use crate::command::scope::Scope;
+use crate::command::spec::access::{ACCESS, RO, RW, UPDATE};
+use crate::command::spec::category::SCRIPTING;
+use crate::command::spec::flag::{NO_MANDATORY_KEYS, NOSCRIPT, READONLY, SKIP_MONITOR, STALE};
+use crate::command::spec::{Argument, KEY, KeySpec, Places, Spec};
+use crate::command::transaction::Transaction;
+use crate::config::Bug;
+use crate::ids::Keyspace;
+use crate::resp::{Args, Reply};
+use crate::ring::Level;
+use crate::store::Store;
+use crate::time::WallTime;
+
+const FLAGS: u32 = NOSCRIPT | STALE | SKIP_MONITOR | NO_MANDATORY_KEYS;
+const DEPENDS: &str = "Depends on the script.";
+
+/// The arguments of a command that names its script with this word.
+const fn arguments(first: &'static str) -> [Argument; 4] {
+    [
+        Argument::string(first),
+        Argument::integer("numkeys"),
+        KEY.optional().multiple(),
+        Argument::string("arg").optional().multiple(),
+    ]
+}
+
+const BY_TEXT: &[Argument] = &arguments("script");
+const BY_SHA: &[Argument] = &arguments("sha1");
+const BY_NAME: &[Argument] = &arguments("function");
+
+const CHANGED: &[KeySpec] = &[KeySpec::new(Places::Counted(2), RW | ACCESS | UPDATE)];
+const READ: &[KeySpec] = &[KeySpec::new(Places::Counted(2), RO | ACCESS)];
+
+/// A command on scripts or functions. A mere look at them raises no level: below that of scripts
+/// there are none, and the engine answers by itself.
+const fn row(name: &'static str, arity: i8, run: Run, flags: u32) -> Spec {
+    let only_looks = matches!(run, Run::Read(_)) && flags & READONLY == 0;
+    let level = if only_looks { Level::FIRST } else { Level::SCRIPTS };
+    Spec::new(name, arity, run, flags).categories(SCRIPTING).level(level)
+}
+
+const fn writing(name: &'static str) -> Spec {
+    row(name, -3, Run::Write(write_script), FLAGS).keys(CHANGED).merges(REFUSED)
+}
+
+const fn reading(name: &'static str) -> Spec {
+    row(name, -3, Run::Read(read_script), FLAGS | READONLY).keys(READ).merges(REFUSED).random()
+}
+
+const REFUSED: Merging = Merging::Refused(Reason::Decides);
+
+/// The rows, by name.
+pub(super) const ROWS: &[Spec] = &[
+    writing("eval").docs("scripting", "2.6.0", "Runs a script.", DEPENDS).arguments(BY_TEXT),
+    reading("eval_ro")
+        .docs("scripting", "7.0.0", "Runs a script that only reads.", DEPENDS)
+        .arguments(BY_TEXT),
+    writing("evalsha")
+        .docs("scripting", "2.6.0", "Runs the script with this SHA-1.", DEPENDS)
+        .arguments(BY_SHA),
+    reading("evalsha_ro")
+        .docs("scripting", "7.0.0", "Runs the script with this SHA-1, which only reads.", DEPENDS)
+        .arguments(BY_SHA),
+    writing("fcall").docs("scripting", "7.0.0", "Runs a function.", DEPENDS).arguments(BY_NAME),
+    reading("fcall_ro")
+        .docs("scripting", "7.0.0", "Runs a function that only reads.", DEPENDS)
+        .arguments(BY_NAME),
+];
+
+impl Spec {
+    /// Whether the command runs a script, which may use any key of its partition.
+    #[inline]
+    pub const fn runs_script(&self) -> bool {
+        self.categories & SCRIPTING != 0 && !self.keys.is_empty()
+    }
+
+    /// Whether the command manages scripts or functions. It uses no keyspace.
+    #[inline]
+    pub(crate) const fn manages_scripts(&self) -> bool {
+        self.categories & SCRIPTING != 0 && self.keys.is_empty()
+    }
+}
+
+/// Whether a write is a script, or a transaction with one.
+pub(super) fn has_script(spec: &Spec, args: &Args<'_>) -> bool {
+    spec.runs_script()
+        || spec.scope == Scope::Exec && Transaction::parse(args).is_ok_and(|it| it.has_script())
+}
+
+/// EVAL, EVALSHA and FCALL. A function cannot span turns, so [`ScriptWrite`] takes over.
+fn write_script<'a>(args: &Args<'a>, apply: Apply<'_>, _: &mut Reply<'_>) -> Done<'a> {
+    Envelope::of(args)?;
+    apply.keys()?;
+    Err(Stop::Long)
+}
+
+/// Their forms that only read. [`ScriptRead`] takes over.
+fn read_script<'a>(args: &Args<'a>, _: &View<'_>, _: &mut Reply<'_>) -> Done<'a> {
+    Envelope::of(args)?;
+    Err(Stop::Long)
+}
+
+/// Answers a read of scripts or functions as a partition that has none.
+pub(crate) fn read_without_scripts(spec: &'static Spec, args: &Args<'_>, reply: &mut Reply<'_>) {
+    let (now, found) = (WallTime(0), &Cell::default());
+    let reading = Reading { log: now, clock: now, chance: 0, found, steps: 0, bug: Bug::None };
+    let outcome = crate::command::read(spec, Keyspace(0), args, reading, &Store::new(0), reply);
+    assert_eq!(outcome, Outcome::Done, "an empty store answers at once");
+}
+
+/// The steps of Lua that take as long as a write takes for one item.
+const STEPS_AN_ITEM: u64 = 400;
+
+/// The steps that a script takes in one turn, if the writes of a turn may visit this many items.
+fn steps_of_turn(items: usize) -> u64 {
+    (items.max(1) as u64).saturating_mul(STEPS_AN_ITEM)
+}

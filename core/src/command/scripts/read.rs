@@ -1,0 +1,69 @@
+//! A script as a read: `EVAL_RO`, `FCALL_RO`, and the trial of any other script.
+
+use core::cell::Cell;
+
+use crate::command::run::{Found, Outcome, Reading};
+use crate::command::scripts::calls::Access;
+use crate::command::scripts::interpreter::Interpreter;
+use crate::command::scripts::script::{Progress, Script};
+use crate::command::scripts::steps_of_turn;
+use crate::command::transaction::Queued;
+use crate::config::Bug;
+use crate::resp::Reply;
+use crate::store::Store;
+use crate::time::WallTime;
+
+/// A read that runs a script. The store must not change between its turns.
+#[derive(Debug)]
+pub(crate) struct ScriptRead {
+    /// `None` before its first turn.
+    script: Option<Script>,
+    /// See [`Reading`].
+    log: WallTime,
+    clock: WallTime,
+    chance: u64,
+    bug: Bug,
+    /// The keys that it has looked up.
+    pub(crate) found: Cell<Found>,
+}
+
+impl ScriptRead {
+    pub(crate) fn new(Reading { log, clock, chance, bug, .. }: Reading<'_>) -> Self {
+        Self { script: None, log, clock, chance, bug, found: Cell::default() }
+    }
+
+    /// Goes on for as long as it takes writes to visit `items`. [`Outcome::Long`]: it needs another
+    /// turn.
+    pub(crate) fn resume(
+        &mut self,
+        command: &Queued<'_>,
+        items: usize,
+        store: &Store,
+        interpreter: &mut Interpreter,
+        reply: &mut Reply<'_>,
+    ) -> Outcome {
+        let Self { log, clock, chance, bug, .. } = *self;
+        let script = match &mut self.script {
+            Some(script) => script,
+            none => match Script::begin(command, (chance, bug), store, interpreter) {
+                Ok(script) => none.insert(script),
+                Err(complaint) => {
+                    reply.error_bytes(&[&complaint]);
+                    return Outcome::Done;
+                }
+            },
+        };
+        let reading = Reading { log, clock, chance, found: &self.found, steps: 0, bug };
+        let access = &mut Access::Read { store, reading };
+        reply.bounded(|reply| match script.resume(&mut steps_of_turn(items), access, reply) {
+            Progress::Paused => Outcome::Long,
+            Progress::Overdue => Outcome::Overdue,
+            Progress::Ended | Progress::Aborted => Outcome::Done,
+        })
+    }
+
+    /// Replies with the error for SCRIPT KILL.
+    pub(crate) fn put_killed(&self, reply: &mut Reply<'_>) {
+        self.script.as_ref().expect("it has had a turn").put_killed(reply);
+    }
+}

@@ -1,0 +1,291 @@
+//! One run of a script or a function, from its command to its answer.
+
+use alloc::format;
+use alloc::string::ToString as _;
+use alloc::vec::Vec;
+
+use driftless_lua::{Inputs, Limit, Limits, Position, Run, Stop, Value};
+
+use crate::command::numbers::parse_integer;
+use crate::command::scripts::calls::{Access, Caller, Halt, OOM};
+use crate::command::scripts::envelope::{Envelope, Retry};
+use crate::command::scripts::functions::Described;
+use crate::command::scripts::interpreter::{Compiled, Interpreter, Source};
+use crate::command::scripts::redis_table::Function;
+use crate::command::scripts::registration::register;
+use crate::command::scripts::shebang::Complaint;
+use crate::command::scripts::texts::{Sha, Shelf, text_of};
+use crate::command::scripts::values::{Allowance, ResultWriter, TooLarge};
+use crate::command::spec::Spec;
+use crate::command::spec::flag::READONLY;
+use crate::command::texts::NOT_INTEGER;
+use crate::command::transaction::Queued;
+use crate::config::{Bug, planted};
+use crate::resp::{Args, Reply, Size};
+use crate::store::{Store, Text};
+
+/// Bytes of the memory of a run. Its arguments, its result and each call have the same limit.
+pub(super) const MOST_MEMORY: usize = 64 << 20;
+
+pub(crate) const KILLED: &str = "ERR Script killed by user with SCRIPT KILL...";
+const NO_SCRIPT: &str = "NOSCRIPT No matching script. Please use EVAL.";
+const NO_FUNCTION: &str = "ERR Function not found";
+
+/// How far a script has come.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Progress {
+    /// It has used up the steps of this turn.
+    Paused,
+    /// It has returned or failed by itself, and its answer is written. Its writes stay.
+    Ended,
+    /// It has passed a limit, and the error is written. Its writes must be undone.
+    Aborted,
+    /// It has met a key that has ended by the clock, but not yet by the log. Nothing is written.
+    Overdue,
+}
+
+/// A script that has begun.
+#[derive(Debug)]
+pub(super) struct Script {
+    run: Run,
+    /// The SHA-1 of the script in digits, or the name of the function.
+    name: Vec<u8>,
+    /// For a function, until its library has loaded.
+    loading: Option<Loading>,
+    caller: Caller,
+}
+
+/// The call that follows once a library has loaded.
+#[derive(Debug)]
+struct Loading {
+    /// The function, once it is registered.
+    callback: Option<Value>,
+    arguments: [Value; 2],
+    /// The table `redis` for the call.
+    redis: Value,
+}
+
+impl Script {
+    /// Finds and compiles the script of a command. `seed` begins its random numbers.
+    pub(super) fn begin(
+        Queued { spec, keyspace, args }: &Queued<'_>,
+        (seed, bug): (u64, Bug),
+        store: &Store,
+        interpreter: &mut Interpreter,
+    ) -> Result<Self, Complaint> {
+        let envelope = Envelope::of(args)?;
+        let is_function = spec.name.starts_with("fcall");
+        let (name, Compiled { program, flags }, keys) = if is_function {
+            let (name, compiled) = find_function(args.at(1), store, interpreter)?;
+            (name, compiled, count_keys(args, "ERR Bad number of keys provided")?)
+        } else {
+            let keys = count_keys(args, NOT_INTEGER)?;
+            let (sha, text) = find_script(spec, args, &envelope, store).ok_or(NO_SCRIPT)?;
+            let compiled = match text {
+                Some(text) => interpreter.compiled(Source::Script, sha, text)?,
+                None => planted!(None, bug, CachedScriptRun => interpreter.cached(sha))
+                    .ok_or(NO_SCRIPT)?,
+            };
+            (sha.digits().to_vec(), compiled, keys)
+        };
+        let only_reads = spec.has(READONLY) && !envelope.is_trial;
+        if let Some(flags) = flags.filter(|flags| !flags.forbid_writes()) {
+            if only_reads {
+                return Err(
+                    b"ERR Can not execute a script with write flag using *_ro command.".into()
+                );
+            }
+            if envelope.is_full && !flags.allow_oom() {
+                return Err(OOM.into());
+            }
+        }
+        let (user, globals) = (interpreter.user(envelope.rules), interpreter.globals());
+        let limits = Limits { steps: envelope.steps, memory: MOST_MEMORY as u64 };
+        let mut run = Run::new(&globals.library, &program, Inputs { limits, seed, clock: 0.0 });
+        let arguments = lists(&mut run, args, keys).map_err(|TooLarge| too_large())?;
+        if is_function {
+            for list in arguments {
+                run.keep(list);
+            }
+            run.set_global("redis", globals.loading);
+        } else {
+            run.set_global("KEYS", arguments[0]);
+            run.set_global("ARGV", arguments[1]);
+        }
+        let loading = Loading { callback: None, arguments, redis: globals.running };
+        let caller = Caller::new(envelope, user, *keyspace, (flags, only_reads), seed);
+        Ok(Self { run, name, loading: is_function.then_some(loading), caller })
+    }
+
+    /// Goes on for about `steps` steps, and takes those that it has used from them.
+    pub(super) fn resume(
+        &mut self,
+        steps: &mut u64,
+        access: &mut Access<'_>,
+        reply: &mut Reply<'_>,
+    ) -> Progress {
+        while *steps > 0 {
+            let before = self.run.steps();
+            let progress = self.advance(*steps, access, reply);
+            *steps = steps.saturating_sub(self.run.steps() - before);
+            if let Some(progress) = progress {
+                return progress;
+            }
+        }
+        Progress::Paused
+    }
+
+    /// Replies with the error for a script that is ended from outside.
+    pub(super) fn put_killed(&self, reply: &mut Reply<'_>) {
+        self.put_error(KILLED.as_bytes(), self.run.position(), reply);
+    }
+
+    /// Runs up to the next call of the host, and answers it.
+    fn advance(
+        &mut self,
+        steps: u64,
+        access: &mut Access<'_>,
+        reply: &mut Reply<'_>,
+    ) -> Option<Progress> {
+        let halt = match self.run.resume(steps) {
+            Stop::Paused => return Some(Progress::Paused),
+            Stop::Host(number) => self.answer(Function::numbered(number), access).err()?,
+            Stop::Returned => match self.loading.take() {
+                Some(Loading { callback: Some(callback), arguments, redis }) => {
+                    self.run.set_global("redis", redis);
+                    self.run.call(callback, &arguments);
+                    return None;
+                }
+                Some(_) => {
+                    reply.error(NO_FUNCTION);
+                    return Some(Progress::Ended);
+                }
+                None => match self.put_result(access, reply) {
+                    Ok(()) => return Some(Progress::Ended),
+                    Err(halt) => halt,
+                },
+            },
+            Stop::Failed(failure) => {
+                self.put_error(&text_of_error(&self.run, failure.value), failure.position, reply);
+                return Some(Progress::Ended);
+            }
+            Stop::Exceeded(Limit::Steps) => Halt::Steps,
+            Stop::Exceeded(Limit::Memory) => Halt::Memory,
+        };
+        Some(self.halt(halt, reply))
+    }
+
+    fn answer(&mut self, function: Function, access: &mut Access<'_>) -> Result<(), Halt> {
+        let Self { run, caller, name, loading } = self;
+        match (function, loading) {
+            (Function::Register, Some(loading)) => {
+                if let Some(found) = register(run).filter(|found| found.name == *name) {
+                    run.keep(found.callback);
+                    loading.callback = Some(found.callback);
+                }
+            }
+            (Function::Call, None) => return caller.call(run, false, access),
+            (Function::ProtectedCall, None) => return caller.call(run, true, access),
+            (Function::CheckRights, None) => return caller.check_rights(run),
+            _ => function.answer(run, &mut caller.proto),
+        }
+        Ok(())
+    }
+
+    fn put_result(&mut self, access: &Access<'_>, reply: &mut Reply<'_>) -> Result<(), Halt> {
+        let (run, proto, start) = (&self.run, self.caller.proto, reply.bytes_len());
+        let mut writer = ResultWriter { run, proto, left: Allowance(MOST_MEMORY), reply };
+        let written = writer.put(run.results().first().copied().unwrap_or_default(), 0);
+        let bytes = MOST_MEMORY - writer.left.0;
+        self.run.charge(bytes as u64 / 16);
+        let claimed = written.map_err(Halt::from).and_then(|()| access.claim(bytes));
+        claimed.inspect_err(|_| reply.truncate(start))
+    }
+
+    /// Ends the script where it is.
+    fn halt(&self, halt: Halt, reply: &mut Reply<'_>) -> Progress {
+        let excess = match halt {
+            Halt::Overdue => return Progress::Overdue,
+            Halt::Retry(retry) => {
+                Retry::put(retry, reply);
+                return Progress::Ended;
+            }
+            Halt::Steps => format!("took more than {} steps", self.caller.most_steps()),
+            Halt::Memory => format!("needed more than {}", Size(MOST_MEMORY)),
+            Halt::Budget(most) => format!("would store or return more than {}", Size(most)),
+        };
+        let text = format!("ERR the script {excess}; nothing was changed");
+        self.put_error(text.as_bytes(), self.run.position(), reply);
+        Progress::Aborted
+    }
+
+    fn put_error(&self, text: &[u8], position: Option<Position>, reply: &mut Reply<'_>) {
+        let Some(Position { source, line }) = position else { return reply.error_bytes(&[text]) };
+        let (source, line) = (source.as_bytes(), line.to_string());
+        let place = [b", on ", source, b":", line.as_bytes(), b"."].concat();
+        reply.error_bytes(&[text, b" script: ", &self.name, &place]);
+    }
+}
+
+/// The text of an error that a script has raised, with its code.
+pub(super) fn text_of_error(run: &Run, error: Value) -> Complaint {
+    /// Each replica keeps the answer until the client has it.
+    const MOST_BYTES: usize = 64 << 10;
+    let mut text = match error.as_table().map(|table| run.text(run.field(table, "err"))) {
+        Some(Some(text)) => text.into_owned(),
+        Some(None) => b"ERR unknown error".to_vec(),
+        None => [b"ERR ", &run.display(error)[..]].concat(),
+    };
+    text.truncate(MOST_BYTES);
+    text
+}
+
+fn too_large() -> Complaint {
+    format!("ERR the arguments of a script have at most {}", Size(MOST_MEMORY)).into_bytes()
+}
+
+/// The number of keys. The last argument is the envelope.
+fn count_keys(args: &Args<'_>, no_number: &'static str) -> Result<usize, &'static str> {
+    match usize::try_from(parse_integer(args.at(2)).ok_or(no_number)?) {
+        Ok(count) if count <= args.len() - 4 => Ok(count),
+        Ok(_) => Err("ERR Number of keys can't be greater than number of args"),
+        Err(_) => Err("ERR Number of keys can't be negative"),
+    }
+}
+
+/// The keys and the other arguments of a command, as two tables.
+fn lists(run: &mut Run, args: &Args<'_>, keys: usize) -> Result<[Value; 2], TooLarge> {
+    let (words, mut left) = (|| args.iter().take(args.len() - 1).skip(3), Allowance(MOST_MEMORY));
+    words().try_for_each(|word| left.take(word.len()))?;
+    let mut words = words();
+    Ok([keys, usize::MAX].map(|count| {
+        let strings = words.by_ref().take(count).map(|word| run.string(word)).collect();
+        run.list(strings).into()
+    }))
+}
+
+/// The SHA-1 of the script of a command, and its text if the command or the partition has it.
+fn find_script<'a>(
+    spec: &Spec,
+    args: &Args<'a>,
+    envelope: &Envelope<'_>,
+    store: &'a Store,
+) -> Option<(Sha, Option<Text<'a>>)> {
+    if spec.name.starts_with("evalsha") {
+        let sha = Sha::parse(args.at(1))?;
+        return Some((sha, text_of(sha, store)));
+    }
+    Some((Sha(envelope.sha.try_into().ok()?), Some(Text::Whole(args.at(1)))))
+}
+
+/// The name under which a function was registered, and its library with the function's flags.
+fn find_function(
+    name: &[u8],
+    store: &Store,
+    interpreter: &mut Interpreter,
+) -> Result<(Vec<u8>, Compiled), Complaint> {
+    let function = Described::find(name, store).ok_or(NO_FUNCTION)?;
+    let code = Shelf::Library.get(&function.library, store).ok_or(NO_FUNCTION)?;
+    let Compiled { program, .. } = interpreter.compiled(Source::Library, function.sha, code)?;
+    Ok((function.name, Compiled { program, flags: Some(function.flags) }))
+}

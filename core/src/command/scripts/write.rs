@@ -1,0 +1,164 @@
+//! An operation of the log that runs scripts: one alone, or some in a transaction.
+//!
+//! A script changes the store in place, with a journal of the old values. If it needs more than the
+//! steps of a turn, the operation stays unfinished, and the replica applies it again in its next
+//! turn. It goes on where it was.
+//!
+//! **Invariant: between turns, an unfinished operation is within a script, and the journal of the
+//! store is open.**
+
+use alloc::vec::Vec;
+
+use crate::command::budget::Budget;
+use crate::command::operation::command_of;
+use crate::command::run::{Applying, Run};
+use crate::command::scope::Scope;
+use crate::command::scripts::calls::{Access, Publication};
+use crate::command::scripts::interpreter::Interpreter;
+use crate::command::scripts::script::{Progress, Script};
+use crate::command::scripts::{STEPS_AN_ITEM, steps_of_turn};
+use crate::command::transaction::{Queued, Transaction, answers_most, answers_too_long};
+use crate::config::planted;
+use crate::resp::{ArgsBuffer, Reply};
+use crate::store::Store;
+
+/// A leader that has not heard of the level of the cluster yet gives an operation no bound.
+const MOST_BUDGET: usize = 512 << 20;
+const APPLIED: &str = "the operation was read when it was applied";
+
+/// What the scripts of an operation leave to the leader.
+#[derive(Debug, Default)]
+pub(crate) struct Effects {
+    /// The keys that they may have changed. Clients may wait for them.
+    pub(crate) changed: Vec<Vec<u8>>,
+    pub(crate) published: Vec<Publication>,
+}
+
+/// The progress of an operation for which [`crate::command::apply`] has returned
+/// [`crate::command::Applied::Script`].
+#[derive(Debug, Default)]
+pub(crate) struct ScriptWrite {
+    /// `None` before its first turn.
+    budget: Option<Budget>,
+    /// The script that goes on in the next turn, and its messages.
+    paused: Option<(Script, Vec<Publication>)>,
+    /// In a transaction: the commands that have ended, and their answers.
+    place: usize,
+    answers: Vec<u8>,
+    effects: Effects,
+}
+
+/// All that an operation uses in one turn.
+struct Turn<'a> {
+    applying: Applying<'a>,
+    /// The steps that are left.
+    steps: u64,
+    store: &'a mut Store,
+    interpreter: &'a mut Interpreter,
+}
+
+impl ScriptWrite {
+    /// Whether the operation has begun and not ended.
+    pub(crate) fn is_unfinished(&self) -> bool {
+        self.paused.is_some()
+    }
+
+    /// Begins the operation, or goes on with it. `None`: nothing is answered yet, and the next turn
+    /// has to pass the same operation.
+    pub(crate) fn resume(
+        &mut self,
+        op: &[u8],
+        applying: Applying<'_>,
+        (store, interpreter): (&mut Store, &mut Interpreter),
+        buffer: &mut ArgsBuffer,
+        reply: &mut Reply<'_>,
+    ) -> Option<Effects> {
+        if !self.is_unfinished() && applying.visited.get() > applying.steps {
+            return None;
+        }
+        let command = command_of(op).expect(APPLIED);
+        let (spec, keyspace, args) = (command.spec, command.keyspace, command.args(buffer));
+        let (args, most) = (args.expect(APPLIED), steps_of_turn(applying.steps));
+        self.budget.get_or_insert_with(|| Budget::new(command.budget.min(MOST_BUDGET)));
+        let turn = &mut Turn { applying, steps: most, store, interpreter };
+        if spec.scope == Scope::Exec {
+            self.run_transaction(&Transaction::parse(&args).expect(APPLIED), turn, reply);
+        } else {
+            self.run_script(&Queued { spec, keyspace, args }, turn, reply);
+        }
+        if self.is_unfinished() {
+            // These steps do not count, or the other partitions would never get theirs.
+            return None;
+        }
+        let items = 1 + ((most - turn.steps) / STEPS_AN_ITEM) as usize;
+        applying.visited.update(|visited| visited.saturating_add(items));
+        Some(core::mem::take(self).effects)
+    }
+
+    fn run_transaction(
+        &mut self,
+        transaction: &Transaction<'_>,
+        turn: &mut Turn<'_>,
+        reply: &mut Reply<'_>,
+    ) {
+        if !self.is_unfinished() && !transaction.is_current(turn.store, turn.applying.now) {
+            return reply.null_array();
+        }
+        let (mut answers, most) = (core::mem::take(&mut self.answers), answers_most(reply.most()));
+        for command in &transaction.commands[self.place..] {
+            let is_full = answers.len() > most;
+            let own = &mut Reply::new(&mut answers, reply.proto()).within(reply.most());
+            if command.spec.runs_script() {
+                self.run_script(command, turn, own);
+            } else if is_full && matches!(command.spec.run, Run::Read(_)) {
+                answers_too_long(most, own);
+            } else {
+                let applying = Applying { steps: usize::MAX, ..turn.applying };
+                let budget = self.budget.as_ref().expect("the operation has begun");
+                let done = command.run(self.place, turn.store, applying, budget, None, own);
+                assert!(done.is_ok(), "the command has no limit of steps");
+            }
+            if self.is_unfinished() {
+                self.answers = answers;
+                return;
+            }
+            self.place += 1;
+        }
+        reply.array(transaction.commands.len());
+        reply.raw(&answers);
+    }
+
+    fn run_script(&mut self, command: &Queued<'_>, turn: &mut Turn<'_>, reply: &mut Reply<'_>) {
+        let Turn { applying, ref mut steps, ref mut store, ref mut interpreter } = *turn;
+        let begun = self.paused.take().map_or_else(
+            || {
+                let seed = store.chance(applying.version).wrapping_add(self.place as u64);
+                // The memory of a store differs from replica to replica.
+                let seed =
+                    planted!(seed, applying.bug, ScriptDrawsOwnChance => store.memory() as u64);
+                Script::begin(command, (seed, applying.bug), store, interpreter)
+                    .map(|script| (script, Vec::new()))
+            },
+            Ok,
+        );
+        let (mut script, mut published) = match begun {
+            Ok(begun) => begun,
+            Err(complaint) => return reply.error_bytes(&[&complaint]),
+        };
+        store.open_journal(applying.version);
+        let budget = self.budget.as_ref().expect("the operation has begun");
+        let access = &mut Access::Write { store, applying, budget, published: &mut published };
+        match script.resume(steps, access, reply) {
+            Progress::Paused => {
+                store.pause_journal();
+                self.paused = Some((script, published));
+            }
+            Progress::Aborted if !planted!(AbortedScriptKept, applying.bug) => store.undo_journal(),
+            Progress::Aborted | Progress::Ended => {
+                self.effects.changed.extend(store.close_journal());
+                self.effects.published.append(&mut published);
+            }
+            Progress::Overdue => unreachable!("a write knows only the time of the log"),
+        }
+    }
+}

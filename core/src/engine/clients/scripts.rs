@@ -1,0 +1,310 @@
+//! Scripts on their way from a client to their partition.
+//!
+//! A script that is not known to write is tried as a read, and its client sends nothing more
+//! meanwhile. So a script that only reads costs no entry, and an endless loop can be killed. At its
+//! first write the trial ends, and the engine sends the script as a write, now and from then on.
+
+use alloc::collections::{BTreeMap, BTreeSet};
+use alloc::vec::Vec;
+
+use xxhash_rust::xxh3::xxh3_64;
+
+use crate::command::{self, CommandId, Envelope, MOST_TEXT, Retry, Sha, Spec};
+use crate::context::{Context, writes};
+use crate::engine::clients::router::partition_of;
+use crate::engine::clients::{Asked, Clients};
+use crate::engine::partitions::Partitions;
+use crate::ids::{ClientId, Keyspace, PartitionId};
+use crate::message::{Agreed, Ticket};
+use crate::resp::{Args, ArgsBuffer, Proto};
+use crate::ring::Level;
+use crate::room::Lack;
+use crate::session::ENGINE;
+use crate::time::{Instant, Span};
+
+/// Marks the tickets of commands whose answers do not matter, instead of a client's generation.
+pub(super) const SENDER: u32 = u32::MAX - 2;
+
+const LOAD: CommandId = CommandId::named("script|load");
+const FLUSH: CommandId = CommandId::named("script|flush");
+
+/// Scripts that an engine remembers. Beyond, it forgets all.
+const MOST_REMEMBERED: usize = 10_000;
+/// The least time until a text of EVAL is sent to all partitions again: if it seems to be missing,
+/// and otherwise. A partition may have missed it, or may be about to drop it.
+const MISSING_AFTER: Span = Span::millis(1_000);
+const REFRESH_AFTER: Span = Span::millis(60_000);
+
+/// What one engine knows of scripts.
+#[derive(Debug, Default)]
+pub(super) struct Scripts {
+    trials: BTreeMap<ClientId, Trial>,
+    /// Hashes of the first arguments of commands whose scripts have written.
+    writers: BTreeSet<u64>,
+    /// When each text of EVAL was last sent to all partitions.
+    spread: BTreeMap<Sha, Instant>,
+}
+
+/// A command whose script runs as a read.
+#[derive(Debug)]
+struct Trial {
+    spec: &'static Spec,
+    /// [`Args::put`].
+    args: Vec<u8>,
+    keyspace: Keyspace,
+    proto: Proto,
+    agreed: Agreed,
+    route: Route,
+}
+
+/// Where and how a script is sent.
+#[derive(Clone, Copy, Debug)]
+struct Route {
+    partition: PartitionId,
+    /// See [`Envelope::may_move`].
+    may_move: bool,
+    as_read: bool,
+    /// The SHA-1 of the text of EVAL.
+    sha: Option<Sha>,
+}
+
+impl Scripts {
+    pub(super) fn client_gone(&mut self, client: ClientId) {
+        self.trials.remove(&client);
+    }
+}
+
+impl Clients {
+    /// Carries out EVAL or one of its relatives.
+    pub(super) fn start_script(
+        &mut self,
+        asked: &Asked<'_>,
+        partitions: &mut Partitions,
+        context: &mut Context<'_>,
+    ) {
+        let (Asked { spec, ref args, keyspace, .. }, partitioning) = (*asked, context.partitioning);
+        let home = match partition_of(spec, args, keyspace, partitioning) {
+            Ok(home) => home.or(partitioning.whole(keyspace)),
+            Err(text) => {
+                return context.reply(asked.ticket, asked.proto, |reply| reply.error(text));
+            }
+        };
+        let sha = self.spread_text(spec, args, partitions, context);
+        let is_writer = writes(spec) && self.scripts.writers.contains(&xxh3_64(args.at(1)));
+        let (partition, may_move) = (home.unwrap_or(partitioning.first()), home.is_none());
+        let route = Route { partition, may_move, as_read: may_move || !is_writer, sha };
+        self.send_script(asked, route, partitions, context);
+    }
+
+    /// Carries out a subcommand of SCRIPT or FUNCTION.
+    pub(super) fn manage_scripts(
+        &mut self,
+        asked: &Asked<'_>,
+        partitions: &mut Partitions,
+        context: &mut Context<'_>,
+    ) {
+        let Asked { spec, ref args, ticket, proto, .. } = *asked;
+        if !writes(spec) && context.ring.level() < Level::SCRIPTS && !context.ring.is_fixed() {
+            return context
+                .reply(ticket, proto, |reply| command::read_without_scripts(spec, args, reply));
+        }
+        if spec.id == FLUSH {
+            self.scripts.writers.clear();
+            self.scripts.spread.clear();
+        }
+        self.router.route(asked, partitions, context);
+    }
+
+    /// Takes the answer to a script that ran as a read. Returns false if it is to another command.
+    pub(super) fn end_trial(
+        &mut self,
+        ticket: Ticket,
+        answer: &[u8],
+        partitions: &mut Partitions,
+        context: &mut Context<'_>,
+    ) -> bool {
+        let Some(trial) = self.scripts.trials.remove(&ticket.client) else { return false };
+        let Trial { spec, keyspace, proto, agreed, route, .. } = trial;
+        let mut buffer = ArgsBuffer::default();
+        let args = buffer.decode(&trial.args).expect("it was encoded here");
+        let route = match Retry::of(answer) {
+            None => {
+                context.reply_bytes(ticket, answer);
+                return true;
+            }
+            Some(Retry::At(partition)) => Route { partition, may_move: false, ..route },
+            Some(Retry::AsWrite) => {
+                if self.scripts.writers.len() == MOST_REMEMBERED {
+                    self.scripts.writers.clear();
+                }
+                self.scripts.writers.insert(xxh3_64(args.at(1)));
+                Route { may_move: false, as_read: false, ..route }
+            }
+        };
+        let asked = Asked { spec, args, ticket, keyspace, proto, agreed, home: None };
+        self.send_script(&asked, route, partitions, context);
+        true
+    }
+
+    fn send_script(
+        &mut self,
+        asked: &Asked<'_>,
+        route: Route,
+        partitions: &mut Partitions,
+        context: &mut Context<'_>,
+    ) {
+        let Asked { spec, ticket, keyspace, proto, .. } = *asked;
+        // Only a leader lets a read span turns. A client cannot tell where keys are that it has not
+        // named, so it is not sent away.
+        let moves = asked.agreed.moves && spec.keys_in(&asked.args).next().is_some();
+        let agreed = Agreed { stale: false, moves, ..asked.agreed };
+        let is_trial = route.as_read && writes(spec);
+        let envelope = self.envelope(ticket.client, route, is_trial, context);
+        let name = [spec.name.as_bytes(), if is_trial { b"_ro" } else { b"" }].concat();
+        let mut words: Vec<&[u8]> = asked.args.iter().chain([&envelope[..]]).collect();
+        words[0] = &name;
+        if route.as_read {
+            let mut args = Vec::new();
+            asked.args.put(&mut args);
+            let trial = Trial { spec, args, keyspace, proto, agreed, route };
+            self.scripts.trials.insert(ticket.client, trial);
+            context.sessions.catch(ticket);
+        }
+        let (mut buffer, mut bytes) = (ArgsBuffer::default(), Vec::new());
+        let args = buffer.compose(&mut bytes, &words);
+        let spec = command::resolve(&args).expect("it is in the table");
+        let asked = Asked { spec, args, agreed, ..*asked };
+        self.router.ask(route.partition, &asked, 0, &args, partitions, context);
+    }
+
+    /// The envelope of a script in a transaction of a client.
+    pub(super) fn envelope_in_transaction(
+        &self,
+        (client, partition): (ClientId, PartitionId),
+        (spec, args): (&Spec, &Args<'_>),
+        context: &Context<'_>,
+    ) -> Vec<u8> {
+        let sha = has_text(spec).then(|| Sha::of(args.at(1)));
+        let route = Route { partition, may_move: false, as_read: false, sha };
+        self.envelope(client, route, false, context)
+    }
+
+    fn envelope(
+        &self,
+        client: ClientId,
+        Route { partition, may_move, sha, .. }: Route,
+        is_trial: bool,
+        context: &Context<'_>,
+    ) -> Vec<u8> {
+        let Context { ring, config, now, .. } = *context;
+        let connection = &context.sessions.client(client).expect("its command is open").connection;
+        let account = connection.account.as_ref().unwrap_or(self.users.accounts.default_account());
+        let is_free = account.user.may_do_all();
+        let rules = if is_free { Vec::new() } else { account.user.rights() };
+        let lack = |node| context.peers.rooms.lack(node, now.mono, config.timing.patience);
+        let is_full = ring.has(partition)
+            && ring.row(partition).nodes().any(|node| matches!(lack(node), Some(Lack::Full(_))));
+        let envelope = Envelope {
+            is_trial,
+            may_move,
+            is_full,
+            level: ring.level().max(Level::SCRIPTS),
+            steps: config.limits.script_steps,
+            partitioning: *context.partitioning,
+            partition,
+            eventual: ring.eventual_keyspaces(),
+            sha: sha.as_ref().map_or(&[], |sha| &sha.0),
+            user: if is_free { &[] } else { &account.name },
+            rules: &rules,
+        };
+        envelope.encode()
+    }
+
+    /// Sends the text of a queued command to all partitions, so that a later EVALSHA of the same
+    /// transaction finds it.
+    pub(super) fn spread_queued(
+        &mut self,
+        Asked { spec, args, .. }: &Asked<'_>,
+        partitions: &mut Partitions,
+        context: &mut Context<'_>,
+    ) {
+        if spec.id == LOAD {
+            self.spread(args.at(2), partitions, context);
+        } else {
+            self.spread_text(spec, args, partitions, context);
+        }
+    }
+
+    /// The SHA-1 of the text of a command, if it has one. Clients expect EVALSHA to work after
+    /// EVAL, with any keys.
+    fn spread_text(
+        &mut self,
+        spec: &Spec,
+        args: &Args<'_>,
+        partitions: &mut Partitions,
+        context: &mut Context<'_>,
+    ) -> Option<Sha> {
+        has_text(spec).then(|| self.spread(args.at(1), partitions, context))
+    }
+
+    /// Sends a text to all partitions, unless they are likely to have it. Nothing waits for that,
+    /// but later commands of this engine come behind it.
+    fn spread(
+        &mut self,
+        text: &[u8],
+        partitions: &mut Partitions,
+        context: &mut Context<'_>,
+    ) -> Sha {
+        let (sha, now, spread) = (Sha::of(text), context.now.mono, &mut self.scripts.spread);
+        // All partitions keep the same texts, so any replica here can tell.
+        let is_missing = || {
+            let replica = partitions.with_keys(context.partitioning).next();
+            replica.is_some_and(|replica| !command::keeps_script(sha, &replica.store))
+        };
+        let age = spread.get(&sha).map(|at| now.since(*at));
+        let is_due =
+            age.is_none_or(|age| age >= REFRESH_AFTER || age >= MISSING_AFTER && is_missing());
+        if is_due && text.len() <= MOST_TEXT {
+            if spread.len() == MOST_REMEMBERED {
+                spread.clear();
+            }
+            spread.insert(sha, now);
+            let (mut buffer, mut bytes) = (ArgsBuffer::default(), Vec::new());
+            let asked = unanswered(buffer.compose(&mut bytes, &[b"script", b"cache", text]));
+            for id in context.partitioning.each_partition() {
+                self.router.ask(id, &asked, 0, &asked.args, partitions, context);
+            }
+        }
+        sha
+    }
+
+    /// Sends the messages that scripts have published to the partitions of their channels.
+    #[inline]
+    pub(in crate::engine) fn publish_for_scripts(
+        &self,
+        partitions: &mut Partitions,
+        context: &mut Context<'_>,
+    ) {
+        if context.published.is_empty() || self.resharding.is_paused(context.now.mono) {
+            return;
+        }
+        let mut buffer = ArgsBuffer::default();
+        for publication in core::mem::take(context.published) {
+            let args = buffer.decode(&publication.command).expect("it was encoded here");
+            self.router.route(&unanswered(args), partitions, context);
+        }
+    }
+}
+
+/// Whether the first argument of a command is the text of a script.
+fn has_text(spec: &Spec) -> bool {
+    matches!(spec.name, "eval" | "eval_ro")
+}
+
+/// A command of the engine itself, whose answer does not matter.
+fn unanswered(args: Args<'_>) -> Asked<'_> {
+    let spec = command::resolve(&args).expect("it is in the table");
+    let ticket = Ticket { client: ENGINE, generation: SENDER, sequence: 0, part: 0 };
+    let (keyspace, proto, agreed) = (Keyspace(0), Proto::Resp2, Agreed::default());
+    Asked { spec, args, ticket, keyspace, proto, agreed, home: None }
+}

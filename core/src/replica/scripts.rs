@@ -1,0 +1,165 @@
+//! Scripts at a replica. A script takes the steps of one turn at a time, so heartbeats and other
+//! partitions go on while it runs.
+//!
+//! **Invariant: a script sees no change but its own, and nothing sees it half done.**
+//!
+//! * While a script of the log is unfinished, no later operation is applied and no read looks.
+//! * While a script that only reads is unfinished, nothing is applied. Such reads run one by one.
+//!   Their clients send nothing meanwhile, so each may see a later state than the one it asked for.
+
+use alloc::collections::VecDeque;
+use alloc::vec::Vec;
+use core::cell::Cell;
+use core::hint::cold_path;
+
+use crate::command::{
+    self, Applied, Applying, CommandId, Effects, NOT_BUSY, Outcome, Queued, Reading, ScriptRead,
+    ScriptWrite, UNKILLABLE,
+};
+use crate::config::planted;
+use crate::context::{Context, Request};
+use crate::replica::Replica;
+use crate::replica::changes::index_of;
+use crate::resp::{ArgsBuffer, Reply};
+
+const KILLS: [CommandId; 2] = [CommandId::named("script|kill"), CommandId::named("function|kill")];
+
+/// The scripts of a replica that need more than a turn.
+#[derive(Debug, Default)]
+pub(super) struct Scripts {
+    write: ScriptWrite,
+    /// The numbers of the reads, oldest first, and the run of the first one.
+    reads: VecDeque<u64>,
+    running: Option<ScriptRead>,
+}
+
+impl Scripts {
+    /// Whether a read needs the store as it is.
+    #[inline]
+    pub(super) fn holds_store(&self) -> bool {
+        self.running.is_some()
+    }
+
+    /// Whether a read waits for its next steps.
+    #[inline]
+    pub(super) fn has_reads(&self) -> bool {
+        !self.reads.is_empty()
+    }
+
+    /// A snapshot replaces the store. A read begins anew, and a write is part of the snapshot.
+    pub(super) fn forget_store(&mut self) {
+        (self.write, self.running) = (ScriptWrite::default(), None);
+    }
+}
+
+impl Replica {
+    /// Gives an operation with scripts the steps of this turn. Only the replica that has `proposed`
+    /// it publishes its messages, so no message is sent twice.
+    #[inline(never)]
+    pub(super) fn apply_script(
+        &mut self,
+        op: &[u8],
+        applying: Applying<'_>,
+        proposed: bool,
+        reply: &mut Reply<'_>,
+        context: &mut Context<'_>,
+    ) -> Applied {
+        let (state, buffer) =
+            ((&mut self.store, &mut *context.interpreter), &mut self.applying.arguments);
+        let effects = self.scripts.write.resume(op, applying, state, buffer, reply);
+        let Some(Effects { changed, mut published }) = effects else { return Applied::Later };
+        let index = index_of(applying.version);
+        if !planted!(ScriptWakesNobody, context.config.bug) {
+            for name in &changed {
+                self.blocked.note_applied(index, name);
+            }
+        }
+        if proposed && !published.is_empty() {
+            context.published.append(&mut published);
+            context.sessions.urgent = true;
+        }
+        Applied::Whole(0)
+    }
+
+    /// Lets the script of a read take the steps of one turn. Most need no more.
+    pub(super) fn try_script(
+        &self,
+        &Request { spec, keyspace, args, .. }: &Request<'_>,
+        reading: Reading<'_>,
+        reply: &mut Reply<'_>,
+        context: &mut Context<'_>,
+    ) -> Outcome {
+        let (mut run, command) = (ScriptRead::new(reading), &Queued { spec, keyspace, args });
+        let items = context.config.limits.write_steps;
+        let outcome = run.resume(command, items, &self.store, context.interpreter, reply);
+        reading.found.set(run.found.get());
+        outcome
+    }
+
+    /// Queues a read whose script needs more. It begins anew. Returns its number.
+    pub(super) fn run_script_later(&mut self, context: &mut Context<'_>) -> u64 {
+        let number = self.long_commands.begin(context);
+        self.scripts.reads.push_back(number);
+        number
+    }
+
+    /// Gives the oldest read that runs a script the steps of this turn.
+    #[inline]
+    pub(super) fn resume_script_read(&mut self, context: &mut Context<'_>) {
+        let Some(&number) = self.scripts.reads.front() else { return };
+        cold_path();
+        if self.store.has_open_journal() || self.long_commands.has_write() {
+            return;
+        }
+        let mut run = self.scripts.running.take().unwrap_or_else(|| {
+            let (log, clock, found) = (self.applied_at(), self.clock(context), &Cell::default());
+            let (chance, bug) = (context.chance.bits(), context.config.bug);
+            ScriptRead::new(Reading { log, clock, chance, found, steps: 0, bug })
+        });
+        // The replica may have lost its leadership since, and returned its reads.
+        if let Some(read) = self.reads.numbered(number) {
+            let (mut buffer, mut bytes) = (ArgsBuffer::default(), Vec::new());
+            let args = buffer.decode(&read.args).expect("it was encoded here");
+            let (command, limits) =
+                (Queued { spec: read.spec, keyspace: read.keyspace, args }, &context.config.limits);
+            let reply = &mut Reply::new(&mut bytes, read.proto).within(limits.result_bytes);
+            match run.resume(&command, limits.write_steps, &self.store, context.interpreter, reply)
+            {
+                Outcome::Long => return self.scripts.running = Some(run),
+                Outcome::Done => self.reads.end_script(number, Some(bytes), run.found.get()),
+                Outcome::Overdue => self.reads.end_script(number, None, run.found.get()),
+            }
+        }
+        self.scripts.reads.pop_front();
+    }
+
+    /// Answers a read if it is SCRIPT KILL or FUNCTION KILL. It must not wait, as other reads do.
+    pub(super) fn kills_scripts(
+        &mut self,
+        request: &Request<'_>,
+        context: &mut Context<'_>,
+    ) -> bool {
+        if !KILLS.contains(&request.spec.id) {
+            return false;
+        }
+        let (numbers, mut running) =
+            (core::mem::take(&mut self.scripts.reads), self.scripts.running.take());
+        for number in &numbers {
+            let Some(read) = self.reads.numbered(*number) else { continue };
+            let mut bytes = Vec::new();
+            let reply = &mut Reply::new(&mut bytes, read.proto);
+            match running.take() {
+                Some(run) => run.put_killed(reply),
+                None => reply.error(command::KILLED),
+            }
+            self.reads.end_script(*number, Some(bytes), command::Found::default());
+        }
+        let is_writing = self.scripts.write.is_unfinished();
+        context.answer(self.id, request.origin, request.proto, |reply| match numbers.len() {
+            0 if is_writing => reply.error(UNKILLABLE),
+            0 => reply.error(NOT_BUSY),
+            _ => reply.ok(),
+        });
+        true
+    }
+}

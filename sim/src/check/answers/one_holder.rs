@@ -1,0 +1,85 @@
+//! **`OneHolder`**: no lock has two holders at one moment, while clients take and free locks by
+//! script.
+//!
+//! A client surely holds a lock from the answer that grants it until a client sends the script that
+//! frees it. The lock ends by itself, so half of its time to live bounds that span, counted from the
+//! request. That holds however wall clocks are set. Only a start of a process or a resharding may
+//! end a key sooner: see `TtlBounds`.
+
+use crate::queue::Time;
+
+/// The name in violations.
+pub const NAME: &str = "OneHolder";
+
+/// One request for a lock. Its number is the token that frees the lock.
+#[derive(Clone, Copy, Debug)]
+struct Request {
+    lock: usize,
+    /// Until then, it surely holds the lock if it got it.
+    until: Time,
+    era: u64,
+}
+
+/// All requests of a run.
+#[derive(Debug, Default)]
+pub struct OneHolder {
+    requests: Vec<Request>,
+    /// The numbers of the granted ones that may still hold their locks.
+    granted: Vec<usize>,
+}
+
+impl OneHolder {
+    /// A client asks for a lock that lasts `span`. Returns its token. `era` changes with everything
+    /// that may end a key sooner.
+    pub fn asked(&mut self, lock: usize, now: Time, span: Time, era: u64) -> usize {
+        self.requests.push(Request { lock, until: now + span / 2, era });
+        self.requests.len() - 1
+    }
+
+    /// A client gets its lock. `Err` says what is wrong.
+    pub fn granted(&mut self, token: usize, now: Time, era: u64) -> Result<(), String> {
+        let requests = &self.requests;
+        self.granted.push(token);
+        self.granted.retain(|token| now < requests[*token].until && requests[*token].era == era);
+        let lock = requests[token].lock;
+        match self.granted.iter().filter(|it| requests[**it].lock == lock).collect::<Vec<_>>()[..] {
+            [one, other] => Err(format!("lock {lock} has the holders {one} and {other}")),
+            _ => Ok(()),
+        }
+    }
+
+    /// The latest holder of a lock, unless its time is over.
+    pub fn holder(&self, lock: usize) -> Option<usize> {
+        self.granted.iter().copied().rfind(|token| self.requests[*token].lock == lock)
+    }
+
+    /// A client sends the script that frees a lock if it has this token.
+    pub fn freed(&mut self, token: usize) {
+        self.requests[token].until = 0;
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// The answer to a second grant at `now`, after `between`.
+    fn second_grant(now: Time, era: u64, between: fn(&mut OneHolder)) -> Result<(), String> {
+        let mut locks = OneHolder::default();
+        let first = locks.asked(0, 0, 100, 0);
+        assert_eq!(locks.granted(first, 10, 0), Ok(()));
+        let other = locks.asked(1, 10, 100, 0);
+        assert_eq!(locks.granted(other, 11, 0), Ok(()), "it is another lock");
+        between(&mut locks);
+        let second = locks.asked(0, now - 1, 100, era);
+        locks.granted(second, now, era)
+    }
+
+    #[test]
+    fn only_a_lock_that_is_surely_held_has_no_second_holder() {
+        assert!(second_grant(40, 0, |_| ()).is_err());
+        assert_eq!(second_grant(50, 0, |_| ()), Ok(()), "it may have ended");
+        assert_eq!(second_grant(40, 1, |_| ()), Ok(()), "a node has started");
+        assert_eq!(second_grant(40, 0, |locks| locks.freed(0)), Ok(()));
+    }
+}

@@ -1,0 +1,143 @@
+//! Clients that use scripts. They take and free locks, write several keys together, and send
+//! commands of other workloads within a script, so that the checkers of those judge scripts too.
+
+use driftless_core::ring::Level;
+
+use crate::check::whole_transaction::KEYS;
+use crate::check::{OperationId, one_holder};
+use crate::coverage::Situation;
+use crate::queue::MS;
+use crate::world::World;
+use crate::world::clients::other_commands::OnAnswer;
+
+/// Runs a command on the declared key, and then idles. So it may end in a later turn.
+const WRAPPER: &str = "local answer = redis.call(ARGV[2], KEYS[1], unpack(ARGV, 3))
+    for i = 1, tonumber(ARGV[1]) do end
+    return answer";
+/// Takes a lock, with the turns of its script between the test and the write.
+const TAKE: &str = "if redis.call('EXISTS', KEYS[1]) == 1 then return 0 end
+    for i = 1, tonumber(ARGV[3]) do end
+    redis.call('SET', KEYS[1], ARGV[1], 'PX', ARGV[2])
+    return 1";
+const FREE: &str =
+    "if redis.call('GET', KEYS[1]) == ARGV[1] then return redis.call('DEL', KEYS[1]) end";
+/// Gives three keys one random value. It declares only the first, and may idle without end.
+const TOGETHER: &str = "local value = math.random(1e9)
+    redis.call('SET', KEYS[1], value)
+    for i = 1, tonumber(ARGV[1]) do end
+    return redis.call('MSET', '{t}1', value, '{t}2', value)";
+const READ_TOGETHER: &str = "local first = redis.call('GET', KEYS[1])
+    for i = 1, tonumber(ARGV[1]) do end
+    return {first, redis.call('GET', '{t}1'), redis.call('GET', '{t}2')}";
+
+/// Rounds of an idle loop that stay within the limit of steps.
+const MOST_IDLE: u64 = 3_000;
+const LOCKS: [&str; 2] = ["lock0", "lock1"];
+
+impl World {
+    /// Whether the next command is a script, or within one.
+    pub(super) fn wants_script(&mut self) -> bool {
+        let share = self.options.workload.scripts;
+        share > 0 && !self.settling && self.chances.scripts.chance(share, 100)
+    }
+
+    /// Whether a script surely gets no error because of the level of the cluster.
+    pub(super) fn has_scripts(&self) -> bool {
+        let ring = self.rings.newest();
+        self.options.workload.scripts > 0 && (ring.is_fixed() || ring.level() >= Level::SCRIPTS)
+    }
+
+    /// Sends a command whose first argument is its key within a script.
+    pub(super) fn send_in_script(
+        &mut self,
+        client: usize,
+        parts: &[&[u8]],
+        operations: (OperationId, u32),
+    ) {
+        let idle = self.idle();
+        let head = [b"EVAL", WRAPPER.as_bytes(), b"1", parts[1], idle.as_bytes(), parts[0]];
+        let text = format!("in a script: {}", parts[..2].join(&b' ').escape_ascii());
+        self.send_command(client, &[&head, &parts[2..]].concat(), operations, text);
+        let partition = (operations.1 == 1).then(|| self.partitioning().partition_of(parts[1]));
+        self.clients[client].pending.back_mut().expect("it was just sent").partition = partition;
+    }
+
+    /// Sends a script of this workload, or a command that concerns them.
+    pub(super) fn use_scripts(&mut self, client: usize) {
+        let (idle, first) = (self.idle(), KEYS[0]);
+        let sha = sha1_smol::Sha1::from(TOGETHER).digest().to_string();
+        // Watchers may clear all keyspaces.
+        let has_locks = self.options.workload.watchers == 0;
+        // A user may lack the right to MULTI, and EXEC would forget a watched key.
+        let may_queue = self.clients[client].user.is_none() && !self.is_counting(client);
+        let (words, on_answer): (&[&str], _) = match self.chances.scripts.up_to(39) {
+            0..16 if has_locks => return self.use_lock(client),
+            0..20 => (&["EVALSHA", &sha, "1", first, &idle], OnAnswer::Nothing),
+            20..23 => (&["EVAL", TOGETHER, "1", first, &idle], OnAnswer::Nothing),
+            23 => (&["EVAL", TOGETHER, "1", first, "1e18"], OnAnswer::Undone),
+            24 => (&["SCRIPT", "FLUSH"], OnAnswer::Nothing),
+            25 => (&["SCRIPT", "LOAD", TOGETHER], OnAnswer::Nothing),
+            26 => (&["SCRIPT", "KILL"], OnAnswer::Nothing),
+            27..30 if may_queue => {
+                for words in [&["MULTI"][..], &["EVAL", TOGETHER, "1", first, &idle]] {
+                    self.send_texts(client, words, OnAnswer::Nothing);
+                }
+                self.send_texts(client, &["EVALSHA", &sha, "1", first, &idle], OnAnswer::Nothing);
+                (&["EXEC"], OnAnswer::Nothing)
+            }
+            27..34 => (&["EVAL_RO", READ_TOGETHER, "1", first, &idle], OnAnswer::Together),
+            _ => (&["MGET", first, KEYS[1], KEYS[2]], OnAnswer::Together),
+        };
+        self.send_texts(client, words, on_answer);
+    }
+
+    /// Tries to take a lock, or frees it with the token of its latest holder.
+    fn use_lock(&mut self, client: usize) {
+        let chance = &mut self.chances.scripts;
+        let (lock, millis) = (chance.up_to(1) as usize, [300, 5_000][chance.up_to(1) as usize]);
+        if let Some(token) = self.locks.holder(lock).filter(|_| chance.chance(1, 3)) {
+            self.locks.freed(token);
+            let words = ["EVAL", FREE, "1", LOCKS[lock], &token.to_string()];
+            return self.send_texts(client, &words, OnAnswer::Nothing);
+        }
+        let token = self.locks.asked(lock, self.now, millis * MS, self.era());
+        let [value, millis, idle] = [token.to_string(), millis.to_string(), self.idle()];
+        let words = ["EVAL", TAKE, "1", LOCKS[lock], &value, &millis, &idle];
+        self.send_texts(client, &words, OnAnswer::Locked(token));
+    }
+
+    /// The answer to a client that has tried to take a lock.
+    pub(super) fn locked(&mut self, token: usize, answer: &[u8]) {
+        if answer != b":1\r\n" {
+            return;
+        }
+        match self.locks.granted(token, self.now, self.era()) {
+            Ok(()) => self.counts.coverage.reach(Situation::LockTakenByScript),
+            Err(what) => self.report_violation(one_holder::NAME, what),
+        }
+    }
+
+    /// The answer to a script that writes and then loops without end.
+    pub(super) fn undone(&mut self, answer: &[u8]) {
+        if answer.starts_with(b"-ERR the script took more than") {
+            self.counts.coverage.reach(Situation::ScriptUndone);
+        }
+    }
+
+    /// A number that grows when a process starts, or when new partitions take over.
+    fn era(&self) -> u64 {
+        let starts: u64 = self.nodes.iter().map(|node| u64::from(node.boot)).sum();
+        starts + u64::from(self.partitioning().first().0)
+    }
+
+    /// The rounds of an idle loop: none in half of the scripts.
+    fn idle(&mut self) -> String {
+        let chance = &mut self.chances.scripts;
+        (chance.up_to(1) * chance.up_to(MOST_IDLE)).to_string()
+    }
+
+    fn send_texts(&mut self, client: usize, words: &[&str], on_answer: OnAnswer) {
+        let parts: Vec<&[u8]> = words.iter().map(|word| word.as_bytes()).collect();
+        self.send_unrecorded(client, &parts, on_answer);
+    }
+}
