@@ -142,10 +142,13 @@ impl Meter {
     /// Fails if a builtin may not go on with a buffer of `bytes`. No garbage is collected inside a
     /// builtin, so the count may reach twice the limit there.
     pub(crate) fn check(&self, bytes: u64) -> Result<()> {
-        if bytes > self.limits.memory || self.memory + bytes > 2 * self.limits.memory {
-            return Err(Error::exceeded(Limit::Memory));
-        }
+        self.check_memory(bytes)?;
         if self.is_out_of_steps() { Err(Error::exceeded(Limit::Steps)) } else { Ok(()) }
+    }
+
+    pub(crate) fn check_memory(&self, bytes: u64) -> Result<()> {
+        let fits = bytes <= self.limits.memory && self.memory + bytes <= 2 * self.limits.memory;
+        if fits { Ok(()) } else { Err(Error::exceeded(Limit::Memory)) }
     }
 
     #[inline]

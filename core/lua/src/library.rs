@@ -20,6 +20,7 @@ pub(crate) struct Shared {
     pub(crate) events: [Value; Event::NAMES.len()],
     /// What `type` returns, by the names of the types.
     pub(crate) type_names: [(&'static str, Value); 8],
+    pub(crate) empty_string: Value,
     pub(crate) string_metatable: Table,
     /// The metatable that marks a table as an array for `cjson`.
     pub(crate) json_array: Table,
@@ -92,6 +93,7 @@ impl LibraryBuilder {
         Library(Arc::new(Shared {
             events: Event::NAMES.map(|name| self.string(name.as_bytes())),
             type_names: types.map(|name| (name, self.string(name.as_bytes()))),
+            empty_string: self.string(b""),
             string_metatable: self.table(&[("__index", self.global("string"))]),
             json_array: self.table(&[(Event::NAMES[Event::JsonArray as usize], Value::TRUE)]),
             globals: frozen(&self.globals, Some(strict)),

@@ -135,9 +135,10 @@ impl Run {
         self.machine.keep(value);
     }
 
-    /// A new string.
+    /// A new string. Far beyond the limit on memory it is empty, and the next
+    /// [`resume`](Self::resume) ends the run.
     pub fn string(&mut self, bytes: &[u8]) -> Value {
-        self.machine.heap.string(bytes)
+        self.machine.string_of_host(bytes)
     }
 
     /// The bytes of a string.

@@ -62,6 +62,9 @@ fn unpack(call: &mut Call<'_>) -> Result<Flow> {
         Some(end) if end <= length => Ok(at as usize..end as usize),
         _ => Err(Error::argument(2, "data string too short")),
     };
+    if format.letters.peek().is_some() {
+        check(at, 0)?;
+    }
     while let Some(Field { kind, size }) = format.next_field()? {
         at = at.saturating_add(format.padding(kind, size, at));
         let mut range = check(at, size)?;

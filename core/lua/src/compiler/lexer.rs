@@ -18,6 +18,9 @@ const SIGNS: [&str; 26] = [
     "+", "-", "*", "/", "%", "^", "#", ";", ":",
 ];
 
+/// The most tokens of a text. Each takes about 100 bytes until the text is compiled.
+const MOST_TOKENS: usize = 500_000;
+
 /// What messages call the end of the text.
 pub(super) const END: &str = "<eof>";
 
@@ -45,17 +48,25 @@ pub(super) struct Lexer<'a> {
     source: &'a [u8],
     at: usize,
     line: u32,
+    tokens: usize,
     ids: BTreeMap<Cow<'a, [u8]>, Str>,
     pub(super) strings: Vec<Box<[u8]>>,
 }
 
 impl<'a> Lexer<'a> {
     pub(super) fn new(source: &'a [u8]) -> Self {
-        Self { source, at: 0, line: 1, ids: BTreeMap::new(), strings: Vec::new() }
+        Self { source, at: 0, line: 1, tokens: 0, ids: BTreeMap::new(), strings: Vec::new() }
     }
 
     pub(super) fn next(&mut self) -> Result<Lexeme> {
         self.skip_blanks()?;
+        if self.tokens == MOST_TOKENS && self.peek().is_some() {
+            return Err(Mistake::new(
+                self.line,
+                format!("chunk has more than {MOST_TOKENS} tokens"),
+            ));
+        }
+        self.tokens += 1;
         let start = self.at;
         let token = match self.source[start..] {
             [] => Token::Symbol(END),

@@ -176,7 +176,8 @@ impl Contents {
     #[inline]
     fn bucket(&self, key: Value) -> usize {
         let mixed = || {
-            let bits = key.bits();
+            // 0 and -0 are one key.
+            let bits = if key.float() == 0.0 { 0 } else { key.bits() };
             ((bits ^ bits >> 32).wrapping_mul(0x9E37_79B9_7F4A_7C15) >> 40) as u32
         };
         key.as_string().map_or_else(mixed, Str::hash) as usize & (self.buckets.len() - 1)

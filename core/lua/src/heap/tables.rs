@@ -82,8 +82,7 @@ impl Heap {
         let (found, probes) = if let Some(string) = key.as_string() {
             contents.find(key, |other| self.is_string(string, other))
         } else {
-            let key = without_negative_zero(key);
-            contents.find(key, |other| other.bits() == key.bits())
+            contents.find(key, |other| other.bits() == key.bits() || other.float() == key.float())
         };
         if probes > FREE_PROBES {
             self.meter.charge(probes - FREE_PROBES);
@@ -139,7 +138,7 @@ impl Heap {
             if self.tables[table.0].is_full() {
                 self.reshape(table, |contents| contents.rehash(key));
             }
-            self.tables[table.0].add(without_negative_zero(key), value);
+            self.tables[table.0].add(key, value);
         }
     }
 
@@ -216,11 +215,6 @@ pub(super) fn check_key(key: Value) -> Result<()> {
         None if key.is_nil() => Err(Error::runtime("table index is nil")),
         _ => Ok(()),
     }
-}
-
-#[inline]
-fn without_negative_zero(key: Value) -> Value {
-    if key.float() == 0.0 { 0.0.into() } else { key }
 }
 
 fn border(mut present: usize, mut absent: usize, is_nil: impl Fn(usize) -> bool) -> usize {

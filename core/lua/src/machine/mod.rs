@@ -171,6 +171,14 @@ impl Machine {
         self.pending.get_or_insert(Error::raised(error));
     }
 
+    pub(crate) fn string_of_host(&mut self, bytes: &[u8]) -> Value {
+        if let Err(exceeded) = self.heap.meter.check_memory(bytes.len() as u64) {
+            self.pending = Some(exceeded);
+            return self.heap.library.0.empty_string;
+        }
+        self.heap.string(bytes)
+    }
+
     pub(crate) fn keep(&mut self, value: Value) {
         self.kept.push(value);
     }

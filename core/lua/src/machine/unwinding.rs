@@ -32,6 +32,8 @@ impl Machine {
                 self.message(0, &self.bad_operand(action, value, register))
             }
         };
+        // Each wrapped coroutine on the way copies the message.
+        self.heap.meter.check(0)?;
         let catches = |frame: &Frame| matches!(frame.kind, Kind::Protected | Kind::Handled { .. });
         if let Some(catcher) = self.thread.frames.iter().rposition(catches) {
             self.drop_frames(catcher + 1);

@@ -73,6 +73,7 @@ fn endless_growth_runs_out_of_memory() {
         "local s = ('x'):rep(1e6) return s:match(('('):rep(32) .. '.*' .. (')'):rep(32))",
         "local s, t = ('x'):rep(1e5), {} for i = 1, 1e3 do t[i] = s end return table.concat(t)",
         "local s = ('x'):rep(1e5) local function f() return s:gsub('x', function() return s end) end f()",
+        "local function f(n) if n == 0 then error(('x'):rep(1e6)) end coroutine.wrap(f)(n - 1) end f(150)",
         "return load(function() return ('x'):rep(1e4) end)",
         "return cjson.decode('[' .. ('{},'):rep(1e5) .. '1]')",
         "return cmsgpack.unpack('\\221\\255\\255\\255\\255' .. ('\\144'):rep(1e5))",
@@ -142,6 +143,8 @@ fn long_chains_need_no_stack() {
     ] {
         assert_eq!(outcome(&format!("{start}{}{end}", link.repeat(50_000)), SMALL).0, "1");
     }
+    let longest = format!("return 1{}", " * 1".repeat(250_000));
+    assert_eq!(outcome(&longest, SMALL).0, "s:1: chunk has more than 500000 tokens");
     let list = "local t for i = 1, 1e5 do t = {t} end collectgarbage() return 1";
     assert_eq!(outcome(list, Limits::default()).0, "1");
 }

@@ -1,6 +1,6 @@
 //! Calls of the host, calls by the host, and the counts that logs depend on.
 
-use driftless_lua::{Inputs, Library, Position, Program, Run, Stop, Value};
+use driftless_lua::{Inputs, Library, Limits, Position, Program, Run, Stop, Value};
 
 use crate::judge::Judge;
 
@@ -89,6 +89,17 @@ fn a_kept_function_survives_collections_and_failures() {
 }
 
 #[test]
+fn a_huge_answer_of_the_host_ends_the_run_before_it_is_built() {
+    let limits = Limits { memory: 1 << 20, ..Limits::default() };
+    let mut run = start("return pcall(host.echo)", Inputs { limits, ..Inputs::default() });
+    assert!(matches!(run.resume(1000), Stop::Host(ECHO)));
+    let strings: Vec<_> = (0..1000).map(|_| run.string(&[b'x'; 10_000])).collect();
+    run.answer(&strings);
+    assert!(run.memory() < 3 << 20, "{} bytes", run.memory());
+    assert_eq!(finish(&mut run, &mut Vec::new()), "Memory");
+}
+
+#[test]
 fn chance_and_time_come_from_the_inputs() {
     let source = "return math.random(1e9), math.floor(os.clock())";
     let with = |seed, clock| outcome(source, Inputs { seed, clock, ..Inputs::default() });
@@ -137,12 +148,12 @@ fn steps_and_memory_are_pinned() {
     );
 }
 
-/// The written programs use every instruction and builtin. So their sums pin the other prices.
+/// The written programs use most instructions and builtins. So their sums pin the other prices.
 #[test]
 fn the_counts_of_the_written_programs_are_pinned() {
     let judge = Judge::new();
     let counts =
         crate::programs().into_iter().map(|program| judge.answer(&program.source, u64::MAX));
     let sums = counts.fold((0, 0), |sums, (_, steps, memory)| (sums.0 + steps, sums.1 + memory));
-    assert_eq!(sums, (1_832_400, 4_593_186), "only a new or changed program may change these sums");
+    assert_eq!(sums, (1_846_931, 4_622_864), "only a new or changed program may change these sums");
 }

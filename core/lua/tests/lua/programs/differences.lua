@@ -54,3 +54,18 @@ return ('x'):rep(2 ^ 32 + 1)
 -- Here: returns "nil" "nil"
 return type(rawget(_G, '__redis__err__handler')), type(cmsgpack._COPYRIGHT)
 --> returns "function" "string"
+
+-- In a table with holes, `#` may find another border once keys have been removed.
+-- Here: returns 8
+local t = {3, 7, 9}
+t[5] = 1
+t[4] = 1
+table.remove(t)
+t[8] = 1
+return #t
+--> returns 4
+
+-- `%#g` keeps its zeros when it rounds up to a power of ten. The C library of Redis drops them.
+-- Here: returns "1.0000000000000e+14"
+return ('%#.14g'):format(99999999999999.5)
+--> returns "1.e+14"

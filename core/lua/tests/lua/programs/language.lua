@@ -142,6 +142,12 @@ local z = 0
 return t[-z], t[1.5], t[true], t[2 ^ 53], t['1.5'], t[nil], t[0 / 0]
 --> returns "zero" 1 2 3 nil nil nil
 
+local t, z = {a = 1, b = 2, c = 3, d = 4, e = 5, f = 6, g = 7, h = 8, i = 9}, 0
+t[-z] = 1
+t[z] = t[z] + 1
+return t
+--> returns {"a"=1,"b"=2,"c"=3,"d"=4,"e"=5,"f"=6,"g"=7,"h"=8,"i"=9,-0=2}
+
 local t = {}
 t[nil] = 1
 --> raises "p:2: table index is nil"

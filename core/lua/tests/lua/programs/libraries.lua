@@ -99,6 +99,9 @@ return struct.unpack('i', 'abc')
 return struct.unpack('b', 'a', 0)
 --> raises "p:1: bad argument #3 to 'unpack' (offset must be 1 or greater)"
 
+return struct.unpack('>', 'a', -1)
+--> raises "p:1: bad argument #2 to 'unpack' (data string too short)"
+
 return struct.unpack('c0', 'a')
 --> raises "p:1: format 'c0' needs a previous size"
 
