@@ -4,6 +4,7 @@
 
 mod crdt;
 mod entries;
+mod lua;
 mod restore;
 mod ring;
 mod texts;
@@ -33,6 +34,7 @@ use xxhash_rust::xxh3::xxh3_64;
 
 pub use crdt::{batches, comparisons, records};
 pub use entries::entries;
+pub use lua::{cjson, cmsgpack, lua, structs};
 pub use restore::restore;
 pub use ring::{changes, ring};
 pub use texts::{answers, greeting, settings, stories};
@@ -41,7 +43,7 @@ pub use texts::{answers, greeting, settings, stories};
 pub type Decoder = (&'static str, fn(&[u8]), fn() -> Vec<Vec<u8>>);
 
 /// All decoders.
-pub const DECODERS: [Decoder; 20] = [
+pub const DECODERS: [Decoder; 24] = [
     ("resp", resp, resp_samples),
     ("arguments", arguments, arguments_samples),
     ("frames", frames, frames_samples),
@@ -58,6 +60,10 @@ pub const DECODERS: [Decoder; 20] = [
     ("batches", batches, crdt::batches_samples),
     ("comparisons", comparisons, crdt::comparisons_samples),
     ("records", records, crdt::records_samples),
+    ("lua", lua, lua::lua_samples),
+    ("cjson", cjson, lua::cjson_samples),
+    ("cmsgpack", cmsgpack, lua::cmsgpack_samples),
+    ("structs", structs, lua::structs_samples),
     ("answers", answers, texts::answers_samples),
     ("greeting", greeting, texts::greeting_samples),
     ("settings", settings, texts::settings_samples),

@@ -141,6 +141,26 @@ fn entries_of_a_log() {
 }
 
 #[test]
+fn sources_of_scripts() {
+    check("lua");
+}
+
+#[test]
+fn json_in_scripts() {
+    check("cjson");
+}
+
+#[test]
+fn messagepack_in_scripts() {
+    check("cmsgpack");
+}
+
+#[test]
+fn structs_in_scripts() {
+    check("structs");
+}
+
+#[test]
 fn answers_of_nodes() {
     check("answers");
 }

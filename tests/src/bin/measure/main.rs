@@ -20,6 +20,7 @@ mod power_cuts;
 mod queue;
 mod redis_server;
 mod same_as_redis;
+mod same_lua;
 mod table;
 mod types;
 mod upgrade;
@@ -68,6 +69,8 @@ enum Command {
     Types(types::Types),
     /// Sends random commands to a node and to redis-server, and compares the answers.
     SameAsRedis(same_as_redis::SameAsRedis),
+    /// Runs the same programs in our Lua and in redis-server, and compares the answers.
+    SameLua(same_lua::SameLua),
     /// Measures the processor time of a request by each protocol.
     #[cfg(not(madsim))]
     Doors(doors::Doors),
@@ -101,6 +104,7 @@ fn main() -> ExitCode {
         Command::Queue(arguments) => queue::run(&arguments),
         Command::Types(arguments) => types::run(&arguments),
         Command::SameAsRedis(arguments) => same_as_redis::run(&arguments),
+        Command::SameLua(arguments) => same_lua::run(&arguments),
         #[cfg(not(madsim))]
         Command::Doors(arguments) => doors::run(&arguments),
         #[cfg(not(madsim))]
