@@ -70,11 +70,12 @@ fn options_choose_the_commands_that_are_tracked() {
         ("CLIENT TRACKING ON OPTIN; CLIENT CACHING YES; GET a; GET b", &["a"]),
         ("CLIENT TRACKING ON OPTOUT; CLIENT CACHING NO; GET a; GET b", &["b"]),
         ("CLIENT TRACKING ON OPTIN; CLIENT CACHING YES; MULTI; PTTL a; GET b; EXEC", &["a", "b"]),
+        ("CLIENT TRACKING ON OPTOUT; CLIENT CACHING NO; NONE; GET a", &["a"]),
         ("CLIENT TRACKING ON BCAST", &["a", "b", "bc"]),
         ("CLIENT TRACKING ON BCAST PREFIX b PREFIX x", &["b", "bc"]),
     ] {
         let mut three = speaking(1);
-        assert!(!say(&mut three, 0, lines).contains("-ERR"), "{lines}");
+        assert!(!say(&mut three, 0, lines).contains("-ERR CLIENT"), "{lines}");
         say(&mut three, 1, "MSET a 1 b 1 bc 1");
         assert_eq!(three.answers(0), invalidation(heard), "{lines}");
     }

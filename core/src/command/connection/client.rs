@@ -9,7 +9,7 @@ use crate::command::connection::{
 };
 use crate::command::run::Run;
 use crate::command::spec::category::CONNECTION;
-use crate::command::spec::flag::{ADMIN, LOADING, NOSCRIPT, STALE};
+use crate::command::spec::flag::{ADMIN, LOADING, NO_MULTI, NOSCRIPT, STALE};
 use crate::command::spec::{Argument, Spec};
 use crate::resp::{Args, Reply};
 use crate::ring::Level;
@@ -83,7 +83,7 @@ pub(in crate::command) const ROWS: &[Spec] = &[
         "A container for commands on connections.",
         "Depends on subcommand.",
     ),
-    row("client|caching", 3, Run::Answer(tracking::caching), 0)
+    row("client|caching", 3, Run::Answer(tracking::caching), NO_MULTI)
         .docs("connection", "6.0.0", "Decides whether the next command is tracked.", "O(1)")
         .arguments(&[Argument::one_of(
             "mode",
@@ -219,7 +219,7 @@ pub(in crate::command) const ROWS: &[Spec] = &[
         .tips(&["request_policy:all_nodes", "response_policy:all_succeeded"])
         .docs("connection", "2.6.9", "Names the connection.", "O(1)")
         .arguments(&[Argument::string("connection-name")]),
-    row("client|tracking", -3, Run::Session(tracking::tracking), 0)
+    row("client|tracking", -3, Run::Session(tracking::tracking), NO_MULTI)
         .level(Level::TRACKING)
         .docs("connection", "6.0.0", "Turns notices of changed keys on or off.", "O(1)")
         .arguments(&[

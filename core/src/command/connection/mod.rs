@@ -263,6 +263,13 @@ impl Connection {
         self.tracking.as_ref().map_or(-1, |options| options.redirect.unwrap_or(0).cast_signed())
     }
 
+    /// CLIENT CACHING ends with the next command, or with the transaction of that command.
+    pub(crate) fn end_caching(&mut self) {
+        if let Some(options) = &mut self.tracking {
+            options.is_caching &= self.transaction.as_ref().is_some_and(|it| it.open);
+        }
+    }
+
     /// Whether it may get messages at any time, and so is never silent.
     pub fn is_listening(&self) -> bool {
         self.is_monitor || self.is_subscriber()
@@ -288,6 +295,7 @@ impl Connection {
     /// Notes an unknown command. Returns whether the client gets the error.
     pub fn begin_unknown(&mut self, now: Now) -> bool {
         self.last_used = now.mono;
+        self.end_caching();
         let answers = self.replies == Replies::On;
         if self.replies == Replies::SkipNext {
             self.replies = Replies::On;

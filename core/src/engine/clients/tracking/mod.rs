@@ -154,11 +154,10 @@ impl Tracking {
             self.writes.add(client, id, name, context);
         }
         let Some(state) = context.sessions.client_mut(client) else { return };
-        let Connection { tracking: Some(options), transaction, .. } = &mut state.connection else {
-            return;
-        };
-        options.is_caching &=
-            spec.name.starts_with("client|") || transaction.as_ref().is_some_and(|it| it.open);
+        if !spec.name.starts_with("client|") {
+            state.connection.end_caching();
+        }
+        let Some(options) = &state.connection.tracking else { return };
         let is_broadcast = options.mode == TrackingMode::Broadcast;
         let reader = self.trackers.reader(client).expect("it has options");
         for (home, name) in reads {

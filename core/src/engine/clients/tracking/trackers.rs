@@ -211,10 +211,13 @@ impl Trackers {
         }
     }
 
-    /// The client of this engine whose connection has a number.
+    /// The client of this engine whose connection has a number, unless the node itself uses it.
     pub(super) fn find_target(&mut self, id: u64, context: &Context<'_>) -> Option<ClientId> {
         let is_open = |id: u64, client: ClientId| {
-            context.sessions.client(client).is_some_and(|it| it.connection.id == id)
+            context
+                .sessions
+                .client(client)
+                .is_some_and(|it| it.connection.id == id && !it.connection.within)
         };
         if let Some(known) = self.targets.get(&id).filter(|client| is_open(id, **client)) {
             return Some(*known);
