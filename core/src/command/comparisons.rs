@@ -40,6 +40,7 @@ pub(super) const ROWS: &[Spec] = &[
         .docs("string", "8.4.0", "Deletes a key if its value passes a comparison.", LINEAR)
         .arguments(&[KEY, Argument::one_of("condition", &COMPARISONS).optional()]),
     string("digest", 2, Run::Read(digest), READONLY | FAST)
+        .level(Level::FURTHER_COMMANDS)
         .keys(TAKE)
         .docs("string", "8.4.0", "Returns the XXH3 hash of the value of a key.", LINEAR)
         .arguments(ONLY_KEY),

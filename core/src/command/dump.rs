@@ -10,11 +10,13 @@ use crate::command::spec::{ONLY_KEY, Spec, TAKE};
 use crate::command::stream_payload::put_stream;
 use crate::rdb::{self, Form, HashField};
 use crate::resp::{Args, Reply};
+use crate::ring::Level;
 use crate::store::{Content, Field, Items, Kind, Store, Stream, score_of};
 use crate::time::WallTime;
 
 /// The rows, by name.
 pub(super) const ROWS: &[Spec] = &[generic("dump", 2, Run::Read(dump), READONLY)
+    .level(Level::FURTHER_COMMANDS)
     .keys(TAKE)
     .tips(&["nondeterministic_output"])
     .docs(

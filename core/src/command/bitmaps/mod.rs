@@ -23,7 +23,7 @@ use crate::ring::Level;
 use crate::store::Text;
 
 const fn bitmap(name: &'static str, arity: i8, run: Run, flags: u32) -> Spec {
-    Spec::new(name, arity, run, flags).categories(BITMAP)
+    Spec::new(name, arity, run, flags).categories(BITMAP).level(Level::FURTHER_COMMANDS)
 }
 
 const OFFSET: Argument = Argument::integer("offset");
@@ -41,7 +41,6 @@ pub(super) const ROWS: &[Spec] = &[
         .docs("bitmap", "2.6.0", "Counts the set bits of a string.", LINEAR)
         .arguments(&[KEY, Argument::block("range", &[START, END, UNIT]).optional()]),
     bitmap("bitfield", -2, Run::Write(fields::bitfield), WRITE | DENYOOM)
-        .level(Level::FURTHER_COMMANDS)
         .merges(Merging::Varies(|args| {
             if fields::only_reads(args) { Merging::Nothing } else { WITHIN_A_STRING }
         }))
@@ -58,7 +57,6 @@ pub(super) const ROWS: &[Spec] = &[
         .docs("bitmap", "6.0.0", "Reads integers within a string.", EACH)
         .arguments(&[KEY, fields::GET.optional().multiple()]),
     bitmap("bitop", -4, Run::Write(combine::bitop), WRITE | DENYOOM)
-        .level(Level::FURTHER_COMMANDS)
         .amplifying()
         .merges(Merging::Refused(Reason::Copies))
         .event("set")
@@ -86,7 +84,6 @@ pub(super) const ROWS: &[Spec] = &[
         .docs("bitmap", "2.2.0", "Returns a bit of a string.", "O(1)")
         .arguments(&[KEY, OFFSET]),
     bitmap("setbit", 4, Run::Write(setbit), WRITE | DENYOOM)
-        .level(Level::FURTHER_COMMANDS)
         .merges(WITHIN_A_STRING)
         .keys(CHANGE)
         .docs(

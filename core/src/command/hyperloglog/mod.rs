@@ -23,7 +23,7 @@ use crate::ring::Level;
 use crate::store::Value;
 
 const fn row(name: &'static str, arity: i8, run: Run, flags: u32) -> Spec {
-    Spec::new(name, arity, run, flags).categories(HYPERLOGLOG)
+    Spec::new(name, arity, run, flags).categories(HYPERLOGLOG).level(Level::FURTHER_COMMANDS)
 }
 
 const EACH_KEY: &str = "O(N) where N is the number of keys.";
@@ -31,7 +31,6 @@ const EACH_KEY: &str = "O(N) where N is the number of keys.";
 /// The rows, by name.
 pub(super) const ROWS: &[Spec] = &[
     row("pfadd", -2, Run::Write(pfadd), WRITE | DENYOOM | FAST)
-        .level(Level::FURTHER_COMMANDS)
         .merges(Merging::Refused(Reason::Accumulates))
         .keys(&[KeySpec::one(1, RW | INSERT)])
         .docs(
@@ -51,7 +50,6 @@ pub(super) const ROWS: &[Spec] = &[
         )
         .arguments(&[KEY.multiple()]),
     row("pfmerge", -2, Run::Write(pfmerge), WRITE | DENYOOM)
-        .level(Level::FURTHER_COMMANDS)
         .merges(Merging::Refused(Reason::Copies))
         .event("pfadd")
         .keys(&[KeySpec::one(1, RW | ACCESS | INSERT), KeySpec::rest(2, 1, RO | ACCESS)])

@@ -7,6 +7,7 @@ use super::*;
 use crate::command::scope::Scope;
 use crate::command::spec::{Places, access, flag};
 use crate::resp::{ArgsBuffer, Proto};
+use crate::ring::Level;
 
 /// The name, the arity and the keys of the row that is found, or the error.
 fn resolved(line: &str) -> String {
@@ -109,6 +110,18 @@ fn every_row_makes_sense() {
             let found = argument.key.is_none_or(|key| usize::from(key) < spec.keys.len());
             assert!(found, "{name}: argument {at}");
         }
+    }
+}
+
+#[test]
+fn reads_that_earlier_releases_lack_have_a_level() {
+    let is_new = |spec: &&Spec| {
+        ["bitmap", "geo", "hyperloglog", "stream"].contains(&spec.docs.group)
+            || spec.docs.since.starts_with("8.")
+            || spec.name == "dump"
+    };
+    for spec in every().filter(is_new).filter(|spec| crate::command::may_join(spec)) {
+        assert!(spec.level > Level::FIRST, "{} may reach a node that does not know it", spec.name);
     }
 }
 

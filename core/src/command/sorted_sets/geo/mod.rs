@@ -26,7 +26,7 @@ use crate::ring::Level;
 use crate::store::{Items, Kind, Score, score_of};
 
 const fn reading(name: &'static str, arity: i8, run: Run) -> Spec {
-    Spec::new(name, arity, run, READONLY).categories(GEO).keys(TAKE)
+    Spec::new(name, arity, run, READONLY).categories(GEO).level(Level::FURTHER_COMMANDS).keys(TAKE)
 }
 
 const fn writing(name: &'static str, arity: i8, run: Run) -> Spec {
