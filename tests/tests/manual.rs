@@ -2,7 +2,7 @@
 //! anew: `UPDATE_MANUAL=1 cargo test -p driftless-tests --test manual`.
 #![cfg(not(madsim))]
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
 use std::process::Command;
 
@@ -104,6 +104,26 @@ fn options(arguments: &[Argument]) -> Vec<&'static str> {
     let within =
         |argument: &Argument| argument.token.into_iter().chain(options(argument.arguments));
     arguments.iter().flat_map(within).collect()
+}
+
+#[test]
+fn the_manual_names_each_command_of_redis_that_is_missing() {
+    let lines = include_str!("redis_commands.txt").lines().filter(|line| !line.starts_with('#'));
+    let missing = lines.flat_map(str::split_whitespace).filter(|name| !is_supported(name));
+    let missing: BTreeSet<_> = missing.map(|name| name.replace('|', " ").to_uppercase()).collect();
+
+    let page = fs::read_to_string(root().join("docs/commands.md")).expect("the page exists");
+    let (_, section) = page.split_once("## Missing commands").expect("it has the section");
+    let (section, _) = section.split_once(MARK).expect("the tables of the code follow");
+    let rows = section.lines().filter_map(|line| line.strip_prefix("| ")?.split_once(" | "));
+    let named = rows.flat_map(|(names, _)| names.split('`').skip(1).step_by(2));
+    assert_eq!(named.map(str::to_owned).collect::<BTreeSet<_>>(), missing);
+}
+
+/// Whether a command or subcommand has a row that does more than refuse it.
+fn is_supported(name: &str) -> bool {
+    let works = |spec: &Spec| !spec.docs.summary.starts_with("Not supported");
+    command::every().any(|spec| spec.name == name && works(spec))
 }
 
 #[test]

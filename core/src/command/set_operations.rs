@@ -7,7 +7,7 @@ use crate::command::eventual::{Merging, Reason};
 use crate::command::numbers::{length, natural};
 use crate::command::run::{Apply, Done, Run, View};
 use crate::command::sets::row;
-use crate::command::spec::access::{ACCESS, OW, RO, RW, UPDATE};
+use crate::command::spec::access::{ACCESS, OW, RO, UPDATE};
 use crate::command::spec::flag::{DENYOOM, READONLY, WRITE};
 use crate::command::spec::{Argument, KEY, KeySpec, Places, Spec};
 use crate::command::texts;
@@ -69,7 +69,7 @@ pub(super) const ROWS: &[Spec] = &[
     row("sinterstore", -3, Run::Write(sinterstore), WRITE | DENYOOM)
         .amplifying()
         .merges(Merging::Refused(Reason::Copies))
-        .keys(&[KeySpec::one(1, RW | UPDATE), KeySpec::rest(2, 1, RO | ACCESS)])
+        .keys(&[KeySpec::one(1, OW | UPDATE), KeySpec::rest(2, 1, RO | ACCESS)])
         .docs("set", "1.0.0", "Stores the members that all sets have.", INTERSECTING)
         .arguments(STORE_ARGUMENTS),
     row("sunion", -2, Run::Read(sunion), READONLY)

@@ -4,7 +4,8 @@
 mod tests;
 
 use crate::command::connection::{
-    acl, client, cluster, config, hello, info, introspect, multi, sentinel, server, slowlog, spikes,
+    about, acl, client, cluster, config, hello, info, introspect, multi, sentinel, server, slowlog,
+    spikes,
 };
 use crate::command::run::Run;
 use crate::command::scripts;
@@ -21,6 +22,7 @@ use crate::resp::{Args, Reply};
 
 /// The rows of all families, each family sorted by name. A new file of commands is added here.
 const FAMILIES: &[&[Spec]] = &[
+    about::ROWS,
     acl::ROWS,
     bitmaps::ROWS,
     blocking::ROWS,

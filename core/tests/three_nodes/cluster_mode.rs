@@ -170,6 +170,9 @@ fn all_nodes_report_the_same_leaders_for_all_slots() {
     let own = three.ask(1, &["CLUSTER", "MYID"]);
     let line = nodes.lines().find(|line| line.contains("myself")).expect("the node lists itself");
     assert!(own.contains(&line[..40]));
+    assert_eq!(three.ask(1, &["CLUSTER", "MYSHARDID"]), own);
+    assert!(three.ask(1, &["CLUSTER", "REPLICAS", &line[..40]]).starts_with("*0"));
+    assert!(three.ask(1, &["CLUSTER", "SLAVES", "other"]).starts_with("-ERR Unknown node other"));
     let info = three.ask(2, &["CLUSTER", "INFO"]);
     assert!(info.contains("cluster_state:ok") && info.contains("cluster_size:3"), "{info}");
     assert!(three.ask(2, &["INFO", "cluster"]).contains("cluster_enabled:1"));

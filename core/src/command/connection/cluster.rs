@@ -13,11 +13,11 @@ use core::fmt::Write as _;
 use crate::command::connection::{Caller, container, help};
 use crate::command::run::Run;
 use crate::command::spec::category::CONNECTION;
-use crate::command::spec::flag::{FAST, LOADING, STALE};
+use crate::command::spec::flag::{ADMIN, FAST, LOADING, STALE};
 use crate::command::spec::{Argument, Spec};
 use crate::ids::{ClusterId, NodeId};
 use crate::placement::{SLOTS, slot_of};
-use crate::resp::Reply;
+use crate::resp::{Args, Reply};
 
 /// The addresses of a node.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -86,6 +86,14 @@ const fn row(name: &'static str, arity: i8, run: Run, flags: u32) -> Spec {
     Spec::new(name, arity, run, LOADING | STALE | flags)
 }
 
+/// CLUSTER REPLICAS, by one of its names.
+const fn replicas_row(name: &'static str, since: &'static str) -> Spec {
+    const NODE: &[Argument] = &[Argument::string("node-id")];
+    row(name, 3, Run::Answer(replicas), ADMIN)
+        .docs("cluster", since, "Lists the replicas of a node: none, as all are masters.", "O(1)")
+        .arguments(NODE)
+}
+
 /// The rows, by name.
 pub(in crate::command) const ROWS: &[Spec] = &[
     Spec::new("asking", 1, Run::Answer(|_, _, reply| reply.ok()), FAST)
@@ -108,7 +116,7 @@ pub(in crate::command) const ROWS: &[Spec] = &[
         Run::Answer(|_, caller, reply| told(caller, reply, |_, reply| reply.error(NOT_COUNTED))),
         STALE,
     )
-    .docs("cluster", "3.0.0", "Returns the number of keys in a slot.", "O(1)")
+    .docs("cluster", "3.0.0", "Not supported: keys are not counted by slot.", "O(1)")
     .arguments(&[Argument::integer("slot")]),
     help("cluster|help", "cluster", "5.0.0"),
     row("cluster|info", 2, Run::Answer(|_, caller, reply| told(caller, reply, info)), 0)
@@ -133,6 +141,13 @@ pub(in crate::command) const ROWS: &[Spec] = &[
         "Returns the id of the node.",
         "O(1)",
     ),
+    row("cluster|myshardid", 2, Run::Answer(|_, caller, reply| told(caller, reply, my_id)), 0)
+        .docs(
+            "cluster",
+            "7.2.0",
+            "Returns the id of the node, which is a shard by itself.",
+            "O(1)",
+        ),
     row("cluster|nodes", 2, Run::Answer(|_, caller, reply| told(caller, reply, nodes)), 0)
         .tips(&["nondeterministic_output"])
         .docs(
@@ -141,6 +156,7 @@ pub(in crate::command) const ROWS: &[Spec] = &[
             "Describes the nodes of the cluster.",
             "O(N) where N is the number of nodes.",
         ),
+    replicas_row("cluster|replicas", "5.0.0"),
     row("cluster|shards", 2, Run::Answer(|_, caller, reply| told(caller, reply, shards)), 0)
         .tips(&["nondeterministic_output"])
         .docs(
@@ -149,6 +165,7 @@ pub(in crate::command) const ROWS: &[Spec] = &[
             "Returns which nodes hold which slots.",
             "O(N) where N is the number of nodes.",
         ),
+    replicas_row("cluster|slaves", "3.0.0").replaced("5.0.0", "`CLUSTER REPLICAS`"),
     row("cluster|slots", 2, Run::Answer(|_, caller, reply| told(caller, reply, slots)), 0)
         .tips(&["nondeterministic_output"])
         .docs(
@@ -189,6 +206,17 @@ fn read_only(on: bool, caller: &mut Caller<'_, '_>, reply: &mut Reply<'_>) {
 /// CLUSTER MYID.
 fn my_id(facts: &ClusterFacts, reply: &mut Reply<'_>) {
     reply.bulk(facts.name(facts.own).as_bytes());
+}
+
+/// CLUSTER REPLICAS node-id.
+fn replicas(args: &Args<'_>, caller: &mut Caller<'_, '_>, reply: &mut Reply<'_>) {
+    told(caller, reply, |facts, reply| {
+        if facts.nodes.iter().any(|it| facts.name(it.address.node).as_bytes() == args.at(2)) {
+            reply.array(0);
+        } else {
+            reply.error_bytes(&[b"ERR Unknown node ", args.at(2)]);
+        }
+    });
 }
 
 /// CLUSTER SLOTS: an array of ranges. Each has its first and last slot, and the address, port and

@@ -165,7 +165,7 @@ pub(in crate::command) const ROWS: &[Spec] = &[
     command("config|rewrite", 2, Run::Answer(|_, _, reply| reply.error(NO_FILE))).docs(
         "server",
         "2.8.0",
-        "Writes settings to the configuration file.",
+        "Not supported: nodes never change their configuration file.",
         "O(1)",
     ),
     command("config|set", -4, Run::Session(set))

@@ -1,6 +1,7 @@
 //! The commands that a session answers, without any partition: about the connection, and about the
 //! node.
 
+pub(super) mod about;
 pub(super) mod acl;
 pub(super) mod client;
 pub(super) mod cluster;

@@ -20,7 +20,9 @@ impl Command {
                 self.words.iter().any(|word| is(word, "GET"))
                     && self.words.windows(2).any(has_wrong_digest)
             }
-            "hscan" | "sscan" | "zscan" => self.words.get(2).is_some_and(|it| it.starts_with(b"-")),
+            "hscan" | "sscan" | "zscan" => {
+                self.words.get(2).is_some_and(|it| matches!(it[..], [] | [b'-', ..]))
+            }
             _ => {
                 self.spec.name.starts_with('h')
                     && self.spec.docs.since == "7.4.0"

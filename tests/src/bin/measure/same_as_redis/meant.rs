@@ -4,7 +4,7 @@ use driftless_core::command::Spec;
 use driftless_core::command::spec::flag;
 
 /// Commands that are not compared. A container stands for all its subcommands.
-const LEFT_OUT: [(&str, &str); 22] = [
+const LEFT_OUT: [(&str, &str); 23] = [
     ("acl", "the permissions of users have their own tests"),
     ("asking", "one node of Redis is no cluster"),
     ("auth", "the servers have no passwords"),
@@ -18,6 +18,7 @@ const LEFT_OUT: [(&str, &str); 22] = [
     ("hello", "it shows the version"),
     ("info", "it shows internals of a server"),
     ("lastsave", "nodes save every write"),
+    ("lolwut", "it shows the version"),
     ("memory", "it shows internals of a server"),
     ("quit", "it ends the connection"),
     ("readonly", "one node of Redis is no cluster"),
@@ -38,7 +39,7 @@ pub(super) const AVOIDED: [(&str, &str); 9] = [
     ("the bytes of a key after PFCOUNT", "Redis alone stores the count in them"),
     ("SET with GET and a digest of a wrong length", "Redis sends two answers"),
     ("malformed HEXPIRE and its relatives", "Redis 8 reads their arguments in another order"),
-    ("scans from a negative cursor", "Redis 8 refuses them, and Redis 7.0 does not"),
+    ("scans from a negative or empty cursor", "Redis 8 refuses them, and Redis 7.0 does not"),
     ("SORT by equal texts, or of sets without order", "Redis leaves the order open"),
 ];
 

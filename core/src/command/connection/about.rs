@@ -1,0 +1,41 @@
+//! What this server is made of: LOLWUT and MODULE. Tools ask for these when they connect.
+
+use alloc::format;
+
+use crate::command::connection::{Caller, VERSION, container, help};
+use crate::command::numbers::integer;
+use crate::command::run::Run;
+use crate::command::spec::flag::{ADMIN, FAST, NOSCRIPT, READONLY};
+use crate::command::spec::{Argument, Spec};
+use crate::config;
+use crate::resp::{Args, Reply};
+
+/// The rows, by name.
+pub(in crate::command) const ROWS: &[Spec] = &[
+    Spec::new("lolwut", -1, Run::Answer(lolwut), READONLY | FAST)
+        .docs("server", "5.0.0", "Returns the version of the server, without a picture.", "O(1)")
+        .arguments(&[Argument::integer("version").after("VERSION").optional()]),
+    container("module").docs(
+        "server",
+        "4.0.0",
+        "A container for commands on modules.",
+        "Depends on subcommand.",
+    ),
+    help("module|help", "server", "5.0.0"),
+    Spec::new("module|list", 2, Run::Answer(|_, _, reply| reply.array(0)), ADMIN | NOSCRIPT).docs(
+        "server",
+        "4.0.0",
+        "Lists the loaded modules: there are none.",
+        "O(1)",
+    ),
+];
+
+/// LOLWUT [VERSION version].
+fn lolwut(args: &Args<'_>, _: &mut Caller<'_, '_>, reply: &mut Reply<'_>) {
+    let version = args.get(2).filter(|_| args.at(1).eq_ignore_ascii_case(b"VERSION"));
+    match version.map(integer) {
+        Some(Err(text)) => reply.error(text),
+        _ => reply
+            .verbatim(&format!("Driftless ver. {}, as Redis ver. {VERSION}\n", config::VERSION)),
+    }
+}
