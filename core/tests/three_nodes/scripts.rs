@@ -3,7 +3,7 @@
 use crate::three::{MS, Three};
 
 /// Runs lines of `node command -> answer`. Double quotes keep a word together, and `...` at the end
-/// of an answer stands for any rest. Keys `a` and `b` lie in different partitions, if there are two.
+/// of an answer stands for any rest. Of two partitions, `a` and `b` lie in different ones.
 fn play(partitions: u32, story: &str) {
     let mut three = Three::new(partitions);
     three.run(3_000 * MS);
@@ -43,6 +43,17 @@ fn values_are_translated_as_in_redis() {
            1 EVAL "redis.setresp(3) return {redis.call('zscore', 'z', 'm'), false}" 0 -> *2 ,1.5 #f
            1 EVAL "return {{map={a=1}}, {set={b=true}}, {big_number='7'}}" 0 -> *3 %1 $1 a :1 ~1 $1 b (7"#,
     );
+}
+
+/// `os.clock` shows the count of steps. Old entries must pass their limit where they did before, so
+/// this answer must never change.
+#[test]
+fn calls_count_the_same_steps_in_every_release() {
+    let script = "local before = os.clock() redis.call('sadd', 's', unpack({1, 2, 3})) \
+                  for i = 1, 100 do redis.call('rpush', 'l', i) end redis.call('lrange', 'l', 0, -1) \
+                  redis.call('ltrim', 'l', 50, -1) redis.call('keys', '*') \
+                  return tostring(os.clock() - before)";
+    play(1, &format!("1 EVAL \"{script}\" 0 -> $10 0.00015157"));
 }
 
 #[test]

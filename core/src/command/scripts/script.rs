@@ -79,6 +79,9 @@ impl Script {
             let (name, compiled) = find_function(args.at(1), store, interpreter)?;
             (name, compiled, count_keys(args, "ERR Bad number of keys provided")?)
         } else {
+            if spec.name.starts_with("evalsha") && args.at(1).len() != Sha::DIGITS {
+                return Err(NO_SCRIPT.into());
+            }
             let keys = count_keys(args, NOT_INTEGER)?;
             let (sha, text) = find_script(spec, args, &envelope, store).ok_or(NO_SCRIPT)?;
             let compiled = match text {

@@ -75,20 +75,23 @@ pub(in crate::command) const ROWS: &[Spec] = &[
 pub(crate) struct Sha(pub(crate) [u8; 20]);
 
 impl Sha {
+    /// Its length in hexadecimal digits.
+    pub(super) const DIGITS: usize = 40;
+
     pub(crate) fn of(text: &[u8]) -> Self {
         Self(sha1_smol::Sha1::from(text).digest().bytes())
     }
 
-    /// Reads 40 hexadecimal digits, in any case.
+    /// Reads its digits, in any case.
     pub(super) fn parse(digits: &[u8]) -> Option<Self> {
-        let (digits, mut bytes) = (<&[u8; 40]>::try_from(digits).ok()?, [0; 20]);
+        let (digits, mut bytes) = (<&[u8; Self::DIGITS]>::try_from(digits).ok()?, [0; 20]);
         for (at, digit) in digits.iter().enumerate() {
             bytes[at / 2] = bytes[at / 2] << 4 | char::from(*digit).to_digit(16)? as u8;
         }
         Some(Self(bytes))
     }
 
-    pub(super) fn digits(self) -> [u8; 40] {
+    pub(super) fn digits(self) -> [u8; Self::DIGITS] {
         let half = |at: usize| self.0[at / 2] >> (4 - at % 2 * 4) & 15;
         core::array::from_fn(|at| b"0123456789abcdef"[usize::from(half(at))])
     }

@@ -2,9 +2,9 @@
 //! script.
 //!
 //! A client surely holds a lock from the answer that grants it until a client sends the script that
-//! frees it. The lock ends by itself, so half of its time to live bounds that span, counted from the
-//! request. That holds however wall clocks are set. Only a start of a process or a resharding may
-//! end a key sooner: see `TtlBounds`.
+//! frees it. The lock ends by itself, so half of its time to live bounds that span, counted from
+//! the request. That holds however wall clocks are set. Only a start of a process or a resharding
+//! may end a key sooner: see `TtlBounds`.
 
 use crate::queue::Time;
 

@@ -57,6 +57,8 @@ pub(super) fn within_script(command: Command, chance: &mut Chance) -> Command {
 
 /// A few commands on scripts or on functions.
 pub(super) fn series(key: &str, value: &str, chance: &mut Chance) -> Vec<Command> {
+    // Redis cuts errors at a zero, and a line break in one breaks its protocol.
+    let value = if value.contains('\n') { "plain" } else { value };
     let script = one_of(&SCRIPTS, chance);
     let sha = sha1_smol::Sha1::from(script).digest().to_string();
     let [one, other] = [(); 2].map(|()| one_of(&LIBRARIES, chance));
