@@ -22,7 +22,7 @@ impl Store {
             for (key, value) in [(one, taken(other)), (other, taken(one))] {
                 match value {
                     Some((body, deadline)) => {
-                        self.set_content(key, body.content(), deadline, version)
+                        self.set_content(key, body.content(), deadline, version);
                     }
                     None => _ = self.remove(key, version),
                 }
