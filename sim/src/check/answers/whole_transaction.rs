@@ -3,7 +3,7 @@
 //! Some keys are only written together, by transactions and scripts that give all of them the same
 //! value. So every answer about all of them has equal values.
 //!
-//! Finds: `TransactionSeenHalfDone`, `ScriptSeenHalfDone`, `AbortedScriptKept`.
+//! Finds: `TransactionSeenHalfDone`, `AbortedScriptKept`.
 
 use driftless_core::resp::{Value, decode};
 

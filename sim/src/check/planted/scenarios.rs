@@ -45,4 +45,7 @@ pub(super) const IN_SCENARIOS: &[Planted] = &[
     in_scenario!(OvertakenAgain, "short_commands_overtake_a_long_one"),
     in_scenario!(ServesWithoutUsers, "eventual_node_without_users_serves_nobody"),
     in_scenario!(ReceiptOfAnyEpoch, "eventual_receipt_of_an_earlier_target"),
+    in_scenario!(ScriptSeenHalfDone, "no_replica_shows_half_a_script"),
+    in_scenario!(CachedScriptRun, "a_flushed_script_is_unknown_to_all_replicas"),
+    in_scenario!(ScriptWakesNobody, "scripts_survive_a_resharding"),
 ];

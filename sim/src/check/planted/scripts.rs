@@ -2,7 +2,7 @@
 
 use driftless_core::config::Bug;
 
-use super::{HALF, LIVENESS, Planted, RECOVERY, STATE, planted};
+use super::{HALF, Planted, RECOVERY, STATE, planted};
 
 /// Whether only seeds with scripts can show a bug.
 pub fn is_of_scripts(bug: Bug) -> bool {
@@ -11,8 +11,5 @@ pub fn is_of_scripts(bug: Bug) -> bool {
 
 pub(super) const SCRIPTS: &[Planted] = &[
     planted(Bug::ScriptDrawsOwnChance, &[STATE, RECOVERY], "scripts that store random numbers"),
-    planted(Bug::ScriptSeenHalfDone, &[HALF], "READONLY clients, and scripts that span turns"),
     planted(Bug::AbortedScriptKept, &[HALF], "a script that writes and then loops"),
-    planted(Bug::CachedScriptRun, &[STATE, RECOVERY], "EVALSHA after SCRIPT FLUSH, and restarts"),
-    planted(Bug::ScriptWakesNobody, &[LIVENESS], "a client that waits, and a script that pushes"),
 ];
