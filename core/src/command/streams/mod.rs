@@ -184,16 +184,21 @@ fn put_entries_at(stream: Stream<'_>, ids: &[StreamId], reply: &mut Reply<'_>) {
     });
 }
 
+/// An argument as an error shows it. Redis stops at its first zero.
+fn shown(argument: &[u8]) -> &[u8] {
+    argument.split(|byte| *byte == 0).next().unwrap_or_default()
+}
+
 /// Refuses a command whose key or group is missing.
 fn no_key_or_group(key: &[u8], group: &[u8], hint: &str, reply: &mut Reply<'_>) -> Done<'static> {
-    let between = b"' or consumer group '";
+    let (key, group, between) = (shown(key), shown(group), b"' or consumer group '");
     reply.error_bytes(&[b"NOGROUP No such key '", key, between, group, b"'", hint.as_bytes()]);
     Ok(())
 }
 
 /// Refuses a subcommand whose key lacks its group.
 fn no_group(args: &Args<'_>, reply: &mut Reply<'_>) -> Done<'static> {
-    let (key, group) = (args.at(2), args.at(3));
+    let (key, group) = (shown(args.at(2)), shown(args.at(3)));
     reply.error_bytes(&[
         b"NOGROUP No such consumer group '",
         group,

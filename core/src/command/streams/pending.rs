@@ -10,7 +10,7 @@ use crate::command::spec::flag::{FAST, READONLY, WRITE};
 use crate::command::spec::{Argument, EDIT, KEY, KeySpec, Spec, TAKE};
 use crate::command::streams::{
     CONSUMER, COUNT, GROUP, ID, TIMED, idle, ids, is, no_key_or_group, put_each, put_entries_at,
-    put_id, row,
+    put_id, row, shown,
 };
 use crate::command::texts;
 use crate::resp::{Args, Reply};
@@ -315,7 +315,7 @@ fn xclaim<'a>(args: &Args<'a>, apply: Apply<'_>, reply: &mut Reply<'_>) -> Done<
     let mut claim = Claim::new(args.at(4), "ERR Invalid min-idle-time argument for XCLAIM")?;
     let ids: Vec<_> = args.iter().skip(5).map_while(|id| ids::exact(id).ok()).collect();
     if let Some(unknown) = claim.take_options(args.iter().skip(5 + ids.len()), &keys)? {
-        reply.error_bytes(&[b"ERR Unrecognized XCLAIM option '", unknown, b"'"]);
+        reply.error_bytes(&[b"ERR Unrecognized XCLAIM option '", shown(unknown), b"'"]);
         return Ok(());
     }
     let taken = claim.run(args, group, ids, &mut keys)?;
