@@ -277,6 +277,7 @@ const OLD_WORDS: &[(&str, &str, &[&str])] = &[
             "node/src/app/cli/save/streams.rs",
             "sim/src/check/answers/delivered.rs",
             "sim/src/world/clients/streams.rs",
+            "tests/src/bin/measure/dump_restore.rs",
             "tests/src/bin/measure/same_as_redis/",
             "tests/src/bin/measure/types/time.rs",
             "tests/tests/bounds/",

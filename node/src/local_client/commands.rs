@@ -4,7 +4,7 @@ use std::fmt;
 use std::io;
 use std::time::Duration;
 
-use driftless_core::command::spec::flag::{BLOCKING, WRITE};
+use driftless_core::command::spec::flag::{BLOCKING, READONLY, WRITE};
 use driftless_core::command::{Spec, lookup, may_join, resolve};
 use driftless_core::resp::{ArgsBuffer, MOST_ARGUMENTS};
 
@@ -12,6 +12,10 @@ use super::Session;
 use crate::answer::{Answer, is_for_now};
 
 const DOES_NOT_FIT: &str = "ERR Only commands on keys that answer at once run here. Others need the connection of a Redis client";
+
+/// How the errors begin that come before a script has run.
+const BEFORE_A_SCRIPT: &[&str] =
+    &["NOAUTH", "NOSCRIPT", "ERR Error compiling script", "ERR Function not found"];
 
 /// A page of keys ends early once they have this many bytes.
 const PAGE_BYTES: usize = 2 << 20;
@@ -85,6 +89,17 @@ impl CommandError {
         } else {
             format!("ERR the answer has {what}: read less at once")
         })
+    }
+
+    /// A script keeps its writes if it fails, and may return any error, even `TRYAGAIN`.
+    fn of_command<A: AsRef<[u8]>>(command: &[A], error: String) -> Self {
+        let spec = command.first().and_then(|name| lookup(name.as_ref()));
+        let may_write = spec.is_some_and(|spec| spec.runs_script() && !spec.has(READONLY));
+        if may_write && !BEFORE_A_SCRIPT.iter().any(|start| error.starts_with(start)) {
+            Self::Uncertain(error)
+        } else {
+            Self::of(error)
+        }
     }
 
     pub(super) fn of(error: String) -> Self {
@@ -179,7 +194,7 @@ impl Session {
 
     fn outcome<A: AsRef<[u8]>>(&self, command: &[A], answer: Option<Answer>) -> Outcome<Answer> {
         match answer {
-            Some(Answer::Error(error)) => Err(CommandError::of(error)),
+            Some(Answer::Error(error)) => Err(CommandError::of_command(command, error)),
             Some(answer) => Ok(answer),
             None => {
                 let what = format!("more than {} values", self.bounds.values());

@@ -70,6 +70,22 @@ fn with_two_of_five_nodes_dead_the_others_are_ready_and_report_partial_writes() 
 }
 
 #[test]
+fn the_error_of_a_script_promises_nothing_about_its_writes() {
+    let cluster = Cluster::start(1, &[]);
+    await_health(&cluster, 0, true);
+    let outcome = |name: &str, text: &str| {
+        let kind = [("content-type", "application/json")];
+        let body = serde_json::json!([name, text, 1, "k"]).to_string();
+        let answer = request(cluster.http_address(0), "POST", "/command", &kind, body.as_bytes());
+        answer.header("driftless-outcome").map(str::to_owned).unwrap_or_default()
+    };
+    let text = "redis.call('INCR', KEYS[1]) return redis.error_reply('TRYAGAIN later')";
+    assert_eq!(outcome("EVAL", text), "unknown");
+    assert_eq!(outcome("EVAL_RO", text), "not-done");
+    assert_eq!(outcome("EVAL", "no Lua"), "not-done");
+}
+
+#[test]
 fn a_node_without_replicas_is_not_ready_in_a_total_outage() {
     let mut cluster = Cluster::start(1, &["--probe-ms", "200"]);
     let gateway = cluster.join(&["--role", "gateway", "--probe-ms", "200"]);
