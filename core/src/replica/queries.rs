@@ -39,7 +39,7 @@ impl Replica {
             return self.list_users(from, query, context);
         }
         let waits = !matches!(question, Question::Elements { .. } | Question::Received { .. });
-        let full = waits && self.queries.len() >= context.config.limits.waiting_reads;
+        let full = waits && !self.has_room_for(&question, context.config.limits.waiting_reads);
         if !self.serves() || full {
             let (term, leader) = (self.raft.term(), self.raft.leader());
             let finding = Finding::NotLeader { question, term, leader };
@@ -68,6 +68,14 @@ impl Replica {
         let round = if lease { 0 } else { self.round_of_turn() };
         let (index, until) = (self.raft.log.last(), context.now.mono.plus(hold));
         self.queries.push(WaitingQuery { from, query, index, round, until });
+    }
+
+    /// Whether one more query may wait. Those for changes wait all the time, so they have their own
+    /// limit.
+    fn has_room_for(&self, question: &Question<'_>, most: usize) -> bool {
+        let follows = |question: &Question<'_>| matches!(question, Question::Changes { .. });
+        let is_alike = |other: &&WaitingQuery| follows(&other.query.question) == follows(question);
+        self.queries.len() < most || self.queries.iter().filter(is_alike).count() < most
     }
 
     /// Answers the queries that are ready, and drops those that have waited too long.
