@@ -11,9 +11,9 @@ use crate::command::spec::category::DANGEROUS;
 use crate::command::spec::flag::READONLY;
 use crate::command::spec::{Argument, KEY, Spec};
 use crate::command::texts;
-use crate::ids::Keyspace;
+use crate::ids::{Key, Keyspace};
 use crate::resp::{Args, Proto, Reply, put_decimal};
-use crate::store::{Field, Kind, Store, Value};
+use crate::store::{Content, Field, Kind, Store, Value};
 
 /// The rows, by name.
 pub(super) const ROWS: &[Spec] = &[
@@ -58,6 +58,8 @@ pub const PLACE_BITS: u32 = 48;
 
 /// Keys that a SCAN without COUNT visits.
 const SCAN_COUNT: usize = 10;
+/// Comparisons of bytes with a pattern that count as the visit of one item.
+const COMPARISONS_OF_AN_ITEM: usize = 128;
 
 /// The options of SCAN.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -292,6 +294,47 @@ pub(super) fn scan_items<'a>(
     reply.array(count);
     reply.raw(&found);
     Ok(())
+}
+
+/// The work of KEYS, SCAN or one of its relatives: one for each key or item that it visits, and more
+/// for the worst case of its pattern. 0 for other commands, and for malformed ones.
+pub(super) fn work_of_scan(
+    spec: &Spec,
+    args: &Args<'_>,
+    store: &Store,
+    keyspace: Keyspace,
+) -> usize {
+    let mut filter = Filter { pattern: None, count: SCAN_COUNT };
+    let mut parse = |at: usize| {
+        let skip = |option: &[u8], _| Ok(if option.eq_ignore_ascii_case(b"TYPE") { 2 } else { 1 });
+        filter.parse(args, at + 1, skip).and_then(|()| scan_cursor(args.at(at))).ok()
+    };
+    let cursor = match spec.name {
+        "scan" => parse(1).map(|cursor| cursor & ((1 << PLACE_BITS) - 1)),
+        "sscan" | "hscan" | "zscan" => parse(2),
+        "keys" => {
+            filter = Filter { pattern: Some(args.at(1)), count: usize::MAX };
+            Some(0)
+        }
+        _ => None,
+    };
+    let Some(cursor) = cursor else { return 0 };
+    let (pattern, mut work) = (filter.pattern.map_or(0, <[u8]>::len), 0_usize);
+    let mut visit = |name: &[u8]| {
+        work = work.saturating_add(1 + pattern.saturating_mul(name.len()) / COMPARISONS_OF_AN_ITEM);
+    };
+    if spec.keys.is_empty() {
+        store.scan(keyspace, cursor, filter.count, &mut |name, _| visit(name));
+    } else if let Some(value) = store.get(Key { keyspace, name: args.at(1) })
+        && let Content::Items(items) = value.content
+        && matches!(items.kind(), Kind::Set | Kind::Hash | Kind::SortedSet)
+    {
+        let is_hash = items.kind() == Kind::Hash;
+        items.scan(cursor, filter.count, &mut |item| {
+            visit(if is_hash { Field::of(item).name } else { item });
+        });
+    }
+    work
 }
 
 /// KEYS pattern.

@@ -70,8 +70,8 @@ impl Store {
     }
 
     /// Gives all saved keys their old values. They get the version of the write, because a snapshot
-    /// in progress would take a key with its old version twice.
-    pub(crate) fn undo_journal(&mut self) {
+    /// in progress would take a key with its old version twice. Returns their names.
+    pub(crate) fn undo_journal(&mut self) -> impl Iterator<Item = Vec<u8>> + use<> {
         let Journal { version, saved, events_from, .. } = self.journal.take().expect(OPEN);
         for ((keyspace, name), old) in &saved {
             let key = Key { keyspace: *keyspace, name };
@@ -88,5 +88,6 @@ impl Store {
             // Watchers must not see the changes, and a gap would make the earlier ones useless.
             self.changes.forget_all(version);
         }
+        saved.into_keys().map(|(_, name)| name)
     }
 }

@@ -3,7 +3,8 @@
 use alloc::vec::Vec;
 
 use crate::ids::Keyspace;
-use crate::store::slots::{from_prefix_number, prefix_number};
+use crate::store::segment::Segment;
+use crate::store::slots::{Slot, from_prefix_number, prefix_number};
 use crate::store::{Store, Value};
 use crate::time::WallTime;
 
@@ -13,7 +14,7 @@ impl Store {
     ///
     /// A cursor is the top 40 bits of a hash, so it fits 48 bits, and 0 is the beginning. It stays
     /// valid however the table changes, and on every replica. Keys with the same 40 bits are
-    /// visited together.
+    /// visited together, in the order of their names.
     pub fn scan(
         &self,
         keyspace: Keyspace,
@@ -30,7 +31,7 @@ impl Store {
         let mut last = None;
         while let Some(from) = next {
             let segment = table.directory.segment(from)?;
-            for slot in segment.slots().starting_at(from) {
+            for slot in in_order(segment, from) {
                 if visited >= count && last.is_some_and(|last| last != slot.hash) {
                     return Some(prefix_number(slot.hash));
                 }
@@ -54,7 +55,7 @@ impl Store {
         // If no live key follows in its segment, the search continues through the whole table once.
         let chosen = table.directory.segment(chance)?;
         let is_live = |value: Value<'_>| value.ends_at().is_none_or(|at| at > now);
-        for slot in chosen.slots().starting_at(chance) {
+        for slot in in_order(chosen, chance) {
             let entry = chosen.entry(slot.offset);
             if is_live(entry.to_value()) {
                 return Some(entry.key.to_vec());
@@ -63,7 +64,7 @@ impl Store {
         let mut first = chosen.last().wrapping_add(1);
         for _ in 0..table.directory.segments.len() {
             let segment = table.directory.segment(first)?;
-            for slot in segment.slots().iter() {
+            for slot in in_order(segment, first) {
                 let entry = segment.entry(slot.offset);
                 if is_live(entry.to_value()) {
                     return Some(entry.key.to_vec());
@@ -72,5 +73,43 @@ impl Store {
             first = segment.last().wrapping_add(1);
         }
         None
+    }
+}
+
+/// The slots of a segment from a hash on. Equal hashes lie in the order of their arrival, which
+/// differs between replicas. A script could store that order, so they come by their names.
+fn in_order(segment: &Segment, from: u64) -> impl Iterator<Item = Slot> {
+    let (mut slots, mut equals) = (segment.slots().starting_at(from).peekable(), Vec::new());
+    core::iter::from_fn(move || {
+        if equals.is_empty() {
+            let slot = slots.next()?;
+            if slots.peek().is_none_or(|next| next.hash != slot.hash) {
+                return Some(slot);
+            }
+            equals.push(slot);
+            equals.extend(core::iter::from_fn(|| slots.next_if(|next| next.hash == slot.hash)));
+            equals.sort_by_key(|slot| core::cmp::Reverse(segment.entry(slot.offset).key));
+        }
+        equals.pop()
+    })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::ids::Key;
+    use crate::store::Version;
+
+    #[test]
+    fn keys_with_equal_hashes_come_in_the_order_of_their_names() {
+        let (keyspace, mut store) = (Keyspace(0), Store::new(42));
+        store.tables.iter_mut().for_each(|table| table.hasher.mask = 0);
+        for name in [b"b", b"c", b"a"] {
+            store.set(Key { keyspace, name }, b"v", None, Version(1));
+        }
+        let mut names = Vec::new();
+        store.scan(keyspace, 0, 1, &mut |name, _| names.extend_from_slice(name));
+        assert_eq!(names, b"abc");
+        assert_eq!(store.random(keyspace, 7, WallTime(0)).as_deref(), Some(&b"a"[..]));
     }
 }

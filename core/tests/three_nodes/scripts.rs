@@ -57,6 +57,23 @@ fn calls_count_the_same_steps_in_every_release() {
 }
 
 #[test]
+fn calls_with_short_answers_count_their_work() {
+    let took = |call: &str| {
+        format!(
+            "local t = os.clock() redis.pcall({call}) return os.clock() - t > 0.0002 and 1 or 0"
+        )
+    };
+    let story = [
+        "for i = 1, 2000 do redis.call('sadd', 's', i) end return 1".to_owned(),
+        "redis.call('hset', string.rep('a', 1000), string.rep('f', 1e6), 1) return 1".to_owned(),
+        took("'sscan', 's', 0, 'match', 'x*', 'count', 2000"),
+        took("'keys', '*' .. string.rep('a', 200) .. 'b'"),
+        took("'hrandfield', string.rep('a', 1000), -100"),
+    ];
+    play(1, &story.map(|script| format!("1 EVAL \"{script}\" 0 -> :1")).join("\n"));
+}
+
+#[test]
 fn a_script_that_fails_by_itself_keeps_its_writes() {
     play(
         1,

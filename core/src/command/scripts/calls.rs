@@ -17,6 +17,7 @@ use crate::command::connection::{put_denied, selected};
 use crate::command::long::keys_of;
 use crate::command::moments::{may_name_moment, shift_moments};
 use crate::command::run::{self, Apply, Applying, Found, Keys, Outcome, Reading, Refusal, Stop};
+use crate::command::scan::work_of_scan;
 use crate::command::scope::Scope;
 use crate::command::scripts::envelope::{Envelope, Retry};
 use crate::command::scripts::redis_table::raise;
@@ -29,7 +30,7 @@ use crate::command::spec::Spec;
 use crate::command::spec::flag::{ADMIN, BLOCKING, DENYOOM, NOSCRIPT};
 use crate::command::table::{Unresolved, resolve};
 use crate::command::transaction::may_join;
-use crate::command::{ScanOptions, exceeds_level, read_with_skew};
+use crate::command::{exceeds_level, read_with_skew};
 use crate::ids::Keyspace;
 use crate::resp::{self, Args, ArgsBuffer, Proto, Reply};
 use crate::store::Store;
@@ -184,7 +185,9 @@ impl Caller {
                 0
             }
         };
-        let bytes = words.len() + answer.len() + run.arguments().len() * VALUE_BYTES;
+        // An answer that has outgrown its bound was built up to there.
+        let built = if reply.is_spent() { MOST_MEMORY } else { answer.len() };
+        let bytes = words.len() + built + run.arguments().len() * VALUE_BYTES;
         run.charge(CALL_STEPS + items.saturating_mul(ITEM_STEPS) + (bytes / STEP_BYTES) as u64);
         let (value, _) = resp::decode(&answer).ok().flatten().expect("a command has one answer");
         match value {
@@ -360,12 +363,7 @@ impl Caller {
             }
             reading.0.found.set(before);
         }
-        let walked = match spec.name {
-            "keys" => usize::MAX,
-            "scan" => ScanOptions::parse(args).map_or(0, |options| options.count),
-            _ => 0,
-        };
-        Ok(steps - FEW_ITEMS + walked.min(store.len(self.keyspace) as usize))
+        Ok((steps - FEW_ITEMS).saturating_add(work_of_scan(spec, args, store, self.keyspace)))
     }
 
     fn write(

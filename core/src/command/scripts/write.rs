@@ -153,7 +153,10 @@ impl ScriptWrite {
                 store.pause_journal();
                 self.paused = Some((script, published));
             }
-            Progress::Aborted if !planted!(AbortedScriptKept, applying.bug) => store.undo_journal(),
+            Progress::Aborted if !planted!(AbortedScriptKept, applying.bug) => {
+                // The leader may have looked for an element while the script had taken it.
+                self.effects.changed.extend(store.undo_journal());
+            }
             Progress::Aborted | Progress::Ended => {
                 self.effects.changed.extend(store.close_journal());
                 self.effects.published.append(&mut published);
