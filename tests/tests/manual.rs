@@ -18,7 +18,7 @@ const MARK: &str =
     "<!-- The rest of this page comes from the code: see tests/tests/manual.rs. -->\n";
 
 /// The families of commands in the order of the page: the name in `COMMAND DOCS`, and the heading.
-const FAMILIES: [(&str, &str); 15] = [
+const FAMILIES: [(&str, &str); 16] = [
     ("string", "Strings"),
     ("bitmap", "Bitmaps"),
     ("hyperloglog", "HyperLogLog"),
@@ -30,6 +30,7 @@ const FAMILIES: [(&str, &str); 15] = [
     ("geo", "Places"),
     ("generic", "Keys of any type"),
     ("transactions", "Transactions"),
+    ("scripting", "Scripts and functions"),
     ("pubsub", "Channels"),
     ("connection", "Connections"),
     ("server", "Server"),

@@ -473,7 +473,7 @@ fn commands_are_described_as_redis_does() {
         ],
     );
     let mut client = Client::new(None);
-    assert!(client.text("CLIENT HELP").starts_with("*41\\r\\n+CLIENT <subcommand> [<arg>"));
+    assert!(client.text("CLIENT HELP").starts_with("*43\\r\\n+CLIENT <subcommand> [<arg>"));
     let keyspace = client.text("COMMAND LIST FILTERBY ACLCAT keyspace");
     assert!(keyspace.contains("\\r\\ndel\\r\\n") && !keyspace.contains("\\r\\nget\\r\\n"));
 }
