@@ -296,8 +296,8 @@ pub(super) fn scan_items<'a>(
     Ok(())
 }
 
-/// The work of KEYS, SCAN or one of its relatives: one for each key or item that it visits, and more
-/// for the worst case of its pattern. 0 for other commands, and for malformed ones.
+/// The work of KEYS, SCAN or one of its relatives: one for each key or item that it visits, and
+/// more for the worst case of its pattern. 0 for other commands, and for malformed ones.
 pub(super) fn work_of_scan(
     spec: &Spec,
     args: &Args<'_>,

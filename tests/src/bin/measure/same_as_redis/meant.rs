@@ -70,7 +70,12 @@ pub(super) struct Meant {
 }
 
 /// At most 30: a longer list would no longer be "the same as Redis".
-const MEANT: [Meant; 10] = [
+const MEANT: [Meant; 11] = [
+    Meant {
+        command: "geo",
+        fits: |redis, own| numbers(redis).eq(numbers(own)),
+        why: "coordinates: the same numbers, but Redis does not always print the fewest digits",
+    },
     Meant {
         command: "command|info",
         fits: |redis, _| OWN_KEYS.iter().any(|row| redis.contains(row)),
@@ -111,6 +116,7 @@ const MEANT: [Meant; 10] = [
         fits: |redis, own| {
             let is_one_of = |answer: &str, all: &[&str]| all.iter().any(|one| answer.contains(one));
             is_one_of(redis, &LARGE) && is_one_of(own, &["intset", "listpack"])
+                || redis.ends_with("listpackex\r\n") && own.ends_with("listpack\r\n")
                 || is_one_of(redis, &STRINGS) && is_one_of(own, &STRINGS)
         },
         why: "OBJECT ENCODING: the value alone decides, not the commands before; Redis 7.0 has no \
