@@ -42,6 +42,13 @@ pub(super) const DEADLINES: [Argument; 4] = [
     Argument::unix_time("unix-time-milliseconds").after("PXAT"),
 ];
 
+/// The option of GETEX and HGETEX.
+pub(super) const DEADLINE_OR_PERSIST: Argument = Argument::one_of(
+    "expiration",
+    &[DEADLINES[0], DEADLINES[1], DEADLINES[2], DEADLINES[3], Argument::word("persist", "PERSIST")],
+)
+.optional();
+
 /// The rows, by name.
 pub(super) const ROWS: &[Spec] = &[
     expire_row(
@@ -73,20 +80,7 @@ pub(super) const ROWS: &[Spec] = &[
             "Returns the value of a key and sets or removes its deadline.",
             "O(1)",
         )
-        .arguments(&[
-            KEY,
-            Argument::one_of(
-                "expiration",
-                &[
-                    DEADLINES[0],
-                    DEADLINES[1],
-                    DEADLINES[2],
-                    DEADLINES[3],
-                    Argument::word("persist", "PERSIST"),
-                ],
-            )
-            .optional(),
-        ]),
+        .arguments(&[KEY, DEADLINE_OR_PERSIST]),
     generic("persist", 2, Run::Write(persist), WRITE | FAST)
         .merges(Merging::Deadline)
         .keys(&[KeySpec::one(1, RW | UPDATE)])

@@ -5,7 +5,7 @@ use core::ops::Range;
 
 use crate::command::budget::ELEMENT_BYTES;
 use crate::command::eventual::{Merging, Reason};
-use crate::command::expiry::{DEADLINES, End, Unit};
+use crate::command::expiry::{DEADLINE_OR_PERSIST, End, Unit};
 use crate::command::field_expiry::{EACH, FIELDS, LATEST, fields};
 use crate::command::hashes::{find, hash, put, put_value};
 use crate::command::numbers::{integer, natural};
@@ -40,21 +40,7 @@ pub(super) const ROWS: &[Spec] = &[
             "Returns the values of fields and sets or removes their deadlines.",
             EACH,
         )
-        .arguments(&[
-            KEY,
-            Argument::one_of(
-                "expiration",
-                &[
-                    DEADLINES[0],
-                    DEADLINES[1],
-                    DEADLINES[2],
-                    DEADLINES[3],
-                    Argument::word("persist", "PERSIST"),
-                ],
-            )
-            .optional(),
-            FIELDS,
-        ]),
+        .arguments(&[KEY, DEADLINE_OR_PERSIST, FIELDS]),
     hash("hsetex", -6, Run::Write(hsetex), WRITE | DENYOOM | FAST)
         .level(Level::FURTHER_COMMANDS)
         .merges(Merging::Varies(merging_of_hsetex))

@@ -315,7 +315,7 @@ impl Outbox {
         let (mut perhaps, mut surely) = (Written::default(), Written::default());
         let (mut closed, mut buffer) = (BTreeSet::new(), ArgsBuffer::default());
         let until = context.now.mono.plus(context.config.timing.patience);
-        // Behind a long backlog, a write is late only after a long time. All commands would wait.
+        // A repeated write holds all commands until `late_at`, which a backlog can put far ahead.
         let may_repeat = self.late_at <= until;
         for item in self.items.range_mut(..self.sent).rev() {
             let Item { origin, spec, proto, .. } = *item;

@@ -70,8 +70,8 @@ impl Replica {
         self.queries.push(WaitingQuery { from, query, index, round, until });
     }
 
-    /// Whether one more query may wait. Those for changes wait all the time, so they have their own
-    /// limit.
+    /// Whether one more query may wait. Queries for changes wait all the time, so they have their
+    /// own limit.
     fn has_room_for(&self, question: &Question<'_>, most: usize) -> bool {
         let follows = |question: &Question<'_>| matches!(question, Question::Changes { .. });
         let is_alike = |other: &&WaitingQuery| follows(&other.query.question) == follows(question);

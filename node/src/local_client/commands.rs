@@ -13,7 +13,7 @@ use crate::answer::{Answer, is_for_now};
 
 const DOES_NOT_FIT: &str = "ERR Only commands on keys that answer at once run here. Others need the connection of a Redis client";
 
-/// How the errors begin that come before a script has run.
+/// The beginnings of errors that refuse a script before it runs.
 const BEFORE_A_SCRIPT: &[&str] =
     &["NOAUTH", "NOSCRIPT", "ERR Error compiling script", "ERR Function not found"];
 

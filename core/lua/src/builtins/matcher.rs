@@ -88,7 +88,7 @@ impl Search {
             meter.charge(1);
             match self.mode {
                 Mode::Advancing if self.item == pattern.len() => {
-                    // A callback of `gsub` may search too, so many searches can exist at once.
+                    // Frees memory, because callbacks of `gsub` can nest searches deeply.
                     self.choices.clear();
                     self.choices.shrink_to(8);
                     return Ok(Outcome::Found);

@@ -470,7 +470,7 @@ pub(super) fn kind_of(spec: &Spec) -> Kind {
 
 /// The answers that a client accepts for this command. Only commands with keys can be redirected,
 /// or answered by another replica. What a client reads while it watches keys must not be older than
-/// their versions, and what it tracks not older than the changes that it was told.
+/// their versions. A tracked read must not be older than the last invalidation.
 #[inline]
 fn agreed(connection: &Connection, spec: &Spec, max_staleness: Span) -> Agreed {
     if !connection.in_cluster_mode && !connection.read_only {

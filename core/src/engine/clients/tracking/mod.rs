@@ -7,7 +7,7 @@
 //!   read: see [`Feed`]. Leaders keep nothing that a failure could lose.
 //! * A read leaves only once the feed has a place in that history. The read is linearizable, so it
 //!   sees all changes up to that place, and the feed brings all later ones.
-//! * If a feed may have missed a change, its clients are told that all keys are invalid.
+//! * If a feed may have missed a change, the engine invalidates all keys of its clients.
 //! * A change may overtake the answer to a read. So the invalidation is repeated behind that
 //!   answer: see [`Trackers`].
 //! * A key that no feed covers is invalidated right behind its answer.
