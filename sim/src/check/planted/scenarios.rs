@@ -8,7 +8,7 @@ use super::Planted;
 /// A bug, and the name of the scenario that fails with it.
 macro_rules! in_scenario {
     ($bug:ident, $name:literal) => {{
-        let scenario = Some(include_str!(concat!("../../../../scenarios/", $name, ".scn")));
+        let scenario = Some(include_str!(concat!("../../../scenarios/", $name, ".scn")));
         Planted { bug: Bug::$bug, finders: &[], helped_by: "", scenario }
     }};
 }
