@@ -27,6 +27,7 @@ pub mod runtime_settings;
 pub mod settings;
 pub mod status;
 pub mod tls;
+pub mod unicode;
 pub mod usage;
 pub mod value;
 

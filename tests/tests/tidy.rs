@@ -48,7 +48,10 @@ const NEIGHBOURS: [(&str, &str, &str); 4] = [
 const NODE_LAYERS: [(&str, &[&str]); 7] = [
     (
         "leaf",
-        &["answer", "clock", "error", "machine", "net", "overview", "ports", "proto", "usage"],
+        &[
+            "answer", "clock", "error", "machine", "net", "overview", "ports", "proto", "unicode",
+            "usage",
+        ],
     ),
     ("data", &["inbox", "log", "status", "value"]),
     ("settings", &["settings"]),
