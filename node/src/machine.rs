@@ -28,6 +28,12 @@ pub(crate) fn memory() -> Option<Bound> {
     known.min_by_key(|bound| bound.bytes)
 }
 
+/// The memory of the machine, whatever share of it this process may use.
+#[cfg(all(target_os = "linux", not(madsim)))]
+pub(crate) fn total_memory() -> Option<u64> {
+    of_machine(|path| std::fs::read_to_string(path).ok())
+}
+
 fn of_machine(read: impl Fn(&Path) -> Option<String>) -> Option<u64> {
     let text = read(Path::new("/proc/meminfo"))?;
     let total = text.lines().find_map(|line| line.strip_prefix("MemTotal:"))?;

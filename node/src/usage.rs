@@ -20,6 +20,7 @@ pub fn usage() -> Option<Process> {
         resident: number(24)? * page_size() as u64,
         user: span(number(14)?),
         system: span(number(15)?),
+        system_memory: crate::machine::total_memory().unwrap_or(0),
     })
 }
 

@@ -81,6 +81,8 @@ pub(crate) struct Context<'a> {
 /// Counters of an engine, for INFO and metrics.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Counts {
+    /// The most bytes that keys and their tables took at any measurement.
+    pub memory_peak: u64,
     /// Commands taken from clients.
     pub commands: u64,
     /// Reads that found their key.

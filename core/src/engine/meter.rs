@@ -111,6 +111,7 @@ impl Engine {
         let was_tight = context.peers.rooms.is_tight();
         meter.next = now.plus(MEASURE_EVERY);
         meter.usage = usage_of(partitions, capacity.policy, context);
+        note_peak(partitions, context);
         let room = Occupancy::new(capacity, meter.usage);
         context.peers.rooms.note(me, room, now);
         context.peers.rooms.forget_before(Instant(now.0.saturating_sub(VALID_FOR.0)));
@@ -135,6 +136,14 @@ impl Engine {
         // Writes that have waited for room need another turn.
         meter.is_stale = was_tight && !context.peers.rooms.is_tight();
     }
+}
+
+/// Notes the peak of the memory that INFO shows as used.
+fn note_peak(partitions: &Partitions, context: &mut Context<'_>) {
+    let own = partitions.with_keys(context.partitioning).map(|replica| replica.store.memory());
+    let eventual = partitions.iter().filter_map(|it| it.eventual.as_ref()?.replica());
+    let used: usize = own.chain(eventual.map(|replica| replica.crdt().memory())).sum();
+    context.counts.memory_peak = context.counts.memory_peak.max(used as u64);
 }
 
 impl Meter {

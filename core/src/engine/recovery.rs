@@ -278,6 +278,7 @@ fn settings(config: &EngineConfig) -> Settings {
     let mut settings = Settings::default();
     settings.define("proto-max-bulk-len", &config.limits.command_bytes.to_string());
     settings.define("appendfsync", config.fsync.in_redis_words());
+    settings.define("io-threads", &config.engines.to_string());
     settings.define("port", &config.server.port.to_string());
     for (name, value) in &config.server.settings {
         settings.define(name, value);

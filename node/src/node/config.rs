@@ -37,6 +37,9 @@ pub(super) fn engine(settings: &Settings, server: &Server, engine: EngineId) -> 
 /// The facts about this process that clients can ask for.
 pub(super) fn server(settings: &Settings, seed: Seed) -> Server {
     let run_id = seed.0[..20].iter().map(|byte| format!("{byte:02x}")).collect::<Vec<_>>().concat();
+    let directory = std::path::absolute(&settings.own.data_dir).unwrap_or_default();
+    let mut shown = settings.in_redis_words();
+    shown.push(("dir", directory.display().to_string()));
     Server {
         port: settings.clients_at.port(),
         http_port: door_ports(settings).http,
@@ -44,7 +47,7 @@ pub(super) fn server(settings: &Settings, seed: Seed) -> Server {
         run_id,
         system: format!("{} {}", std::env::consts::OS, std::env::consts::ARCH),
         password: settings.own.password.clone().map(String::into_bytes),
-        settings: settings.in_redis_words(),
+        settings: shown,
     }
 }
 

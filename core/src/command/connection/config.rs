@@ -45,22 +45,30 @@ const fn row(name: &'static str, value: &'static str, kind: Kind) -> Parameter {
 
 /// All settings, by name. Every change takes effect.
 static PARAMETERS: &[Parameter] = &[
+    row("activedefrag", "no", Kind::Without),
+    row("aof-use-rdb-preamble", "no", Kind::Without),
     row("appendfsync", "always", Kind::Fixed),
     row("appendonly", "yes", Kind::Fixed),
     row("client-output-bytes", "", Kind::Memory(1 << 20)),
+    row("cluster-enabled", "no", Kind::Fixed),
     row("databases", "16", Kind::Fixed),
+    row("io-threads", "1", Kind::Fixed),
     row("latency-monitor-threshold", "0", Kind::Number(0)),
     row("loglevel", "notice", Kind::Choice(&["debug", "verbose", "notice", "warning", "nothing"])),
     row("maxclients", "", Kind::Number(1)),
     row("maxmemory", "0", Kind::Memory(0)),
     row("maxmemory-policy", "noeviction", Kind::Choice(&Policy::NAMES)),
+    row("min-replicas-max-lag", "0", Kind::Without),
+    row("min-replicas-to-write", "0", Kind::Without),
     row(EVENTS, "", Kind::Shared),
     row("port", "", Kind::Fixed),
+    row("protected-mode", "no", Kind::Without),
     row("proto-max-bulk-len", "536870912", Kind::Fixed),
     row("save", "", Kind::Without),
     row(MASTER_NAME, "mymaster", Kind::Fixed),
     row("slowlog-log-slower-than", "10000", Kind::Number(-1)),
     row("slowlog-max-len", "128", Kind::Number(0)),
+    row("stop-writes-on-bgsave-error", "no", Kind::Without),
     row("tcp-keepalive", "300", Kind::Number(0)),
     row("timeout", "0", Kind::Number(0)),
 ];
@@ -81,6 +89,11 @@ impl Settings {
     /// The value of a setting, if there is one of that name.
     pub fn value(&self, name: &str) -> Option<&str> {
         find(name.as_bytes()).map(|at| self.at(at))
+    }
+
+    /// The value of a setting that only the server has.
+    pub(super) fn further(&self, name: &str) -> Option<&str> {
+        self.further.iter().find(|(own, _)| *own == name).map(|(_, value)| value.as_str())
     }
 
     /// The value of a setting that is a number; 0 if it is none.
@@ -191,6 +204,8 @@ fn get(args: &Args<'_>, caller: &mut Caller<'_, '_>, reply: &mut Reply<'_>) {
     let found = caller.facts.settings.find(args);
     reply.map(found.len());
     for (name, value) in found {
+        let is_cluster = name == "cluster-enabled" && caller.facts.in_cluster_mode;
+        let value = if is_cluster { "yes" } else { value };
         reply.bulk(name.as_bytes());
         reply.bulk(value.as_bytes());
     }

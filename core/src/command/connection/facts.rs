@@ -42,6 +42,8 @@ pub struct Process {
     pub user: Span,
     /// Processor time that the system spent for it.
     pub system: Span,
+    /// Bytes of memory of the machine.
+    pub system_memory: u64,
 }
 
 /// The facts about the node that commands on the connection show. A number that is not known is 0.
@@ -86,6 +88,8 @@ pub struct Facts<'a> {
     pub subscriptions: [u64; 3],
     /// Bytes the keys and their tables take.
     pub memory: u64,
+    /// The most that they have taken.
+    pub memory_peak: u64,
     /// The limits of this node, and what counts towards them.
     pub room: Option<Occupancy>,
     /// What this node has run out of.
@@ -240,6 +244,7 @@ impl<'a> Facts<'a> {
             subscribed_clients: 0,
             subscriptions: [0; 3],
             memory: 0,
+            memory_peak: 0,
             room: None,
             full: None,
             measured: Measured::default(),

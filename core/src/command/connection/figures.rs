@@ -12,6 +12,7 @@ use crate::latency::Histogram;
 const SUMMED: &[&str] = &[
     "connected_clients",
     "used_memory",
+    "used_memory_peak",
     "used_memory_dataset",
     "aof_current_size",
     "total_connections_received",
@@ -40,6 +41,8 @@ const SUMMED: &[&str] = &[
     "master_repl_offset",
     "driftless_partitions",
     "driftless_partitions_led",
+    "driftless_groups",
+    "driftless_groups_led",
     "driftless_commit_lag",
     "driftless_messages_received",
 ];
@@ -50,7 +53,8 @@ fn is_summed(name: &str) -> bool {
 }
 
 /// Readable forms of a figure, each behind that figure.
-const SHOWN: &[(&str, &str)] = &[("used_memory_human", "used_memory")];
+const SHOWN: &[(&str, &str)] =
+    &[("used_memory_human", "used_memory"), ("used_memory_peak_human", "used_memory_peak")];
 
 /// Lines with several figures: their prefix, and the prefix of the line before them. Engines may
 /// have different ones.
@@ -80,16 +84,23 @@ pub fn merge_info(parts: &[&str]) -> String {
             *sums.entry(name).or_default() += value.parse().unwrap_or(0);
         }
     }
-    let mut text = String::new();
+    let (mut text, mut resident) = (String::new(), 0);
     for line in parts.first().copied().unwrap_or_default().lines() {
         let (name, value) = line.split_once(':').unwrap_or((line, ""));
         if Line::of(name).is_some() {
             continue;
         }
+        if name == "used_memory_rss" {
+            resident = value.parse().unwrap_or(0);
+        }
         let shown = SHOWN.iter().find(|(text, _)| *text == name).and_then(|(_, of)| sums.get(of));
         match (sums.get(name), shown) {
             (Some(sum), _) => put(&mut text, format_args!("{name}:{sum}")),
             (None, Some(&sum)) => put(&mut text, format_args!("{name}:{}", Human(sum))),
+            (None, None) if name == "mem_fragmentation_ratio" => {
+                let used = sums.get("used_memory").copied().unwrap_or(0);
+                put(&mut text, format_args!("{name}:{}", Hundredths::ratio(resident, used)));
+            }
             (None, None) if value.is_empty() => put(&mut text, format_args!("{line}")),
             (None, None) => put(&mut text, format_args!("{name}:{value}")),
         }

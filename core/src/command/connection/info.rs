@@ -4,7 +4,7 @@ use alloc::string::String;
 use core::fmt::{self, Write as _};
 
 use crate::command::connection::facts::ReplicaFacts;
-use crate::command::connection::{Caller, Facts, VERSION, eventual};
+use crate::command::connection::{Caller, Facts, VERSION, absent, eventual};
 use crate::command::run::Run;
 use crate::command::spec::category::DANGEROUS;
 use crate::command::spec::flag::{LOADING, STALE};
@@ -82,6 +82,7 @@ fn info(args: &Args<'_>, caller: &mut Caller<'_, '_>, reply: &mut Reply<'_>) {
                 written = written.and_then(|()| write(caller.facts, &mut text));
             }
             written.expect("writing to memory does not fail");
+            absent::put(name, &mut text);
         }
     }
     reply.verbatim(&text);
@@ -124,6 +125,8 @@ fn server(facts: &Facts<'_>, out: &mut String) -> fmt::Result {
         "node_id": facts.node.0,
         "uptime_in_seconds": seconds,
         "uptime_in_days": seconds / 86_400,
+        "multiplexing_api": if cfg!(target_os = "linux") { "epoll" } else { "kqueue" },
+        "config_file": facts.settings.further("config").unwrap_or_default(),
     )
 }
 
@@ -139,9 +142,12 @@ fn clients(facts: &Facts<'_>, out: &mut String) -> fmt::Result {
 }
 
 fn memory(facts: &Facts<'_>, out: &mut String) -> fmt::Result {
+    let peak = facts.memory_peak.max(facts.memory);
     fields!(out,
         "used_memory": facts.memory,
         "used_memory_human": Human(facts.memory),
+        "used_memory_peak": peak,
+        "used_memory_peak_human": Human(peak),
         "used_memory_dataset": facts.memory,
         "mem_clients_normal": facts.client_counts.buffered,
     )?;
@@ -149,6 +155,9 @@ fn memory(facts: &Facts<'_>, out: &mut String) -> fmt::Result {
         fields!(out,
             "used_memory_rss": process.resident,
             "used_memory_rss_human": Human(process.resident),
+            "mem_fragmentation_ratio": Hundredths::ratio(process.resident, facts.memory),
+            "total_system_memory": process.system_memory,
+            "total_system_memory_human": Human(process.system_memory),
         )?;
     }
     let limit = facts.room.map_or_else(|| facts.settings.number("maxmemory"), |room| room.memory);
@@ -217,6 +226,9 @@ fn replication(facts: &Facts<'_>, out: &mut String) -> fmt::Result {
         "driftless_commit_lag": facts.commit_lag,
         "driftless_messages_received": facts.messages,
         "driftless_datagrams_received": facts.measured.datagrams,
+        // The former names of the figures of partitions.
+        "driftless_groups": facts.partitions,
+        "driftless_groups_led": facts.partitions_led,
     )
 }
 
@@ -225,6 +237,9 @@ fn cpu(facts: &Facts<'_>, out: &mut String) -> fmt::Result {
     fields!(out,
         "used_cpu_sys": Micros(process.system.0 / 1_000),
         "used_cpu_user": Micros(process.user.0 / 1_000),
+        // A node starts no other process.
+        "used_cpu_sys_children": Micros(0),
+        "used_cpu_user_children": Micros(0),
     )
 }
 
@@ -297,6 +312,13 @@ impl fmt::Display for Percentiles<'_> {
 
 /// Hundredths, shown with a point.
 pub(super) struct Hundredths(pub(super) u64);
+
+impl Hundredths {
+    /// One number divided by another. Division by 0 gives 0, which stands for unknown.
+    pub(super) fn ratio(dividend: u64, divisor: u64) -> Self {
+        Self(dividend.saturating_mul(100).checked_div(divisor).unwrap_or(0))
+    }
+}
 
 impl fmt::Display for Hundredths {
     fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {

@@ -2,6 +2,7 @@
 //! node.
 
 pub(super) mod about;
+mod absent;
 pub(super) mod acl;
 pub(super) mod client;
 pub(super) mod cluster;

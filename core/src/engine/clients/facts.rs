@@ -46,6 +46,7 @@ impl Clients {
             hits: context.counts.hits,
             misses: context.counts.misses,
             expired: context.counts.expired,
+            memory_peak: context.counts.memory_peak,
             evicted: context.counts.evicted,
             logins_failed: context.counts.logins_failed,
             nodes: context.ring.nodes().count() as u32,
