@@ -3,6 +3,7 @@
 
 mod eventual;
 mod health;
+mod progress;
 
 use std::collections::{BTreeMap, VecDeque};
 use std::net::SocketAddr;
@@ -27,6 +28,7 @@ pub use eventual::{
     eventual_replicas,
 };
 pub use health::{Health, Obstacle};
+pub use progress::Progress;
 
 use crate::clock;
 
@@ -70,6 +72,8 @@ pub struct RecentEvent {
 pub struct EngineFacts {
     /// All its partitions, in order. Those without a replica on this node have only a leader.
     pub partitions: Vec<PartitionFacts>,
+    /// The counters of those partitions.
+    pub progress: Progress,
     /// All its eventual partitions, in order.
     pub eventual: Vec<EventualPartitionFacts>,
     /// Whether it takes commands on eventual keys.
@@ -265,7 +269,7 @@ impl NodeStatus {
 
     /// Copies the facts about an engine.
     pub fn update_engine(&self, id: EngineId, engine: &Engine, syncs: Histogram) {
-        let partitions = engine
+        let partitions: Vec<_> = engine
             .known_partitions()
             .map(|partition| facts_of(engine, partition, self.node))
             .collect();
@@ -273,7 +277,9 @@ impl NodeStatus {
             .eventual_partitions()
             .map(|partition| EventualPartitionFacts::of(engine, partition, self.node))
             .collect();
-        *lock(&self.engines[usize::from(id.0)]) = EngineFacts {
+        let mut facts = lock(&self.engines[usize::from(id.0)]);
+        *facts = EngineFacts {
+            progress: facts.progress.advanced(&facts.partitions, &partitions),
             partitions,
             eventual,
             serves_eventual: engine.serves_eventual(),

@@ -65,9 +65,8 @@ impl Page {
 /// The query of `GET /metrics`.
 #[derive(Debug, serde::Deserialize)]
 pub(super) struct MetricsQuery {
-    /// Whether to add the metrics of single partitions.
-    #[serde(default)]
-    partitions: bool,
+    /// Whether to add the metrics of single partitions. The default is true.
+    partitions: Option<bool>,
 }
 
 pub(super) async fn metrics(
@@ -84,7 +83,7 @@ pub(super) async fn metrics(
     room_metrics(&mut page, &engines);
     replica_metrics(&mut page, &engines);
     eventual_metrics(&mut page, &engines);
-    if query.partitions {
+    if query.partitions.unwrap_or(true) {
         partition_metrics(&mut page, &engines);
     }
     node_metrics(&mut page, &context, &engines);
@@ -252,10 +251,12 @@ fn replica_metrics(page: &mut Page, engines: &[EngineFacts]) {
     let partitions = engines.iter().flat_map(|engine| &engine.partitions);
     let leaderless = partitions.filter(|it| it.replica.is_some() && it.leader.is_none()).count();
     page.single("partitions_without_leader", "gauge", help, leaderless);
-    let help = "Sum of the terms of all replicas on this node. Each election adds at least one.";
-    page.single("terms_total", "counter", help, sum(|replica| replica.term));
-    let help = "Entries committed in the replicas on this node since their partitions began.";
-    page.single("committed_total", "counter", help, sum(|replica| replica.commit));
+    let help = "Sum of the terms of the replicas that this node has held since its start. Each \
+                election adds at least one.";
+    let progress = || engines.iter().map(|engine| engine.progress);
+    page.single("terms_total", "counter", help, progress().map(|it| it.terms).sum::<u64>());
+    let help = "Entries committed in the replicas that this node has held since its start.";
+    page.single("committed_total", "counter", help, progress().map(|it| it.committed).sum::<u64>());
     let help = "Entries that a follower lacks in the partitions that this node leads.";
     page.family("follower_lag_entries", "gauge", help);
     let mut behind: BTreeMap<NodeId, u64> = BTreeMap::new();
