@@ -1,5 +1,7 @@
 //! Newtypes for numbers, so that two of them cannot be confused.
 
+pub use crate::compat::ids::*;
+
 /// The id of a node. Its operator chooses it once and never reuses it. Ids begin with 1 and are
 /// small, because they index buffers.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]

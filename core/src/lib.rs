@@ -7,6 +7,7 @@ mod answer_budget;
 pub mod bytes;
 pub mod cluster;
 pub mod command;
+mod compat;
 pub mod config;
 mod context;
 pub mod crdt;
@@ -35,6 +36,7 @@ mod swim;
 pub mod time;
 pub mod wal;
 
+pub use compat::{engine::*, ids::*, outputs::*};
 pub use config::VERSION;
 pub use engine::{Admission, Engine, EventualView, Recovery, ReplicaView, Role, Standing, Turn};
 pub use event::{Event, Liveness};

@@ -8,6 +8,7 @@ use core::any::Any;
 use core::fmt;
 use core::ops::Range;
 
+pub use crate::compat::outputs::*;
 use crate::event::Event;
 use crate::ids::{ClientId, EngineId, Index, PartitionId};
 use crate::time::Instant;

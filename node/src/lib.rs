@@ -4,6 +4,7 @@ pub mod answer;
 pub mod bounds;
 pub mod capacity;
 pub mod clock;
+mod compat;
 pub mod disk;
 pub mod doors;
 pub mod engine;
@@ -31,4 +32,5 @@ pub mod unicode;
 pub mod usage;
 pub mod value;
 
+pub use compat::root::*;
 pub use error::NodeError;

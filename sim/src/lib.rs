@@ -9,6 +9,7 @@
 
 pub mod check;
 pub mod clock;
+mod compat;
 pub mod coverage;
 pub mod disk;
 pub mod draw;
@@ -25,3 +26,5 @@ pub mod scenario;
 pub mod swarm;
 pub mod trace;
 pub mod world;
+
+pub use compat::root::*;

@@ -6,6 +6,7 @@ use std::sync::Mutex;
 use std::sync::atomic::{AtomicU64, Ordering};
 
 use crate::check::Searched;
+pub use crate::compat::swarm::*;
 use crate::coverage::Coverage;
 use crate::options::Options;
 use crate::run::{Finding, Outcome, run};

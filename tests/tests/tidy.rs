@@ -48,12 +48,9 @@ const NEIGHBOURS: [(&str, &str, &str); 4] = [
 const NODE_LAYERS: [(&str, &[&str]); 7] = [
     (
         "leaf",
-        &[
-            "answer", "clock", "error", "machine", "net", "overview", "ports", "proto", "unicode",
-            "usage",
-        ],
+        &["answer", "clock", "error", "machine", "net", "overview", "ports", "proto", "unicode"],
     ),
-    ("data", &["inbox", "log", "status", "value"]),
+    ("data", &["inbox", "log", "status", "usage", "value"]),
     ("settings", &["settings"]),
     ("service", &["bounds", "capacity", "disk", "history", "long_commands", "passwords", "tls"]),
     ("connection", &["events", "link", "local_client", "runtime_settings"]),
@@ -78,7 +75,7 @@ const CORE: ImportRule = ImportRule {
     layers: &LAYERS,
     vocabulary: 2,
     neighbours: &NEIGHBOURS,
-    except: &["lib"],
+    except: &["compat", "lib"],
 };
 
 const NODE: ImportRule = ImportRule {
@@ -86,7 +83,7 @@ const NODE: ImportRule = ImportRule {
     layers: &NODE_LAYERS,
     vocabulary: 0,
     neighbours: &[],
-    except: &["app", "lib", "main"],
+    except: &["app", "compat", "lib", "main"],
 };
 
 impl ImportRule {
@@ -121,7 +118,8 @@ impl ImportRule {
                 wrong.push(format!("{path}: `{module}` has no layer"));
             }
             for (line, to) in source.crate_paths() {
-                if !self.may_import(&module, &to) {
+                // Each module exports its own former names.
+                if to != "compat" && !self.may_import(&module, &to) {
                     wrong.push(format!("{path}:{line}: `{module}` may not import `{to}`"));
                 }
             }
@@ -264,7 +262,7 @@ fn comments_end_at_column_100() {
 /// has another meaning.
 const OLD_WORDS: &[(&str, &str, &[&str])] = &[
     ("ballot", "vote", &[]),
-    ("beat", "heartbeat", &["tests/tests/packaging.rs", "node/"]),
+    ("beat", "heartbeat", &["tests/tests/packaging/", "node/"]),
     ("birth", "bootstrap", &[]),
     ("board", "status", &[]),
     ("desk", "context", &[]),
@@ -290,7 +288,7 @@ const OLD_WORDS: &[(&str, &str, &[&str])] = &[
         ],
     ),
     ("house", "context", &[]),
-    ("image", "snapshot", &["tests/tests/packaging.rs"]),
+    ("image", "snapshot", &["tests/tests/packaging/"]),
     ("intake", "receiver", &[]),
     ("lane", "engine or buffer", &[]),
     ("personality", "draw", &[]),
@@ -326,7 +324,7 @@ fn old_words_are_gone() {
     let mut wrong = Vec::new();
     for source in sources(&ALL) {
         let path = source.path.display().to_string();
-        if path.ends_with("tests/tidy.rs") {
+        if path.ends_with("tests/tidy.rs") || path.contains("/compat") {
             continue;
         }
         for (at, line) in source.text.lines().enumerate() {

@@ -41,6 +41,7 @@ use peers::heartbeats;
 use ring::planner;
 
 pub use crate::command::connection::{EventualCounts, EventualFacts, EventualState};
+pub use crate::compat::engine::*;
 pub use crate::context::Counts;
 pub use crate::message::{frames, kind_of_frame};
 pub use crate::quorum::Config;

@@ -23,6 +23,7 @@ use tokio::sync::{OwnedSemaphorePermit, mpsc};
 
 pub use context::Context;
 
+pub use crate::compat::doors::*;
 use crate::inbox::{Inbox, Note};
 use crate::net::{self, BoundPort, Claimant, Detached, TcpStream};
 use crate::tls::{Incoming, Port};

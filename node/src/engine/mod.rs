@@ -29,10 +29,14 @@ use tokio::time::Sleep;
 pub use recover::recover;
 
 use crate::clock::Clock;
+pub use crate::compat::engine::*;
 use crate::disk::DiskQueue;
 use crate::error::NodeError;
 use crate::events::{self, PartitionChanges};
-use crate::inbox::{Inbox, Note, Token};
+use crate::inbox::Token;
+// Release 0.1 had these types here.
+#[doc(hidden)]
+pub use crate::inbox::{Inbox, Note};
 use crate::link::Links;
 use crate::long_commands::LongCommands;
 use crate::net::{self, Listener};

@@ -40,6 +40,7 @@ use crate::net::{self, Claimant, Detached, Listener, Stream, TcpStream};
 use crate::settings::{RingSummary, Settings, Shared};
 use crate::status::NodeStatus;
 use crate::tls::{Incoming, Port, Tls};
+pub use crate::compat::link::*;
 
 /// The addresses of all other nodes, as gossip knows them.
 pub type Addresses = Arc<BTreeMap<NodeId, SocketAddr>>;

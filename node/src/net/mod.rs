@@ -37,6 +37,7 @@ use sim::{DetachedSocket, attach_socket, detach_socket};
 pub use sim::{may_connect, may_keep, refused_connections, reserve_files};
 
 pub use stream::{Detached, Stream, TlsStream, accept, attach, connect, detach, read_hello};
+pub use crate::compat::net::*;
 
 /// The first bytes of every connection between nodes.
 pub const MAGIC: [u8; 4] = *b"DRFT";

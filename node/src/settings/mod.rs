@@ -27,6 +27,7 @@ pub use value::{Bytes, EventualKeyspaces, Keyspaces, Value};
 use crate::error::NodeError;
 use crate::log;
 use table::{GRPC_PORT, HTTP_PORT, LINES_PORT, NODE_PORT};
+pub use crate::compat::settings::*;
 
 /// The settings of a node, checked.
 #[derive(Clone, Debug)]

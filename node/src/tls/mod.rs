@@ -20,6 +20,7 @@ use tokio::time::{sleep, timeout};
 
 pub use client::{Trust, to_server};
 
+pub use crate::compat::tls::*;
 use crate::error::NodeError;
 use crate::net::{self, Hangups, MAGIC, Stream, TcpStream};
 use crate::settings::{Settings, TlsSettings};

@@ -18,7 +18,8 @@ mod consensus;
 #[cfg(test)]
 mod fixture;
 pub mod hash;
-mod model;
+#[doc(hidden)]
+pub mod model;
 mod replica_events;
 
 use std::collections::BTreeMap;
@@ -51,6 +52,7 @@ use users_known::UsersKnown;
 use wait_is_true::WaitIsTrue;
 use watch_guarantees::WatchedChanges;
 
+pub use crate::compat::check::*;
 pub use answers::{
     acl_enforced, bounded, cache_is_fresh, delivered, exactly_once, heard, linearizable,
     one_holder, popped, replay, reply_matches_commit, search, ttl_bounds, unix_time_kept,

@@ -19,6 +19,7 @@ use driftless_core::{Index, PartitionId, Stamp, Term, WallTime};
 use crate::check::batch::{self, Forwarded, Streams};
 use crate::check::cluster_view::Violations;
 use crate::check::history::{self, History, Kind, Operation, OperationId, Reply};
+pub use crate::compat::reply_matches_commit::*;
 
 /// The name in violations.
 pub const NAME: &str = "ReplyMatchesCommit";
