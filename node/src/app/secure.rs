@@ -11,6 +11,7 @@ use driftless::tls::{Trust, to_server};
 use rustls::ClientConnection;
 use rustls::pki_types::ServerName;
 use serde::{Deserialize, Serialize};
+use socket2::{Domain, Socket, Type};
 
 /// Bytes of one read.
 const RECORDS_BYTES: usize = 16 << 10;
@@ -224,7 +225,11 @@ impl Session {
 }
 
 fn open(address: SocketAddr, patience: Duration) -> io::Result<TcpStream> {
-    let stream = TcpStream::connect_timeout(&address, patience)?;
+    let socket = Socket::new(Domain::for_address(address), Type::STREAM, None)?;
+    // A node may then listen on the port that this connection happens to get.
+    socket.set_reuse_address(true)?;
+    socket.connect_timeout(&address.into(), patience)?;
+    let stream = TcpStream::from(socket);
     stream.set_nodelay(true)?;
     stream.set_read_timeout(Some(patience))?;
     stream.set_write_timeout(Some(patience))?;

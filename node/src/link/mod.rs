@@ -33,6 +33,7 @@ pub use hello::{Admission, Hello, HelloError, VERSION};
 pub use join::Newcomer;
 pub use lookup::resolve;
 
+pub use crate::compat::link::*;
 use crate::disk::Found;
 use crate::error::NodeError;
 use crate::inbox::{Inbox, Note};
@@ -40,7 +41,6 @@ use crate::net::{self, Claimant, Detached, Listener, Stream, TcpStream};
 use crate::settings::{RingSummary, Settings, Shared};
 use crate::status::NodeStatus;
 use crate::tls::{Incoming, Port, Tls};
-pub use crate::compat::link::*;
 
 /// The addresses of all other nodes, as gossip knows them.
 pub type Addresses = Arc<BTreeMap<NodeId, SocketAddr>>;
@@ -306,7 +306,7 @@ impl Links {
 async fn reach(address: SocketAddr) -> io::Result<TcpStream> {
     let mut tries = Vec::new();
     loop {
-        tries.push(Box::pin(TcpStream::connect(address)));
+        tries.push(Box::pin(net::dial(address)));
         let first = poll_fn(|context| {
             let mut done = tries.iter_mut().map(|connecting| connecting.as_mut().poll(context));
             done.find(Poll::is_ready).unwrap_or(Poll::Pending)

@@ -4,6 +4,8 @@
 #[cfg(not(madsim))]
 mod files;
 #[cfg(not(madsim))]
+mod late;
+#[cfg(not(madsim))]
 mod real;
 #[cfg(madsim)]
 mod sim;
@@ -20,6 +22,8 @@ pub use tokio::net::TcpStream;
 #[cfg(not(madsim))]
 pub use files::{may_connect, may_keep, refused_connections, reserve_files};
 #[cfg(not(madsim))]
+pub use late::{bind_door, dial};
+#[cfg(not(madsim))]
 pub use real::{
     BoundPort, Datagrams, Hangups, Listener, bind_ports, first_bytes, run_on_thread, set_up_client,
     stop_signal,
@@ -34,10 +38,10 @@ pub use sim::{
 #[cfg(madsim)]
 use sim::{DetachedSocket, attach_socket, detach_socket};
 #[cfg(madsim)]
-pub use sim::{may_connect, may_keep, refused_connections, reserve_files};
+pub use sim::{bind_door, dial, may_connect, may_keep, refused_connections, reserve_files};
 
-pub use stream::{Detached, Stream, TlsStream, accept, attach, connect, detach, read_hello};
 pub use crate::compat::net::*;
+pub use stream::{Detached, Stream, TlsStream, accept, attach, connect, detach, read_hello};
 
 /// The first bytes of every connection between nodes.
 pub const MAGIC: [u8; 4] = *b"DRFT";

@@ -1,17 +1,21 @@
 //! The network, threads and signals of the operating system.
 
+use std::fmt;
 use std::future::Future;
 use std::io;
 use std::net::{SocketAddr, TcpListener as StdListener, TcpStream as StdStream};
-use std::task::{Context, Poll};
+use std::task::{Context, Poll, ready};
 use std::thread;
 use std::time::Duration;
 
+use futures_util::future::BoxFuture;
 use socket2::{Domain, Protocol, SockRef, Socket, TcpKeepalive, Type};
 use tokio::net::{TcpListener, TcpStream, UdpSocket};
 use tokio::runtime::Builder;
 use tokio::signal::unix::{Signal, SignalKind, signal};
 use tokio::sync::oneshot;
+
+use super::late::bind_when_free;
 
 /// Connections that wait to be accepted.
 const BACKLOG: i32 = 1_024;
@@ -26,11 +30,26 @@ const LOOK_AGAIN: Duration = Duration::from_millis(2);
 
 /// A bound port, which another thread can listen on.
 #[derive(Debug)]
-pub struct BoundPort(StdListener);
+pub struct BoundPort(Port<StdListener, SocketAddr>);
 
 /// A port that accepts connections.
+pub struct Listener(Port<TcpListener, BoxFuture<'static, TcpListener>>);
+
+/// A port, or the means to get it later.
 #[derive(Debug)]
-pub struct Listener(TcpListener);
+enum Port<N, L> {
+    Now(N),
+    Later(L),
+}
+
+impl fmt::Debug for Listener {
+    fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match &self.0 {
+            Port::Now(listener) => listener.fmt(formatter),
+            Port::Later(_) => formatter.write_str("Later"),
+        }
+    }
+}
 
 /// A socket between two threads.
 #[derive(Debug)]
@@ -46,14 +65,18 @@ pub async fn bind_ports(address: SocketAddr, count: u8) -> io::Result<Vec<Option
     // A shared port would bind even if an unrelated process uses it. So it is bound alone first.
     let alone = bind(address, false)?;
     if count == 1 {
-        return Ok(vec![Some(BoundPort(alone))]);
+        return Ok(vec![Some(BoundPort::now(alone))]);
     }
     drop(alone);
-    (0..count).map(|_| bind(address, true).map(|listener| Some(BoundPort(listener)))).collect()
+    (0..count).map(|_| bind(address, true).map(|listener| Some(BoundPort::now(listener)))).collect()
 }
 
-fn bind(address: SocketAddr, shared: bool) -> io::Result<StdListener> {
+pub(super) fn bind(address: SocketAddr, shared: bool) -> io::Result<StdListener> {
     let socket = Socket::new(Domain::for_address(address), Type::STREAM, Some(Protocol::TCP))?;
+    if address.is_ipv6() {
+        // `::` includes IPv4, whatever the default of the system is.
+        socket.set_only_v6(false)?;
+    }
     socket.set_reuse_address(true)?;
     socket.set_reuse_port(shared)?;
     socket.set_nonblocking(true)?;
@@ -63,16 +86,34 @@ fn bind(address: SocketAddr, shared: bool) -> io::Result<StdListener> {
 }
 
 impl BoundPort {
+    pub(super) fn now(listener: StdListener) -> Self {
+        Self(Port::Now(listener))
+    }
+
+    pub(super) fn later(address: SocketAddr) -> Self {
+        Self(Port::Later(address))
+    }
+
     /// Starts listening on the reactor of this thread.
     pub fn listen(self) -> io::Result<Listener> {
-        TcpListener::from_std(self.0).map(Listener)
+        Ok(Listener(match self.0 {
+            Port::Now(listener) => Port::Now(TcpListener::from_std(listener)?),
+            Port::Later(address) => Port::Later(Box::pin(bind_when_free(address))),
+        }))
     }
 }
 
 impl Listener {
     /// The next connection. If this is pending, the waker is called once there is one.
     pub fn poll_accept(&mut self, context: &mut Context<'_>) -> Poll<io::Result<TcpStream>> {
-        self.0.poll_accept(context).map_ok(|(stream, _)| stream)
+        loop {
+            match &mut self.0 {
+                Port::Now(listener) => {
+                    return listener.poll_accept(context).map_ok(|(stream, _)| stream);
+                }
+                Port::Later(binding) => self.0 = Port::Now(ready!(binding.as_mut().poll(context))),
+            }
+        }
     }
 }
 

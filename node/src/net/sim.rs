@@ -48,6 +48,16 @@ pub async fn bind_ports(address: SocketAddr, count: u8) -> io::Result<Vec<Option
     Ok(doors)
 }
 
+/// Binds the port of a door.
+pub async fn bind_door(address: SocketAddr) -> io::Result<BoundPort> {
+    TcpListener::bind(address).await.map(BoundPort)
+}
+
+/// Connects.
+pub async fn dial(address: SocketAddr) -> io::Result<TcpStream> {
+    TcpStream::connect(address).await
+}
+
 impl BoundPort {
     /// Starts listening.
     pub fn listen(self) -> io::Result<Listener> {

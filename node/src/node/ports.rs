@@ -47,7 +47,7 @@ async fn bind_door(
     at: Option<SocketAddr>,
 ) -> Result<Option<BoundPort>, NodeError> {
     match at {
-        Some(at) => bind_one(name, at).await.map(Some),
+        Some(at) => net::bind_door(at).await.map(Some).map_err(refused(name, at)),
         None => Ok(None),
     }
 }

@@ -17,7 +17,6 @@ use driftless_core::NodeId;
 use hyper::client::conn::http1;
 use hyper_util::rt::TokioIo;
 use serde_json::Value;
-use tokio::net::TcpStream;
 
 use super::Authenticated;
 use super::problem::Problem;
@@ -70,7 +69,7 @@ pub(super) async fn get(
 
 async fn ask(tls: &Tls, address: SocketAddr, request: Request<Body>) -> Option<Value> {
     net::may_connect(net::Claimant::Http).then_some(())?;
-    let stream = TcpStream::connect(address).await.ok()?;
+    let stream = net::dial(address).await.ok()?;
     let stream = tls.connect_to_http(stream, address).await.ok()?;
     let (mut sender, connection) = http1::handshake(TokioIo::new(stream)).await.ok()?;
     // The connection closes when the sender is dropped.
