@@ -2,8 +2,8 @@
 # An image with one static program, without a shell or root. Run these commands in the root of the
 # repository:
 #
-#   docker build -f node/packaging/Dockerfile -t driftless .
-#   docker run -p 6379:6379 -e DRIFTLESS_PASSWORD=... -v driftless:/data driftless
+#   docker build -f node/packaging/Dockerfile -t driftless:0.2.0 .
+#   docker run -p 6379:6379 -e DRIFTLESS_PASSWORD=... -v driftless:/data driftless:0.2.0
 
 FROM rust:1.95-alpine AS build
 # The allocator is written in C.
@@ -23,7 +23,7 @@ COPY --from=build --chown=65532:65532 /out/data /data
 
 # Each container has an address of its own, so all nodes use the same ports. A node needs
 # DRIFTLESS_PASSWORD or DRIFTLESS_ALLOW_OPEN=true. Nodes of a larger cluster also need NODE_NUM,
-# TOTAL_NODES, PEERS and DRIFTLESS_ADVERTISE.
+# TOTAL_NODES, PEERS and DRIFTLESS_ADVERTISE. If that is an IPv6 address, the node listens on `::`.
 ENV DATA_DIR=/data \
     DRIFTLESS_BIND=0.0.0.0 \
     DRIFTLESS_PORT=6379 \

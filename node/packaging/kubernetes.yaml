@@ -1,8 +1,10 @@
 # Three nodes on Kubernetes 1.31 or newer. Versions from 1.28 on need the feature gates
 # StatefulSetStartOrdinal and PodIndexLabel. The pause before a node stops needs 1.30. First create
-# the password:
+# the password, and the token for prometheus-kubernetes.yaml:
 #
-#   kubectl create secret generic driftless --from-literal=password="$(head -c 24 /dev/urandom | base64)"
+#   kubectl create secret generic driftless \
+#     --from-literal=password="$(head -c 24 /dev/urandom | base64)" \
+#     --from-literal=metrics-token="$(head -c 24 /dev/urandom | base64)"
 #   kubectl apply -f node/packaging/kubernetes.yaml
 #
 # TOTAL_NODES is the number of founders, and never changes. For more than three nodes with keys, run
@@ -83,10 +85,6 @@ spec:
   template:
     metadata:
       labels: {app.kubernetes.io/name: driftless}
-      annotations:
-        prometheus.io/scrape: "true"
-        prometheus.io/port: "8001"
-        prometheus.io/path: /metrics
     spec:
       # Otherwise Kubernetes sets DRIFTLESS_PORT to the address of the Service above.
       enableServiceLinks: false
@@ -123,6 +121,8 @@ spec:
               valueFrom: {fieldRef: {fieldPath: status.podIP}}
             - name: DRIFTLESS_PASSWORD
               valueFrom: {secretKeyRef: {name: driftless, key: password}}
+            - name: DRIFTLESS_METRICS_TOKEN
+              valueFrom: {secretKeyRef: {name: driftless, key: metrics-token, optional: true}}
             - {name: DRIFTLESS_LOG, value: json}
           ports:
             - {name: redis, containerPort: 6379}

@@ -238,6 +238,7 @@ fn advise(ring: &RingSummary, flags: &Flags, interactive: bool) {
 fn set_up(settings: &Settings) -> Result<(), NodeError> {
     memory::set_up()?;
     log::start(settings.own.log, &settings.own.log_level)?;
+    memory::check_build();
     memory::avoid_huge_pages();
     allow_files();
     Ok(())

@@ -8,7 +8,7 @@ mod table;
 mod tls;
 mod value;
 
-use std::net::{IpAddr, Ipv4Addr, SocketAddr};
+use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};
 use std::path::PathBuf;
 
 use driftless_core::cluster::GossipTiming;
@@ -24,10 +24,10 @@ pub use table::{Flags, MOST_NODES, Own, ROWS, Shared, find};
 pub use tls::{TlsFiles, TlsSettings};
 pub use value::{Bytes, EventualKeyspaces, Keyspaces, Value};
 
+pub use crate::compat::settings::*;
 use crate::error::NodeError;
 use crate::log;
 use table::{GRPC_PORT, HTTP_PORT, LINES_PORT, NODE_PORT};
-pub use crate::compat::settings::*;
 
 /// The settings of a node, checked.
 #[derive(Clone, Debug)]
@@ -330,6 +330,10 @@ fn check_reach(flags: &Flags, shared: &Shared, own: &mut Own) -> Result<(), Node
             return Err(NodeError::setting("advertise", problem));
         }
         own.advertise = IpAddr::V4(Ipv4Addr::LOCALHOST);
+    }
+    // A container does not know the family of its address in advance. `::` covers both.
+    if own.bind == Ipv4Addr::UNSPECIFIED && own.advertise.is_ipv6() {
+        own.bind = Ipv6Addr::UNSPECIFIED.into();
     }
     if flags.peers.is_none() && shared.total_nodes > 1 && !own.bind.is_loopback() {
         return Err(NodeError::setting("peers", "set the address of at least one other node"));

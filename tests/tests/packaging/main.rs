@@ -1,12 +1,17 @@
 //! The files in `node/packaging/` fit the node: settings, ports, paths and metrics.
+#![cfg(not(madsim))]
+
+mod crates;
+mod network;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
 use std::process::{Command, Output};
 
 use driftless_tests::cargo::root;
-use driftless_tests::cluster::{Cluster, binary};
-use driftless_tests::http::request;
+use driftless_tests::cluster::{Cluster, binary, until};
+use driftless_tests::http::{get, request};
+use driftless_tests::ring;
 use saphyr::{LoadableYamlNode as _, YamlOwned};
 use serde_json::Value;
 
@@ -322,4 +327,61 @@ fn alerts_and_dashboard_use_existing_metrics() {
             assert!(there.contains(metric.as_str()), "{name}: there is no {metric}");
         }
     }
+}
+
+#[test]
+fn all_files_name_the_same_image() {
+    let tag = format!("driftless:{}", driftless_core::VERSION);
+    assert_eq!(stateful_set()["spec"]["template"]["spec"]["containers"][0]["image"], tag.as_str());
+    let manual = fs::read_to_string(root().join("docs/operations.md")).expect("it is text");
+    for text in [file("Dockerfile"), manual] {
+        assert!(text.contains(&format!("docker build -f node/packaging/Dockerfile -t {tag} .")));
+    }
+}
+
+#[test]
+fn the_image_is_built_from_all_that_a_checkout_uses() {
+    let ignored = file("Dockerfile.dockerignore");
+    let kept: BTreeSet<_> = ignored.lines().filter_map(|line| line.strip_prefix('!')).collect();
+    for needed in [".cargo", "Cargo.lock", "Cargo.toml", "core", "node", "sim", "tests"] {
+        assert!(kept.contains(needed), "{needed} is left out");
+    }
+}
+
+#[test]
+fn a_pod_listens_in_the_family_of_its_address() {
+    let mut variables = pod_variables(&stateful_set(), 1);
+    assert_eq!(settings(&variables)["bind"], "0.0.0.0");
+    variables.insert("DRIFTLESS_ADVERTISE".to_owned(), "2001:db8::1".to_owned());
+    assert_eq!(settings(&variables)["bind"], "::");
+}
+
+#[test]
+fn the_scrape_of_pods_shows_their_token() {
+    let set = stateful_set();
+    assert_eq!(settings(&pod_variables(&set, 1))["metrics-token"], "(set)");
+    let variables = list(&set["spec"]["template"]["spec"]["containers"][0]["env"]);
+    let token = variables.iter().find(|it| it["name"] == "DRIFTLESS_METRICS_TOKEN").unwrap();
+    let key = text(&token["valueFrom"]["secretKeyRef"]["key"]);
+    assert!(file("kubernetes.yaml").contains(&format!("--from-literal={key}=")));
+    let scrape = YamlOwned::load_from_str(&file("prometheus-kubernetes.yaml")).expect("it is YAML");
+    let job = &json(&scrape[0])["scrape_configs"][0];
+    assert!(text(&job["authorization"]["credentials_file"]).ends_with(key));
+    assert!(file("alerts.yaml").contains(&format!("job=\"{}\"", text(&job["job_name"]))));
+}
+
+#[test]
+fn counters_do_not_fall_when_replicas_leave() {
+    let cluster = Cluster::start(2, &["--partitions", "4", "--replication-factor", "1"]);
+    let metric = |name: &str| {
+        let page = String::from_utf8(get(cluster.http_address(1), "/metrics").body).unwrap();
+        let value = page.lines().find_map(|line| line.strip_prefix(&format!("driftless_{name} ")));
+        value.expect("the metric exists").parse::<u64>().expect("it is a whole number")
+    };
+    let counters = || [metric("terms_total"), metric("committed_total")];
+    let before = until("node 2 has led", || Some(counters()).filter(|all| !all.contains(&0)));
+    ring::change(&cluster, &["drain", "2"]);
+    until("node 2 holds nothing", || (metric("partitions_held") == 0).then_some(()));
+    let after = counters();
+    assert!(after[0] >= before[0] && after[1] >= before[1], "{before:?}, then {after:?}");
 }

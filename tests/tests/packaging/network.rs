@@ -1,0 +1,118 @@
+//! A node starts in the networks that containers have, and with the certificates of the manual.
+
+use std::fs;
+use std::io::Read as _;
+use std::net::{Ipv6Addr, SocketAddr, TcpListener, TcpStream};
+use std::path::Path;
+use std::process::{Child, Command, Stdio};
+
+use driftless::net;
+use driftless_tests::cargo::root;
+use driftless_tests::cluster::{binary, free_port, until};
+use driftless_tests::http::get;
+
+/// A process of `driftless serve` with an HTTP port.
+struct Node {
+    process: Child,
+    http: u16,
+}
+
+impl Node {
+    fn start(name: &str, arguments: &[&str]) -> Self {
+        let data = Path::new(env!("CARGO_TARGET_TMPDIR")).join(name);
+        let _ = fs::remove_dir_all(&data);
+        let http = free_port();
+        let mut serve = Command::new(binary());
+        serve.args(["serve", "--cluster-port", "0", "--lines-port", "0", "--data-dir"]).arg(data);
+        serve.args(["--port", &free_port().to_string(), "--http-port", &http.to_string()]);
+        serve.args(arguments).stdout(Stdio::null()).stderr(Stdio::null());
+        Self { process: serve.spawn().expect("the node starts"), http }
+    }
+
+    fn wait_until_ready(&mut self, host: &str) {
+        let address = SocketAddr::new(host.parse().unwrap(), self.http);
+        until("the node is ready", || {
+            assert_eq!(self.process.try_wait().unwrap(), None, "the node has ended");
+            TcpStream::connect(address).ok()?;
+            (get(address, "/health/ready").status == 200).then_some(())
+        });
+    }
+}
+
+impl Drop for Node {
+    fn drop(&mut self) {
+        let _ = self.process.kill();
+        let _ = self.process.wait();
+    }
+}
+
+#[test]
+fn a_door_opens_once_another_program_has_freed_its_port() {
+    let server = TcpListener::bind("127.0.0.1:0").unwrap();
+    let mut holder = TcpStream::connect(server.local_addr().unwrap()).unwrap();
+    let held = holder.local_addr().unwrap();
+    let (grpc, gossip) = (held.port().to_string(), free_port().to_string());
+    let mut node = Node::start("held-port", &["--grpc-port", &grpc, "--gossip-port", &gossip]);
+    node.wait_until_ready("127.0.0.1");
+    assert!(TcpStream::connect(held).is_err(), "the port is still held");
+    // The side that closes first keeps its port for a minute.
+    drop(server.accept().unwrap());
+    assert_eq!(holder.read(&mut [0]).unwrap(), 0);
+    drop(holder);
+    until("the door is open", || TcpStream::connect(held).ok());
+}
+
+#[test]
+fn connections_of_a_node_keep_no_other_node_from_its_port() {
+    let server = TcpListener::bind("127.0.0.1:0").unwrap();
+    let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build().unwrap();
+    runtime.block_on(async {
+        // A connection of another program may happen to have the same port, so try some.
+        let mut bound = 0;
+        for _ in 0..5 {
+            let link = net::dial(server.local_addr().unwrap()).await.unwrap();
+            bound += u8::from(net::bind_ports(link.local_addr().unwrap(), 1).await.is_ok());
+        }
+        assert!(bound > 0);
+        let listened = net::bind_door(server.local_addr().unwrap()).await;
+        assert!(listened.is_err(), "the port of a listener is no matter of chance");
+    });
+}
+
+#[test]
+fn nodes_with_addresses_of_ipv6_get_ready() {
+    if TcpListener::bind((Ipv6Addr::LOCALHOST, 0)).is_err() {
+        eprintln!("NOT CHECKED: this machine has no IPv6");
+        return;
+    }
+    let ports = [free_port(), free_port()].map(|port| port.to_string());
+    let peers = format!("[::1]:{},[::1]:{}", ports[0], ports[1]);
+    let mut nodes = [("1", &ports[0]), ("2", &ports[1])].map(|(number, port)| {
+        let own = ["--node-num", number, "--gossip-port", port, "--grpc-port", "0"];
+        let all = ["--bind", "::1", "--total-nodes", "2", "--peers", &peers];
+        Node::start(&format!("ipv6-{number}"), &[own, all].concat())
+    });
+    for node in &mut nodes {
+        node.wait_until_ready("::1");
+    }
+}
+
+/// Python checks certificates in this way from version 3.13 on.
+#[test]
+fn the_certificates_of_the_manual_pass_a_strict_check() {
+    let manual = fs::read_to_string(root().join("docs/security.md")).unwrap();
+    let lines = manual.lines().skip_while(|line| !line.starts_with("openssl req -x509"));
+    let script: Vec<_> = lines.take_while(|line| !line.starts_with("driftless")).collect();
+    assert!(script[0].contains("keyUsage=critical,keyCertSign"), "{script:?}");
+    if Command::new("openssl").arg("version").output().is_err() {
+        eprintln!("NOT CHECKED: this machine has no openssl");
+        return;
+    }
+    let folder = Path::new(env!("CARGO_TARGET_TMPDIR")).join("authority");
+    fs::create_dir_all(&folder).unwrap();
+    let check = "openssl verify -x509_strict -purpose sslserver -CAfile ca.pem node.pem";
+    let mut shell = Command::new("sh");
+    shell.current_dir(folder).arg("-ec").arg(format!("{}\n{check}", script.join("\n")));
+    let output = shell.output().expect("the shell starts");
+    assert!(output.status.success(), "{output:?}");
+}
