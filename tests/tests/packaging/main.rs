@@ -314,7 +314,12 @@ fn metrics_in(text: &str) -> BTreeSet<String> {
 fn alerts_and_dashboard_use_existing_metrics() {
     let cluster = Cluster::start(1, &["--password", "secret", "--metrics-token", "scrape"]);
     let shown = [("authorization", "Bearer scrape")];
-    let response = request(cluster.http_address(0), "GET", "/metrics", &shown, b"");
+    // The limits appear once the engine has measured its keys.
+    let response = until("the node has measured", || {
+        let response = request(cluster.http_address(0), "GET", "/metrics", &shown, b"");
+        let has_limits = String::from_utf8_lossy(&response.body).contains("driftless_data_bytes");
+        (has_limits || response.status != 200).then_some(response)
+    });
     assert_eq!(response.status, 200, "the token is enough");
     assert_eq!(request(cluster.http_address(0), "GET", "/stats", &shown, b"").status, 401);
     let text = String::from_utf8(response.body).expect("it is text");
