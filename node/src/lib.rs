@@ -1,6 +1,7 @@
 //! The node of Driftless: sockets, files, threads and settings around the deterministic core.
 
 pub mod answer;
+pub mod backup;
 pub mod bounds;
 pub mod capacity;
 pub mod clock;

@@ -53,7 +53,7 @@ const NODE_LAYERS: [(&str, &[&str]); 7] = [
     ("data", &["inbox", "log", "status", "usage", "value"]),
     ("settings", &["settings"]),
     ("service", &["bounds", "capacity", "disk", "history", "long_commands", "passwords", "tls"]),
-    ("connection", &["events", "link", "local_client", "runtime_settings"]),
+    ("connection", &["backup", "events", "link", "local_client", "runtime_settings"]),
     ("task", &["doors", "engine", "gossip"]),
     ("boundary", &["node"]),
 ];
@@ -275,7 +275,7 @@ const OLD_WORDS: &[(&str, &str, &[&str])] = &[
             "core/src/rdb/",
             "core/src/store/mod.rs",
             "core/src/store/stream/",
-            "node/src/app/cli/save/streams.rs",
+            "node/src/backup/script/stream.rs",
             "sim/src/check/answers/delivered.rs",
             "sim/src/world/clients/streams.rs",
             "tests/src/bin/measure/dump_restore.rs",

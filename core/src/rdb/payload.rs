@@ -52,10 +52,16 @@ impl<'a> Payload<'a> {
         Ok(Self { version, value })
     }
 
+    /// The form of the value, and its body.
+    pub fn body(self) -> Result<(Form, &'a [u8]), Malformed> {
+        let (byte, body) = self.value.split_first().ok_or(Malformed)?;
+        Ok((Form::of(*byte, self.version).ok_or(Malformed)?, body))
+    }
+
     /// Passes the pieces of the value to a sink. No byte may follow the value.
     pub fn read<S: Sink>(self, sink: &mut S) -> Result<(), S::Error> {
-        let mut source = Source::new(self.value);
-        let form = Form::of(source.byte()?, self.version).ok_or(Malformed)?;
+        let (form, body) = self.body()?;
+        let mut source = Source::new(body);
         source.value(form, sink)?;
         Ok(ensure(source.rest().is_empty())?)
     }

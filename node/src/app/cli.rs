@@ -1,7 +1,7 @@
 //! `driftless cli`: one command, a prompt, or the commands of a file.
 
-mod bulk;
-mod cut;
+mod load;
+mod progress;
 mod save;
 mod talk;
 mod uri;
@@ -13,6 +13,7 @@ use std::path::PathBuf;
 use std::process::ExitCode;
 use std::time::Duration;
 
+use driftless::backup::split;
 use driftless::local_client;
 use driftless_core::command::spec::Argument;
 use driftless_core::command::{self, Spec};
@@ -107,15 +108,25 @@ pub(crate) struct Cli {
     /// Show answers as JSON
     #[arg(long)]
     json: bool,
-    /// Run the commands of a file (-: standard input): lines or RESP arrays, pipelined
+    /// Load a backup, an RDB file, an AOF or its folder, an ACL file, or lines of commands (-:
+    /// standard input)
     #[arg(long, value_name = "FILE", conflicts_with_all = ["servers", "command"])]
     load: Option<PathBuf>,
     /// The same as --load -
     #[arg(long, conflicts_with_all = ["load", "servers", "command"])]
     pipe: bool,
-    /// Save all keys to a file (-: standard output), as commands for --load
+    /// Save a backup (-: standard output). A name that ends in .rdb or .gz chooses that format
     #[arg(long, value_name = "FILE", conflicts_with_all = ["servers", "command", "load", "watch"])]
     save: Option<PathBuf>,
+    /// With --save: the form of the file, whatever its name
+    #[arg(long, value_name = "FORM", value_parser = ["commands", "rdb"], requires = "save")]
+    format: Option<String>,
+    /// With --save: compress the file with gzip, whatever its name
+    #[arg(long, requires = "save")]
+    compress: bool,
+    /// With --load: leave the users and settings as they are
+    #[arg(long, conflicts_with_all = ["servers", "command", "save"])]
+    keys_only: bool,
     /// Show each change of the keys that match a pattern
     #[arg(long, value_name = "PATTERN", num_args = 0..=1, default_missing_value = "*",
         conflicts_with_all = ["servers", "command", "load"])]
@@ -171,10 +182,10 @@ fn run_settled(cli: Cli) -> ExitCode {
         }
     };
     if let Some(path) = &cli.load {
-        return bulk::run(connection, path, cli.json);
+        return load::run(&cli, connection, path);
     }
     if let Some(path) = &cli.save {
-        return save::run(connection, path, cli.json);
+        return save::run(&cli, connection, path);
     }
     let mut talk = Talk::new(cli, connection);
     let went = if talk.cli.scan {
@@ -302,84 +313,4 @@ fn prompt(talk: &mut Talk) -> ExitCode {
 /// Whether a command ends the prompt.
 fn is_leave(command: &[Vec<u8>]) -> bool {
     [&b"exit"[..], b"quit"].contains(&command[0].to_ascii_lowercase().as_slice())
-}
-
-/// The words of a line: bare, in single quotes, or in double quotes with escapes. `None` if a quote
-/// is not closed.
-fn split(line: &[u8]) -> Option<Vec<Vec<u8>>> {
-    let mut words = Vec::new();
-    let mut bytes = line.iter().copied().peekable();
-    loop {
-        while bytes.next_if(u8::is_ascii_whitespace).is_some() {}
-        let Some(&first) = bytes.peek() else { return Some(words) };
-        let mut word = Vec::new();
-        match first {
-            b'"' => {
-                bytes.next();
-                loop {
-                    match bytes.next()? {
-                        b'"' => break,
-                        b'\\' => word.push(unescape(&mut bytes)?),
-                        byte => word.push(byte),
-                    }
-                }
-            }
-            b'\'' => {
-                bytes.next();
-                loop {
-                    match bytes.next()? {
-                        b'\'' => break,
-                        b'\\' if bytes.peek() == Some(&b'\'') => word.extend(bytes.next()),
-                        byte => word.push(byte),
-                    }
-                }
-            }
-            _ => {
-                while let Some(byte) = bytes.next_if(|byte| !byte.is_ascii_whitespace()) {
-                    word.push(byte);
-                }
-            }
-        }
-        if bytes.peek().is_some_and(|byte| !byte.is_ascii_whitespace()) {
-            return None;
-        }
-        words.push(word);
-    }
-}
-
-fn unescape(bytes: &mut impl Iterator<Item = u8>) -> Option<u8> {
-    Some(match bytes.next()? {
-        b'n' => b'\n',
-        b'r' => b'\r',
-        b't' => b'\t',
-        b'a' => 0x07,
-        b'b' => 0x08,
-        b'x' => {
-            let digits = [bytes.next()?, bytes.next()?];
-            u8::from_str_radix(std::str::from_utf8(&digits).ok()?, 16).ok()?
-        }
-        other => other,
-    })
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn lines_are_split_into_words() {
-        let cases: [(&str, Option<&[&[u8]]>); 6] = [
-            ("  set  a 1 ", Some(&[b"set", b"a", b"1"])),
-            (r#"set a "x \"y\" \x41\n""#, Some(&[b"set", b"a", b"x \"y\" A\n"])),
-            (r"set a 'it\'s'", Some(&[b"set", b"a", b"it's"])),
-            ("set a \"open", None),
-            ("set \"a\"b", None),
-            ("", Some(&[])),
-        ];
-        for (line, words) in cases {
-            let words =
-                words.map(|words| words.iter().map(|word| word.to_vec()).collect::<Vec<_>>());
-            assert_eq!(split(line.as_bytes()), words, "{line}");
-        }
-    }
 }

@@ -1,29 +1,29 @@
-//! `driftless cli --save FILE`: saves all keys as commands, for `--load` or a real Redis.
+//! `driftless cli --save FILE`: writes a backup of a running server.
 //!
-//! Invariant: the file gets its name only when it is complete and on the disk. Each key is saved as
-//! it was at one moment of the save. A key that existed all the time is in the file. Fields with
-//! deadlines are the exception: see [`fields`].
+//! A scan saves each key as it was at one moment of the save. A key that existed all the time is in
+//! the file. Fields with deadlines are the exception: see [`fields`].
 
 mod fields;
-mod functions;
-mod streams;
+mod shared;
 
 use std::collections::BTreeMap;
-use std::fs::{self, File};
-use std::io::{self, BufWriter};
-use std::path::{Path, PathBuf};
+use std::io;
+use std::path::Path;
 use std::process::ExitCode;
 use std::thread::sleep;
 use std::time::Duration;
 
-use driftless::answer::{self, put_command};
+use driftless::answer;
+use driftless::backup::{Form, Format, Writer};
 use driftless::value::{elements, kind_named, read_command};
 use driftless_core::ids::KEYSPACES;
+use driftless_core::rdb::{self, HashField};
 use driftless_core::store::Kind;
-use indicatif::{ProgressBar, ProgressStyle};
 use serde_json::json;
 
 use super::super::resp::{Answer, Connection};
+use super::Cli;
+use super::progress::{Progress, Unit};
 
 /// Approximate number of keys in one SCAN.
 const PAGE: &str = "1000";
@@ -36,30 +36,24 @@ const TRIES: u32 = 100;
 /// Pause before the next attempt.
 const PAUSE: Duration = Duration::from_millis(200);
 
-/// Largest number of elements in a command of the file.
+/// Largest number of elements that one command asks for.
 const ELEMENTS: usize = 1_000;
-/// A command of the file gets no more elements after this many bytes.
-const COMMAND_BYTES: usize = 1 << 20;
 
 /// A key with its value and its deadline, if it has one.
 struct Entry {
     key: Vec<u8>,
     kind: Kind,
-    /// See [`elements`]. Of a stream, these are whole commands.
+    /// See [`elements`]. A stream has one: its payload of DUMP.
     elements: Vec<Vec<u8>>,
-    ends_at: Option<i64>,
-    /// Fields of a hash by their deadlines, as far as they have any.
-    fields_end: BTreeMap<i64, Vec<Vec<u8>>>,
+    ends_at: Option<u64>,
+    /// The deadlines of the fields of a hash, as far as they have any.
+    fields_end: BTreeMap<Vec<u8>, u64>,
 }
 
 /// Saves all keyspaces to a file; `-` is the standard output.
-pub(super) fn run(mut connection: Connection, path: &Path, as_json: bool) -> ExitCode {
-    let to_stdout = path.as_os_str() == "-";
-    let outcome = if to_stdout {
-        save(&mut connection, &mut BufWriter::new(io::stdout().lock()))
-    } else {
-        save_as(&mut connection, path)
-    };
+pub(super) fn run(cli: &Cli, mut connection: Connection, path: &Path) -> ExitCode {
+    let (to_stdout, as_json) = (path.as_os_str() == "-", cli.json);
+    let outcome = save(&mut connection, path, format(cli, path));
     match outcome {
         Ok(keys) => {
             if as_json && !to_stdout {
@@ -76,52 +70,44 @@ pub(super) fn run(mut connection: Connection, path: &Path, as_json: bool) -> Exi
     }
 }
 
-/// Writes a draft beside the file, and renames it at the end.
-fn save_as(connection: &mut Connection, path: &Path) -> io::Result<u64> {
-    let mut draft = path.as_os_str().to_owned();
-    draft.push(".part");
-    let draft = PathBuf::from(draft);
-    let written = write_to(connection, &draft).and_then(|keys| {
-        fs::rename(&draft, path)?;
-        let directory = path.parent().filter(|directory| !directory.as_os_str().is_empty());
-        File::open(directory.unwrap_or(Path::new(".")))?.sync_all()?;
-        Ok(keys)
-    });
-    if written.is_err() {
-        let _ = fs::remove_file(&draft);
-    }
-    written
+/// The format that the flags ask for, or else the name.
+fn format(cli: &Cli, path: &Path) -> Format {
+    let named = Format::of_name(path);
+    let form = match cli.format.as_deref() {
+        Some("rdb") => Form::Rdb,
+        Some(_) => Form::Commands,
+        None => named.form,
+    };
+    Format { form, compressed: named.compressed || cli.compress }
 }
 
-fn write_to(connection: &mut Connection, draft: &Path) -> io::Result<u64> {
-    let mut out = BufWriter::new(driftless::disk::private_draft(draft)?);
-    let keys = save(connection, &mut out)?;
-    out.into_inner().map_err(io::IntoInnerError::into_error)?.sync_all()?;
-    Ok(keys)
+/// Returns the number of keys.
+fn save(connection: &mut Connection, path: &Path, format: Format) -> io::Result<u64> {
+    let progress = Progress::new("saving", Unit::Keys, "the file");
+    let mut writer = Writer::create(path, format, driftless::clock::wall().0)?;
+    progress.wait_for("the server or the file");
+    scan(connection, &mut writer, &progress)?;
+    shared::save_functions(connection, &mut writer, &progress)?;
+    shared::save_users_and_settings(connection, &mut writer, &progress)?;
+    progress.wait_for("the file");
+    writer.finish()
 }
 
-fn save(connection: &mut Connection, out: &mut impl io::Write) -> io::Result<u64> {
-    let bar = ProgressBar::no_length();
-    let style = "{spinner} {human_pos} keys  {per_sec}";
-    bar.set_style(ProgressStyle::with_template(style).expect("a fixed template is valid"));
+/// Saves the keys of all keyspaces with commands that any server has.
+fn scan(connection: &mut Connection, writer: &mut Writer, progress: &Progress) -> io::Result<()> {
     let mut largest = 0;
     for keyspace in 0..KEYSPACES {
-        let select = vec![b"SELECT".to_vec(), keyspace.to_string().into_bytes()];
-        refused(connection.call(&select)?)?;
-        let (mut begun, mut cursor) = (false, b"0".to_vec());
+        refused(connection.call(&["SELECT", &keyspace.to_string()])?)?;
+        let mut cursor = b"0".to_vec();
         loop {
             let (next, keys) = page(connection, &cursor)?;
             let mut left = Left { keys, again: Vec::new(), tries: 0 };
             while let Some(keys) = left.next(largest)? {
                 largest = 0;
                 for entry in look(connection, keys, &mut left.again)? {
-                    if !begun {
-                        begun = true;
-                        write_command(out, &select)?;
-                    }
-                    write_entry(out, &entry)?;
+                    writer.key(keyspace, &entry.key, &entry.payload()?, entry.ends_at)?;
                     largest = largest.max(entry.elements.iter().map(Vec::len).sum());
-                    bar.inc(1);
+                    progress.advance(1);
                 }
             }
             cursor = next;
@@ -130,11 +116,7 @@ fn save(connection: &mut Connection, out: &mut impl io::Write) -> io::Result<u64
             }
         }
     }
-    functions::save(connection, out)?;
-    out.flush()?;
-    let keys = bar.position();
-    bar.finish_and_clear();
-    Ok(keys)
+    Ok(())
 }
 
 /// The next cursor and keys.
@@ -207,7 +189,7 @@ fn look(
     let commands = keys.iter().flat_map(|(key, kind)| {
         let deadline = || vec![b"PEXPIRETIME", &key[..]];
         let is_stream = *kind == Kind::Stream;
-        let read = if is_stream { streams::read_command(key) } else { read_command(*kind, key) };
+        let read = if is_stream { vec![b"DUMP", &key[..]] } else { read_command(*kind, key) };
         [deadline(), read, deadline()]
     });
     let mut answers = connection.call_all(commands)?.into_iter();
@@ -219,17 +201,12 @@ fn look(
             again.push(key);
             continue;
         }
-        let elements = match all.1 {
-            Answer::Error(text) if text == "ERR no such key" => continue,
-            answer if kind == Kind::Stream => streams::commands(&key, refused(answer)?),
-            answer => elements(refused(answer)?),
-        };
-        let elements = elements.ok_or_else(unexpected)?;
+        let elements = elements(refused(all.1)?).ok_or_else(unexpected)?;
         match (refused(all.0)?, refused(all.2)?) {
             // The key was gone when its value was read.
             _ if elements.is_empty() => (),
             (Answer::Integer(before), Answer::Integer(after)) if before == after && after >= -1 => {
-                let ends_at = (after >= 0).then_some(after);
+                let ends_at = u64::try_from(after).ok();
                 let fields_end = BTreeMap::new();
                 found.push(Entry { key, kind, elements, ends_at, fields_end });
             }
@@ -263,52 +240,42 @@ fn with_types(
     Ok(found)
 }
 
-fn write_entry(out: &mut impl io::Write, entry: &Entry) -> io::Result<()> {
-    let Entry { key, kind, elements, ends_at, fields_end } = entry;
-    let ends_at = ends_at.map(|at| at.to_string());
-    let (name, width) = match kind {
-        Kind::String => {
-            let mut command = vec![b"SET", &key[..], &elements[0][..]];
-            if let Some(at) = &ends_at {
-                command.extend([b"PXAT", at.as_bytes()]);
+impl Entry {
+    /// The value as DUMP gives it.
+    fn payload(&self) -> io::Result<Vec<u8>> {
+        let (count, all) = (self.elements.len(), self.elements.iter().map(Vec::as_slice));
+        let pairs = || self.elements.chunks_exact(2).map(|pair| (&pair[0][..], &pair[1][..]));
+        let mut payload = Vec::new();
+        let out = &mut payload;
+        match self.kind {
+            Kind::Stream => return Ok(self.elements.concat()),
+            Kind::String => {
+                rdb::put_payload(out, |out| {
+                    rdb::put_text(out, all.clone().map(<[u8]>::len).sum(), all)
+                });
             }
-            return write_command(out, &command);
+            Kind::List => rdb::put_payload(out, |out| rdb::put_list(out, count, all)),
+            Kind::Set => rdb::put_payload(out, |out| rdb::put_set(out, count, all)),
+            Kind::Hash => {
+                let field = |(name, value)| HashField {
+                    name,
+                    value,
+                    expires_at: self.fields_end.get::<[u8]>(name).copied(),
+                };
+                rdb::put_payload(out, |out| rdb::put_hash(out, || pairs().map(field)));
+            }
+            Kind::SortedSet => {
+                let score =
+                    |text| str::from_utf8(text).ok()?.parse().ok().filter(|it: &f64| !it.is_nan());
+                let scored = pairs().map(|(member, text)| Some((member, score(text)?)));
+                let scored = scored.collect::<Option<Vec<_>>>().ok_or_else(unexpected)?;
+                rdb::put_payload(out, |out| {
+                    rdb::put_sorted_set(out, scored.len(), scored.into_iter())
+                });
+            }
         }
-        Kind::List => ("RPUSH", 1),
-        Kind::Set => ("SADD", 1),
-        Kind::Hash => ("HSET", 2),
-        Kind::SortedSet => ("ZADD", 2),
-        Kind::Stream => {
-            write_command(out, &[b"DEL", &key[..]])?;
-            elements.iter().try_for_each(|command| out.write_all(command))?;
-            return write_deadline(out, key, ends_at.as_deref());
-        }
-    };
-    // Without this, a repeated load would add the elements of a list again.
-    write_command(out, &[b"DEL", &key[..]])?;
-    for part in parts(elements, width, COMMAND_BYTES) {
-        let mut command = vec![name.as_bytes(), key];
-        command.extend(part.iter().map(Vec::as_slice));
-        if *kind == Kind::SortedSet {
-            // ZADD takes the score before the member.
-            command[2..].chunks_mut(2).for_each(<[_]>::reverse);
-        }
-        write_command(out, &command)?;
+        Ok(payload)
     }
-    for (at, names) in fields_end {
-        for names in parts(names, 1, COMMAND_BYTES) {
-            let (at, count) = (at.to_string(), names.len().to_string());
-            let mut command = vec![b"HPEXPIREAT", &key[..], at.as_bytes()];
-            command.extend([b"FIELDS", count.as_bytes()]);
-            command.extend(names.iter().map(Vec::as_slice));
-            write_command(out, &command)?;
-        }
-    }
-    write_deadline(out, key, ends_at.as_deref())
-}
-
-fn write_deadline(out: &mut impl io::Write, key: &[u8], at: Option<&str>) -> io::Result<()> {
-    at.map_or(Ok(()), |at| write_command(out, &[b"PEXPIREAT", key, at.as_bytes()]))
 }
 
 /// Cuts elements into parts, each for one command. A part gets no more elements after `most` bytes.
@@ -326,12 +293,6 @@ fn parts(elements: &[Vec<u8>], width: usize, most: usize) -> impl Iterator<Item 
         rest = later;
         (!part.is_empty()).then_some(part)
     })
-}
-
-fn write_command<A: AsRef<[u8]>>(out: &mut impl io::Write, command: &[A]) -> io::Result<()> {
-    let mut bytes = Vec::new();
-    put_command(&mut bytes, command);
-    out.write_all(&bytes)
 }
 
 /// Whether an answer is an error that passes, such as a missing leader.

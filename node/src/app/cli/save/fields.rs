@@ -150,8 +150,8 @@ impl Part {
         let deadlines = self.deadlines.into_iter().chain(std::iter::repeat(-1));
         for ((name, value), deadline) in self.names.into_iter().zip(self.values).zip(deadlines) {
             let Some(value) = value else { continue };
-            if deadline >= 0 {
-                entry.fields_end.entry(deadline).or_default().push(name.clone());
+            if let Ok(deadline) = u64::try_from(deadline) {
+                entry.fields_end.insert(name.clone(), deadline);
             }
             entry.elements.extend([name, value]);
         }

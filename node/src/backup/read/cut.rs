@@ -1,8 +1,10 @@
 //! Cuts a file into commands: lines as typed at a prompt, or RESP arrays. The file comes in pieces
 //! of any size.
 
-use driftless::answer::put_command;
 use driftless_core::resp::{ArgsBuffer, Parsed, parse_more};
+
+use super::split;
+use crate::answer::put_command;
 
 /// Largest command, in bytes: the limit of the server.
 const MOST_BYTES: usize = 64 << 20;
@@ -27,6 +29,8 @@ pub(super) struct Cutter {
 pub(super) struct Cut {
     /// Its first line in the file, from 1.
     pub(super) line: u64,
+    /// Whether it begins as a RESP array.
+    pub(super) is_array: bool,
     /// Its kind.
     pub(super) what: What,
 }
@@ -36,10 +40,16 @@ pub(super) struct Cut {
 pub(super) enum What {
     /// A command, appended to the buffer of the caller.
     Command,
-    /// An empty line or array: it gets no answer.
+    /// A line of an ACL file: the name of a user, and its rules.
+    User(Vec<u8>, Vec<u8>),
+    /// A comment, or an empty line or array: it gets no answer.
     Nothing,
     /// Not a command. The next line may be one.
     Wrong(&'static str),
+    /// Not a command, but meant as a SELECT.
+    WrongSelect,
+    /// An array within which the file ends.
+    Unfinished,
     /// Not a command, and the beginning of the next one is unknown.
     Broken(String),
     /// A line that ends the load.
@@ -63,12 +73,15 @@ impl Cutter {
     /// Cuts off the next part, and appends it to `out` if it is a command. `None` if it is
     /// incomplete or nothing is left.
     pub(super) fn next(&mut self, out: &mut Vec<u8>) -> Option<Cut> {
-        let line = self.lines + 1;
-        let what = match self.bytes.get(self.taken)? {
-            b'*' => self.array(out)?,
-            _ => self.line(out)?,
-        };
-        Some(Cut { line, what })
+        let line = self.line_number();
+        let is_array = *self.bytes.get(self.taken)? == b'*';
+        let what = if is_array { self.array(out)? } else { self.line(out)? };
+        Some(Cut { line, is_array, what })
+    }
+
+    /// The line in which the next part begins.
+    pub(super) fn line_number(&self) -> u64 {
+        self.lines + 1
     }
 
     /// An array of bulk strings, copied unchanged.
@@ -85,7 +98,7 @@ impl Cutter {
                 Some(if is_empty { What::Nothing } else { What::Command })
             }
             Ok(Parsed::Incomplete { .. }) if !self.ended => None,
-            Ok(Parsed::Incomplete { .. }) => Some(What::Broken("the file ends within it".into())),
+            Ok(Parsed::Incomplete { .. }) => Some(What::Unfinished),
             Err(error) => Some(What::Broken(error.to_string())),
         }
     }
@@ -105,17 +118,9 @@ impl Cutter {
                 return None;
             }
         };
-        let words = super::split(&rest[..length]);
+        let what = typed(rest[..length].trim_ascii(), out);
         self.take(used);
-        Some(match words {
-            None => What::Wrong("Invalid argument(s)"),
-            Some(words) if words.is_empty() => What::Nothing,
-            Some(words) if super::is_leave(&words) => What::Leave,
-            Some(words) => {
-                put_command(out, &words);
-                What::Command
-            }
-        })
+        Some(what)
     }
 
     fn take(&mut self, used: usize) {
@@ -124,6 +129,34 @@ impl Cutter {
         self.taken += used;
         self.searched = 0;
     }
+}
+
+/// What a line is. Quotes mean nothing in a line of an ACL file.
+fn typed(line: &[u8], out: &mut Vec<u8>) -> What {
+    let (first, rest) = first_word(line);
+    let is = |word: &str| first.eq_ignore_ascii_case(word.as_bytes());
+    if line.is_empty() || line.starts_with(b"#") {
+        return What::Nothing;
+    }
+    if is("user") && !rest.is_empty() {
+        let (name, rules) = first_word(rest);
+        return What::User(name.to_vec(), rules.to_vec());
+    }
+    match split(line) {
+        None if is("select") => What::WrongSelect,
+        None => What::Wrong("Invalid argument(s)"),
+        Some(_) if is("exit") || is("quit") => What::Leave,
+        Some(words) => {
+            put_command(out, &words);
+            What::Command
+        }
+    }
+}
+
+fn first_word(text: &[u8]) -> (&[u8], &[u8]) {
+    let (word, rest) =
+        text.split_at(text.iter().position(u8::is_ascii_whitespace).unwrap_or(text.len()));
+    (word, rest.trim_ascii_start())
 }
 
 #[cfg(test)]
@@ -140,7 +173,7 @@ mod tests {
         cutter.end();
         loop {
             let Some(cut) = cutter.next(&mut out) else { return (cuts, out) };
-            let broken = matches!(cut.what, What::Broken(_));
+            let broken = matches!(cut.what, What::Broken(_) | What::Unfinished);
             cuts.push(cut);
             if broken {
                 return (cuts, out);
@@ -186,7 +219,7 @@ mod tests {
 
     #[test]
     fn an_incomplete_array_ends_the_file() {
-        let ends = What::Broken("the file ends within it".to_owned());
+        let ends = What::Unfinished;
         check(b"ping\n*1\r\n$4\r\npi", &[(1, What::Command), (2, ends)], b"*1\r\n$4\r\nping\r\n");
     }
 }

@@ -1,0 +1,45 @@
+//! Restores the settings of the ring. They come before the keys, because only an empty keyspace can
+//! become eventual.
+
+use std::thread::sleep;
+use std::time::Duration;
+
+use crate::app::Failure;
+use crate::app::cli::progress::Progress;
+use crate::app::cli::{Cli, connect};
+use crate::app::ring::{ask, is_done};
+
+/// These describe the machines of the old cluster, so a load only shows them.
+const SHOWN: [&str; 3] = ["factor", "partitions", "leaders-zone"];
+/// Pause between two looks at the ring.
+const LOOK: Duration = Duration::from_millis(100);
+
+/// Changes a setting. The keys can be loaded without it, so a failure is only a warning.
+pub(super) fn restore(cli: &Cli, name: &str, value: &str, progress: &Progress) {
+    let command = format!("`driftless ring set {name} {value}`");
+    if cli.keys_only || SHOWN.contains(&name) {
+        return progress.say(&format!("Note: the saved cluster had {command}"));
+    }
+    progress.wait_for("a change of the ring");
+    if let Err(error) = set(cli, name, value) {
+        progress.say(&format!("Warning: {command} has failed: {error}"));
+    }
+    progress.wait_for("the input");
+}
+
+fn set(cli: &Cli, name: &str, value: &str) -> Result<(), Failure> {
+    let connection = &mut connect(cli)?;
+    let epoch = ask(connection, &["set", name, value])?;
+    if !name.starts_with("kind.") {
+        return Ok(());
+    }
+    loop {
+        let status = ask(connection, &["status"])?;
+        let mut kinds = status["kinds"].as_array().into_iter().flatten();
+        if is_done(&status, &epoch) {
+            let has_changed = kinds.any(|kind| *kind == format!("{name} {value}"));
+            return if has_changed { Ok(()) } else { Err("the keyspace is not empty".into()) };
+        }
+        sleep(LOOK);
+    }
+}

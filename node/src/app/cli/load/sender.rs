@@ -1,0 +1,181 @@
+//! Sends the commands of a file in windows.
+//!
+//! **Invariant: nothing follows a SELECT before the server has once accepted its keyspace.**
+
+use std::collections::BTreeSet;
+use std::io::{self, Write as _};
+use std::sync::Arc;
+use std::sync::mpsc::{self, SyncSender, channel};
+
+use driftless::answer::put_command;
+use driftless::backup::{Place, Target};
+
+use super::deadlines::Postponed;
+use super::ring;
+use crate::app::cli::Cli;
+use crate::app::cli::progress::Progress;
+use crate::app::secure::Link;
+
+/// Bytes of commands that are sent at a time.
+const WINDOW_BYTES: usize = 64 << 10;
+/// The bytes of a key that an error shows.
+const SHOWN_BYTES: usize = 100;
+
+/// Commands that are sent together.
+#[derive(Debug, Default)]
+pub(super) struct Window {
+    /// The file of an AOF that begins with this window.
+    pub(super) file: Option<String>,
+    pub(super) commands: Vec<Sent>,
+    /// Gets a message if the load goes on after the answers.
+    pub(super) answered: Option<mpsc::Sender<()>>,
+}
+
+/// A command whose answer is awaited.
+#[derive(Debug)]
+pub(super) struct Sent {
+    pub(super) place: Place,
+    /// Its key, if the place means little to a person.
+    pub(super) key: Option<Vec<u8>>,
+    pub(super) role: Role,
+}
+
+/// What the answer to a command means for later ones.
+#[derive(Debug, PartialEq, Eq)]
+pub(super) enum Role {
+    Plain,
+    Select,
+    Multi,
+    Exec,
+    Discard,
+    /// The line is no command for this reason, and was not sent.
+    Wrong(String),
+}
+
+pub(super) struct Sender {
+    link: Link,
+    cli: Cli,
+    progress: Arc<Progress>,
+    windows: SyncSender<Window>,
+    window: Window,
+    bytes: Vec<u8>,
+    /// The arguments of the SELECT commands so far.
+    selected: BTreeSet<Vec<u8>>,
+    /// Whether a SELECT with new arguments is without an answer.
+    is_unsure: bool,
+    is_in_transaction: bool,
+    /// The deadlines of an AOF.
+    postponed: Option<Postponed>,
+}
+
+impl Sender {
+    pub(super) fn new(
+        link: Link,
+        windows: SyncSender<Window>,
+        cli: Cli,
+        progress: Arc<Progress>,
+    ) -> Self {
+        Self {
+            link,
+            cli,
+            progress,
+            windows,
+            window: Window::default(),
+            bytes: Vec::new(),
+            selected: BTreeSet::new(),
+            is_unsure: false,
+            is_in_transaction: false,
+            postponed: None,
+        }
+    }
+
+    /// Sends the last window.
+    pub(super) fn finish(mut self) -> io::Result<Postponed> {
+        self.flush().map(|()| self.postponed.unwrap_or_default())
+    }
+
+    /// The window is announced before it is sent, so that the other thread receives answers
+    /// meanwhile. All earlier windows were sent, so their answers make room for this one.
+    fn flush(&mut self) -> io::Result<()> {
+        if self.window.commands.is_empty() {
+            return Ok(());
+        }
+        self.windows.send(std::mem::take(&mut self.window)).map_err(|_| stopped())?;
+        let written = self.link.write_all(&self.bytes);
+        self.bytes.clear();
+        written
+    }
+}
+
+impl Target for Sender {
+    fn command(&mut self, place: Place, words: &[&[u8]]) -> io::Result<()> {
+        match self.postponed.as_mut().and_then(|postponed| postponed.postpone(words)) {
+            Some((at, deadline)) => {
+                let words = [&words[..at], &[deadline.as_bytes()], &words[at + 1..]].concat();
+                put_command(&mut self.bytes, &words);
+            }
+            None => put_command(&mut self.bytes, words),
+        }
+        let role = role_of(words[0]);
+        match role {
+            Role::Select => self.is_unsure |= self.selected.insert(words[1..].join(&b' ')),
+            Role::Multi => self.is_in_transaction = true,
+            Role::Exec | Role::Discard => self.is_in_transaction = false,
+            Role::Plain | Role::Wrong(_) => (),
+        }
+        let key = words.get(1).filter(|_| matches!(place, Place::Byte(_)));
+        let key = key.map(|key| key[..key.len().min(SHOWN_BYTES)].to_vec());
+        let is_discarded = role == Role::Discard;
+        self.window.commands.push(Sent { place, key, role });
+        if is_discarded {
+            self.selected.clear();
+        }
+        if self.is_unsure && !self.is_in_transaction {
+            let (answered, answer) = channel();
+            (self.window.answered, self.is_unsure) = (Some(answered), false);
+            self.flush()?;
+            return answer.recv().map_err(|_| stopped());
+        }
+        if self.bytes.len() >= WINDOW_BYTES { self.flush() } else { Ok(()) }
+    }
+
+    fn wrong_line(&mut self, place: Place, problem: &str) -> io::Result<()> {
+        self.window.commands.push(Sent { place, key: None, role: Role::Wrong(problem.to_owned()) });
+        Ok(())
+    }
+
+    fn begin_aof(&mut self, file: Option<&str>) -> io::Result<()> {
+        self.postponed.get_or_insert_default();
+        if let Some(file) = file {
+            self.flush()?;
+            self.window.file = Some(file.to_owned());
+        }
+        Ok(())
+    }
+
+    fn ring_setting(&mut self, name: &[u8], value: &[u8]) -> io::Result<()> {
+        let [name, value] = [name, value].map(String::from_utf8_lossy);
+        ring::restore(&self.cli, &name, &value, &self.progress);
+        Ok(())
+    }
+
+    fn pause(&mut self) -> io::Result<()> {
+        self.flush()
+    }
+}
+
+fn role_of(name: &[u8]) -> Role {
+    let roles = [
+        ("SELECT", Role::Select),
+        ("MULTI", Role::Multi),
+        ("EXEC", Role::Exec),
+        ("DISCARD", Role::Discard),
+    ];
+    let found = roles.into_iter().find(|(known, _)| name.eq_ignore_ascii_case(known.as_bytes()));
+    found.map_or(Role::Plain, |(_, role)| role)
+}
+
+/// The other thread has ended the load, and reports why.
+fn stopped() -> io::Error {
+    io::Error::other("the load has stopped")
+}

@@ -1,0 +1,67 @@
+//! Restores settings and users, after the keys and after the checksum.
+//!
+//! A user in the file replaces the user of that name, and other users stay. The user that loads
+//! comes last, because its new rules may end its rights. A load never takes the password from
+//! `default`, so that the file of an open server does not open this one.
+
+use std::io;
+
+use driftless::backup::{Contents, User};
+
+use super::tally::Tally;
+use crate::app::cli::progress::{Progress, Unit};
+use crate::app::resp::Connection;
+
+const DEFAULT: &[u8] = b"default";
+/// Rules that let a user in without a password of its own.
+const WITHOUT_PASSWORD: [&[u8]; 2] = [b"nopass", b"settingspass"];
+/// What `reset` does to the rights of a user.
+const RESET_RIGHTS: [&[u8]; 4] = [b"resetkeys", b"resetchannels", b"clearselectors", b"-@all"];
+/// The rules of a `default` that nobody has changed, without its password.
+const UNCHANGED: [&[u8]; 4] = [b"on", b"~*", b"&*", b"+@all"];
+/// Rules of Redis and Valkey that say what is so anyway.
+const WITHOUT_EFFECT: [&[u8]; 2] = [b"sanitize-payload", b"alldbs"];
+
+/// `own`: the user that has logged in.
+pub(super) fn restore(
+    connection: &mut Connection,
+    own: Option<&str>,
+    contents: &mut Contents,
+    tally: &mut Tally,
+) -> io::Result<()> {
+    let _progress = Progress::new("restoring users", Unit::Keys, "the server");
+    for (place, name, value) in &contents.settings {
+        let answer = connection.call(&[b"CONFIG".as_slice(), b"SET", name, value])?;
+        tally.take_one(*place, name, answer)?;
+    }
+    let own = own.map_or(DEFAULT, str::as_bytes);
+    contents.users.sort_by_key(|user| (user.name == own, user.name == DEFAULT));
+    for user in &contents.users {
+        if let Some(command) = command(user) {
+            tally.take_one(user.place, &user.name, connection.call(&command)?)?;
+        }
+    }
+    Ok(())
+}
+
+/// The command that restores a user; `None` for a `default` that nobody has changed.
+fn command(user: &User) -> Option<Vec<&[u8]>> {
+    let mut rules: Vec<&[u8]> = user.rules.iter().map(Vec::as_slice).collect();
+    rules.retain(|rule| !is_among(&WITHOUT_EFFECT, rule));
+    let mut command = vec![b"ACL".as_slice(), b"SETUSER", &user.name];
+    if user.name == DEFAULT && rules.iter().any(|rule| is_among(&WITHOUT_PASSWORD, rule)) {
+        rules.retain(|rule| !is_among(&WITHOUT_PASSWORD, rule));
+        if rules == UNCHANGED {
+            return None;
+        }
+        command.extend(RESET_RIGHTS);
+    } else {
+        command.push(b"reset");
+    }
+    command.extend(rules);
+    Some(command)
+}
+
+fn is_among(known: &[&[u8]], rule: &[u8]) -> bool {
+    known.iter().any(|known| known.eq_ignore_ascii_case(rule))
+}

@@ -1,0 +1,32 @@
+//! Backups, and the files in which Redis keeps its data.
+//!
+//! A [`Writer`] writes a backup as commands or as an RDB file. [`Input`] reads both, and also an
+//! AOF, an ACL file or typed lines, and turns each into commands.
+//!
+//! **Invariant: a backup with a cut or a changed bit is refused.** A checksum covers every byte
+//! before it, also in a compressed file. A beginning that is nearly a header counts as damaged.
+//! This module knows no server.
+
+mod draft;
+mod gzip;
+mod marks;
+mod read;
+mod script;
+#[cfg(test)]
+mod tests;
+mod writer;
+
+pub use read::{Contents, Input, Place, Skipped, Target, User, read, split};
+pub use writer::{Form, Format, Writer};
+
+use std::io;
+
+/// The error for a file that is damaged, or of no known kind.
+fn invalid(problem: impl Into<String>) -> io::Error {
+    io::Error::new(io::ErrorKind::InvalidData, problem.into())
+}
+
+/// Whether the first bytes of a file differ from `magic` in one byte at most, as far as both go.
+fn resembles(head: &[u8], magic: &[u8]) -> bool {
+    head.iter().zip(magic).filter(|(found, wanted)| found != wanted).count() <= 1
+}

@@ -1,0 +1,225 @@
+//! Reading a file of any kind as commands. Its first bytes tell the kind.
+//!
+//! Memory does not grow with the number of keys: each command goes to a [`Target`] at once.
+
+mod commands;
+mod cut;
+mod frame;
+mod input;
+mod rdb;
+mod words;
+
+use std::collections::BTreeMap;
+use std::fmt;
+use std::io::{self, Read};
+
+pub use input::Input;
+pub use words::split;
+
+use crate::backup::marks::{HEADER, Note};
+use crate::backup::{gzip, invalid, resembles};
+use crate::unicode;
+
+/// Takes the commands of a file. An error ends the reading.
+pub trait Target {
+    /// Takes the next command, which has at least one word.
+    fn command(&mut self, place: Place, words: &[&[u8]]) -> io::Result<()>;
+
+    /// Learns that a typed line is no command. The next line may be one.
+    fn wrong_line(&mut self, _place: Place, _problem: &str) -> io::Result<()> {
+        Ok(())
+    }
+
+    /// Learns that the next commands replay an AOF, or a further file of it with this name.
+    fn begin_aof(&mut self, _file: Option<&str>) -> io::Result<()> {
+        Ok(())
+    }
+
+    /// Takes a setting of the ring, as RING SET does.
+    fn ring_setting(&mut self, _name: &[u8], _value: &[u8]) -> io::Result<()> {
+        Ok(())
+    }
+
+    /// Learns that the next command may take long to arrive.
+    fn pause(&mut self) -> io::Result<()> {
+        Ok(())
+    }
+}
+
+/// A place in a file. In a compressed file, it counts the expanded bytes.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Place {
+    /// A line, from 1.
+    Line(u64),
+    /// The offset of a byte, from 0.
+    Byte(u64),
+}
+
+impl fmt::Display for Place {
+    fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Self::Line(line) => write!(formatter, "line {line}"),
+            Self::Byte(offset) => write!(formatter, "byte {offset}"),
+        }
+    }
+}
+
+/// What a file holds besides its commands.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct Contents {
+    /// The number of keys, if the file tells it. Skipped keys do not count.
+    pub keys: Option<u64>,
+    /// The moment of a backup, in milliseconds since the Unix epoch.
+    pub taken_at_ms: Option<u64>,
+    /// Its users.
+    pub users: Vec<User>,
+    /// The place, the name and the value of each setting.
+    pub settings: Vec<(Place, Vec<u8>, Vec<u8>)>,
+    /// What has no commands, by its kind, such as `keys of the module type ReJSON-RL`.
+    pub skipped: BTreeMap<String, Skipped>,
+    /// What the person who loads the file should know.
+    pub warnings: Vec<String>,
+}
+
+/// A user in a file.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct User {
+    /// Where it stands.
+    pub place: Place,
+    /// Its name.
+    pub name: Vec<u8>,
+    /// Its rules, as ACL SETUSER takes them after `reset`.
+    pub rules: Vec<Vec<u8>>,
+}
+
+/// The things of one kind that a load leaves out.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct Skipped {
+    /// Their number.
+    pub count: u64,
+    /// The name of the first one, if they are keys.
+    pub first: Option<Vec<u8>>,
+}
+
+/// Reads one file, and passes its commands to a target. The error names the damaged place. The
+/// target may have got commands by then, so [`Input::check`] comes first where that is possible.
+pub fn read(file: impl Read, target: &mut dyn Target) -> io::Result<Contents> {
+    let mut reading = Reading::new(Some(target));
+    reading.file(file)?;
+    Ok(reading.contents)
+}
+
+/// One pass over a file, or over the files of an AOF.
+struct Reading<'t> {
+    /// `None` while the file is only checked.
+    target: Option<&'t mut dyn Target>,
+    contents: Contents,
+    /// Whether the commands are the log of a server.
+    is_aof: bool,
+    /// Whether no file follows. A crash may have cut the last file of an AOF.
+    is_last: bool,
+}
+
+impl<'t> Reading<'t> {
+    /// Largest number of entries in each list of [`Contents`].
+    const MOST_NOTED: usize = 1 << 16;
+
+    fn new(target: Option<&'t mut dyn Target>) -> Self {
+        Self { target, contents: Contents::default(), is_aof: false, is_last: true }
+    }
+
+    fn file(&mut self, file: impl Read) -> io::Result<()> {
+        let (head, file) = peek(file)?;
+        if head.starts_with(gzip::MAGIC) {
+            self.expanded(gzip::expand(&head, file)?)
+        } else {
+            self.expanded(Box::new(file))
+        }
+    }
+
+    fn expanded(&mut self, file: Box<dyn Read + '_>) -> io::Result<()> {
+        let (head, mut file) = peek(file)?;
+        if head.is_empty() && !self.is_aof {
+            return Err(io::Error::new(io::ErrorKind::UnexpectedEof, "the file is empty"));
+        }
+        if rdb::begins(&head) {
+            return rdb::read(self, &mut file);
+        }
+        let (head, mut file) = peek(unicode::Reader::new(file))?;
+        if head.len() >= HEADER.len() && resembles(&head, HEADER) && !head.starts_with(HEADER) {
+            return Err(invalid(
+                "line 1: the header of the backup is damaged, or of a later release",
+            ));
+        }
+        let mut first_word = head.iter().take_while(|byte| !byte.is_ascii_whitespace());
+        if first_word.any(u8::is_ascii_control) {
+            return Err(invalid(
+                "the file is damaged, or of an unknown kind: it is neither text, nor RDB, nor gzip",
+            ));
+        }
+        commands::read(self, &mut file)
+    }
+
+    /// Tells the target something, if there is one.
+    fn tell(&mut self, what: impl FnOnce(&mut dyn Target) -> io::Result<()>) -> io::Result<()> {
+        self.target.as_mut().map_or(Ok(()), |target| what(&mut **target))
+    }
+
+    fn begin_aof(&mut self, file: Option<&str>) -> io::Result<()> {
+        self.is_aof = true;
+        self.tell(|target| target.begin_aof(file))
+    }
+
+    fn note(&mut self, place: Place, note: Note<'_>) -> io::Result<()> {
+        let contents = &mut self.contents;
+        match note {
+            Note::Time(millis) => contents.taken_at_ms = Some(millis),
+            Note::Keys(count) => contents.keys = Some(count),
+            Note::User(name, rules) => {
+                let rules = rules.split(u8::is_ascii_whitespace).filter(|rule| !rule.is_empty());
+                let rules = rules.map(<[u8]>::to_vec).collect();
+                contents.users.push(User { place, name: name.to_vec(), rules });
+            }
+            Note::Setting(name, value) => {
+                contents.settings.push((place, name.to_vec(), value.to_vec()));
+            }
+            Note::Ring(name, value) => self.tell(|target| target.ring_setting(name, value))?,
+            Note::Remark(text) => {
+                contents.warnings.push(String::from_utf8_lossy(text).into_owned());
+            }
+        }
+        self.bound(place)
+    }
+
+    fn skip(&mut self, place: Place, kind: String, key: Option<&[u8]>) -> io::Result<()> {
+        let first = || Skipped { count: 0, first: key.map(<[u8]>::to_vec) };
+        self.contents.skipped.entry(kind).or_insert_with(first).count += 1;
+        self.bound(place)
+    }
+
+    fn bound(&self, place: Place) -> io::Result<()> {
+        let Contents { users, settings, skipped, warnings, .. } = &self.contents;
+        if users.len() + settings.len() + skipped.len() + warnings.len() <= Self::MOST_NOTED {
+            return Ok(());
+        }
+        let most = Self::MOST_NOTED;
+        Err(invalid(format!("{place}: more than {most} users, settings and types of modules")))
+    }
+}
+
+/// The first bytes of a file, enough to tell its kind, and the whole file again. A short command
+/// from a pipe does not wait for the next one.
+fn peek<R: Read>(mut file: R) -> io::Result<(Vec<u8>, impl Read)> {
+    let (mut head, mut piece) = (Vec::new(), [0; 256]);
+    let may_be_longer = |head: &[u8]| {
+        let mut magics = [HEADER, gzip::HEADER].into_iter().chain(rdb::MAGICS);
+        magics.any(|magic| head.len() < magic.len() && resembles(head, magic))
+    };
+    while may_be_longer(&head) {
+        match file.read(&mut piece)? {
+            0 => break,
+            count => head.extend_from_slice(&piece[..count]),
+        }
+    }
+    Ok((head.clone(), io::Cursor::new(head).chain(file)))
+}

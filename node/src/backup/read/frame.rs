@@ -1,0 +1,227 @@
+//! Finds where the parts of an RDB file end, and collects their bytes for the decoder of values.
+//!
+//! **Invariant: a length allocates nothing.** Only bytes that have arrived take memory.
+
+use std::io::{self, Read};
+
+use driftless_core::rdb::{Form, checksum};
+
+use crate::backup::script::{Fault, STRING_BYTES};
+
+/// Bytes of one read.
+const READ_BYTES: usize = 64 << 10;
+
+/// The first bytes of strings that are integers, and of those that are compressed.
+const INTEGERS: std::ops::RangeInclusive<u8> = 0xC0..=0xC2;
+const COMPRESSED: u8 = 0xC3;
+/// From here on, the length of a score stands for the score itself.
+const SPECIAL_SCORES: u8 = 253;
+
+/// A file that is read piece by piece. The end of the file is the error `UnexpectedEof`.
+pub(super) struct Framer<'f> {
+    file: &'f mut dyn Read,
+    buffer: Vec<u8>,
+    /// The number of bytes in the buffer that were taken.
+    taken: usize,
+    /// The number and the checksum of the bytes before the buffer.
+    before: (u64, u64),
+    /// The bytes since [`Framer::begin`], as long as they fit.
+    kept: Vec<u8>,
+    room: Option<usize>,
+}
+
+impl<'f> Framer<'f> {
+    pub(super) fn new(file: &'f mut dyn Read) -> Self {
+        Self { file, buffer: Vec::new(), taken: 0, before: (0, 0), kept: Vec::new(), room: None }
+    }
+
+    /// The offset of the next byte.
+    pub(super) fn offset(&self) -> u64 {
+        self.before.0 + self.taken as u64
+    }
+
+    /// The checksum of all bytes before the next one.
+    pub(super) fn sum(&self) -> u64 {
+        checksum(self.before.1, &self.buffer[..self.taken])
+    }
+
+    /// The rest of the file.
+    pub(super) fn rest(&mut self) -> impl Read {
+        Read::chain(&self.buffer[self.taken..], &mut *self.file)
+    }
+
+    /// Keeps the next bytes behind `start`, unless they are more than `most`.
+    pub(super) fn begin(&mut self, start: &[u8], most: usize) {
+        self.kept.clear();
+        self.kept.extend_from_slice(start);
+        self.room = Some(most);
+    }
+
+    /// The bytes since [`Framer::begin`]; `None` if they were too many.
+    pub(super) fn end(&mut self) -> Option<&[u8]> {
+        self.room.take().map(|_| &self.kept[..])
+    }
+
+    pub(super) fn array<const N: usize>(&mut self) -> Result<[u8; N], Fault> {
+        let (mut array, mut filled) = ([0; N], 0);
+        while filled < N {
+            let piece = self.piece(N - filled)?;
+            array[filled..filled + piece.len()].copy_from_slice(piece);
+            filled += piece.len();
+        }
+        Ok(array)
+    }
+
+    pub(super) fn byte(&mut self) -> Result<u8, Fault> {
+        self.array().map(|[byte]| byte)
+    }
+
+    pub(super) fn length(&mut self) -> Result<u64, Fault> {
+        let first = self.byte()?;
+        self.length_from(first)
+    }
+
+    /// Passes `count` numbers in the encoding of lengths.
+    pub(super) fn lengths(&mut self, count: u8) -> Result<(), Fault> {
+        (0..count).try_for_each(|_| self.length().map(drop))
+    }
+
+    /// Passes a string in any encoding.
+    pub(super) fn string(&mut self) -> Result<(), Fault> {
+        let stored = match self.byte()? {
+            first if INTEGERS.contains(&first) => 1 << (first & 3),
+            COMPRESSED => (self.length()?, self.length()?).0,
+            first => self.length_from(first)?,
+        };
+        if stored > STRING_BYTES as u64 {
+            return Err(Fault::Malformed);
+        }
+        self.pass(stored as usize)
+    }
+
+    /// Passes one element of a form that begins with their count, or the whole body of another.
+    pub(super) fn element(&mut self, form: Form) -> Result<(), Fault> {
+        match form {
+            Form::Stream | Form::Stream2 | Form::Stream3 | Form::Stream4 | Form::Stream5 => {
+                return self.stream(form);
+            }
+            Form::HashMetadata | Form::HashMetadataPreGa | Form::ListQuicklist2 => {
+                self.lengths(1)?;
+            }
+            Form::HashListpackEx => self.pass(8)?,
+            _ => (),
+        }
+        self.string()?;
+        match form {
+            Form::Hash | Form::HashMetadata | Form::HashMetadataPreGa => self.string(),
+            Form::Hash2 => self.string().and_then(|()| self.pass(8)),
+            Form::Zset2 => self.pass(8),
+            Form::Zset => match self.byte()? {
+                SPECIAL_SCORES.. => Ok(()),
+                len => self.pass(len.into()),
+            },
+            _ => Ok(()),
+        }
+    }
+
+    /// Passes what a module has written: values that each begin with their type, and then 0.
+    pub(super) fn module_data(&mut self) -> Result<(), Fault> {
+        loop {
+            match self.length()? {
+                0 => return Ok(()),
+                1 | 2 => self.lengths(1)?,
+                3 => self.pass(4)?,
+                4 => self.pass(8)?,
+                5 => self.string()?,
+                _ => return Err(Fault::Malformed),
+            }
+        }
+    }
+
+    /// Passes an array of Redis 8.8: a count, a cursor if it has one, and the elements. Each has an
+    /// index and a type.
+    pub(super) fn sparse_array(&mut self) -> Result<(), Fault> {
+        let count = self.length()?;
+        let has_cursor = self.length()? != 0;
+        self.lengths(has_cursor.into())?;
+        (0..count).try_for_each(|_| match (self.length()?, self.length()?).1 {
+            0 | 3 => self.string(),
+            1 | 2 => self.pass(8),
+            _ => Err(Fault::Malformed),
+        })
+    }
+
+    /// Reads a count, and passes as many things.
+    pub(super) fn each(
+        &mut self,
+        one: impl Fn(&mut Self) -> Result<(), Fault>,
+    ) -> Result<(), Fault> {
+        (0..self.length()?).try_for_each(|_| one(self))
+    }
+
+    /// The decoder of streams explains these parts.
+    fn stream(&mut self, form: Form) -> Result<(), Fault> {
+        const ID: usize = 16;
+        self.each(|node| node.string().and_then(|()| node.string()))?;
+        self.lengths(if form >= Form::Stream2 { 8 } else { 3 })?;
+        self.each(|readers| {
+            readers.string()?;
+            readers.lengths(if form >= Form::Stream2 { 3 } else { 2 })?;
+            readers.each(|pending| pending.pass(ID + 8).and_then(|()| pending.lengths(1)))?;
+            readers.each(|consumer| {
+                consumer.string()?;
+                consumer.pass(if form >= Form::Stream3 { 16 } else { 8 })?;
+                consumer.each(|pending| pending.pass(ID))
+            })?;
+            if form >= Form::Stream5 { readers.each(|released| released.pass(ID)) } else { Ok(()) }
+        })?;
+        if form < Form::Stream4 {
+            return Ok(());
+        }
+        self.lengths(2)?;
+        self.each(|producer| {
+            producer.string()?;
+            producer.each(|entry| entry.string().and_then(|()| entry.lengths(2)))
+        })?;
+        self.lengths(2)
+    }
+
+    fn length_from(&mut self, first: u8) -> Result<u64, Fault> {
+        Ok(match first {
+            0..0x40 => first.into(),
+            0x40..0x80 => u16::from_be_bytes([first & 0x3F, self.byte()?]).into(),
+            0x80 => u32::from_be_bytes(self.array()?).into(),
+            0x81 => u64::from_be_bytes(self.array()?),
+            _ => return Err(Fault::Malformed),
+        })
+    }
+
+    fn pass(&mut self, mut count: usize) -> Result<(), Fault> {
+        self.room = self.room.filter(|room| count <= *room);
+        while count > 0 {
+            count -= self.piece(count)?.len();
+        }
+        Ok(())
+    }
+
+    /// Takes between one and `most` bytes.
+    fn piece(&mut self, most: usize) -> io::Result<&[u8]> {
+        if self.taken == self.buffer.len() {
+            (self.before, self.taken) = ((self.offset(), self.sum()), 0);
+            self.buffer.resize(READ_BYTES, 0);
+            let count = self.file.read(&mut self.buffer);
+            self.buffer.truncate(*count.as_ref().unwrap_or(&0));
+            if count? == 0 {
+                return Err(io::ErrorKind::UnexpectedEof.into());
+            }
+        }
+        let piece = &self.buffer[self.taken..self.buffer.len().min(self.taken + most)];
+        self.taken += piece.len();
+        self.room = self.room.and_then(|room| room.checked_sub(piece.len()));
+        if self.room.is_some() {
+            self.kept.try_reserve(piece.len())?;
+            self.kept.extend_from_slice(piece);
+        }
+        Ok(piece)
+    }
+}

@@ -1,0 +1,163 @@
+//! The files behind a path: one file, the standard input, or the parts of an AOF.
+
+use std::fs::{self, File};
+use std::io::{self, Read, Seek as _, SeekFrom};
+use std::ops::Range;
+use std::os::fd::AsFd as _;
+use std::path::{Path, PathBuf};
+
+use super::{Contents, Reading, Target, split};
+use crate::backup::invalid;
+use crate::unicode;
+
+/// The folder in which Redis keeps an AOF by default.
+const AOF_FOLDER: &str = "appendonlydir";
+
+/// Open files that are read one after the other.
+#[derive(Debug)]
+pub struct Input {
+    parts: Vec<Part>,
+    is_aof: bool,
+}
+
+#[derive(Debug)]
+struct Part {
+    file: File,
+    /// Its name in a manifest.
+    name: Option<String>,
+    /// Its bytes when it was opened, so that a load takes only what was checked. A pipe has none.
+    extent: Option<Range<u64>>,
+}
+
+impl Input {
+    /// Opens a file, the standard input (`-`), or the folder or the manifest of an AOF.
+    pub fn open(path: &Path) -> io::Result<Self> {
+        if path.as_os_str() == "-" {
+            let file = io::stdin().as_fd().try_clone_to_owned()?.into();
+            return Ok(Self { parts: vec![Part::new(file, None)?], is_aof: false });
+        }
+        if path.is_dir() {
+            return Self::of_manifest(&manifest_in(path)?);
+        }
+        if is_manifest(path) {
+            return Self::of_manifest(path);
+        }
+        let name = path.file_name().unwrap_or_default().to_string_lossy();
+        let is_aof = name.split('.').skip(1).any(|end| end.eq_ignore_ascii_case("aof"));
+        Ok(Self { parts: vec![Part::new(File::open(path)?, None)?], is_aof })
+    }
+
+    /// The number of bytes; `None` for an input that can be read only once.
+    pub fn bytes(&self) -> Option<u64> {
+        self.parts.iter().map(|part| part.extent.as_ref().map(|it| it.end - it.start)).sum()
+    }
+
+    /// Reads everything, only to find damage. `progress` gets the number of bytes of each read.
+    pub fn check(&mut self, progress: &dyn Fn(u64)) -> io::Result<Contents> {
+        assert!(self.bytes().is_some(), "the input can be read again");
+        self.pass(Reading::new(None), progress)
+    }
+
+    /// Reads everything, and passes the commands to a target.
+    pub fn load(
+        &mut self,
+        target: &mut dyn Target,
+        progress: &dyn Fn(u64),
+    ) -> io::Result<Contents> {
+        self.pass(Reading::new(Some(target)), progress)
+    }
+
+    fn pass(&mut self, mut reading: Reading<'_>, progress: &dyn Fn(u64)) -> io::Result<Contents> {
+        let count = self.parts.len();
+        for (at, Part { file, name, extent }) in self.parts.iter_mut().enumerate() {
+            if self.is_aof {
+                reading.begin_aof(name.as_deref())?;
+            }
+            if let Some(extent) = extent {
+                file.seek(SeekFrom::Start(extent.start))?;
+            }
+            let file = file.take(extent.as_ref().map_or(u64::MAX, |it| it.end - it.start));
+            reading.is_last = at + 1 == count;
+            reading
+                .file(Counted { file, progress })
+                .map_err(|error| within(name.as_deref(), error))?;
+        }
+        // The commands of an AOF add and delete keys of its base.
+        reading.contents.keys.take_if(|_| reading.is_aof);
+        Ok(reading.contents)
+    }
+
+    /// A manifest has a line for each file: `file NAME seq 1 type b`. The types are the base, an
+    /// increment, and history that is about to be removed.
+    fn of_manifest(path: &Path) -> io::Result<Self> {
+        let (mut base, mut increments) = (Vec::new(), Vec::new());
+        for (line, text) in (1..).zip(unicode::read_file(path)?.lines()) {
+            if text.trim().is_empty() || text.trim().starts_with('#') {
+                continue;
+            }
+            let words = split(text.as_bytes()).unwrap_or_default();
+            let value = |name: &[u8]| {
+                let pair = words.chunks_exact(2).find(|pair| pair[0] == name)?;
+                str::from_utf8(&pair[1]).ok()
+            };
+            let name = value(b"file").filter(|name| !name.contains('/'));
+            let (parts, name) = match (value(b"type"), name) {
+                (Some("b"), Some(name)) if base.is_empty() => (&mut base, name),
+                (Some("i"), Some(name)) => (&mut increments, name),
+                (Some("h"), Some(_)) => continue,
+                _ => return Err(invalid(format!("line {line} of the manifest is damaged"))),
+            };
+            let file =
+                File::open(path.with_file_name(name)).map_err(|it| within(Some(name), it))?;
+            parts.push(Part::new(file, Some(name.to_owned()))?);
+        }
+        base.append(&mut increments);
+        if base.is_empty() {
+            return Err(invalid("the manifest names no file"));
+        }
+        Ok(Self { parts: base, is_aof: true })
+    }
+}
+
+impl Part {
+    fn new(mut file: File, name: Option<String>) -> io::Result<Self> {
+        let facts = file.metadata()?;
+        let start = if facts.is_file() { Some(file.stream_position()?) } else { None };
+        Ok(Self { file, name, extent: start.map(|start| start..facts.len().max(start)) })
+    }
+}
+
+fn is_manifest(path: &Path) -> bool {
+    path.extension().is_some_and(|end| end == "manifest")
+}
+
+/// The manifest in the folder of an AOF, or in the folder of a server.
+fn manifest_in(folder: &Path) -> io::Result<PathBuf> {
+    let paths = fs::read_dir(folder)?.map(|entry| Ok(entry?.path()));
+    let mut found = paths.collect::<io::Result<Vec<_>>>()?;
+    found.retain(|path| is_manifest(path));
+    match found.len() {
+        0 if folder.join(AOF_FOLDER).is_dir() => manifest_in(&folder.join(AOF_FOLDER)),
+        0 => Err(invalid("this is a folder without the manifest of an AOF: name a file")),
+        1 => Ok(found.remove(0)),
+        _ => Err(invalid("the folder has several manifests: name one of them")),
+    }
+}
+
+fn within(file: Option<&str>, error: io::Error) -> io::Error {
+    match file {
+        Some(name) => io::Error::new(error.kind(), format!("{name}: {error}")),
+        None => error,
+    }
+}
+
+struct Counted<'a, R> {
+    file: R,
+    progress: &'a dyn Fn(u64),
+}
+
+impl<R: Read> Read for Counted<'_, R> {
+    fn read(&mut self, buffer: &mut [u8]) -> io::Result<usize> {
+        self.file.read(buffer).inspect(|count| (self.progress)(*count as u64))
+    }
+}

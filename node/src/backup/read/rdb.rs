@@ -1,0 +1,287 @@
+//! Reading an RDB file: a magic word with a version, records, an end, and a checksum.
+//!
+//! One string or one stream is in memory at a time. Other values pass element by element.
+
+use std::io::{self, Read};
+
+use driftless_core::rdb::{Form, Piece, Source, Version, put_payload};
+
+use super::frame::Framer;
+use super::{Place, Reading, commands};
+use crate::backup::marks::{Note, OWNER, opcode};
+use crate::backup::script::{Fault, PART_BYTES, Script, Survey, decode, is_stream};
+use crate::backup::{invalid, resembles};
+
+/// The bytes with which all known versions begin.
+pub(super) const MAGICS: [&[u8]; 2] = [b"REDIS00", b"VALKEY0"];
+const OLDEST: Version = Version(6);
+
+/// The types of values that have no commands here.
+const MODULE: u8 = 7;
+const ARRAY: u8 = 28;
+
+/// A check decodes strings and streams up to this size, and leaves larger ones to the checksum. So
+/// a length that lies takes no more memory than this.
+const CHECKED_BYTES: usize = 8 << 20;
+/// `redis-cli --rdb -` passes on this many random digits behind the file.
+const DELIMITER_BYTES: usize = 40;
+/// The bytes of a key that an error shows.
+const SHOWN_BYTES: usize = 100;
+
+/// Whether a file with these first bytes is an RDB file, though perhaps a cut or damaged one.
+pub(super) fn begins(head: &[u8]) -> bool {
+    let is_like = |magic: &[u8]| match head.len() {
+        0 => false,
+        len if len < magic.len() => magic.starts_with(head),
+        _ => resembles(head, magic),
+    };
+    MAGICS.into_iter().any(is_like)
+}
+
+/// Reads the file, and the commands behind it if it is the beginning of an AOF.
+pub(super) fn read(reading: &mut Reading<'_>, file: &mut dyn Read) -> io::Result<()> {
+    let most = if reading.target.is_some() { usize::MAX } else { CHECKED_BYTES };
+    let (framer, version) = (Framer::new(file), Version::REDIS);
+    let mut rdb = Rdb { reading, framer, version, most, start: 0, key: None, keys: 0 };
+    if let Err(fault) = rdb.records() {
+        return Err(rdb.explain(fault));
+    }
+    let Rdb { reading, mut framer, keys, .. } = rdb;
+    reading.contents.keys = Some(keys);
+    let end = framer.offset();
+    if reading.is_aof {
+        return commands::read(reading, &mut framer.rest());
+    }
+    let mut rest = Vec::new();
+    framer.rest().take(DELIMITER_BYTES as u64 + 1).read_to_end(&mut rest)?;
+    if rest.is_empty() || rest.len() == DELIMITER_BYTES && rest.iter().all(u8::is_ascii_hexdigit) {
+        return Ok(());
+    }
+    Err(invalid(format!("byte {end}: something follows the end of the RDB file")))
+}
+
+struct Rdb<'r, 't, 'f> {
+    reading: &'r mut Reading<'t>,
+    framer: Framer<'f>,
+    version: Version,
+    /// The most bytes that are decoded at once.
+    most: usize,
+    /// The offset of the current record, and its key.
+    start: u64,
+    key: Option<Vec<u8>>,
+    keys: u64,
+}
+
+impl Rdb<'_, '_, '_> {
+    fn records(&mut self) -> Result<(), Fault> {
+        self.version = version_of(self.framer.array()?)?;
+        let mut expires_at = None;
+        loop {
+            (self.start, self.key) = (self.framer.offset(), None);
+            let place = Place::Byte(self.start);
+            match self.framer.byte()? {
+                opcode::EOF => return self.checksum(),
+                opcode::EXPIRE_MS => expires_at = Some(u64::from_le_bytes(self.framer.array()?)),
+                opcode::EXPIRE => {
+                    expires_at = Some(1_000 * u64::from(u32::from_le_bytes(self.framer.array()?)));
+                }
+                opcode::SELECT_DB => {
+                    let number = self.framer.length()?.to_string();
+                    self.command(&[b"SELECT", number.as_bytes()])?;
+                }
+                opcode::FUNCTION => {
+                    let code = self.string()?;
+                    self.command(&[b"FUNCTION", b"LOAD", b"REPLACE", &code])?;
+                }
+                opcode::AUX => self.auxiliary_field(place)?,
+                opcode::FREQ => drop(self.framer.byte()?),
+                opcode::IDLE => self.framer.lengths(1)?,
+                opcode::RESIZE_DB => self.framer.lengths(2)?,
+                opcode::SLOT_INFO => self.framer.lengths(3)?,
+                opcode::MODULE_AUX => {
+                    let kind = format!("records of the module {}", self.module()?);
+                    self.reading.skip(place, kind, None)?;
+                }
+                opcode::KEY_META if self.version == Version::VALKEY => {
+                    let problem = "Valkey was importing slots: save the file again when it is done";
+                    return Err(invalid(format!("{place}: {problem}")).into());
+                }
+                opcode::KEY_META => {
+                    self.framer
+                        .each(|class| class.array::<4>().and_then(|_| class.module_data()))?;
+                    self.reading.skip(place, "attachments of modules to keys".to_owned(), None)?;
+                }
+                byte => self.key(byte, expires_at.take())?,
+            }
+        }
+    }
+
+    fn auxiliary_field(&mut self, place: Place) -> Result<(), Fault> {
+        let (name, value) = (self.string()?, self.string()?);
+        match (&name[..], &value[..]) {
+            (b"aof-preamble" | b"aof-base", b"1") => self.reading.begin_aof(None)?,
+            (b"lua", _) => self.command(&[b"SCRIPT", b"LOAD", &value])?,
+            (b"ctime", _) => {
+                let seconds = str::from_utf8(&value).ok().and_then(|it| it.parse::<u64>().ok());
+                self.reading.contents.taken_at_ms = seconds.and_then(|it| it.checked_mul(1_000));
+            }
+            (OWNER, _) => {
+                Note::parse(&value).map_or(Ok(()), |note| self.reading.note(place, note))?;
+            }
+            _ => (),
+        }
+        Ok(())
+    }
+
+    fn key(&mut self, byte: u8, expires_at: Option<u64>) -> Result<(), Fault> {
+        let (place, form) = (Place::Byte(self.start), Form::of(byte, self.version));
+        let is_array = byte == ARRAY && self.version != Version::VALKEY;
+        if form.is_none() && byte != MODULE && !is_array {
+            let problem = format!("the RDB file is damaged, or has the unknown type {byte}");
+            return Err(invalid(format!("{place}: {problem}")).into());
+        }
+        let key = self.string()?;
+        self.key = Some(key[..key.len().min(SHOWN_BYTES)].to_vec());
+        let kind = match form {
+            Some(form) => {
+                self.keys += 1;
+                return self.value(&key, form, expires_at);
+            }
+            None if is_array => self.framer.sparse_array().map(|()| "arrays".to_owned())?,
+            None => format!("keys of the module type {}", self.module()?),
+        };
+        Ok(self.reading.skip(place, kind, self.key.as_deref())?)
+    }
+
+    fn value(&mut self, key: &[u8], form: Form, expires_at: Option<u64>) -> Result<(), Fault> {
+        let (framer, most, place) = (&mut self.framer, self.most, Place::Byte(self.start));
+        let mut check = |body: &[u8]| decode(form, body, &mut Survey(|_: Piece<'_>| ()));
+        let Some(target) = &mut self.reading.target else {
+            return bodies(framer, form, most, &mut check);
+        };
+        let mut emit = |words: &[&[u8]]| target.command(place, words);
+        if !is_stream(form) {
+            let mut script = Script::new(key, expires_at, &mut emit);
+            bodies(framer, form, most, &mut |body| script.add(form, body))?;
+            return script.finish();
+        }
+        bodies(framer, form, most, &mut |body| {
+            if body.len() > PART_BYTES {
+                let mut script = Script::new(key, expires_at, &mut emit);
+                return script.add(form, body).and_then(|()| script.finish());
+            }
+            // RESTORE keeps the times of consumers too.
+            check(body)?;
+            let mut payload = Vec::new();
+            put_payload(&mut payload, |out| {
+                out.extend_from_slice(body);
+                form
+            });
+            let at = expires_at.map_or(0, |at| at.cast_signed().max(1)).to_string();
+            Ok(emit(&[b"RESTORE", key, at.as_bytes(), &payload, b"REPLACE", b"ABSTTL"])?)
+        })
+    }
+
+    /// Passes the data of a module. Returns the name of its type: nine letters of six bits each,
+    /// which stand before a version of ten bits.
+    fn module(&mut self) -> Result<String, Fault> {
+        const LETTERS: &[u8; 64] =
+            b"ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789-_";
+        let id = self.framer.length()?;
+        self.framer.module_data()?;
+        Ok((0..9).map(|at| char::from(LETTERS[(id >> (58 - 6 * at)) as usize & 63])).collect())
+    }
+
+    fn checksum(&mut self) -> Result<(), Fault> {
+        let (sum, place) = (self.framer.sum(), Place::Byte(self.framer.offset()));
+        match u64::from_le_bytes(self.framer.array()?) {
+            stored if stored == sum => (),
+            0 => {
+                let warning =
+                    "the RDB file has no checksum, so it cannot be checked for changed keys";
+                self.reading.contents.warnings.push(warning.to_owned());
+            }
+            _ => {
+                let problem = "the RDB file is damaged: its checksum is wrong";
+                return Err(invalid(format!("{place}: {problem}")).into());
+            }
+        }
+        Ok(())
+    }
+
+    /// Reads a string. In a check, a very long one is empty.
+    fn string(&mut self) -> Result<Vec<u8>, Fault> {
+        self.framer.begin(&[], self.most);
+        self.framer.string()?;
+        let Some(bytes) = self.framer.end() else { return Ok(Vec::new()) };
+        Ok(Source::new(bytes).string(&mut Survey(|_: Piece<'_>| ()))?.into_owned())
+    }
+
+    fn command(&mut self, words: &[&[u8]]) -> io::Result<()> {
+        let place = Place::Byte(self.start);
+        self.reading.tell(|target| target.command(place, words))
+    }
+
+    fn explain(&self, fault: Fault) -> io::Error {
+        let problem = match fault {
+            Fault::Malformed => "is damaged",
+            Fault::Io(error) if error.kind() == io::ErrorKind::UnexpectedEof => "ends too early",
+            Fault::Io(error) => return error,
+        };
+        let record = match &self.key {
+            Some(key) => format!("key \"{}\"", key.escape_ascii()),
+            None => "record".to_owned(),
+        };
+        let (at, start) = (self.framer.offset(), self.start);
+        invalid(format!("byte {at}: the RDB file {problem}, in the {record} from byte {start} on"))
+    }
+}
+
+fn version_of(header: [u8; 9]) -> io::Result<Version> {
+    let (is_valkey, digits) = match (header.strip_prefix(b"REDIS"), header.strip_prefix(b"VALKEY"))
+    {
+        (Some(digits), _) => (false, digits),
+        (_, digits) => (true, digits.unwrap_or_default()),
+    };
+    let version = str::from_utf8(digits).ok().and_then(|digits| digits.parse().ok()).map(Version);
+    let version =
+        version.ok_or_else(|| invalid("byte 0: the header of the RDB file is damaged"))?;
+    let known = if is_valkey { Version::VALKEY..=Version::VALKEY } else { OLDEST..=Version::REDIS };
+    if known.contains(&version) {
+        return Ok(version);
+    }
+    let [found, oldest, newest, valkey] =
+        [version, OLDEST, Version::REDIS, Version::VALKEY].map(|version| version.0);
+    Err(invalid(format!(
+        "byte 0: the RDB file has version {found}: this program reads {oldest} to {newest}, and \
+         Valkey's {valkey}"
+    )))
+}
+
+/// Cuts a value into bodies that the decoder takes. If its form begins with a count, each element
+/// becomes a body with the count 1. Bodies of more than `most` bytes are left out.
+fn bodies(
+    framer: &mut Framer<'_>,
+    form: Form,
+    most: usize,
+    take: &mut dyn FnMut(&[u8]) -> Result<(), Fault>,
+) -> Result<(), Fault> {
+    let (start, count) = match form {
+        Form::HashMetadata => ([&framer.array::<8>()?[..], &[1]].concat(), framer.length()?),
+        Form::List
+        | Form::ListQuicklist
+        | Form::ListQuicklist2
+        | Form::Set
+        | Form::Zset
+        | Form::Zset2
+        | Form::Hash
+        | Form::Hash2
+        | Form::HashMetadataPreGa => (vec![1], framer.length()?),
+        _ => (Vec::new(), 1),
+    };
+    (0..count).try_for_each(|_| {
+        framer.begin(&start, most);
+        framer.element(form)?;
+        framer.end().map_or(Ok(()), &mut *take)
+    })
+}

@@ -1,0 +1,256 @@
+//! Writing a backup.
+
+use std::fs::File;
+use std::io::{self, Write as _};
+use std::path::Path;
+
+use driftless_core::rdb::{self, Payload, Version, checksum, put_length, put_string};
+
+use crate::answer::put_command;
+use crate::backup::draft::Draft;
+use crate::backup::gzip::Compressor;
+use crate::backup::invalid;
+use crate::backup::marks::{HEADER, Note, OWNER, end_text, opcode, put_mark};
+use crate::backup::script::{Fault, Script};
+
+/// Version 11 is the last one that both Redis and Valkey read. Redis takes later forms of values
+/// from such a file too.
+const RDB_HEADER: &[u8] = b"REDIS0011";
+/// Bytes that are collected for one write.
+const BUFFER_BYTES: usize = 64 << 10;
+
+/// How a backup holds its keys.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub enum Form {
+    /// As commands, which a running server takes.
+    #[default]
+    Commands,
+    /// As an RDB file, which Redis reads at its start.
+    Rdb,
+}
+
+/// The kind of a file.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct Format {
+    /// How it holds its keys.
+    pub form: Form,
+    /// Whether gzip compresses it.
+    pub compressed: bool,
+}
+
+impl Format {
+    /// The format that a name asks for by ending in `.rdb`, `.gz` or `.rdb.gz`.
+    pub fn of_name(path: &Path) -> Self {
+        let ends_in =
+            |path: &Path, end| path.extension().is_some_and(|it| it.eq_ignore_ascii_case(end));
+        let compressed = ends_in(path, "gz");
+        let plain = if compressed { path.with_extension("") } else { path.to_owned() };
+        Self { form: if ends_in(&plain, "rdb") { Form::Rdb } else { Form::Commands }, compressed }
+    }
+}
+
+/// A backup that is being written. Its parts may come in any order. The file has mode 0600, and
+/// gets its name in [`Writer::finish`]. A writer that is dropped before leaves no file.
+#[derive(Debug)]
+pub struct Writer {
+    form: Form,
+    out: Output,
+    draft: Option<Draft>,
+    keyspace: Option<u8>,
+    keys: u64,
+}
+
+impl Writer {
+    /// Begins a backup of the moment `taken_at_ms`, a Unix time. The path `-` is the standard output.
+    pub fn create(path: &Path, format: Format, taken_at_ms: u64) -> io::Result<Self> {
+        let (file, draft) = Draft::create(path)?;
+        let file = if format.compressed {
+            Destination::Compressed(Box::new(Compressor::new(file)))
+        } else {
+            Destination::Plain(file)
+        };
+        let buffer = if format.form == Form::Rdb { RDB_HEADER } else { HEADER }.to_vec();
+        let out = Output { buffer, sum: 0, file };
+        let mut writer = Self { form: format.form, out, draft, keyspace: None, keys: 0 };
+        writer.note(Note::Time(taken_at_ms))?;
+        Ok(writer)
+    }
+
+    /// Adds a key, with its value as DUMP gives it. All times are Unix times.
+    pub fn key(
+        &mut self,
+        keyspace: u8,
+        name: &[u8],
+        payload: &[u8],
+        expires_at_ms: Option<u64>,
+    ) -> io::Result<()> {
+        let unreadable =
+            || invalid(format!("the value of \"{}\" has an unknown form", name.escape_ascii()));
+        let (form, body) = open(payload).ok_or_else(unreadable)?;
+        self.select(keyspace);
+        self.keys += 1;
+        let out = &mut self.out;
+        if self.form == Form::Rdb {
+            if let Some(at) = expires_at_ms {
+                out.buffer.push(opcode::EXPIRE_MS);
+                out.buffer.extend(at.to_le_bytes());
+            }
+            out.buffer.push(form.byte());
+            put_string(&mut out.buffer, name);
+            return body.chunks(BUFFER_BYTES).try_for_each(|part| {
+                out.buffer.extend_from_slice(part);
+                out.spill()
+            });
+        }
+        let mut emit = |words: &[&[u8]]| {
+            put_command(&mut out.buffer, words);
+            out.spill()
+        };
+        let mut script = Script::new(name, expires_at_ms, &mut emit);
+        script.add(form, body).and_then(|()| script.finish()).map_err(|fault| match fault {
+            Fault::Malformed => unreadable(),
+            Fault::Io(error) => error,
+        })
+    }
+
+    /// Adds a library of functions.
+    pub fn library(&mut self, code: &[u8]) -> io::Result<()> {
+        let buffer = &mut self.out.buffer;
+        match self.form {
+            Form::Commands => {
+                put_command(buffer, &[b"FUNCTION".as_slice(), b"LOAD", b"REPLACE", code]);
+            }
+            Form::Rdb => {
+                buffer.push(opcode::FUNCTION);
+                put_string(buffer, code);
+            }
+        }
+        self.out.spill()
+    }
+
+    /// Adds a script, as SCRIPT LOAD takes it.
+    pub fn script(&mut self, text: &[u8]) -> io::Result<()> {
+        let buffer = &mut self.out.buffer;
+        match self.form {
+            Form::Commands => put_command(buffer, &[b"SCRIPT".as_slice(), b"LOAD", text]),
+            Form::Rdb => {
+                buffer.push(opcode::AUX);
+                put_string(buffer, b"lua");
+                put_string(buffer, text);
+            }
+        }
+        self.out.spill()
+    }
+
+    /// Adds a setting of the ring, as RING SET takes it. The kind of a keyspace must come before
+    /// its keys.
+    pub fn ring_setting(&mut self, name: &str, value: &str) -> io::Result<()> {
+        self.note(Note::Ring(name.as_bytes(), value.as_bytes()))
+    }
+
+    /// Adds a user, with its rules as ACL LIST shows them behind the name.
+    pub fn user(&mut self, name: &[u8], rules: &[u8]) -> io::Result<()> {
+        self.note(Note::User(name, rules))
+    }
+
+    /// Adds a setting of the cluster, as CONFIG SET takes it.
+    pub fn setting(&mut self, name: &str, value: &[u8]) -> io::Result<()> {
+        self.note(Note::Setting(name.as_bytes(), value))
+    }
+
+    /// Adds a sentence that a load shows, such as what the backup lacks.
+    pub fn remark(&mut self, text: &str) -> io::Result<()> {
+        self.note(Note::Remark(text.as_bytes()))
+    }
+
+    /// The number of keys so far.
+    pub fn keys(&self) -> u64 {
+        self.keys
+    }
+
+    /// Ends the file, syncs it and gives it its name. Returns the number of keys.
+    pub fn finish(mut self) -> io::Result<u64> {
+        self.note(Note::Keys(self.keys))?;
+        let Self { form, mut out, draft, keys, .. } = self;
+        if form == Form::Rdb {
+            out.buffer.push(opcode::EOF);
+        }
+        let sum = checksum(out.sum, &out.buffer);
+        match form {
+            Form::Commands => put_mark(&mut out.buffer, end_text(sum).as_bytes()),
+            Form::Rdb => out.buffer.extend(sum.to_le_bytes()),
+        }
+        out.flush()?;
+        let file = match out.file {
+            Destination::Plain(file) => file,
+            Destination::Compressed(compressor) => compressor.finish()?,
+        };
+        draft.map_or(Ok(()), |draft| draft.publish(&file))?;
+        Ok(keys)
+    }
+
+    fn select(&mut self, keyspace: u8) {
+        if self.keyspace.replace(keyspace) == Some(keyspace) {
+            return;
+        }
+        let buffer = &mut self.out.buffer;
+        match self.form {
+            Form::Commands => put_command(buffer, &["SELECT", &keyspace.to_string()]),
+            Form::Rdb => {
+                buffer.push(opcode::SELECT_DB);
+                put_length(buffer, keyspace.into());
+            }
+        }
+    }
+
+    fn note(&mut self, note: Note<'_>) -> io::Result<()> {
+        let buffer = &mut self.out.buffer;
+        match self.form {
+            Form::Commands => put_mark(buffer, &note.text()),
+            Form::Rdb => {
+                buffer.push(opcode::AUX);
+                put_string(buffer, OWNER);
+                put_string(buffer, &note.text());
+            }
+        }
+        self.out.spill()
+    }
+}
+
+/// The form and the body of a payload, unless only Valkey could read it.
+fn open(payload: &[u8]) -> Option<(rdb::Form, &[u8])> {
+    let (form, body) = Payload::open(payload).and_then(Payload::body).ok()?;
+    (form.version() != Version::VALKEY).then_some((form, body))
+}
+
+/// The bytes of a backup on their way to the file.
+#[derive(Debug)]
+struct Output {
+    buffer: Vec<u8>,
+    /// The checksum of the bytes that have left the buffer.
+    sum: u64,
+    file: Destination,
+}
+
+#[derive(Debug)]
+enum Destination {
+    Plain(File),
+    Compressed(Box<Compressor<File>>),
+}
+
+impl Output {
+    /// Writes the buffer if it is full.
+    fn spill(&mut self) -> io::Result<()> {
+        if self.buffer.len() >= BUFFER_BYTES { self.flush() } else { Ok(()) }
+    }
+
+    fn flush(&mut self) -> io::Result<()> {
+        match &mut self.file {
+            Destination::Plain(file) => file.write_all(&self.buffer)?,
+            Destination::Compressed(compressor) => compressor.write_all(&self.buffer)?,
+        }
+        self.sum = checksum(self.sum, &self.buffer);
+        self.buffer.clear();
+        Ok(())
+    }
+}
