@@ -3,6 +3,7 @@
 use std::io;
 
 use driftless_core::resp::{Value, decode};
+use percent_encoding::{NON_ALPHANUMERIC, percent_encode};
 use serde_json::{Value as Json, json};
 
 /// An answer of a server.
@@ -55,7 +56,7 @@ impl Answer {
             Self::Error(text) => json!({"error": text}),
             Self::Integer(number) => (*number).into(),
             Self::Boolean(value) => (*value).into(),
-            Self::Bulk(bytes) => String::from_utf8_lossy(bytes).into(),
+            Self::Bulk(bytes) => bytes_to_json(bytes),
             Self::Null => Json::Null,
             Self::Array(items) | Self::Set(items) => items.iter().map(Self::to_json).collect(),
             Self::Map(pairs) => {
@@ -112,6 +113,14 @@ fn put_length(buffer: &mut Vec<u8>, kind: u8, length: usize) {
     buffer.push(kind);
     buffer.extend_from_slice(length.to_string().as_bytes());
     buffer.extend_from_slice(b"\r\n");
+}
+
+/// Bytes as JSON: a string, or an object with their percent-encoding if they are not UTF-8.
+pub fn bytes_to_json(bytes: &[u8]) -> Json {
+    match str::from_utf8(bytes) {
+        Ok(text) => text.into(),
+        Err(_) => json!({"percent": percent_encode(bytes, NON_ALPHANUMERIC).to_string()}),
+    }
 }
 
 #[cfg(test)]

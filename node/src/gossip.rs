@@ -173,8 +173,9 @@ impl Gossip {
 }
 
 /// What this node tells the others about itself. Each release skips unknown words.
-pub(crate) fn about(ports: DoorPorts) -> Vec<u8> {
-    [ports.to_bytes(), format!(" level={}", Level::SPOKEN.0).into_bytes()].concat()
+pub(crate) fn about(ports: DoorPorts, name: Option<&str>) -> Vec<u8> {
+    let name = name.map(|name| format!(" name={name}")).unwrap_or_default();
+    [ports.to_bytes(), format!(" level={}{name}", Level::SPOKEN.0).into_bytes()].concat()
 }
 
 /// The level in the words of [`about`].
@@ -192,7 +193,7 @@ mod tests {
     fn a_node_that_announces_no_level_speaks_the_first() {
         let ports = DoorPorts { clients: 6_379, ..DoorPorts::default() };
         assert_eq!(announced_level(&ports.to_bytes()), Level::FIRST);
-        assert_eq!(announced_level(&about(ports)), Level::SPOKEN);
-        assert_eq!(DoorPorts::from_bytes(&about(ports)).clients, ports.clients);
+        assert_eq!(announced_level(&about(ports, None)), Level::SPOKEN);
+        assert_eq!(DoorPorts::from_bytes(&about(ports, Some("a"))).clients, ports.clients);
     }
 }

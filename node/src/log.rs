@@ -11,6 +11,7 @@ use std::thread;
 use std::time::Duration;
 
 use tracing_subscriber::EnvFilter;
+use tracing_subscriber::filter::LevelFilter;
 use tracing_subscriber::reload::Handle;
 
 use crate::error::NodeError;
@@ -127,7 +128,28 @@ fn report_panic(panic: &PanicHookInfo<'_>) {
 
 /// The filter that the setting `log-level` stands for.
 pub fn filter(level: &str) -> Result<EnvFilter, NodeError> {
-    EnvFilter::try_new(level).map_err(|error| NodeError::setting("log-level", error.to_string()))
+    let directives: Vec<_> = level.split(',').map(in_own_words).collect();
+    let wrong = |problem| NodeError::setting("log-level", problem);
+    // A filter takes an unknown word for the name of a module, and then logs nothing else.
+    if let [word] = directives[..]
+        && !word.contains(['=', ':', '['])
+        && !word.starts_with("driftless")
+        && word.parse::<LevelFilter>().is_err()
+    {
+        return Err(wrong(format!("{word:?} is not error, warn, info, debug, trace or off")));
+    }
+    EnvFilter::try_new(directives.join(",")).map_err(|error| wrong(error.to_string()))
+}
+
+/// Translates a word of Redis's `loglevel`. Other words stay.
+fn in_own_words(word: &str) -> &str {
+    match word.trim().to_ascii_lowercase().as_str() {
+        "verbose" => "debug",
+        "notice" => "info",
+        "warning" => "warn",
+        "nothing" => "off",
+        _ => word.trim(),
+    }
 }
 
 /// Replaces the filter of this process's log.
@@ -140,20 +162,14 @@ fn keep<S: 'static>(filter: Handle<EnvFilter, S>) {
 
 /// Changes the level of the log. The level is a word of Redis's `loglevel`.
 pub fn set_level(word: &str) {
-    let level = match word {
-        "debug" | "verbose" => "debug",
-        "warning" => "warn",
-        "nothing" => "off",
-        _ => "info",
-    };
     if let Some(change) = FILTER.get() {
-        change(EnvFilter::new(level));
+        change(EnvFilter::new(in_own_words(word)));
     }
 }
 
 /// The word of Redis's `loglevel` that is nearest to a level of this node.
 pub fn level_in_redis_words(level: &str) -> &'static str {
-    match level.to_ascii_lowercase().as_str() {
+    match in_own_words(level).to_ascii_lowercase().as_str() {
         "trace" | "debug" => "debug",
         "warn" | "error" => "warning",
         "off" => "nothing",

@@ -38,6 +38,9 @@ pub struct EventualOverview {
 pub struct NodeOverview {
     /// Its number.
     pub node: u32,
+    /// Its setting `node-id`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub name: Option<String>,
     /// Its address.
     pub host: String,
     /// Its port for Redis clients.

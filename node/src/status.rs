@@ -3,6 +3,7 @@
 
 mod eventual;
 mod health;
+mod names;
 mod progress;
 
 use std::collections::{BTreeMap, VecDeque};
@@ -162,6 +163,8 @@ pub struct MemberFacts {
     pub liveness: Liveness,
     /// The ports of its doors.
     pub ports: DoorPorts,
+    /// The name that its operator has given it.
+    pub name: Option<String>,
     /// When gossip last considered it alive, in seconds since 1970.
     pub seen: u64,
 }
@@ -335,7 +338,8 @@ impl NodeStatus {
             };
             let ports = DoorPorts::from_bytes(&member.about);
             let (address, liveness) = (member.address, member.liveness);
-            members.insert(member.node, MemberFacts { address, liveness, ports, seen });
+            let name = names::announced(&member.about);
+            members.insert(member.node, MemberFacts { address, liveness, ports, name, seen });
         }
     }
 

@@ -40,6 +40,11 @@ pub fn decode(bytes: &[u8]) -> Result<Cow<'_, [u8]>, NotText> {
     Ok(Cow::Owned(text))
 }
 
+/// Drops the byte order mark of UTF-8. `None` if the bytes begin as UTF-16 or UTF-32.
+pub fn strip_mark(bytes: &[u8]) -> Option<&[u8]> {
+    detect(bytes).ok().and_then(|(utf16, rest)| utf16.is_none().then_some(rest))
+}
+
 /// Reads a whole file that must be text.
 pub fn read_file(path: &Path) -> io::Result<String> {
     let bytes = decode(&std::fs::read(path)?)?.into_owned();

@@ -39,6 +39,8 @@ use rows::Rows;
 pub const MOST_COPIES: usize = 15;
 /// The longest name of a zone, in bytes.
 pub const ZONE_BYTES: usize = 64;
+/// The zone of a node that should lead. It counts while no [`Settings::leaders_zone`] is set.
+pub const PRIMARY_ZONE: &str = "(primary)";
 /// The replication factor of a cluster that has set none.
 const USUAL_COPIES: usize = 3;
 

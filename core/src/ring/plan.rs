@@ -8,7 +8,7 @@ use alloc::format;
 use alloc::string::String;
 use alloc::vec::Vec;
 
-use super::{Change, Closing, Member, Ring, Row, Space, State, Step};
+use super::{Change, Closing, Member, PRIMARY_ZONE, Ring, Row, Space, State, Step};
 use crate::config::{Bug, planted};
 use crate::ids::{NodeId, PartitionId};
 use crate::placement::{self, Site};
@@ -231,7 +231,7 @@ impl Ring {
         if sites.is_empty() || rows.is_empty() {
             return table;
         }
-        let leaders = self.settings.leaders_zone.as_deref().and_then(|zone| zones.get(zone));
+        let leaders = zones.get(self.settings.leaders_zone.as_deref().unwrap_or(PRIMARY_ZONE));
         placement::next(&table, &sites, self.factor(), leaders.copied())
     }
 

@@ -8,6 +8,7 @@ mod uri;
 mod watch;
 
 use std::cell::RefCell;
+use std::ffi::OsString;
 use std::io;
 use std::path::PathBuf;
 use std::process::ExitCode;
@@ -133,7 +134,7 @@ pub(crate) struct Cli {
     watch: Option<String>,
     /// The command; without one, a prompt
     #[arg(trailing_var_arg = true, allow_hyphen_values = true)]
-    command: Vec<String>,
+    command: Vec<OsString>,
 }
 
 /// Runs one command, or a prompt until its input ends.
@@ -149,7 +150,9 @@ pub(crate) fn run(cli: Cli) -> ExitCode {
 
 /// Combines flags that mean the same. The error says which flag is wrong.
 fn settle(mut cli: Cli) -> Result<Cli, String> {
-    if let Some(flag) = cli.command.first().filter(|word| word.starts_with('-')) {
+    if let Some(flag) =
+        cli.command.first().and_then(|word| word.to_str()).filter(|word| word.starts_with('-'))
+    {
         return Err(format!("{flag} is not supported: see `driftless cli --help`"));
     }
     if let Some(uri) = cli.uri.take() {
@@ -287,7 +290,7 @@ fn prompt(talk: &mut Talk) -> ExitCode {
     let mut prompt = Prompt::new(&text, words(), names(&talk.cli));
     let mut failed = false;
     while let Some(line) = prompt.line() {
-        let command = match split(line.as_bytes()) {
+        let command = match split(&line) {
             Some(command) if command.is_empty() => continue,
             Some(command) => command,
             None => {
@@ -307,6 +310,7 @@ fn prompt(talk: &mut Talk) -> ExitCode {
             }
         }
     }
+    failed |= prompt.has_failed();
     if failed && !prompt.is_terminal() { ExitCode::FAILURE } else { ExitCode::SUCCESS }
 }
 

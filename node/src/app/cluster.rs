@@ -49,6 +49,9 @@ pub(crate) struct Start {
     first_port: u16,
     #[command(flatten)]
     at: DataDir,
+    /// Use the recipe `primary`: node 1 leads, and the ports for Redis clients take lines too
+    #[arg(long)]
+    primary: bool,
     /// Return and leave the nodes running in the background
     #[arg(long)]
     detach: bool,
@@ -171,6 +174,7 @@ fn plan(wanted: &Start) -> Result<LocalCluster, Failure> {
         fsync: settings.own.fsync.show(),
         tls: wanted.tls.absolute()?,
         founders: nodes,
+        primary: wanted.primary,
         nodes: planned,
     })
 }
@@ -207,6 +211,7 @@ fn plan_nodes(nodes: u32, first_port: u16, dir: &Path) -> Result<Vec<LocalNode>,
 /// An existing cluster keeps its settings: given ones must be the same. It may get more nodes.
 fn agree(mut before: LocalCluster, wanted: &Start) -> Result<LocalCluster, Failure> {
     let count = before.nodes.len();
+    before.primary |= wanted.primary;
     if let Some(nodes) = wanted.nodes.filter(|nodes| *nodes as usize > count) {
         let first_port = before.nodes.first().map_or(wanted.first_port, |node| node.port);
         before.nodes.extend(plan_nodes(nodes, first_port, &wanted.at.data_dir)?.split_off(count));

@@ -10,7 +10,7 @@ use driftless::tls::Tls;
 /// Checks the settings of a file as a node would, and prints every setting with its value.
 pub(crate) fn check(file: &Path) -> Result<(), NodeError> {
     let flags = Flags { config: Some(file.to_owned()), ..Flags::default() };
-    let settings = Settings::check(&flags.with_file()?)?;
+    let settings = Settings::check(&flags.with_file()?.with_recipe()?)?;
     Tls::new(&settings)?;
     say!("{}", settings.describe());
     Ok(())

@@ -8,7 +8,7 @@ use std::process::{Child, Command, Stdio};
 use std::time::{Duration, Instant};
 
 use driftless::disk::CLUSTER_FILE;
-use driftless::settings::{EventualKeyspaces, Value as _};
+use driftless::settings::{EventualKeyspaces, Value as _, find};
 use rustix::process::{Pid, Signal, kill_process};
 use serde::{Deserialize, Serialize};
 
@@ -20,6 +20,18 @@ use super::secure::{LocalFiles, Secure};
 const LOOK: Duration = Duration::from_millis(20);
 /// Time limit for an answer of a running node.
 const ANSWER: Duration = Duration::from_secs(2);
+/// The settings whose variables cannot be meant for all nodes.
+const NOT_INHERITED: [&str; 9] = [
+    "config",
+    "advertise",
+    "zones",
+    "grpc-port",
+    "node-id",
+    "gateway-id",
+    "gateway",
+    "primary",
+    "recipe",
+];
 
 /// A cluster on this machine, as its file describes it.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
@@ -39,6 +51,9 @@ pub(crate) struct LocalCluster {
     pub(crate) eventual: EventualKeyspaces,
     /// When writes are forced to disk.
     pub(crate) fsync: String,
+    /// Whether the nodes follow the recipe `primary`, with node 1 as the primary.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub(crate) primary: bool,
     /// Files for TLS, if the nodes use it.
     #[serde(flatten)]
     pub(crate) tls: LocalFiles,
@@ -175,13 +190,16 @@ impl LocalCluster {
         flag("grpc-port", this.grpc_port.to_string());
         flag("data-dir", this.data_dir.display().to_string());
         flag("peers", peers.join(","));
+        if self.primary {
+            flag("recipe", "primary".to_owned());
+            flag("primary", (node == 1).to_string());
+        }
         for (name, value) in self.tls.flags() {
             flag(name, value);
         }
         // The nodes inherit variables, but these differ from node to node.
-        for name in ["DRIFTLESS_CONFIG", "DRIFTLESS_ADVERTISE", "DRIFTLESS_ZONES", "GRPC_PORT"]
-            .into_iter()
-            .chain(LocalFiles::VARIABLES)
+        for name in
+            NOT_INHERITED.map(|name| find(name).variable).into_iter().chain(LocalFiles::VARIABLES)
         {
             command.env_remove(name);
         }

@@ -9,6 +9,7 @@ macro_rules! say {
     }};
 }
 
+mod arguments;
 mod cli;
 mod cluster;
 mod config;
@@ -38,9 +39,10 @@ use clap::{Parser, Subcommand};
 use driftless::disk::{self, Claim};
 use driftless::link::Newcomer;
 use driftless::node::{Recovered, Stage};
-use driftless::settings::{Flags, RingSummary, Settings, find};
+use driftless::settings::{Flags, Recipe, RingSummary, Settings, find};
 use driftless::tls::Tls;
 use driftless::{NodeError, log, node};
+use driftless_core::Keyspace;
 use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
 
 /// A replicated key-value store that speaks the Redis protocol and loses no acknowledged write.
@@ -57,6 +59,12 @@ enum Command {
     Serve {
         #[command(flatten)]
         flags: Box<Flags>,
+        /// The same as --recipe sharded --node-num NODE
+        #[arg(value_name = "NODE", conflicts_with = "node-num")]
+        shard: Option<u32>,
+        /// The same as --lines-port
+        #[arg(value_name = "LINES_PORT", conflicts_with = "lines-port")]
+        shard_port: Option<u16>,
         /// Check the settings, print all of them, and end
         #[arg(long)]
         check: bool,
@@ -73,6 +81,7 @@ enum Command {
         command: ConfigCommand,
     },
     /// Run a cluster on this machine
+    #[command(after_help = "--action COMMAND runs a command too, and starts with --primary")]
     Cluster {
         #[command(subcommand)]
         command: ClusterCommand,
@@ -128,9 +137,19 @@ type Failure = Box<dyn std::error::Error>;
 
 /// Runs the command of the command line.
 pub(crate) fn main() -> ExitCode {
-    let outcome = match App::parse().command {
-        Command::Serve { flags, check, interactive, accept_loss } => {
-            serve(*flags, check, interactive, accept_loss).map_err(Failure::from)
+    let App { command } = arguments::parse();
+    // A node puts its warnings into its log.
+    if !matches!(command, Command::Serve { check: false, .. }) {
+        for warning in arguments::unknown_variables::<App>() {
+            eprintln!("driftless: {warning}");
+        }
+    }
+    let outcome = match command {
+        Command::Serve { flags, shard, shard_port, check, interactive, accept_loss } => {
+            let recipe = shard.map(|_| Recipe::Sharded);
+            let short =
+                Flags { recipe, node_num: shard, lines_port: shard_port, ..Flags::default() };
+            serve(flags.or(short), check, interactive, accept_loss).map_err(Failure::from)
         }
         Command::Config { command: ConfigCommand::Check { file } } => {
             config::check(&file).map_err(Failure::from)
@@ -155,7 +174,7 @@ pub(crate) fn main() -> ExitCode {
 }
 
 fn serve(flags: Flags, check: bool, interactive: bool, accept_loss: bool) -> Result<(), NodeError> {
-    let mut flags = flags.with_file()?;
+    let mut flags = flags.with_file()?.with_recipe()?;
     if interactive {
         flags = interactive::ask(flags, &mut stdin().lock(), &mut stdout())
             .map_err(NodeError::system("asking"))?;
@@ -228,7 +247,15 @@ fn advise(ring: &RingSummary, flags: &Flags, interactive: bool) {
     if let Some(warning) = ring.ignored_kinds(flags) {
         tracing::warn!("{warning}");
     }
-    let by_variable = std::env::var_os(find("replication-factor").variable).is_some();
+    if let Some(peer) = flags.peer_at_raft_port() {
+        tracing::warn!(peer, "ignores raft-port, because another gateway has that port");
+    }
+    if matches!(flags.recipe, Some(Recipe::Sharded | Recipe::Gateway))
+        && ring.eventual.has(Keyspace(0))
+    {
+        tracing::info!("keyspace 0 is eventual: it goes on with one copy, and the last write wins");
+    }
+    let by_variable = arguments::variable_in_use(find("replication-factor").variable).is_some();
     if let Some(notice) = ring.consensus_notice(interactive || by_variable) {
         tracing::info!("{notice}");
     }
@@ -239,6 +266,9 @@ fn set_up(settings: &Settings) -> Result<(), NodeError> {
     memory::set_up()?;
     log::start(settings.own.log, &settings.own.log_level)?;
     memory::check_build();
+    for warning in arguments::unknown_variables::<App>() {
+        tracing::warn!("{warning}");
+    }
     memory::avoid_huge_pages();
     allow_files();
     Ok(())
@@ -269,14 +299,16 @@ fn allow_files() {
 
 fn name(settings: &Settings, recovered: &Recovered) -> String {
     let node = settings.node.0;
-    format!("driftless node {node} of {}", recovered.ring.last_node.max(node))
+    let name = settings.own.node_id.as_ref().map(|name| format!(" ({name})")).unwrap_or_default();
+    format!("driftless node {node} of {}{name}", recovered.ring.last_node.max(node))
 }
 
 fn announce(settings: &Settings, recovered: &Recovered) {
+    let mixed = settings.own.mixed_port.then_some(settings.clients_at);
     let others = [
         ("cluster clients", settings.cluster_at),
         ("lines", settings.lines_at),
-        ("HTTP", settings.http_at),
+        ("HTTP", settings.http_at.or(mixed)),
         ("gRPC", settings.grpc_at),
     ];
     let others =

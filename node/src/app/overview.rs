@@ -153,7 +153,7 @@ fn row(node: &NodeOverview) -> [String; 10] {
     let field =
         |text: &dyn Fn(&driftless::overview::NodeFacts) -> String| facts.map_or_else(unknown, text);
     [
-        node.node.to_string(),
+        node.name.as_ref().map_or(node.node.to_string(), |name| format!("{} {name}", node.node)),
         format!("{}:{}", node.host, node.port),
         node.state.clone(),
         field(&|facts| facts.version.clone()),

@@ -1,9 +1,10 @@
 //! The prompt: an editor with history, completion and hints on a terminal, plain lines from a pipe.
 
 use std::borrow::Cow;
-use std::io::{self, BufRead as _, IsTerminal as _, StdinLock};
+use std::io::{self, BufRead as _, BufReader, IsTerminal as _, StdinLock};
 use std::path::PathBuf;
 
+use driftless::unicode;
 use rustyline::completion::{Completer, Pair};
 use rustyline::error::ReadlineError;
 use rustyline::highlight::Highlighter;
@@ -32,7 +33,9 @@ pub(crate) enum Prompt {
     /// A terminal.
     Terminal { text: String, editor: Box<Editor<Assistant, FileHistory>>, history: Option<PathBuf> },
     /// A pipe or a file.
-    Pipe(io::Lines<StdinLock<'static>>),
+    Pipe(io::Split<BufReader<unicode::Reader<StdinLock<'static>>>>),
+    /// A pipe or a file that could not be read to its end.
+    Failed,
 }
 
 /// Helps while a line is typed.
@@ -55,7 +58,7 @@ impl Prompt {
             }
             return Self::Terminal { text: text.to_owned(), editor, history };
         }
-        Self::Pipe(io::stdin().lock().lines())
+        Self::Pipe(BufReader::new(unicode::Reader::new(io::stdin().lock())).split(b'\n'))
     }
 
     /// Whether lines are typed on a terminal.
@@ -63,10 +66,27 @@ impl Prompt {
         matches!(self, Self::Terminal { .. })
     }
 
-    /// The next line; `None` at the end.
-    pub(crate) fn line(&mut self) -> Option<String> {
+    /// Whether the input has ended with an error.
+    pub(crate) fn has_failed(&self) -> bool {
+        matches!(self, Self::Failed)
+    }
+
+    /// The next line that is no comment; `None` at the end.
+    pub(crate) fn line(&mut self) -> Option<Vec<u8>> {
+        std::iter::from_fn(|| self.read()).find(|line| !line.trim_ascii_start().starts_with(b"#"))
+    }
+
+    fn read(&mut self) -> Option<Vec<u8>> {
         match self {
-            Self::Pipe(lines) => lines.next()?.ok(),
+            Self::Failed => None,
+            Self::Pipe(lines) => {
+                let line = lines.next()?;
+                line.inspect_err(|error| {
+                    eprintln!("Error: {error}");
+                    *self = Self::Failed;
+                })
+                .ok()
+            }
             Self::Terminal { text, editor, history } => loop {
                 match editor.readline(text) {
                     Ok(line) => {
@@ -77,7 +97,7 @@ impl Prompt {
                                 let _ = editor.save_history(path);
                             }
                         }
-                        return Some(line);
+                        return Some(line.into_bytes());
                     }
                     // Ctrl-C drops the line.
                     Err(ReadlineError::Interrupted) => (),

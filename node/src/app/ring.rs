@@ -3,6 +3,7 @@
 use std::io;
 use std::time::Duration;
 
+use driftless::settings::find;
 use serde_json::Value;
 
 use super::Failure;
@@ -73,6 +74,9 @@ pub(crate) fn run(wanted: &Ring) -> Result<(), Failure> {
         Action::Drain { node } => ask(to, &["drain", &node.to_string()])?,
         Action::Undrain { node } => ask(to, &["undrain", &node.to_string()])?,
         Action::Remove { node } => ask(to, &["remove", &node.to_string()])?,
+        Action::Set { name, value } if name == "grace-s" => {
+            ask(to, &["set", name, &find(name).plain(value)?])?
+        }
         Action::Set { name, value } => ask(to, &["set", name, value])?,
     };
     if !epoch.is_null() {

@@ -70,9 +70,13 @@ pub(crate) fn run(
     }
     let mut well = true;
     while let Some(line) = prompt.line() {
-        let words: Vec<_> = line.trim().splitn(3, char::is_whitespace).collect();
-        match words.as_slice() {
-            [""] => (),
+        let Ok(line) = String::from_utf8(line) else {
+            say("A line must be UTF-8\n\n");
+            well = false;
+            continue;
+        };
+        match split(&line).as_slice() {
+            [] => (),
             ["exit" | "quit"] => {
                 say("Goodbye!\n");
                 break;
@@ -84,7 +88,21 @@ pub(crate) fn run(
             }
         }
     }
-    well
+    well && !prompt.has_failed()
+}
+
+/// The words of a line, up to a comment. The value of `set` is the rest of its line.
+fn split(line: &str) -> Vec<&str> {
+    let words: Vec<_> = line.split_whitespace().take_while(|it| !it.starts_with('#')).collect();
+    let mut all = line.split_whitespace();
+    match (all.next(), all.next(), all.next()) {
+        (Some(set), Some(key), Some(_)) if set.eq_ignore_ascii_case("set") => {
+            vec![set, key, line.trim()[set.len()..].trim_start()[key.len()..].trim_start()]
+        }
+        // A key may begin with `#`.
+        (Some(command), Some(key), None) if words.len() == 1 => vec![command, key],
+        _ => words,
+    }
 }
 
 /// Prints a text. Ignores errors, because the reader may be gone.
@@ -94,10 +112,11 @@ fn say(text: &str) {
 }
 
 impl Client {
-    fn banner(&self) -> String {
+    fn banner(&mut self) -> String {
+        let sharding = self.sharding();
         format!(
             "{WIDE}\n              DISTRIBUTED KEY-VALUE STORE CLIENT\n{WIDE}\nServers: {} nodes\n\
-             Sharding: Enabled (Consistent Hashing)\nFault Tolerance: {} retries\n{WIDE}\n\n",
+             Sharding: {sharding}\nFault Tolerance: {} retries\n{WIDE}\n\n",
             self.servers.len(),
             self.retries.count
         )
@@ -143,7 +162,19 @@ impl Client {
         }
     }
 
-    fn describe(&self) -> String {
+    /// Asks the servers whether they serve different keys.
+    fn sharding(&mut self) -> &'static str {
+        let count = self.servers.len();
+        let ask = |at| self.exchange(at, &json!({"command": "SERVERS"})).ok()?["sharded"].as_bool();
+        match (0..count).find_map(ask) {
+            Some(true) => "Enabled (Consistent Hashing)",
+            Some(false) => "Disabled (one server leads all keys)",
+            None => "Unknown (no server tells)",
+        }
+    }
+
+    fn describe(&mut self) -> String {
+        let sharding = self.sharding();
         let mut text = format!("{WIDE}\nSERVER CONFIGURATION\n{WIDE}\n");
         for (at, server) in self.servers.iter().enumerate() {
             let _ = writeln!(text, "Server {}: {server}", at + 1);
@@ -151,7 +182,7 @@ impl Client {
         let Retries { count, delay, .. } = self.retries;
         let _ = writeln!(
             text,
-            "Total Servers: {}\nSharding: Enabled (Consistent Hashing)\n\
+            "Total Servers: {}\nSharding: {sharding}\n\
              Retry Policy: {count} retries with {}s delay\n{WIDE}",
             self.servers.len(),
             delay.as_secs_f64()

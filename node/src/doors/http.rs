@@ -10,6 +10,7 @@ mod gossip;
 mod key;
 mod live;
 mod metrics;
+mod names;
 mod openapi;
 mod pages;
 mod peers;

@@ -18,6 +18,7 @@ use tokio::time::timeout;
 use super::context::{Connection, Context};
 use crate::local_client::{CommandError, Session};
 use crate::settings::Followers;
+use crate::unicode;
 
 /// Longest line.
 const MOST_BYTES: u64 = 8 << 20;
@@ -58,9 +59,12 @@ pub(super) async fn serve(context: Arc<Context>, connection: Connection) {
         line.clear();
         line.shrink_to(STRANGER_BYTES as usize);
         let reply = match timeout(LINE_TIMEOUT, client.read_line(&mut stream, &mut line)).await {
-            Ok(Ok(true)) if line.trim_ascii().is_empty() => continue,
-            Ok(Ok(true)) if is_http(&line) => Err("this port does not speak HTTP".to_owned()),
-            Ok(Ok(true)) => Ok(client.answer(&line).await),
+            Ok(Ok(true)) => match unicode::strip_mark(&line).map(<[u8]>::trim_ascii) {
+                None => Err("a line must be UTF-8, not UTF-16".to_owned()),
+                Some([] | [b'#', ..]) => continue,
+                Some(text) if is_http(text) => Err("this port does not speak HTTP".to_owned()),
+                Some(text) => Ok(client.answer(text).await),
+            },
             Ok(Ok(false)) => return,
             Ok(Err(what)) => Err(what),
             Err(_) => Err(format!("a line must arrive within {} s", LINE_TIMEOUT.as_secs())),
@@ -117,7 +121,6 @@ impl Client {
     }
 
     async fn answer(&mut self, line: &[u8]) -> Reply {
-        let line = line.trim_ascii();
         match std::str::from_utf8(line) {
             Err(_) => self.error_line(line, "a line must be UTF-8").into(),
             Ok(text) if text.starts_with('{') => json::answer(self, text).await,
@@ -141,6 +144,16 @@ impl Client {
         let followers = self.context.settings.own.followers;
         let ours = server == self.context.node || followers == Followers::Forward;
         if ours || self.context.status.has_eventual_doors() { Ok(server) } else { Err(server) }
+    }
+
+    /// The name of a node in this protocol.
+    fn name(&self, node: NodeId) -> String {
+        self.context.status.names().remove(&node).unwrap_or_else(|| format!("node{}", node.0))
+    }
+
+    /// The error for a key that another node serves.
+    fn not_primary(&self, server: NodeId) -> String {
+        format!("Not primary: this key is served by {}", self.name(server))
     }
 
     /// Checks that the client is authenticated. Commands that need no engine require this.

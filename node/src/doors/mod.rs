@@ -8,6 +8,7 @@ mod context;
 mod grpc;
 mod http;
 mod lines;
+mod mixed;
 mod session;
 mod start_timeout;
 mod text;
@@ -36,7 +37,7 @@ const ACCEPT_PAUSE: Duration = Duration::from_millis(100);
 /// The ports of the doors, bound.
 #[derive(Debug)]
 pub struct Doors {
-    /// For Redis clients that use TLS. Without TLS the engines accept them.
+    /// For Redis clients that use TLS or a mixed port. Otherwise the engines accept them.
     pub redis: Option<BoundPort>,
     /// For Redis clients in cluster mode.
     pub cluster: Option<BoundPort>,
@@ -57,6 +58,14 @@ pub fn open(context: &Arc<Context>, doors: Doors, engines: &[Arc<Inbox>]) -> io:
         let Some(port) = port else { continue };
         let (inboxes, next) = (engines.to_vec(), AtomicUsize::new(0));
         let engines = Engines { inboxes, next, in_cluster_mode };
+        if context.settings.own.mixed_port && !in_cluster_mode {
+            let (this, router) = (context.clone(), http::router(context.clone()));
+            let engines = Arc::new(engines);
+            accept(context, Port::Redis, port, move |connection| {
+                mixed::serve(this.clone(), engines.clone(), router.clone(), connection)
+            })?;
+            continue;
+        }
         accept(context, Port::Redis, port, move |connection| {
             engines.take(connection);
             ready(())

@@ -30,18 +30,18 @@ pub(super) fn show(bytes: &[u8]) -> Option<String> {
     Some(serde_json::Value::from(text).to_string())
 }
 
-/// The most bytes that a string takes in JSON, between its quotes. A control character takes six,
-/// and a byte that is not UTF-8 three.
+/// The most bytes that a string takes in JSON, between its quotes. A control character takes six.
+/// In a string that is not UTF-8, each byte may take three.
 pub(super) fn escaped_len(bytes: &[u8]) -> usize {
     let of = |byte: &u8| match byte {
         b'"' | b'\\' | b'\n' | b'\r' | b'\t' => 2,
         ..b' ' => 6,
         _ => 1,
     };
-    let chunks = bytes.utf8_chunks();
-    chunks
-        .map(|it| it.valid().as_bytes().iter().map(of).sum::<usize>() + 3 * it.invalid().len())
-        .sum()
+    match str::from_utf8(bytes) {
+        Ok(_) => bytes.iter().map(of).sum(),
+        Err(_) => r#"{"percent":}"#.len() + 3 * bytes.len(),
+    }
 }
 
 /// Refuses strings that take this many bytes in JSON, before the JSON is built. `Err` completes

@@ -139,6 +139,17 @@ impl Stream {
         }
     }
 
+    /// Waits for bytes, and copies them without consuming them. Returns 0 at the end.
+    pub async fn peek(&mut self, bytes: &mut [u8]) -> io::Result<usize> {
+        match self {
+            #[cfg(not(madsim))]
+            Self::Plain(tcp) => tcp.peek(bytes).await,
+            #[cfg(madsim)]
+            Self::Plain(_) => Err(io::ErrorKind::Unsupported.into()),
+            Self::Tls(tls) => poll_fn(|context| tls.poll_peek(context, bytes)).await,
+        }
+    }
+
     /// The socket below any TLS.
     pub fn socket(&self) -> &TcpStream {
         match self {
@@ -199,6 +210,20 @@ impl TlsStream {
             if let Poll::Ready(Err(error)) = self.poll_drain(context) {
                 return Poll::Ready(Err(error));
             }
+        }
+    }
+
+    fn poll_peek(
+        &mut self,
+        context: &mut Context<'_>,
+        bytes: &mut [u8],
+    ) -> Poll<io::Result<usize>> {
+        loop {
+            match self.session.reader().into_first_chunk() {
+                Err(error) if error.kind() == io::ErrorKind::WouldBlock => (),
+                first => return Poll::Ready(first.and_then(|mut first| first.read(bytes))),
+            }
+            ready!(self.poll_fill(context))?;
         }
     }
 

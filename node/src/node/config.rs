@@ -75,7 +75,7 @@ pub(super) async fn cluster(settings: &Settings) -> ClusterConfig {
         node: settings.node,
         address: settings.advertised,
         fingerprint: settings.shared.fingerprint() ^ settings.membership.origin,
-        about: gossip::about(door_ports(settings)),
+        about: gossip::about(door_ports(settings), settings.own.node_id.as_deref()),
         seeds,
         incarnation: clock::wall().0,
         timing: settings.gossip.clone(),
@@ -85,14 +85,15 @@ pub(super) async fn cluster(settings: &Settings) -> ClusterConfig {
 
 /// The ports that this node announces to the others.
 fn door_ports(settings: &Settings) -> DoorPorts {
+    let mixed = if settings.own.mixed_port { settings.clients_at.port() } else { 0 };
     DoorPorts {
         clients: settings.clients_at.port(),
         cluster: settings.cluster_at.map_or(0, |at| at.port()),
-        lines: settings.lines_at.map_or(0, |at| at.port()),
+        lines: settings.lines_at.map_or(mixed, |at| at.port()),
         http: match settings.http_at {
             Some(at) => at.port(),
             None if settings.http_with_nodes => settings.nodes_at.port(),
-            None => 0,
+            None => mixed,
         },
         grpc: settings.grpc_at.map_or(0, |at| at.port()),
     }

@@ -21,14 +21,14 @@ impl Ports {
     /// Binds the ports that the settings name.
     pub(super) async fn bind(settings: &Settings) -> Result<Self, NodeError> {
         let (clients_at, nodes_at) = (settings.clients_at, settings.nodes_at);
-        // One door accepts all TLS connections and distributes them over the engines.
-        let tls = settings.tls.doors;
-        let count = if tls { 1 } else { settings.shared.engines };
+        // One door accepts all TLS or mixed connections and distributes them over the engines.
+        let has_door = settings.tls.doors || settings.own.mixed_port;
+        let count = if has_door { 1 } else { settings.shared.engines };
         let mut clients =
             net::bind_ports(clients_at, count).await.map_err(refused("port", clients_at))?;
         let nodes = bind_one("gossip-port", nodes_at).await?;
         let gossip = Datagrams::bind(nodes_at).await.map_err(refused("gossip-port", nodes_at))?;
-        let redis = if tls { clients.pop().flatten() } else { None };
+        let redis = if has_door { clients.pop().flatten() } else { None };
         clients.resize_with(settings.shared.engines as usize, || None);
         let doors = Doors {
             redis,

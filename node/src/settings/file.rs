@@ -5,14 +5,16 @@ use std::path::Path;
 
 use toml::{Spanned, Value};
 
-use super::table::{Flags, ROWS, find};
+use super::hints::{nearest, other_format};
+use super::table::{Flags, find};
 use crate::error::NodeError;
+use crate::unicode;
 
 impl Flags {
     /// Takes from the file that `config` names all settings that are not given otherwise.
     pub fn with_file(self) -> Result<Self, NodeError> {
         let Some(path) = self.config.clone() else { return Ok(self) };
-        let text = std::fs::read_to_string(&path)
+        let text = unicode::read_file(&path)
             .map_err(|error| NodeError::File { path: path.clone(), problem: error.to_string() })?;
         let file = Self::from_toml(&path, &text)?;
         Ok(self.or(file))
@@ -25,8 +27,15 @@ impl Flags {
             let problem = format!("line {line}: {}", problem.replace('\n', " "));
             NodeError::File { path: path.to_owned(), problem }
         };
-        let values: BTreeMap<Spanned<String>, Spanned<Value>> = toml::from_str(text)
-            .map_err(|error| problem(error.span().map_or(0, |span| span.start), error.message()))?;
+        let values: BTreeMap<Spanned<String>, Spanned<Value>> =
+            toml::from_str(text).map_err(|error| {
+                let at = error.span().map_or(0, |span| span.start);
+                let start = text[..at].rfind('\n').map_or(0, |end| end + 1);
+                let line = text[start..].lines().next().unwrap_or_default();
+                // A line that is right by itself repeats a name.
+                let hint = line.parse::<toml::Table>().err().and_then(|_| other_format(line));
+                problem(at, hint.as_deref().unwrap_or(error.message()))
+            })?;
         let mut flags = Self::default();
         for (name, value) in values {
             let (at, name) = (name.span().start, name.into_inner());
@@ -39,10 +48,18 @@ impl Flags {
         if name == find("config").name {
             return Err("a file of settings cannot name another one".to_owned());
         }
+        if value.is_table() || value.get(0).is_some_and(Value::is_table) {
+            return Err(format!(
+                "the file has no sections: remove [{name}], and keep its settings"
+            ));
+        }
         let text = text_of(value).ok_or_else(|| format!("{name}: no setting has such a value"))?;
         match self.put(name, &text) {
             Ok(true) => Ok(()),
-            Ok(false) => Err(format!("unknown setting {name}: did you mean {}?", nearest(name))),
+            Ok(false) => Err(match nearest(name) {
+                Some(known) => format!("unknown setting {name}: did you mean {known}?"),
+                None => format!("unknown setting {name}: see `driftless config list`"),
+            }),
             Err(error) => Err(format!("{name}: {error}")),
         }
     }
@@ -55,31 +72,11 @@ fn text_of(value: &Value) -> Option<String> {
         Value::Integer(number) => Some(number.to_string()),
         Value::Boolean(switch) => Some(switch.to_string()),
         Value::Array(items) => {
-            let items: Option<Vec<_>> = items.iter().map(Value::as_str).collect();
+            let items: Option<Vec<_>> = items.iter().map(text_of).collect();
             Some(items?.join(","))
         }
         Value::Float(_) | Value::Datetime(_) | Value::Table(_) => None,
     }
-}
-
-/// The name of a setting that is most like a wrong one.
-fn nearest(wrong: &str) -> &'static str {
-    let names = ROWS.iter().map(|row| row.name);
-    names.min_by_key(|name| distance(wrong, name)).unwrap_or_default()
-}
-
-/// Number of letters to add, remove or change to turn one word into the other (Levenshtein).
-fn distance(one: &str, other: &str) -> usize {
-    let mut row: Vec<usize> = (0..=other.len()).collect();
-    for (at, letter) in one.bytes().enumerate() {
-        let mut before = std::mem::replace(&mut row[0], at + 1);
-        for (column, wanted) in other.bytes().enumerate() {
-            let changed = before + usize::from(letter != wanted);
-            before = row[column + 1];
-            row[column + 1] = changed.min(before + 1).min(row[column] + 1);
-        }
-    }
-    row[other.len()]
 }
 
 #[cfg(test)]

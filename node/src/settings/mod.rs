@@ -2,10 +2,13 @@
 
 mod advice;
 mod file;
+mod hints;
 mod membership;
+mod recipe;
 mod row;
 mod table;
 mod tls;
+mod units;
 mod value;
 
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};
@@ -13,12 +16,14 @@ use std::path::PathBuf;
 
 use driftless_core::cluster::GossipTiming;
 use driftless_core::config::Timing;
-use driftless_core::ring::ZONE_BYTES;
+use driftless_core::ring::{NodeRole, PRIMARY_ZONE, ZONE_BYTES};
 use driftless_core::time::Span;
 use driftless_core::{ClusterId, NodeId};
 use xxhash_rust::xxh3::xxh3_64;
 
+pub use hints::nearest;
 pub use membership::{Membership, RingSummary};
+pub use recipe::Recipe;
 pub use row::Row;
 pub use table::{Flags, MOST_NODES, Own, ROWS, Shared, find};
 pub use tls::{TlsFiles, TlsSettings};
@@ -135,6 +140,7 @@ impl Settings {
         let (shared, mut own) = flags.resolve()?;
         check_shared(&shared)?;
         check_member(flags, &shared, &own)?;
+        place_primary(&mut own)?;
         let tls = tls::check(&own)?;
         check_secrets(&own)?;
         check_reach(flags, &shared, &mut own)?;
@@ -238,17 +244,24 @@ fn count_nodes(flags: &Flags) -> Result<u32, NodeError> {
         (flags.grpc_port, GRPC_PORT),
     ];
     let own_ports = ports.map(|(port, usual)| port.map_or(usual + node, u32::from));
+    let mixed_port = flags.port.filter(|_| flags.mixed_port == Some(true));
     let own_ip = flags.advertise.or(flags.bind).unwrap_or(IpAddr::V4(Ipv4Addr::LOCALHOST));
     let mut others = 0;
     for peer in flags.peers.iter().flatten() {
-        let Ok(address) = peer.replace("localhost:", "127.0.0.1:").parse::<SocketAddr>() else {
+        let Some(address) = address_of(peer) else {
             let problem = format!("set the number of nodes: {peer} may stand for several nodes");
             return Err(NodeError::setting("total-nodes", problem));
         };
-        let own = address.ip() == own_ip && own_ports.contains(&address.port().into());
-        others += u32::from(!own);
+        let port = address.port();
+        let has_port = own_ports.contains(&port.into()) || mixed_port == Some(port);
+        others += u32::from(address.ip() != own_ip || !has_port);
     }
     Ok(1 + others)
+}
+
+/// The address of a peer, unless that takes a lookup.
+fn address_of(peer: &str) -> Option<SocketAddr> {
+    peer.replace("localhost:", "127.0.0.1:").parse().ok()
 }
 
 /// Checks the settings that all nodes share.
@@ -289,7 +302,22 @@ fn check_member(flags: &Flags, shared: &Shared, own: &Own) -> Result<(), NodeErr
     if own.zone.len() > ZONE_BYTES {
         return Err(NodeError::setting("zone", format!("a name has at most {ZONE_BYTES} bytes")));
     }
-    Ok(())
+    own.node_id.as_deref().map_or(Ok(()), recipe::check_name)
+}
+
+/// Puts a primary into the zone that leads.
+fn place_primary(own: &mut Own) -> Result<(), NodeError> {
+    let problem = if !own.primary {
+        return Ok(());
+    } else if own.role == NodeRole::Gateway {
+        "a gateway holds no keys, so it cannot lead them"
+    } else if !own.zone.is_empty() {
+        "a node in a zone cannot be the primary: use `driftless ring set leaders-zone`"
+    } else {
+        PRIMARY_ZONE.clone_into(&mut own.zone);
+        return Ok(());
+    };
+    Err(NodeError::setting("primary", problem))
 }
 
 fn check_secrets(own: &Own) -> Result<(), NodeError> {
@@ -371,6 +399,7 @@ fn check_timing(own: &Own) -> Result<Timing, NodeError> {
         patience: Span::millis(own.patience_ms),
         max_staleness: Span::millis(own.max_staleness_ms),
         disk_stall: Span::millis(own.disk_stall_ms),
+        rebalance_after: Span::millis(own.rebalance_ms),
         scrub_every: Span::millis(own.anti_entropy_ms),
         ..Timing::default()
     })

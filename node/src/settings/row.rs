@@ -4,8 +4,12 @@ use std::ops::RangeInclusive;
 
 use clap::{Arg, ArgAction, ArgMatches};
 
+use super::units;
 use super::value::{Shape, Value};
 use crate::error::NodeError;
+
+/// The placeholder of addresses, which may be several arguments of one flag.
+const ADDRESSES: &str = "HOST:PORT,..";
 
 /// A setting.
 #[derive(Clone, Debug)]
@@ -37,6 +41,19 @@ impl Row {
         }
     }
 
+    /// A value as people write it, in the form that its type reads: a number without its unit, and
+    /// hosts with commas between them.
+    pub fn plain(&self, text: &str) -> Result<String, String> {
+        if matches!(self.value, ADDRESSES | "NAME,..") {
+            let hosts = text.split([',', ';']).flat_map(str::split_whitespace).map(|host| {
+                host.split_once("://").map_or(host, |(_, host)| host.trim_end_matches('/'))
+            });
+            return Ok(hosts.collect::<Vec<_>>().join(","));
+        }
+        let number = units::convert(self.value, text).transpose()?;
+        Ok(number.map_or_else(|| text.to_owned(), |number| number.to_string()))
+    }
+
     /// Refuses a number outside of the range.
     pub(super) fn check(&self, value: &impl Value) -> Result<(), NodeError> {
         let (Some(range), Some(number)) = (&self.range, value.number()) else { return Ok(()) };
@@ -55,17 +72,20 @@ impl Row {
     }
 
     /// The setting as a flag of the command line.
-    pub(super) fn argument<T: Value>(&self) -> Arg {
+    pub(super) fn argument<T: Value>(&'static self) -> Arg {
         let argument = Arg::new(self.name)
             .long(self.name)
             .env(self.variable)
             .hide_env_values(self.secret)
             .value_name(self.value)
             .allow_negative_numbers(true)
-            .value_parser(T::parser())
+            .value_parser(T::parser_of(self))
             .help(self.help());
         match T::SHAPE {
             Shape::One => argument,
+            Shape::Many if self.value == ADDRESSES => {
+                argument.action(ArgAction::Append).num_args(1..)
+            }
             Shape::Many => argument.action(ArgAction::Append),
             Shape::Switch => argument.num_args(0..=1).default_missing_value("true"),
         }
@@ -214,7 +234,7 @@ macro_rules! settings {
             /// Reads the value of a setting from text. Returns false if there is no such setting.
             pub(super) fn put(&mut self, name: &str, text: &str) -> Result<bool, String> {
                 $($(if name == name_of!($field) {
-                    self.$field = Some(Value::read(text)?);
+                    self.$field = Some(Value::read(&find(name).plain(text)?)?);
                     return Ok(true);
                 })*)*
                 Ok(false)

@@ -16,7 +16,7 @@ use serde::{Deserialize, Serialize};
 
 use super::row::{self, Row, name_of, settings, with_default};
 use super::value::{Bytes, EventualKeyspaces, Keyspaces, Threshold, Value};
-use super::{ClientCertificates, Followers, count_nodes, node_dir, other_nodes};
+use super::{ClientCertificates, Followers, Recipe, count_nodes, node_dir, other_nodes};
 use crate::error::NodeError;
 use crate::log::LogFormat;
 
@@ -92,6 +92,21 @@ Own {
     /// Number of this node; the founders have 1 to total-nodes
     node_num: u32 = 1 => "1, or the next free number in the cluster of the peers",
         env "NODE_NUM", value "N", in NODES;
+    /// Name of this node in answers and in `driftless status`
+    node_id: String,
+        env "DRIFTLESS_NODE_ID", value "NAME";
+    /// Defaults for a kind of cluster: primary, sharded, gateway, store or none
+    recipe: Recipe = Recipe::None => "none, or the one that node-id, gateway-id or gateway implies",
+        env "DRIFTLESS_RECIPE", value "RECIPE";
+    /// Name of this node as a gateway, which founds a cluster with its peers; it ends with node-num
+    gateway_id: String,
+        env "DRIFTLESS_GATEWAY_ID", value "NAME";
+    /// HTTP addresses of gateways; this node joins their cluster as a store
+    gateway: Vec<String>,
+        env "DRIFTLESS_GATEWAY", value "HOST:PORT,..";
+    /// Let this node lead its partitions whenever it is up
+    primary: bool = false,
+        env "DRIFTLESS_PRIMARY", value "BOOL";
     /// Zone of this node
     zone: String = zones.get(node_num as usize - 1).cloned().unwrap_or_default()
         => "its entry in zones, if any",
@@ -127,20 +142,26 @@ Own {
     /// Address at which other nodes reach this one
     advertise: IpAddr = bind => "the value of bind",
         env "DRIFTLESS_ADVERTISE", value "IP";
-    /// Addresses of other nodes, comma separated: their ports for nodes, gRPC, HTTP or lines. A new
-    /// node joins their cluster
+    /// Addresses of other nodes, with commas or spaces between them: their ports for nodes, gRPC,
+    /// HTTP or lines. A new node joins their cluster
     peers: Vec<String> = other_nodes(node_num, total_nodes, bind)
         => "all other nodes, if bind is a loopback address",
         env "PEERS", value "HOST:PORT,..";
     /// Port for Redis clients
     port: u16 = (6_378 + node_num) as u16 => "6378 + node-num",
         env "DRIFTLESS_PORT", value "PORT", in PORT;
+    /// Let port serve HTTP and lines too; an inline command of Redis then counts as a line
+    mixed_port: bool = false,
+        env "DRIFTLESS_MIXED_PORT", value "BOOL";
     /// Port for clients of Redis Cluster, which ask the leader of a key themselves; 0: none
     cluster_port: u16 = (7_378 + node_num) as u16 => "7378 + node-num",
         env "DRIFTLESS_CLUSTER_PORT", value "PORT", in PORT_OR_NONE;
     /// Port for other nodes: TCP, and UDP for gossip
     gossip_port: u16 = (NODE_PORT + node_num) as u16 => "16378 + node-num",
         env "GOSSIP_PORT", value "PORT", in PORT;
+    /// The same as gossip-port, unless another gateway on this machine has that port
+    raft_port: u16,
+        env "DRIFTLESS_RAFT_PORT", value "PORT", in PORT;
     /// Port for lines of JSON or text; 0: none
     lines_port: u16 = (LINES_PORT + node_num) as u16 => "7000 + node-num",
         env "DRIFTLESS_LINES_PORT", value "PORT", in PORT_OR_NONE;
@@ -224,8 +245,8 @@ Own {
     /// Format of the log: text or json
     log: LogFormat = LogFormat::Text,
         env "DRIFTLESS_LOG", value "FORMAT";
-    /// Least level that is logged: error, warn, info, debug or trace; or a filter of the crate
-    /// tracing
+    /// Least level that is logged: error, warn, info, debug, trace or a level of Redis; or a filter
+    /// of the crate tracing
     log_level: String = "info".to_owned(),
         env "DRIFTLESS_LOG_LEVEL", value "LEVEL", redis "loglevel";
 
@@ -242,6 +263,9 @@ Own {
     /// election-timeout-ms
     lease_ms: u64 = (election_timeout_ms * 8 / 9).max(1) => "8/9 of election-timeout-ms",
         env "DRIFTLESS_LEASE_MS", value "MS", in MS;
+    /// Milliseconds for which all replicas must be steady before the preferred leader leads again
+    rebalance_ms: u64 = Timing::default().rebalance_after.as_millis(),
+        env "DRIFTLESS_REBALANCE_MS", value "MS", in MS;
     /// Largest drift between the monotonic clocks of two nodes, in parts per million
     drift_ppm: u64 = Timing::default().drift_ppm,
         env "DRIFTLESS_DRIFT_PPM", value "PPM", in 0..=500_000;

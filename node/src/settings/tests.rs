@@ -46,7 +46,12 @@ fn a_cluster_has_one_partition_unless_it_has_more_nodes_than_copies() {
 #[test]
 fn a_wrong_setting_is_named() {
     type Change = fn(&mut Flags);
-    let cases: [(&str, Change); 20] = [
+    let cases: [(&str, Change); 23] = [
+        ("setting log-level: \"loud\" is not error", |f| f.log_level = Some("loud".to_owned())),
+        ("setting node-id: \"../a\" is not a name", |f| f.node_id = Some("../a".to_owned())),
+        ("setting primary: a node in a zone", |f| {
+            (f.primary, f.zone) = (Some(true), Some("east".to_owned()));
+        }),
         ("setting replication-factor: 4 copies", |f| f.replication_factor = Some(4)),
         ("setting node-num: 4 is more than total-nodes", |f| f.node_num = Some(4)),
         ("setting bind: other machines can reach 0.0.0.0", |f| {

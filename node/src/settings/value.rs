@@ -1,9 +1,9 @@
 //! Types of settings: how each is read from text, and shown.
 
 use std::net::IpAddr;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 
-use clap::builder::ValueParser;
+use clap::builder::{PathBufValueParser, TypedValueParser as _, ValueParser};
 use driftless_core::config::Fsync;
 use driftless_core::ids::{KEYSPACES, Keyspace};
 use driftless_core::placement::KeyspaceSet;
@@ -11,7 +11,7 @@ use driftless_core::ring::NodeRole;
 use driftless_core::room::{Policy, parse_bytes};
 use serde::{Deserialize, Serialize};
 
-use super::{ClientCertificates, Followers};
+use super::{ClientCertificates, Followers, Recipe, Row};
 use crate::log::LogFormat;
 
 /// How a flag takes its value.
@@ -51,13 +51,18 @@ pub trait Value: Clone + Send + Sync + 'static {
     fn parser() -> ValueParser {
         ValueParser::new(|text: &str| Self::read(text))
     }
+
+    /// The same, with the units and separators of a setting.
+    fn parser_of(row: &'static Row) -> ValueParser {
+        ValueParser::new(|text: &str| Self::read(&row.plain(text)?))
+    }
 }
 
 macro_rules! numbers {
     ($($type:ty)*) => {
         $(impl Value for $type {
             fn read(text: &str) -> Result<Self, String> {
-                text.parse().map_err(|_| format!("{text:?} is not a number from 0 to {}", Self::MAX))
+                text.trim().parse().map_err(|_| format!("{text:?} is not a number from 0 to {}", Self::MAX))
             }
 
             fn show(&self) -> String {
@@ -78,7 +83,7 @@ pub struct Threshold(pub i32);
 
 impl Value for Threshold {
     fn read(text: &str) -> Result<Self, String> {
-        let number = text.parse().ok().filter(|number| *number >= -1);
+        let number = text.trim().parse().ok().filter(|number| *number >= -1);
         number.map(Self).ok_or_else(|| format!("{text:?} is not a number from -1 to {}", i32::MAX))
     }
 
@@ -92,7 +97,7 @@ macro_rules! words {
     ($($type:ty { $($value:ident $word:literal)* })*) => {
         $(impl Value for $type {
             fn read(text: &str) -> Result<Self, String> {
-                match text {
+                match text.trim().to_ascii_lowercase().as_str() {
                     $($word => Ok(Self::$value),)*
                     _ => Err(format!("{text:?} is not {}", [$($word),*].join(" or "))),
                 }
@@ -110,6 +115,7 @@ words! {
     Fsync { Always "always" Interval "interval" Never "never" }
     Followers { Forward "forward" Reject "reject" }
     NodeRole { Both "both" Store "store" Gateway "gateway" }
+    Recipe { None "none" Primary "primary" Sharded "sharded" Gateway "gateway" Store "store" }
     LogFormat { Text "text" Json "json" }
     ClientCertificates { Off "off" Require "require" }
 }
@@ -118,7 +124,7 @@ impl Value for bool {
     const SHAPE: Shape = Shape::Switch;
 
     fn read(text: &str) -> Result<Self, String> {
-        match text.to_ascii_lowercase().as_str() {
+        match text.trim().to_ascii_lowercase().as_str() {
             "true" | "t" | "yes" | "y" | "on" | "1" => Ok(true),
             "false" | "f" | "no" | "n" | "off" | "0" => Ok(false),
             _ => Err(format!("{text:?} is not true or false")),
@@ -132,7 +138,8 @@ impl Value for bool {
 
 impl Value for Policy {
     fn read(text: &str) -> Result<Self, String> {
-        Self::parse(text).ok_or_else(|| format!("{text:?} is not {}", Self::NAMES.join(" or ")))
+        Self::parse(text.trim())
+            .ok_or_else(|| format!("{text:?} is not {}", Self::NAMES.join(" or ")))
     }
 
     fn show(&self) -> String {
@@ -147,7 +154,7 @@ pub struct Bytes(pub u64);
 impl Value for Bytes {
     fn read(text: &str) -> Result<Self, String> {
         let wrong = || format!("{text:?} is not a number of bytes, such as 1048576, 500mb or 4gb");
-        parse_bytes(text).map(Self).ok_or_else(wrong)
+        parse_bytes(text.trim()).map(Self).ok_or_else(wrong)
     }
 
     fn show(&self) -> String {
@@ -171,7 +178,7 @@ impl Value for String {
 
 impl Value for IpAddr {
     fn read(text: &str) -> Result<Self, String> {
-        text.parse().map_err(|_| format!("{text:?} is not an IP address"))
+        text.trim().parse().map_err(|_| format!("{text:?} is not an IP address"))
     }
 
     fn show(&self) -> String {
@@ -181,7 +188,7 @@ impl Value for IpAddr {
 
 impl Value for PathBuf {
     fn read(text: &str) -> Result<Self, String> {
-        if text.is_empty() { Err("a path is not empty".to_owned()) } else { Ok(text.into()) }
+        if text.is_empty() { Err("a path is not empty".to_owned()) } else { at_home(text.into()) }
     }
 
     fn show(&self) -> String {
@@ -190,8 +197,23 @@ impl Value for PathBuf {
 
     fn parser() -> ValueParser {
         // Paths need not be UTF-8.
-        ValueParser::path_buf()
+        PathBufValueParser::new().try_map(at_home).into()
     }
+
+    fn parser_of(_: &'static Row) -> ValueParser {
+        Self::parser()
+    }
+}
+
+/// Replaces a leading `~` by the home folder, as a shell does. Earlier releases made a folder named
+/// `~`, so a path that exists as it is written stays.
+fn at_home(path: PathBuf) -> Result<PathBuf, String> {
+    if !path.as_os_str().as_encoded_bytes().starts_with(b"~") || path.exists() {
+        return Ok(path);
+    }
+    let (rest, home) = (path.strip_prefix("~").ok(), std::env::home_dir());
+    let whole = rest.zip(home).map(|(rest, home)| Path::join(&home, rest));
+    whole.ok_or_else(|| format!("the home folder in {} is unknown: write it out", path.display()))
 }
 
 impl Value for Vec<String> {
@@ -272,6 +294,10 @@ impl Value for EventualKeyspaces {
         // The error is the same line for a flag, a variable and a file.
         ValueParser::new(|text: &str| Self::read(text).map_err(|why| format!("eventual: {why}")))
     }
+
+    fn parser_of(_: &'static Row) -> ValueParser {
+        Self::parser()
+    }
 }
 
 impl From<EventualKeyspaces> for String {
@@ -293,7 +319,7 @@ fn read_keyspaces(text: &str, least: u8) -> Result<KeyspaceSet, String> {
     let wrong = || format!("{text:?} is not a range of keyspaces from {least} to 15");
     let number = |text: &str| text.trim().parse().ok().filter(|at| (least..KEYSPACES).contains(at));
     let mut set = KeyspaceSet::default();
-    for part in text.split(',').filter(|_| text != "none") {
+    for part in text.split(',').filter(|_| text.trim() != "none") {
         let (first, last) = part.split_once('-').unwrap_or((part, part));
         // `whole-keyspaces` has always taken a falling range for an empty one.
         let rises = |(first, last): &(u8, u8)| first <= last || least > 0;

@@ -16,9 +16,9 @@ use rustls::{CertificateError, ClientConfig, Error, RootCertStore, ServerConfig}
 
 use super::trust::{NodeVerifier, PeerVerifier};
 use super::{GRPC, HTTP, NODE};
-use crate::clock;
 use crate::error::NodeError;
 use crate::settings::{TlsFiles, TlsSettings};
+use crate::{clock, unicode};
 
 /// The TLS configurations of a node. `None` stands for connections without TLS.
 #[derive(Clone, Debug, Default)]
@@ -71,10 +71,11 @@ pub(super) fn own(
     provider: &CryptoProvider,
 ) -> Result<CertifiedKey, NodeError> {
     let chain = certificates(cert_name, cert)?;
-    let secret = PrivateKeyDer::from_pem_file(key).map_err(|error| match error {
-        pem::Error::NoItemsFound => wrong(key_name, key, "it contains no unencrypted key"),
-        error => unreadable(key_name, key, &error),
-    })?;
+    let secret =
+        PrivateKeyDer::from_pem_slice(&read(key_name, key)?).map_err(|error| match error {
+            pem::Error::NoItemsFound => wrong(key_name, key, "it contains no unencrypted key"),
+            error => unreadable(key_name, key, &error),
+        })?;
     let secret = provider
         .key_provider
         .load_private_key(secret)
@@ -145,7 +146,7 @@ fn certificates(
     name: &'static str,
     path: &Path,
 ) -> Result<Vec<CertificateDer<'static>>, NodeError> {
-    let all: Result<Vec<_>, _> = CertificateDer::pem_file_iter(path).and_then(Iterator::collect);
+    let all: Result<Vec<_>, _> = CertificateDer::pem_slice_iter(&read(name, path)?).collect();
     match all {
         Ok(all) if all.is_empty() => Err(wrong(name, path, "it contains no certificate")),
         Ok(all) => Ok(all),
@@ -153,11 +154,14 @@ fn certificates(
     }
 }
 
+/// The text of a file. Its remarks may have any encoding.
+fn read(name: &'static str, path: &Path) -> Result<Vec<u8>, NodeError> {
+    let text = std::fs::read(path).and_then(|bytes| Ok(unicode::decode(&bytes)?.into_owned()));
+    text.map_err(|error| wrong(name, path, &error.to_string()))
+}
+
 fn unreadable(name: &'static str, path: &Path, error: &pem::Error) -> NodeError {
-    match error {
-        pem::Error::Io(error) => wrong(name, path, &error.to_string()),
-        error => wrong(name, path, &format!("it is not valid PEM: {error}")),
-    }
+    wrong(name, path, &format!("it is not valid PEM: {error}"))
 }
 
 fn wrong(name: &'static str, path: &Path, problem: &str) -> NodeError {

@@ -24,7 +24,7 @@ impl Talk {
 
     /// Runs the command of the command line as often as wanted. Returns whether it never failed.
     pub(super) fn repeat(&mut self) -> io::Result<bool> {
-        let words = self.cli.command.iter().map(|word| word.clone().into_bytes());
+        let words = self.cli.command.iter().map(|word| word.clone().into_encoded_bytes());
         let mut command: Vec<Vec<u8>> = words.collect();
         if self.cli.last_from_stdin {
             let mut last = Vec::new();

@@ -234,6 +234,7 @@ fn plan(dir: &Path) -> Result<LocalCluster, Failure> {
         });
     }
     Ok(LocalCluster {
+        primary: false,
         founders: NODES,
         replication_factor: COPIES,
         partitions: PARTITIONS,

@@ -1,9 +1,10 @@
 //! Reads the bodies of requests: after the login, and only up to a declared length.
 
+use std::borrow::Cow;
 use std::time::Duration;
 
 use axum::Json;
-use axum::body::HttpBody as _;
+use axum::body::{Bytes, HttpBody as _};
 use axum::extract::rejection::JsonRejection;
 use axum::extract::{DefaultBodyLimit, FromRequest as _, Request};
 use axum::http::StatusCode;
@@ -13,6 +14,7 @@ use tokio::time::timeout;
 
 use super::problem::Problem;
 use crate::doors::session::Sessions;
+use crate::unicode;
 
 /// Largest body of a request that has no keys or values. The membership of the largest cluster
 /// fits.
@@ -33,16 +35,33 @@ pub(super) async fn read<T: DeserializeOwned>(
     }
     // A body in chunks declares no length.
     DefaultBodyLimit::max(most).apply(&mut request);
-    let body = timeout(TIMEOUT, Json::<T>::from_request(request, &()));
-    let body = body.await.map_err(|_| {
+    let headers = request.headers().clone();
+    let body = timeout(TIMEOUT, Bytes::from_request(request, &())).await.map_err(|_| {
         Problem::new(StatusCode::REQUEST_TIMEOUT, "The body did not arrive in time")
     })?;
-    body.map(|Json(body)| body).map_err(|rejection: JsonRejection| match rejection.status() {
+    let refused = |rejection: JsonRejection| match rejection.status() {
         StatusCode::PAYLOAD_TOO_LARGE => too_large(),
         // The text may quote the body.
         status => {
             Problem::new(status, rejection.body_text().chars().take(1000).collect::<String>())
         }
+    };
+    let mut request = Request::new(in_utf8(&body.map_err(|it| refused(it.into()))?)?.into());
+    *request.headers_mut() = headers;
+    DefaultBodyLimit::disable().apply(&mut request);
+    Json::<T>::from_request(request, &()).await.map(|Json(body)| body).map_err(refused)
+}
+
+/// A body without a byte order mark. It is copied only if it is UTF-16.
+fn in_utf8(body: &Bytes) -> Result<Bytes, Problem> {
+    let text = unicode::decode(body).map_err(|error| Problem::bad_request(error.to_string()))?;
+    if let Err(error) = str::from_utf8(&text) {
+        let at = error.valid_up_to() + 1;
+        return Err(Problem::bad_request(format!("The body is not UTF-8 at byte {at}")));
+    }
+    Ok(match text {
+        Cow::Borrowed(text) => body.slice_ref(text),
+        Cow::Owned(text) => text.into(),
     })
 }
 

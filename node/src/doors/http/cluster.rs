@@ -12,11 +12,12 @@ use driftless_core::command::CommandId;
 use driftless_core::engine::Kind;
 use driftless_core::latency::Histogram;
 use driftless_core::placement::SLOTS;
+use driftless_core::ring::{self, NodeRole};
 use driftless_core::{Liveness, NodeId, PartitionId, store};
 use serde_json::{Map, Value, json};
 
 use super::peers::MemberOrClient;
-use super::{Authenticated, eventual, key};
+use super::{Authenticated, eventual, key, names};
 use crate::doors::context::Context;
 use crate::history::Sample;
 use crate::status::{
@@ -70,22 +71,25 @@ pub(super) fn members(context: &Context) -> Value {
         (name(*node), facts)
     };
     let members: Map<_, _> = context.status.members().iter().map(member).collect();
-    Value::Object(members)
+    names::show(context, Value::Object(members)).0
 }
 
-/// `GET /nodes`
+/// `GET /nodes`: the nodes in the ring. A dead one is in it until others take its place.
 pub(super) async fn nodes(State(context): State<Arc<Context>>, _: Authenticated) -> Json<Value> {
     let members = context.status.members();
-    let leaders = leaders(&context);
+    let (leaders, ring) = (leaders(&context), context.status.ring());
     let nodes: Vec<_> = members
         .iter()
+        .filter(|(node, _)| !matches!(ring.member(**node), Some((_, ring::State::Away))))
         .map(|(node, member)| {
             let mut facts = node_facts(*node, member);
             facts["partitions_led"] = leaders.get(node).copied().unwrap_or(0).into();
+            facts["number"] = node.0.into();
+            facts["role"] = ring.member(*node).map_or(NodeRole::Both, |it| it.0.role).name().into();
             facts
         })
         .collect();
-    Json(json!({"nodes": nodes, "count": nodes.len()}))
+    names::show(&context, json!({"nodes": nodes, "count": nodes.len()}))
 }
 
 pub(super) fn node_facts(node: NodeId, member: &MemberFacts) -> Value {
@@ -149,7 +153,7 @@ pub(super) async fn node_of_key(
     if ring.is_eventual(partition) {
         place["kind"] = "eventual".into();
     }
-    Json(place)
+    names::show(&context, place)
 }
 
 /// `GET /ring/status`
@@ -188,7 +192,7 @@ pub(super) async fn ring_status(
     if let Some(layout) = eventual::layout(&ring) {
         shown["eventual"] = layout;
     }
-    Json(shown)
+    names::show(&context, shown)
 }
 
 /// Each partition with its leader and its replicas.
@@ -278,6 +282,9 @@ pub(super) fn own_stats(context: &Context) -> Value {
         "lag_entries": replicas().map(|replica| replica.lag()).sum::<u64>(),
         "latency": latency(&engines),
     });
+    if let Some(name) = &context.settings.own.node_id {
+        stats["name"] = name.as_str().into();
+    }
     if !context.status.ring().eventual_keyspaces().is_empty() {
         stats["eventual"] = eventual::own_stats(&engines);
     }
@@ -298,17 +305,18 @@ fn latency(engines: &[EngineFacts]) -> Value {
 
 /// `GET /health/live`: the process answers.
 pub(super) async fn alive(State(context): State<Arc<Context>>) -> Json<Value> {
-    Json(json!({"status": "ok", "node_id": name(context.node)}))
+    names::show(&context, json!({"status": "ok", "node_id": name(context.node)}))
 }
 
 /// `GET /health`, `GET /health/ready`: whether this node serves any keys.
 pub(super) async fn health(State(context): State<Arc<Context>>) -> Response {
     let Health { obstacle, without_leader } = context.health().await;
-    let mut body = json!({
+    let body = json!({
         "status": if obstacle.is_none() { "ok" } else { "not ready" },
         "node_id": name(context.node),
         "partitions_without_leader": without_leader.iter().map(|id| id.0).collect::<Value>(),
     });
+    let Json(mut body) = names::show(&context, body);
     let Some(obstacle) = obstacle else { return Json(body).into_response() };
     body["reason"] = format!("this node {obstacle}").into();
     (StatusCode::SERVICE_UNAVAILABLE, Json(body)).into_response()

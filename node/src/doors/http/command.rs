@@ -8,9 +8,11 @@ use axum::extract::Request;
 use axum::http::{HeaderMap, header};
 use axum::response::{IntoResponse as _, Response};
 use driftless_core::resp::MOST_ARGUMENTS;
-use serde::de::{DeserializeSeed, Error, IgnoredAny, SeqAccess, Visitor};
+use percent_encoding::percent_decode_str;
+use serde::de::{Error as _, IgnoredAny, SeqAccess, Visitor};
 use serde::{Deserialize, Deserializer};
-use serde_json::Number;
+use serde_json::from_str;
+use serde_json::value::RawValue;
 
 use super::body;
 use super::problem::Problem;
@@ -58,14 +60,14 @@ fn put_json(answer: &Answer, json: &mut Vec<u8>) {
 /// The words of a command, in one buffer: a string for each would take many times their bytes.
 #[derive(Default)]
 struct Words {
-    text: String,
+    text: Vec<u8>,
     ends: Vec<usize>,
     /// Whether the command has more words than it may. They are not kept.
     has_more: bool,
 }
 
 impl Words {
-    fn each(&self) -> Vec<&str> {
+    fn each(&self) -> Vec<&[u8]> {
         let mut start = 0;
         self.ends.iter().map(|&end| &self.text[std::mem::replace(&mut start, end)..end]).collect()
     }
@@ -88,7 +90,9 @@ impl<'de> Visitor<'de> for Words {
 
     fn visit_seq<A: SeqAccess<'de>>(mut self, mut words: A) -> Result<Self, A::Error> {
         while self.ends.len() < MOST_ARGUMENTS {
-            let Some(()) = words.next_element_seed(Word(&mut self.text))? else { return Ok(self) };
+            let Some(word) = words.next_element::<&RawValue>()? else { return Ok(self) };
+            put_word(word.get(), &mut self.text)
+                .ok_or_else(|| A::Error::custom(format!("expected {EXPECTED}")))?;
             self.ends.push(self.text.len());
         }
         while words.next_element::<IgnoredAny>()?.is_some() {
@@ -98,40 +102,20 @@ impl<'de> Visitor<'de> for Words {
     }
 }
 
-/// Appends a word of a command to a text.
-struct Word<'a>(&'a mut String);
-
-impl<'de> DeserializeSeed<'de> for Word<'_> {
-    type Value = ();
-
-    fn deserialize<D: Deserializer<'de>>(self, deserializer: D) -> Result<(), D::Error> {
-        deserializer.deserialize_any(self)
-    }
+/// A word that is not UTF-8, as answers show it.
+#[derive(Deserialize)]
+#[serde(deny_unknown_fields)]
+struct Binary {
+    percent: String,
 }
 
-impl Visitor<'_> for Word<'_> {
-    type Value = ();
-
-    fn expecting(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
-        formatter.write_str("a word: a command is an array of strings and numbers")
+/// Appends a word of a command. A number keeps its digits as they are written.
+fn put_word(json: &str, bytes: &mut Vec<u8>) -> Option<()> {
+    match json.as_bytes().first()? {
+        b'-' | b'0'..=b'9' => bytes.extend_from_slice(json.as_bytes()),
+        b'{' => bytes.extend(percent_decode_str(&from_str::<Binary>(json).ok()?.percent)),
+        _ if json.contains('\\') => bytes.extend(from_str::<String>(json).ok()?.into_bytes()),
+        _ => bytes.extend_from_slice(from_str::<&str>(json).ok()?.as_bytes()),
     }
-
-    fn visit_str<E: Error>(self, word: &str) -> Result<(), E> {
-        self.0.push_str(word);
-        Ok(())
-    }
-
-    fn visit_u64<E: Error>(self, number: u64) -> Result<(), E> {
-        self.visit_str(&number.to_string())
-    }
-
-    fn visit_i64<E: Error>(self, number: i64) -> Result<(), E> {
-        self.visit_str(&number.to_string())
-    }
-
-    fn visit_f64<E: Error>(self, number: f64) -> Result<(), E> {
-        let number =
-            Number::from_f64(number).ok_or_else(|| E::custom("a number must be finite"))?;
-        self.visit_str(&number.to_string())
-    }
+    Some(())
 }

@@ -13,7 +13,7 @@ use serde_json::value::RawValue;
 use serde_json::{Value, json};
 
 use super::problem::Problem;
-use super::{body, key};
+use super::{body, key, names};
 use crate::doors::context::Context;
 use crate::doors::session::{Sessions, with_ack};
 use crate::doors::text;
@@ -40,7 +40,9 @@ pub(super) struct Put {
 #[serde(deny_unknown_fields)]
 pub(super) struct Page {
     cursor: Option<u64>,
-    prefix: Option<String>,
+    /// It may be any bytes, so [`key::from_query`] reads it.
+    #[serde(rename = "prefix")]
+    _prefix: Option<String>,
     count: Option<u64>,
 }
 
@@ -60,8 +62,8 @@ pub(super) async fn put(
     let mut session = sessions.session(&headers).await?;
     session.set(key.as_bytes(), &text::keep(value.get()), expiry).await?;
     let node = context.status.server_of(key.as_bytes());
-    Ok(Json(json!({"status": "ok", "key": key, "node_id": super::cluster::name(node)}))
-        .into_response())
+    let done = json!({"status": "ok", "key": key, "node_id": super::cluster::name(node)});
+    Ok(names::show(&context, done).into_response())
 }
 
 fn span(seconds: f64) -> Result<Duration, Problem> {
@@ -121,13 +123,14 @@ pub(super) async fn delete(
 /// `GET /keys`: all keys of the cluster, in pages.
 pub(super) async fn keys(
     Extension(sessions): Extension<Arc<Sessions>>,
+    uri: Uri,
     headers: HeaderMap,
     page: Result<Query<Page>, QueryRejection>,
 ) -> Result<Json<Value>, Problem> {
-    let Query(Page { cursor, prefix, count }) =
+    let Query(Page { cursor, count, .. }) =
         page.map_err(|rejection| Problem::bad_request(rejection.body_text()))?;
     let count = count.unwrap_or(PAGE).clamp(1, MOST_PAGE);
-    let pattern = starts_with(prefix.unwrap_or_default().as_bytes());
+    let pattern = starts_with(&key::from_query(&uri, "prefix="));
     let mut session = sessions.session(&headers).await?;
     let (cursor, found) = session.scan_page(cursor.unwrap_or(0), &pattern, count).await?;
     value::check_shown(found.iter().map(Vec::as_slice), sessions.bounds())?;

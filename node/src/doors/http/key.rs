@@ -1,8 +1,9 @@
 //! Keys in paths and in JSON.
 
 use axum::http::Uri;
-use percent_encoding::{NON_ALPHANUMERIC, percent_decode_str, percent_encode};
-use serde_json::{Value, json};
+use percent_encoding::percent_decode_str;
+
+pub(super) use crate::answer::bytes_to_json as to_json;
 
 /// The key in a path, behind `before`. Percent-encoding allows any bytes.
 pub(super) fn from_path(uri: &Uri, before: &str) -> Vec<u8> {
@@ -10,16 +11,16 @@ pub(super) fn from_path(uri: &Uri, before: &str) -> Vec<u8> {
     percent_decode_str(path.strip_prefix(before).unwrap_or(path)).collect()
 }
 
-/// A key as JSON: a string, or an object with its percent-encoding if it is not UTF-8.
-pub(super) fn to_json(key: &[u8]) -> Value {
-    match std::str::from_utf8(key) {
-        Ok(text) => text.into(),
-        Err(_) => json!({"percent": percent_encode(key, NON_ALPHANUMERIC).to_string()}),
-    }
+/// The start of keys in a query, behind `before`. There a `+` stands for a space.
+pub(super) fn from_query(uri: &Uri, before: &str) -> Vec<u8> {
+    let value = uri.query().unwrap_or_default().split('&').find_map(|it| it.strip_prefix(before));
+    percent_decode_str(&value.unwrap_or_default().replace('+', " ")).collect()
 }
 
 #[cfg(test)]
 mod tests {
+    use serde_json::json;
+
     use super::*;
 
     #[test]

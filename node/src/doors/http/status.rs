@@ -103,6 +103,7 @@ fn overview(state: &Value, own: NodeId, members: &BTreeMap<NodeId, MemberFacts>)
         .zip(told)
         .map(|((node, member), told)| NodeOverview {
             node: node.0,
+            name: member.name.clone(),
             host: member.address.ip().to_string(),
             port: member.ports.clients.into(),
             state: cluster::word(member.liveness).to_owned(),

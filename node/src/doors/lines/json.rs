@@ -1,8 +1,10 @@
 //! Commands as JSON objects: `{"command":"SET","key":"user:123","value":"John Doe"}`.
 
+use std::collections::BTreeSet;
 use std::time::Duration;
 
 use driftless_core::command::CommandId;
+use driftless_core::ring::Ring;
 use driftless_core::{Liveness, NodeId};
 use serde::Deserialize;
 use serde_json::value::RawValue;
@@ -10,8 +12,8 @@ use serde_json::{Map, Value, json};
 
 use super::super::text;
 use super::super::value::{self, Found};
-use super::words::not_primary;
 use super::{Client, Reply, explain};
+use crate::answer::bytes_to_json;
 use crate::local_client::{CommandError, Expiry, Login, Session};
 use crate::status;
 
@@ -61,7 +63,7 @@ pub(super) async fn answer(client: &mut Client, line: &str) -> Reply {
 
 async fn on_key(client: &mut Client, command: &str, key: &str, request: &Request) -> String {
     if let Err(server) = client.server_of(key) {
-        return error(client.context.node, Some(key), &not_primary(server));
+        return error(client.context.node, Some(key), &client.not_primary(server));
     }
     let done = run(&mut client.session, command, key, request).await;
     // The leader may have changed during the command.
@@ -124,14 +126,24 @@ async fn run(
 }
 
 /// The text to store for a JSON value. A string loses its quotes, and other JSON its spaces. A long
-/// array or object stays as it is written: its tree would take a hundred times its bytes.
+/// array or object stays as it is written.
 fn stored(json: &str) -> Result<String, String> {
     if json.len() > MOST_PARSED && json.starts_with(['[', '{']) {
         return Ok(json.to_owned());
     }
-    match serde_json::from_str(json).map_err(|problem| format!("Invalid request: {problem}"))? {
-        Value::String(text) => Ok(text),
-        other => Ok(other.to_string()),
+    let invalid = |problem| format!("Invalid request: {problem}");
+    if json.starts_with('"') {
+        return serde_json::from_str(json).map_err(invalid);
+    }
+    // Only strings are parsed, so numbers keep their digits.
+    let (mut stored, mut rest) = (String::new(), json);
+    loop {
+        let (plain, quoted) = rest.split_at(rest.find('"').unwrap_or(rest.len()));
+        stored.extend(plain.split_ascii_whitespace());
+        let mut strings = serde_json::Deserializer::from_str(quoted).into_iter::<Value>();
+        let Some(string) = strings.next() else { return Ok(stored) };
+        stored += &string.map_err(invalid)?.to_string();
+        rest = &quoted[strings.byte_offset()..];
     }
 }
 
@@ -185,18 +197,28 @@ fn servers(client: &Client) -> String {
             })
         })
         .collect();
+    let sharded = is_sharded(&client.context.status.ring());
     let fields = json!({
         "total_servers": servers.len(),
         "servers": servers,
-        "sharding": "consistent hashing with virtual nodes",
+        "sharding": if sharded { "consistent hashing with virtual nodes" } else { "none" },
+        "sharded": sharded,
     });
     success(client.context.node, fields)
+}
+
+/// Whether different nodes should serve the keys of this door.
+fn is_sharded(ring: &Ring) -> bool {
+    let partitions = ring.partitioning_for(status::KEYSPACE_OF_DOORS).each_partition();
+    let servers: BTreeSet<_> = partitions.map(|id| ring.row(id).nodes().next()).collect();
+    servers.len() > 1
 }
 
 /// The keys that this node leads.
 async fn keys(client: &mut Client) -> String {
     match led_keys(client).await {
         Ok((keys, more)) => {
+            let keys: Vec<_> = keys.iter().map(|key| bytes_to_json(key)).collect();
             let mut fields = json!({"count": keys.len(), "keys": keys});
             if more {
                 fields["message"] = format!("Only the first {MOST_KEYS} are listed").into();
@@ -207,7 +229,7 @@ async fn keys(client: &mut Client) -> String {
     }
 }
 
-async fn led_keys(client: &mut Client) -> Result<(Vec<String>, bool), CommandError> {
+async fn led_keys(client: &mut Client) -> Result<(Vec<Vec<u8>>, bool), CommandError> {
     let status = client.context.status.clone();
     let node = client.context.node;
     let (mut keys, mut cursor, mut escaped) = (Vec::new(), 0, 0);
@@ -217,7 +239,7 @@ async fn led_keys(client: &mut Client) -> Result<(Vec<String>, bool), CommandErr
         escaped += led.clone().map(|key| text::escaped_len(key)).sum::<usize>();
         let fits = text::check_len(escaped, client.session.bounds());
         fits.map_err(|what| CommandError::too_large(&["KEYS"], &what))?;
-        keys.extend(led.map(|key| String::from_utf8_lossy(key).into_owned()));
+        keys.extend(led.cloned());
         if keys.len() > MOST_KEYS {
             keys.truncate(MOST_KEYS);
             return Ok((keys, true));

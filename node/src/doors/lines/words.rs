@@ -1,6 +1,6 @@
 //! Commands as plain words: `SET user:1 {"name":"Alice"}`.
 
-use driftless_core::{NodeId, Role};
+use driftless_core::Role;
 use serde_json::json;
 
 use super::super::text;
@@ -61,7 +61,7 @@ enum KeyCommand<'a> {
 
 async fn on_key(client: &mut Client, key: &str, asked: KeyCommand<'_>) -> String {
     if let Err(server) = client.server_of(key) {
-        return error(&not_primary(server));
+        return error(&client.not_primary(server));
     }
     let session = &mut client.session;
     let name = key.as_bytes();
@@ -115,15 +115,11 @@ async fn status(client: &Client) -> String {
     let primary = replica.is_some_and(|replica| replica.role == Role::Leader);
     json!({
         "status": "OK",
-        "node_id": format!("node{}", context.node.0),
+        "node_id": client.name(context.node),
         "role": if primary { "primary" } else { "secondary" },
         "election_term": replica.map_or(0, |replica| replica.term),
     })
     .to_string()
-}
-
-pub(super) fn not_primary(server: NodeId) -> String {
-    format!("Not primary: this key is served by node{}", server.0)
 }
 
 pub(super) fn error(what: &str) -> String {

@@ -1,0 +1,121 @@
+//! Reads the arguments and variables of the process, in the same way for all commands.
+
+use std::collections::BTreeSet;
+use std::env;
+use std::ffi::{OsStr, OsString};
+use std::path::PathBuf;
+
+use clap::builder::ValueParser;
+use clap::error::ErrorKind;
+use clap::{Arg, Command, Parser};
+use driftless::settings::{self, Value as _};
+
+const PREFIX: &str = "DRIFTLESS_";
+/// The variable of the prompt, which has no flag.
+const HISTORY: &str = "DRIFTLESS_HISTORY";
+/// Variables of the project's tests begin with this.
+const OF_TESTS: &str = "DRIFTLESS_TEST_";
+
+/// Parses the command line, or ends the process with an error.
+pub(super) fn parse<T: Parser>() -> T {
+    let mut command = prepare(T::command());
+    let matches = command.try_get_matches_from_mut(with_subcommand(env::args_os().collect()));
+    let parsed = matches.and_then(|matches| T::from_arg_matches(&matches));
+    parsed.unwrap_or_else(|error| match not_utf8(&command) {
+        Some(text) if error.kind() == ErrorKind::InvalidUtf8 => {
+            command.error(error.kind(), format!("{text} is not UTF-8")).exit()
+        }
+        _ => error.exit(),
+    })
+}
+
+/// The variable that gives a value: the one with the prefix, or else the one without. `None` if
+/// neither does.
+pub(super) fn variable_in_use(variable: &str) -> Option<String> {
+    let is_set = |name: &String| env::var_os(name).is_some_and(|value| !is_link(name, &value));
+    [prefixed(variable), variable.to_owned()].into_iter().find(is_set)
+}
+
+/// A warning for each variable that has the prefix, and that no command reads.
+pub(super) fn unknown_variables<T: Parser>() -> Vec<String> {
+    let known: BTreeSet<_> = variables(&T::command()).iter().map(|name| prefixed(name)).collect();
+    let warning = |(name, value): (OsString, OsString)| {
+        let name = name.to_string_lossy();
+        let rest = name.strip_prefix(PREFIX)?;
+        if known.contains(&*name) || name == HISTORY || name.starts_with(OF_TESTS) {
+            return None;
+        }
+        let advice = match settings::nearest(rest) {
+            Some(setting) => {
+                format!("did you mean {}?", prefixed(settings::find(setting).variable))
+            }
+            None => "see `driftless config list`".to_owned(),
+        };
+        (!is_link(&name, &value)).then(|| format!("ignores the unknown variable {name}: {advice}"))
+    };
+    env::vars_os().filter_map(warning).collect()
+}
+
+/// Gives `~` to all paths of a command, and the prefix to all its variables.
+fn prepare(command: Command) -> Command {
+    let with_home = |argument: Arg| {
+        let is_path = argument.get_value_parser().type_id() == ValueParser::path_buf().type_id();
+        if is_path { argument.value_parser(PathBuf::parser()) } else { argument }
+    };
+    let with_prefix = |argument: Arg| {
+        let Some(usual) = argument.get_env().and_then(OsStr::to_str) else { return argument };
+        match variable_in_use(usual) {
+            // The parser keeps its names for good.
+            Some(variable) => argument.env(&*variable.leak()),
+            None if env::var_os(usual).is_some() => argument.env(None),
+            None => argument,
+        }
+    };
+    command.mut_args(with_home).mut_args(with_prefix).mut_subcommands(prepare)
+}
+
+/// Turns `cluster --action NAME` into `cluster NAME`. Such a cluster starts with a primary.
+fn with_subcommand(mut words: Vec<OsString>) -> Vec<OsString> {
+    if words.get(1).is_none_or(|word| word != "cluster") {
+        return words;
+    }
+    let joined = |word: &OsString| Some(word.to_str()?.strip_prefix("--action=")?.into());
+    let Some(at) = words.iter().position(|word| word == "--action" || joined(word).is_some())
+    else {
+        return words;
+    };
+    let action = joined(&words.remove(at)).or_else(|| (at < words.len()).then(|| words.remove(at)));
+    let primary = action.as_ref().filter(|action| *action == "start").map(|_| "--primary".into());
+    words.splice(2..2, action.into_iter().chain(primary));
+    words
+}
+
+/// The last argument or variable that is not UTF-8, without its value, which may be a secret.
+fn not_utf8(command: &Command) -> Option<String> {
+    let argument = env::args_os().rposition(|word| word.to_str().is_none());
+    let is_wrong = |name: &String| matches!(env::var(name), Err(env::VarError::NotUnicode(_)));
+    let variable = variables(command).into_iter().find(is_wrong);
+    let argument = argument.map(|at| format!("argument {at}"));
+    argument.or(variable.map(|name| format!("the variable {name}")))
+}
+
+/// The variables of a command and of its subcommands.
+fn variables(command: &Command) -> Vec<String> {
+    let own = command.get_arguments().filter_map(|it| Some(it.get_env()?.to_str()?.to_owned()));
+    own.chain(command.get_subcommands().flat_map(variables)).collect()
+}
+
+fn prefixed(variable: &str) -> String {
+    format!("{PREFIX}{}", variable.strip_prefix(PREFIX).unwrap_or(variable))
+}
+
+/// Whether Kubernetes has made a variable. For a service named `driftless`, each pod gets
+/// `DRIFTLESS_PORT=tcp://..`, `DRIFTLESS_PORT_6379_TCP_ADDR`, `DRIFTLESS_SERVICE_HOST` and more.
+fn is_link(name: &str, value: &OsStr) -> bool {
+    let is_url = ["tcp://", "udp://"].iter().any(|it| value.to_string_lossy().starts_with(it));
+    let is_of_port = name.contains("_PORT_") && (name.contains("_TCP") || name.contains("_UDP"));
+    (name.ends_with("_PORT") && is_url)
+        || is_of_port
+        || name.ends_with("_SERVICE_HOST")
+        || name.contains("_SERVICE_PORT")
+}

@@ -1,0 +1,69 @@
+//! Guesses at what a user meant by a wrong name, or by a file that is not TOML.
+
+use super::table::ROWS;
+
+/// Directives of Redis, and the settings that take their place. Rows name further ones.
+const OF_REDIS: [(&str, &str); 8] = [
+    ("appendfsync", "fsync"),
+    ("appendonly", "fsync"),
+    ("dir", "data-dir"),
+    ("replicaof", "peers"),
+    ("requirepass", "password"),
+    ("tls-ca-cert-file", "tls-ca"),
+    ("tls-cert-file", "tls-cert"),
+    ("tls-key-file", "tls-key"),
+];
+
+/// The setting that a wrong name most likely stands for, if any is like it.
+pub fn nearest(wrong: &str) -> Option<&'static str> {
+    let wrong = wrong.to_ascii_lowercase().replace('_', "-");
+    let of_rows = ROWS.iter().flat_map(|row| [row.redis, Some(row.name)].map(|it| (it, row.name)));
+    let names = of_rows.filter_map(|(known, name)| Some((known?, name))).chain(OF_REDIS);
+    let edits = |known: &str| match known.strip_prefix(&wrong) {
+        Some("-ms" | "-s") => 1,
+        _ => distance(&wrong, known),
+    };
+    let (edits, name) = names.map(|(known, name)| (edits(known), name)).min()?;
+    (edits <= wrong.len().div_ceil(4)).then_some(name)
+}
+
+/// Explains a line that is not TOML, if it comes from another kind of file.
+pub(super) fn other_format(line: &str) -> Option<String> {
+    if line.contains(['\u{a0}', '“', '”']) {
+        return Some("use plain spaces and quotes, not those of a word processor".to_owned());
+    }
+    let line = line.trim();
+    let is_in_name = |letter: char| letter.is_ascii_alphanumeric() || "-_".contains(letter);
+    let (name, rest) = line.split_at(line.find(|letter| !is_in_name(letter))?);
+    let is_variable = name == "export" || ROWS.iter().any(|row| row.variable == name);
+    let is_bare = |value: &str| value.starts_with(|it: char| !"\"'[{".contains(it));
+    let kind = match rest.trim_start().split_at_checked(1)? {
+        ("{", _) if name.is_empty() => "JSON",
+        _ if name.is_empty() => return None,
+        _ if is_variable || name.starts_with("DRIFTLESS_") => "a file of variables",
+        ("=", value) if is_bare(value.trim()) => {
+            return Some(format!("{name}: put the value in double quotes, unless it is a number"));
+        }
+        ("=", _) => return None,
+        (":", _) => "YAML",
+        _ => "a file of Redis",
+    };
+    Some(format!(
+        "this looks like {kind}, but settings are TOML, such as `port = 6379`: see `driftless \
+         config list`"
+    ))
+}
+
+/// Number of letters to add, remove or change to turn one word into the other (Levenshtein).
+fn distance(one: &str, other: &str) -> usize {
+    let mut row: Vec<usize> = (0..=other.len()).collect();
+    for (at, letter) in one.bytes().enumerate() {
+        let mut before = std::mem::replace(&mut row[0], at + 1);
+        for (column, wanted) in other.bytes().enumerate() {
+            let changed = before + usize::from(letter != wanted);
+            before = row[column + 1];
+            row[column + 1] = changed.min(before + 1).min(row[column] + 1);
+        }
+    }
+    row[other.len()]
+}
