@@ -60,7 +60,7 @@ pub(super) async fn serve(context: Arc<Context>, connection: Connection) {
         line.shrink_to(STRANGER_BYTES as usize);
         let reply = match timeout(LINE_TIMEOUT, client.read_line(&mut stream, &mut line)).await {
             Ok(Ok(true)) => match unicode::strip_mark(&line).map(<[u8]>::trim_ascii) {
-                None => Err("a line must be UTF-8, not UTF-16".to_owned()),
+                None => Ok(words::error("a line must be UTF-8, not UTF-16").into()),
                 Some([] | [b'#', ..]) => continue,
                 Some(text) if is_http(text) => Err("this port does not speak HTTP".to_owned()),
                 Some(text) => Ok(client.answer(text).await),
