@@ -17,6 +17,8 @@ pub(super) fn own_stats(engines: &[EngineFacts]) -> Value {
             "memory_limit": room.memory,
             "data_bytes": room.used.data,
             "data_limit": room.data_limit(),
+            "disk_bytes": room.used.files(),
+            "disk_limit": room.disk,
             "full": full.map(Resource::name),
         })
     })

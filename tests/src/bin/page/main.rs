@@ -46,7 +46,8 @@ fn state(name: &str) {
 }
 
 fn empty_then_healthy_then_broken(browser: &Browser, pictures: &Path) {
-    let mut cluster = Cluster::start(3, &["--partitions", "16", "--replication-factor", "3"]);
+    let limits = ["--maxmemory", "256mb", "--max-disk", "1gb"];
+    let mut cluster = Cluster::start(3, &[&["--partitions", "16"], &limits[..]].concat());
     state("empty");
     browser.open(&format!("http://{}/", cluster.http_address(0)));
     browser.until_text("#state", |text| text == "healthy");
@@ -56,17 +57,20 @@ fn empty_then_healthy_then_broken(browser: &Browser, pictures: &Path) {
 
     state("healthy");
     fill(&cluster);
-    until("all keys are counted", || (browser.text("[data-number=keys] b") == "41").then_some(()));
-    browser.until_text("#types", |text| text == "string: 40 · hash: 1");
+    until("all keys are counted", || (browser.text("[data-number=keys] b") == "42").then_some(()));
+    browser.until_text("#types", |text| text == "string: 40 · hash: 1 · stream: 1");
     assert_eq!(count(browser, "#ring path"), 16, "an arc for each partition");
     let nodes = browser.text("#nodes");
     assert_eq!(nodes.matches("alive").count(), 3, "a row for each node: {nodes}");
-    for column in ["version", "leads", "commands/s", "keys", "lag", "memory", "log", "sync p99"] {
+    for column in ["version", "leads", "commands/s", "keys held", "lag", "memory", "disk", "log"] {
         assert_eq!(nodes.matches(column).count(), 1, "{column}: {nodes}");
     }
     until("the past is drawn", || (count(browser, "#traffic path") > 0).then_some(()));
     browser.until_text("#log", |text| text.contains("this node leads"));
+    each_node_shows_its_keys_and_limits(browser);
+    tiles_and_legends_agree(browser, &cluster);
     keys_by_keyboard(browser);
+    a_stream_is_a_table(browser);
     browser.picture(pictures, "healthy");
     accessible(browser);
     browser.prefer("dark");
@@ -80,7 +84,10 @@ fn empty_then_healthy_then_broken(browser: &Browser, pictures: &Path) {
     browser.picture(pictures, "telephone");
     browser.resize(SCREEN.0, SCREEN.1);
     nothing_from_elsewhere(browser);
+    broken_then_healed(browser, &mut cluster, pictures);
+}
 
+fn broken_then_healed(browser: &Browser, cluster: &mut Cluster, pictures: &Path) {
     state("one node dead");
     cluster.kill(2);
     browser.until_text("#state", |text| text.contains("serving") && text.contains("is dead"));
@@ -88,12 +95,19 @@ fn empty_then_healthy_then_broken(browser: &Browser, pictures: &Path) {
     browser.until_text("#nodes tbody", |text| {
         text.lines().any(|row| row.contains("dead") && !row.contains('0'))
     });
+    let grounds = "return new Set([...document.querySelectorAll('#nodes tbody tr')]
+        .map((row) => getComputedStyle(row).backgroundColor)).size";
+    assert_eq!(browser.run(grounds), 2, "the row of a dead node stands out");
     browser.picture(pictures, "one-dead");
+    browser.prefer("dark");
+    browser.picture(pictures, "one-dead-dark");
+    browser.prefer("light");
 
     state("election under way");
     cluster.kill(1);
     browser.until_text("#state", |text| text.contains(LEADERLESS));
     browser.until_text("#ring svg", |text| text.contains("without leader"));
+    browser.until_text("#way-out", |text| text.contains("--accept-loss"));
     browser.picture(pictures, "no-leaders");
 
     state("healed");
@@ -110,7 +124,7 @@ fn empty_then_healthy_then_broken(browser: &Browser, pictures: &Path) {
     browser.until_text("#state", |text| text == "healthy");
 }
 
-/// Writes a hash and strings, a quarter of them with a time to live.
+/// Writes a hash, a stream and strings, a quarter of them with a time to live.
 fn fill(cluster: &Cluster) {
     let post = |path, body: &str| {
         let kind = [("content-type", "application/json")];
@@ -118,12 +132,54 @@ fn fill(cluster: &Cluster) {
         until("it is written", || (send().status == 200).then_some(()));
     };
     post("/command", r#"["HSET", "cart", "apples", 3]"#);
+    post("/command", r#"["XADD", "orders", "1-1", "item", "pear", "count", 2]"#);
+    post("/command", r#"["XADD", "orders", "2-1", "item", "plum"]"#);
     for number in 0..40 {
         let ends = if number % 4 == 0 { ",\"ttl\":3600" } else { "" };
         let body =
             format!("{{\"key\":\"user:{number:02}\",\"value\":{{\"number\":{number}}}{ends}}}");
         post("/put", &body);
     }
+}
+
+fn each_node_shows_its_keys_and_limits(browser: &Browser) {
+    let is_right = |row: &str| {
+        row.split('\t').any(|cell| cell == "42")
+            && row.contains(" of 256.0 MiB")
+            && row.contains(" of 1.0 GiB")
+    };
+    for row in 1..=3 {
+        browser.until_text(&format!("#nodes tbody tr:nth-child({row})"), is_right);
+    }
+    assert_eq!(count(browser, "#nodes meter"), 6, "a bar for each limit");
+}
+
+/// Reads the tiles and the legends at one moment, while a client reads.
+fn tiles_and_legends_agree(browser: &Browser, cluster: &Cluster) {
+    let read =
+        "const texts = (query) => [...document.querySelectorAll(query)].map((e) => e.innerText);
+        return [texts('.number b'), texts('.chart h2 span')]";
+    let (tiles, legends) = until("the reads are shown", || {
+        request(cluster.http_address(0), "GET", "/get/user:01", &[], b"");
+        let shown: (Vec<String>, Vec<String>) = serde_json::from_value(browser.run(read)).ok()?;
+        (shown.0[0] != "0" && !shown.0[1].starts_with('–')).then_some(shown)
+    });
+    let (reads, writes) = tiles[1].split_once(" / ").expect("the tile has two times");
+    let named = [
+        ("commands/s", &*tiles[0]),
+        ("errors/s", &tiles[2]),
+        ("reads p99", reads),
+        ("writes p99", writes),
+    ];
+    for (name, value) in named {
+        assert!(legends.contains(&format!("{name} {value}")), "{name}: {tiles:?} {legends:?}");
+    }
+}
+
+fn a_stream_is_a_table(browser: &Browser) {
+    browser.run("look('orders')");
+    let shown = browser.until_text("#value table", |text| !text.is_empty());
+    assert_eq!(shown, "id\tfields of 2 entries\n2-1\titem plum\n1-1\titem pear count 2");
 }
 
 fn count(browser: &Browser, selector: &str) -> u64 {
