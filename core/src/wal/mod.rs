@@ -19,6 +19,7 @@ mod writer;
 mod tests;
 
 pub(crate) use load::{Loader, LoggedEntry};
+pub use record::VERSION;
 pub use recover::WalRecovery;
 pub use scan::Scans;
 pub use writer::Wal;

@@ -10,7 +10,7 @@ use crate::ids::{ClusterId, EngineId, Index, Life, NodeId, PartitionId, Term};
 use crate::outputs::FileId;
 
 /// The version of the format. No other version can be read.
-pub(super) const VERSION: u16 = 6;
+pub const VERSION: u16 = 6;
 
 /// Bytes before the body of a record.
 pub(super) const HEAD: usize = 16;

@@ -62,6 +62,13 @@ impl Identity {
         };
         let Layout { format } = toml::from_str(&text).map_err(unreadable)?;
         let last = format_of(Level::SPOKEN);
+        if format > last {
+            return Err(problem(format!(
+                "its format is {format}, but release {} reads formats up to {last}: start the later \
+                 release that wrote it, or load a backup into a new cluster",
+                driftless_core::VERSION
+            )));
+        }
         if !(FIRST_FORMAT..=last).contains(&format) {
             return Err(problem(format!(
                 "its format is {format}, but this version uses {FIRST_FORMAT} to {last}: copy the \

@@ -86,7 +86,8 @@ fn explain(error: &WalError) -> String {
     match error {
         WalError::Foreign(identity) => format!("its log belongs to another engine: {identity:?}"),
         WalError::Version(version) => {
-            format!("its log has version {version}, which this program cannot read")
+            let (release, ours) = (driftless_core::VERSION, driftless_core::wal::VERSION);
+            format!("its log has version {version}, but release {release} uses version {ours}")
         }
         WalError::Unsteady(file) => {
             format!(

@@ -7,7 +7,7 @@
 
 use std::collections::BTreeSet;
 use std::io;
-use std::net::SocketAddr;
+use std::net::{IpAddr, SocketAddr};
 use std::sync::Mutex;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
@@ -20,7 +20,7 @@ use super::discovery::lock;
 use super::hello::HEAD_BYTES;
 use super::proof::{self, Sealed};
 use super::secret::{Key, Purpose, SIGNATURE_BYTES, Secrets};
-use super::{Hello, HelloError, reach};
+use super::{Hello, HelloError, reach, versions};
 use crate::net::Stream;
 use crate::settings::{MOST_NODES, Settings};
 use crate::tls::{Throttle, Tls};
@@ -86,9 +86,10 @@ impl Guard {
         &self,
         tls: &Tls,
         (address, to): (SocketAddr, Option<NodeId>),
-        ours: Hello,
+        mut ours: Hello,
         limit: Duration,
     ) -> Result<(Stream, Greeting), HelloError> {
+        versions::mark(&mut ours);
         let connect = async || {
             let stream = reach(address).await?;
             stream.set_nodelay(true)?;
@@ -109,7 +110,8 @@ impl Guard {
             let theirs = Hello::receive(&mut stream).await?;
             Ok((stream, self.unproven(theirs)))
         });
-        exchanged.await.map_err(|_| io::Error::from(io::ErrorKind::TimedOut))?
+        let exchanged = exchanged.await.map_err(|_| io::Error::from(io::ErrorKind::TimedOut))?;
+        exchanged.inspect_err(|error| versions::log_error(address.ip(), error))
     }
 
     /// Receives the `Hello` of a dialer, and sends the one that `answer` makes. `node` is this one.
@@ -119,15 +121,38 @@ impl Guard {
         node: NodeId,
         answer: impl FnOnce(&Greeting) -> Hello,
     ) -> Result<Greeting, HelloError> {
-        let mut head = [0; HEAD_BYTES];
+        let (host, mut head) = (stream.peer_addr()?.ip(), [0; HEAD_BYTES]);
         stream.read_exact(&mut head).await?;
+        let accepted = self.accept_after((host, head), stream, node, answer).await;
+        if let Err(error) = &accepted {
+            versions::log_error(host, error);
+        }
+        if matches!(accepted, Err(HelloError::Version(_))) {
+            versions::refuse(stream, head).await;
+        }
+        accepted
+    }
+
+    /// The same, once the first bytes of a host have been read.
+    async fn accept_after(
+        &self,
+        (host, head): (IpAddr, [u8; HEAD_BYTES]),
+        stream: &mut Stream,
+        node: NodeId,
+        answer: impl FnOnce(&Greeting) -> Hello,
+    ) -> Result<Greeting, HelloError> {
         if !proof::begins(head) {
             let theirs = Hello::receive_after(head, stream).await?;
             if self.demands() {
+                versions::log_if_too_old(host, &theirs);
                 return Err(proof::refuse(stream).await);
             }
             let theirs = self.unproven(theirs);
-            answer(&theirs).send(stream).await?;
+            let ours = answer(&theirs);
+            if ours.names_level() {
+                versions::log_if_too_old(host, &theirs.hello);
+            }
+            ours.send(stream).await?;
             return Ok(theirs);
         }
         let (sealed, proven) = proof::hear(stream, head, self.secrets.as_ref()).await?;
@@ -228,7 +253,7 @@ mod tests {
         Guard::new(&Settings::check(&flags).unwrap(), demands)
     }
 
-    const AT: SocketAddr = SocketAddr::new(std::net::IpAddr::V4(std::net::Ipv4Addr::LOCALHOST), 1);
+    const AT: SocketAddr = SocketAddr::new(IpAddr::V4(std::net::Ipv4Addr::LOCALHOST), 1);
 
     /// What the dialer and node 2 learn of each other, if the dialer means to reach node `to`.
     fn handshake(dialer: &Guard, acceptor: &Guard, to: u32) -> [Option<Trust>; 2] {

@@ -25,7 +25,8 @@ use crate::settings::{RingSummary, Shared};
 /// Version of all messages between nodes.
 pub const VERSION: u16 = 8;
 /// Stands in place of the version in a handshake with proofs.
-pub(super) const PROVING: u16 = 0x8000 | VERSION;
+pub(super) const PROVING: u16 = PROOF_BIT | VERSION;
+const PROOF_BIT: u16 = 0x8000;
 pub(super) const HEAD_BYTES: usize = 8;
 const MOST_BODY_BYTES: usize = 32 << 10;
 /// Stands for no engine: a node has fewer engines.
@@ -68,7 +69,7 @@ pub struct Admission {
     /// From a new node: the least number to reserve for it. The answer has the reserved one. 0:
     /// none.
     pub number: u32,
-    /// In the answer: the password is wrong.
+    /// In the answer: the password is wrong. From a dialer: its release knows levels.
     pub refused: bool,
 }
 
@@ -126,6 +127,11 @@ impl Hello {
         Self::take(&bytes)
     }
 
+    /// Whether the body goes on beyond what release 0.1 can read.
+    pub(super) fn names_level(&self) -> bool {
+        self.ring.level > Level::FIRST || self.hash_secret.is_some()
+    }
+
     /// Encodes the message at the end of `buffer`.
     pub fn put(&self, buffer: &mut Vec<u8>) {
         buffer.extend_from_slice(&MAGIC);
@@ -151,7 +157,7 @@ impl Hello {
         put_u32(buffer, self.admission.number);
         put_u8(buffer, u8::from(self.admission.refused));
         put_bytes(buffer, text_of(&self.shared).as_bytes());
-        if self.ring.level > Level::FIRST || self.hash_secret.is_some() {
+        if self.names_level() {
             put_u8(buffer, self.ring.level.0);
             put_u16(buffer, self.ring.eventual.0);
         }
@@ -251,7 +257,7 @@ fn address(text: &str) -> Result<SocketAddr, Malformed> {
     if address.to_string() == text { Ok(address) } else { Err(Malformed) }
 }
 
-fn body_length(head: &[u8]) -> Result<usize, HelloError> {
+pub(super) fn body_length(head: &[u8]) -> Result<usize, HelloError> {
     let mut reader = Reader::new(head);
     if reader.take(4)? != MAGIC {
         return Err(HelloError::Foreign);
@@ -259,7 +265,7 @@ fn body_length(head: &[u8]) -> Result<usize, HelloError> {
     match reader.u16()? {
         VERSION => (),
         PROVING => return Err(HelloError::Unproven),
-        version => return Err(HelloError::Version(version)),
+        version => return Err(HelloError::Version(version & !PROOF_BIT)),
     }
     let length = usize::from(reader.u16()?);
     if length > MOST_BODY_BYTES { Err(HelloError::Foreign) } else { Ok(length) }

@@ -3,7 +3,7 @@
 //! This comes before ports and files, because their defaults follow from the node's number.
 
 use std::net::SocketAddr;
-use std::sync::{Arc, Once, OnceLock};
+use std::sync::{Arc, OnceLock};
 use std::time::{Duration, Instant};
 
 use futures_util::future::join_all;
@@ -29,8 +29,6 @@ pub struct Newcomer {
     /// Settings that are good enough to ask the peers and to write the log.
     pub settings: Settings,
     tls: Arc<Tls>,
-    /// Logs that a cluster needs a later release.
-    too_old: Once,
     guard: Guard,
     /// The first peer that has another secret.
     refused_by: OnceLock<SocketAddr>,
@@ -49,7 +47,7 @@ impl Newcomer {
         // Clusters of release 0.1 have a password too, but prove nothing.
         let guard = Guard::new(&settings, settings.own.cluster_secret.is_some());
         let (flags, tls) = (flags.clone(), Tls::new(&settings)?);
-        Ok(Self { flags, settings, tls, too_old: Once::new(), guard, refused_by: OnceLock::new() })
+        Ok(Self { flags, settings, tls, guard, refused_by: OnceLock::new() })
     }
 
     /// Returns the settings to run with. A node that cannot be a founder waits for its peers.
@@ -213,9 +211,7 @@ impl Newcomer {
         };
         let answer = self.guard.dial(&self.tls, (at, None), question, self.limit()).await;
         let answer = answer.inspect_err(|error| {
-            if matches!(error, HelloError::Level(_)) {
-                self.too_old.call_once(|| tracing::error!(%at, %error, "cannot join a peer"));
-            } else if matches!(error, HelloError::Unproven) {
+            if matches!(error, HelloError::Unproven) {
                 self.refused_by.get_or_init(|| at);
             } else {
                 tracing::debug!(%at, %error, "cannot ask a peer");

@@ -11,6 +11,7 @@ mod lookup;
 mod proof;
 mod secret;
 mod switch;
+mod versions;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::future::{Future as _, poll_fn};

@@ -22,7 +22,7 @@ use driftless_core::NodeId;
 use driftless_core::bytes::{Reader, put_u8, put_u16, put_u32};
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 
-use super::hello::{HEAD_BYTES, PROVING, take_bool};
+use super::hello::{HEAD_BYTES, PROVING, body_length, take_bool};
 use super::secret::{Key, Purpose, Secrets};
 use super::{Hello, HelloError};
 use crate::net::{MAGIC, Stream};
@@ -142,7 +142,7 @@ async fn receive(stream: &mut Stream) -> Result<Vec<u8>, HelloError> {
 
 async fn receive_body(stream: &mut Stream, head: [u8; HEAD_BYTES]) -> Result<Vec<u8>, HelloError> {
     if !begins(head) {
-        return Err(HelloError::Foreign);
+        return Err(body_length(&head).err().unwrap_or(HelloError::Foreign));
     }
     let mut body = vec![0; u16::from_le_bytes([head[6], head[7]]).into()];
     stream.read_exact(&mut body).await?;

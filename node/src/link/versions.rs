@@ -1,0 +1,72 @@
+//! Nodes whose versions cannot share a cluster. Both sides name both versions, once.
+
+use std::collections::BTreeSet;
+use std::net::IpAddr;
+use std::sync::Mutex;
+
+use driftless_core::bytes::put_u16;
+use driftless_core::ring::Level;
+use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
+
+use super::discovery::lock;
+use super::hello::HEAD_BYTES;
+use super::{Hello, HelloError, VERSION};
+use crate::net::{MAGIC, Stream};
+
+/// The log names at most this many pairs of a host and a version.
+const MOST_LOGGED: usize = 1_000;
+
+/// Logs an error of a handshake with a host, if versions are its cause.
+pub(super) fn log_error(host: IpAddr, error: &HelloError) {
+    match *error {
+        HelloError::Version(theirs) if theirs < VERSION => {
+            log(host, &format!("protocol {theirs}"), "upgrade that node");
+        }
+        HelloError::Version(theirs) => {
+            log(host, &format!("protocol {theirs}"), "upgrade this node");
+        }
+        HelloError::Level(Level(level)) => {
+            let theirs = format!("protocol {VERSION}, in a cluster at level {level}");
+            log(host, &theirs, "upgrade this node");
+        }
+        HelloError::Io(_) | HelloError::Foreign | HelloError::Unproven => (),
+    }
+}
+
+/// Marks the `Hello` of a dialer as one of a release that knows levels. Release 0.1 reads no longer
+/// body, but ignores this field of a question.
+pub(super) fn mark(ours: &mut Hello) {
+    ours.admission.refused = true;
+}
+
+/// Logs a dialer of release 0.1, which cannot read the answer of this node.
+pub(super) fn log_if_too_old(host: IpAddr, theirs: &Hello) {
+    if !theirs.admission.refused && !theirs.names_level() {
+        let theirs = format!("release 0.1: protocol {VERSION}, level 0");
+        log(host, &theirs, "upgrade that node, since this cluster uses later features");
+    }
+}
+
+/// Answers a dialer of another protocol with a head, in which every release finds the version.
+pub(super) async fn refuse(stream: &mut Stream, head: [u8; HEAD_BYTES]) {
+    let mut ours = MAGIC.to_vec();
+    put_u16(&mut ours, VERSION);
+    put_u16(&mut ours, 0);
+    // The other side may be gone.
+    if stream.write_all(&ours).await.is_ok() && stream.flush().await.is_ok() {
+        // Closing with unread bytes would reset the connection, and might lose the answer.
+        let body = u16::from_le_bytes([head[6], head[7]]);
+        let _ = stream.read_exact(&mut vec![0; usize::from(body) + 4]).await;
+    }
+}
+
+fn log(host: IpAddr, theirs: &str, advice: &str) {
+    /// A new node asks its peers before it has its links, so the process keeps this list.
+    static LOGGED: Mutex<BTreeSet<(IpAddr, String)>> = Mutex::new(BTreeSet::new());
+    let mut logged = lock(&LOGGED);
+    if logged.len() < MOST_LOGGED && logged.insert((host, theirs.to_owned())) {
+        let (release, level) = (driftless_core::VERSION, Level::SPOKEN.0);
+        let ours = format!("release {release}: protocol {VERSION}, levels 0 to {level}");
+        tracing::error!(%host, theirs, ours, "a node has an incompatible version: {advice}");
+    }
+}
