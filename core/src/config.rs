@@ -39,7 +39,8 @@ pub struct EngineConfig {
     /// Information about the server for clients.
     pub server: Server,
     /// Whether to start with the readable rest of a damaged partition that no other node has a copy
-    /// of. Otherwise the engine does not start.
+    /// of. Otherwise the engine does not start. The engine also takes part in unclean elections, by
+    /// which a partition without an intact majority goes on with its best copy.
     pub accept_loss: bool,
     /// The active planted bug. Has no effect without the feature `planted`.
     pub bug: Bug,

@@ -24,7 +24,7 @@ pub enum Event {
     Truncated { partition: PartitionId, from: Index },
     /// The leader lacks entries that are committed here, and this replica takes over the leader's
     /// state. A loss of power took the entries from a majority; only
-    /// [`crate::config::Fsync::Always`] rules that out.
+    /// [`crate::config::Fsync::Always`] rules that out. Or their loss was accepted.
     Overruled { partition: PartitionId, leader: NodeId, commit: Index },
     /// The log ended in bytes that no sync had covered; they are ignored.
     TornTail { file: FileId, offset: u64 },
@@ -61,6 +61,9 @@ pub enum Event {
     /// The partition continues without entries and snapshot chunks that were damaged. No other node
     /// has them.
     LossAccepted { partition: PartitionId, entries: u64, chunks: u32 },
+    /// Most copies of the partition are lost, and this one leads as the best of the rest. Its log
+    /// ends with `last`, which was `written` then. Later writes are lost, if there were any.
+    LeadsUnclean { partition: PartitionId, last: Index, written: WallTime },
     /// A replica has committed other entries than its leader, at this index or the next one: their
     /// histories differ.
     Contradicted { partition: PartitionId, node: NodeId, index: Index },

@@ -105,6 +105,32 @@ impl Index {
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct Term(pub u64);
 
+impl Term {
+    /// The terms of a generation: one election a second for thirty years.
+    const GENERATION: u64 = 1_000_000_000;
+
+    /// The generation of this term. Each unclean election begins one, after most disks were lost.
+    pub const fn generation(self) -> u64 {
+        self.0 / Self::GENERATION
+    }
+
+    /// The number of this term within its generation.
+    pub const fn within_generation(self) -> u64 {
+        self.0 % Self::GENERATION
+    }
+
+    /// The term of the next unclean election.
+    #[must_use]
+    pub const fn next_generation(self) -> Self {
+        Self((self.generation() + 1).saturating_mul(Self::GENERATION))
+    }
+
+    /// Whether this is the term of an unclean election.
+    pub const fn is_unclean(self) -> bool {
+        self.0 > 0 && self.within_generation() == 0
+    }
+}
+
 /// A life: one run of a node's process. The number grows with every start, and is durable before
 /// any message carries it. If a disk was lost, two lives may have the same number; their lower 32
 /// bits differ.

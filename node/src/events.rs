@@ -3,13 +3,14 @@
 
 use std::fmt::Display;
 use std::net::SocketAddr;
+use std::time::{Duration, UNIX_EPOCH};
 
 use driftless_core::event::{MoveStep, StepDown};
 use driftless_core::ids::Epoch;
 use driftless_core::room::Resource;
 use driftless_core::{
     ClientId, EngineId, Event, FileId, Index, Instant, Life, Liveness, NodeId, PartitionId, Span,
-    Term,
+    Term, WallTime,
 };
 use tracing::Level;
 
@@ -67,6 +68,13 @@ events! {
         WARN "damage found in a snapshot" file offset;
     Event::LossAccepted { partition, entries, chunks } =>
         ERROR "starts without data that damage has destroyed" partition entries chunks;
+    Event::LeadsUnclean { partition: PartitionId::RING, .. } =>
+        WARN "most copies of the ring are lost: it goes on as the newest that any node has";
+    Event::LeadsUnclean { partition, last: Index(0), .. } =>
+        ERROR "no copy of a partition is left: it goes on empty, and all its keys are lost" partition;
+    Event::LeadsUnclean { partition, last, written } =>
+        ERROR "most copies of a partition are lost: it goes on with the copy of this node, and later \
+               writes may be lost" partition last written;
     Event::Forgot { told_by, .. } =>
         WARN "the data directory was wiped or replaced by an older copy: this node votes again once \
               other nodes have sent what is missing" told_by;
@@ -87,8 +95,8 @@ events! {
 
     // Replicas that disagree.
     Event::Overruled { partition, leader, .. } =>
-        WARN "a loss of power took acknowledged writes from most replicas: this replica takes over the \
-              leader's state" partition leader;
+        WARN "a loss of power or of disks took acknowledged writes from most replicas: this replica takes \
+              over the leader's state" partition leader;
     Event::Diverged { partition, node, index } =>
         ERROR "[anti-entropy] MISMATCH: the keys of a replica differ from the leader's and are replaced" partition node index;
     Event::Contradicted { partition, node, index } =>
@@ -182,6 +190,14 @@ impl Field for u32 {
 impl Field for u64 {
     fn shown(self) -> impl tracing::Value + Display {
         self
+    }
+}
+
+impl Field for WallTime {
+    fn shown(self) -> impl tracing::Value + Display {
+        /// The end of the year 9999, beyond which dates have no text.
+        const LAST_MS: u64 = 253_402_300_799_000;
+        httpdate::fmt_http_date(UNIX_EPOCH + Duration::from_millis(self.0.min(LAST_MS)))
     }
 }
 
@@ -477,7 +493,7 @@ mod tests {
                     changes.gather(engine, Instant(0), &event, status);
                 }
             }
-            let (partition, settled) = (PartitionId(17), driftless_core::WallTime(0));
+            let (partition, settled) = (PartitionId(17), WallTime(0));
             for tenth in 1..1_000 {
                 let now = Instant(0).plus(Span::millis(100 * tenth));
                 let event = Event::Swept { partition, settled, early: true };

@@ -77,6 +77,8 @@ pub struct EngineFacts {
     pub progress: Progress,
     /// All its eventual partitions, in order.
     pub eventual: Vec<EventualPartitionFacts>,
+    /// The partitions whose replicas here are damaged or still empty, that of the ring included.
+    pub damaged: Vec<PartitionId>,
     /// Whether it takes commands on eventual keys.
     pub serves_eventual: bool,
     /// Whether it knows the users.
@@ -280,11 +282,13 @@ impl NodeStatus {
             .eventual_partitions()
             .map(|partition| EventualPartitionFacts::of(engine, partition, self.node))
             .collect();
+        let is_damaged = |id: &PartitionId| engine.view(*id).is_some_and(|view| view.damaged);
         let mut facts = lock(&self.engines[usize::from(id.0)]);
         *facts = EngineFacts {
             progress: facts.progress.advanced(&facts.partitions, &partitions),
             partitions,
             eventual,
+            damaged: engine.partitions().filter(is_damaged).collect(),
             serves_eventual: engine.serves_eventual(),
             knows_users: engine.knows_users(),
             behind: behind(engine),

@@ -76,6 +76,9 @@ enum Command {
         /// Plays only the seeds in which clients use scripts.
         #[arg(long)]
         scripts: bool,
+        /// Plays only the seeds in which nodes accept a loss, and most lose their disks.
+        #[arg(long)]
+        accepted_loss: bool,
         #[command(flatten)]
         changes: Changes,
     },
@@ -182,11 +185,21 @@ fn main() -> ExitCode {
     let arguments = Arguments::parse();
     let result = match arguments.command {
         Command::Run { seed, changes, bug, trace } => one(seed, &changes, bug.as_deref(), trace),
-        Command::Swarm { seeds, jobs, full_nodes, streams, caches, scripts, changes } => {
+        Command::Swarm {
+            seeds,
+            jobs,
+            full_nodes,
+            streams,
+            caches,
+            scripts,
+            accepted_loss,
+            changes,
+        } => {
             let is_wanted = |options: &Options| {
                 (!full_nodes || options.pressure.is_some())
                     && (!streams || options.workload.stream)
                     && (!caches || options.workload.caches > 0)
+                    && (!accepted_loss || options.phases.accepts_loss)
                     && (!scripts || options.workload.scripts > 0)
             };
             Ok(many(seeds, jobs, &is_wanted, &changes))

@@ -295,6 +295,8 @@ pub struct Phases {
     pub long_split: bool,
     /// Whether a disk is restored from an old copy after the heal.
     pub restores_disk: bool,
+    /// Whether all nodes run with `--accept-loss` throughout, and most lose their disks at the end.
+    pub accepts_loss: bool,
 }
 
 impl Options {
@@ -348,6 +350,7 @@ impl Options {
                 datagram_loss: false,
                 long_split: false,
                 restores_disk: false,
+                accepts_loss: false,
             },
             recover_every: 64,
             trace: false,

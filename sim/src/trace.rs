@@ -134,6 +134,9 @@ pub fn describe(event: &Event) -> String {
 
 fn describe_further(event: &Event) -> String {
     match *event {
+        Event::LeadsUnclean { partition, last, .. } => {
+            format!("p{} accepts the loss of all after {}", partition.0, last.0)
+        }
         Event::Full { lacks } => lacks.map_or("has room".into(), |it| format!("is out of {it}")),
         Event::Filled { partition } => format!("p{} is filled", partition.0),
         Event::StandsIn { partition } => format!("p{} stands in", partition.0),

@@ -424,6 +424,12 @@ pub enum Bug {
     CachedScriptRun,
     /// A script that pushes an element wakes no client.
     ScriptWakesNobody,
+    /// An unclean election needs only a majority, so it passes over a copy that is cut off.
+    UncleanByMajority,
+    /// Voters in an unclean election do not compare their copies with the candidate's.
+    UncleanElectsAnyCopy,
+    /// An unclean election takes place though a majority is intact.
+    UncleanWithoutNeed,
 }
 
 impl Bug {

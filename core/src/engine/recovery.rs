@@ -52,6 +52,8 @@ pub struct Recovery {
     /// The ring that the engine begins with, once the disk has shown whether it has one.
     begins_with: Option<Ring>,
     loaded: Loaded,
+    /// Whether a loss is accepted, and the ring is not known yet.
+    salvages_all: bool,
 }
 
 impl Recovery {
@@ -71,7 +73,8 @@ impl Recovery {
         let wal = WalRecovery::new(identity, config.limits.segment_bytes, listing, config.bug);
         let wal = if config.accept_loss { wal.salvaging() } else { wal };
         let (placement, loaded) = (Arc::clone(placement), Loaded::default());
-        Self { config, placement, ring: None, seed, wal, begins_with: None, loaded }
+        let salvages_all = config.accept_loss;
+        Self { config, placement, ring: None, seed, wal, begins_with: None, loaded, salvages_all }
     }
 
     /// Lets nodes join and leave. The engine follows the ring on its disk, or else `first`. It
@@ -118,7 +121,23 @@ impl Recovery {
         }
         let Self { config, wal, begins_with, loaded, .. } = self;
         let loading = &mut Loading { config, ring: begins_with.as_ref(), loaded };
-        wal.feed_piece(&piece.into(), is_last, loading)
+        wal.feed_piece(&piece.into(), is_last, loading)?;
+        if self.salvages_all {
+            self.spare_shared_partitions();
+        }
+        Ok(())
+    }
+
+    /// Once the ring is known, limits salvage to what no other node can repair. Half a snapshot
+    /// would pass for a whole copy, and the log would go on from entries behind a gap.
+    fn spare_shared_partitions(&mut self) {
+        let Some(ring) = self.first_ring() else { return };
+        self.salvages_all = false;
+        for (id, _) in ring.rows().filter(|(id, _)| !ring.is_eventual(*id)) {
+            if !ring.holds_alone(self.config.node, id) {
+                self.wal.spare(id);
+            }
+        }
     }
 
     /// The ring on the disk, or else the given one: there is none yet, or damage has destroyed it.
@@ -171,11 +190,12 @@ impl Recovery {
                 continue;
             }
             let own = own_replica(id, config.node, &ring, &mut found);
-            let replica = own.map(|own| match loaded.consensus.remove(&id) {
+            let mut replica = own.map(|own| match loaded.consensus.remove(&id) {
                 Some(restore) => restore.finish(&own, &config, &ring, now),
                 None => Replica::recover(id, &config, &ring, &own, now),
             });
-            if let Some(replica) = &replica {
+            if let Some(replica) = &mut replica {
+                replica.note_damaged_files(&out.events);
                 if replica.is_lost(config.node, &ring) {
                     return Err(WalError::Lost(id));
                 }

@@ -159,7 +159,11 @@ impl Raft {
         context: &mut Context<'_, J>,
     ) {
         let bug = context.config.bug;
-        let consents = self.damaged && request.pair;
+        let is_unclean = request.term.is_unclean();
+        if is_unclean && !self.backs_unclean(request, context) {
+            return;
+        }
+        let consents = is_unclean || (self.damaged && request.pair);
         if !planted!(!self.damaged || consents, bug, DamagedVotes => true) {
             return;
         }
@@ -237,6 +241,9 @@ impl Raft {
             }
             return;
         }
+        if vote.term.is_unclean() {
+            return self.on_unclean_vote(from, vote, context);
+        }
         let counts = if self.installing {
             false
         } else if vote.pre {
@@ -309,7 +316,7 @@ impl Raft {
     }
 
     /// Becomes the leader of the current term.
-    fn lead<J: Journal>(&mut self, context: &mut Context<'_, J>) {
+    pub(super) fn lead<J: Journal>(&mut self, context: &mut Context<'_, J>) {
         assert!(!self.damaged, "a damaged replica cannot lead");
         self.role = Role::Leader;
         self.leader = Some(self.me);

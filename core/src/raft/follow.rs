@@ -90,7 +90,8 @@ impl Raft {
     }
 
     /// Whether the leader lacks entries that are committed here. A loss of power may have taken
-    /// them from a majority, if they were acknowledged before they were synced.
+    /// them from a majority, if they were acknowledged before they were synced. Or an unclean
+    /// election has given them up, and this disk has turned up again.
     fn is_overruled<J: Journal>(
         &self,
         append: &AppendEntries<'_>,
@@ -98,7 +99,7 @@ impl Raft {
     ) -> Result<bool, Malformed> {
         let bug = context.config.bug;
         let lossy = planted!(context.config.fsync != Fsync::Always, bug, OverruledStays => false);
-        if !lossy || append.previous > self.commit {
+        if !(lossy || self.has_missed_a_generation()) || append.previous > self.commit {
             return Ok(false);
         }
         let differs = |index, term| match self.log.term(index) {
@@ -117,6 +118,12 @@ impl Raft {
             differ = differs(index, term);
         }
         Ok(differ)
+    }
+
+    /// Whether an unclean election has come after all entries that are committed here.
+    fn has_missed_a_generation(&self) -> bool {
+        let (now, committed) = (self.term.generation(), || self.log.term(self.commit));
+        now > 0 && committed().is_some_and(|term| term.generation() < now)
     }
 
     /// Asks the leader for a snapshot of its state.

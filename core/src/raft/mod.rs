@@ -17,6 +17,7 @@ mod repair;
 mod resend;
 #[cfg(test)]
 mod tests;
+mod unclean;
 
 use alloc::boxed::Box;
 use alloc::vec::Vec;
@@ -100,6 +101,8 @@ pub(crate) struct Raft {
     damaged: bool,
     /// Whether a leader has repaired it since this process began.
     healed: bool,
+    /// Whether recovery has found damage in files that may have held its data.
+    pub(crate) has_damaged_files: bool,
     /// Whether the partition may never have had a leader. Otherwise blank replicas wait for one.
     pub(crate) may_be_new: bool,
     /// The epoch at which this process has deleted an earlier replica of the partition.
@@ -123,6 +126,7 @@ pub(crate) struct Raft {
     following: follow::Following,
     bootstrap: bootstrap::Bootstrap,
     electing: election::Electing,
+    unclean: unclean::Unclean,
     leading: Option<Box<Leading>>,
 }
 
@@ -159,6 +163,7 @@ impl Raft {
             configs,
             damaged,
             healed: false,
+            has_damaged_files: false,
             may_be_new: true,
             deleted_at: None,
             overruled_in: None,
@@ -171,6 +176,7 @@ impl Raft {
             following: follow::Following::default(),
             bootstrap: bootstrap::Bootstrap::default(),
             electing: election::Electing::default(),
+            unclean: unclean::Unclean::default(),
             leading: None,
         }
     }
@@ -262,7 +268,10 @@ impl Raft {
         }
         match self.role {
             Role::Candidate => self.ask_for_votes(context),
-            Role::Follower | Role::PreCandidate => self.grant_vote_due(context),
+            Role::Follower | Role::PreCandidate => {
+                self.grant_vote_due(context);
+                self.ask_for_unclean_votes(context);
+            }
             Role::Leader => {}
         }
     }

@@ -54,7 +54,8 @@ impl Raft {
             let follower = leading.progress[at];
             if follower.damaged && !follower.heals {
                 let holds = |node| self.reached(node, bug) >= follower.heal;
-                let heals = self.config().quorum_beside(follower.node, holds);
+                let heals = self.config().quorum_beside(follower.node, holds)
+                    || self.unclean.has_vote_of(&follower, self.term);
                 self.leading.as_mut().expect("it has followers").progress[at].heals = heals;
             }
         }
@@ -94,6 +95,7 @@ impl Raft {
         self.leader = None;
         self.campaign_at = None;
         self.electing = super::election::Electing::default();
+        self.unclean = super::unclean::Unclean::default();
         self.following = super::follow::Following::default();
         true
     }

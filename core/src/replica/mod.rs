@@ -29,6 +29,7 @@ mod snapshot;
 mod state;
 mod touched;
 mod tracking;
+mod unclean;
 mod users;
 
 use alloc::collections::{BTreeMap, VecDeque};
@@ -267,6 +268,9 @@ impl Replica {
     /// The engine's timer for this partition has run out.
     pub(crate) fn tick(&mut self, context: &mut Context<'_>) {
         self.raft.tick(&mut context.raft());
+        if self.raft.unclean_due(context.config).is_some_and(|at| at <= context.now.mono) {
+            self.campaign_unclean(context);
+        }
         self.expire_if_due(context);
         self.scrub_if_due(context);
         self.repair_if_due(context);
@@ -329,6 +333,9 @@ impl Replica {
             if let Some(scrub) = scrub.filter(|_| !self.batch.is_cut()) {
                 sooner(scrub);
             }
+        }
+        if let Some(look) = self.raft.unclean_due(config) {
+            sooner(look.max(Instant(now.mono.0 + 1)));
         }
         if let Some(repair) = self.scrub.repair_deadline(now.mono, config) {
             sooner(repair);

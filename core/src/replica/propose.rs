@@ -215,6 +215,9 @@ impl Replica {
     #[cold]
     fn propose_first(&mut self, context: &mut Context<'_>) {
         assert!(self.batch.is_empty(), "nothing is taken before the term is opened");
+        if self.raft.term().is_unclean() {
+            self.report_loss(context);
+        }
         // A log begins with its voters. From then on the log decides what a majority is, not
         // the settings. It also holds the length of leases.
         let first = self.raft.log.last() == Index(0);

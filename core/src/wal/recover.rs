@@ -141,6 +141,15 @@ impl WalRecovery {
         Self { salvage: true, ..self }
     }
 
+    /// Salvages nothing of a partition. Call it as soon as [`Self::ring_chunk`] is ready.
+    pub(crate) fn spare(&mut self, partition: PartitionId) {
+        let Some(replay) = self.partitions.get_mut(&partition) else { return };
+        replay.is_spared = true;
+        if self.new_damage.is_some() {
+            replay.choose_entries(false);
+        }
+    }
+
     /// The next file to feed, if any. A segment is read up to three times: to find the last header,
     /// which describes all older segments, then for its records, and then for its entries.
     pub fn wants(&self) -> Option<FileId> {
@@ -205,6 +214,7 @@ impl WalRecovery {
         } else if let Some(snapshot) = self.to_read.pop() {
             let salvage = self.salvage.then_some(&*file.bytes);
             let replay = self.partition(snapshot.partition);
+            let salvage = salvage.filter(|_| !replay.is_spared);
             let damage = snapshot.end(replay, salvage, loader).err();
             self.events.extend(damage.map(|offset| Event::Damaged { file: wanted, offset }));
         } else if let FileId::Segment(number) = wanted {

@@ -12,6 +12,8 @@ use crate::ids::{Index, NodeId, Term};
 /// The state of a partition after the records replayed so far.
 #[derive(Debug)]
 pub(super) struct PartitionReplay {
+    /// Whether salvage leaves it out, because other nodes can repair it.
+    pub(super) is_spared: bool,
     pub(super) damaged: bool,
     pub(super) hard_state: (Term, Option<NodeId>),
     pub(super) snapshot: Option<SnapshotFile>,
@@ -44,6 +46,7 @@ impl PartitionReplay {
             chunks: None,
             valid_from: Position::default(),
             entries: Vec::new(),
+            is_spared: false,
             joined: 0,
             passed: 0,
             kept: <_>::default(),
@@ -107,7 +110,7 @@ impl PartitionReplay {
         let ((before, _), contiguous) = self.entries();
         self.joined = contiguous.count();
         self.entries.retain(|entry| entry.index > before);
-        if !salvage {
+        if !salvage || self.is_spared {
             self.entries.truncate(self.joined);
         }
     }

@@ -71,8 +71,8 @@ enum Command {
         /// Ask for node-num, total-nodes and replication-factor
         #[arg(long)]
         interactive: bool,
-        /// Start without data that damage has destroyed, if no other node has a copy
-        #[arg(long)]
+        /// Go on with the best copy that is left if most copies are damaged or lost
+        #[arg(long, env = "DRIFTLESS_ACCEPT_LOSS", value_parser = clap::builder::BoolishValueParser::new())]
         accept_loss: bool,
     },
     /// Show and check settings without a node
@@ -197,7 +197,7 @@ fn serve(flags: Flags, check: bool, interactive: bool, accept_loss: bool) -> Res
     let _context = runtime.enter();
     let mut stop = pin!(signals::of_node().map_err(NodeError::system("listening to signals"))?);
     let (settings, joined) = if let Some((flags, membership)) = kept {
-        let settings = Settings { membership, accept_loss, ..Settings::check(&flags)? };
+        let settings = Settings { membership, ..Settings::check(&flags)? };
         set_up(&settings)?;
         (settings, None)
     } else {
@@ -207,6 +207,7 @@ fn serve(flags: Flags, check: bool, interactive: bool, accept_loss: bool) -> Res
         let Some(joined) = runtime.block_on(joining)? else { return Ok(()) };
         joined?
     };
+    let settings = Settings { accept_loss, ..settings };
     let claim = Claim::new(&settings).holding(lock);
     let report = |stage, settings: &Settings, recovered: &Recovered| match stage {
         Stage::Open => {

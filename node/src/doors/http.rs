@@ -9,6 +9,7 @@ mod eventual;
 mod gossip;
 mod key;
 mod live;
+mod lost;
 mod metrics;
 mod names;
 mod openapi;

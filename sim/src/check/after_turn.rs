@@ -8,9 +8,10 @@ use super::observe::Observed;
 use super::replay::Replay;
 use super::reply_matches_commit::ReplyMatchesCommit;
 use super::{
-    Checkers, applied_monotonic, commit_is_final, committed_immutable, config_overlap,
-    damage_remembered, durable_quorum, leader_completeness, learner_not_ahead, match_index,
-    promise_is_durable, state_equal, state_machine_safety, term_monotonic, term_start_kept,
+    Checkers, applied_monotonic, best_copy_leads, commit_is_final, committed_immutable,
+    config_overlap, damage_remembered, durable_quorum, leader_completeness, learner_not_ahead,
+    match_index, promise_is_durable, state_equal, state_machine_safety, term_monotonic,
+    term_start_kept,
 };
 
 /// The checkers that read the bytes of entries.
@@ -44,6 +45,9 @@ impl Checkers {
         take_note(&change, &mut partition.replicas[place]);
         if old.role == Role::Leader && new.state.role != Role::Leader {
             partition.replicas[place].led_until = found.at;
+        }
+        if change.leads_newly() {
+            best_copy_leads::check(&change, partition, found);
         }
         term_start_kept::check(&change, partition, found);
         config_overlap::check(&change, partition, found);

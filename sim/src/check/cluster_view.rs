@@ -22,7 +22,8 @@ pub struct Violations {
 
 /// Checkers whose invariants hold even if power cuts lose acknowledged writes: see
 /// [`driftless_core::config::Fsync`].
-const KEPT: [&str; 12] = [
+const KEPT: [&str; 13] = [
+    super::best_copy_leads::NAME,
     super::one_owner::NAME,
     super::config_overlap::NAME,
     super::election_safety::NAME,
@@ -49,6 +50,11 @@ impl Violations {
     /// Whether acknowledged writes may be lost.
     pub fn may_lose_writes(&self) -> bool {
         self.may_lose_writes
+    }
+
+    /// Acknowledged writes are lost, and an operator has accepted that.
+    pub fn excuse_lost_writes(&mut self) {
+        self.may_lose_writes = true;
     }
 
     /// Records a violation. `what` is called only if it is kept.

@@ -63,10 +63,10 @@ pub use cluster::{
     one_owner, rings,
 };
 pub use consensus::{
-    applied_monotonic, commit_is_final, committed_immutable, config_overlap, damage_remembered,
-    durable_quorum, election_safety, leader_completeness, learner_not_ahead, log_matching,
-    match_index, promise_is_durable, state_equal, state_machine_safety, term_monotonic,
-    term_start_kept,
+    applied_monotonic, best_copy_leads, commit_is_final, committed_immutable, config_overlap,
+    damage_remembered, durable_quorum, election_safety, leader_completeness, learner_not_ahead,
+    log_matching, match_index, promise_is_durable, state_equal, state_machine_safety,
+    term_monotonic, term_start_kept,
 };
 pub use history::{Call, History, Kind, Operation, OperationId, Reply, token};
 pub use model::{batch, collection_model, partition_model, register_model, wall_clocks};

@@ -89,6 +89,10 @@ pub mod stream {
     pub const PRESSURE: u64 = 40;
     /// Whether clients use scripts, and their choices from 1,000 above on.
     pub const SCRIPTS: u64 = 60;
+    /// Whether nodes accept the loss of writes.
+    pub const ACCEPTED_LOSS: u64 = 90;
+    /// Which disks are lost then.
+    pub const LOST_DISKS: u64 = 91;
     /// Settings of each run of a node, from this number on.
     pub const SETTINGS: u64 = 1 << 32;
     /// The limits of each node in each period, from this number on.
@@ -145,6 +149,7 @@ pub fn draw(seed: u64) -> Options {
         broken_links: options.nodes >= 3 && faults.chance(1, 3),
         restarts: faults.chance(1, 8),
         datagram_loss: options.nodes >= 3 && draw_datagram_loss(members, &options.gossip),
+        accepts_loss: nodes > 1 && Chance::new(root, stream::ACCEPTED_LOSS).chance(1, 12),
         ..options.phases
     };
     draw_large(&mut Chance::new(root, stream::LARGE), &mut options);

@@ -109,6 +109,7 @@ impl Parser<'_> {
             "power-cut" => Action::PowerCut(self.targets()?),
             "start" | "restart" => Action::Start(self.targets()?),
             "start-alone" => Action::StartAlone(self.target()?),
+            "accept-loss" => Action::AcceptLoss(self.targets()?),
             "pause" => Action::Pause(self.target()?),
             "resume" => Action::Resume(self.target()?),
             "graceful-restart" => Action::GracefulRestart(self.target()?),

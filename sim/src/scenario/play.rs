@@ -108,6 +108,7 @@ impl Runner<'_> {
             | Action::PowerCut(_)
             | Action::Start(_)
             | Action::StartAlone(_)
+            | Action::AcceptLoss(_)
             | Action::Pause(_)
             | Action::Resume(_)
             | Action::GracefulRestart(_)
@@ -179,6 +180,7 @@ impl Runner<'_> {
             Action::StartAlone(target) => {
                 self.each(std::slice::from_ref(target), World::start_alone)
             }
+            Action::AcceptLoss(targets) => self.each(targets, World::start_accepting_loss),
             Action::Pause(target) => self.each(std::slice::from_ref(target), World::pause),
             Action::Resume(target) => self.each(std::slice::from_ref(target), World::resume),
             Action::CorruptMemory(target) => {

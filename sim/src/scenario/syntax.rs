@@ -115,6 +115,7 @@ pub(super) enum Action {
     PowerCut(Vec<Target>),
     Start(Vec<Target>),
     StartAlone(Target),
+    AcceptLoss(Vec<Target>),
     Pause(Target),
     Resume(Target),
     GracefulRestart(Target),

@@ -31,6 +31,7 @@ impl World {
         self.run_until(self.now + LAST_COMMANDS);
         self.settle();
         self.accept_loss();
+        self.lose_majority();
     }
 
     /// Lets planned and triggered faults happen from now on.

@@ -43,7 +43,7 @@ impl World {
             reads: self.options.reads,
             fsync: self.options.fsync,
             server: Server::default(),
-            accept_loss: self.nodes[node].accepts_loss,
+            accept_loss: self.nodes[node].accepts_loss || self.options.phases.accepts_loss,
             bug: self.options.bug,
         };
         if !self.options.settings_differ {
@@ -141,9 +141,16 @@ impl World {
         self.start(node);
     }
 
+    /// Starts a process with `--accept-loss`.
+    pub fn start_accepting_loss(&mut self, node: usize) {
+        self.nodes[node].accepts_loss = true;
+        self.start(node);
+    }
+
     /// Gives a process the right settings from its next start on.
     pub fn restore_settings(&mut self, node: usize) {
         self.nodes[node].alone = false;
+        self.nodes[node].accepts_loss = false;
     }
 
     /// Ends a process, if it is running.

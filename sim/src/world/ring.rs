@@ -210,8 +210,9 @@ impl World {
 
     /// Why the ring has not come to rest in the healed core.
     pub(super) fn ring_unsettled(&self) -> Option<String> {
-        // A node that accepts a loss may go back to an earlier ring.
-        self.options.elastic.as_ref().filter(|_| !self.nodes[0].accepts_loss)?;
+        // A lone node that accepts a loss may go back to an earlier ring.
+        let goes_back = self.nodes.len() == 1 && self.nodes[0].accepts_loss;
+        self.options.elastic.as_ref().filter(|_| !goes_back)?;
         let ring = self.rings.newest();
         for node in self.core().filter(|node| self.nodes[*node].up) {
             let id = NodeId(node as u32 + 1);

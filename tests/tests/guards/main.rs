@@ -2,9 +2,11 @@
 #![cfg(not(madsim))]
 
 mod folders;
+mod lost_disks;
 mod outages;
 mod pages;
 mod secrets;
+mod versions;
 
 use driftless_tests::cluster::{Cluster, until};
 

@@ -9,6 +9,7 @@ use crate::context::{Context, Origin, Request, Written, writes};
 use crate::entry::Forwarded;
 use crate::ids::{Life, NodeId, PartitionId, Term};
 use crate::message::{Answer, Fate, Forward, Sequence};
+use crate::peers::Peers;
 use crate::raft::Raft;
 use crate::replica::Replica;
 use crate::replica::forwarding::queue::Queue;
@@ -23,14 +24,19 @@ const FIRST_ANSWERS: usize = 64 << 10;
 const NO_LEADER: &str = "CLUSTERDOWN The partition has no leader; nothing was done";
 
 /// Explains why there is no leader, and what the user can do.
-fn why_no_leader(raft: &Raft) -> &'static str {
+fn why_no_leader(raft: &Raft, peers: &Peers) -> &'static str {
     if raft.is_unborn() {
         return "CLUSTERDOWN The partition has no leader; nothing was done. This node has no data of it: \
                 start all nodes of a new cluster, or the nodes with the data of an old one";
     }
     if raft.damaged() {
         return "CLUSTERDOWN The partition has no leader; nothing was done. This node's copy is damaged, and only \
-                a leader can repair it: start a majority of the nodes with intact copies";
+                a leader can repair it: start a majority of the nodes with intact copies. If those are lost, see \
+                serve --accept-loss";
+    }
+    if raft.campaigns_in_vain(peers) {
+        return "CLUSTERDOWN The partition has no leader; nothing was done. All its nodes run: if most of them \
+                have lost their disks, see serve --accept-loss";
     }
     NO_LEADER
 }
@@ -547,9 +553,8 @@ impl Outbox {
         while let Some((overdue, proto)) = self.queue.next_overdue(context.now.mono) {
             unanswered |= self.queue.is_flying(overdue);
             let origin = self.queue.finish(overdue).expect("only what is not done is overdue");
-            context.answer(id, origin, proto, |reply| {
-                reply.error(replica.map_or(NO_LEADER, |replica| why_no_leader(&replica.raft)));
-            });
+            let why = replica.map_or(NO_LEADER, |it| why_no_leader(&it.raft, context.peers));
+            context.answer(id, origin, proto, |reply| reply.error(why));
         }
         // The silent node may have ended the attempt, so a new one begins. With other commands on
         // their way, `restart_if_quiet` decides, which spares a slow leader.

@@ -277,6 +277,7 @@ pub(super) fn own_stats(context: &Context) -> Value {
         "room": super::room::own_stats(&engines),
         "partitions_held": replicas().count(),
         "partitions_damaged": replicas().filter(|replica| replica.damaged).count(),
+        "damaged_partitions": engines.iter().flat_map(|it| &it.damaged).map(|id| id.0).collect::<Value>(),
         "followers_behind": behind,
         "leads": leads,
         "lag_entries": replicas().map(|replica| replica.lag()).sum::<u64>(),

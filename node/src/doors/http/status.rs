@@ -11,7 +11,7 @@ use driftless_core::{Liveness, NodeId};
 use futures_util::future::join_all;
 use serde_json::{Value, json};
 
-use super::{Authenticated, cluster, eventual, peers, room};
+use super::{Authenticated, cluster, eventual, lost, peers, room};
 use crate::clock;
 use crate::doors::context::Context;
 use crate::history::Sample;
@@ -53,6 +53,7 @@ pub(super) async fn gather(context: &Context, headers: &HeaderMap) -> Value {
         "replication_factor": status.ring().factor(),
         "bounds_us": bounds_us(),
         "eventual": eventual::overview(&status.ring(), &nodes),
+        "way_out": lost::way_out(&status.ring(), &nodes, &partitions),
         "nodes": nodes,
         "partitions": partitions,
     })
@@ -116,6 +117,7 @@ fn overview(state: &Value, own: NodeId, members: &BTreeMap<NodeId, MemberFacts>)
         nodes.iter().zip(told).filter_map(|(it, told)| room::problem(it.node, &told["stats"])),
     );
     problems.extend(eventual_problems(&nodes, Option::as_ref(&eventual)));
+    problems.extend(state["way_out"].as_str().map(str::to_owned));
     Overview {
         seen_from: own.0,
         replication_factor: state["replication_factor"].as_u64().unwrap_or_default(),

@@ -129,7 +129,8 @@ pub fn terms_bounded(cluster: &ClusterView, election_timeout: Span, found: &mut 
         // A restarted replica campaigns early, and at once if it is the only voter.
         let most =
             (rounds + TERMS_AFTER_HEAL) * partition.replicas.len() as u64 + partition.starts();
-        let term = newest_term(partition).0;
+        let newest = newest_term(partition);
+        let term = newest.generation() + newest.within_generation();
         if term > most {
             found.report(TERM_GROWTH, || {
                 format!("partition {}: term {term}; at most {most} were expected", partition.id.0)

@@ -1,6 +1,7 @@
 //! Checkers of consensus: terms, votes, logs and commits.
 
 pub mod applied_monotonic;
+pub mod best_copy_leads;
 pub mod commit_is_final;
 pub mod committed_immutable;
 pub mod config_overlap;

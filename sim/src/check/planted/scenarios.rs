@@ -48,4 +48,7 @@ pub(super) const IN_SCENARIOS: &[Planted] = &[
     in_scenario!(ScriptSeenHalfDone, "no_replica_shows_half_a_script"),
     in_scenario!(CachedScriptRun, "a_flushed_script_is_unknown_to_all_replicas"),
     in_scenario!(ScriptWakesNobody, "scripts_survive_a_resharding"),
+    in_scenario!(UncleanByMajority, "accepted_loss_waits_for_a_copy_that_is_cut_off"),
+    in_scenario!(UncleanElectsAnyCopy, "accepted_loss_elects_the_best_of_five"),
+    in_scenario!(UncleanWithoutNeed, "accepted_loss_does_nothing_beside_a_majority"),
 ];

@@ -7,6 +7,7 @@ pub(super) mod late_messages;
 pub(super) mod late_replies;
 mod lease_end;
 mod long_split;
+mod lost_majority;
 mod lost_nodes;
 pub(super) mod memory_corruption;
 mod nemesis;

@@ -1,0 +1,261 @@
+//! Unclean elections: how a partition goes on after most of its replicas have lost their disks.
+//!
+//! Damaged replicas do not vote, and only a leader repairs them. So without an intact majority, a
+//! partition has no leader for good. With [`EngineConfig::accept_loss`], the best copy that is left
+//! may lead all the same. The writes that only the lost disks held are gone then.
+//!
+//! **Invariant: an unclean election needs the votes of all replicas.** Each one accepts the loss,
+//! hears no leader, and has no better copy than the candidate. Therefore:
+//!
+//! * **No write is lost that a readable copy still holds.** The log of the winner is as up to date as
+//!   every other one, so it has each committed entry of theirs (Raft, section 5.4.1).
+//! * **No second leader arises.** A replica that is slow, stopped or cut off does not vote, so the
+//!   election fails. Once all have voted, no replica acknowledges entries of an earlier term.
+//! * **The setting does nothing while intact replicas can elect a leader.** The pre-votes say who
+//!   is damaged, and the candidate stands only if the others are too few.
+//! * **The winner repairs its voters without a majority.** An ordinary repair guards against
+//!   promises to unknown leaders. Each such leader has voted since, or has lost its disk.
+//!
+//! The lost disks may have seen terms that no survivor knows. So the winner leads in the first term
+//! of the next [generation](Term::generation), which is far above those. If a lost disk turns up
+//! again, its log wins no election, and a snapshot replaces it. The term also marks the requests,
+//! so these elections need no message of their own.
+
+use alloc::vec::Vec;
+
+use crate::config::{Bug, EngineConfig, planted};
+use crate::event::{Event, StepDown};
+use crate::ids::{Index, Life, NodeId, Term};
+use crate::message::{self, Message, RequestVote, RequestVoteReply};
+use crate::peers::Peers;
+use crate::quorum::{Config, Configs};
+use crate::raft::progress::Progress;
+use crate::raft::{Context, Journal, Raft, Role};
+use crate::time::{Instant, Span};
+
+/// The last unclean election in which this replica was the candidate.
+#[derive(Debug, Default)]
+pub(crate) struct Unclean {
+    /// When to look again whether the partition needs one.
+    look_at: Instant,
+    term: Term,
+    stage: Stage,
+    /// All nodes that may have a replica, without this one.
+    electorate: Vec<NodeId>,
+    votes: Vec<Grant>,
+}
+
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+enum Stage {
+    #[default]
+    Over,
+    PreVotes,
+    /// The candidate's own vote is on its way to the disk.
+    OwnVote,
+    Votes,
+}
+
+/// A vote or pre-vote, and the run of the node that gave it.
+#[derive(Clone, Copy, Debug)]
+struct Grant {
+    node: NodeId,
+    life: Life,
+    damaged: bool,
+}
+
+impl Unclean {
+    /// Whether the present run of a follower has elected the leader of `term` this way.
+    pub(super) fn has_vote_of(&self, follower: &Progress, term: Term) -> bool {
+        let is_theirs = |vote: &Grant| (vote.node, vote.life) == (follower.node, follower.life);
+        self.term == term && self.votes.iter().any(is_theirs)
+    }
+
+    fn is_unanimous(&self, bug: Bug) -> bool {
+        let (votes, all) = (self.votes.len(), self.electorate.len());
+        planted!(votes == all, bug, UncleanByMajority => 2 * votes >= all)
+    }
+}
+
+impl Raft {
+    /// When to look whether the partition needs an unclean election.
+    #[inline]
+    pub(crate) fn unclean_due(&self, config: &EngineConfig) -> Option<Instant> {
+        let repairs = || self.leading().is_some_and(|it| it.progress.iter().any(|it| it.damaged));
+        (config.accept_loss && (self.leader.is_none() || repairs())).then_some(self.unclean.look_at)
+    }
+
+    /// Whether this replica campaigns in vain, though it reaches all members.
+    pub(crate) fn campaigns_in_vain(&self, peers: &Peers) -> bool {
+        let reaches = |node: &NodeId| *node == self.me || peers.connected(*node);
+        self.role == Role::PreCandidate && self.config().members().iter().all(reaches)
+    }
+
+    /// Asks for the pre-votes of an unclean election. `voters` and `holders` are the last known
+    /// voters and all nodes that may have a replica, by the ring. `is_ring_sure`: no node can know
+    /// of others.
+    pub(crate) fn campaign_unclean<J: Journal>(
+        &mut self,
+        (voters, holders): (&[NodeId], impl Iterator<Item = NodeId>),
+        is_ring_sure: bool,
+        context: &mut Context<'_, J>,
+    ) {
+        assert!(context.config.accept_loss, "only an operator accepts a loss");
+        self.put_off_unclean(context);
+        if self.leads() {
+            return self.resign_if_beyond_repair(context);
+        }
+        let waits = (self.may_be_new && self.is_blank()) || self.has_only_remains();
+        if !is_ring_sure || waits || self.installing || context.peers.stalled {
+            return;
+        }
+        if self.log.last() == Index(0) && !self.config().is_of(voters) {
+            // An empty replica may be older than the ring.
+            self.configs = Configs::new(Index(0), Config::of(voters));
+        }
+        let config = self.config();
+        if !config.members().contains(&self.me) {
+            return;
+        }
+        let mut electorate: Vec<_> =
+            config.voters.iter().chain(&config.outgoing).copied().chain(holders).collect();
+        electorate.retain(|node| *node != self.me);
+        electorate.sort_unstable();
+        electorate.dedup();
+        self.unclean.term = self.term.next_generation();
+        self.unclean.electorate = electorate;
+        self.ask_all(Stage::PreVotes, context);
+    }
+
+    /// Leaves an election its time. That grows with each lost one, since disks may be slow.
+    fn put_off_unclean<J: Journal>(&mut self, context: &mut Context<'_, J>) {
+        let least = context.config.timing.election_timeout.0 << self.electing.lost.min(4);
+        self.unclean.look_at = context.now.plus(Span(least + context.chance.up_to(least)));
+    }
+
+    /// A leader with too many damaged followers can neither commit nor repair them.
+    fn resign_if_beyond_repair<J: Journal>(&mut self, context: &mut Context<'_, J>) {
+        let followers = self.leading().into_iter().flat_map(|leading| &leading.progress);
+        let stuck = followers.filter(|it| it.damaged && !it.heals).map(|it| it.node);
+        if self.lacks_intact_quorum(&stuck.collect::<Vec<_>>()) {
+            self.resign(StepDown::NoQuorum, context);
+        }
+    }
+
+    /// Whether the members beside these are too few for an ordinary election.
+    fn lacks_intact_quorum(&self, damaged: &[NodeId]) -> bool {
+        let mut intact = self.config().members();
+        intact.retain(|node| !damaged.contains(node));
+        !self.config().elects(Bug::None, &intact, damaged)
+    }
+
+    fn ask_all<J: Journal>(&mut self, stage: Stage, context: &mut Context<'_, J>) {
+        self.unclean.stage = stage;
+        self.unclean.votes.clear();
+        let request = Message::RequestVote(RequestVote {
+            partition: self.partition,
+            term: self.unclean.term,
+            last: self.log.last(),
+            last_term: self.log.last_term(),
+            pre: stage == Stage::PreVotes,
+            transfer: false,
+            pair: false,
+        });
+        for node in self.unclean.electorate.iter().filter(|node| context.peers.alive(**node)) {
+            message::send(context.sends, node.0, &request);
+        }
+        self.count_unclean(context);
+    }
+
+    /// Whether the log is empty, but damaged files may still hold keys. An operator can export
+    /// those, so the partition must not go on empty.
+    fn has_only_remains(&self) -> bool {
+        self.has_damaged_files && self.log.last() == Index(0)
+    }
+
+    /// Whether this replica would vote in an unclean election. If its own copy is better, it stays
+    /// silent and campaigns itself.
+    pub(super) fn backs_unclean<J: Journal>(
+        &mut self,
+        request: &RequestVote,
+        context: &mut Context<'_, J>,
+    ) -> bool {
+        let is_best = (request.last_term, request.last) >= (self.log.last_term(), self.log.last())
+            && !(self.has_only_remains() && request.last == Index(0));
+        let is_best = planted!(is_best, context.config.bug, UncleanElectsAnyCopy => true);
+        let backs = context.config.accept_loss && is_best && !self.installing;
+        if backs && !request.pre {
+            self.put_off_unclean(context);
+        }
+        backs
+    }
+
+    /// A replica has granted a vote or pre-vote of an unclean election.
+    pub(super) fn on_unclean_vote<J: Journal>(
+        &mut self,
+        from: NodeId,
+        vote: &RequestVoteReply,
+        context: &mut Context<'_, J>,
+    ) {
+        let Unclean { term, stage, electorate, votes, .. } = &mut self.unclean;
+        let awaited = if vote.pre { Stage::PreVotes } else { Stage::Votes };
+        let is_new = electorate.contains(&from) && votes.iter().all(|it| it.node != from);
+        if (*term, *stage) == (vote.term, awaited) && is_new {
+            let life = context.peers.peer(from).map_or(Life(0), |peer| peer.life);
+            votes.push(Grant { node: from, life, damaged: vote.damaged });
+            self.count_unclean(context);
+        }
+    }
+
+    /// The term and vote of this replica are on disk.
+    pub(super) fn ask_for_unclean_votes<J: Journal>(&mut self, context: &mut Context<'_, J>) {
+        if self.unclean.stage == Stage::OwnVote && self.unclean.term == self.term {
+            self.put_off_unclean(context);
+            self.ask_all(Stage::Votes, context);
+        }
+    }
+
+    fn count_unclean<J: Journal>(&mut self, context: &mut Context<'_, J>) {
+        if !self.unclean.is_unanimous(context.config.bug) {
+            return;
+        }
+        let (term, stage) = (self.unclean.term, core::mem::take(&mut self.unclean.stage));
+        if self.leader.is_some() || self.installing {
+            return;
+        }
+        if stage == Stage::Votes && term == self.term {
+            return self.lead_unclean(context);
+        }
+        let Unclean { electorate, votes, .. } = &self.unclean;
+        let is_intact = |node: &NodeId| votes.iter().any(|it| it.node == *node && !it.damaged);
+        let others = electorate.iter().copied().filter(|node| !is_intact(node));
+        let damaged: Vec<_> = others.chain(self.damaged.then_some(self.me)).collect();
+        let is_needed = self.lacks_intact_quorum(&damaged);
+        if term > self.term && planted!(is_needed, context.config.bug, UncleanWithoutNeed => true) {
+            self.stand_unclean(context);
+        }
+    }
+
+    /// Votes for itself. The replica stays a follower meanwhile, as a damaged one must.
+    fn stand_unclean<J: Journal>(&mut self, context: &mut Context<'_, J>) {
+        self.follow(self.unclean.term, StepDown::HigherTerm, context);
+        self.vote = Some(self.me);
+        self.write_hard_state(context);
+        self.unclean.stage = Stage::OwnVote;
+        self.electing.lost += 1;
+        self.put_off_unclean(context);
+        context.events.push(Event::Campaigning { partition: self.partition, term: self.term });
+    }
+
+    /// From now on, this copy is the partition.
+    fn lead_unclean<J: Journal>(&mut self, context: &mut Context<'_, J>) {
+        assert!(self.term.is_unclean(), "the term lies above those of the lost disks");
+        assert_eq!(self.hard_state_on_disk, (self.term, Some(self.me)), "its own vote is on disk");
+        if self.damaged {
+            // No entry of this term is on disk before that record.
+            context.journal.repaired(self.partition);
+            (self.damaged, self.healed) = (false, true);
+        }
+        self.electing = super::election::Electing::default();
+        self.lead(context);
+    }
+}

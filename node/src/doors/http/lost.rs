@@ -1,0 +1,54 @@
+//! Partitions that have lost most of their copies, and the way out, for `GET /status`.
+
+use driftless_core::ring::{Ring, Row};
+use driftless_core::{NodeId, PartitionId};
+use serde_json::Value;
+
+use super::cluster;
+
+const WAY_OUT: &str = "restart all nodes with `driftless serve --accept-loss` to go on with the best \
+                       copies that are left, or save these with `driftless export`";
+
+/// What an operator can do about partitions that elect no leader by themselves. `nodes` and
+/// `partitions` are as in `GET /live`.
+pub(super) fn way_out(ring: &Ring, nodes: &[Value], partitions: &[Value]) -> Option<String> {
+    let told = |node| nodes.iter().find(|told| told["node_id"] == cluster::name(node));
+    let is_damaged = |node, id: PartitionId| {
+        let damaged = told(node).and_then(|told| told["stats"]["damaged_partitions"].as_array());
+        damaged.is_some_and(|damaged| damaged.contains(&id.0.into()))
+    };
+    // All replicas of a new partition are empty.
+    let rows = || ring.rows().filter(|(id, row)| !ring.is_eventual(*id) && !row.is_new());
+    let lost = rows().filter(|(id, row)| lacks_majority(*row, |node| is_damaged(node, *id)));
+    let lost: Vec<_> = lost.map(|(id, _)| id).collect();
+    let with_keys = lost.iter().filter(|id| **id != PartitionId::RING).count();
+    match with_keys {
+        0 if lost.is_empty() => {}
+        0 => return Some(format!("the ring has lost most of its copies: {WAY_OUT}")),
+        1 => return Some(format!("1 partition has lost most of its copies: {WAY_OUT}")),
+        _ => {
+            return Some(format!(
+                "{with_keys} partitions have lost most of their copies: {WAY_OUT}"
+            ));
+        }
+    }
+    let is_down =
+        |node| told(node).is_none_or(|it| it["status"] == "dead" || it["status"] == "left");
+    let waits = |(id, row): (_, Row<'_>)| {
+        let out = |node: &&NodeId| is_down(**node) || is_damaged(**node, id);
+        2 * row.voters().iter().filter(out).count() >= row.voters().len()
+    };
+    (partitions.iter().any(|it| it["leader"].is_null()) && rows().any(waits)).then(|| {
+        format!(
+            "start the missing nodes. If their disks are gone for good, start empty nodes with \
+             their numbers. Then {WAY_OUT}"
+        )
+    })
+}
+
+/// Whether the voters beside the damaged ones are too few to elect a leader. Of two, one is enough.
+fn lacks_majority(row: Row<'_>, is_damaged: impl Fn(NodeId) -> bool) -> bool {
+    let all = row.voters().len();
+    let intact = row.voters().iter().filter(|node| !is_damaged(**node)).count();
+    all > 0 && 2 * intact <= all && (all, intact) != (2, 1)
+}
