@@ -84,6 +84,12 @@ impl EngineConfig {
         }
     }
 
+    /// How long a backup may hold the writes of a partition back. A healthy cluster needs a commit
+    /// and a round trip, which take far less than an election timeout.
+    pub(crate) fn longest_hold(&self) -> Span {
+        Span(2 * self.timing.election_timeout.0)
+    }
+
     /// How long the transfer of `bytes` may take. Timeouts are extended by it.
     #[must_use]
     pub(crate) fn way_of(&self, bytes: u64) -> Span {

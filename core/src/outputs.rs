@@ -28,6 +28,8 @@ pub struct Outputs {
     /// A client wants the node to stop: at once if true, else after its leaderships are
     /// transferred.
     pub shutdown: Option<bool>,
+    /// A client wants a backup in the folder of the node. [`crate::Turn::saves`] takes the news.
+    pub save: bool,
     /// Settings that CONFIG SET has changed, with their new values. All engines of a node return
     /// the same.
     pub settings: Vec<(&'static str, String)>,
@@ -60,6 +62,7 @@ impl Outputs {
             && self.replies.filled.is_empty()
             && self.closes.is_empty()
             && self.shutdown.is_none()
+            && !self.save
             && !self.has_rare_work()
             && self.disk.ops.is_empty()
             && self.events.is_empty()
@@ -72,6 +75,7 @@ impl Outputs {
         self.replies.clear();
         self.closes.clear();
         self.shutdown = None;
+        self.save = false;
         self.disk.clear();
         self.events.clear();
         self.wake_at = None;

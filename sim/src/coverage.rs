@@ -58,6 +58,10 @@ pub enum Situation {
     LockTakenByScript,
     /// A script passes its limit of steps, and its writes are undone.
     ScriptUndone,
+    /// A client reads a backup to its end.
+    BackupComplete,
+    /// A backup ends with an error.
+    BackupFailed,
     /// A node joins the ring, or returns to it.
     NodeJoined,
     /// An operator drains a node.
@@ -106,7 +110,7 @@ pub enum Situation {
 
 impl Situation {
     /// All situations, in the order of their declaration.
-    pub const ALL: [Self; 49] = [
+    pub const ALL: [Self; 51] = [
         Self::LeaseNearlyOver,
         Self::ReadBeforeFirstCommit,
         Self::TransferOrdered,
@@ -134,6 +138,8 @@ impl Situation {
         Self::PageJoined,
         Self::LockTakenByScript,
         Self::ScriptUndone,
+        Self::BackupComplete,
+        Self::BackupFailed,
         Self::NodeJoined,
         Self::NodeDrained,
         Self::DeadNodeReplaced,

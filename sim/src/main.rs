@@ -73,6 +73,9 @@ enum Command {
         /// Plays only the seeds in which clients cache keys with CLIENT TRACKING.
         #[arg(long)]
         caches: bool,
+        /// Plays only the seeds in which clients read backups.
+        #[arg(long)]
+        backups: bool,
         /// Plays only the seeds in which clients use scripts.
         #[arg(long)]
         scripts: bool,
@@ -191,6 +194,7 @@ fn main() -> ExitCode {
             full_nodes,
             streams,
             caches,
+            backups,
             scripts,
             accepted_loss,
             changes,
@@ -200,6 +204,7 @@ fn main() -> ExitCode {
                     && (!streams || options.workload.stream)
                     && (!caches || options.workload.caches > 0)
                     && (!accepted_loss || options.phases.accepts_loss)
+                    && (!backups || options.workload.backups > 0)
                     && (!scripts || options.workload.scripts > 0)
             };
             Ok(many(seeds, jobs, &is_wanted, &changes))

@@ -202,6 +202,8 @@ pub struct Workload {
     pub subscribers: usize,
     /// Number of further clients that cache counters with CLIENT TRACKING.
     pub caches: usize,
+    /// Number of further clients that read backups. If there are any, others make transfers.
+    pub backups: usize,
     /// Number of further clients that use lists as queues, and wait for elements.
     pub workers: usize,
     /// Whether the workers use a stream instead.
@@ -397,6 +399,7 @@ impl Workload {
             watchers: 0,
             subscribers: 0,
             caches: 0,
+            backups: 0,
             workers: 0,
             stream: false,
             scripts: 0,

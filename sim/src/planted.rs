@@ -26,6 +26,7 @@ pub fn hunt(bug: Bug, seeds: Range<u64>, jobs: usize, on_done: &(dyn Fn(u64) + S
         (options.workload.eventual.is_some() || !is_eventual(bug))
             && (options.pressure.is_some() || !is_of_eviction(bug))
             && (options.workload.stream || bug != Bug::IdFromLeadersClock)
+            && (options.workload.backups > 0 || bug != Bug::ReleasedOneByOne)
             && (options.workload.scripts > 0 || !is_of_scripts(bug))
     };
     swarm_some(seeds, jobs, &|seed| Some(draw_with(seed, bug)).filter(may_show), on_done)

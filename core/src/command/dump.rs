@@ -30,7 +30,7 @@ pub(super) const ROWS: &[Spec] = &[generic("dump", 2, Run::Read(dump), READONLY)
 /// Translates between the time of the log and the Unix times within payloads. All replicas must
 /// restore the same value, so it uses the offset that the log has noted, and no clock.
 #[derive(Clone, Copy, Debug)]
-pub(super) struct Skew(i64);
+pub(super) struct Skew(pub(super) i64);
 
 impl Skew {
     pub(super) fn of(store: &Store) -> Self {
@@ -56,7 +56,10 @@ fn dump<'a>(args: &Args<'a>, view: &View<'_>, reply: &mut Reply<'_>) -> Done<'a>
     // The payload is about as long as the value. So one that is too long is never built.
     if reply.takes(value.content.bytes()) {
         let mut payload = Vec::new();
-        rdb::put_payload(&mut payload, |out| put(value.content, view, reply, out));
+        let time = (view.reading.log, Skew::of(view.store));
+        rdb::put_payload(&mut payload, |out| {
+            put_value(value.content, time, |bytes| reply.takes(bytes), out)
+        });
         reply.bulk(&payload);
     }
     Ok(())
@@ -72,15 +75,20 @@ fn afford(content: Content<'_>, view: &View<'_>) -> Result<(), Stop<'static>> {
     view.afford(items.len() + items_for(items.bytes()))
 }
 
-fn put(content: Content<'_>, view: &View<'_>, reply: &mut Reply<'_>, out: &mut Vec<u8>) -> Form {
-    let (now, skew) = (view.reading.log, Skew::of(view.store));
+/// Appends the body of a payload. A stream ends early once the receiver no longer `takes` it.
+pub(super) fn put_value(
+    content: Content<'_>,
+    (now, skew): (WallTime, Skew),
+    takes: impl FnMut(usize) -> bool,
+    out: &mut Vec<u8>,
+) -> Form {
     let items = match content {
         Content::Text(text) => return rdb::put_text(out, text.len(), text.pieces()),
         Content::Items(items) => items,
     };
     match items.kind() {
         Kind::String => unreachable!("a string has no items"),
-        Kind::Stream => put_stream(Stream::of(items), skew, |bytes| reply.takes(bytes), out),
+        Kind::Stream => put_stream(Stream::of(items), skew, takes, out),
         Kind::List => rdb::put_list(out, items.len(), items.iter()),
         Kind::Set => rdb::put_set(out, items.len(), items.iter()),
         Kind::Hash => rdb::put_hash(out, || fields(items, now, skew)),

@@ -14,6 +14,7 @@ mod choice;
 mod closed;
 mod comparisons;
 pub mod connection;
+pub mod contents;
 mod dump;
 mod events;
 mod eventual;

@@ -4,8 +4,8 @@
 mod tests;
 
 use crate::command::connection::{
-    about, acl, client, cluster, config, hello, info, introspect, multi, sentinel, server, slowlog,
-    spikes,
+    about, acl, backup, client, cluster, config, hello, info, introspect, multi, sentinel, server,
+    slowlog, spikes,
 };
 use crate::command::run::Run;
 use crate::command::scripts;
@@ -24,6 +24,7 @@ use crate::resp::{Args, Reply};
 const FAMILIES: &[&[Spec]] = &[
     about::ROWS,
     acl::ROWS,
+    backup::ROWS,
     bitmaps::ROWS,
     blocking::ROWS,
     changes::ROWS,

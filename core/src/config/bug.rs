@@ -430,6 +430,10 @@ pub enum Bug {
     UncleanElectsAnyCopy,
     /// An unclean election takes place though a majority is intact.
     UncleanWithoutNeed,
+    /// A backup releases each partition as soon as it is held, without waiting for the others.
+    ReleasedOneByOne,
+    /// A leader confirms a hold that has ended by itself.
+    LapsedHoldCounts,
 }
 
 impl Bug {

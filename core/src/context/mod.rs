@@ -17,8 +17,8 @@ use crate::command::{Found, Interpreter, Publication};
 use crate::config::{EngineConfig, planted};
 use crate::ids::{EngineId, Life, NodeId, PartitionId, Term};
 use crate::message::{
-    self, Answer, Eventual, Fate, Finding, Forward, Handback, Lines, Memo, Message, QueryReply,
-    Ticket,
+    self, Answer, BackupAnswer, BackupOutcome, Eventual, Fate, Finding, Forward, Handback, Lines,
+    Memo, Message, QueryReply, Ticket,
 };
 use crate::outputs::{Outputs, Work, WorkDone};
 use crate::peers::Peers;
@@ -384,6 +384,9 @@ impl Context<'_> {
             let long_part = match reply.finding {
                 Finding::Users(list) => list.users,
                 Finding::Changes(changed) => changed.keys,
+                Finding::Backup(BackupAnswer {
+                    outcome: BackupOutcome::Page(_, chunk), ..
+                }) => Some(chunk),
                 _ => None,
             };
             self.send_any_length(to, &message, long_part.map_or(0, <[u8]>::len));

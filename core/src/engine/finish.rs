@@ -22,6 +22,7 @@ impl Engine {
             self.ring.reports.extend(clients.raising.tick(context));
             clients.resharding.repeat_reports();
             clients.tick(context);
+            partitions.review_shadows(context);
             self.planner.due = true;
         }
         if core::mem::take(&mut heartbeats.has_new_contact) {
@@ -39,6 +40,8 @@ impl Engine {
         clients.serve_blocked(partitions, context);
         clients.waits.go_on(partitions, context);
         clients.tracking.go_on(partitions, context);
+        clients.backups.go_on(partitions, context);
+        partitions.end_holds(context);
         clients.idle.hang_up(context);
         let awaited = clients.logins.await_users();
         clients.users.ask(awaited, &clients.router, partitions, context);
@@ -73,7 +76,9 @@ impl Engine {
         if !self.ring.reports.is_empty() {
             self.planner.take(self.ring.send_reports(context));
         }
+        partitions.advance_shadows(context);
         clients.take_answers(partitions, context);
+        clients.savers.end_turn(context);
         clients.hear_of_users(partitions, context);
         clients.waits.notice_answers(context);
         clients.router.send_notices(context);
@@ -111,6 +116,8 @@ impl Engine {
         sooner(clients.users.wake(now), "users");
         sooner(shared.lines.wake(now), "long message");
         sooner(clients.waits.wake(), "wait");
+        sooner(clients.backups.wake(), "backup");
+        sooner(partitions.shadows.wake(), "hold");
         sooner(self.planner.due.then_some(now), "planner");
         sooner(self.ring.is_asked().then_some(now), "ring");
         sooner(clients.resharding.due, "resharding");

@@ -4,7 +4,7 @@ use alloc::vec::Vec;
 
 use crate::bytes::Malformed;
 use crate::command;
-use crate::command::connection::{Buffered, LatencyEvent, Measured, NodeAddress};
+use crate::command::connection::{Buffered, LatencyEvent, Measured, NodeAddress, Saves};
 use crate::context::{Done, Origin, Request, open_apart};
 use crate::engine::clients::node_wide::NO_PARTITION;
 use crate::engine::clients::{self, Asked};
@@ -448,6 +448,13 @@ impl Turn<'_> {
         }
     }
 
+    /// The node uses the connection for its own work, so it needs neither login nor permission.
+    pub fn client_of_node(&mut self, client: ClientId) {
+        if let Some(state) = self.engine.shared.sessions.client_mut(client) {
+            (state.connection.is_of_node, state.connection.authenticated) = (true, true);
+        }
+    }
+
     /// Takes a command. Answers of one client leave in the order of its commands.
     pub fn request(&mut self, client: ClientId, args: &Args<'_>) -> Admission {
         let Engine { shared, partitions, clients, failed: false, .. } = &mut *self.engine else {
@@ -515,6 +522,12 @@ impl Turn<'_> {
     /// Replaces the addresses at which clients find the nodes. The driver gives all that it knows.
     pub fn addresses(&mut self, addresses: &[NodeAddress]) {
         self.engine.clients.router.addresses = addresses.to_vec();
+    }
+
+    /// Takes the state of the backups that the driver writes: at the start, and after each change.
+    pub fn saves(&mut self, saves: &Saves) {
+        let Engine { shared, clients, .. } = &mut *self.engine;
+        clients.savers.note(saves, &mut shared.context(self.out));
     }
 
     /// Takes the driver's measurements since the process began, for INFO.

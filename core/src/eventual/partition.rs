@@ -21,6 +21,7 @@ use crate::message::{self, Answer, Command, Eventual, Fate, Message, Query};
 use crate::resp::ArgsBuffer;
 use crate::ring::{Ack, Change};
 use crate::rng::Chance;
+use crate::store::Store;
 use crate::time::{Instant, Span};
 use crate::wal::{Durable, RecoveredPartition};
 
@@ -238,6 +239,15 @@ impl EventualPartition {
             }
             (Fate::Busy | Fate::Gap, _) => self.outbox.take_back(answer.id, answer.fate, context),
         }
+    }
+}
+
+/// Backups.
+impl EventualPartition {
+    /// The keys of the replica here, if it has all of them and they are intact.
+    pub(crate) fn view(&self) -> Option<&Store> {
+        let replica = self.replica.as_ref().filter(|it| it.standing().is_filled())?;
+        Some(replica.trusted()?.view()).filter(|_| !replica.standing().is_leaving())
     }
 }
 

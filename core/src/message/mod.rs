@@ -5,6 +5,7 @@
 //! which is the fastest check for short messages. The length appears twice, so that a damaged one
 //! is noticed at once. Frames stand back to back in a buffer.
 
+mod backup;
 mod decode;
 mod encode;
 mod eventual;
@@ -28,6 +29,9 @@ use crate::ring::Ack;
 use crate::room::Occupancy;
 use crate::time::{Span, WallTime};
 
+pub(crate) use backup::{
+    BackupAnswer, BackupFailure, BackupOutcome, BackupQuestion, BackupStep, PageHead,
+};
 pub(crate) use decode::{
     decode, is_answer, is_too_long, open_answer, take_entry, take_proto, take_sequence,
 };

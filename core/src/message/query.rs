@@ -7,7 +7,7 @@ use alloc::vec::Vec;
 
 use super::decode::{flag, take_leader, take_ticket};
 use super::encode::{put_leader, put_ticket};
-use super::{QUERY, QUERY_REPLY, Ticket, encode::begin};
+use super::{BackupAnswer, BackupQuestion, QUERY, QUERY_REPLY, Ticket, encode::begin};
 use crate::bytes::{Malformed, Reader, put_bytes, put_u8, put_u32, put_u64, put_u128};
 use crate::ids::{EngineId, Index, Keyspace, Life, NodeId, PartitionId, Term};
 use crate::time::{Instant, Span};
@@ -80,6 +80,8 @@ pub(crate) enum Question<'a> {
         /// Whether its node wants to know the versions of its writes.
         wants_authors: bool,
     },
+    /// A step of a backup.
+    Backup(BackupQuestion),
 }
 
 impl Question<'_> {
@@ -124,6 +126,8 @@ pub(crate) enum Finding<'a> {
     Forwarded { attempt: u64, id: u64, term: Term, version: u64 },
     /// The same for the engine of its client.
     Written { ticket: Ticket, term: Term, version: u64 },
+    /// Answers [`Question::Backup`].
+    Backup(BackupAnswer<'a>),
 }
 
 /// The keys that have changed in a partition between two versions.
@@ -227,6 +231,10 @@ fn put_question(buffer: &mut Vec<u8>, question: &Question<'_>) {
             put_place(buffer, asked, after);
             put_u8(buffer, u8::from(wants_authors));
         }
+        Question::Backup(question) => {
+            put_u8(buffer, 8);
+            question.put(buffer);
+        }
     }
 }
 
@@ -256,6 +264,7 @@ fn take_question<'a>(reader: &mut Reader<'a>) -> Result<Question<'a>, Malformed>
             let (asked, after) = take_place(reader)?;
             Question::Changes { asked, after, wants_authors: flag(reader.u8()?)? }
         }
+        8 => Question::Backup(BackupQuestion::take(reader)?),
         _ => return Err(Malformed),
     })
 }
@@ -323,6 +332,10 @@ pub(super) fn put_query_reply(buffer: &mut Vec<u8>, reply: &QueryReply<'_>) -> u
             put_u64(buffer, term.0);
             put_u64(buffer, version);
         }
+        Finding::Backup(answer) => {
+            put_u8(buffer, 9);
+            answer.put(buffer);
+        }
     }
     start
 }
@@ -372,6 +385,7 @@ pub(super) fn take_query_reply<'a>(reader: &mut Reader<'a>) -> Result<QueryReply
             term: Term(reader.u64()?),
             version: reader.u64()?,
         },
+        9 => Finding::Backup(BackupAnswer::take(reader)?),
         _ => return Err(Malformed),
     };
     Ok(QueryReply { partition, engine, life, finding })

@@ -9,6 +9,7 @@ use super::{
     Memo, Message, Piece, Published, Query, QueryReply, Question, Relay, RequestVote,
     RequestVoteReply, Sequence, SubscriberList, Ticket, UserList, decode,
 };
+use super::{BackupAnswer, BackupFailure, BackupOutcome, BackupQuestion, BackupStep, PageHead};
 use crate::bytes::Malformed;
 use crate::ids::{ClientId, EngineId, Index, Keyspace, Life, NodeId, PartitionId, Term};
 use crate::resp::Proto;
@@ -179,6 +180,18 @@ fn queries_and_their_answers_come_back() {
         }
     }
     check_reply(Finding::LastChange { asked, index: Index(6) });
+    let (backup, shadow, node) = (3, 4, NodeId(2));
+    let step = BackupQuestion { backup, node: Some(node), shadow, step: BackupStep::Read(5) };
+    check_reply(Finding::NotLeader {
+        question: Question::Backup(step),
+        term: Term(1),
+        leader: None,
+    });
+    let head = PageHead { number: 5, now: WallTime(6), skew: -7, is_cut: true, is_last: false };
+    let failed = BackupOutcome::Failed(BackupFailure::Busy);
+    for outcome in [BackupOutcome::Held(8), BackupOutcome::Page(head, b"keys"), failed] {
+        check_reply(Finding::Backup(BackupAnswer { backup, node, shadow, outcome }));
+    }
     check_reply(Finding::Replicas { ticket: TICKET, reached: 2 });
     check_reply(Finding::Elements { series, place, number });
     check_reply(Finding::Received { series, sent: 7, received: 6, answered: 5 });

@@ -140,7 +140,8 @@ impl Replica {
         }
         // An entry that another leader has replaced will never be applied.
         let last = self.eviction.last.min(self.raft.log.last());
-        if !self.serves() || !self.batch.has_place() || is_same_report || last > self.applied {
+        let may_propose = self.serves() && self.batch.has_place() && !self.is_held();
+        if !may_propose || is_same_report || last > self.applied {
             return false;
         }
         let (index, mut operation) = (self.batch_index(), Vec::new());

@@ -268,7 +268,7 @@ impl Replica {
     }
 
     fn may_release(&self) -> bool {
-        self.accepts() && !self.is_proposing()
+        self.accepts() && !self.is_proposing() && !self.is_held()
     }
 
     /// When held commands need a turn, here or in the outbox.

@@ -15,6 +15,7 @@ mod eviction;
 pub(crate) mod forwarding;
 mod freshness;
 mod held;
+mod hold;
 mod moves;
 mod propose;
 mod queries;
@@ -98,6 +99,8 @@ pub(crate) struct Replica {
     channels: channels::Channels,
     blocked: blocking::Blocked,
     held: held::Held,
+    /// The shadows for which backups hold writes back.
+    holds: Vec<u64>,
     touched: Touched,
     /// The last entry with background expiry.
     expiry: Index,
@@ -150,6 +153,7 @@ impl Replica {
             channels: channels::Channels::default(),
             blocked: blocking::Blocked::default(),
             held: held::Held::default(),
+            holds: Vec::new(),
             touched: Touched::default(),
             expiry: Index(0),
             seal_proposed: (Term(0), Epoch(0)),

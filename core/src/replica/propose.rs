@@ -88,6 +88,7 @@ impl Replica {
     pub(crate) fn accept_write(&mut self, request: &Request<'_>, context: &mut Context<'_>) {
         assert!(self.raft.leads(), "only a leader takes writes");
         assert!(!self.batch.is_cut(), "no write joins a batch that is being proposed");
+        debug_assert!(!self.is_held(), "no write passes the hold of a backup");
         if self.batch.waiters.len() >= MOST || self.batch.awaited {
             self.propose_whole(context);
         }

@@ -56,6 +56,7 @@ impl Replica {
             }
             Question::LastChange { asked } => (Question::LastChange { asked }, MOST_HOLD),
             Question::Users { known } => (Question::Users { known }, MOST_HOLD),
+            Question::Backup(_) => unreachable!("the engine answers it"),
             Question::Changes { asked, after, wants_authors } => {
                 if wants_authors {
                     self.authors.want(from, context.now.mono);
@@ -135,7 +136,7 @@ impl Replica {
                 }
                 Finding::LastChange { asked, index: index_of(changes.last()) }
             }
-            Question::Elements { .. } | Question::Received { .. } => {
+            Question::Elements { .. } | Question::Received { .. } | Question::Backup(_) => {
                 unreachable!("others answer it")
             }
         };

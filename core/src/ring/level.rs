@@ -4,8 +4,8 @@
 //! It rises when a command first needs that, and only once all members speak the new level.
 //!
 //! **Invariant: nothing of a level enters a log or a message before the ring has that level.**
-//! Only the report of a node's room goes to each node that has announced its level. It is a hint
-//! that no node stores, so limits hold without a rise.
+//! Only the report of a node's room and the queries of backups go to each node that has announced
+//! their level. No node stores them, so limits and backups work without a rise.
 
 /// What each level adds, from level 1 on. A new level is one more row.
 const FEATURES: &[&str] = &[
@@ -19,6 +19,7 @@ const FEATURES: &[&str] = &[
     "streams",
     "scripts",
     "tracked keys",
+    "backups of one moment",
 ];
 
 /// A level of the protocol. A node that announces none speaks level 0.
@@ -49,6 +50,8 @@ impl Level {
     pub const SCRIPTS: Self = Self::of("scripts");
     /// The level at which leaders list changed keys for `CLIENT TRACKING`.
     pub const TRACKING: Self = Self::of("tracked keys");
+    /// A node that speaks this level answers the queries of backups. The ring need not have it.
+    pub const BACKUPS: Self = Self::of("backups of one moment");
 
     /// The level that adds a feature. A wrong name in a constant does not compile.
     pub const fn of(feature: &str) -> Self {

@@ -7,6 +7,7 @@
 //! made a member, until a committed configuration has removed that node.**
 
 mod change;
+mod chosen;
 mod codec;
 mod eventual;
 mod kind;

@@ -7,6 +7,7 @@
 
 use alloc::boxed::Box;
 use alloc::collections::VecDeque;
+use alloc::sync::Arc;
 use alloc::vec::Vec;
 
 use crate::bytes::{Malformed, Reader, put_bytes, put_u8, put_u32, put_u64};
@@ -53,14 +54,25 @@ impl<'a> Chunk<'a> {
 /// part of it.
 const MOST_VISITED: usize = 16 << 10;
 
+/// The reader of a snapshot.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Owner {
+    /// The replica, for its disk or a follower.
+    Replica,
+    /// A backup, which reads the shadow with this name.
+    Shadow(u64),
+}
+
 /// A snapshot of one keyspace that is in progress.
 #[derive(Debug)]
 pub(super) struct KeyspaceSnapshot {
+    pub(super) owner: Owner,
     /// The first hash that was not read yet; `None` once all are.
     next: Option<u64>,
     saved: Saved,
-    /// The segments of the keyspace if it was cleared since.
-    frozen: Option<Directory>,
+    /// The segments of the keyspace if it was cleared since. Other snapshots may share them.
+    frozen: Option<Arc<Directory>>,
+    mark: Mark,
 }
 
 /// Entries that were copied and not written to a chunk yet.
@@ -91,24 +103,29 @@ struct LargeEntry {
 }
 
 /// The saved entries at one time.
-#[derive(Clone, Copy, Debug)]
-pub(super) struct Mark {
+#[derive(Clone, Copy, Debug, Default)]
+struct Mark {
     small: usize,
     large: usize,
 }
 
 impl KeyspaceSnapshot {
     /// Begins a snapshot of a keyspace as it is after the write `moment`.
-    pub(super) fn new(keyspace: Keyspace, moment: Version) -> Self {
+    pub(super) fn new(owner: Owner, keyspace: Keyspace, moment: Version) -> Self {
         let (small, large) = (Vec::new(), VecDeque::new());
         let saved = Saved { keyspace, moment, small, written: 0, large };
-        Self { next: Some(0), saved, frozen: None }
+        Self { owner, next: Some(0), saved, frozen: None, mark: Mark::default() }
     }
 
     /// Bytes of memory of the snapshot, without the blocks that it shares with the keyspace.
     pub(super) fn memory(&self) -> usize {
         let frozen = self.frozen.iter().flat_map(|directory| &directory.segments);
         self.saved.small.capacity() + frozen.map(|segment| segment.memory().held).sum::<usize>()
+    }
+
+    /// Bytes of the large entries that wait behind the one that is being written.
+    pub(super) fn large_bytes(&self) -> usize {
+        self.saved.large.iter().skip(1).map(|large| large.len).sum()
     }
 
     /// Saves an entry that is about to change, if the snapshot contains it and has not read it yet.
@@ -126,31 +143,26 @@ impl KeyspaceSnapshot {
         unfinished.unwrap_or(0)
     }
 
-    /// The entries that are saved now.
-    pub(super) fn mark(&self) -> Mark {
-        Mark { small: self.saved.small.len(), large: self.saved.large.len() }
+    /// Notes the entries that are saved now.
+    pub(super) fn mark(&mut self) {
+        self.mark = Mark { small: self.saved.small.len(), large: self.saved.large.len() };
     }
 
-    /// Drops the entries saved since a mark, because they have not changed after all.
-    pub(super) fn take_back(&mut self, mark: Mark) {
-        self.saved.small.truncate(mark.small);
-        self.saved.large.truncate(mark.large);
+    /// Drops the entries saved since the mark, because they have not changed after all.
+    pub(super) fn take_back(&mut self) {
+        self.saved.small.truncate(self.mark.small);
+        self.saved.large.truncate(self.mark.large);
     }
 
-    /// Takes over the segments of a keyspace that is cleared. Returns them if the snapshot does not
-    /// need them.
-    pub(super) fn freeze(&mut self, directory: Directory) -> Option<Directory> {
+    /// Keeps the segments of a keyspace that is cleared, if the snapshot needs them.
+    pub(super) fn freeze(&mut self, directory: &Arc<Directory>) {
         // Entries written after an earlier clear are not part of the snapshot.
-        if self.frozen.is_some() {
-            return Some(directory);
-        }
-        self.frozen = Some(directory);
-        None
+        self.frozen.get_or_insert_with(|| directory.clone());
     }
 
     /// Hands over what the snapshot alone still holds.
     pub(super) fn discard(self, waste: &mut Waste) {
-        self.frozen.into_iter().for_each(|directory| waste.add_table(directory));
+        self.frozen.and_then(Arc::into_inner).into_iter().for_each(|it| waste.add_table(it));
         self.saved.large.into_iter().for_each(|large| waste.add(large.value));
     }
 
@@ -166,7 +178,7 @@ impl KeyspaceSnapshot {
                 return false;
             }
             let Some(next) = self.next else { return true };
-            let directory = self.frozen.as_ref().unwrap_or(live);
+            let directory = self.frozen.as_deref().unwrap_or(live);
             self.next = match directory.segment(next) {
                 Some(segment) => self.saved.read_segment(segment, next, chunk),
                 None => None,

@@ -24,6 +24,7 @@ mod pieces;
 mod record;
 mod scan;
 mod segment;
+mod shadow;
 mod slots;
 mod snapshot;
 mod stream;
@@ -49,6 +50,7 @@ pub(crate) use eviction::Candidate;
 pub(crate) use offset::Offset;
 pub(crate) use order::Due;
 pub(crate) use patch::{Baseline, Patch};
+pub(crate) use shadow::ChunkEnd;
 pub use stream::{
     Consumer, ConsumerGroup, Pending, Stream, StreamEdit, StreamEntry, StreamHead, StreamId, Word,
 };
@@ -138,6 +140,8 @@ pub struct Store {
     verifying: usize,
     /// State between two chunks of a snapshot that is being loaded.
     loading: snapshot::Loading,
+    /// The shadows that have begun and not ended.
+    shadows: Vec<u64>,
 }
 
 impl Store {
@@ -172,6 +176,7 @@ impl Store {
             journal: None,
             verifying: 0,
             loading: snapshot::Loading::default(),
+            shadows: Vec::new(),
         }
     }
 
@@ -305,7 +310,7 @@ impl Store {
         let old = core::mem::replace(self, other);
         self.changed = self.all_tables();
         for mut table in old.tables {
-            table.end_snapshot();
+            table.end_snapshots(|_| true);
             table.clear();
             self.tables[0].waste.append(table.waste);
         }

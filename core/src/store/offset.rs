@@ -41,7 +41,7 @@ impl Store {
     }
 
     /// Milliseconds by which the time of the log is ahead of Unix time, as far as the log says.
-    pub(crate) fn skew(&self) -> i64 {
+    pub fn skew(&self) -> i64 {
         self.offset().map_or(0, |offset| offset.millis)
     }
 

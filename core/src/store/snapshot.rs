@@ -26,10 +26,9 @@ use alloc::vec::Vec;
 use crate::bytes::{Malformed, Reader, put_u8, put_u64};
 use crate::ids::Keyspace;
 use crate::store::keyspace_snapshot::{
-    Chunk, KeyspaceSnapshot, PartialEntry, SnapshotItem, take_entry,
+    Chunk, KeyspaceSnapshot, Owner, PartialEntry, SnapshotItem, take_entry,
 };
 use crate::store::segment::Entry;
-use crate::store::table::Table;
 use crate::store::{Store, Version};
 
 /// The format of chunks.
@@ -43,13 +42,13 @@ impl Store {
     pub fn begin_snapshot(&mut self, moment: Version) {
         assert!(!self.snapshot_in_progress(), "only one snapshot can be in progress");
         for (keyspace, table) in (0..).map(Keyspace).zip(&mut self.tables) {
-            table.snapshot = Some(KeyspaceSnapshot::new(keyspace, moment));
+            table.snapshots.push(KeyspaceSnapshot::new(Owner::Replica, keyspace, moment));
         }
     }
 
     /// Whether a snapshot is in progress.
     pub fn snapshot_in_progress(&self) -> bool {
-        self.tables.iter().any(|table| table.snapshot.is_some())
+        self.snapshots_of(Owner::Replica).next().is_some()
     }
 
     /// Appends the next chunk of the snapshot, of at most `budget` bytes, to `out`. Returns true
@@ -57,25 +56,40 @@ impl Store {
     /// chunk.
     pub fn snapshot_chunk(&mut self, out: &mut Vec<u8>, budget: usize) -> bool {
         assert!(self.snapshot_in_progress(), "a snapshot is in progress");
+        self.next_chunk(Owner::Replica, out, budget)
+    }
+
+    /// The snapshots of an owner in the keyspaces that it has not read to their end.
+    pub(super) fn snapshots_of(&self, owner: Owner) -> impl Iterator<Item = &KeyspaceSnapshot> {
+        self.tables.iter().flat_map(|table| &table.snapshots).filter(move |it| it.owner == owner)
+    }
+
+    pub(super) fn next_chunk(&mut self, owner: Owner, out: &mut Vec<u8>, budget: usize) -> bool {
         self.changed = self.all_tables();
         put_u8(out, FORMAT);
-        let first = self.tables.iter().find_map(|table| table.snapshot.as_ref());
+        let first = self.snapshots_of(owner).next();
         put_u64(out, first.map_or(0, KeyspaceSnapshot::remaining) as u64);
         let mut chunk = Chunk::new(out, budget.saturating_sub(HEADER));
         for table in &mut self.tables {
-            let Some(snapshot) = &mut table.snapshot else { continue };
+            let Some(snapshot) = table.snapshots.iter_mut().find(|it| it.owner == owner) else {
+                continue;
+            };
             if !snapshot.write_chunk(&table.directory, &mut chunk, &mut table.waste) {
                 return false;
             }
-            table.end_snapshot();
+            table.end_snapshots(|other| other == owner);
         }
         true
     }
 
     /// Cancels the snapshot.
     pub fn abort_snapshot(&mut self) {
+        self.end_snapshots(Owner::Replica);
+    }
+
+    pub(super) fn end_snapshots(&mut self, owner: Owner) {
         self.changed = self.all_tables();
-        self.tables.iter_mut().for_each(Table::end_snapshot);
+        self.tables.iter_mut().for_each(|table| table.end_snapshots(|other| other == owner));
     }
 
     /// Loads the next chunk of a snapshot into a store that was empty at first. After an error, the

@@ -2,6 +2,7 @@
 //! "Extendible hashing", 1979.)
 
 use alloc::collections::BTreeSet;
+use alloc::sync::Arc;
 use alloc::vec;
 use alloc::vec::Vec;
 
@@ -11,7 +12,7 @@ use crate::store::collection::{Collection, Edit, Layout};
 use crate::store::content::{Body, Content, Kind};
 use crate::store::deadline::Deadline;
 use crate::store::hash::Hasher;
-use crate::store::keyspace_snapshot::KeyspaceSnapshot;
+use crate::store::keyspace_snapshot::{KeyspaceSnapshot, Owner};
 use crate::store::segment::{Entry, Footprint, Segment};
 use crate::store::slots::Slot;
 use crate::store::verify::Verified;
@@ -125,7 +126,7 @@ struct Place {
 pub(super) struct Table {
     pub(super) hasher: Hasher,
     pub(super) directory: Directory,
-    pub(super) snapshot: Option<KeyspaceSnapshot>,
+    pub(super) snapshots: Vec<KeyspaceSnapshot>,
     pub(super) len: u64,
     pub(super) len_expiring: u64,
     pub(super) len_by_kind: [u64; Kind::ALL.len()],
@@ -153,7 +154,7 @@ impl Table {
         Self {
             hasher: Hasher::new(layout.seed, keyspace),
             directory: Directory::new(),
-            snapshot: None,
+            snapshots: Vec::new(),
             len: 0,
             len_expiring: 0,
             len_by_kind: [0; _],
@@ -255,7 +256,7 @@ impl Table {
             return Edited::WrongType;
         }
         let expires_at = value.expires_at;
-        let mark = self.snapshot.as_ref().map(KeyspaceSnapshot::mark);
+        self.snapshots.iter_mut().for_each(KeyspaceSnapshot::mark);
         let (mut changed, mut empty) = (false, false);
         self.change(place, |segment, slot, waste| {
             let offset;
@@ -263,9 +264,7 @@ impl Table {
             offset
         });
         if !changed {
-            if let (Some(snapshot), Some(mark)) = (&mut self.snapshot, mark) {
-                snapshot.take_back(mark);
-            }
+            self.snapshots.iter_mut().for_each(KeyspaceSnapshot::take_back);
             return Edited::Unchanged;
         }
         if empty {
@@ -338,12 +337,9 @@ impl Table {
 
     /// Removes all keys.
     pub(super) fn clear(&mut self) {
-        let directory = core::mem::replace(&mut self.directory, Directory::new());
-        let unused = match &mut self.snapshot {
-            Some(snapshot) => snapshot.freeze(directory),
-            None => Some(directory),
-        };
-        if let Some(directory) = unused {
+        let directory = Arc::new(core::mem::replace(&mut self.directory, Directory::new()));
+        self.snapshots.iter_mut().for_each(|snapshot| snapshot.freeze(&directory));
+        if let Some(directory) = Arc::into_inner(directory) {
             self.waste.add_table(directory);
         }
         self.len = 0;
@@ -362,8 +358,8 @@ impl Table {
     }
 
     pub(super) fn memory(&self) -> usize {
-        let snapshot = self.snapshot.as_ref().map_or(0, KeyspaceSnapshot::memory);
-        self.live_memory() - self.segment_bytes.live + self.segment_bytes.held + snapshot
+        let snapshots: usize = self.snapshots.iter().map(KeyspaceSnapshot::memory).sum();
+        self.live_memory() - self.segment_bytes.live + self.segment_bytes.held + snapshots
     }
 
     pub(super) fn live_memory(&self) -> usize {
@@ -489,16 +485,16 @@ impl Table {
         }
     }
 
-    /// Ends the snapshot in progress, if there is one.
-    pub(super) fn end_snapshot(&mut self) {
-        if let Some(snapshot) = self.snapshot.take() {
+    /// Ends the snapshots of some owners.
+    pub(super) fn end_snapshots(&mut self, ends: impl Fn(Owner) -> bool) {
+        for snapshot in self.snapshots.extract_if(.., |snapshot| ends(snapshot.owner)) {
             snapshot.discard(&mut self.waste);
         }
     }
 
     /// Called before an entry changes: a snapshot in progress may need the old one.
     fn capture(&mut self, place: Place) {
-        if let Some(snapshot) = &mut self.snapshot {
+        for snapshot in &mut self.snapshots {
             let segment = &self.directory.segments[place.at];
             snapshot.capture(place.hash, segment, place.slot.offset);
         }

@@ -55,8 +55,9 @@ use watch_guarantees::WatchedChanges;
 pub use crate::compat::check::*;
 pub use answers::{
     acl_enforced, bounded, cache_is_fresh, delivered, exactly_once, heard, linearizable,
-    one_holder, popped, replay, reply_matches_commit, search, ttl_bounds, unix_time_kept,
-    users_known, wait_is_true, waiter_first, watch_guarantees, whole_answer, whole_transaction,
+    one_holder, one_moment, popped, replay, reply_matches_commit, search, ttl_bounds,
+    unix_time_kept, users_known, wait_is_true, waiter_first, watch_guarantees, whole_answer,
+    whole_transaction,
 };
 pub use cluster::{
     false_suspicion, life_grows, liveness, members_converged, membership_lattice, message_loop,

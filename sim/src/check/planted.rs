@@ -1,6 +1,7 @@
 //! For each planted bug, the checkers that can find it and what brings it out.
 //! `driftless-sim planted` compares this with the checker that did find it.
 
+mod backups;
 mod eventual;
 mod eviction;
 mod moves;
@@ -105,6 +106,7 @@ pub fn all() -> Vec<Planted> {
         streams::STREAMS,
         tracking::TRACKING,
         scripts::SCRIPTS,
+        backups::BACKUPS,
     ];
     let mut all = tables.concat();
     all.sort_by_key(|planted| planted.bug);

@@ -2,6 +2,7 @@
 //! absent in about half of the seeds. A fault that always happens would hide the effects of the
 //! others.
 
+mod backups;
 mod caches;
 mod eventual;
 mod pressure;
@@ -69,6 +70,8 @@ pub mod stream {
     pub const CACHES: u64 = 70;
     /// The random choices of those clients.
     pub const CACHE_CHOICES: u64 = 71;
+    /// Whether clients read backups, and their choices from 1,000 above on.
+    pub const BACKUPS: u64 = 72;
     /// Whether clients use queues.
     pub const QUEUES: u64 = 24;
     /// The random choices of those clients.
@@ -166,6 +169,7 @@ pub fn draw(seed: u64) -> Options {
     eventual::draw(&mut Chance::new(root, stream::EVENTUAL), &mut options);
     pressure::draw(&mut Chance::new(root, stream::PRESSURE), &mut options);
     scripts::draw(&mut Chance::new(root, stream::SCRIPTS), &mut options);
+    backups::draw(&mut Chance::new(root, stream::BACKUPS), &mut options);
     options.recover_every = draw_recover_every(&mut Chance::new(root, stream::CHECKS));
     options
 }
@@ -440,6 +444,7 @@ fn draw_workload(chance: &mut Chance, options: &Options) -> Workload {
         watchers: 0,
         subscribers: 0,
         caches: 0,
+        backups: 0,
         notices: false,
         workers: 0,
         stream: false,

@@ -31,6 +31,7 @@ use crate::check::delivered::Delivered;
 use crate::check::eventual::EventualCheckers;
 use crate::check::heard::Heard;
 use crate::check::one_holder::OneHolder;
+use crate::check::one_moment::OneMoment;
 use crate::check::popped::Popped;
 use crate::check::rings::Rings;
 use crate::check::ttl_bounds::ClockErrors;
@@ -110,6 +111,7 @@ struct Chances {
     extras: Chance,
     channels: Chance,
     caches: Chance,
+    backups: Chance,
     queues: Chance,
     collections: Chance,
     scripts: Chance,
@@ -131,6 +133,7 @@ impl Chances {
             extras: Chance::new(root, stream::EXTRA_CHOICES),
             channels: Chance::new(root, stream::CHANNEL_CHOICES),
             caches: Chance::new(root, stream::CACHE_CHOICES),
+            backups: Chance::new(root, stream::BACKUPS + 1_000),
             queues: Chance::new(root, stream::QUEUE_CHOICES),
             collections: Chance::new(root, stream::COLLECTION_CHOICES),
             scripts: Chance::new(root, stream::SCRIPTS + 1_000),
@@ -224,6 +227,7 @@ pub struct World {
     whole_answer: WholeAnswer,
     heard: Heard,
     caches: CacheIsFresh,
+    one_moment: OneMoment,
     /// Whether the setting asks for events of keys.
     has_events: bool,
     popped: Popped,
@@ -288,6 +292,7 @@ impl World {
             whole_answer: WholeAnswer::default(),
             heard: Heard::default(),
             caches: CacheIsFresh::default(),
+            one_moment: OneMoment::default(),
             has_events: false,
             popped: Popped::default(),
             delivered: Delivered::default(),
@@ -332,6 +337,7 @@ impl World {
             let client = self.add_client();
             self.start_wanting_notices(client);
         }
+        self.add_bankers();
     }
 
     /// Starts the founders, and the clients.

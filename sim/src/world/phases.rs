@@ -271,6 +271,7 @@ impl World {
         self.check_subscribers();
         self.check_caches();
         self.check_queues();
+        self.check_backups();
         self.count_void_changes();
         self.counts.searched = self.checkers.searched();
     }

@@ -8,7 +8,7 @@ use crate::command::connection::acl::Refusals;
 use crate::command::connection::cluster::ClusterFacts;
 use crate::command::connection::config::Settings;
 use crate::command::connection::eventual::{EventualCounts, EventualFacts};
-use crate::command::connection::{SentinelFacts, SlowLog, Spikes};
+use crate::command::connection::{Saves, SentinelFacts, SlowLog, Spikes};
 use crate::ids::{KEYSPACES, NodeId};
 use crate::latency::{Histogram, Times};
 use crate::placement::KeyspaceSet;
@@ -162,6 +162,8 @@ pub struct Facts<'a> {
     pub replicas: Vec<ReplicaFacts>,
     /// Bytes of log on the disk.
     pub log_bytes: u64,
+    /// The backups of the node, if it has a folder for them.
+    pub saves: Option<&'a Saves>,
     /// The keyspaces that are eventual.
     pub eventual_keyspaces: KeyspaceSet,
     /// The eventual replicas that this node holds.
@@ -280,6 +282,7 @@ impl<'a> Facts<'a> {
             log_offset: 0,
             replicas: Vec::new(),
             log_bytes: 0,
+            saves: None,
             eventual_keyspaces: KeyspaceSet::default(),
             eventual: Vec::new(),
             eventual_counts: EventualCounts::default(),

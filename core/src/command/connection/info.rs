@@ -4,7 +4,7 @@ use alloc::string::String;
 use core::fmt::{self, Write as _};
 
 use crate::command::connection::facts::ReplicaFacts;
-use crate::command::connection::{Caller, Facts, VERSION, absent, eventual};
+use crate::command::connection::{Caller, Facts, Saves, VERSION, absent, eventual};
 use crate::command::run::Run;
 use crate::command::spec::category::DANGEROUS;
 use crate::command::spec::flag::{LOADING, STALE};
@@ -176,10 +176,21 @@ fn memory(facts: &Facts<'_>, out: &mut String) -> fmt::Result {
 }
 
 fn persistence(facts: &Facts<'_>, out: &mut String) -> fmt::Result {
+    backups(facts.saves.unwrap_or(&Saves::default()), out)?;
     fields!(out,
         "loading": u8::from(facts.loading),
         "aof_enabled": 1,
         "aof_current_size": facts.log_bytes,
+    )
+}
+
+fn backups(saves: &Saves, out: &mut String) -> fmt::Result {
+    fields!(out,
+        "rdb_bgsave_in_progress": u8::from(saves.is_in_progress()),
+        "rdb_last_save_time": saves.last_s(),
+        "rdb_last_bgsave_status": if saves.error.is_some() { "err" } else { "ok" },
+        "rdb_last_bgsave_time_sec": saves.took_s.map_or(-1, u64::cast_signed),
+        "rdb_saves": saves.written,
     )
 }
 

@@ -4,6 +4,7 @@
 pub(super) mod about;
 mod absent;
 pub(super) mod acl;
+pub(super) mod backup;
 pub(super) mod client;
 pub(super) mod cluster;
 pub(super) mod config;
@@ -30,6 +31,7 @@ use alloc::sync::Arc;
 use alloc::vec::Vec;
 
 pub use acl::{Refusals, put_denied};
+pub use backup::{BackupCommand, Saves};
 pub use client::{KillFilter, ListFilter, NO_SUCH_CLIENT, put_list};
 pub use cluster::{ClusterFacts, NodeAddress, NodeFacts};
 pub use config::{Changes, Settings};
@@ -112,6 +114,8 @@ pub struct Connection {
     pub in_cluster_mode: bool,
     /// Whether the node itself uses it, for clients of other protocols.
     pub within: bool,
+    /// Whether the node uses it for its own work. Then it has all permissions.
+    pub is_of_node: bool,
     /// The channels and patterns that it listens to, each with the number of the command that
     /// subscribed.
     pub subscriptions: ByChannel<u64>,
@@ -196,6 +200,13 @@ pub enum Effect {
     Monitor,
     /// There is no answer yet. Turn tracking on with these options, then answer.
     Track(Box<TrackingOptions>),
+    /// There is no answer yet. Take this step of a backup, then answer.
+    Backup(BackupCommand),
+    /// Ask the driver for a backup.
+    Save {
+        /// Whether the answer is missing, and follows once the backup has ended.
+        waits: bool,
+    },
 }
 
 impl Connection {
@@ -228,6 +239,7 @@ impl Connection {
             buffered: Buffered::default(),
             in_cluster_mode: false,
             within: false,
+            is_of_node: false,
             subscriptions: ByChannel::default(),
             created: now.mono,
             last_used: now.mono,

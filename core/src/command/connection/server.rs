@@ -1,5 +1,6 @@
 //! The other commands on the server: MONITOR, ROLE, SHUTDOWN, TIME, WAIT, and refused ones.
 
+use crate::command::connection::backup::NOTHING_TO_SAVE;
 use crate::command::connection::{Caller, Effect, OPERATOR, ReplicaFacts, container, help};
 use crate::command::run::Run;
 use crate::command::scope::Scope;
@@ -10,11 +11,7 @@ use crate::command::spec::flag::{
 use crate::command::spec::{Argument, Spec};
 use crate::resp::{Args, Reply, put_decimal};
 
-const SAVED: Run = Run::Answer(|_, _, reply| {
-    reply.error(
-        "ERR there is nothing to save: the log has every write; `driftless cli --save FILE` makes a backup",
-    );
-});
+const SAVED: Run = Run::Answer(|_, _, reply| reply.error(NOTHING_TO_SAVE));
 const NOT_REDIS: Run = Run::Answer(|_, _, reply| {
     reply.error("ERR replication of Redis is not supported: this cluster replicates by itself");
 });
@@ -30,9 +27,6 @@ pub(in crate::command) const ROWS: &[Spec] = &[
         "Not supported: nodes shorten the log automatically.",
         "O(1)",
     ),
-    Spec::new("bgsave", -1, SAVED, ADMIN | NOSCRIPT | NO_ASYNC_LOADING)
-        .docs("server", "1.0.0", "Not supported: nodes save every write.", "O(1)")
-        .arguments(&[Argument::word("schedule", "SCHEDULE").optional()]),
     container("debug").docs(
         "server",
         "1.0.0",
@@ -43,12 +37,6 @@ pub(in crate::command) const ROWS: &[Spec] = &[
     Spec::new("debug|sleep", 3, NO_SLEEP, OPERATOR)
         .docs("server", "1.0.0", "Not supported: it would stop the whole node.", "O(1)")
         .arguments(&[Argument::double("seconds")]),
-    Spec::new("lastsave", 1, SAVED, LOADING | STALE | FAST).categories(DANGEROUS).docs(
-        "server",
-        "1.0.0",
-        "Not supported: nodes save every write.",
-        "O(1)",
-    ),
     container("memory").docs(
         "server",
         "4.0.0",
@@ -87,12 +75,6 @@ pub(in crate::command) const ROWS: &[Spec] = &[
     Spec::new("role", 1, Run::Answer(role), NOSCRIPT | LOADING | STALE | FAST)
         .categories(ADMINS | DANGEROUS)
         .docs("server", "2.8.12", "Returns the replication role of the server.", "O(1)"),
-    Spec::new("save", 1, SAVED, ADMIN | NOSCRIPT | NO_ASYNC_LOADING | NO_MULTI).docs(
-        "server",
-        "1.0.0",
-        "Not supported: nodes save every write.",
-        "O(1)",
-    ),
     Spec::new("shutdown", -1, Run::Session(shutdown), OPERATOR | NO_MULTI | ALLOW_BUSY)
         .docs("server", "1.0.0", "Stops the server.", "O(1)")
         .arguments(&[

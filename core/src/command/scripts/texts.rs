@@ -99,7 +99,7 @@ impl Sha {
 
 /// The kinds of keys in the hidden keyspace.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Shelf {
+pub(in crate::command) enum Shelf {
     /// A text of SCRIPT LOAD, by its SHA-1.
     Loaded = 0,
     /// A text of EVAL, by its SHA-1. The oldest ones make room for new texts.
@@ -111,7 +111,7 @@ pub(super) enum Shelf {
 }
 
 impl Shelf {
-    pub(super) fn get<'s>(self, name: &[u8], store: &'s Store) -> Option<Text<'s>> {
+    pub(in crate::command) fn get<'s>(self, name: &[u8], store: &'s Store) -> Option<Text<'s>> {
         self.with_key(name, |key| store.get(key))?.text().ok()
     }
 
@@ -130,7 +130,7 @@ impl Shelf {
     }
 
     /// All names, in order.
-    pub(super) fn names(self, store: &Store) -> Vec<Vec<u8>> {
+    pub(in crate::command) fn names(self, store: &Store) -> Vec<Vec<u8>> {
         let mut names = Vec::new();
         self.each(store, |name, _| names.push(name.to_vec()));
         names.sort_unstable();

@@ -53,6 +53,7 @@ impl Clients {
             messages: context.counts.messages,
             max_staleness: config.timing.max_staleness,
             log_bytes: context.wal.bytes(),
+            saves: self.savers.saves.as_ref(),
             eventual_keyspaces: context.ring.eventual_keyspaces(),
             ..Facts::new(config.node, &self.settings, &self.users.accounts, &self.refusals)
         }

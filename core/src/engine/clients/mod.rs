@@ -1,6 +1,7 @@
 //! The clients of an engine, and their commands on the way in.
 
 mod ack;
+mod backup;
 mod blocking;
 mod census;
 mod change_ring;
@@ -22,6 +23,7 @@ mod raising;
 mod removal;
 mod reshard;
 mod router;
+mod saves;
 mod scripts;
 mod sentinel;
 mod shared_settings;
@@ -40,6 +42,7 @@ use crate::command::{self, CommandId, Scope, Spec, Unresolved};
 use crate::config::EngineConfig;
 use crate::context::{Context, writes};
 use crate::engine::Admission;
+use crate::engine::clients::backup::Backups;
 use crate::engine::clients::blocking::Blocked;
 use crate::engine::clients::census::Census;
 use crate::engine::clients::delays::Delays;
@@ -51,6 +54,7 @@ use crate::engine::clients::raising::Raising;
 use crate::engine::clients::removal::Removals;
 use crate::engine::clients::reshard::Resharding;
 use crate::engine::clients::router::Router;
+use crate::engine::clients::saves::Savers;
 use crate::engine::clients::scripts::Scripts;
 use crate::engine::clients::sentinel::Sentinel;
 use crate::engine::clients::shared_settings::names_shared_setting;
@@ -102,6 +106,8 @@ pub(super) struct Clients {
     pub(super) logins: Logins,
     pub(super) waits: Waits,
     pub(super) blocked: Blocked,
+    pub(super) backups: Backups,
+    pub(super) savers: Savers,
     pub(super) census: Census,
     pub(super) raising: Raising,
     removals: Removals,
@@ -141,6 +147,8 @@ impl Clients {
             logins: Logins::default(),
             waits: Waits::default(),
             blocked: Blocked::default(),
+            backups: Backups::default(),
+            savers: Savers::default(),
             census: Census::default(),
             raising: Raising::default(),
             removals: Removals::default(),
@@ -185,6 +193,8 @@ impl Clients {
         self.review_observer(client, context);
         self.census.client_gone(client);
         self.waits.client_gone(client);
+        self.backups.client_gone(client, partitions, context);
+        self.savers.client_gone(client);
         self.logins.client_gone(client);
         self.room_check.client_gone(client);
         self.scripts.client_gone(client);

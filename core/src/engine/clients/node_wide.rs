@@ -52,10 +52,9 @@ impl Clients {
             }
             return;
         }
-        if let Effect::Track(options) = effect {
+        if matches!(effect, Effect::Track(_) | Effect::Backup(_) | Effect::Save { waits: true }) {
             *context.scratch = bytes;
-            self.tracking.join(ticket, options, context);
-            return self.count_observers();
+            return self.answer_later(effect, asked, context);
         }
         if effect == Effect::Monitor {
             self.monitors.add(ticket);
@@ -79,6 +78,19 @@ impl Clients {
             ask_engines((1..).zip(others), &Asked { agreed, ..*asked }, &mut bytes, context);
         }
         *context.scratch = bytes;
+    }
+
+    /// Passes a command to the part of the engine that will answer it.
+    fn answer_later(&mut self, effect: Effect, asked: &Asked<'_>, context: &mut Context<'_>) {
+        match effect {
+            Effect::Track(options) => {
+                self.tracking.join(asked.ticket, options, context);
+                self.count_observers();
+            }
+            Effect::Backup(command) => self.backups.request(command, asked, context),
+            Effect::Save { .. } => self.savers.wait(asked, context),
+            other => unreachable!("{other:?} has its answer"),
+        }
     }
 
     /// Adds the part of this engine to a command of another engine's client.
@@ -168,7 +180,10 @@ impl Clients {
                     state.closing = true;
                 }
             }
-            Effect::CheckLogin(_) | Effect::Track(_) => unreachable!("it has no answer yet"),
+            Effect::CheckLogin(_) | Effect::Track(_) | Effect::Backup(_) => {
+                unreachable!("it has no answer yet")
+            }
+            Effect::Save { .. } => _ = self.savers.ask(context),
             Effect::ResetSlowLog => self.delays.slow_log.truncate(0),
             Effect::ForgetSpikes(events) => self.delays.spikes.forget(&events),
             Effect::LoginFailed(user) => self.note_failed_login(own, &user, context),
@@ -234,6 +249,8 @@ fn merge_of(spec: &Spec, effect: &Effect) -> Option<Merge> {
         | Effect::ResetSlowLog
         | Effect::ForgetSpikes(_)
         | Effect::Track(_)
+        | Effect::Backup(_)
+        | Effect::Save { .. }
         | Effect::Close
         | Effect::CheckLogin(_)
         | Effect::LoginFailed(_)

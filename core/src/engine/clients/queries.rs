@@ -5,11 +5,11 @@ use core::hint::cold_path;
 
 use crate::config::planted;
 use crate::context::{Context, Origin};
-use crate::engine::clients::Clients;
 use crate::engine::clients::questions::Place;
+use crate::engine::clients::{Clients, backup};
 use crate::engine::partitions::Partitions;
 use crate::ids::{NodeId, Term};
-use crate::message::{self, Finding, Message, Query, QueryReply, Question};
+use crate::message::{self, BackupQuestion, Finding, Message, Query, QueryReply, Question};
 
 impl Partitions {
     /// Sends a query to the leader of its partition. It may get lost: the sender asks again.
@@ -19,6 +19,10 @@ impl Partitions {
         if engine != context.config.engine {
             let handoffs = &mut context.out.handoffs;
             return message::send(handoffs, engine.0.into(), &Message::Query(*query));
+        }
+        if let Question::Backup(BackupQuestion { node: Some(node), .. }) = query.question {
+            context.need(node);
+            return self.ask_node(node, query, context);
         }
         if let Some(eventual) = self.touch_eventual(id) {
             return eventual.ask(query, context);
@@ -32,9 +36,19 @@ impl Partitions {
             _ => partition.outbox.whom_to_ask(id, context).map(|(node, _)| node),
         };
         if let Some(leader) = leader.filter(|leader| *leader != me) {
-            let query = Query { life: context.life, ..*query };
-            message::send(&mut context.out.sends, leader.0, &Message::Query(query));
+            self.ask_node(leader, query, context);
         }
+    }
+
+    fn ask_node(&mut self, node: NodeId, query: &Query<'_>, context: &mut Context<'_>) {
+        if node == context.config.node {
+            return self.on_query(node, query, context);
+        }
+        if matches!(query.question, Question::Backup(_)) && !backup::is_spoken_by(node, context) {
+            return;
+        }
+        let query = Query { life: context.life, ..*query };
+        message::send(&mut context.out.sends, node.0, &Message::Query(query));
     }
 
     /// Takes a query from a node, perhaps this one.
@@ -44,6 +58,9 @@ impl Partitions {
         query: &Query<'_>,
         context: &mut Context<'_>,
     ) {
+        if let Question::Backup(question) = query.question {
+            return self.on_backup_question(from, query, question, context);
+        }
         let id = query.partition;
         if let Some(eventual) = self.touch_eventual(id) {
             return eventual.on_query(from, query, context);
@@ -151,6 +168,7 @@ impl Clients {
                 Finding::Written { ticket, term, version } => {
                     self.tracking.note_author(reply.partition, ticket, (term, version), context);
                 }
+                Finding::Backup(answer) => self.backups.take(reply.partition, &answer, context),
                 // The part will ask again.
                 Finding::NotLeader { .. } => {}
                 Finding::Forwarded { .. } => unreachable!("the engine of its partition takes it"),

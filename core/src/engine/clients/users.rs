@@ -249,7 +249,7 @@ impl Users {
         if account.user.may_do_all() {
             return None;
         }
-        account.user.check(spec, args).err().map(Bar::Denied)
+        account.user.check(spec, args).err().filter(|_| !connection.is_of_node).map(Bar::Denied)
     }
 
     /// The error for a command that has waited, if its user has lost the right to it meanwhile.

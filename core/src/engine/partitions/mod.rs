@@ -5,6 +5,7 @@ mod events;
 pub(super) mod leads;
 mod partition;
 pub(super) mod rebalance;
+mod shadows;
 pub(super) mod verify;
 
 use alloc::boxed::Box;
@@ -41,6 +42,7 @@ pub(super) struct Partitions {
     timers: BTreeSet<(Instant, PartitionId)>,
     /// Bytes of log that the room on the disk allows.
     log_limit: u64,
+    pub(super) shadows: shadows::Shadows,
 }
 
 impl Partitions {

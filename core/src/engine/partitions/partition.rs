@@ -9,6 +9,7 @@ use crate::engine::partitions::leads::Leadership;
 use crate::eventual::EventualPartition;
 use crate::ids::{Epoch, NodeId, PartitionId};
 use crate::replica::{Outbox, Replica};
+use crate::store::Store;
 use crate::time::{Instant, Span};
 
 /// How often the stay of a partition doubles, at most.
@@ -86,6 +87,16 @@ impl Partition {
     fn note_leader(&mut self) -> [Option<Leadership>; 2] {
         let now = self.replica.as_ref().and_then(|replica| Leadership::of(replica.raft()));
         [core::mem::replace(&mut self.known, now.clone()), now]
+    }
+
+    /// The keys of its eventual replica, if that serves.
+    pub(super) fn view(&self) -> Option<&Store> {
+        self.eventual.as_ref()?.view()
+    }
+
+    /// Whether it has a leader here that takes commands, or an eventual replica that does.
+    pub(super) fn serves(&self) -> bool {
+        self.replica.as_ref().is_some_and(Replica::serves) || self.view().is_some()
     }
 
     /// Whether commands wait for its leader, or for an eventual replica.

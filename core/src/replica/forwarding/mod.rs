@@ -54,7 +54,8 @@ pub(crate) fn dispatch(
     let accepts = replica.serves();
     let accepts = planted!(accepts, context.config.bug, ReadsAfterOrder => accepts || reads);
     // Commands in the outbox came before this one.
-    let is_next = accepts && outbox.is_empty() && !(write && replica.is_proposing());
+    let is_next =
+        accepts && outbox.is_empty() && !(write && (replica.is_proposing() || replica.is_held()));
     if replica.holds(request, is_next, context) {
         return;
     }
@@ -91,6 +92,7 @@ pub(crate) fn receive(
         Fate::NotLeader
     } else if replica.busy(context.config, writes(spec)) && !replica.awaits(from, spec)
         || context.clogged(from)
+        || replica.is_held() && writes(spec)
         || !replica.serves()
         // Its node has waited for the level, and this one has not heard of it yet.
         || command::may_multiply(spec) && context.may_rise_to(Level::BOUNDED) && command::multiplies(spec, &args)

@@ -132,7 +132,8 @@ impl Outbox {
             // It withholds answers. So all commands are sent again, even if it remains the leader.
             self.target = None;
         }
-        if self.queue.is_empty() || !replica.serves() || replica.is_proposing() {
+        if self.queue.is_empty() || !replica.serves() || replica.is_proposing() || replica.is_held()
+        {
             return;
         }
         let (node, life) = (context.config.node, context.life);

@@ -8,6 +8,7 @@ pub mod exactly_once;
 pub mod heard;
 pub mod linearizable;
 pub mod one_holder;
+pub mod one_moment;
 pub mod popped;
 pub mod replay;
 pub mod reply_matches_commit;

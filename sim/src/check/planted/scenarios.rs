@@ -51,4 +51,5 @@ pub(super) const IN_SCENARIOS: &[Planted] = &[
     in_scenario!(UncleanByMajority, "accepted_loss_waits_for_a_copy_that_is_cut_off"),
     in_scenario!(UncleanElectsAnyCopy, "accepted_loss_elects_the_best_of_five"),
     in_scenario!(UncleanWithoutNeed, "accepted_loss_does_nothing_beside_a_majority"),
+    in_scenario!(LapsedHoldCounts, "a_backup_outlasts_its_hold"),
 ];

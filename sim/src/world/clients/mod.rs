@@ -1,6 +1,7 @@
 //! Clients: their connections, commands and timeouts.
 
 mod answers;
+mod backups;
 mod caches;
 mod collections;
 mod contention;
@@ -72,6 +73,8 @@ pub(super) struct Client {
     pub(super) notices: Option<Vec<[u16; 2]>>,
     /// Its connection, if it caches keys.
     cache: Option<caches::Cache>,
+    /// Its task, if it reads backups or makes transfers.
+    banker: Option<backups::Banker>,
     /// Whether it uses queues.
     pub(super) works: bool,
     /// What it does in eventual keyspaces, if it uses them.
@@ -156,6 +159,7 @@ impl World {
             listens: false,
             notices: None,
             cache: None,
+            banker: None,
             works: false,
             eventual: None,
             keyspace: Keyspace(0),
@@ -268,7 +272,8 @@ impl World {
         };
         let text: Vec<String> = words.iter().map(shown).collect();
         self.send_command(client, &parts, operations, text.join(" "));
-        let on_answer = self.on_stream_answer(words);
+        let on_answer =
+            self.on_bank_answer(client, words).unwrap_or_else(|| self.on_stream_answer(words));
         self.clients[client].pending.back_mut().expect("it was just sent").on_answer = on_answer;
     }
 
@@ -281,6 +286,9 @@ impl World {
     pub(super) fn client_acts(&mut self, client: usize) {
         if self.clients[client].cache.is_some() {
             return self.cache_acts(client);
+        }
+        if self.clients[client].banker.is_some() {
+            return self.banker_acts(client);
         }
         if self.clients[client].listens {
             return self.subscriber_acts(client);

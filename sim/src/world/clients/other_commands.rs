@@ -30,6 +30,8 @@ pub(in crate::world) enum OnAnswer {
     Subscribed(&'static str, bool),
     /// It concerns the cache of the client.
     Cache(super::caches::CacheAnswer),
+    /// It concerns accounts or a backup.
+    Bank(super::backups::BankAnswer),
     /// The element with this number was pushed.
     Pushed(usize),
     /// The client gets an element, if there is one.
@@ -150,6 +152,7 @@ impl World {
             OnAnswer::Undone => self.undone(answer),
             OnAnswer::Items => self.check_bounded(answer),
             OnAnswer::Cache(meaning) => self.cache_answered(client, meaning, answer),
+            OnAnswer::Bank(meaning) => self.bank_answered(client, meaning, answer),
             OnAnswer::FieldSet => self.check_field(answer),
             OnAnswer::Prepared => self.prepared(client, failed),
             OnAnswer::Eventual { id, .. } => self.eventual_answered(client, id, answer),

@@ -107,6 +107,9 @@ impl World {
             self.trace.note(self.now, format_args!("{name} hears {}", super::reply::show(answer)));
             return true;
         }
+        if self.clients[client].banker.is_some() {
+            return self.take_page(client, answer);
+        }
         if self.clients[client].cache.is_some() {
             return self.take_invalidation(client, answer);
         }

@@ -1,0 +1,252 @@
+//! BACKUP: a client reads all keys of the cluster as they were at one moment.
+//!
+//! * `run`: the engine of the client takes the moment, and fetches the pages.
+//! * `part`: its questions to one partition.
+//! * `partitions::shadows`: the answers of the partitions.
+
+mod part;
+mod run;
+
+use alloc::collections::BTreeMap;
+use alloc::format;
+use alloc::string::String;
+use core::hint::cold_path;
+
+use crate::command::connection::BackupCommand;
+use crate::context::Context;
+use crate::engine::clients::Asked;
+use crate::engine::partitions::Partitions;
+use crate::ids::{ClientId, NodeId, PartitionId};
+use crate::message::{BackupAnswer, Ticket};
+use crate::resp::{Proto, Reply};
+use crate::ring::{Level, Ring};
+use crate::time::{Instant, Span};
+
+use run::Run;
+
+/// How long a client may wait between two pages, in multiples of the patience.
+const STALL: u64 = 12;
+/// Time between two checks whether the earlier commands of a client are answered.
+const CHECK_EVERY: Span = Span::millis(5);
+
+const RUNS: &str = "ERR this connection has a backup already: read it to its end";
+const NONE: &str = "ERR this connection has no backup: send BACKUP BEGIN first";
+
+/// The backups of the clients of one engine.
+#[derive(Debug, Default)]
+pub(in crate::engine) struct Backups {
+    readers: BTreeMap<ClientId, Reader>,
+    /// When one of them needs a turn.
+    due: Option<Instant>,
+}
+
+/// A client with a backup.
+#[derive(Debug)]
+struct Reader {
+    state: State,
+    /// Its command that has no answer yet.
+    command: Option<(BackupCommand, Ticket, Proto)>,
+    /// When it last waited for an answer.
+    heard_at: Instant,
+}
+
+#[derive(Debug)]
+enum State {
+    /// There is no backup, or it waits for earlier commands of the client.
+    Idle,
+    Running(Run),
+    /// The client has not heard of this cause yet.
+    Failed(String),
+}
+
+impl Backups {
+    /// When a turn is needed even if nothing arrives.
+    pub(in crate::engine) fn wake(&self) -> Option<Instant> {
+        self.due
+    }
+
+    /// BACKUP BEGIN and BACKUP NEXT. Later commands of the client wait for the answer.
+    pub(super) fn request(
+        &mut self,
+        command: BackupCommand,
+        asked: &Asked<'_>,
+        context: &mut Context<'_>,
+    ) {
+        let (Asked { ticket, proto, .. }, now) = (*asked, context.now.mono);
+        let state = self.readers.get(&ticket.client).map(|reader| &reader.state);
+        match (command, state) {
+            (BackupCommand::Begin, Some(State::Running(_))) => {
+                return context.reply(ticket, proto, |reply| reply.error(RUNS));
+            }
+            (BackupCommand::Begin, _) if let Some(refusal) = older_node(context) => {
+                return context.reply(ticket, proto, |reply| reply.error(&refusal));
+            }
+            (BackupCommand::Begin, _) => {
+                let reader = Reader { state: State::Idle, command: None, heard_at: now };
+                self.readers.insert(ticket.client, reader);
+            }
+            (BackupCommand::Next, _) => {}
+        }
+        let Some(reader) = self.readers.get_mut(&ticket.client) else {
+            return context.reply(ticket, proto, |reply| reply.error(NONE));
+        };
+        reader.command = Some((command, ticket, proto));
+        context.sessions.client_mut(ticket.client).expect("it has just asked").held = true;
+        self.due = Some(now);
+    }
+
+    pub(super) fn client_gone(
+        &mut self,
+        client: ClientId,
+        partitions: &mut Partitions,
+        context: &mut Context<'_>,
+    ) {
+        if let Some(mut reader) = self.readers.remove(&client) {
+            reader.change_to(State::Idle, partitions, context);
+        }
+    }
+
+    /// Takes the answer of a partition.
+    pub(super) fn take(
+        &mut self,
+        partition: PartitionId,
+        answer: &BackupAnswer<'_>,
+        context: &Context<'_>,
+    ) {
+        for reader in self.readers.values_mut() {
+            if let State::Running(run) = &mut reader.state
+                && run.id == answer.backup
+            {
+                run.take(partition, answer, context.now.mono);
+                self.due = Some(context.now.mono);
+            }
+        }
+    }
+
+    /// Answers clients, and asks partitions.
+    #[inline]
+    pub(in crate::engine) fn go_on(
+        &mut self,
+        partitions: &mut Partitions,
+        context: &mut Context<'_>,
+    ) {
+        if self.due.is_none_or(|due| due > context.now.mono) {
+            return;
+        }
+        cold_path();
+        let mut due = None;
+        self.readers.retain(|_, reader| {
+            due = due.into_iter().chain(reader.go_on(partitions, context)).min();
+            reader.command.is_some() || !matches!(reader.state, State::Idle)
+        });
+        self.due = due;
+    }
+}
+
+impl Reader {
+    /// Returns when it needs the next turn.
+    fn go_on(&mut self, partitions: &mut Partitions, context: &mut Context<'_>) -> Option<Instant> {
+        if let (State::Idle, Some((_, ticket, _))) = (&self.state, self.command) {
+            if !context.sessions.is_first(ticket) {
+                return Some(context.now.mono.plus(CHECK_EVERY));
+            }
+            self.state = State::Running(Run::begin(context));
+        }
+        let due = self.run(partitions, context).unwrap_or_else(|cause| {
+            self.change_to(State::Failed(cause), partitions, context);
+            None
+        });
+        if let (State::Failed(cause), Some(_)) = (&self.state, self.command) {
+            let text = format!("TRYAGAIN The backup has failed: {cause}");
+            answer(&mut self.command, context, |reply| reply.error(&text));
+            self.state = State::Idle;
+        }
+        due
+    }
+
+    /// Answers the client if that is possible, and asks the partitions.
+    fn run(
+        &mut self,
+        partitions: &mut Partitions,
+        context: &mut Context<'_>,
+    ) -> Result<Option<Instant>, String> {
+        let State::Running(run) = &mut self.state else { return Ok(None) };
+        run.advance(context)?;
+        let (now, ring) = (context.now.mono, context.ring);
+        match self.command.map(|(command, ..)| command) {
+            Some(BackupCommand::Begin) if let Some(keys) = run.keys() => {
+                answer(&mut self.command, context, |reply| put_moment(keys, ring, reply));
+            }
+            Some(BackupCommand::Next) if run.has_page() => {
+                answer(&mut self.command, context, |reply| run.put_page(reply));
+                run.turn_page(partitions, context);
+                run.advance(context)?;
+            }
+            Some(BackupCommand::Next) if run.is_complete() => {
+                answer(&mut self.command, context, put_end);
+                self.state = State::Idle;
+                return Ok(None);
+            }
+            Some(_) => {}
+            None => {
+                let stall = Span(STALL * context.config.timing.patience.0);
+                if now.since(self.heard_at) >= stall {
+                    return Err("its client has not asked for the next page in time".into());
+                }
+                return run.ask(partitions, context);
+            }
+        }
+        self.heard_at = now;
+        run.ask(partitions, context)
+    }
+
+    /// Frees the partitions of its backup, if it has one.
+    fn change_to(&mut self, state: State, partitions: &mut Partitions, context: &mut Context<'_>) {
+        if let State::Running(run) = core::mem::replace(&mut self.state, state) {
+            run.end(partitions, context);
+        }
+    }
+}
+
+/// Whether a node can read the queries of backups.
+pub(super) fn is_spoken_by(node: NodeId, context: &Context<'_>) -> bool {
+    let level = context.peers.level(node).max(Some(context.ring.level()));
+    level >= Some(Level::BACKUPS) || context.ring.is_fixed()
+}
+
+/// The error that names a running member which is too old. It may come to lead any partition.
+fn older_node(context: &Context<'_>) -> Option<String> {
+    let runs = |node| context.peers.level(node).is_some() && context.seems_alive(node);
+    let mut others = context.ring.nodes().filter(|node| *node != context.config.node);
+    let NodeId(older) = others.find(|node| runs(*node) && !is_spoken_by(*node, context))?;
+    Some(format!("ERR node {older} is too old for {}: upgrade it", Level::BACKUPS.feature()))
+}
+
+/// Answers the command of a reader, and lets the next one in.
+fn answer(
+    command: &mut Option<(BackupCommand, Ticket, Proto)>,
+    context: &mut Context<'_>,
+    write: impl FnOnce(&mut Reply<'_>),
+) {
+    let (_, ticket, proto) = command.take().expect("a command waits");
+    context.sessions.client_mut(ticket.client).expect("readers leave with their clients").held =
+        false;
+    context.reply(ticket, proto, write);
+}
+
+/// The answer after the last page.
+fn put_end(reply: &mut Reply<'_>) {
+    reply.null();
+}
+
+/// The answer to BACKUP BEGIN: the number of keys, and the settings of the ring.
+fn put_moment(keys: u64, ring: &Ring, reply: &mut Reply<'_>) {
+    let settings = ring.chosen_settings();
+    reply.array(2);
+    reply.count(keys);
+    reply.array(2 * settings.len());
+    for (name, value) in settings {
+        reply.bulk(name.as_bytes());
+        reply.bulk(value.as_bytes());
+    }
+}

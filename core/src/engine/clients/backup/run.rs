@@ -1,0 +1,160 @@
+//! One backup of one client: takes the moment, then hands out the pages.
+//!
+//! **Invariant: no partition is released before all are held, and no page leaves before all are
+//! released.** So all shadows were the state of their partitions at one moment.
+
+use alloc::collections::VecDeque;
+use alloc::format;
+use alloc::string::String;
+
+use super::part::{Part, Stage};
+use crate::config::planted;
+use crate::context::Context;
+use crate::engine::partitions::Partitions;
+use crate::ids::{NodeId, PartitionId};
+use crate::message::{BackupAnswer, BackupFailure, BackupStep};
+use crate::placement::Partitioning;
+use crate::resp::Reply;
+use crate::time::Instant;
+
+/// Partitions that have a page on its way or waiting. More hide more of the latency.
+const WINDOW: usize = 8;
+
+/// A backup.
+#[derive(Debug)]
+pub(super) struct Run {
+    pub(super) id: u64,
+    /// The partitions with pages left. They take turns, so that each shadow soon gets rid of the
+    /// old values that it keeps.
+    parts: VecDeque<Part>,
+    has_moment: bool,
+    /// The first failure that a partition has reported.
+    failure: Option<String>,
+}
+
+impl Run {
+    pub(super) fn begin(context: &mut Context<'_>) -> Self {
+        let eventual = context.ring.eventual_partitioning();
+        let ids = [context.partitioning]
+            .into_iter()
+            .chain(eventual)
+            .flat_map(Partitioning::each_partition);
+        let parts = ids.map(|id| Part::new(id, context)).collect();
+        Self { id: context.chance.bits(), parts, has_moment: false, failure: None }
+    }
+
+    /// The number of keys, once the moment is taken.
+    pub(super) fn keys(&self) -> Option<u64> {
+        self.has_moment.then(|| self.parts.iter().map(|part| part.keys).sum())
+    }
+
+    /// Takes the answer of a partition.
+    pub(super) fn take(&mut self, partition: PartitionId, answer: &BackupAnswer<'_>, now: Instant) {
+        let part = self.parts.iter_mut().find(|part| part.partition == partition);
+        if let Some(Err(failure)) = part.map(|part| part.take(answer, now)) {
+            self.failure.get_or_insert_with(|| explain(failure, partition, answer.node));
+        }
+    }
+
+    /// Begins the next stage where that is possible. `Err` says why the backup has failed.
+    pub(super) fn advance(&mut self, context: &Context<'_>) -> Result<(), String> {
+        self.failure.take().map_or(Ok(()), Err)?;
+        let now = context.now.mono;
+        let least = self.parts.iter().map(Part::stage).min();
+        let all_held =
+            planted!(least == Some(Stage::Held), context.config.bug, ReleasedOneByOne => true);
+        self.has_moment |= least >= Some(Stage::Readable);
+        for (place, part) in self.parts.iter_mut().enumerate() {
+            if least == Some(Stage::Ready) {
+                part.go(Stage::Ready, Stage::Holding, now);
+            }
+            if all_held {
+                part.go(Stage::Held, Stage::Releasing, now);
+            }
+            if self.has_moment && place < WINDOW {
+                part.go(Stage::Readable, Stage::Reading, now);
+            }
+        }
+        Ok(())
+    }
+
+    /// Asks the partitions. Returns when to go on, or why the backup has failed.
+    pub(super) fn ask(
+        &mut self,
+        partitions: &mut Partitions,
+        context: &mut Context<'_>,
+    ) -> Result<Option<Instant>, String> {
+        let mut due = None;
+        for part in &mut self.parts {
+            let (PartitionId(number), gives_up_at) = (part.partition, part.gives_up_at(context));
+            if !context.ring.has(part.partition) {
+                return Err(format!("other partitions have replaced partition {number}"));
+            }
+            if gives_up_at.is_some_and(|at| at <= context.now.mono) {
+                return Err(format!("partition {number} does not answer in time"));
+            }
+            let again = part.ask(self.id, partitions, context);
+            due = [due, again, gives_up_at].into_iter().flatten().min();
+        }
+        Ok(due)
+    }
+
+    /// Whether all pages have left.
+    pub(super) fn is_complete(&self) -> bool {
+        self.parts.is_empty()
+    }
+
+    /// Whether the next page is here.
+    pub(super) fn has_page(&self) -> bool {
+        self.parts.front().is_some_and(|part| part.stage() == Stage::Read)
+    }
+
+    /// Writes the next page: the time of its log, the skew of that time, and the chunk.
+    pub(super) fn put_page(&self, reply: &mut Reply<'_>) {
+        assert!(self.has_moment && self.has_page(), "only pages of the moment leave");
+        let Part { head, chunk, .. } = &self.parts[0];
+        reply.array(3);
+        reply.count(head.now.0);
+        reply.integer(head.skew);
+        reply.bulk(chunk);
+    }
+
+    /// Goes on to the next page. The pages of a large value follow each other.
+    pub(super) fn turn_page(&mut self, partitions: &mut Partitions, context: &mut Context<'_>) {
+        let mut part = self.parts.pop_front().expect("its page has just left");
+        part.chunk = <_>::default();
+        part.go(Stage::Read, Stage::Readable, context.now.mono);
+        if part.head.is_last {
+            part.send(self.id, BackupStep::End, partitions, context);
+        } else if part.head.is_cut {
+            self.parts.push_front(part);
+        } else {
+            self.parts.push_back(part);
+        }
+    }
+
+    /// Frees the partitions. If that message is lost, they free themselves a little later.
+    pub(super) fn end(self, partitions: &mut Partitions, context: &mut Context<'_>) {
+        for part in &self.parts {
+            part.send(self.id, BackupStep::End, partitions, context);
+        }
+    }
+}
+
+fn explain(
+    failure: BackupFailure,
+    PartitionId(partition): PartitionId,
+    NodeId(node): NodeId,
+) -> String {
+    match failure {
+        BackupFailure::Deposed => format!("partition {partition} has changed its leader"),
+        BackupFailure::Lapsed => {
+            format!("partition {partition} could not hold its writes back for longer")
+        }
+        BackupFailure::Gone => format!("node {node} has lost its copy of partition {partition}"),
+        BackupFailure::Memory => {
+            format!("node {node} has no memory for the values that changed meanwhile")
+        }
+        BackupFailure::Busy => format!("partition {partition} serves too many backups"),
+    }
+}

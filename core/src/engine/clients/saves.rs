@@ -1,0 +1,79 @@
+//! SAVE and BGSAVE: the driver writes the backups, and this engine passes the wishes on.
+
+use alloc::vec::Vec;
+use core::hint::cold_path;
+
+use crate::command::connection::Saves;
+use crate::context::Context;
+use crate::engine::clients::Asked;
+use crate::ids::ClientId;
+use crate::message::Ticket;
+use crate::resp::Proto;
+
+/// The backups of the node, and the clients that wait for one.
+#[derive(Debug, Default)]
+pub(in crate::engine) struct Savers {
+    /// The last report of the driver. `None`: the node has no folder for backups.
+    pub(super) saves: Option<Saves>,
+    waiting: Vec<Saver>,
+}
+
+/// A client that has sent SAVE.
+#[derive(Debug)]
+struct Saver {
+    ticket: Ticket,
+    proto: Proto,
+    /// The number of its backup, once its earlier commands are answered.
+    attempt: Option<u64>,
+}
+
+impl Savers {
+    /// Asks the driver for a backup. Returns the number of the first one that begins from now on.
+    pub(super) fn ask(&mut self, context: &mut Context<'_>) -> u64 {
+        let saves = self.saves.as_mut().expect("the command has looked for a folder");
+        context.out.save = true;
+        saves.is_wanted = true;
+        saves.begun + 1
+    }
+
+    /// SAVE. Later commands of the client wait for the answer.
+    pub(super) fn wait(
+        &mut self,
+        &Asked { ticket, proto, .. }: &Asked<'_>,
+        context: &mut Context<'_>,
+    ) {
+        context.sessions.client_mut(ticket.client).expect("it has just asked").held = true;
+        self.waiting.push(Saver { ticket, proto, attempt: None });
+    }
+
+    pub(super) fn client_gone(&mut self, client: ClientId) {
+        self.waiting.retain(|saver| saver.ticket.client != client);
+    }
+
+    /// Asks for a backup once it would have all earlier writes of its client.
+    #[inline]
+    pub(in crate::engine) fn end_turn(&mut self, context: &mut Context<'_>) {
+        for at in 0..self.waiting.len() {
+            cold_path();
+            let Saver { ticket, attempt, .. } = self.waiting[at];
+            if attempt.is_none() && context.sessions.is_first(ticket) {
+                self.waiting[at].attempt = Some(self.ask(context));
+            }
+        }
+    }
+
+    /// Takes a report of the driver, and answers the clients whose backup has ended.
+    pub(in crate::engine) fn note(&mut self, saves: &Saves, context: &mut Context<'_>) {
+        let has_ended = |saver: &mut Saver| saver.attempt.is_some_and(|it| it <= saves.ended);
+        for Saver { ticket, proto, .. } in self.waiting.extract_if(.., has_ended) {
+            context.sessions.client_mut(ticket.client).expect("it would have left").held = false;
+            context.reply(ticket, proto, |reply| match &saves.error {
+                Some(cause) => {
+                    reply.error_bytes(&[b"ERR the backup has failed: ", cause.as_bytes()]);
+                }
+                None => reply.ok(),
+            });
+        }
+        self.saves = Some(saves.clone());
+    }
+}

@@ -1,0 +1,260 @@
+//! The partitions' side of backups: answers their queries, and keeps their shadows.
+//!
+//! **Invariant: a backup that stops asking costs nothing for long.** A hold ends after
+//! [`EngineConfig::longest_hold`](crate::config::EngineConfig::longest_hold), and a shadow after
+//! [`KEPT_FOR`] patiences without a question.
+
+mod scan;
+mod shadow;
+
+use alloc::collections::BTreeMap;
+use core::hint::cold_path;
+
+use crate::context::Context;
+use crate::engine::partitions::Partitions;
+use crate::engine::partitions::partition::Partition;
+use crate::ids::{NodeId, PartitionId, Term};
+use crate::message::{
+    BackupAnswer, BackupFailure, BackupOutcome, BackupQuestion, BackupStep, Finding, Query,
+    Question,
+};
+use crate::time::{Instant, Span};
+
+use shadow::Shadow;
+
+/// Backups that a partition serves at once. Each may keep a copy of every changed value.
+const MOST_BACKUPS: usize = 8;
+/// How long a shadow outlasts the last question, in multiples of the patience.
+const KEPT_FOR: u64 = 3;
+/// Shadows may always take this part of a node's limit of memory, even if keys fill the rest.
+const MEMORY_PART: u64 = 8;
+
+/// The shadows in the partitions of one engine, by partition and backup.
+#[derive(Debug, Default)]
+pub(in crate::engine) struct Shadows {
+    all: BTreeMap<(PartitionId, u64), Served>,
+    /// When the next hold ends by itself. A shadow that waits for its leader needs a look at least
+    /// in each turn, so then this is set too.
+    due: Option<Instant>,
+}
+
+/// A shadow, and its last question.
+#[derive(Debug)]
+struct Served {
+    shadow: Shadow,
+    asker: Asker,
+    asked_at: Instant,
+}
+
+/// A question of a backup, and the node that waits for the answer.
+#[derive(Clone, Copy, Debug)]
+struct Asker {
+    node: NodeId,
+    query: Query<'static>,
+    backup: u64,
+}
+
+impl Asker {
+    fn answer(&self, shadow: u64, outcome: BackupOutcome<'_>, context: &mut Context<'_>) {
+        let answer =
+            BackupAnswer { backup: self.backup, node: context.config.node, shadow, outcome };
+        context.answer_query(self.node, &self.query.reply(Finding::Backup(answer)));
+    }
+
+    /// Names the leader, as far as a partition knows it.
+    fn redirect(&self, partition: Option<&Partition>, context: &mut Context<'_>) {
+        let raft = partition.and_then(|it| Some(it.replica.as_ref()?.raft()));
+        let (term, leader) = raft.map_or((Term(0), None), |raft| (raft.term(), raft.leader()));
+        let finding = Finding::NotLeader { question: self.query.question, term, leader };
+        context.answer_query(self.node, &self.query.reply(finding));
+    }
+}
+
+impl Served {
+    /// Gives up a shadow, and tells its backup.
+    fn fail(
+        &mut self,
+        failure: BackupFailure,
+        partition: Option<&mut Partition>,
+        context: &mut Context<'_>,
+    ) {
+        self.shadow.fail(failure, partition);
+        self.asker.answer(self.shadow.id, BackupOutcome::Failed(failure), context);
+    }
+}
+
+impl Shadows {
+    /// When a turn is needed even if nothing arrives.
+    pub(in crate::engine) fn wake(&self) -> Option<Instant> {
+        self.due
+    }
+
+    /// Answers a question before there is a shadow, or begins one.
+    fn begin(
+        &mut self,
+        step: BackupStep,
+        asker: Asker,
+        partition: &mut Partition,
+        context: &mut Context<'_>,
+    ) {
+        let id = partition.id;
+        let others = self.all.range((id, 0)..=(id, u64::MAX));
+        if others.filter(|(_, other)| other.shadow.failure().is_none()).count() >= MOST_BACKUPS {
+            asker.answer(0, BackupOutcome::Failed(BackupFailure::Busy), context);
+        } else if step == BackupStep::Probe {
+            asker.answer(0, BackupOutcome::Ready, context);
+        } else {
+            let shadow = Shadow::begin(partition, context);
+            shadow.held().inspect(|held| asker.answer(shadow.id, *held, context));
+            self.all
+                .insert((id, asker.backup), Served { shadow, asker, asked_at: context.now.mono });
+        }
+    }
+
+    fn serve(
+        &mut self,
+        BackupQuestion { backup, node, shadow: named, step }: BackupQuestion,
+        asker: Asker,
+        partition: Option<&mut Partition>,
+        context: &mut Context<'_>,
+    ) {
+        let key = (asker.query.partition, backup);
+        let is_first = matches!(step, BackupStep::Probe | BackupStep::Hold);
+        if step == BackupStep::End {
+            if let Some(mut served) = self.all.remove(&key) {
+                served.shadow.fail(BackupFailure::Gone, partition);
+            }
+            return;
+        }
+        let served = self.all.get_mut(&key).filter(|served| is_first || served.shadow.id == named);
+        match (served, partition) {
+            (Some(Served { shadow, asked_at, .. }), Some(partition)) => {
+                *asked_at = context.now.mono;
+                let id = shadow.id;
+                let outcome = match step {
+                    _ if shadow.failure().is_some() => None,
+                    BackupStep::Hold => shadow.held(),
+                    BackupStep::Release => shadow.release(partition),
+                    BackupStep::Read(number) => shadow.read(number, partition, context),
+                    BackupStep::Probe | BackupStep::Keep | BackupStep::End => None,
+                };
+                outcome.inspect(|outcome| asker.answer(id, *outcome, context));
+                shadow
+                    .failure()
+                    .inspect(|it| asker.answer(id, BackupOutcome::Failed(*it), context));
+            }
+            _ if !is_first => {
+                asker.answer(named, BackupOutcome::Failed(BackupFailure::Gone), context);
+            }
+            (_, Some(partition)) if partition.serves() => {
+                self.begin(step, asker, partition, context);
+            }
+            (_, partition) if node.is_none() => asker.redirect(partition.as_deref(), context),
+            // The backup will ask another eventual replica.
+            _ => {}
+        }
+    }
+}
+
+impl Partitions {
+    /// Takes a question of a backup from a node, perhaps this one.
+    pub(in crate::engine) fn on_backup_question(
+        &mut self,
+        from: NodeId,
+        query: &Query<'_>,
+        question: BackupQuestion,
+        context: &mut Context<'_>,
+    ) {
+        let query = Query { question: Question::Backup(question), ..*query };
+        let asker = Asker { node: from, query, backup: question.backup };
+        let mut shadows = core::mem::take(&mut self.shadows);
+        shadows.serve(question, asker, self.touched_mut(query.partition), context);
+        if question.step == BackupStep::Hold || question.step == BackupStep::Release {
+            shadows.due = Some(context.now.mono);
+        }
+        self.shadows = shadows;
+    }
+
+    /// Before the partitions finish: ends the holds that have lasted for too long.
+    #[inline]
+    pub(in crate::engine) fn end_holds(&mut self, context: &mut Context<'_>) {
+        let now = context.now.mono;
+        if self.shadows.due.is_none_or(|due| due > now) {
+            return;
+        }
+        cold_path();
+        let mut shadows = core::mem::take(&mut self.shadows);
+        for ((id, _), served) in &mut shadows.all {
+            if served.shadow.hold_ends().is_some_and(|until| until <= now) {
+                served.shadow.lapse(self.touched_mut(*id), context);
+            }
+        }
+        self.shadows = shadows;
+    }
+
+    /// After the partitions have finished: answers the questions that waited for their leaders.
+    #[inline]
+    pub(in crate::engine) fn advance_shadows(&mut self, context: &mut Context<'_>) {
+        if self.shadows.due.is_none() {
+            return;
+        }
+        cold_path();
+        let mut shadows = core::mem::take(&mut self.shadows);
+        shadows.due = None;
+        for ((id, _), served) in &mut shadows.all {
+            let Served { shadow, asker, .. } = served;
+            if shadow.is_waiting() {
+                if let Some(leader) = self.replica_mut(*id).filter(|it| shadow.is_led_by(it)) {
+                    shadow
+                        .advance(leader, context)
+                        .inspect(|it| asker.answer(shadow.id, *it, context));
+                } else {
+                    served.fail(BackupFailure::Deposed, self.get_mut(*id), context);
+                    self.arm(*id, Some(Instant(context.now.mono.0 + 1)));
+                }
+            }
+            let look = context.now.mono.plus(context.config.timing.resend_every);
+            let due = served.shadow.hold_ends().or(served.shadow.is_waiting().then_some(look));
+            shadows.due = shadows.due.into_iter().chain(due).min();
+        }
+        self.shadows = shadows;
+    }
+
+    /// At each heartbeat: drops the shadows that nobody asks for, and all if memory is short.
+    pub(in crate::engine) fn review_shadows(&mut self, context: &mut Context<'_>) {
+        if self.shadows.all.is_empty() {
+            return;
+        }
+        let (now, mut shadows) = (context.now.mono, core::mem::take(&mut self.shadows));
+        let kept_for = Span(KEPT_FOR * context.config.timing.patience.0);
+        let is_stale = |_: &_, served: &mut Served| now.since(served.asked_at) >= kept_for;
+        for ((id, _), mut served) in shadows.all.extract_if(.., is_stale) {
+            served.shadow.fail(BackupFailure::Gone, self.touched_mut(id));
+        }
+        let memory = |((id, _), served): (&(PartitionId, u64), &Served)| {
+            self.replica(*id)
+                .map_or(0, |replica| replica.store.shadow_memory(served.shadow.id) as u64)
+        };
+        if shadows.all.iter().map(memory).sum::<u64>() > memory_for_shadows(context) {
+            for ((id, _), served) in &mut shadows.all {
+                served.fail(BackupFailure::Memory, self.touched_mut(*id), context);
+            }
+        }
+        self.shadows = shadows;
+    }
+
+    /// A partition, if it is here. It will finish in this turn.
+    fn touched_mut(&mut self, id: PartitionId) -> Option<&mut Partition> {
+        self.get(id)?;
+        self.touch(id);
+        self.get_mut(id)
+    }
+}
+
+/// This engine's share of the memory that its node has for shadows.
+fn memory_for_shadows(context: &Context<'_>) -> u64 {
+    context.peers.rooms.of(context.config.node).map_or(u64::MAX, |room| {
+        let free = room.memory.saturating_sub(room.used.memory);
+        free.max(room.memory / MEMORY_PART) / u64::from(context.config.engines)
+    })
+}

@@ -1,0 +1,186 @@
+//! One partition's part in one backup, from the hold to the last page.
+//!
+//! **Invariant: after [`BackupOutcome::Released`], the shadow is the state of the partition at all
+//! times between [`BackupOutcome::Held`] and the arrival of the release.** The replica has led one
+//! term throughout and has taken no write, and a later round shows that no other replica could.
+
+use alloc::vec::Vec;
+
+use super::scan::Scan;
+use crate::config::planted;
+use crate::context::Context;
+use crate::engine::partitions::partition::Partition;
+use crate::ids::{Index, KEYSPACES, Keyspace, Term};
+use crate::message::{BackupFailure, BackupOutcome, PageHead};
+use crate::replica::Replica;
+use crate::store::{ChunkEnd, Store};
+use crate::time::Instant;
+
+/// The keys of a partition at one moment. They are in the store of its replica.
+#[derive(Debug)]
+pub(super) struct Shadow {
+    /// A random number.
+    pub(super) id: u64,
+    phase: Phase,
+    /// The term in which the hold began, and when the hold ends by itself.
+    term: Term,
+    until: Instant,
+    keys: u64,
+    /// The last page, in case it gets lost. Pages count from 1.
+    head: PageHead,
+    chunk: Vec<u8>,
+}
+
+#[derive(Debug)]
+enum Phase {
+    /// The leader takes no writes. It applies the earlier ones, which end at this entry.
+    Applying(Option<Index>),
+    /// The store has the shadow, and the leader still takes no writes.
+    Held,
+    /// Writes go on. A majority has to confirm this round.
+    Confirming(u64),
+    /// The backup reads pages, whichever replica leads now.
+    Readable,
+    /// The same in an eventual partition, which has no hold.
+    Scanning(Scan),
+    Failed(BackupFailure),
+}
+
+impl Shadow {
+    /// Begins the hold of a leader, or the scan of an eventual replica.
+    pub(super) fn begin(partition: &mut Partition, context: &mut Context<'_>) -> Self {
+        let (id, until) =
+            (context.chance.bits(), context.now.mono.plus(context.config.longest_hold()));
+        let (phase, term, keys) = match &mut partition.replica {
+            Some(replica) => {
+                replica.begin_hold(id);
+                (Phase::Applying(None), replica.raft().term(), 0)
+            }
+            None => {
+                (Phase::Scanning(Scan::default()), Term(0), partition.view().map_or(0, keys_in))
+            }
+        };
+        Self { id, phase, term, until, keys, head: PageHead::default(), chunk: Vec::new() }
+    }
+
+    /// When the hold ends by itself, if it still lasts.
+    pub(super) fn hold_ends(&self) -> Option<Instant> {
+        matches!(self.phase, Phase::Applying(_) | Phase::Held).then_some(self.until)
+    }
+
+    /// Why it is of no more use, if that is so.
+    pub(super) fn failure(&self) -> Option<BackupFailure> {
+        if let Phase::Failed(failure) = self.phase { Some(failure) } else { None }
+    }
+
+    /// The answer to a hold, if the shadow exists.
+    pub(super) fn held(&self) -> Option<BackupOutcome<'static>> {
+        matches!(self.phase, Phase::Held | Phase::Scanning(_))
+            .then_some(BackupOutcome::Held(self.keys))
+    }
+
+    /// Ends the hold. Returns the answer, if an earlier copy of the question has got it.
+    pub(super) fn release(&mut self, partition: &mut Partition) -> Option<BackupOutcome<'static>> {
+        if matches!(self.phase, Phase::Held) {
+            let leader = partition.replica.as_mut().filter(|it| self.is_led_by(it) && it.serves());
+            let round = leader.and_then(|it| it.end_hold(self.id).then(|| it.confirm_leadership()));
+            match round {
+                Some(round) => self.phase = Phase::Confirming(round),
+                None => self.fail(BackupFailure::Deposed, Some(partition)),
+            }
+        }
+        matches!(self.phase, Phase::Readable).then_some(BackupOutcome::Released)
+    }
+
+    /// The hold has lasted for too long.
+    pub(super) fn lapse(&mut self, partition: Option<&mut Partition>, context: &Context<'_>) {
+        if planted!(LapsedHoldCounts, context.config.bug) && matches!(self.phase, Phase::Held) {
+            partition.and_then(|it| it.replica.as_mut()).map(|replica| replica.end_hold(self.id));
+            self.phase = Phase::Readable;
+        } else {
+            self.fail(BackupFailure::Lapsed, partition);
+        }
+    }
+
+    /// Whether it waits for its leader to apply entries, or to hear a majority.
+    pub(super) fn is_waiting(&self) -> bool {
+        matches!(self.phase, Phase::Applying(_) | Phase::Confirming(_))
+    }
+
+    /// Whether a replica still leads the term of the hold.
+    pub(super) fn is_led_by(&self, replica: &Replica) -> bool {
+        replica.raft().leading_term() == Some(self.term)
+    }
+
+    /// Goes on after a turn of its leader. Returns the answer, if that is ready now.
+    pub(super) fn advance(
+        &mut self,
+        leader: &mut Replica,
+        context: &Context<'_>,
+    ) -> Option<BackupOutcome<'static>> {
+        assert!(self.is_led_by(leader), "another term may have other writes");
+        match &mut self.phase {
+            Phase::Applying(last) => {
+                *last = last.or_else(|| leader.last_taken());
+                if leader.applied() < (*last)? || leader.is_within_entry() {
+                    return None;
+                }
+                assert!(leader.is_held(), "no write has come after the last entry");
+                (self.head.now, self.head.skew) = leader.begin_shadow(self.id, context);
+                (self.phase, self.keys) = (Phase::Held, keys_in(&leader.store));
+                self.held()
+            }
+            Phase::Confirming(round) if *round <= leader.raft().confirmed_round() => {
+                self.phase = Phase::Readable;
+                Some(BackupOutcome::Released)
+            }
+            _ => None,
+        }
+    }
+
+    /// The page with this number, if it is the last one or the next.
+    pub(super) fn read(
+        &mut self,
+        number: u64,
+        partition: &mut Partition,
+        context: &Context<'_>,
+    ) -> Option<BackupOutcome<'_>> {
+        if number == self.head.number + 1 && !self.head.is_last {
+            match self.make_chunk(partition, context) {
+                Some(end) => {
+                    let (is_cut, is_last) = (end == ChunkEnd::Cut, end == ChunkEnd::Last);
+                    self.head = PageHead { number, is_cut, is_last, ..self.head };
+                }
+                None => self.fail(BackupFailure::Gone, Some(partition)),
+            }
+        }
+        (number == self.head.number).then_some(BackupOutcome::Page(self.head, &self.chunk))
+    }
+
+    fn make_chunk(&mut self, partition: &mut Partition, context: &Context<'_>) -> Option<ChunkEnd> {
+        let budget = context.config.limits.chunk_bytes;
+        self.chunk.clear();
+        if let Phase::Scanning(scan) = &mut self.phase {
+            self.head.now = context.now.wall;
+            return Some(scan.chunk(partition.view()?, &mut self.chunk, budget));
+        }
+        let replica = partition.replica.as_mut().filter(|replica| !replica.is_corrupt())?;
+        let is_readable =
+            matches!(self.phase, Phase::Readable) && replica.store.has_shadow(self.id);
+        is_readable.then(|| replica.store.shadow_chunk(self.id, &mut self.chunk, budget))
+    }
+
+    /// Ends the hold and frees the memory. The partition needs a turn after that.
+    pub(super) fn fail(&mut self, failure: BackupFailure, partition: Option<&mut Partition>) {
+        if let Some(replica) = partition.and_then(|partition| partition.replica.as_mut()) {
+            replica.end_hold(self.id);
+            replica.store.end_shadow(self.id);
+        }
+        (self.phase, self.chunk) = (Phase::Failed(failure), Vec::new());
+    }
+}
+
+/// The keys that clients see in a store.
+fn keys_in(store: &Store) -> u64 {
+    (0..KEYSPACES).map(|keyspace| store.len(Keyspace(keyspace))).sum()
+}

@@ -1,0 +1,32 @@
+//! The settings that operators have chosen, for backups.
+
+use alloc::format;
+use alloc::string::{String, ToString as _};
+use alloc::vec::Vec;
+
+use super::{Ring, Settings};
+
+impl Ring {
+    /// The settings that differ from their defaults, as [`Setting::parse`](super::Setting::parse)
+    /// reads them.
+    pub fn chosen_settings(&self) -> Vec<(String, String)> {
+        let Settings { factor, partitions, grace_s, leaders_zone, move_mb, ack } = self.settings();
+        let usual = Settings::default();
+        let single = [
+            ("factor", factor.map(|it| it.to_string())),
+            ("partitions", partitions.map(|it| it.to_string())),
+            ("grace-s", (*grace_s != usual.grace_s).then(|| grace_s.to_string())),
+            ("leaders-zone", leaders_zone.clone()),
+            ("move-mb", (*move_mb != usual.move_mb).then(|| move_mb.to_string())),
+        ];
+        let single = single.into_iter().filter_map(|(name, value)| Some((name.into(), value?)));
+        let kinds = self
+            .eventual_keyspaces()
+            .iter()
+            .map(|it| (format!("kind.{}", it.0), "eventual".into()));
+        let acks =
+            ack.iter().enumerate().filter(|(keyspace, level)| **level != usual.ack[*keyspace]);
+        let acks = acks.map(|(keyspace, level)| (format!("ack.{keyspace}"), level.name().into()));
+        kinds.chain(acks).chain(single).collect()
+    }
+}

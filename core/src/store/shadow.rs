@@ -1,0 +1,157 @@
+//! Shadow copies: snapshots that backups read at their own speed. A store may have several, beside
+//! the snapshot of its replica. So a slow backup holds up neither compaction nor repairs.
+//!
+//! A shadow has the chunks of a [snapshot](super::snapshot). Any empty store can load them. After
+//! a chunk that ends with a whole entry, another empty store may take the next one.
+
+use alloc::vec::Vec;
+
+use crate::ids::{KEYSPACES, Keyspace};
+use crate::store::keyspace_snapshot::{KeyspaceSnapshot, Owner};
+use crate::store::{Store, Version};
+
+/// Where a chunk of a shadow ends.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum ChunkEnd {
+    /// Within a large entry.
+    Cut,
+    /// Between two entries.
+    Whole,
+    /// After the last entry.
+    Last,
+}
+
+impl Store {
+    /// Begins a shadow of the current state, which is that after the write `moment`. `hidden`:
+    /// with the keyspaces that clients cannot select.
+    pub(crate) fn begin_shadow(&mut self, shadow: u64, moment: Version, hidden: bool) {
+        assert!(!self.has_shadow(shadow), "a shadow begins once");
+        assert!(!self.has_open_journal(), "a shadow has no part of a script");
+        self.shadows.push(shadow);
+        let keyspaces = (0..).map(Keyspace).take_while(|it| hidden || it.0 < KEYSPACES);
+        for (keyspace, table) in keyspaces.zip(&mut self.tables).filter(|(_, table)| table.len > 0)
+        {
+            table.snapshots.push(KeyspaceSnapshot::new(Owner::Shadow(shadow), keyspace, moment));
+        }
+    }
+
+    /// Whether it has a shadow. The contents of another store bring none.
+    pub(crate) fn has_shadow(&self, shadow: u64) -> bool {
+        self.shadows.contains(&shadow)
+    }
+
+    /// Appends the next chunk of a shadow, as [`Store::snapshot_chunk`] does.
+    pub(crate) fn shadow_chunk(
+        &mut self,
+        shadow: u64,
+        out: &mut Vec<u8>,
+        budget: usize,
+    ) -> ChunkEnd {
+        assert!(self.has_shadow(shadow), "a lost shadow would look like a complete one");
+        let owner = Owner::Shadow(shadow);
+        if self.next_chunk(owner, out, budget) {
+            return ChunkEnd::Last;
+        }
+        let is_cut = self.snapshots_of(owner).any(|snapshot| snapshot.remaining() > 0);
+        if is_cut { ChunkEnd::Cut } else { ChunkEnd::Whole }
+    }
+
+    /// Bytes of the old values that a shadow keeps until they are read.
+    pub(crate) fn shadow_memory(&self, shadow: u64) -> usize {
+        self.snapshots_of(Owner::Shadow(shadow)).map(|it| it.memory() + it.large_bytes()).sum()
+    }
+
+    /// Drops a shadow, if it has that.
+    pub(crate) fn end_shadow(&mut self, shadow: u64) {
+        self.shadows.retain(|other| *other != shadow);
+        self.end_snapshots(Owner::Shadow(shadow));
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use alloc::collections::BTreeMap;
+    use alloc::format;
+
+    use super::*;
+    use crate::ids::Key;
+    use crate::store::{Content, Kind};
+
+    type Contents = BTreeMap<Vec<u8>, Vec<Vec<u8>>>;
+
+    fn key(name: &[u8]) -> Key<'_> {
+        Key { keyspace: Keyspace(0), name }
+    }
+
+    fn add_contents(store: &Store, contents: &mut Contents) {
+        store.scan(Keyspace(0), 0, usize::MAX, &mut |name, value| {
+            let mut items: Vec<Vec<u8>> = match value.content {
+                Content::Text(text) => [text.to_vec()].into(),
+                Content::Items(items) => items.iter().map(<[u8]>::to_vec).collect(),
+            };
+            items.sort();
+            assert!(contents.insert(name.to_vec(), items).is_none(), "a key comes once");
+        });
+    }
+
+    /// Changes strings and a large set. The fifth round clears the store first.
+    fn write(store: &mut Store, round: u64) {
+        let version = Version(round);
+        if round == 5 {
+            store.clear(None, version);
+        }
+        for number in (0..300).filter(|number| number % round == 0) {
+            let name = format!("k{number}");
+            store.set(key(name.as_bytes()), format!("{round}").as_bytes(), None, version);
+        }
+        store.edit(key(b"set"), Kind::Set, None, version, &mut |set| {
+            (0..500).for_each(|member| set.put(format!("{round}:{member}").as_bytes()));
+        });
+    }
+
+    #[test]
+    fn overlapping_shadows_keep_their_own_moments_and_load_with_another_secret() {
+        let mut store = Store::with_segments_of(7, 16);
+        let mut readers = Vec::new();
+        for round in 1..400 {
+            if round < 9 {
+                write(&mut store, round);
+            }
+            if round < 4 {
+                let mut expected = Contents::new();
+                add_contents(&store, &mut expected);
+                store.begin_shadow(round, Version(round), false);
+                readers.push((round, expected, Contents::new(), Store::new(0)));
+            }
+            match round {
+                2 => store.begin_snapshot(Version(round)),
+                6 => store.abort_snapshot(),
+                _ => {}
+            }
+            readers.retain_mut(|(shadow, expected, found, part)| {
+                let mut chunk = Vec::new();
+                let end = store.shadow_chunk(*shadow, &mut chunk, 200);
+                part.load_chunk(&chunk).expect("it is well formed");
+                assert_eq!(part.is_loaded(), end != ChunkEnd::Cut);
+                if end != ChunkEnd::Cut {
+                    add_contents(&core::mem::replace(part, Store::new(0)), found);
+                }
+                assert!(end != ChunkEnd::Last || found == expected, "shadow {shadow}");
+                end != ChunkEnd::Last
+            });
+        }
+        assert!(readers.is_empty(), "all shadows have ended");
+    }
+
+    #[test]
+    fn an_shadow_takes_memory_only_for_changed_keys() {
+        let mut store = Store::new(7);
+        write(&mut store, 1);
+        store.begin_shadow(1, Version(1), false);
+        assert_eq!(store.shadow_memory(1), 0);
+        write(&mut store, 2);
+        assert!(store.shadow_memory(1) > 150 * 20);
+        store.replace(Store::new(7));
+        assert!(!store.has_shadow(1));
+    }
+}

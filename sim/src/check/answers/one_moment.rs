@@ -1,0 +1,135 @@
+//! **A backup holds one moment: if it has a write B, it has each write that was answered or read
+//! before B was sent.** It also has each write that was answered or read before it began, and no
+//! write twice.
+//!
+//! Each write appends its own number to one of many lists, in all partitions.
+//!
+//! Finds the planted bugs `ReleasedOneByOne` and `LapsedHoldCounts`.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+/// The name in reports.
+pub const NAME: &str = "OneMoment";
+
+/// The order of writes, as clients know it.
+#[derive(Debug, Default)]
+pub struct OneMoment {
+    /// Counts the events. Several may happen at one time.
+    clock: u64,
+    writes: BTreeMap<u64, Write>,
+}
+
+#[derive(Debug)]
+struct Write {
+    sent: u64,
+    /// When a client first learned that it has taken effect.
+    known: Option<u64>,
+}
+
+/// The writes in the pages of a backup so far.
+#[derive(Debug)]
+pub struct Backup {
+    begun: u64,
+    writes: Vec<u64>,
+}
+
+impl Backup {
+    /// A page has this write.
+    pub fn add(&mut self, number: u64) {
+        self.writes.push(number);
+    }
+}
+
+impl OneMoment {
+    /// A number that no write has yet.
+    pub fn next_number(&self) -> u64 {
+        self.writes.last_key_value().map_or(0, |(last, _)| last + 1)
+    }
+
+    /// A client sends a write.
+    pub fn sent(&mut self, number: u64) {
+        let sent = self.tick();
+        self.writes.insert(number, Write { sent, known: None });
+    }
+
+    /// A client gets the answer to a write, or reads it.
+    pub fn known(&mut self, number: u64) {
+        let now = self.tick();
+        self.writes.get_mut(&number).expect("only writes of clients show").known.get_or_insert(now);
+    }
+
+    /// A client asks for a backup.
+    pub fn begin(&mut self) -> Backup {
+        Backup { begun: self.tick(), writes: Vec::new() }
+    }
+
+    /// Judges a backup after its last page. `Err` describes a violation.
+    pub fn judge(&self, backup: &Backup) -> Result<(), String> {
+        let (mut has, mut latest) = (BTreeSet::new(), (backup.begun, None));
+        for &number in &backup.writes {
+            let write = self
+                .writes
+                .get(&number)
+                .ok_or(format!("a backup has the unsent write {number}"))?;
+            if !has.insert(number) {
+                return Err(format!("a backup has write {number} twice"));
+            }
+            latest = latest.max((write.sent, Some(number)));
+        }
+        let is_missed = |(number, write): &(&u64, &Write)| {
+            write.known.is_some_and(|known| known < latest.0) && !has.contains(*number)
+        };
+        match (self.writes.iter().find(is_missed), latest.1) {
+            (None, _) => Ok(()),
+            (Some((missed, _)), Some(later)) => Err(format!(
+                "a backup has write {later}, but not write {missed}, which came before it"
+            )),
+            (Some((missed, _)), None) => {
+                Err(format!("a backup lacks write {missed}, which came before it began"))
+            }
+        }
+    }
+
+    fn tick(&mut self) -> u64 {
+        self.clock += 1;
+        self.clock
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// Write 0 ends before the backup begins. Then 1 and 2 overlap, and 3 follows the answer to 1.
+    fn judge(writes: &[u64]) -> Result<(), String> {
+        let mut checker = OneMoment::default();
+        checker.sent(0);
+        checker.known(0);
+        let mut backup = checker.begin();
+        checker.sent(1);
+        checker.sent(2);
+        checker.known(1);
+        checker.sent(3);
+        backup.writes.extend(writes);
+        checker.judge(&backup)
+    }
+
+    #[test]
+    fn each_state_that_may_have_existed_is_accepted() {
+        for writes in [&[0][..], &[0, 1], &[0, 2], &[0, 1, 3], &[3, 2, 1, 0]] {
+            assert_eq!(judge(writes), Ok(()), "{writes:?}");
+        }
+    }
+
+    #[test]
+    fn a_gap_a_repeat_and_a_stranger_are_reported() {
+        for (writes, what) in [
+            (&[][..], "a backup lacks write 0, which came before it began"),
+            (&[0, 2, 3], "a backup has write 3, but not write 1, which came before it"),
+            (&[0, 1, 1], "a backup has write 1 twice"),
+            (&[0, 9], "a backup has the unsent write 9"),
+        ] {
+            assert_eq!(judge(writes), Err(what.into()));
+        }
+    }
+}
