@@ -16,6 +16,13 @@ groups:
         annotations:
           summary: "{{ $value }} partitions have no leader"
           description: "Their keys can be neither read nor written. Eventual keyspaces need no leader. Start the nodes that are down."
+      - alert: DriftlessBackupFailed
+        expr: driftless_backup_failed > 0
+        for: 10m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.instance }} cannot write backups"
+          description: "Older backups stay. `driftless status` names the cause."
       - alert: DriftlessDamaged
         expr: driftless_partitions_damaged > 0
         for: 10m

@@ -26,6 +26,7 @@ pub mod passwords;
 pub mod ports;
 pub mod proto;
 pub mod runtime_settings;
+pub mod saves;
 pub mod settings;
 pub mod status;
 pub mod tls;

@@ -27,6 +27,7 @@ use crate::link::{Addresses, Links};
 use crate::local_client::LocalClients;
 use crate::net::{self, BoundPort, Datagrams};
 use crate::runtime_settings::RuntimeSettings;
+use crate::saves::Saver;
 use crate::settings::Settings;
 use crate::status::NodeStatus;
 use crate::tls::Tls;
@@ -85,6 +86,7 @@ pub async fn run_reporting(
     check(&mut failed)?;
 
     disks.claim()?;
+    node.start_saver()?;
     let seed = config::seed()?;
     let (shutdown, mut requested) = mpsc::channel(1);
     let recovery = node.start_engines(ports.clients, &mut disks, seed, &shutdown);
@@ -227,6 +229,16 @@ impl Node {
             }
         }
         std::future::pending().await
+    }
+
+    /// Starts the task that writes backups, if the node has a folder for them.
+    fn start_saver(&self) -> Result<(), NodeError> {
+        let Some(folder) = &self.settings.own.backup_dir else { return Ok(()) };
+        let named = |error| io::Error::other(format!("{}: {error}", folder.display()));
+        let saver = Saver::open(folder, &self.settings, self.inboxes.clone(), self.status.clone());
+        let saver = saver.map_err(named).map_err(NodeError::system("opening backup-dir"))?;
+        let started = net::run_on_thread("backups".to_owned(), saver.run());
+        started.map(drop).map_err(NodeError::system("starting a thread"))
     }
 
     /// Writes the first line of the log.

@@ -76,6 +76,28 @@ pub struct NodeFacts {
     /// Its eventual replicas, if the cluster has eventual keyspaces.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub eventual: Option<EventualNodeFacts>,
+    /// Its backups, if it has a folder for them.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub backup: Option<BackupFacts>,
+}
+
+/// The backups that a node writes.
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+pub struct BackupFacts {
+    /// The Unix time at which the newest one was complete, in seconds.
+    pub last_at: Option<u64>,
+    /// Seconds since then.
+    pub age_seconds: Option<u64>,
+    /// Its size.
+    pub last_bytes: Option<u64>,
+    /// Its keys, if the running process has written it.
+    pub last_keys: Option<u64>,
+    /// Its name within the folder.
+    pub last_file: Option<String>,
+    /// Whether the node is writing another one.
+    pub in_progress: bool,
+    /// Why the last attempt failed, if it did.
+    pub error: Option<String>,
 }
 
 /// The facts that a node reports about its eventual replicas.

@@ -1,6 +1,7 @@
 //! The status of this node and of the cluster, as its doors report it. The owners of the facts copy
 //! them here from time to time, so a reader never delays an engine.
 
+mod backups;
 mod eventual;
 mod health;
 mod names;
@@ -24,6 +25,7 @@ use driftless_core::{
 };
 use tokio::sync::watch;
 
+pub use backups::{BackupFile, Backups};
 pub use eventual::{
     EventualPartitionFacts, EventualReplicaFacts, eventual_counts, eventual_partitions,
     eventual_replicas,
@@ -47,6 +49,8 @@ const MOST_EVENTS: usize = 200;
 pub struct NodeStatus {
     /// This node.
     pub node: NodeId,
+    /// The backups that it writes.
+    pub backups: Backups,
     ring: Mutex<Arc<Ring>>,
     engines: Vec<Mutex<EngineFacts>>,
     members: Mutex<BTreeMap<NodeId, MemberFacts>>,
@@ -219,6 +223,7 @@ impl NodeStatus {
         let engines = (0..engines).map(|_| Mutex::default()).collect();
         Self {
             node,
+            backups: Backups::default(),
             ring: Mutex::new(Arc::new(ring)),
             engines,
             members: Mutex::default(),

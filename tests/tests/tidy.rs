@@ -54,7 +54,7 @@ const NODE_LAYERS: [(&str, &[&str]); 7] = [
     ("settings", &["settings"]),
     ("service", &["bounds", "capacity", "disk", "history", "long_commands", "passwords", "tls"]),
     ("connection", &["backup", "events", "link", "local_client", "runtime_settings"]),
-    ("task", &["doors", "engine", "gossip"]),
+    ("task", &["doors", "engine", "gossip", "saves"]),
     ("boundary", &["node"]),
 ];
 

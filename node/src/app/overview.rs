@@ -94,6 +94,17 @@ fn get(secure: &Secure, host: &str, port: u16, login: &Login) -> io::Result<Stri
     }
 }
 
+/// The last backup of a node that writes some.
+fn backup_line(node: &NodeOverview) -> Option<String> {
+    let backup = node.facts.as_ref()?.backup.as_ref()?;
+    let now = if backup.in_progress { ", and is writing one" } else { "" };
+    let Some((age, file)) = backup.age_seconds.zip(backup.last_file.as_ref()) else {
+        return Some(format!("node {} has no backup yet{now}", node.node));
+    };
+    let age = indicatif::HumanDuration(Duration::from_secs(age));
+    Some(format!("node {} wrote its last backup {age} ago ({file}){now}", node.node))
+}
+
 fn show(overview: &Overview, output: &Output) {
     let Overview { replication_factor, partitions, nodes, problems, .. } = overview;
     let several = |count: u64, one: &str, more: &str| {
@@ -108,6 +119,7 @@ fn show(overview: &Overview, output: &Output) {
     if let Some(eventual) = &overview.eventual {
         show_eventual(eventual, nodes);
     }
+    nodes.iter().filter_map(backup_line).for_each(|line| say!("{line}"));
     if problems.is_empty() {
         say!("{}", output.paint("32", "no problems"));
     }

@@ -10,12 +10,15 @@
 mod draft;
 mod gzip;
 mod marks;
+mod moment;
 mod read;
 mod script;
+mod stores;
 #[cfg(test)]
 mod tests;
 mod writer;
 
+pub use moment::Moment;
 pub use read::{Contents, Input, Place, Skipped, Target, User, read, split};
 pub use writer::{Form, Format, Writer};
 

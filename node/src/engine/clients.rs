@@ -326,7 +326,9 @@ impl Clients {
             {
                 let (peer, local) = connection.addresses();
                 turn.client_address(ClientId(id), &peer, &local);
-                if connection.is_local() {
+                if connection.is_of_node() {
+                    turn.client_of_node(ClientId(id));
+                } else if connection.is_local() {
                     turn.client_within(ClientId(id));
                 }
             }

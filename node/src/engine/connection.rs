@@ -38,7 +38,8 @@ pub(super) enum Stream {
         /// The pipe.
         pipe: DuplexStream,
         /// Remote and local address of that client's connection.
-        addresses: (String, String),
+        /// `None`: the node itself is the client.
+        addresses: Option<(String, String)>,
     },
 }
 
@@ -103,13 +104,18 @@ impl Connection {
         };
         match &self.stream {
             Stream::Socket(socket) => (text(socket.peer_addr()), text(socket.local_addr())),
-            Stream::Local { addresses, .. } => addresses.clone(),
+            Stream::Local { addresses, .. } => addresses.clone().unwrap_or_default(),
         }
     }
 
     /// Whether a task of this process translates for the client.
     pub(super) fn is_local(&self) -> bool {
         matches!(self.stream, Stream::Local { .. })
+    }
+
+    /// Whether the node itself is the client.
+    pub(super) fn is_of_node(&self) -> bool {
+        matches!(self.stream, Stream::Local { addresses: None, .. })
     }
 
     /// The readiness of this connection.

@@ -17,7 +17,7 @@ use std::sync::Arc;
 use std::task::{Context, Poll, Waker};
 use std::time::Duration;
 
-use driftless_core::command::connection::{NodeAddress, Process};
+use driftless_core::command::connection::{NodeAddress, Process, Saves};
 use driftless_core::ring::Level;
 use driftless_core::{
     ClientId, Engine, EngineId, Event, Instant as Moment, Liveness, NodeId, Now, Outputs,
@@ -142,6 +142,7 @@ struct Inputs {
     addresses: Option<Arc<[NodeAddress]>>,
     levels: Option<Arc<[(NodeId, Level)]>>,
     raise: Option<Level>,
+    saves: Option<Box<Saves>>,
     /// The node is about to stop. The engine may transfer leaderships for this long.
     retire: Option<Span>,
 }
@@ -351,9 +352,15 @@ impl Driver {
                 Note::Worked(done) => self.inputs.worked.push(done),
                 Note::Secrets { number, outcomes } => self.inputs.secrets.push((number, outcomes)),
                 Note::LocalClient { pipe, addresses } => {
-                    let client = NewClient::direct(Stream::Local { pipe, addresses });
+                    let client =
+                        NewClient::direct(Stream::Local { pipe, addresses: Some(addresses) });
                     self.clients.open(client, self.inbox.ready_queue());
                 }
+                Note::OwnClient(pipe) => {
+                    let client = NewClient::direct(Stream::Local { pipe, addresses: None });
+                    self.clients.open(client, self.inbox.ready_queue());
+                }
+                Note::Saves(saves) => self.inputs.saves = Some(saves),
                 Note::RefreshStatus(shown) => {
                     self.status.update_engine(self.id, &self.engine, self.disk.syncs());
                     // The receiver may be gone.
@@ -381,6 +388,7 @@ impl Driver {
             || self.disk_error.is_some()
             || self.inputs.retire.is_some()
             || self.inputs.addresses.is_some()
+            || self.inputs.saves.is_some()
             || !(self.inputs.synced.is_empty()
                 && self.inputs.liveness.is_empty()
                 && self.inputs.handoffs.is_empty()
@@ -422,6 +430,7 @@ impl Driver {
         if let Some(levels) = self.inputs.levels.take() {
             turn.levels(&levels);
         }
+        self.inputs.saves.take().inspect(|saves| turn.saves(saves));
         if let Some(level) = self.inputs.raise.take() {
             turn.raise(level);
         }
@@ -490,6 +499,9 @@ impl Driver {
         if let Some(now) = self.out.shutdown.take() {
             // One is enough: if the channel is full, it holds one already.
             let _ = self.shutdown.try_send(now);
+        }
+        if std::mem::take(&mut self.out.save) {
+            self.status.backups.wanted.notify_one();
         }
         self.due = self.out.wake_at.map(|(at, _)| at);
         self.soon = self.clients.has_input() || self.peers.has_input();

@@ -6,7 +6,7 @@ use std::io;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, PoisonError};
 
-use driftless_core::command::connection::NodeAddress;
+use driftless_core::command::connection::{NodeAddress, Saves};
 use driftless_core::ring::Level;
 use driftless_core::{EngineId, Liveness, NodeId, SecretOutcome, SyncToken, WorkDone};
 use tokio::io::DuplexStream;
@@ -62,6 +62,10 @@ pub enum Note {
         /// Remote and local address of the client's connection.
         addresses: (String, String),
     },
+    /// A client for the work of the node itself, with all permissions.
+    OwnClient(DuplexStream),
+    /// The state of the backups that the node writes.
+    Saves(Box<Saves>),
     /// The result of checking passwords.
     Secrets {
         /// The number under which the engine requested the check.

@@ -70,9 +70,18 @@ impl LocalClients {
 
     /// Opens a session for a client that is connected from `peer` to `local`.
     pub fn open(&self, peer: String, local: String) -> Session {
+        self.connect(|pipe| Note::LocalClient { pipe, addresses: (peer, local) })
+    }
+
+    /// Opens a session for the work of the node itself. It needs no login.
+    pub(crate) fn open_own(&self) -> Session {
+        self.connect(Note::OwnClient)
+    }
+
+    fn connect(&self, note: impl FnOnce(DuplexStream) -> Note) -> Session {
         let at = self.next.fetch_add(1, Ordering::Relaxed) % self.engines.len();
         let (pipe, theirs) = tokio::io::duplex(PIPE_BYTES);
-        self.engines[at].push(Note::LocalClient { pipe: theirs, addresses: (peer, local) });
+        self.engines[at].push(note(theirs));
         let (commands, arrived, bounds) = (Vec::new(), Vec::new(), self.bounds);
         Session { pipe, commands, arrived, pending: 0, ack: None, bounds, admitted: false }
     }

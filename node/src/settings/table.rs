@@ -135,6 +135,15 @@ Own {
     /// volume has room for
     max_disk: Bytes = Bytes(0),
         env "DRIFTLESS_MAX_DISK", value "BYTES";
+    /// Directory into which this node writes backups of the whole cluster
+    backup_dir: PathBuf,
+        env "DRIFTLESS_BACKUP_DIR", value "DIR";
+    /// Seconds between two backups into backup-dir; 0: only for SAVE and BGSAVE
+    backup_every_s: u32 = 3_600,
+        env "DRIFTLESS_BACKUP_EVERY_S", value "SECONDS", in 0..=MOST_NUMBER;
+    /// Number of its backups that this node keeps in backup-dir
+    backup_keep: u32 = 24,
+        env "DRIFTLESS_BACKUP_KEEP", value "COUNT", in 1..=MOST_NUMBER;
 
     /// Address to listen on
     bind: IpAddr = IpAddr::V4(Ipv4Addr::LOCALHOST),

@@ -1,9 +1,11 @@
 //! `driftless cli --save FILE`: writes a backup of a running server.
 //!
-//! A scan saves each key as it was at one moment of the save. A key that existed all the time is in
-//! the file. Fields with deadlines are the exception: see [`fields`].
+//! A cluster gives one [`moment`] of all keys. For other servers, a scan saves each key as it was
+//! at some moment of the save. A key that existed all the time is in the file. Fields with
+//! deadlines are the exception: see [`fields`].
 
 mod fields;
+mod moment;
 mod shared;
 
 use std::collections::BTreeMap;
@@ -86,9 +88,11 @@ fn save(connection: &mut Connection, path: &Path, format: Format) -> io::Result<
     let progress = Progress::new("saving", Unit::Keys, "the file");
     let mut writer = Writer::create(path, format, driftless::clock::wall().0)?;
     progress.wait_for("the server or the file");
-    scan(connection, &mut writer, &progress)?;
-    shared::save_functions(connection, &mut writer, &progress)?;
-    shared::save_users_and_settings(connection, &mut writer, &progress)?;
+    if !moment::save(connection, &mut writer, &progress)? {
+        scan(connection, &mut writer, &progress)?;
+        shared::save_functions(connection, &mut writer, &progress)?;
+        shared::save_users_and_settings(connection, &mut writer, &progress)?;
+    }
     progress.wait_for("the file");
     writer.finish()
 }

@@ -274,6 +274,7 @@ pub(super) fn own_stats(context: &Context) -> Value {
         "memory_bytes": memory.sum::<u64>(),
         "log_bytes": sum(|engine| engine.log_bytes),
         "partitions_led": leads.len(),
+        "backup": context.status.backups.facts(),
         "room": super::room::own_stats(&engines),
         "partitions_held": replicas().count(),
         "partitions_damaged": replicas().filter(|replica| replica.damaged).count(),

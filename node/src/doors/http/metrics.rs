@@ -87,8 +87,23 @@ pub(super) async fn metrics(
         partition_metrics(&mut page, &engines);
     }
     node_metrics(&mut page, &context, &engines);
+    backup_metrics(&mut page, &context);
     process_metrics(&mut page, &context);
     ([(header::CONTENT_TYPE, TEXT)], page.0).into_response()
+}
+
+/// The families have samples only at a node with a folder for backups.
+fn backup_metrics(page: &mut Page, context: &Context) {
+    let facts = context.status.backups.facts();
+    let age = facts.as_ref().and_then(|it| it.age_seconds);
+    let failed = facts.as_ref().map(|it| u64::from(it.error.is_some()));
+    for (name, help, value) in [
+        ("backup_age_seconds", "Age of the newest backup in the folder of this node.", age),
+        ("backup_failed", "1 if the last backup of this node has failed.", failed),
+    ] {
+        page.family(name, "gauge", help);
+        value.inspect(|value| page.sample(name, &[], value));
+    }
 }
 
 /// The permission to read metrics: the token in the settings, or a login. The token needs no

@@ -116,6 +116,7 @@ fn overview(state: &Value, own: NodeId, members: &BTreeMap<NodeId, MemberFacts>)
     problems.extend(
         nodes.iter().zip(told).filter_map(|(it, told)| room::problem(it.node, &told["stats"])),
     );
+    problems.extend(nodes.iter().filter_map(backup_problem));
     problems.extend(eventual_problems(&nodes, Option::as_ref(&eventual)));
     problems.extend(state["way_out"].as_str().map(str::to_owned));
     Overview {
@@ -126,6 +127,11 @@ fn overview(state: &Value, own: NodeId, members: &BTreeMap<NodeId, MemberFacts>)
         nodes,
         eventual,
     }
+}
+
+fn backup_problem(node: &NodeOverview) -> Option<String> {
+    let error = node.facts.as_ref()?.backup.as_ref()?.error.as_ref()?;
+    Some(format!("the last backup of node {} has failed: {error}", node.node))
 }
 
 /// The entries that each node lacks, according to the leaders of its partitions.
@@ -155,6 +161,7 @@ fn facts(stats: &Value, lag_entries: Option<u64>) -> Option<NodeFacts> {
         _ => "both",
     };
     Some(NodeFacts {
+        backup: serde_json::from_value(stats["backup"].clone()).unwrap_or_default(),
         version: stats["version"].as_str()?.to_owned(),
         role: role.to_owned(),
         partitions_led: led,

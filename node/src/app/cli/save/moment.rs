@@ -1,0 +1,54 @@
+//! Saves one moment of a cluster.
+
+use std::io;
+use std::thread::sleep;
+use std::time::Duration;
+
+use driftless::answer::is_for_now;
+use driftless::backup::{Moment, Writer};
+
+use crate::app::cli::progress::Progress;
+use crate::app::resp::{Answer, Connection};
+
+/// Attempts to take the moment. Each may hold writes back, so a pause follows it.
+const ATTEMPTS: u32 = 5;
+const PAUSE: Duration = Duration::from_secs(1);
+
+/// Returns whether the server has done that. Otherwise the file and the user learn why not.
+pub(super) fn save(
+    connection: &mut Connection,
+    writer: &mut Writer,
+    progress: &Progress,
+) -> io::Result<bool> {
+    let mut answer = connection.call(&Moment::BEGIN)?;
+    for _ in 1..ATTEMPTS {
+        let Answer::Error(text) = &answer else { break };
+        if is_for_now(text) {
+            progress.say(&format!("Note: trying again after: {text}"));
+            sleep(PAUSE);
+            answer = connection.call(&Moment::BEGIN)?;
+        }
+    }
+    if let Answer::Error(text) = &answer
+        && let Some(cause) = why_not(text)
+    {
+        progress.say(&format!("Note: each key is saved at a moment of its own, because {cause}"));
+        return writer.remark("each key was saved at a moment of its own").map(|()| false);
+    }
+    let (mut moment, mut keys) = (Moment::begin(answer, writer)?, 0);
+    while moment.take(connection.call(&Moment::NEXT)?, writer)? {
+        progress.advance(writer.keys() - std::mem::replace(&mut keys, writer.keys()));
+    }
+    Ok(true)
+}
+
+/// The cause, if an error says that a scan is the only way.
+fn why_not(error: &str) -> Option<&str> {
+    match error.split_once(' ')? {
+        ("NOPERM", _) => Some("this user may not run BACKUP"),
+        ("ERR", text) if text.starts_with("node ") => Some(text),
+        // Redis may have a command of this name, with other subcommands.
+        ("ERR", text) if text.starts_with("unknown ") => Some("this server has no BACKUP BEGIN"),
+        _ => None,
+    }
+}

@@ -1,0 +1,29 @@
+//! Adds the contents of a partition's store to a backup.
+
+use std::io;
+
+use driftless_core::WallTime;
+use driftless_core::command::contents::{Dumped, Shared, each_key, each_shared};
+use driftless_core::store::Store;
+
+use crate::backup::Writer;
+
+impl Writer {
+    /// Adds the keys that have not ended at `now`, the time of their log. That time is `skew`
+    /// milliseconds ahead of Unix time.
+    pub fn put_keys(&mut self, store: &Store, now: WallTime, skew: i64) -> io::Result<()> {
+        each_key(store, now, skew, |Dumped { key, payload, expires_at }| {
+            self.key(key.keyspace.0, key.name, payload, expires_at)
+        })
+    }
+
+    /// Adds the users, functions, scripts and settings. The first partition has all of them.
+    pub fn put_shared(&mut self, store: &Store) -> io::Result<()> {
+        each_shared(store, |shared| match shared {
+            Shared::User(name, rules) => self.user(name, rules),
+            Shared::Library(code) => self.library(code),
+            Shared::Script(text) => self.script(text),
+            Shared::Setting(name, value) => self.setting(name, value),
+        })
+    }
+}

@@ -1,0 +1,103 @@
+//! The files of one node in a folder of backups. Other nodes and clusters may share the folder.
+
+use std::fs;
+use std::io;
+use std::os::unix::fs::MetadataExt as _;
+use std::path::{Path, PathBuf};
+
+use driftless_core::WallTime;
+
+use crate::disk::create_directory;
+use crate::status::BackupFile;
+
+const ENDING: &str = ".resp.gz";
+/// The length of a time in a name.
+const TIME_LETTERS: usize = "20261227T084300.000Z".len();
+
+/// A folder, and the beginning of the names of this node's files.
+#[derive(Debug)]
+pub(super) struct Folder {
+    path: PathBuf,
+    prefix: String,
+}
+
+impl Folder {
+    /// Creates the folder if it is missing, and removes the drafts that a crash has left.
+    pub(super) fn open(path: &Path, cluster: &str, node: u32) -> io::Result<Self> {
+        let cluster = cluster.replace(|it: char| !it.is_ascii_alphanumeric() && it != '-', "_");
+        let folder = Self { path: path.to_owned(), prefix: format!("{cluster}-node{node}-") };
+        create_directory(path)?;
+        let is_draft =
+            |end: &str| end.starts_with(ENDING) && end.rsplit('.').next() == Some("part");
+        for draft in folder.names(is_draft)? {
+            fs::remove_file(path.join(draft))?;
+        }
+        Ok(folder)
+    }
+
+    pub(super) fn path(&self) -> &Path {
+        &self.path
+    }
+
+    /// The name for a backup of this time. Names sort as their times do.
+    pub(super) fn name_at(&self, time: WallTime) -> String {
+        format!("{}{}{ENDING}", self.prefix, utc(time))
+    }
+
+    /// The newest backup, and when it was complete.
+    pub(super) fn newest(&self) -> io::Result<Option<(BackupFile, WallTime)>> {
+        let Some(name) = self.names(|end| end == ENDING)?.pop() else { return Ok(None) };
+        let file = fs::metadata(self.path.join(&name))?;
+        let at = WallTime(file.mtime().unsigned_abs() * 1_000);
+        Ok(Some((BackupFile { name, bytes: file.len(), keys: None }, at)))
+    }
+
+    /// Removes the oldest backups until `keep` are left. `latest` stays, whatever the clock said.
+    pub(super) fn prune(&self, keep: usize, latest: &str) -> io::Result<()> {
+        let names = self.names(|end| end == ENDING)?;
+        let mut surplus = names.iter().rev().filter(|name| *name != latest).skip(keep - 1);
+        surplus.try_for_each(|name| fs::remove_file(self.path.join(name)))
+    }
+
+    /// The files of this node that have a wanted text behind their time, the oldest first.
+    fn names(&self, is_wanted: impl Fn(&str) -> bool) -> io::Result<Vec<String>> {
+        let mut names = Vec::new();
+        for entry in fs::read_dir(&self.path)? {
+            let name = entry?.file_name().to_string_lossy().into_owned();
+            let end = name.strip_prefix(&self.prefix).and_then(|rest| rest.get(TIME_LETTERS..));
+            if end.is_some_and(&is_wanted) {
+                names.push(name);
+            }
+        }
+        names.sort_unstable();
+        Ok(names)
+    }
+}
+
+/// A time in the basic format of ISO 8601.
+fn utc(WallTime(millis): WallTime) -> String {
+    let is_leap = |year: u64| year.is_multiple_of(if year.is_multiple_of(100) { 400 } else { 4 });
+    let (mut year, mut month, mut days) = (1970, 0, millis / 86_400_000);
+    loop {
+        let length =
+            [31, 28 + u64::from(is_leap(year)), 31, 30, 31, 30, 31, 31, 30, 31, 30, 31][month];
+        let Some(later) = days.checked_sub(length) else { break };
+        (year, month, days) = (year + u64::from(month == 11), (month + 1) % 12, later);
+    }
+    let (hour, minute, second) =
+        (millis / 3_600_000 % 24, millis / 60_000 % 60, millis / 1_000 % 60);
+    let (month, day, millis) = (month + 1, days + 1, millis % 1_000);
+    format!("{year}{month:02}{day:02}T{hour:02}{minute:02}{second:02}.{millis:03}Z")
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn times_are_those_of_the_calendar() {
+        assert_eq!(utc(WallTime(0)), "19700101T000000.000Z");
+        assert_eq!(utc(WallTime(1_709_251_199_999)), "20240229T235959.999Z");
+        assert_eq!(utc(WallTime(1_735_689_600_000)), "20250101T000000.000Z");
+    }
+}

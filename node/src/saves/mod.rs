@@ -1,0 +1,172 @@
+//! Writes backups of the whole cluster into the folder of this node: by schedule, and for SAVE and
+//! BGSAVE.
+//!
+//! **Invariant: a backup that fails harms neither the node nor an older backup.** It runs on a
+//! thread of its own, and leaves the node its room on a shared volume. Older files go only once the
+//! new one is on the disk.
+
+mod folder;
+
+use std::fs;
+use std::io;
+use std::os::unix::fs::MetadataExt as _;
+use std::path::{Path, PathBuf};
+use std::sync::Arc;
+use std::time::Duration;
+
+use driftless_core::command::connection::Saves;
+use tokio::time::sleep;
+
+use crate::backup::{Format, Moment, Writer};
+use crate::clock;
+use crate::disk::create_directory;
+use crate::inbox::{Inbox, Note};
+use crate::local_client::LocalClients;
+use crate::settings::Settings;
+use crate::status::{BackupFile, NodeStatus};
+use folder::Folder;
+
+/// Tries of one attempt while the cluster answers `TRYAGAIN`, and the pause between them.
+const TRIES: u32 = 5;
+const PAUSE: Duration = Duration::from_secs(1);
+/// After the start or a failure, the schedule waits this long, unless its interval is shorter.
+const RETRY_AFTER: Duration = Duration::from_mins(1);
+/// A volume with the data of the node keeps this many times the bytes of its keys free, for
+/// snapshots and the log. It also keeps [`SPARE_BYTES`].
+const ROOM_FOR_KEYS: u64 = 3;
+const SPARE_BYTES: u64 = 128 << 20;
+
+/// The task that writes the backups of a node.
+#[derive(Debug)]
+pub struct Saver {
+    folder: Folder,
+    data_dir: PathBuf,
+    every: Option<Duration>,
+    keep: usize,
+    engines: Vec<Arc<Inbox>>,
+    status: Arc<NodeStatus>,
+    saves: Saves,
+    last: Option<BackupFile>,
+}
+
+impl Saver {
+    /// Opens a folder, and tells the engines of its newest backup.
+    pub fn open(
+        path: &Path,
+        settings: &Settings,
+        engines: Vec<Arc<Inbox>>,
+        status: Arc<NodeStatus>,
+    ) -> io::Result<Self> {
+        let folder = Folder::open(path, &settings.shared.cluster, settings.node.0)?;
+        let (last, last_at) = folder.newest()?.unzip();
+        let own = &settings.own;
+        let saver = Self {
+            folder,
+            data_dir: own.data_dir.clone(),
+            every: (own.backup_every_s > 0).then(|| Duration::from_secs(own.backup_every_s.into())),
+            keep: own.backup_keep as usize,
+            engines,
+            status,
+            saves: Saves { last_at, ..Saves::default() },
+            last,
+        };
+        saver.report();
+        Ok(saver)
+    }
+
+    /// Writes backups for ever. Files block, so it needs a thread of its own.
+    pub async fn run(mut self) {
+        loop {
+            let pause = self.pause();
+            tokio::select! {
+                biased;
+                () = self.status.backups.wanted.notified() => {}
+                () = sleep(pause.unwrap_or_default()), if pause.is_some() => {}
+            }
+            self.attempt().await;
+        }
+    }
+
+    /// The time until the next backup of the schedule. A restart does not begin the interval anew.
+    fn pause(&self) -> Option<Duration> {
+        let every = self.every?;
+        let age = self
+            .saves
+            .last_at
+            .map(|at| Duration::from_millis(clock::wall().0.saturating_sub(at.0)));
+        Some(every.saturating_sub(age.unwrap_or(every)).max(every.min(RETRY_AFTER)))
+    }
+
+    async fn attempt(&mut self) {
+        self.saves.begun += 1;
+        self.report();
+        let (begun, mut tries) = (clock::wall(), 1);
+        let outcome = loop {
+            match self.write().await {
+                Err(error) if error.kind() == io::ErrorKind::ResourceBusy && tries < TRIES => {
+                    tries += 1;
+                }
+                outcome => break outcome,
+            }
+            sleep(PAUSE).await;
+        };
+        let (now, folder) = (clock::wall(), self.folder.path().display());
+        let seconds = now.0.saturating_sub(begun.0) / 1_000;
+        (self.saves.ended, self.saves.took_s) = (self.saves.begun, Some(seconds));
+        self.saves.error =
+            outcome.as_ref().err().map(|it| format!("{folder}: {it}").replace(['\r', '\n'], " "));
+        match outcome {
+            Ok(file) => {
+                let BackupFile { name, bytes, keys } = &file;
+                tracing::info!(%folder, file = name, keys, bytes, seconds, "a backup is written");
+                if let Err(error) = self.folder.prune(self.keep, name) {
+                    tracing::warn!(%folder, %error, "cannot remove old backups");
+                }
+                self.saves.written += 1;
+                (self.saves.last_at, self.last) = (Some(now), Some(file));
+            }
+            Err(error) => tracing::warn!(%folder, %error, "a backup has failed"),
+        }
+        self.report();
+    }
+
+    async fn write(&self) -> io::Result<BackupFile> {
+        create_directory(self.folder.path())?;
+        let shares_volume =
+            fs::metadata(self.folder.path())?.dev() == fs::metadata(&self.data_dir)?.dev();
+        let mut session = LocalClients::new(self.engines.clone()).open_own();
+        let (answer, now) = (session.call(&Moment::BEGIN).await?, clock::wall());
+        let name = self.folder.name_at(now);
+        let path = self.folder.path().join(&name);
+        let mut writer = Writer::create(&path, Format::of_name(&path), now.0)?;
+        let mut moment = Moment::begin(answer, &mut writer)?;
+        let reserve = shares_volume.then(|| self.reserve());
+        while moment.take(session.call(&Moment::NEXT).await?, &mut writer)? {
+            reserve.map_or(Ok(()), |bytes| check_room(self.folder.path(), bytes))?;
+        }
+        let keys = Some(writer.finish()?);
+        Ok(BackupFile { name, bytes: fs::metadata(path)?.len(), keys })
+    }
+
+    /// Bytes that the node needs free on its own volume.
+    fn reserve(&self) -> u64 {
+        let data = self.status.engines().iter().find_map(|engine| Some(engine.room?.used.data));
+        ROOM_FOR_KEYS * data.unwrap_or(0) + SPARE_BYTES
+    }
+
+    fn report(&self) {
+        self.status.backups.note(self.saves.clone(), self.last.clone());
+        for engine in &self.engines {
+            engine.push(Note::Saves(Box::new(self.saves.clone())));
+        }
+    }
+}
+
+fn check_room(folder: &Path, reserve: u64) -> io::Result<()> {
+    let volume = rustix::fs::statvfs(folder)?;
+    if volume.f_bavail.saturating_mul(volume.f_frsize) >= reserve {
+        return Ok(());
+    }
+    let text = format!("the node needs the last {} MB of this volume", reserve >> 20);
+    Err(io::Error::new(io::ErrorKind::StorageFull, text))
+}

@@ -1,0 +1,51 @@
+//! The backups that this node writes.
+
+use std::sync::Mutex;
+
+use driftless_core::command::connection::Saves;
+use tokio::sync::Notify;
+
+use super::lock;
+use crate::clock;
+use crate::overview::BackupFacts;
+
+/// Connects the task that writes backups with the engines and the doors.
+#[derive(Debug, Default)]
+pub struct Backups {
+    /// `None`: the node has no folder for backups.
+    state: Mutex<Option<(Saves, Option<BackupFile>)>>,
+    /// Notified when a client asks for a backup.
+    pub wanted: Notify,
+}
+
+/// A complete backup in the folder.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct BackupFile {
+    /// Its name within the folder.
+    pub name: String,
+    /// Its size.
+    pub bytes: u64,
+    /// Its keys, if this process has written it.
+    pub keys: Option<u64>,
+}
+
+impl Backups {
+    /// Notes the attempts so far, and the newest file.
+    pub fn note(&self, saves: Saves, last: Option<BackupFile>) {
+        *lock(&self.state) = Some((saves, last));
+    }
+
+    /// The facts for operators, if the node has a folder for backups.
+    pub fn facts(&self) -> Option<BackupFacts> {
+        let (saves, last) = lock(&self.state).clone()?;
+        Some(BackupFacts {
+            last_at: saves.last_at.map(|at| at.0 / 1_000),
+            age_seconds: saves.last_at.map(|at| clock::wall().0.saturating_sub(at.0) / 1_000),
+            last_bytes: last.as_ref().map(|file| file.bytes),
+            last_keys: last.as_ref().and_then(|file| file.keys),
+            last_file: last.map(|file| file.name),
+            in_progress: saves.is_in_progress(),
+            error: saves.error,
+        })
+    }
+}
