@@ -4,6 +4,7 @@
 
 mod crdt;
 mod entries;
+mod files;
 mod lua;
 mod restore;
 mod ring;
@@ -34,6 +35,7 @@ use xxhash_rust::xxh3::xxh3_64;
 
 pub use crdt::{batches, comparisons, records};
 pub use entries::entries;
+pub use files::files;
 pub use lua::{cjson, cmsgpack, lua, structs};
 pub use restore::restore;
 pub use ring::{changes, ring};
@@ -43,7 +45,7 @@ pub use texts::{answers, greeting, settings, stories};
 pub type Decoder = (&'static str, fn(&[u8]), fn() -> Vec<Vec<u8>>);
 
 /// All decoders.
-pub const DECODERS: [Decoder; 24] = [
+pub const DECODERS: [Decoder; 25] = [
     ("resp", resp, resp_samples),
     ("arguments", arguments, arguments_samples),
     ("frames", frames, frames_samples),
@@ -55,6 +57,7 @@ pub const DECODERS: [Decoder; 24] = [
     ("snapshot", snapshot, snapshot_samples),
     ("entries", entries, entries::samples),
     ("restore", restore, restore::samples),
+    ("files", files, files::samples),
     ("ring", ring, ring::ring_samples),
     ("changes", changes, ring::changes_samples),
     ("batches", batches, crdt::batches_samples),

@@ -206,7 +206,8 @@ fn saved(mut file: &[u8]) -> Vec<String> {
         let text = format!("{answer:?}");
         if text.contains("Bulk([83, 69, 76, 69, 67, 84])") {
             keyspace = text;
-        } else {
+        } else if !text.starts_with("Array([Bulk([69, 67, 72, 79])") {
+            // The marks, which are ECHO commands, differ in their time.
             commands.push(format!("{keyspace} {text}"));
         }
     }
@@ -475,7 +476,11 @@ fn load(port: u16, file: &[u8], arguments: &[&str]) -> (String, String, bool) {
     let output = client.output().expect("the client starts and ends");
     fs::remove_file(&path).expect("the file is still there");
     let text = |bytes| String::from_utf8(bytes).expect("the output is UTF-8");
-    (text(output.stdout), text(output.stderr), output.status.success())
+    // On a slow machine, a load reports its progress.
+    let complaints = text(output.stderr);
+    let complaints =
+        complaints.split_inclusive('\n').filter(|line| !line.starts_with("Progress: "));
+    (text(output.stdout), complaints.collect(), output.status.success())
 }
 
 #[test]

@@ -159,7 +159,7 @@ fn without_internals(answer: Value) -> Value {
     Value::Array(kept)
 }
 
-fn command(line: &str) -> redis::Cmd {
+pub(crate) fn command(line: &str) -> redis::Cmd {
     let mut words = line.split(' ');
     let mut command = cmd(words.next().expect("a command has a name"));
     command.arg(words.collect::<Vec<_>>());
@@ -171,7 +171,7 @@ fn send(connection: &mut Connection, line: &str) -> RedisResult<Value> {
 }
 
 /// An answer without what may differ: the order of sets and hashes.
-fn comparable(line: &str, answer: Value) -> Vec<String> {
+pub(crate) fn comparable(line: &str, answer: Value) -> Vec<String> {
     let together = match line {
         "SMEMBERS k" => 1,
         "HGETALL k" => 2,

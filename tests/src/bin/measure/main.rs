@@ -18,6 +18,7 @@ mod idle;
 mod pauses;
 mod power_cuts;
 mod queue;
+mod rdb_files;
 mod redis_server;
 mod same_as_redis;
 mod same_lua;
@@ -59,6 +60,8 @@ enum Command {
     Eviction(eviction::Eviction),
     /// Carries values of each type to redis-server and back, by DUMP and RESTORE.
     DumpRestore(dump_restore::DumpRestore),
+    /// Carries keys of all types from redis-server into three nodes and back, by RDB files.
+    RdbFiles(rdb_files::RdbFiles),
     /// Works on a set of millions of members, and measures how long other clients wait.
     BigKey(big_key::BigKey),
     /// Checks that this machine does not count its own pauses as processor time.
@@ -99,6 +102,7 @@ fn main() -> ExitCode {
         Command::BesideRedis(arguments) => beside_redis::run(&arguments),
         Command::Eviction(arguments) => eviction::run(&arguments),
         Command::DumpRestore(arguments) => dump_restore::run(&arguments),
+        Command::RdbFiles(arguments) => rdb_files::run(&arguments),
         Command::BigKey(arguments) => big_key::run(&arguments),
         Command::Pauses(arguments) => pauses::run(&arguments),
         Command::Queue(arguments) => queue::run(&arguments),

@@ -2,6 +2,7 @@
 
 use std::env::temp_dir;
 use std::net::{Ipv4Addr, SocketAddr, TcpStream};
+use std::path::Path;
 use std::process::{Child, Command, Stdio};
 
 use driftless_tests::cluster::{free_port, until};
@@ -29,11 +30,18 @@ pub(crate) struct RedisServer {
 
 impl RedisServer {
     pub(crate) fn start() -> Result<Self, Failure> {
+        Self::start_with(&temp_dir().join("dump.rdb"))
+    }
+
+    /// Starts a server that reads this RDB file if it exists, and writes it at a SAVE.
+    pub(crate) fn start_with(file: &Path) -> Result<Self, Failure> {
         let port = free_port();
         let process = Command::new("redis-server")
             .args(["--port", &port.to_string(), "--bind", "127.0.0.1"])
             .args(["--save", "", "--appendonly", "no", "--dir"])
-            .arg(temp_dir())
+            .arg(file.parent().ok_or("the RDB file has no folder")?)
+            .arg("--dbfilename")
+            .arg(file.file_name().unwrap_or_default())
             .stdin(Stdio::null())
             .stdout(Stdio::null())
             .spawn()?;
