@@ -236,7 +236,7 @@ fn saved_keys_can_be_loaded_elsewhere() {
     assert_eq!((said.as_str(), well), ("{\"keys\":3004}\n", true));
     let file = fs::read(path("a")).expect("it is there");
     let (said, complaints, well) = load(second.address(0).port(), &file, &[]);
-    assert!(well && said.starts_with("3007 commands: 3007 done, 0 failed"), "{said}{complaints}");
+    assert!(well && said.starts_with("3012 commands: 3012 done, 0 failed"), "{said}{complaints}");
     let (_, well) = session(&["-p", &to, "--save", &path("b")], "");
     assert!(well);
     assert_eq!(saved(&file), saved(&fs::read(path("b")).expect("it is there")));

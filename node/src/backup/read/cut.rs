@@ -135,7 +135,12 @@ impl Cutter {
 fn typed(line: &[u8], out: &mut Vec<u8>) -> What {
     let (first, rest) = first_word(line);
     let is = |word: &str| first.eq_ignore_ascii_case(word.as_bytes());
-    if line.is_empty() || line.starts_with(b"#") {
+    let is_comment = line.starts_with(b"#");
+    let mut unquoted = line.iter().take_while(|byte| is_comment || !b"\"'".contains(byte));
+    if unquoted.any(|byte| *byte == b'\r') {
+        return What::Wrong("the line ends with CR alone: save the file with LF or CRLF");
+    }
+    if line.is_empty() || is_comment {
         return What::Nothing;
     }
     if is("user") && !rest.is_empty() {
@@ -202,6 +207,12 @@ mod tests {
         ];
         let sent = b"*2\r\n$3\r\nget\r\n$1\r\na\r\n*1\r\n$2\r\n\xff\n\r\n*1\r\n$4\r\nping\r\n";
         check(b"get a\r\n\n  \nset \"a\n\"\xff\\n\"\nQUIT\nping", &cuts, sent);
+    }
+
+    #[test]
+    fn a_comment_hides_no_line_behind_a_carriage_return() {
+        let wrong = What::Wrong("the line ends with CR alone: save the file with LF or CRLF");
+        check(b"# one\r\n# two\rdel a\r", &[(2, wrong)], b"");
     }
 
     #[test]
