@@ -24,6 +24,7 @@ use super::prompt::{Names, Prompt, Word};
 use super::resp::{Answer, Connection};
 use super::secure::Secure;
 use super::servers::{self, Retries};
+use progress::{Progress, Unit};
 use talk::Talk;
 
 /// Largest number of SCAN commands for one completion.
@@ -177,7 +178,11 @@ fn run_settled(cli: Cli) -> ExitCode {
             _ => ExitCode::SUCCESS,
         };
     }
-    let connection = match connect(&cli) {
+    let is_long = cli.load.is_some() || cli.save.is_some();
+    let progress = is_long.then(|| Progress::new("connecting", Unit::Bytes(None), "the server"));
+    let connected = connect(&cli);
+    drop(progress);
+    let connection = match connected {
         Ok(connection) => connection,
         Err(error) => {
             eprintln!("Could not connect to {}:{}: {error}", cli.host, cli.port);

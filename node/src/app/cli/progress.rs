@@ -91,7 +91,7 @@ fn watch(bar: &ProgressBar, unit: Unit, awaited: &Mutex<&'static str>, ended: &R
         let waiting = if still < WAITING_TICKS {
             String::new()
         } else {
-            format!(", waiting for {awaited} since {} s", (TICK * still).as_secs())
+            format!(", has waited {} s for {awaited}", (TICK * still).as_secs())
         };
         if bar.is_hidden() && tick % LINE_TICKS == 0 {
             let done = match unit {
