@@ -61,7 +61,7 @@ pub struct Writer {
 }
 
 impl Writer {
-    /// Begins a backup of the moment `taken_at_ms`, a Unix time. The path `-` is the standard output.
+    /// Begins a backup of the Unix time `taken_at_ms`. The path `-` is the standard output.
     pub fn create(path: &Path, format: Format, taken_at_ms: u64) -> io::Result<Self> {
         let (file, draft) = Draft::create(path)?;
         let file = if format.compressed {

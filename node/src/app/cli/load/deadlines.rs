@@ -13,7 +13,7 @@ use crate::app::cli::progress::{Progress, Unit};
 use crate::app::cli::scanned;
 use crate::app::resp::{Answer, Connection};
 
-/// Milliseconds by which deadlines are postponed: 1,115 years. Deadlines of fields end at twice that.
+/// Milliseconds by which deadlines are postponed: 1,115 years, half of what a field allows.
 const DELAY: i64 = 1 << 45;
 /// Deadlines from here on, in the year 2109, stay as they are.
 const HORIZON: i64 = 1 << 42;
