@@ -7,7 +7,7 @@
 //! **Invariant: an unclean election needs the votes of all replicas.** Each one accepts the loss,
 //! hears no leader, and has no better copy than the candidate. Therefore:
 //!
-//! * **No write is lost that a readable copy still holds.** The log of the winner is as up to date as
+//! * **No write is lost that a readable copy holds.** The log of the winner is as up to date as
 //!   every other one, so it has each committed entry of theirs (Raft, section 5.4.1).
 //! * **No second leader arises.** A replica that is slow, stopped or cut off does not vote, so the
 //!   election fails. Once all have voted, no replica acknowledges entries of an earlier term.
