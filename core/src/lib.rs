@@ -19,6 +19,7 @@ mod eventual;
 pub mod ids;
 pub mod latency;
 mod message;
+pub mod offline;
 pub mod outputs;
 mod peers;
 pub mod placement;

@@ -21,6 +21,7 @@ pub mod long_commands;
 mod machine;
 pub mod net;
 pub mod node;
+pub mod offline;
 pub mod overview;
 pub mod passwords;
 pub mod ports;

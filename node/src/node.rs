@@ -34,6 +34,7 @@ use crate::tls::Tls;
 use ports::Ports;
 
 pub use config::placement;
+pub(crate) use config::{engine as engine_config, first_ring};
 pub use engines::Recovered;
 pub use start::Stage;
 
@@ -173,7 +174,7 @@ impl Node {
         let engines = settings.shared.engines;
         let inboxes: Vec<_> = (0..engines).map(|_| Inbox::new()).collect();
         let placement = placement(&settings.shared);
-        let ring = config::first_ring(&settings, &placement);
+        let ring = first_ring(&settings, &placement);
         let status = Arc::new(NodeStatus::new(settings.node, ring, engines));
         let links = Links::new(
             &settings,

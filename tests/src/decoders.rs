@@ -5,6 +5,7 @@
 mod crdt;
 mod entries;
 mod files;
+mod format1;
 mod lua;
 mod restore;
 mod ring;
@@ -36,6 +37,7 @@ use xxhash_rust::xxh3::xxh3_64;
 pub use crdt::{batches, comparisons, records};
 pub use entries::entries;
 pub use files::files;
+pub use format1::format1;
 pub use lua::{cjson, cmsgpack, lua, structs};
 pub use restore::restore;
 pub use ring::{changes, ring};
@@ -45,7 +47,7 @@ pub use texts::{answers, greeting, settings, stories};
 pub type Decoder = (&'static str, fn(&[u8]), fn() -> Vec<Vec<u8>>);
 
 /// All decoders.
-pub const DECODERS: [Decoder; 25] = [
+pub const DECODERS: [Decoder; 26] = [
     ("resp", resp, resp_samples),
     ("arguments", arguments, arguments_samples),
     ("frames", frames, frames_samples),
@@ -56,6 +58,7 @@ pub const DECODERS: [Decoder; 25] = [
     ("ops", ops, ops_samples),
     ("snapshot", snapshot, snapshot_samples),
     ("entries", entries, entries::samples),
+    ("format1", format1, format1::samples),
     ("restore", restore, restore::samples),
     ("files", files, files::samples),
     ("ring", ring, ring::ring_samples),

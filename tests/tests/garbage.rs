@@ -181,6 +181,11 @@ fn stories_of_the_simulator() {
 }
 
 #[test]
+fn data_of_format_1() {
+    check("format1");
+}
+
+#[test]
 fn rings_of_other_nodes() {
     check("ring");
 }

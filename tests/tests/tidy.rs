@@ -33,7 +33,7 @@ const LAYERS: [(&str, &[&str]); 6] = [
     ("machine", &["command", "crdt", "raft", "store", "swim", "wal"]),
     ("surroundings", &["context", "session"]),
     ("composition", &["cluster", "eventual", "replica"]),
-    ("boundary", &["engine"]),
+    ("boundary", &["engine", "offline"]),
 ];
 
 /// Other imports within a layer, each with its reason.
@@ -45,7 +45,7 @@ const NEIGHBOURS: [(&str, &str, &str); 4] = [
 ];
 
 /// The layers of the node. Its program, in `app`, uses the node as any other crate does.
-const NODE_LAYERS: [(&str, &[&str]); 7] = [
+const NODE_LAYERS: [(&str, &[&str]); 8] = [
     (
         "leaf",
         &["answer", "clock", "error", "machine", "net", "overview", "ports", "proto", "unicode"],
@@ -56,6 +56,7 @@ const NODE_LAYERS: [(&str, &[&str]); 7] = [
     ("connection", &["backup", "events", "link", "local_client", "runtime_settings"]),
     ("task", &["doors", "engine", "gossip", "saves"]),
     ("boundary", &["node"]),
+    ("tool", &["offline"]),
 ];
 
 /// The rule about imports in one crate.

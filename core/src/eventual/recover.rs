@@ -98,6 +98,15 @@ impl Restore {
         self.read.last = index;
     }
 
+    /// The records alone, and whether all bytes made sense. `has_gaps`: some were unreadable.
+    pub(crate) fn into_records(self, has_gaps: bool) -> (Crdt, bool) {
+        let Recovered { mut crdt, is_decoded, .. } = self.read;
+        if has_gaps || !is_decoded {
+            crdt.forget_seen();
+        }
+        (crdt, is_decoded)
+    }
+
     /// The replica. `None` if there is none.
     pub(super) fn finish(
         self,

@@ -17,6 +17,7 @@ mod freshness;
 mod held;
 mod hold;
 mod moves;
+pub(crate) mod offline;
 mod propose;
 mod queries;
 mod reactions;

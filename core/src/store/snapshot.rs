@@ -24,12 +24,14 @@ use alloc::boxed::Box;
 use alloc::vec::Vec;
 
 use crate::bytes::{Malformed, Reader, put_u8, put_u64};
-use crate::ids::Keyspace;
+use crate::ids::{Key, Keyspace};
+use crate::store::deadline::Deadline;
 use crate::store::keyspace_snapshot::{
     Chunk, KeyspaceSnapshot, Owner, PartialEntry, SnapshotItem, take_entry,
 };
 use crate::store::segment::Entry;
-use crate::store::{Store, Version};
+use crate::store::{Content, Store, Text, Version};
+use crate::time::WallTime;
 
 /// The format of chunks.
 const FORMAT: u8 = 2;
@@ -129,6 +131,18 @@ impl Store {
         }
         self.loading.partial = partial;
         Ok(())
+    }
+
+    /// Loads a string from a snapshot of another format. Versions may come in any order.
+    pub(crate) fn load_text(
+        &mut self,
+        key: Key<'_>,
+        text: &[u8],
+        ends: Option<WallTime>,
+        version: Version,
+    ) {
+        let (content, deadline) = (Content::Text(Text::Whole(text)), Deadline::new(ends));
+        self.table_mut(key.keyspace).set(Entry { key: key.name, content, deadline, version });
     }
 
     /// Skips a chunk that cannot be read. Loses all entries of which it holds a part.

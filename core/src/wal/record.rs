@@ -2,7 +2,7 @@
 
 use alloc::vec::Vec;
 
-use super::Identity;
+use super::{Identity, WalError};
 use crate::bytes::{
     Malformed, Reader, checksum, patch_u32, put_bytes, put_u8, put_u16, put_u32, put_u64,
 };
@@ -11,6 +11,11 @@ use crate::outputs::FileId;
 
 /// The version of the format. No other version can be read.
 pub const VERSION: u16 = 6;
+
+/// The version in directories of format 1, which only [`crate::offline`] reads.
+pub(super) const FIRST_VERSION: u16 = 3;
+/// Bytes of the description of a snapshot file in that version.
+const FIRST_SNAPSHOT_BYTES: usize = 32;
 
 /// Bytes before the body of a record.
 pub(super) const HEAD: usize = 16;
@@ -82,6 +87,7 @@ pub(super) struct Tail {
 /// The header of a segment.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) struct Header {
+    pub(super) version: u16,
     pub(super) identity: Identity,
     pub(super) life: Life,
     /// The oldest segment that is still needed.
@@ -94,6 +100,16 @@ pub(super) struct Header {
     /// The other segments that were needed, and their ends. The headers that recorded these ends
     /// first may be unreadable.
     pub(super) ends: Vec<(u64, u64)>,
+}
+
+impl Header {
+    /// Refuses the header of another version or owner.
+    pub(super) fn check(&self, version: u16, identity: Identity) -> Result<(), WalError> {
+        if self.version != version {
+            return Err(WalError::Version(self.version));
+        }
+        if self.identity == identity { Ok(()) } else { Err(WalError::Foreign(self.identity)) }
+    }
 }
 
 /// A snapshot file, as its record in the log describes it.
@@ -239,7 +255,7 @@ pub(super) fn take(
     if kind == KIND_HEADER {
         let version = Reader::new(body).u16();
         if let Ok(version) = version
-            && version != VERSION
+            && ![VERSION, FIRST_VERSION].contains(&version)
         {
             return Err(OtherVersion(version));
         }
@@ -392,7 +408,7 @@ fn take_body(kind: u8, lag: u8, body: &[u8]) -> Result<Record<'_>, Malformed> {
 }
 
 fn put_header(buffer: &mut Vec<u8>, header: &Header) {
-    put_u16(buffer, VERSION);
+    put_u16(buffer, header.version);
     put_u64(buffer, header.identity.cluster.0);
     put_u32(buffer, header.identity.node.0);
     put_u8(buffer, header.identity.engine.0);
@@ -417,7 +433,7 @@ fn put_header(buffer: &mut Vec<u8>, header: &Header) {
 }
 
 fn take_header(reader: &mut Reader<'_>) -> Result<Header, Malformed> {
-    reader.u16()?;
+    let version = reader.u16()?;
     let identity = Identity {
         cluster: ClusterId(reader.u64()?),
         node: NodeId(reader.u32()?),
@@ -436,7 +452,7 @@ fn take_header(reader: &mut Reader<'_>) -> Result<Header, Malformed> {
     for _ in 0..reader.u32()? {
         ends.push((reader.u64()?, reader.u64()?));
     }
-    Ok(Header { identity, life, oldest, previous, damaged, holes, ends })
+    Ok(Header { version, identity, life, oldest, previous, damaged, holes, ends })
 }
 
 fn put_partition(buffer: &mut Vec<u8>, state: &PartitionState) {
@@ -493,13 +509,15 @@ fn put_snapshot(buffer: &mut Vec<u8>, snapshot: &SnapshotFile) {
 }
 
 fn take_snapshot(reader: &mut Reader<'_>) -> Result<SnapshotFile, Malformed> {
+    // It is the last field of its record.
+    let is_current = reader.len() != FIRST_SNAPSHOT_BYTES;
     Ok(SnapshotFile {
         index: Index(reader.u64()?),
-        second: reader.u8()? != 0,
+        second: is_current && reader.u8()? != 0,
         term: Term(reader.u64()?),
         bytes: reader.u64()?,
         chunks: reader.u32()?,
         check: reader.u32()?,
-        vote_floor: Term(reader.u64()?),
+        vote_floor: Term(if is_current { reader.u64()? } else { 0 }),
     })
 }

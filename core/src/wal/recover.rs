@@ -5,7 +5,7 @@ use alloc::vec::Vec;
 use core::task::Poll;
 
 use super::load::{self, Loader, NoLoader, SnapshotLoad};
-use super::record::{Header, Hole, Position, Record, Tail};
+use super::record::{FIRST_VERSION, Header, Hole, Position, Record, Tail, VERSION};
 use super::replay::PartitionReplay;
 use super::scan::{self, Content, Item, Scanned, Scans};
 use super::writer::Wal;
@@ -20,6 +20,7 @@ use crate::outputs::FileId;
 #[derive(Debug)]
 pub struct WalRecovery {
     identity: Identity,
+    version: u16,
     segment_bytes: u64,
     bug: Bug,
     mode: Mode,
@@ -97,6 +98,7 @@ impl WalRecovery {
         segments.sort_unstable();
         Self {
             identity,
+            version: VERSION,
             segment_bytes,
             bug,
             mode: Mode::All,
@@ -148,6 +150,11 @@ impl WalRecovery {
         if self.new_damage.is_some() {
             replay.choose_entries(false);
         }
+    }
+
+    /// Reads a log of format 1. No engine can go on with it.
+    pub(crate) fn of_format_1(self) -> Self {
+        Self { version: FIRST_VERSION, ..self }
     }
 
     /// The next file to feed, if any. A segment is read up to three times: to find the last header,
@@ -324,9 +331,7 @@ impl WalRecovery {
         let chained = self.is_chained();
         if let Some(header) = scan::first_header(number, &file.bytes, chained)? {
             // A header at the start of a segment is valid whatever follows, so the search ends.
-            if header.identity != self.identity {
-                return Err(WalError::Foreign(header.identity));
-            }
+            header.check(self.version, self.identity)?;
             self.use_header(header);
             return Ok(());
         }
@@ -359,12 +364,8 @@ impl WalRecovery {
         if let Some(end) = planted!(file.unreadable, self.bug, UnreadableIsTorn => None) {
             scanned.is_unreadable_until(end);
         }
-        match scanned.header() {
-            Some(header) if header.identity != self.identity => {
-                Err(WalError::Foreign(header.identity))
-            }
-            Some(_) | None => Ok(scanned),
-        }
+        scanned.header().map_or(Ok(()), |header| header.check(self.version, self.identity))?;
+        Ok(scanned)
     }
 
     fn feed_segment(&mut self, file: &FileContent<'_>) -> Result<(), WalError> {

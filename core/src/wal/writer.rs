@@ -348,6 +348,7 @@ impl Wal {
         let ends = others.copied().collect();
         self.segments.push_back((number, 0));
         let header = Record::Header(Header {
+            version: super::record::VERSION,
             identity: self.identity,
             life: self.life,
             oldest: self.oldest,

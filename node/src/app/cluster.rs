@@ -14,7 +14,7 @@ use super::local::{LocalCluster, LocalNode};
 use super::login::Login;
 use super::output::Output;
 use super::secure::{LocalFiles, Secure};
-use super::{DataDir, Failure, status};
+use super::{DataDir, Failure, older, status};
 
 /// Time limit for the start of a node, recovery included.
 const START: Duration = Duration::from_mins(1);
@@ -59,14 +59,8 @@ pub(crate) struct Start {
 
 /// Starts a cluster, or those of its nodes that do not run.
 pub(crate) fn start(wanted: &Start) -> Result<(), Failure> {
-    let dir = &wanted.at.data_dir;
-    let mut cluster = match LocalCluster::read(dir)? {
-        Some(before) => {
-            before.check_ports()?;
-            agree(before, wanted)?
-        }
-        None => plan(wanted)?,
-    };
+    let dir = &older::folder(&wanted.at.data_dir);
+    let mut cluster = find_or_plan(wanted, dir)?;
     let nodes = cluster.nodes.len() as u32;
     create_directory(dir).map_err(|error| format!("{}: {error}", dir.display()))?;
     let secure = cluster.tls.secure();
@@ -154,15 +148,31 @@ pub(crate) fn stop(dir: &Path) -> Result<(), Failure> {
     Ok(())
 }
 
-fn plan(wanted: &Start) -> Result<LocalCluster, Failure> {
-    let nodes = wanted.nodes.unwrap_or(3);
-    let planned = plan_nodes(nodes, wanted.first_port, &wanted.at.data_dir)?;
+/// The cluster in `dir`, in a format that its nodes can open, or else a new one.
+fn find_or_plan(wanted: &Start, dir: &Path) -> Result<LocalCluster, Failure> {
+    let before = LocalCluster::read(dir)?;
+    older::mention_others(dir, before.is_none());
+    let cluster = match before {
+        Some(before) => {
+            before.check_ports()?;
+            agree(before, wanted, dir)?
+        }
+        None => plan(wanted, dir)?,
+    };
+    older::migrate(&cluster)?;
+    Ok(cluster)
+}
+
+fn plan(wanted: &Start, dir: &Path) -> Result<LocalCluster, Failure> {
+    let (older_nodes, older) = older::nodes_in(dir).map(|(count, it)| (count, it.shared)).unzip();
+    let nodes = wanted.nodes.or(older_nodes).unwrap_or(3);
+    let planned = plan_nodes(nodes, wanted.first_port, dir)?;
     // Each node checks the same, but only after files were created.
     let settings = Settings::check(&Flags {
         total_nodes: Some(nodes),
         replication_factor: wanted.replication_factor,
-        partitions: wanted.partitions,
-        engines: wanted.engines,
+        partitions: older.as_ref().map(|it| it.partitions).or(wanted.partitions),
+        engines: older.map(|it| it.engines).or(wanted.engines),
         fsync: wanted.fsync,
         ..Flags::default()
     })?;
@@ -209,12 +219,12 @@ fn plan_nodes(nodes: u32, first_port: u16, dir: &Path) -> Result<Vec<LocalNode>,
 }
 
 /// An existing cluster keeps its settings: given ones must be the same. It may get more nodes.
-fn agree(mut before: LocalCluster, wanted: &Start) -> Result<LocalCluster, Failure> {
+fn agree(mut before: LocalCluster, wanted: &Start, dir: &Path) -> Result<LocalCluster, Failure> {
     let count = before.nodes.len();
     before.primary |= wanted.primary;
     if let Some(nodes) = wanted.nodes.filter(|nodes| *nodes as usize > count) {
         let first_port = before.nodes.first().map_or(wanted.first_port, |node| node.port);
-        before.nodes.extend(plan_nodes(nodes, first_port, &wanted.at.data_dir)?.split_off(count));
+        before.nodes.extend(plan_nodes(nodes, first_port, dir)?.split_off(count));
     }
     let differences = [
         ("nodes", before.nodes.len() as u32, wanted.nodes),

@@ -111,6 +111,10 @@ impl LocalCluster {
 
     /// The same cluster with the paths of its present folder, which may have been moved or copied.
     fn found_in(mut self, dir: &Path) -> Self {
+        // In the first release, all nodes were founders.
+        if self.founders == 0 {
+            self.founders = self.nodes.len() as u32;
+        }
         let first = self.nodes.iter().find(|node| node.is_in_folder(dir));
         if let Some(before) = first.and_then(|node| node.data_dir.parent()) {
             let LocalFiles { tls_cert, tls_key, tls_ca, .. } = &mut self.tls;

@@ -14,10 +14,12 @@ mod cli;
 mod cluster;
 mod config;
 mod demo;
+mod export;
 mod interactive;
 mod local;
 mod login;
 mod memory;
+mod older;
 mod output;
 mod overview;
 mod prompt;
@@ -95,6 +97,8 @@ enum Command {
     /// Send commands to a node: one, those of a file, or at a prompt
     #[command(disable_help_flag = true)]
     Cli(Box<cli::Cli>),
+    /// Write a backup from the data directories of stopped nodes, without a cluster
+    Export(export::Export),
     /// Show a cluster at work: operations, a node that is killed, one that joins, one that leaves
     Demo,
 }
@@ -128,7 +132,7 @@ enum ClusterCommand {
 #[derive(Debug, clap::Args)]
 struct DataDir {
     /// Directory of the cluster
-    #[arg(long, env = "DATA_DIR", default_value = "data/cluster", value_name = "DIR")]
+    #[arg(long, env = "DATA_DIR", default_value = older::USUAL, value_name = "DIR")]
     data_dir: PathBuf,
 }
 
@@ -160,12 +164,15 @@ pub(crate) fn main() -> ExitCode {
         }
         Command::Cluster { command } => match command {
             ClusterCommand::Start(start) => cluster::start(&start),
-            ClusterCommand::Status { at, login } => status::print(&at.data_dir, &login),
-            ClusterCommand::Stop(at) => cluster::stop(&at.data_dir),
+            ClusterCommand::Status { at, login } => {
+                status::print(&older::folder(&at.data_dir), &login)
+            }
+            ClusterCommand::Stop(at) => cluster::stop(&older::folder(&at.data_dir)),
         },
         Command::Status(status) => overview::print(&status),
         Command::Ring(ring) => ring::run(&ring),
         Command::Cli(cli) => return cli::run(*cli),
+        Command::Export(export) => return export::run(&export),
         Command::Demo => demo::run(),
     };
     let last_words = outcome.err().map(|error| format!("driftless: {error}"));
@@ -183,7 +190,7 @@ fn serve(flags: Flags, check: bool, interactive: bool, accept_loss: bool) -> Res
     let unnamed = flags.asks_for_number() && flags.data_dir.is_none();
     let (number, lock) = unnamed.then(|| disk::vacant_directory(&flags)).flatten().unzip();
     flags.node_num = flags.node_num.or(number);
-    let kept = if unnamed && number.is_none() { None } else { disk::recall(&flags)? };
+    let kept = if unnamed && number.is_none() { None } else { older::recall(&flags, check)? };
     if check {
         let settings = Settings::check(kept.as_ref().map_or(&flags, |(flags, _)| flags))?;
         Tls::new(&settings)?;

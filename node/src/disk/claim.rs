@@ -17,15 +17,15 @@ use serde::{Deserialize, Serialize};
 
 use super::CLUSTER_FILE;
 use super::private::{create_directory, private_draft, private_file};
-use super::{Directory, Disk, Disks, Found};
+use super::{Directory, Disk, Disks, Found, engine_folder};
 use crate::error::NodeError;
 use crate::settings::{Flags, MOST_NODES, Membership, Settings, Shared, node_dir};
 
 /// Version of the directory's layout, at level 0 of the protocol. Each level adds one, so that a
 /// release refuses a directory with rings and entries that it cannot read.
 const FIRST_FORMAT: u32 = 4;
-const LOCK: &str = "lock";
-const IDENTITY: &str = "node.toml";
+pub(super) const LOCK: &str = "lock";
+pub(crate) const IDENTITY: &str = "node.toml";
 /// The number and address of other nodes, one a line.
 const ADDRESSES: &str = "addresses";
 
@@ -37,20 +37,20 @@ struct Layout {
 
 /// The owner of a directory.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-struct Identity {
-    format: u32,
-    node: u32,
+pub(super) struct Identity {
+    pub(super) format: u32,
+    pub(super) node: u32,
     /// A random number that identifies the directory.
-    instance: u64,
+    pub(super) instance: u64,
     #[serde(flatten)]
-    membership: Membership,
+    pub(super) membership: Membership,
     #[serde(flatten)]
-    shared: Shared,
+    pub(super) shared: Shared,
 }
 
 impl Identity {
     /// Reads the identity of a directory, if it has one.
-    fn read(path: &Path) -> Result<Option<Self>, NodeError> {
+    pub(super) fn read(path: &Path) -> Result<Option<Self>, NodeError> {
         let problem = |problem| NodeError::Directory { path: path.to_owned(), problem };
         let text = match fs::read_to_string(path.join(IDENTITY)) {
             Ok(text) => text,
@@ -61,6 +61,13 @@ impl Identity {
             problem(format!("cannot read {IDENTITY}: {}", error.message()))
         };
         let Layout { format } = toml::from_str(&text).map_err(unreadable)?;
+        if format == 1 {
+            let path = path.display();
+            return Err(problem(format!(
+                "its format is 1: start its node with node-num and total-nodes to migrate it, or \
+                 read its keys with `driftless export {path} --output backup.resp`"
+            )));
+        }
         let last = format_of(Level::SPOKEN);
         if format > last {
             return Err(problem(format!(
@@ -78,7 +85,7 @@ impl Identity {
         toml::from_str(&text).map(Some).map_err(unreadable)
     }
 
-    fn write(&self, path: &Path) -> io::Result<()> {
+    pub(super) fn write(&self, path: &Path) -> io::Result<()> {
         replace(path, IDENTITY, &toml::to_string(self).map_err(io::Error::other)?)
     }
 
@@ -156,7 +163,7 @@ fn change_identity(path: &Path, change: impl FnOnce(&mut Identity)) -> io::Resul
 #[derive(Debug)]
 pub struct Claim {
     path: PathBuf,
-    identity: Identity,
+    pub(super) identity: Identity,
     lock: Option<File>,
 }
 
@@ -258,7 +265,7 @@ impl Disks for Claim {
     }
 
     fn open(&mut self, engine: EngineId) -> Result<Box<dyn Disk>, NodeError> {
-        let directory = Directory::open(&self.path.join(format!("engine-{}", engine.0)))
+        let directory = Directory::open(&self.path.join(engine_folder(engine)))
             .map_err(self.failed("cannot open it"))?;
         Ok(Box::new(directory))
     }

@@ -111,15 +111,7 @@ impl Disk for Directory {
             }
             drop_cache(&opened, 0, None)?;
         }
-        let rest = opened.metadata()?.len().saturating_sub(from) as usize;
-        let (mut bytes, is_last) = (vec![0; rest.min(most)], rest <= most);
-        if let Err(error) = opened.read_exact_at(&mut bytes, from) {
-            let read = read_blocks(bytes.len(), |block, at| opened.read_exact_at(block, from + at));
-            let until = read.unreadable.map(|end| from + end);
-            tracing::warn!(?file, %error, until, "parts of a file cannot be read");
-            return Ok((read, is_last));
-        }
-        Ok((bytes.into(), is_last))
+        read_piece(&opened, file, from, most)
     }
 
     fn write(&mut self, file: FileId, offset: u64, bytes: &[u8]) -> io::Result<()> {
@@ -191,6 +183,24 @@ impl Disk for Directory {
             _ => Ok(()),
         }
     }
+}
+
+/// Reads a piece of an open file, as far as the disk can. Returns whether the file ends with it.
+pub(super) fn read_piece(
+    opened: &File,
+    file: FileId,
+    from: u64,
+    most: usize,
+) -> io::Result<(FileContent<'static>, bool)> {
+    let rest = opened.metadata()?.len().saturating_sub(from) as usize;
+    let (mut bytes, is_last) = (vec![0; rest.min(most)], rest <= most);
+    if let Err(error) = opened.read_exact_at(&mut bytes, from) {
+        let read = read_blocks(bytes.len(), |block, at| opened.read_exact_at(block, from + at));
+        let until = read.unreadable.map(|end| from + end);
+        tracing::warn!(?file, %error, until, "parts of a file cannot be read");
+        return Ok((read, is_last));
+    }
+    Ok((bytes.into(), is_last))
 }
 
 /// Reads all blocks that can be read.

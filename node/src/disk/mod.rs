@@ -4,6 +4,7 @@ mod claim;
 mod directory;
 mod names;
 mod private;
+mod stopped;
 mod worker;
 
 use std::collections::BTreeMap;
@@ -15,10 +16,13 @@ use std::time::Duration;
 use driftless_core::ring::Level;
 use driftless_core::{EngineId, FileContent, FileId, NodeId};
 
+pub(crate) use claim::IDENTITY;
 pub use claim::{Claim, recall, vacant_directory};
 pub use directory::Directory;
 pub use names::{file_name, parse_name};
 pub use private::{create_directory, private_draft, private_file};
+pub(crate) use stopped::engine_folder;
+pub use stopped::{Owner, Stopped, directories_in};
 pub use worker::DiskQueue;
 
 use crate::error::NodeError;

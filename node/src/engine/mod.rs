@@ -26,6 +26,7 @@ use driftless_core::{
 use tokio::sync::mpsc;
 use tokio::time::Sleep;
 
+pub(crate) use recover::explain;
 pub use recover::recover;
 
 use crate::clock::Clock;

@@ -82,7 +82,7 @@ fn feed(
     }
 }
 
-fn explain(error: &WalError) -> String {
+pub(crate) fn explain(error: &WalError) -> String {
     match error {
         WalError::Foreign(identity) => format!("its log belongs to another engine: {identity:?}"),
         WalError::Version(version) => {

@@ -26,7 +26,7 @@ pub(super) fn patience(node: NodeId) -> Duration {
 }
 
 /// The membership of a founder that has found no other one.
-pub(super) fn begin(settings: &Settings, demands_proofs: bool) -> Result<Membership, NodeError> {
+pub(crate) fn begin(settings: &Settings, demands_proofs: bool) -> Result<Membership, NodeError> {
     let origin = match settings.shared.total_nodes {
         1 => (clock::wall().0 << RANDOM_BITS) | (draw()? >> (u64::BITS - RANDOM_BITS)),
         _ => 0,

@@ -29,6 +29,7 @@ use tokio::time::{sleep, timeout};
 use discovery::{KnownPeer, lock};
 use guard::{Greeting, Trust};
 
+pub(crate) use founding::begin as first_membership;
 pub use guard::Guard;
 pub use hello::{Admission, Hello, HelloError, VERSION};
 pub use join::Newcomer;

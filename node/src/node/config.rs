@@ -17,7 +17,7 @@ use crate::settings::{Settings, Shared};
 use crate::status::DoorPorts;
 use crate::{clock, gossip, net};
 
-pub(super) fn engine(settings: &Settings, server: &Server, engine: EngineId) -> EngineConfig {
+pub(crate) fn engine(settings: &Settings, server: &Server, engine: EngineId) -> EngineConfig {
     EngineConfig {
         cluster: settings.shared.cluster_id(),
         node: settings.node,
@@ -117,7 +117,7 @@ pub fn placement(shared: &Shared) -> Placement {
 }
 
 /// The ring that an engine follows until it has a later one.
-pub(super) fn first_ring(settings: &Settings, placement: &Placement) -> Ring {
+pub(crate) fn first_ring(settings: &Settings, placement: &Placement) -> Ring {
     let Shared { total_nodes, replication_factor, ref zones, grace_s, .. } = settings.shared;
     let founder = |node: u32| Member {
         zone: zones.get(node as usize - 1).cloned().unwrap_or_default(),
