@@ -149,6 +149,7 @@ impl Raft {
         // The log may hold a later term than the record of term and vote: no vote was given in it.
         let (term, vote) =
             if hard_state.0 >= log.last_term() { hard_state } else { (log.last_term(), None) };
+        let is_passed_over = unclean::was_passed_over((term, vote), log.last_term());
         Self {
             partition,
             me,
@@ -161,7 +162,7 @@ impl Raft {
             commit: log.before(),
             log,
             configs,
-            damaged,
+            damaged: damaged || is_passed_over,
             healed: false,
             has_damaged_files: false,
             may_be_new: true,
@@ -284,6 +285,7 @@ impl Raft {
             let (partition, term) = (self.partition, self.term);
             context.events.push(Event::SteppedDown { partition, term, why });
         }
+        self.doubt_if_passed_over(term);
         let (later, bug) = (term > self.term, context.config.bug);
         if planted!(later, bug, StepDownClearsVote => later || self.role != Role::Follower) {
             self.term = term;

@@ -18,8 +18,8 @@
 //!
 //! The lost disks may have seen terms that no survivor knows. So the winner leads in the first term
 //! of the next [generation](Term::generation), which is far above those. If a lost disk turns up
-//! again, its log wins no election, and a snapshot replaces it. The term also marks the requests,
-//! so these elections need no message of their own.
+//! again, it counts as damaged once it meets such a term. The term also marks the requests, so
+//! these elections need no message of their own.
 
 use alloc::vec::Vec;
 
@@ -38,6 +38,8 @@ use crate::time::{Instant, Span};
 pub(crate) struct Unclean {
     /// When to look again whether the partition needs one.
     look_at: Instant,
+    /// The last term of such an election in which this process has agreed to vote.
+    joined: Term,
     term: Term,
     stage: Stage,
     /// All nodes that may have a replica, without this one.
@@ -76,7 +78,22 @@ impl Unclean {
     }
 }
 
+/// Whether a disk has learnt of a generation, but has neither voted in its unclean election nor got
+/// an entry since. Then its replica is still damaged: see [`Raft::doubt_if_passed_over`].
+pub(super) fn was_passed_over((term, vote): (Term, Option<NodeId>), last_term: Term) -> bool {
+    term.generation() > last_term.generation() && !(term.is_unclean() && vote.is_some())
+}
+
 impl Raft {
+    /// This replica is about to enter a term. If that has a generation which began without it, its
+    /// disk was given up as lost, and another one has made promises in its name.
+    pub(super) fn doubt_if_passed_over(&mut self, term: Term) {
+        if term.generation() > self.term.max(self.unclean.joined).generation() && !self.damaged {
+            (self.damaged, self.healed) = (true, false);
+            self.following = super::follow::Following::default();
+        }
+    }
+
     /// When to look whether the partition needs an unclean election.
     #[inline]
     pub(crate) fn unclean_due(&self, config: &EngineConfig) -> Option<Instant> {
@@ -136,7 +153,10 @@ impl Raft {
     fn resign_if_beyond_repair<J: Journal>(&mut self, context: &mut Context<'_, J>) {
         let followers = self.leading().into_iter().flat_map(|leading| &leading.progress);
         let stuck = followers.filter(|it| it.damaged && !it.heals).map(|it| it.node);
-        if self.lacks_intact_quorum(&stuck.collect::<Vec<_>>()) {
+        let stuck: Vec<_> = stuck.collect();
+        let is_repairable =
+            |node: &NodeId| self.config().quorum_beside(*node, |it| !stuck.contains(&it));
+        if self.lacks_intact_quorum(&stuck) && !stuck.iter().any(is_repairable) {
             self.resign(StepDown::NoQuorum, context);
         }
     }
@@ -167,9 +187,11 @@ impl Raft {
     }
 
     /// Whether the log is empty, but damaged files may still hold keys. An operator can export
-    /// those, so the partition must not go on empty.
+    /// those, so the partition must not go on empty. At later starts, the term shows that the disk
+    /// was not empty.
     fn has_only_remains(&self) -> bool {
-        self.has_damaged_files && self.log.last() == Index(0)
+        let was_used = self.term.within_generation() > 0;
+        self.damaged && self.log.last() == Index(0) && (self.has_damaged_files || was_used)
     }
 
     /// Whether this replica would vote in an unclean election. If its own copy is better, it stays
@@ -184,6 +206,7 @@ impl Raft {
         let is_best = planted!(is_best, context.config.bug, UncleanElectsAnyCopy => true);
         let backs = context.config.accept_loss && is_best && !self.installing;
         if backs && !request.pre {
+            self.unclean.joined = self.unclean.joined.max(request.term);
             self.put_off_unclean(context);
         }
         backs
@@ -237,6 +260,7 @@ impl Raft {
 
     /// Votes for itself. The replica stays a follower meanwhile, as a damaged one must.
     fn stand_unclean<J: Journal>(&mut self, context: &mut Context<'_, J>) {
+        self.unclean.joined = self.unclean.term;
         self.follow(self.unclean.term, StepDown::HigherTerm, context);
         self.vote = Some(self.me);
         self.write_hard_state(context);

@@ -587,7 +587,10 @@ impl WalRecovery {
             Some(replay.snapshot?.file_id(*partition))
         };
         let named: BTreeSet<FileId> = self.partitions.iter().filter_map(files).collect();
-        self.snapshots.iter().copied().filter(move |file| !named.contains(file))
+        // Until a repair, a damaged snapshot may be the last copy of its keys.
+        let waits = |id| self.partitions.get(&id).is_some_and(PartitionReplay::lacks_snapshot);
+        let stays = move |it| matches!(it, FileId::Snapshot { partition, .. } if waits(partition));
+        self.snapshots.iter().copied().filter(move |file| !named.contains(file) && !stays(*file))
     }
 
     fn next_number(&self) -> u64 {

@@ -84,6 +84,11 @@ impl PartitionReplay {
         }
     }
 
+    /// Whether it is damaged, and has no readable snapshot.
+    pub(super) fn lacks_snapshot(&self) -> bool {
+        self.damaged && self.snapshot.is_none()
+    }
+
     /// The last entry of the snapshot, and the entries after it up to the first gap.
     fn entries(&self) -> ((Index, Term), impl Iterator<Item = &Entry>) {
         let snapshot =
