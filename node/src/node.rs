@@ -87,13 +87,15 @@ pub async fn run_reporting(
     check(&mut failed)?;
 
     disks.claim()?;
-    node.start_saver()?;
+    let saver = node.saver();
     let seed = config::seed()?;
     let (shutdown, mut requested) = mpsc::channel(1);
     let recovery = node.start_engines(ports.clients, &mut disks, seed, &shutdown);
     let Some(started) = unless_stopped(&mut stop, recovery).await? else { return Ok(()) };
     let (engines, recovered) = started?;
     node.log_start(&recovered);
+    let saving = saver.map(|saver| net::run_on_thread("backups".to_owned(), saver.run()));
+    saving.transpose().map_err(NodeError::system("starting a thread"))?;
     node.links.check_rings()?;
     check(&mut failed)?;
 
@@ -232,14 +234,10 @@ impl Node {
         std::future::pending().await
     }
 
-    /// Starts the task that writes backups, if the node has a folder for them.
-    fn start_saver(&self) -> Result<(), NodeError> {
-        let Some(folder) = &self.settings.own.backup_dir else { return Ok(()) };
-        let named = |error| io::Error::other(format!("{}: {error}", folder.display()));
-        let saver = Saver::open(folder, &self.settings, self.inboxes.clone(), self.status.clone());
-        let saver = saver.map_err(named).map_err(NodeError::system("opening backup-dir"))?;
-        let started = net::run_on_thread("backups".to_owned(), saver.run());
-        started.map(drop).map_err(NodeError::system("starting a thread"))
+    /// The task that writes backups, if the node has a folder for them.
+    fn saver(&self) -> Option<Saver> {
+        let folder = self.settings.own.backup_dir.as_ref()?;
+        Some(Saver::new(folder, &self.settings, self.inboxes.clone(), self.status.clone()))
     }
 
     /// Writes the first line of the log.

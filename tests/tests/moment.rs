@@ -154,6 +154,11 @@ fn a_node_writes_backups_when_asked_and_by_schedule() {
         open(node, 0)
     };
     let mut connection = restart(&mut node, "0");
+    for rules in ["+@all ~tenant:*", "+@all ~* -acl"] {
+        let user = format!("ACL SETUSER some reset on nopass {rules}");
+        check(&mut connection, &[(&user, "ok")]);
+        check(&mut open(&node, 0), &[("AUTH some any", "ok"), ("BACKUP BEGIN", "NoPerm")]);
+    }
     // The node needs no permission of a user.
     let story = [("LASTSAVE", "int(0)"), ("ACL SETUSER default -backup", "ok"), ("SAVE", "ok")];
     check(&mut connection, &story);
@@ -186,12 +191,27 @@ fn a_node_writes_backups_when_asked_and_by_schedule() {
     );
     let problems = get(node.http_address(0), "/status").json()["problems"].to_string();
     assert!(problems.contains("the last backup of node 1 has failed"), "{problems}");
+    check(&mut restart(&mut node, "0"), &[("SAVE", "the backup has failed")]);
     fs::remove_file(&folder).unwrap();
     fs::rename(&aside, &folder).unwrap();
 
-    let mut connection = restart(&mut node, "1");
-    assert_ne!(send(&mut connection, &["LASTSAVE"]), "int(0)");
-    until("the schedule replaces a backup", || (!kept[0].exists()).then_some(()));
+    let mut connection = restart(&mut node, "0");
+    until("it finds its backups", || {
+        (send(&mut connection, &["LASTSAVE"]) != "int(0)").then_some(())
+    });
+    // Rotation spares the files of an operator, and those of another cluster.
+    let name = kept[0].file_name().unwrap().to_str().unwrap();
+    let (prefix, time) = name.rsplit_once('-').unwrap();
+    let others = [
+        format!("{prefix}-0-before-the-upgrade.resp.gz"),
+        format!("driftless-00000000-node1-{time}"),
+    ];
+    for name in &others {
+        fs::write(folder.join(name), "").unwrap();
+    }
+    restart(&mut node, "1");
+    until("the schedule replaces both backups", || (!kept[1].exists()).then_some(()));
+    assert!(others.iter().all(|name| folder.join(name).exists()));
 }
 
 fn check_restored(file: &Path) {

@@ -173,6 +173,11 @@ impl KeyspaceSnapshot {
         chunk: &mut Chunk<'_>,
         waste: &mut Waste,
     ) -> bool {
+        // The reader of a shadow holds all chunks until one ends between two entries.
+        if self.owner != Owner::Replica && self.remaining() > 0 {
+            self.saved.write_large(chunk, waste);
+            return false;
+        }
         loop {
             if !self.saved.write_chunk(chunk, waste) || chunk.is_full() {
                 return false;
@@ -228,14 +233,18 @@ impl Saved {
         self.large.push_back(large);
     }
 
+    /// Goes on with the first large entry. Returns whether it is complete.
+    fn write_large(&mut self, chunk: &mut Chunk<'_>, waste: &mut Waste) -> bool {
+        let written = self.large.pop_front_if(|large| large.write(self.keyspace, chunk));
+        written.map(|large| waste.add(large.value)).is_some()
+    }
+
     /// Writes the saved entries. Returns whether all are written.
     fn write_chunk(&mut self, chunk: &mut Chunk<'_>, waste: &mut Waste) -> bool {
-        while let Some(large) = self.large.front_mut() {
-            if !large.write(self.keyspace, chunk) {
+        while !self.large.is_empty() {
+            if !self.write_large(chunk, waste) {
                 return false;
             }
-            let written = self.large.pop_front().expect("the entry was just written");
-            waste.add(written.value);
         }
         while self.written < self.small.len() {
             let rest = &self.small[self.written..];

@@ -144,7 +144,27 @@ mod tests {
     }
 
     #[test]
-    fn an_shadow_takes_memory_only_for_changed_keys() {
+    fn a_reader_never_holds_two_large_values() {
+        let (mut store, mut part) = (Store::new(7), Store::new(0));
+        for name in 0..20 {
+            store.set(key(&[name]), &[name].repeat(100_000), None, Version(1));
+        }
+        store.begin_shadow(1, Version(1), false);
+        let (mut end, mut keys) = (ChunkEnd::Whole, 0);
+        while end != ChunkEnd::Last {
+            let mut chunk = Vec::new();
+            end = store.shadow_chunk(1, &mut chunk, 7_000);
+            part.load_chunk(&chunk).expect("it is well formed");
+            assert!(part.len(Keyspace(0)) <= 1);
+            if end != ChunkEnd::Cut {
+                keys += core::mem::replace(&mut part, Store::new(0)).len(Keyspace(0));
+            }
+        }
+        assert_eq!(keys, 20);
+    }
+
+    #[test]
+    fn a_shadow_takes_memory_only_for_changed_keys() {
         let mut store = Store::new(7);
         write(&mut store, 1);
         store.begin_shadow(1, Version(1), false);

@@ -7,12 +7,11 @@ use std::path::{Path, PathBuf};
 
 use driftless_core::WallTime;
 
-use crate::disk::create_directory;
 use crate::status::BackupFile;
 
 const ENDING: &str = ".resp.gz";
-/// The length of a time in a name.
-const TIME_LETTERS: usize = "20261227T084300.000Z".len();
+/// The form of a time in a name.
+const TIME: &str = "00000000T000000.000Z";
 
 /// A folder, and the beginning of the names of this node's files.
 #[derive(Debug)]
@@ -22,21 +21,18 @@ pub(super) struct Folder {
 }
 
 impl Folder {
-    /// Creates the folder if it is missing, and removes the drafts that a crash has left.
-    pub(super) fn open(path: &Path, cluster: &str, node: u32) -> io::Result<Self> {
+    /// The files of a node of the ring with this id. A cluster that is founded anew has another id,
+    /// so it never removes the backups of the one before.
+    pub(super) fn new(path: &Path, cluster: &str, ring: u64, node: u32) -> Self {
         let cluster = cluster.replace(|it: char| !it.is_ascii_alphanumeric() && it != '-', "_");
-        let folder = Self { path: path.to_owned(), prefix: format!("{cluster}-node{node}-") };
-        create_directory(path)?;
-        let is_draft =
-            |end: &str| end.starts_with(ENDING) && end.rsplit('.').next() == Some("part");
-        for draft in folder.names(is_draft)? {
-            fs::remove_file(path.join(draft))?;
-        }
-        Ok(folder)
+        Self { path: path.to_owned(), prefix: format!("{cluster}-{:08x}-node{node}-", ring as u32) }
     }
 
-    pub(super) fn path(&self) -> &Path {
-        &self.path
+    /// Removes the drafts that a crash has left.
+    pub(super) fn remove_drafts(&self) -> io::Result<()> {
+        let is_draft =
+            |end: &str| end.starts_with(ENDING) && end.rsplit('.').next() == Some("part");
+        self.names(is_draft)?.iter().try_for_each(|name| fs::remove_file(self.path.join(name)))
     }
 
     /// The name for a backup of this time. Names sort as their times do.
@@ -64,14 +60,19 @@ impl Folder {
         let mut names = Vec::new();
         for entry in fs::read_dir(&self.path)? {
             let name = entry?.file_name().to_string_lossy().into_owned();
-            let end = name.strip_prefix(&self.prefix).and_then(|rest| rest.get(TIME_LETTERS..));
-            if end.is_some_and(&is_wanted) {
+            let rest =
+                name.strip_prefix(&self.prefix).and_then(|it| it.split_at_checked(TIME.len()));
+            if rest.is_some_and(|(time, end)| is_time(time) && is_wanted(end)) {
                 names.push(name);
             }
         }
         names.sort_unstable();
         Ok(names)
     }
+}
+
+fn is_time(text: &str) -> bool {
+    text.replace(|it: char| it.is_ascii_digit(), "0") == TIME
 }
 
 /// A time in the basic format of ISO 8601.

@@ -39,7 +39,8 @@ const SPARE_BYTES: u64 = 128 << 20;
 /// The task that writes the backups of a node.
 #[derive(Debug)]
 pub struct Saver {
-    folder: Folder,
+    path: PathBuf,
+    cluster: String,
     data_dir: PathBuf,
     every: Option<Duration>,
     keep: usize,
@@ -50,32 +51,37 @@ pub struct Saver {
 }
 
 impl Saver {
-    /// Opens a folder, and tells the engines of its newest backup.
-    pub fn open(
+    /// Tells the engines that the node has a folder for backups. Does not look at it yet.
+    pub fn new(
         path: &Path,
         settings: &Settings,
         engines: Vec<Arc<Inbox>>,
         status: Arc<NodeStatus>,
-    ) -> io::Result<Self> {
-        let folder = Folder::open(path, &settings.shared.cluster, settings.node.0)?;
-        let (last, last_at) = folder.newest()?.unzip();
+    ) -> Self {
         let own = &settings.own;
         let saver = Self {
-            folder,
+            path: path.to_owned(),
+            cluster: settings.shared.cluster.clone(),
             data_dir: own.data_dir.clone(),
             every: (own.backup_every_s > 0).then(|| Duration::from_secs(own.backup_every_s.into())),
             keep: own.backup_keep as usize,
             engines,
             status,
-            saves: Saves { last_at, ..Saves::default() },
-            last,
+            saves: Saves::default(),
+            last: None,
         };
         saver.report();
-        Ok(saver)
+        saver
     }
 
-    /// Writes backups for ever. Files block, so it needs a thread of its own.
+    /// Writes backups for ever. Files block, so it needs a thread of its own. The node must have
+    /// recovered its ring.
     pub async fn run(mut self) {
+        match create_directory(&self.path).and_then(|()| self.folder().newest()) {
+            Ok(newest) => (self.last, self.saves.last_at) = newest.unzip(),
+            Err(error) => self.fail(&error),
+        }
+        self.report();
         loop {
             let pause = self.pause();
             tokio::select! {
@@ -110,39 +116,49 @@ impl Saver {
             }
             sleep(PAUSE).await;
         };
-        let (now, folder) = (clock::wall(), self.folder.path().display());
+        let now = clock::wall();
         let seconds = now.0.saturating_sub(begun.0) / 1_000;
         (self.saves.ended, self.saves.took_s) = (self.saves.begun, Some(seconds));
-        self.saves.error =
-            outcome.as_ref().err().map(|it| format!("{folder}: {it}").replace(['\r', '\n'], " "));
         match outcome {
             Ok(file) => {
-                let BackupFile { name, bytes, keys } = &file;
+                let (folder, BackupFile { name, bytes, keys }) = (self.path.display(), &file);
                 tracing::info!(%folder, file = name, keys, bytes, seconds, "a backup is written");
-                if let Err(error) = self.folder.prune(self.keep, name) {
+                if let Err(error) = self.folder().prune(self.keep, name) {
                     tracing::warn!(%folder, %error, "cannot remove old backups");
                 }
-                self.saves.written += 1;
+                (self.saves.written, self.saves.error) = (self.saves.written + 1, None);
                 (self.saves.last_at, self.last) = (Some(now), Some(file));
             }
-            Err(error) => tracing::warn!(%folder, %error, "a backup has failed"),
+            Err(error) => self.fail(&error),
         }
         self.report();
     }
 
+    fn fail(&mut self, error: &io::Error) {
+        let folder = self.path.display();
+        tracing::warn!(%folder, %error, "a backup has failed");
+        self.saves.error = Some(format!("{folder}: {error}").replace(['\r', '\n'], " "));
+    }
+
+    fn folder(&self) -> Folder {
+        Folder::new(&self.path, &self.cluster, self.status.ring().id(), self.status.node.0)
+    }
+
     async fn write(&self) -> io::Result<BackupFile> {
-        create_directory(self.folder.path())?;
-        let shares_volume =
-            fs::metadata(self.folder.path())?.dev() == fs::metadata(&self.data_dir)?.dev();
+        create_directory(&self.path)?;
+        let shares_volume = fs::metadata(&self.path)?.dev() == fs::metadata(&self.data_dir)?.dev();
+        if let Err(error) = self.folder().remove_drafts() {
+            tracing::warn!(folder = %self.path.display(), %error, "cannot remove an unfinished backup");
+        }
         let mut session = LocalClients::new(self.engines.clone()).open_own();
         let (answer, now) = (session.call(&Moment::BEGIN).await?, clock::wall());
-        let name = self.folder.name_at(now);
-        let path = self.folder.path().join(&name);
+        let name = self.folder().name_at(now);
+        let path = self.path.join(&name);
         let mut writer = Writer::create(&path, Format::of_name(&path), now.0)?;
         let mut moment = Moment::begin(answer, &mut writer)?;
         let reserve = shares_volume.then(|| self.reserve());
         while moment.take(session.call(&Moment::NEXT).await?, &mut writer)? {
-            reserve.map_or(Ok(()), |bytes| check_room(self.folder.path(), bytes))?;
+            reserve.map_or(Ok(()), |bytes| check_room(&self.path, bytes))?;
         }
         let keys = Some(writer.finish()?);
         Ok(BackupFile { name, bytes: fs::metadata(path)?.len(), keys })

@@ -9,9 +9,13 @@ use crate::command::glob;
 use crate::command::scope::Scope;
 use crate::command::sort::patterns;
 use crate::command::spec::{Spec, access, flag};
+use crate::command::table::CommandId;
 use crate::resp::Args;
 
 const SYNTAX: &str = "Syntax error";
+const BACKUP_BEGIN: CommandId = CommandId::named("backup|begin");
+const ACL_LIST: CommandId = CommandId::named("acl|list");
+
 const AFTER_ALL_KEYS: &str = "Adding a pattern after the * pattern (or the 'allkeys' flag) is not valid and does not \
                               have any effect. Try 'resetkeys' to start with an empty list of patterns";
 const AFTER_ALL_CHANNELS: &str = "Adding a pattern after the * pattern (or the 'allchannels' flag) is not valid and \
@@ -150,7 +154,7 @@ impl Permissions {
         if spec.has(flag::NO_AUTH) {
             return Ok(());
         }
-        if !self.commands.has(spec) {
+        if !self.commands.has(spec) || spec.id == BACKUP_BEGIN && !self.sees_everything() {
             return Err(Denied::Command);
         }
         if let Some(at) = self.denied_channel(spec, args) {
@@ -191,6 +195,12 @@ impl Permissions {
             _ => return None,
         };
         (1..=count).find(|at| !self.may_listen(kind, args.at(*at)))
+    }
+
+    /// Whether they allow to read all that a backup has: every key, and the users.
+    fn sees_everything(&self) -> bool {
+        self.keys.iter().any(|key| key.read && key.glob == b"*")
+            && self.commands.has(ACL_LIST.spec())
     }
 
     /// Whether a channel or a pattern may be used. A pattern must be one of the rules.
