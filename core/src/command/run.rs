@@ -87,7 +87,11 @@ impl Refusal<'_> {
         let name = self.spec.name.as_bytes();
         match self.stop {
             Stop::Error(text) => reply.error(text),
-            Stop::ErrorAt(text, argument) => reply.error_bytes(&[text.as_bytes(), argument]),
+            Stop::ErrorAt(text, argument) => {
+                // As in Redis, a zero byte ends the quotation.
+                let quoted = argument.split(|byte| *byte == 0).next().unwrap_or_default();
+                reply.error_bytes(&[text.as_bytes(), quoted]);
+            }
             Stop::ExpireTime => {
                 reply.error_bytes(&[b"ERR invalid expire time in '", name, b"' command"]);
             }

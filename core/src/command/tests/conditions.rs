@@ -64,6 +64,7 @@ fn fields_are_read_and_written_with_deadlines() {
          HGETEX h EX 99999999999999 FIELDS 1 c -> -ERR invalid expire time in 'hgetex' command
          HSETEX h FIELDS 2 a 1 -> -ERR wrong number of arguments
          HSETEX h FIELDS 1 a 1 b -> -ERR unknown argument: b
+         HSETEX h FIELDS 1 a 1 b\0c -> -ERR unknown argument: b
          HGETDEL h FIELDS 2 b c -> *2 $-1 $1 3
          EXISTS h -> :0",
     );

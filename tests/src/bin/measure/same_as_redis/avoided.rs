@@ -21,14 +21,24 @@ impl Command {
                     && self.words.windows(2).any(has_wrong_digest)
             }
             "hscan" | "sscan" | "zscan" => {
-                self.words.get(2).is_some_and(|it| matches!(it[..], [] | [b'-', ..]))
+                self.words.get(2).is_some_and(|it| matches!(it[..], [] | [b'-' | b' ', ..]))
             }
+            "command|getkeysandflags" => self.words.get(2).is_some_and(|it| is(it, "PFCOUNT")),
             _ => {
                 self.spec.name.starts_with('h')
                     && self.spec.docs.since == "7.4.0"
                     && self.has_wrong_fields()
             }
         }
+    }
+
+    pub(super) fn may_store_empty_string(&self) -> bool {
+        self.spec.name == "restore" || self.words.iter().any(Vec::is_empty)
+    }
+
+    pub(super) fn sorts_numbers(&self) -> bool {
+        self.spec.name.starts_with("sort")
+            && !self.words.last().is_some_and(|word| word.eq_ignore_ascii_case(b"ALPHA"))
     }
 
     /// Whether the arguments of HEXPIRE, HTTL or a relative are malformed.

@@ -97,6 +97,9 @@ impl Maker<'_> {
                 _ => commands.push(self.command(&["multi", "watch"])),
             }
         }
+        // A series has empty strings or sorts numbers, but not both: see `AVOIDED`.
+        let avoided = self.one_of(&[Command::may_store_empty_string, Command::sorts_numbers]);
+        commands.retain(|command| !avoided(command));
         commands
     }
 

@@ -31,7 +31,7 @@ const LEFT_OUT: [(&str, &str); 23] = [
 ];
 
 /// Cases that the random commands avoid, each with its reason.
-pub(super) const AVOIDED: [(&str, &str); 9] = [
+pub(super) const AVOIDED: [(&str, &str); 11] = [
     ("keys created and removed between WATCH and EXEC", "Redis alone counts them as changed"),
     ("LTRIM between WATCH and EXEC", "Redis alone counts a key as changed if nothing is removed"),
     ("groups and XSETID between WATCH and EXEC", "Driftless alone counts them as changes"),
@@ -39,7 +39,9 @@ pub(super) const AVOIDED: [(&str, &str); 9] = [
     ("the bytes of a key after PFCOUNT", "Redis alone stores the count in them"),
     ("SET with GET and a digest of a wrong length", "Redis sends two answers"),
     ("malformed HEXPIRE and its relatives", "Redis 8 reads their arguments in another order"),
-    ("scans from a negative or empty cursor", "Redis 8 refuses them, and Redis 7.0 does not"),
+    ("cursors that are empty, negative or padded", "Redis 8 reads them otherwise than Redis 7.0"),
+    ("SORT of an empty string as a number", "Redis 8 refuses it, and Redis 7.0 does not"),
+    ("the flags of PFCOUNT's keys", "Redis alone writes them"),
     ("SORT by equal texts, or of sets without order", "Redis leaves the order open"),
 ];
 
@@ -70,7 +72,18 @@ pub(super) struct Meant {
 }
 
 /// At most 30: a longer list would no longer be "the same as Redis".
-const MEANT: [Meant; 11] = [
+const MEANT: [Meant; 12] = [
+    Meant {
+        command: "lcs",
+        fits: |redis, own| {
+            let last = own.rfind("$3\r\nlen\r\n").unwrap_or_default();
+            let (Some(head), Some(matches)) = (own.get(..4), own.get(4..last)) else {
+                return false;
+            };
+            redis == [head, &own[last..], matches].concat()
+        },
+        why: "a map that a script returns: Lua leaves the order of its entries open",
+    },
     Meant {
         command: "geo",
         fits: |redis, own| numbers(redis).eq(numbers(own)),
