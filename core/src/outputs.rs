@@ -195,6 +195,7 @@ pub struct Buffers {
 
 impl Buffers {
     /// Buffer `id`, to append to. The caller must append something.
+    #[inline(always)]
     pub fn buffer(&mut self, id: u32) -> &mut Vec<u8> {
         let at = id as usize;
         if at >= self.buffers.len() {

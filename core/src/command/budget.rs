@@ -15,6 +15,7 @@ use crate::command::run::{Keys, Stop};
 use crate::command::scope::Scope;
 use crate::command::sort;
 use crate::command::spec::Spec;
+use crate::command::table::CommandId;
 use crate::command::transaction::Transaction;
 use crate::resp::Args;
 use crate::store::{Collection, Kind};
@@ -131,10 +132,13 @@ impl Growth {
     }
 }
 
+const SETRANGE: CommandId = CommandId::named("setrange");
+const SORT: CommandId = CommandId::named("sort");
+
 /// Whether a command may multiply with some arguments. This is quick to find out.
 #[inline]
 pub(crate) fn may_multiply(spec: &Spec) -> bool {
-    spec.scope == Scope::Exec || matches!(spec.name, "sort" | "setrange")
+    spec.scope == Scope::Exec || matches!(spec.id, SORT | SETRANGE)
 }
 
 /// Whether a write needs a bound.

@@ -152,6 +152,9 @@ pub(crate) fn offset_in(op: &[u8]) -> Option<Offset> {
 /// Visits the names of the keys that a write may change. `None` stands for every key.
 #[inline]
 pub fn written(spec: &Spec, args: &Args<'_>, mut visit: impl FnMut(Option<&[u8]>)) {
+    if spec.is_plain {
+        return visit(Some(args.at(1)));
+    }
     if spec.scope != Scope::Exec {
         return written_by_one(spec, args, visit);
     }

@@ -52,6 +52,9 @@ pub struct Spec {
     pub(super) code: u32,
     /// The number of its subcommands: the rows behind it.
     pub(super) subcommands: u8,
+    /// Whether it reads or writes the key in its first argument, at once, and uses no other key.
+    /// Most commands do, and skip the checks that only the others need.
+    pub(crate) is_plain: bool,
 }
 
 impl Spec {
@@ -88,6 +91,7 @@ impl Spec {
             id: CommandId::FIRST,
             code: 0,
             subcommands: 0,
+            is_plain: false,
         }
     }
 
@@ -166,6 +170,17 @@ impl Spec {
             }
             _ => None,
         }
+    }
+
+    /// Finds [`Spec::is_plain`] from the other fields.
+    pub(super) const fn looks_plain(&self) -> bool {
+        let uses_key = matches!(self.only_key(), Some(1))
+            && match self.scope {
+                Scope::Read => true,
+                Scope::Write => self.keys[0].access & access::RO == 0,
+                _ => false,
+            };
+        uses_key && !self.has(flag::BLOCKING) && !self.has(flag::PUBSUB) && !self.runs_script()
     }
 
     /// Whether the command does nothing but answer.

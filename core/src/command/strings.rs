@@ -476,11 +476,11 @@ fn merging_of_set(args: &Args<'_>) -> Merging {
 /// SET key value [NX | XX | IFEQ value | IFNE value | IFDEQ digest | IFDNE digest] [GET]
 /// [EX seconds | PX milliseconds | EXAT time | PXAT time | KEEPTTL].
 fn set<'a>(args: &Args<'a>, apply: Apply<'_>, reply: &mut Reply<'_>) -> Done<'a> {
-    let (name, value) = (args.at(1), args.at(2));
     if args.len() > 3 {
-        return set_if(name, value, SetOptions::of_set(args)?, apply.keys()?, reply);
+        return set_if(args, apply, reply);
     }
     let mut keys = apply.keys()?;
+    let (name, value) = (args.at(1), args.at(2));
     let deadline = deadline_of_new(&keys, name);
     keys.set(name, value, deadline);
     reply.ok();
@@ -494,13 +494,10 @@ fn deadline_of_new(keys: &Keys<'_>, name: &[u8]) -> Option<WallTime> {
 }
 
 /// SET with options.
-fn set_if<'a>(
-    name: &[u8],
-    value: &[u8],
-    options: SetOptions<'_>,
-    mut keys: Keys<'_>,
-    reply: &mut Reply<'_>,
-) -> Done<'a> {
+#[inline(never)]
+fn set_if<'a>(args: &Args<'a>, apply: Apply<'_>, reply: &mut Reply<'_>) -> Done<'a> {
+    let (name, value, options) = (args.at(1), args.at(2), SetOptions::of_set(args)?);
+    let mut keys = apply.keys()?;
     let old = keys.get(name);
     let mut refused = !options.allows(old.is_some());
     if !refused && let Some((test, given)) = options.comparison {

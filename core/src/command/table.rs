@@ -147,7 +147,8 @@ static TABLE: [Spec; CommandId::COUNT] = {
             at == 0 || is_before(table[at - 1].name, row.name),
             "the rows of a family are sorted by name, and every name is there once"
         );
-        table[at] = Spec { id: CommandId(at as u16), code: code_of(row.name), ..row };
+        let (id, code) = (CommandId(at as u16), code_of(row.name));
+        table[at] = Spec { id, code, is_plain: row.looks_plain(), ..row };
         if is_subcommand(row.name) {
             table[container].subcommands += 1;
         } else {

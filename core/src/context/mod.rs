@@ -329,6 +329,7 @@ impl Context<'_> {
     }
 
     /// Answers a command of a partition with encoded bytes.
+    #[inline(always)]
     pub(crate) fn answer_bytes(&mut self, partition: PartitionId, origin: Origin, bytes: &[u8]) {
         match origin {
             Origin::None => {}
@@ -346,7 +347,7 @@ impl Context<'_> {
     }
 
     /// Answers a read. Its hits and misses count at the node of its client.
-    #[inline]
+    #[inline(always)]
     pub(crate) fn answer_read(
         &mut self,
         partition: PartitionId,

@@ -286,10 +286,14 @@ impl Replica {
     /// Passes the held commands on to the next leader, if this replica can no longer take them.
     #[inline]
     pub(super) fn return_held(&mut self, outbox: &mut Outbox, context: &mut Context<'_>) {
-        if self.held.commands.is_empty() || (self.raft.leads() && !self.is_corrupt()) {
-            return;
+        let leads = || self.raft.leads() && !self.is_corrupt();
+        if !self.held.commands.is_empty() && !leads() {
+            self.return_all_held(outbox, context);
         }
-        cold_path();
+    }
+
+    #[cold]
+    fn return_all_held(&mut self, outbox: &mut Outbox, context: &mut Context<'_>) {
         let (term, leader, mut buffer) =
             (self.raft.term(), self.raft.leader(), ArgsBuffer::default());
         for command in core::mem::take(&mut self.held).commands {

@@ -223,25 +223,40 @@ impl Replica {
         }
         let needed = self.needed_by(request.spec, &request.args, context);
         let now = needed <= Position::after(self.applied);
-        let (mut position, mut state) = (needed, State::Waits);
-        if now {
-            match self.look(request, context) {
-                Found::Answer(bytes, lookups) if lease => {
-                    context.answer_read(self.id, request.origin, &bytes, lookups);
-                    *context.scratch = bytes;
-                    return;
-                }
-                Found::Answer(bytes, lookups) => {
-                    self.reads.found_bytes += bytes.len();
-                    state = State::Found(bytes, lookups);
-                }
-                Found::Long(command) => {
-                    state = State::Runs(self.run_apart(command, request.origin, context));
-                }
-                Found::Script => state = State::Runs(self.run_script_later(context)),
-                Found::Overdue => position = self.catch_up(context),
+        match now.then(|| self.look(request, context)) {
+            Some(Found::Answer(bytes, lookups)) if lease => {
+                context.answer_read(self.id, request.origin, &bytes, lookups);
+                *context.scratch = bytes;
             }
+            found => self.keep_read(request, needed, found, lease, context),
         }
+    }
+
+    /// Keeps a read that waits for a position, a round, or its own end. It has `found` this so far.
+    #[inline(never)]
+    fn keep_read(
+        &mut self,
+        request: &Request<'_>,
+        mut position: Position,
+        found: Option<Found>,
+        lease: bool,
+        context: &mut Context<'_>,
+    ) {
+        let state = match found {
+            None => State::Waits,
+            Some(Found::Answer(bytes, lookups)) => {
+                self.reads.found_bytes += bytes.len();
+                State::Found(bytes, lookups)
+            }
+            Some(Found::Long(command)) => {
+                State::Runs(self.run_apart(command, request.origin, context))
+            }
+            Some(Found::Script) => State::Runs(self.run_script_later(context)),
+            Some(Found::Overdue) => {
+                position = self.catch_up(context);
+                State::Waits
+            }
+        };
         let round = if lease { 0 } else { self.round_of_turn() };
         let waiting =
             self.reads.waiting.iter().rev().find(|read| matches!(read.state, State::Waits));
@@ -277,8 +292,30 @@ impl Replica {
         {
             needed = needed.max(leading.inherited);
         }
+        needed = if spec.is_plain {
+            needed.max(self.touched.last_write(args.at(1)))
+        } else {
+            self.needed_by_keys(needed, spec, args, context)
+        };
+        if needed <= last || self.batch.is_empty() {
+            return Position::after(needed.min(last));
+        }
+        let index = self.batch_index();
+        // The batch may still take writes, which this read must not see.
+        Position { index, place: self.batch.len() as u32 }
+    }
+
+    /// The last entry that may change any of several keys, if it comes after `needed`.
+    #[inline(never)]
+    fn needed_by_keys(
+        &self,
+        mut needed: Index,
+        spec: &Spec,
+        args: &Args<'_>,
+        context: &Context<'_>,
+    ) -> Index {
         if spec.keys.is_empty() || spec.runs_script() || !command::patterns(spec, args).is_empty() {
-            needed = if self.batch.is_empty() { last } else { self.batch_index() };
+            needed = if self.batch.is_empty() { self.raft.log.last() } else { self.batch_index() };
         }
         for (at, _) in spec.keys_in(args) {
             needed = needed.max(self.touched.last_write(args.at(at)));
@@ -286,12 +323,7 @@ impl Replica {
                 break;
             }
         }
-        if needed <= last || self.batch.is_empty() {
-            return Position::after(needed.min(last));
-        }
-        let index = self.batch_index();
-        // The batch may still take writes, which this read must not see.
-        Position { index, place: self.batch.len() as u32 }
+        needed
     }
 
     /// The round of this turn, which all its reads share.

@@ -58,6 +58,7 @@ impl Touched {
 }
 
 /// The bucket of a key.
+#[inline(always)]
 fn bucket_of(name: &[u8]) -> usize {
     xxhash_rust::xxh3::xxh3_64(name) as usize % BUCKETS
 }

@@ -51,7 +51,7 @@ impl<'a> Args<'a> {
     }
 
     /// Argument `at`, if it exists.
-    #[inline]
+    #[inline(always)]
     pub fn get(&self, at: usize) -> Option<&'a [u8]> {
         let &(start, end) = self.ranges.get(at)?;
         Some(&self.bytes[start as usize..end as usize])

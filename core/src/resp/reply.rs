@@ -328,6 +328,10 @@ impl<'a> Reply<'a> {
             out.extend_from_slice(&[kind, b'0' + value as u8, b'\r', b'\n']);
             return;
         }
+        if value <= 99 {
+            let [tens, ones] = [value as u8 / 10, value as u8 % 10].map(|digit| b'0' + digit);
+            return out.extend_from_slice(&[kind, tens, ones, b'\r', b'\n']);
+        }
         out.push(kind);
         put_decimal(out, value);
         out.extend_from_slice(b"\r\n");

@@ -188,7 +188,7 @@ impl Changes {
     }
 
     /// Adds a change of a value.
-    #[inline]
+    #[inline(always)]
     pub(super) fn note_content(
         &mut self,
         key: Key<'_>,

@@ -28,6 +28,7 @@ impl Hasher {
     }
 
     /// The hash of a key. Tables and scans are ordered by it.
+    #[inline(always)]
     pub(super) fn hash_key(&self, name: &[u8]) -> u64 {
         let hash = xxh3_64_with_seed(name, self.key_seed);
         #[cfg(test)]

@@ -91,7 +91,7 @@ impl<'a> Value<'a> {
     }
 
     /// When it is gone, if ever. A hash also ends with its last field.
-    #[inline]
+    #[inline(always)]
     pub fn ends_at(self) -> Option<WallTime> {
         match self.content {
             Content::Text(_) => self.expires_at,

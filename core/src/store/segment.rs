@@ -167,25 +167,30 @@ impl Segment {
     fn hash_entry(&self, offset: usize, hasher: &Hasher, recompute: bool) -> u128 {
         let header = self.header(offset);
         if header.large {
-            let LargeEntry { key, value } = self.large.get(self.large_index(offset));
-            let fixed = &self.arena[offset + HASHED_FROM..offset + HEADER];
-            let content = value.content();
-            let kind = content.kind();
-            // A short entry may be stored here too; its hash must be the same as in an arena.
-            let short = content.contiguous().filter(|value| key.len() + value.len() <= INLINE_MOST);
-            return match (short, value) {
-                (Some(value), _) => hasher.hash_parts(kind, fixed, key, value),
-                (None, Body::Text(blocks)) => {
-                    hasher.hash_large(kind, fixed, key, blocks.hashes(recompute))
-                }
-                (None, Body::Items(collection)) => {
-                    hasher.hash_items(kind, fixed, key, collection.items().sum(recompute))
-                }
-            };
+            return self.hash_large_entry(offset, hasher, recompute);
         }
         let end = offset + HEADER + header.key_len as usize + header.value_len as usize;
         let hashed = &self.arena[offset + HASHED_FROM..end];
         hasher.hash_entry(header.kind, header.key_len.into(), hashed)
+    }
+
+    #[inline(never)]
+    fn hash_large_entry(&self, offset: usize, hasher: &Hasher, recompute: bool) -> u128 {
+        let LargeEntry { key, value } = self.large.get(self.large_index(offset));
+        let fixed = &self.arena[offset + HASHED_FROM..offset + HEADER];
+        let content = value.content();
+        let kind = content.kind();
+        // A short entry may be stored here too; its hash must be the same as in an arena.
+        let short = content.contiguous().filter(|value| key.len() + value.len() <= INLINE_MOST);
+        match (short, value) {
+            (Some(value), _) => hasher.hash_parts(kind, fixed, key, value),
+            (None, Body::Text(blocks)) => {
+                hasher.hash_large(kind, fixed, key, blocks.hashes(recompute))
+            }
+            (None, Body::Items(collection)) => {
+                hasher.hash_items(kind, fixed, key, collection.items().sum(recompute))
+            }
+        }
     }
 
     /// Bytes of memory of an entry: record, large value and cell.
@@ -390,6 +395,7 @@ impl Segment {
         Self { first, depth, slots, arena: Vec::new(), wasted: 0, large }
     }
 
+    #[inline(always)]
     fn header(&self, offset: usize) -> Header {
         Header::read(&self.arena[offset..])
     }
@@ -398,6 +404,7 @@ impl Segment {
         self.arena[offset..offset + HEADER].copy_from_slice(&header.to_bytes());
     }
 
+    #[inline(always)]
     pub(super) fn key_at(&self, offset: usize) -> &[u8] {
         let record = &self.arena[offset..];
         let header = Header::read(record);

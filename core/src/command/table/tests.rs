@@ -126,6 +126,17 @@ fn reads_that_earlier_releases_lack_have_a_level() {
 }
 
 #[test]
+fn commands_that_reach_beyond_their_first_argument_are_not_plain() {
+    let is_plain = |name: &str| lookup(name.as_bytes()).expect("it is a command").is_plain;
+    for name in ["get", "set", "hset", "zrange", "xadd"] {
+        assert!(is_plain(name), "{name}");
+    }
+    for name in ["sort", "sort_ro", "move", "mget", "blpop", "xread", "eval", "spublish", "watch"] {
+        assert!(!is_plain(name), "{name}");
+    }
+}
+
+#[test]
 fn subcommands_follow_their_container() {
     let client = lookup(b"client").expect("it is a command");
     assert_eq!(client.subcommands().len(), 21);

@@ -19,7 +19,7 @@ fn keyspace_of(connection: &Connection) -> Keyspace {
 }
 
 /// If a command needs no consensus partition because its keyspace is eventual: its level.
-#[inline]
+#[inline(always)]
 pub(super) fn level_of(spec: &Spec, connection: &Connection, ring: &Ring) -> Option<Ack> {
     if ring.eventual_keyspaces().is_empty() {
         return None;

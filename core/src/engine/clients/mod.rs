@@ -72,6 +72,7 @@ use crate::session::{Client, Kind};
 use crate::time::{Instant, Span};
 
 pub(super) const WATCH: CommandId = CommandId::named("watch");
+const RESET: CommandId = CommandId::named("reset");
 
 /// A command of a client that may run.
 #[derive(Clone, Copy, Debug)]
@@ -266,8 +267,8 @@ impl Clients {
         let place = (keyspace, partitioning, home.or(watched));
         let runs = bar.is_none() && !queues;
         let paused = paused || runs && self.raising.holds(client, (spec, args), eventual, context);
-        let is_busy = || router::is_busy(spec, args, place, partitions, context);
-        let waits = runs && (paused || cramped || is_busy());
+        let waits =
+            runs && (paused || cramped || router::is_busy(spec, args, place, partitions, context));
         if waits || (runs && self.awaits_census(client, spec, args, partitions, context)) {
             return Admission::Busy;
         }
@@ -318,11 +319,8 @@ impl Clients {
         }
         let notifies = agreed.moves && state.connection.wants_notices();
         let ack = state.connection.ack;
-        let kind = if queues || spec.wait_for_entries(args).is_some() {
-            Kind::Other
-        } else {
-            kind_of(spec)
-        };
+        let waits = !spec.is_plain && spec.wait_for_entries(args).is_some();
+        let kind = if queues || waits { Kind::Other } else { kind_of(spec) };
         if notifies {
             let key = || cluster_mode::routing_key(spec, args);
             let id = home.or_else(|| key().map(|key| context.partitioning.partition_of(key)));
@@ -342,7 +340,7 @@ impl Clients {
         if queues {
             return self.queue(&asked, partitions, context);
         }
-        if spec.name == "reset" {
+        if spec.id == RESET {
             self.leave_channels(client, partitions, context);
         }
         if kind == Kind::Write && eventual.is_none() {
@@ -468,8 +466,11 @@ impl Clients {
 }
 
 /// The kind of a command.
+#[inline(always)]
 pub(super) fn kind_of(spec: &Spec) -> Kind {
     match spec.scope {
+        Scope::Read if spec.is_plain => Kind::Read,
+        Scope::Write if spec.is_plain => Kind::Write,
         Scope::Connection | Scope::Wait => Kind::Other,
         _ if spec.waits_for_element() => Kind::Other,
         _ if spec.has(flag::PUBSUB) => Kind::Other,
@@ -481,7 +482,7 @@ pub(super) fn kind_of(spec: &Spec) -> Kind {
 /// The answers that a client accepts for this command. Only commands with keys can be redirected,
 /// or answered by another replica. What a client reads while it watches keys must not be older than
 /// their versions. A tracked read must not be older than the last invalidation.
-#[inline]
+#[inline(always)]
 fn agreed(connection: &Connection, spec: &Spec, max_staleness: Span) -> Agreed {
     if !connection.in_cluster_mode && !connection.read_only {
         return Agreed::default();

@@ -72,7 +72,7 @@ impl Raising {
 
     /// Whether a write waits until the log can carry its bound. If the level cannot rise, the write
     /// runs without a bound, as in older releases.
-    #[inline]
+    #[inline(always)]
     pub(super) fn holds(
         &mut self,
         client: ClientId,

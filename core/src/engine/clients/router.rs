@@ -7,6 +7,7 @@ use alloc::vec::Vec;
 use crate::command::connection::NodeAddress;
 use crate::command::spec::flag;
 use crate::command::{self, Merge, Scope, Spec, Unresolved};
+use crate::config::EngineConfig;
 use crate::context::{
     Context, Origin, Request, cursor_of, is_within_partition, partition_of_cursor, writes,
 };
@@ -418,15 +419,33 @@ pub(super) fn is_busy(
     partitions: &Partitions,
     context: &Context<'_>,
 ) -> bool {
-    let config = context.config;
-    let full = |id: PartitionId| {
-        let Some(partition) = partitions.get(id) else { return false };
-        partition.outbox.busy(config)
-            || match &partition.replica {
-                Some(replica) => replica.busy(config, writes(spec)),
-                None => partition.eventual.as_ref().is_some_and(|it| it.is_full(config)),
-            }
-    };
+    match home {
+        Some(home) if spec.is_plain => is_full(home, spec, partitions, context.config),
+        _ => is_any_full(spec, args, (keyspace, partitioning, home), partitions, context),
+    }
+}
+
+/// Whether the queues of a partition have no room for a command.
+#[inline(always)]
+fn is_full(id: PartitionId, spec: &Spec, partitions: &Partitions, config: &EngineConfig) -> bool {
+    let Some(partition) = partitions.get(id) else { return false };
+    partition.outbox.busy(config)
+        || match &partition.replica {
+            Some(replica) => replica.busy(config, writes(spec)),
+            None => partition.eventual.as_ref().is_some_and(|it| it.is_full(config)),
+        }
+}
+
+/// Whether any of the partitions that a command asks is full.
+#[inline(never)]
+fn is_any_full(
+    spec: &Spec,
+    args: &Args<'_>,
+    (keyspace, partitioning, home): (Keyspace, &Partitioning, Option<PartitionId>),
+    partitions: &Partitions,
+    context: &Context<'_>,
+) -> bool {
+    let full = |id| is_full(id, spec, partitions, context.config);
     match spec.scope {
         Scope::Connection | Scope::Wait => false,
         Scope::Publish => full(partitioning.partition_of(args.at(1))),

@@ -188,7 +188,7 @@ impl Users {
     }
 
     /// Whether the engine knows the users well enough for a command.
-    #[inline]
+    #[inline(always)]
     pub(super) fn admits(
         &self,
         (spec, args): (&Spec, &Args<'_>),
@@ -225,6 +225,7 @@ impl Users {
     }
 
     /// The reason why a client may not run a command, if there is one. `ready` is [`Self::admits`].
+    #[inline(always)]
     pub(super) fn bar(
         &self,
         client: &Client,
