@@ -41,6 +41,15 @@ impl Span {
 }
 
 impl Instant {
+    /// The earlier one of two deadlines, if there is any.
+    #[inline]
+    pub(crate) fn earlier(one: Option<Self>, other: Option<Self>) -> Option<Self> {
+        match (one, other) {
+            (Some(one), Some(other)) => Some(one.min(other)),
+            _ => one.or(other),
+        }
+    }
+
     /// The instant `span` later.
     #[must_use]
     pub const fn plus(self, span: Span) -> Self {

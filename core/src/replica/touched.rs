@@ -21,7 +21,7 @@ pub(super) struct Touched {
 
 impl Touched {
     /// The entry at `index` may change a key.
-    #[inline]
+    #[inline(always)]
     pub(super) fn note(&mut self, name: &[u8], index: Index) {
         if self.buckets.is_empty() {
             self.allocate();

@@ -37,6 +37,7 @@ impl Hasher {
     }
 
     /// The hash of an entry whose header, key and value are contiguous.
+    #[inline(never)]
     pub(super) fn hash_entry(&self, kind: Kind, key_len: usize, whole: &[u8]) -> u128 {
         xxh3_128_with_seed(whole, self.seed_for(kind, key_len))
     }

@@ -218,6 +218,7 @@ impl Store {
     }
 
     /// Like [`Store::set`], for any value. Blocks and pages are shared, not copied.
+    #[inline(always)]
     fn set_content(
         &mut self,
         key: Key<'_>,

@@ -98,7 +98,11 @@ impl Segment {
 
     #[inline(always)]
     pub(super) fn find(&self, hash: u64, key: &[u8]) -> Option<Slot> {
-        self.slots.find(hash, |offset| self.key_at(offset) == key)
+        self.slots.find(
+            hash,
+            #[inline(always)]
+            |offset| self.key_at(offset) == key,
+        )
     }
 
     pub(super) fn slots(&self) -> &Slots {
@@ -124,6 +128,7 @@ impl Segment {
         self.is_large(offset).then(|| &self.large.get(self.large_index(offset)).value)
     }
 
+    #[inline(always)]
     pub(super) fn kind(&self, offset: usize) -> Kind {
         self.large_body(offset).map_or(self.header(offset).kind, |body| body.content().kind())
     }
@@ -155,6 +160,7 @@ impl Segment {
     }
 
     /// The hash of an entry, for the digest.
+    #[inline(always)]
     pub(super) fn entry_hash(&self, offset: usize, hasher: &Hasher) -> u128 {
         self.hash_entry(offset, hasher, false)
     }
@@ -164,6 +170,7 @@ impl Segment {
         self.hash_entry(offset, hasher, true)
     }
 
+    #[inline(always)]
     fn hash_entry(&self, offset: usize, hasher: &Hasher, recompute: bool) -> u128 {
         let header = self.header(offset);
         if header.large {

@@ -493,6 +493,7 @@ impl Table {
     }
 
     /// Called before an entry changes: a snapshot in progress may need the old one.
+    #[inline(always)]
     fn capture(&mut self, place: Place) {
         for snapshot in &mut self.snapshots {
             let segment = &self.directory.segments[place.at];

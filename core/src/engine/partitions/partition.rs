@@ -128,10 +128,7 @@ impl Partition {
         }
         let replica = self.replica.as_ref().and_then(|replica| replica.deadline(context));
         let outbox = self.outbox.deadline(context.now.mono, context.config);
-        match (replica, outbox) {
-            (Some(replica), Some(outbox)) => Some(replica.min(outbox)),
-            _ => replica.or(outbox),
-        }
+        Instant::earlier(replica, outbox)
     }
 }
 

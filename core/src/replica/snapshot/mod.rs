@@ -156,7 +156,7 @@ impl Snapshots {
     ) -> Option<Instant> {
         let taking = self.taking.as_ref().filter(|taking| !taking.complete);
         let taking = taking.map(|taking| taking.until(config));
-        [taking, self.making_deadline(now, config, peers)].into_iter().flatten().min()
+        Instant::earlier(taking, self.making_deadline(now, config, peers))
     }
 
     fn making_deadline(
