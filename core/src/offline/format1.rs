@@ -323,6 +323,13 @@ mod tests {
     }
 
     #[test]
+    fn each_command_for_clients_still_exists() {
+        let exists = |name: &str| command::every().any(|spec| spec.name == name);
+        let names = NAMES.split_whitespace().filter(|name| !name.starts_with('@'));
+        assert_eq!(names.filter(|name| !exists(name)).collect::<Vec<_>>(), ["acl|stored"]);
+    }
+
+    #[test]
     fn each_operation_becomes_its_command() {
         check("", 0, "");
         check("1 3 k 33 v", 3, "SET k v NX");

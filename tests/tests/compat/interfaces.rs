@@ -46,6 +46,9 @@ fn former_fields_have_true_values() {
 
     cmd("SET").arg("large").arg(vec![b'x'; 1 << 20]).exec(&mut node).unwrap();
     until("the key counts", || (info().number("driftless_data_bytes") > 1 << 20).then_some(()));
+    let report: String = cmd("MEMORY").arg("DOCTOR").query(&mut node).unwrap();
+    assert!(report.starts_with("The data takes "), "{report}");
+    cmd("MEMORY").arg("PURGE").exec(&mut node).unwrap();
     cmd("DEL").arg("large").exec(&mut node).unwrap();
     let freed = |info: Info| info.number("used_memory_peak") - info.number("used_memory");
     until("the peak stays above the memory", || (freed(info()) > 1 << 19).then_some(()));

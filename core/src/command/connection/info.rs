@@ -44,10 +44,25 @@ pub(in crate::command) const ROWS: &[Spec] = &[
         .tips(&["nondeterministic_output", "request_policy:all_shards", "response_policy:special"])
         .docs("server", "1.0.0", "Returns facts and statistics about the server.", "O(1)")
         .arguments(&[Argument::string("section").optional().multiple()]),
+    Spec::new("memory|doctor", 2, Run::Answer(memory_doctor), 0)
+        .tips(&["nondeterministic_output"])
+        .docs("server", "4.0.0", "Returns a sentence on the use of memory.", "O(1)"),
+    Spec::new("memory|purge", 2, Run::Answer(|_, _, reply| reply.ok()), 0).docs(
+        "server",
+        "4.0.0",
+        "Does nothing: the allocator returns unused memory by itself.",
+        "O(1)",
+    ),
     Spec::new("memory|stats", 2, Run::Answer(memory_stats), 0)
         .tips(&["nondeterministic_output"])
         .docs("server", "4.0.0", "Returns statistics about memory.", "O(1)"),
 ];
+
+/// MEMORY DOCTOR.
+fn memory_doctor(_: &Args<'_>, caller: &mut Caller<'_, '_>, reply: &mut Reply<'_>) {
+    let used = Human(caller.facts.memory);
+    reply.verbatim(&alloc::format!("The data takes {used}. INFO memory shows its limit.\n"));
+}
 
 /// MEMORY STATS.
 fn memory_stats(_: &Args<'_>, caller: &mut Caller<'_, '_>, reply: &mut Reply<'_>) {

@@ -146,7 +146,7 @@ impl Clients {
             facts.space = crate::engine::ring::space(context.ring, context);
         }
         // This visits every partition, which is too slow for each PING.
-        if matches!(spec.name, "info" | "memory|stats" | "role") {
+        if matches!(spec.name, "info" | "memory|doctor" | "memory|stats" | "role") {
             self.add_partitions(&mut facts, partitions, context);
             // Only the engine of the client has asked for them.
             if spec.name == "info" && !connection.in_cluster_mode && connection.id != 0 {

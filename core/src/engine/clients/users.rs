@@ -556,7 +556,7 @@ fn has_same_login(one: &User, other: &User) -> bool {
 /// own connection.
 fn is_harmless(spec: &Spec, args: &Args<'_>) -> bool {
     let own = spec.scope == Scope::Connection && !spec.has(command::spec::flag::ADMIN);
-    own && !is_login(spec, args) && spec.name != "memory|stats"
+    own && !is_login(spec, args) && !matches!(spec.name, "memory|doctor" | "memory|stats")
 }
 
 /// Whether a command logs in. Shared connections learn by ECHO whether that has succeeded.
