@@ -313,9 +313,8 @@ impl Raft {
     ) -> Option<Instant> {
         let leading = self.leading.as_ref();
         let lead = leading.and_then(|leading| leading.deadline(self, now, config, peers));
-        let damage = self.damage_due(config);
-        let bootstrap = self.bootstrap_due(config);
-        [self.campaign_at, lead, damage, bootstrap].into_iter().flatten().min()
+        let repair = Instant::earlier(self.damage_due(config), self.bootstrap_due(config));
+        Instant::earlier(Instant::earlier(self.campaign_at, lead), repair)
     }
 
     /// Handles the timeouts that have ended.

@@ -216,6 +216,7 @@ impl Segment {
     }
 
     /// Replaces value, deadline and version of an entry. Returns the new offset of its record.
+    #[inline(always)]
     pub(super) fn overwrite(&mut self, slot: Slot, entry: Entry<'_>, waste: &mut Waste) -> usize {
         let header = self.header(slot.offset);
         let inline = self.inline(entry);
@@ -439,6 +440,7 @@ impl Segment {
         whole <= INLINE_MOST && self.live_bytes() < OFFSET_LIMIT / 2
     }
 
+    #[inline(always)]
     fn overwrite_in_place(
         &mut self,
         offset: usize,

@@ -182,6 +182,7 @@ impl Table {
         self.directory.segments[place.at].large_body(place.slot.offset)
     }
 
+    #[inline(always)]
     pub(super) fn set(&mut self, entry: Entry<'_>) {
         match self.find(entry.key) {
             Ok(place) => {
