@@ -163,7 +163,7 @@ fn only_the_owner_can_read_data_and_backups() {
     let mut node = Node::start(&[], Stdio::null);
     assert_eq!(Client::connect(node.redis).ask("SET k v"), "OK");
     let backup = node.directory.join("backup.txt");
-    fs::write(backup.with_extension("txt.part"), "an older draft").expect("it can be written");
+    fs::write(&backup, "an older backup that all may read").expect("it can be written");
     let mut save = Command::new(binary());
     save.args(["cli", "-p", &node.redis.port().to_string(), "--save"]).arg(&backup);
     assert!(save.output().expect("the client starts").status.success());

@@ -45,6 +45,11 @@ const CAUGHT_BY: [(Bug, &str); 40] = [
     (Bug::LearnerGetsNewTerm, "a_learner_does_not_block_an_election"),
 ];
 
+/// An unclean election needs a ring, which these stories lack. So scenarios of the simulator catch
+/// its bugs, and a test of the simulator plays them.
+const CAUGHT_BY_SCENARIOS: [Bug; 3] =
+    [Bug::UncleanByMajority, Bug::UncleanElectsAnyCopy, Bug::UncleanWithoutNeed];
+
 #[test]
 fn each_planted_bug_is_caught_by_its_story() {
     let goes_well = |(bug, name): &(Bug, &str)| play(&read(name), *bug).is_ok();
@@ -62,8 +67,9 @@ fn each_planted_bug_of_consensus_has_a_story() {
         // The name of the bug stands between the right expression and the wrong one.
         for planted in text.split("planted!(").skip(1) {
             let name = planted.split(" => ").next().and_then(|before| before.rsplit(' ').next());
-            let has_story = |(bug, _): &(Bug, &str)| Some(format!("{bug:?}").as_str()) == name;
-            assert!(CAUGHT_BY.iter().any(has_story), "no story for {name:?}");
+            let mut caught = CAUGHT_BY.iter().map(|(bug, _)| bug).chain(&CAUGHT_BY_SCENARIOS);
+            let has_story = caught.any(|bug| Some(format!("{bug:?}").as_str()) == name);
+            assert!(has_story, "no story for {name:?}");
         }
     }
 }
