@@ -186,6 +186,11 @@ fn data_of_format_1() {
 }
 
 #[test]
+fn files_to_load() {
+    check("files");
+}
+
+#[test]
 fn rings_of_other_nodes() {
     check("ring");
 }

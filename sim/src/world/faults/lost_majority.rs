@@ -30,10 +30,12 @@ impl World {
         let founders = if self.options.elastic.is_some() { founders } else { &[NodeId(1)] };
         let survivor = founders[chance.up_to(founders.len() as u64 - 1) as usize].0 as usize - 1;
         self.write_while_nodes_drop_out(chance);
+        let mut lost = Vec::new();
         for node in 0..nodes {
             self.stop(node, Stop::PowerCut);
-            if node != survivor && chance.chance(3, 4) {
+            if node != survivor && chance.chance(3, 4) && !self.has_last_copy(node, &lost) {
                 self.damage_disk(node, Damage::Wiped);
+                lost.push(node);
             }
         }
         self.heal_links();
@@ -52,6 +54,16 @@ impl World {
             let what = self.unsettled().unwrap_or_default();
             self.report_violation(liveness::LIVENESS, format!("after an accepted loss: {what}"));
         }
+    }
+
+    /// Whether a node is the only voter of some partition, beside those that are `lost`. Without any
+    /// copy, a partition begins as a new group, whose terms and entries repeat the old numbers.
+    fn has_last_copy(&self, node: usize, lost: &[usize]) -> bool {
+        let ring = self.rings.newest();
+        self.partitions().any(|id| {
+            let voters = ring.row(id).voters().iter().map(|voter| voter.0 as usize - 1);
+            voters.filter(|voter| !lost.contains(voter)).eq([node])
+        })
     }
 
     fn write_while_nodes_drop_out(&mut self, chance: &mut Chance) {
