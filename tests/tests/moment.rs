@@ -154,11 +154,7 @@ fn a_node_writes_backups_when_asked_and_by_schedule() {
         open(node, 0)
     };
     let mut connection = restart(&mut node, "0");
-    for rules in ["+@all ~tenant:*", "+@all ~* -acl"] {
-        let user = format!("ACL SETUSER some reset on nopass {rules}");
-        check(&mut connection, &[(&user, "ok")]);
-        check(&mut open(&node, 0), &[("AUTH some any", "ok"), ("BACKUP BEGIN", "NoPerm")]);
-    }
+    check_rights(&node, &mut connection);
     // The node needs no permission of a user.
     let story = [("LASTSAVE", "int(0)"), ("ACL SETUSER default -backup", "ok"), ("SAVE", "ok")];
     check(&mut connection, &story);
@@ -234,4 +230,13 @@ fn check_restored(file: &Path) {
             ("GET far", "1"),
         ],
     );
+}
+
+/// A backup needs all keys, and the users.
+fn check_rights(node: &Cluster, connection: &mut Connection) {
+    for rules in ["+@all ~tenant:*", "+@all ~* -acl"] {
+        let user = format!("ACL SETUSER some reset on nopass {rules}");
+        check(connection, &[(&user, "ok")]);
+        check(&mut open(node, 0), &[("AUTH some any", "ok"), ("BACKUP BEGIN", "NoPerm")]);
+    }
 }

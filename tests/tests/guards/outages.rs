@@ -39,12 +39,16 @@ fn await_health(cluster: &Cluster, at: usize, is_ready: bool) {
 #[test]
 fn with_two_of_five_nodes_dead_the_others_are_ready_and_report_partial_writes() {
     let mut cluster = Cluster::start(5, &["--patience-ms", "500", "--fsync", "never"]);
-    ring::settled(&cluster, 1);
+    let layout = ring::settled(&cluster, 1);
+    let mut doomed = layout.held(3);
+    doomed.retain(|partition| layout.held(4).contains(partition));
     (0..5).for_each(|at| await_health(&cluster, at, true));
     (3..5).for_each(|at| cluster.kill(at));
-    until("the node misses leaders", || {
+    // A leader that has not noticed its loss yet would take its part, whose fate then stays open.
+    until("the node misses all leaders without a majority", || {
         let health = get(cluster.http_address(0), "/health/ready").json();
-        health["partitions_without_leader"].get(0).cloned()
+        let missed = health["partitions_without_leader"].as_array()?;
+        doomed.iter().all(|partition| missed.contains(&(*partition).into())).then_some(())
     });
     (0..3).for_each(|at| await_health(&cluster, at, true));
 
