@@ -2,7 +2,7 @@
 
 use core::hint::cold_path;
 
-use crate::config::planted;
+use crate::config::{EngineConfig, planted};
 use crate::context::Context;
 use crate::event::Event;
 use crate::ids::{Epoch, Index, PartitionId};
@@ -20,7 +20,9 @@ impl Replica {
         context.wal.clear(id, &mut context.out.disk);
         let damaged = planted!(true, context.config.bug, NewReplicaVotes => false);
         let empty = RecoveredPartition { damaged, ..RecoveredPartition::default() };
-        let mut replica = Self::recover(id, context.config, context.ring, &empty, context.now);
+        // It has no files to salvage, so it begins as any empty replica does.
+        let config = &EngineConfig { accept_loss: false, ..context.config.clone() };
+        let mut replica = Self::recover(id, config, context.ring, &empty, context.now);
         replica.raft.deleted_at = deleted_at;
         // Long commands of the earlier replica may still run. They have lower numbers.
         replica.long_commands.number_from(context.now.mono.0);
