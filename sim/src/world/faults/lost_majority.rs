@@ -56,8 +56,8 @@ impl World {
         }
     }
 
-    /// Whether a node is the only voter of some partition, beside those that are `lost`. Without any
-    /// copy, a partition begins as a new group, whose terms and entries repeat the old numbers.
+    /// Whether a node is the only voter of some partition, beside those that are `lost`. Without
+    /// any copy, a partition begins anew, and its terms and entries repeat the old numbers.
     fn has_last_copy(&self, node: usize, lost: &[usize]) -> bool {
         let ring = self.rings.newest();
         self.partitions().any(|id| {
