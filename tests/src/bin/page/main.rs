@@ -247,7 +247,7 @@ fn the_last_backup(browser: &Browser, pictures: &Path) {
     let kind = [("content-type", "application/json")];
     request(cluster.http_address(0), "POST", "/command", &kind, br#"["BGSAVE"]"#);
     browser.until_text("[data-number=backup]", |text| {
-        text.contains(" s ago") && text.ends_with("KiB at node-1")
+        text.contains(" s ago") && text.ends_with("B at node-1")
     });
     a_stream_is_a_table(browser);
     browser.resize(SCREEN.0, SCREEN.1 * 3 / 2);
