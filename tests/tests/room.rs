@@ -112,6 +112,12 @@ fn eventual_keys_count_and_every_door_tells_that_the_node_is_full() {
 fn a_pipeline_of_short_commands_cannot_fill_a_node_many_times_over() {
     let cluster = Cluster::start(1, &["--maxmemory", "4mb"]);
     let (mut client, mut pipeline) = (open(&cluster, 0), redis::pipe());
+    // The bound rests on reports of the node's room, so the node must have made some.
+    let is_full = || ask::<()>(&mut client, "SETRANGE probe 5000000 x").err();
+    until("the node knows its room", is_full);
+    until("the probe goes", || ask::<()>(&mut client, "DEL probe").ok());
+    until("the node has room again", || ask::<()>(&mut client, "SET small 1").ok());
+    let mut client = open(&cluster, 0);
     for key in 0..200 {
         pipeline.setrange(key, 2 << 20, "x");
     }

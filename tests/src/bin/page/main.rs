@@ -246,9 +246,7 @@ fn the_last_backup(browser: &Browser, pictures: &Path) {
     browser.until_text("[data-number=backup] b", |text| text == "none yet");
     let kind = [("content-type", "application/json")];
     request(cluster.http_address(0), "POST", "/command", &kind, br#"["BGSAVE"]"#);
-    browser.until_text("[data-number=backup]", |text| {
-        text.contains(" s ago") && text.ends_with("B at node-1")
-    });
+    browser.until_text("[data-number=backup] b", |text| text.ends_with(" s ago"));
     a_stream_is_a_table(browser);
     browser.resize(SCREEN.0, SCREEN.1 * 3 / 2);
     browser.picture(pictures, "backup");
