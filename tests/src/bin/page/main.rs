@@ -36,6 +36,7 @@ fn main() -> ExitCode {
     let Some(browser) = Browser::start() else { return ExitCode::from(NO_BROWSER) };
     browser.resize(SCREEN.0, SCREEN.1);
     empty_then_healthy_then_broken(&browser, &pictures);
+    the_last_backup(&browser, &pictures);
     whoever_has_no_password(&browser, &pictures);
     println!("the page is as it should be; pictures are in {}", pictures.display());
     ExitCode::SUCCESS
@@ -234,6 +235,27 @@ fn complaints(browser: &Browser) -> Vec<String> {
     let mut complaints = browser.complaints();
     complaints.retain(|what| !what.contains("favicon.ico"));
     complaints
+}
+
+fn the_last_backup(browser: &Browser, pictures: &Path) {
+    state("with a backup");
+    let folder = std::env::temp_dir().join(format!("driftless-page-{}", std::process::id()));
+    let cluster = Cluster::start(1, &["--backup-dir", &folder.to_string_lossy()]);
+    fill(&cluster);
+    browser.open(&format!("http://{}/", cluster.http_address(0)));
+    browser.until_text("[data-number=backup] b", |text| text == "none yet");
+    let client = redis::Client::open(cluster.url(0)).expect("it is an address");
+    let mut connection = client.get_connection().expect("the node runs");
+    redis::cmd("BGSAVE").exec(&mut connection).expect("the node has a folder");
+    browser.until_text("[data-number=backup]", |text| {
+        text.contains(" s ago") && text.ends_with("B at node-1")
+    });
+    a_stream_is_a_table(browser);
+    browser.resize(SCREEN.0, SCREEN.1 * 3 / 2);
+    browser.picture(pictures, "backup");
+    browser.resize(SCREEN.0, SCREEN.1);
+    drop(cluster);
+    std::fs::remove_dir_all(folder).expect("the node has made the folder");
 }
 
 fn whoever_has_no_password(browser: &Browser, pictures: &Path) {
