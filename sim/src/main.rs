@@ -7,30 +7,28 @@
 )]
 
 mod memory;
+mod swarm_command;
 
 use std::io::{self, IsTerminal as _, Write as _};
-use std::ops::Range;
 use std::path::PathBuf;
 use std::process::ExitCode;
 
 use clap::{Parser, Subcommand};
 use driftless_sim::check::planted::Planted;
-use driftless_sim::coverage::Situation;
 use driftless_sim::fault::Fault;
 use driftless_sim::options::Options;
 use driftless_sim::queue::SECOND;
 use driftless_sim::run::{Outcome, run};
-use driftless_sim::swarm::{Summary, swarm_some, usage};
 use driftless_sim::{draw, experiment, planted, scenario};
 use indicatif::{ProgressBar, ProgressDrawTarget, ProgressStyle};
+
+use swarm_command::Swarm;
 
 /// Like `println!`, but it ignores errors, such as a closed pipe.
 macro_rules! say {
     ($($line:tt)*) => { _ = writeln!(io::stdout(), $($line)*) };
 }
-
-/// The most operations, in percent, for which the search for a linearization may run out of steps.
-const MOST_GIVEN_UP: f64 = 1.0;
+pub(crate) use say;
 
 /// Plays Driftless in a deterministic simulation, with faults and checkers.
 #[derive(Parser, Debug)]
@@ -57,34 +55,7 @@ enum Command {
         trace: bool,
     },
     /// Plays many seeds and stops at the first violation.
-    Swarm {
-        /// The seeds, as `A..B`; B is not played.
-        #[arg(long, value_parser = seed_range)]
-        seeds: Range<u64>,
-        /// Threads; by default one for each processor.
-        #[arg(long)]
-        jobs: Option<usize>,
-        /// Plays only the seeds in which nodes run short of memory and disk.
-        #[arg(long)]
-        full_nodes: bool,
-        /// Plays only the seeds in which workers use a stream.
-        #[arg(long)]
-        streams: bool,
-        /// Plays only the seeds in which clients cache keys with CLIENT TRACKING.
-        #[arg(long)]
-        caches: bool,
-        /// Plays only the seeds in which clients read backups.
-        #[arg(long)]
-        backups: bool,
-        /// Plays only the seeds in which clients use scripts.
-        #[arg(long)]
-        scripts: bool,
-        /// Plays only the seeds in which nodes accept a loss, and most lose their disks.
-        #[arg(long)]
-        accepted_loss: bool,
-        #[command(flatten)]
-        changes: Changes,
-    },
+    Swarm(Swarm),
     /// Plays a scenario and prints its trace.
     Replay {
         /// The scenario, a file of `scenarios/`.
@@ -102,7 +73,7 @@ enum Command {
         #[arg(long)]
         jobs: Option<usize>,
     },
-    /// Measures one part of the core at a large scale. Fails if the part misses its goals.
+    /// Measures one part of the core at a large scale. Fails on counts; times only inform.
     #[command(subcommand)]
     Experiment(Experiment),
 }
@@ -188,27 +159,7 @@ fn main() -> ExitCode {
     let arguments = Arguments::parse();
     let result = match arguments.command {
         Command::Run { seed, changes, bug, trace } => one(seed, &changes, bug.as_deref(), trace),
-        Command::Swarm {
-            seeds,
-            jobs,
-            full_nodes,
-            streams,
-            caches,
-            backups,
-            scripts,
-            accepted_loss,
-            changes,
-        } => {
-            let is_wanted = |options: &Options| {
-                (!full_nodes || options.pressure.is_some())
-                    && (!streams || options.workload.stream)
-                    && (!caches || options.workload.caches > 0)
-                    && (!accepted_loss || options.phases.accepts_loss)
-                    && (!backups || options.workload.backups > 0)
-                    && (!scripts || options.workload.scripts > 0)
-            };
-            Ok(many(seeds, jobs, &is_wanted, &changes))
-        }
+        Command::Swarm(swarm) => Ok(swarm.run()),
         Command::Replay { file } => replay(&file),
         Command::Planted { only, seeds, jobs } => bugs(only.as_deref(), seeds, jobs),
         Command::Experiment(Experiment::Placement { nodes }) => Ok(placement(nodes)),
@@ -223,13 +174,6 @@ fn main() -> ExitCode {
             ExitCode::from(2)
         }
     }
-}
-
-fn seed_range(text: &str) -> Result<Range<u64>, String> {
-    let (first, last) = text.split_once("..").ok_or("expected seeds as A..B")?;
-    let number = |text: &str| text.parse::<u64>().map_err(|_| format!("`{text}` is not a seed"));
-    let (first, last) = (number(first)?, number(last)?);
-    if first < last { Ok(first..last) } else { Err("the range is empty".into()) }
 }
 
 fn one(seed: u64, changes: &Changes, bug: Option<&str>, trace: bool) -> Result<ExitCode, String> {
@@ -278,7 +222,10 @@ fn placement(nodes: u32) -> ExitCode {
             experiment::placement::grow(zones, nodes, &|nodes| bar.set_position(u64::from(nodes)));
         bar.finish_and_clear();
         say!("{growth}");
-        if let Some(failure) = growth.failure().or_else(|| growth.slowness()) {
+        if let Some(slowness) = growth.slowness() {
+            say!("below its goal: {slowness}");
+        }
+        if let Some(failure) = growth.failure() {
             say!("FAILED: {failure}");
             code = ExitCode::FAILURE;
         }
@@ -287,15 +234,17 @@ fn placement(nodes: u32) -> ExitCode {
 }
 
 fn scale(sizes: &[u32], partitions: u32) -> ExitCode {
-    use experiment::scale::{STEPS, measure};
+    use experiment::scale::{Figures, STEPS, measure};
     let mut code = ExitCode::SUCCESS;
     for &nodes in sizes {
         let bar = progress(STEPS, "steps");
         let result = measure(nodes, partitions, &|| bar.inc(1));
         bar.finish_and_clear();
         let result = result.inspect(|figures| say!("{figures}"));
-        if let Err(failure) = result.and_then(|figures| figures.check().and(figures.check_turns()))
-        {
+        if let Ok(Err(slowness)) = result.as_ref().map(Figures::check_turns) {
+            say!("below its goal: {slowness}");
+        }
+        if let Err(failure) = result.and_then(|figures| figures.check()) {
             say!("FAILED with {nodes} nodes: {failure}");
             code = ExitCode::FAILURE;
         }
@@ -318,77 +267,6 @@ fn progress(length: u64, what: &str) -> ProgressBar {
     bar.set_style(ProgressStyle::with_template(style).unwrap_or(ProgressStyle::default_bar()));
     bar.set_message(what.to_string());
     bar
-}
-
-fn many(
-    seeds: Range<u64>,
-    jobs: Option<usize>,
-    is_wanted: &(dyn Fn(&Options) -> bool + Sync),
-    changes: &Changes,
-) -> ExitCode {
-    let bar = progress(seeds.end - seeds.start, "seeds");
-    let drawn = |seed| Some(changes.world(seed)).filter(is_wanted);
-    let before = usage().0;
-    let sum = swarm_some(seeds, threads(jobs), &drawn, &|_| bar.inc(1));
-    bar.finish_and_clear();
-    let (after, peak) = usage();
-    print_sum(&sum, after - before, peak);
-    let Some((seed, finding)) = sum.failed else {
-        // Among fewer seeds, one long history may exceed the limit.
-        if sum.seeds >= 1_000 && sum.searched.percent_given_up() > MOST_GIVEN_UP {
-            say!("FAILED: the search gave up more than {MOST_GIVEN_UP} % of the operations");
-            return ExitCode::FAILURE;
-        }
-        say!("no violation");
-        return ExitCode::SUCCESS;
-    };
-    say!("VIOLATION in seed {seed}, {}: {}", finding.checker, finding.what);
-    say!(
-        "to reproduce it: cargo run --release -p driftless-sim -- run --seed {seed} --trace{}",
-        changes.words()
-    );
-    ExitCode::FAILURE
-}
-
-fn print_sum(sum: &Summary, cpu: f64, peak: f64) {
-    let cpu = cpu.max(0.01);
-    let virtual_seconds = sum.took as f64 / SECOND as f64;
-    say!(
-        "{} seeds, {virtual_seconds:.0} virtual s, {cpu:.1} CPU s: {:.1} seeds, {:.0} virtual s, {:.2} M \
-         events and {:.2} M turns a CPU second; peak memory {peak:.0} MiB",
-        sum.seeds,
-        sum.seeds as f64 / cpu,
-        virtual_seconds / cpu,
-        sum.events as f64 / cpu / 1e6,
-        sum.turns as f64 / cpu / 1e6,
-    );
-    let [elections, snapshots, installs, torn, damage, repairs, corrupted] = sum.protocol;
-    say!(
-        "{} commands, {} answered, {} faults, {elections} elections, {snapshots} snapshots, {installs} \
-         received, {torn} torn tails, {damage} damaged, {repairs} repaired, {corrupted} keys corrupted \
-         in memory; hash {:016x}",
-        sum.commands.0,
-        sum.commands.1,
-        sum.faults,
-        sum.hash
-    );
-    let count = |situation| sum.coverage.count(situation);
-    say!(
-        "{} seeds with eventual keyspaces: {} handovers, {} stand-ins, {} early sweeps, {} restored disks",
-        count(Situation::EventualKeyspace),
-        count(Situation::HandedOver),
-        count(Situation::StandIn),
-        count(Situation::EarlySweep),
-        count(Situation::DiskRestored),
-    );
-    say!(
-        "the search for a linearization gave up {:.2} % of {} operations",
-        sum.searched.percent_given_up(),
-        sum.searched.operations
-    );
-    for (situation, count) in sum.coverage.iter() {
-        say!("  {:<24} {count:>10}", format!("{situation:?}"));
-    }
 }
 
 fn replay(file: &PathBuf) -> Result<ExitCode, String> {

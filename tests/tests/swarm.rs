@@ -15,9 +15,7 @@ use driftless_sim::run::{Outcome, run};
 const SEEDS: u64 = 400;
 /// Seeds that are played twice.
 const TWICE: u64 = 20;
-/// No seed starts after this time, so a slow machine plays fewer seeds, but at least [`TWICE`].
-const LAST_START: Duration = Duration::from_mins(2);
-/// A seed that is still running after this time never ends. Most take a fraction of a second.
+/// If no seed ends within this time, one never will. Most take a fraction of a second.
 const TIME_LIMIT: Duration = Duration::from_mins(4);
 
 /// Plays the seeds from 0 on, on all cores. Returns their outcomes in order. Panics if a seed does
@@ -32,7 +30,7 @@ fn play(count: u64) -> Vec<Outcome> {
         thread::spawn(move || {
             loop {
                 let seed = next.fetch_add(1, Ordering::Relaxed);
-                if seed >= count || seed >= TWICE && begun.elapsed() > LAST_START {
+                if seed >= count {
                     return;
                 }
                 let is_closed = sender.send((seed, None)).is_err();
@@ -45,7 +43,7 @@ fn play(count: u64) -> Vec<Outcome> {
     drop(sender);
     let mut seeds: BTreeMap<u64, Option<Outcome>> = BTreeMap::new();
     loop {
-        match receiver.recv_timeout(TIME_LIMIT.saturating_sub(begun.elapsed())) {
+        match receiver.recv_timeout(TIME_LIMIT) {
             Ok((seed, outcome)) => drop(seeds.insert(seed, outcome)),
             Err(RecvTimeoutError::Disconnected) => break,
             Err(RecvTimeoutError::Timeout) => {
@@ -71,7 +69,7 @@ fn reproduce(seed: u64) -> String {
 fn no_seed_violates_an_invariant() {
     let (mut searched, mut coverage) = (Searched::default(), Coverage::default());
     let outcomes = play(SEEDS);
-    let all = outcomes.len() as u64 == SEEDS;
+    assert_eq!(outcomes.len() as u64, SEEDS);
     for (seed, outcome) in (0..).zip(outcomes) {
         searched.add(outcome.counts.searched);
         coverage.add(&outcome.counts.coverage);
@@ -82,8 +80,7 @@ fn no_seed_violates_an_invariant() {
     let given_up = searched.percent_given_up();
     // The search gives up 0.4 % in 100,000 seeds. In a few hundred, one long history can be 2 %.
     assert!(given_up < 3.0, "the search for a linearization gave up {given_up:.2} % of operations");
-    // A slow machine may play too few seeds to reach all situations.
-    for (situation, count) in coverage.iter().filter(|_| all) {
+    for (situation, count) in coverage.iter() {
         assert!(count > 0, "no seed reached {situation:?}");
     }
 }

@@ -1,0 +1,201 @@
+//! `driftless-sim swarm`: which seeds it plays, when it fails, and its summary.
+
+use std::io::{self, Write as _};
+use std::ops::Range;
+use std::process::ExitCode;
+use std::str::FromStr;
+
+use driftless_sim::coverage::Situation;
+use driftless_sim::options::Options;
+use driftless_sim::queue::SECOND;
+use driftless_sim::swarm::{Summary, swarm_some, usage};
+use serde_json::{Map, Value, json};
+
+use crate::{Changes, progress, say, threads};
+
+/// The most operations, in percent, for which the search for a linearization may run out of steps.
+const MOST_GIVEN_UP: f64 = 1.0;
+
+/// The arguments of `swarm`.
+#[derive(clap::Args, Debug)]
+pub(crate) struct Swarm {
+    /// The seeds, as `A..B`; B is not played.
+    #[arg(long, value_parser = seed_range)]
+    seeds: Range<u64>,
+    /// Plays only one of N parts of the seeds, as `I/N`. I counts from 1.
+    #[arg(long)]
+    shard: Option<Shard>,
+    /// Prints the summary as one line of JSON.
+    #[arg(long)]
+    json: bool,
+    /// Threads; by default one for each processor.
+    #[arg(long)]
+    jobs: Option<usize>,
+    /// Plays only the seeds in which nodes run short of memory and disk.
+    #[arg(long)]
+    full_nodes: bool,
+    /// Plays only the seeds in which workers use a stream.
+    #[arg(long)]
+    streams: bool,
+    /// Plays only the seeds in which clients cache keys with CLIENT TRACKING.
+    #[arg(long)]
+    caches: bool,
+    /// Plays only the seeds in which clients read backups.
+    #[arg(long)]
+    backups: bool,
+    /// Plays only the seeds in which clients use scripts.
+    #[arg(long)]
+    scripts: bool,
+    /// Plays only the seeds in which nodes accept a loss, and most lose their disks.
+    #[arg(long)]
+    accepted_loss: bool,
+    #[command(flatten)]
+    changes: Changes,
+}
+
+/// Every `of`th seed, so that all parts take about the same time.
+#[derive(Clone, Copy, Debug)]
+struct Shard {
+    number: u64,
+    of: u64,
+}
+
+impl FromStr for Shard {
+    type Err = &'static str;
+
+    fn from_str(text: &str) -> Result<Self, Self::Err> {
+        let numbers = text.split_once('/').map(|(number, of)| (number.parse(), of.parse()));
+        match numbers {
+            Some((Ok(number), Ok(of))) if (1..=of).contains(&number) => Ok(Self { number, of }),
+            _ => Err("expected I/N, with I from 1 to N"),
+        }
+    }
+}
+
+impl Swarm {
+    pub(crate) fn run(&self) -> ExitCode {
+        let bar = progress(self.seeds.end - self.seeds.start, "seeds");
+        let before = usage().0;
+        let sum =
+            swarm_some(self.seeds.clone(), threads(self.jobs), &|seed| self.draw(seed), &|_| {
+                bar.inc(1);
+            });
+        bar.finish_and_clear();
+        let (after, peak) = usage();
+        let failure = self.verdict(&sum).err();
+        if self.json {
+            say!("{}", self.as_json(&sum, after - before, failure.as_deref()));
+        } else {
+            print_sum(&sum, after - before, peak);
+            say!("{}", failure.as_deref().unwrap_or("no violation"));
+        }
+        if failure.is_some() { ExitCode::FAILURE } else { ExitCode::SUCCESS }
+    }
+
+    /// The configuration of a seed, if it is to be played.
+    fn draw(&self, seed: u64) -> Option<Options> {
+        let is_own = self.shard.is_none_or(|Shard { number, of }| seed % of == number - 1);
+        is_own.then(|| self.changes.world(seed)).filter(|options| {
+            (!self.full_nodes || options.pressure.is_some())
+                && (!self.streams || options.workload.stream)
+                && (!self.caches || options.workload.caches > 0)
+                && (!self.accepted_loss || options.phases.accepts_loss)
+                && (!self.backups || options.workload.backups > 0)
+                && (!self.scripts || options.workload.scripts > 0)
+        })
+    }
+
+    /// `Err` says why the swarm fails.
+    fn verdict(&self, sum: &Summary) -> Result<(), String> {
+        if let Some((seed, finding)) = &sum.failed {
+            let (checker, what, command) = (&finding.checker, &finding.what, self.reproduce(*seed));
+            return Err(format!(
+                "VIOLATION in seed {seed}, {checker}: {what}\nto reproduce it: {command}"
+            ));
+        }
+        // Among fewer seeds, one long history may exceed the limit.
+        if sum.seeds >= 1_000 && sum.searched.percent_given_up() > MOST_GIVEN_UP {
+            return Err(format!(
+                "FAILED: the search gave up more than {MOST_GIVEN_UP} % of the operations"
+            ));
+        }
+        Ok(())
+    }
+
+    fn reproduce(&self, seed: u64) -> String {
+        let changes = self.changes.words();
+        format!("cargo run --release -p driftless-sim -- run --seed {seed} --trace{changes}")
+    }
+
+    /// The hashes of all shards add up to that of the whole range, modulo 2^64.
+    fn as_json(&self, sum: &Summary, cpu: f64, failure: Option<&str>) -> Value {
+        let situations = sum.coverage.iter().map(|(it, count)| (format!("{it:?}"), count.into()));
+        let violation = sum.failed.as_ref().map(|(seed, finding)| {
+            json!({
+                "seed": seed,
+                "checker": finding.checker,
+                "what": finding.what,
+                "reproduce": self.reproduce(*seed),
+            })
+        });
+        json!({
+            "seeds": sum.seeds,
+            "virtual_seconds": sum.took / SECOND,
+            "cpu_seconds": cpu,
+            "commands": sum.commands.0,
+            "faults": sum.faults,
+            "hash": format!("{:016x}", sum.hash),
+            "situations": situations.collect::<Map<_, _>>(),
+            "failure": failure,
+            "violation": violation,
+        })
+    }
+}
+
+fn seed_range(text: &str) -> Result<Range<u64>, String> {
+    let (first, last) = text.split_once("..").ok_or("expected seeds as A..B")?;
+    let number = |text: &str| text.parse::<u64>().map_err(|_| format!("`{text}` is not a seed"));
+    let (first, last) = (number(first)?, number(last)?);
+    if first < last { Ok(first..last) } else { Err("the range is empty".into()) }
+}
+
+fn print_sum(sum: &Summary, cpu: f64, peak: f64) {
+    let cpu = cpu.max(0.01);
+    let virtual_seconds = sum.took as f64 / SECOND as f64;
+    say!(
+        "{} seeds, {virtual_seconds:.0} virtual s, {cpu:.1} CPU s: {:.1} seeds, {:.0} virtual s, {:.2} M \
+         events and {:.2} M turns a CPU second; peak memory {peak:.0} MiB",
+        sum.seeds,
+        sum.seeds as f64 / cpu,
+        virtual_seconds / cpu,
+        sum.events as f64 / cpu / 1e6,
+        sum.turns as f64 / cpu / 1e6,
+    );
+    let [elections, snapshots, installs, torn, damage, repairs, corrupted] = sum.protocol;
+    say!(
+        "{} commands, {} answered, {} faults, {elections} elections, {snapshots} snapshots, {installs} \
+         received, {torn} torn tails, {damage} damaged, {repairs} repaired, {corrupted} keys corrupted \
+         in memory; hash {:016x}",
+        sum.commands.0,
+        sum.commands.1,
+        sum.faults,
+        sum.hash
+    );
+    let count = |situation| sum.coverage.count(situation);
+    say!(
+        "{} seeds with eventual keyspaces: {} handovers, {} stand-ins, {} early sweeps, {} restored disks",
+        count(Situation::EventualKeyspace),
+        count(Situation::HandedOver),
+        count(Situation::StandIn),
+        count(Situation::EarlySweep),
+        count(Situation::DiskRestored),
+    );
+    say!(
+        "the search for a linearization gave up {:.2} % of {} operations",
+        sum.searched.percent_given_up(),
+        sum.searched.operations
+    );
+    for (situation, count) in sum.coverage.iter() {
+        say!("  {:<24} {count:>10}", format!("{situation:?}"));
+    }
+}
