@@ -113,10 +113,15 @@ fn clients_of_all_doors_leave_files_for_the_disk_and_for_other_nodes() {
     assert_eq!(writer.ask("SET k v"), "OK");
     let doors = [cluster.address(0), cluster.cluster_address(0), cluster.lines_address(0)];
     let doors = doors.into_iter().cycle().take(FILES as usize + 50);
-    let _idle: Vec<_> = doors.map(Client::connect).collect();
+    let mut idle: Vec<_> = doors.map(Client::connect).collect();
     let refused = || metric(cluster.http_address(0), &[], "driftless_connections_refused_total");
     until("some are refused, while HTTP is served", || (refused() >= 100).then_some(()));
-    assert_eq!(Client::connect(cluster.address(0)).read(), "ERR max number of clients reached");
+    // A connection that has ended meanwhile leaves its file to a later one.
+    until("a client hears why", || {
+        idle.push(Client::connect(cluster.address(0)));
+        let answer = idle.last_mut()?.ask("PING");
+        (answer == "ERR max number of clients reached").then_some(())
+    });
 
     let files = || fs::read_dir(cluster.data_dir(0).join("engine-0")).expect("it exists");
     let newest = || files().flatten().map(|file| file.file_name()).collect::<Vec<_>>();
