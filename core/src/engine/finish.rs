@@ -52,6 +52,7 @@ impl Engine {
         let context = &mut shared.context(out);
         partitions.finish(context, |partition, context| {
             self.ring.settle(partition, context);
+            self.meter.note(partition);
             if let Some(eventual) = &mut partition.eventual {
                 if eventual.take_lost_writer() {
                     clients.waits.announce_lost_writer(partition.id, context);
@@ -84,7 +85,7 @@ impl Engine {
         clients.router.send_notices(context);
         clients.tracking.end_turn(context);
         clients.delays.end_turn(context);
-        self.meter.end_turn(!partitions.finished().is_empty());
+        self.meter.end_turn(partitions, context);
     }
 
     pub(super) fn send(&mut self, out: &mut Outputs) {

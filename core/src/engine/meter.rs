@@ -17,6 +17,8 @@ use crate::time::{Instant, Span};
 
 /// The least time between two measurements: a few megabytes at 10 Gbit/s.
 const MEASURE_EVERY: Span = Span::millis(5);
+/// Keys that grow by this number of bytes are reported sooner.
+const GROWTH_BETWEEN_REPORTS: u64 = 1 << 20;
 /// How often a node repeats a report that has no urgent news.
 const REPEAT_EVERY: Span = Span::millis(1_000);
 /// A report counts for this long.
@@ -35,6 +37,8 @@ pub(super) struct Meter {
     is_stale: bool,
     /// Whether changes matter at once, because some node lacks room or needs evictions.
     is_urgent: bool,
+    /// Bytes by which the keys have grown since the last measurement.
+    growth: u64,
     /// The last report to each node.
     told: BTreeMap<NodeId, Told>,
     /// The last [`Event::Full`], and the earliest time for the next one.
@@ -51,8 +55,8 @@ struct Told {
 
 impl Default for Meter {
     fn default() -> Self {
-        let (capacity, usage, is_stale, is_urgent, told, event) = <_>::default();
-        Self { capacity, usage, next: Instant(u64::MAX), is_stale, is_urgent, told, event }
+        let (capacity, usage, is_stale, is_urgent, growth, told, event) = <_>::default();
+        Self { capacity, usage, next: Instant(u64::MAX), is_stale, is_urgent, growth, told, event }
     }
 }
 
@@ -106,19 +110,11 @@ impl Engine {
     fn measure_now(&mut self, out: &mut Outputs) {
         let Self { shared, partitions, meter, clients, .. } = self;
         let context = &mut shared.context(out);
-        let capacity = meter.capacity.expect("a measurement is due only with a capacity");
-        let (now, me) = (context.now.mono, context.config.node);
         let was_tight = context.peers.rooms.is_tight();
-        meter.next = now.plus(MEASURE_EVERY);
-        meter.usage = usage_of(partitions, capacity.policy, context);
-        note_peak(partitions, context);
-        let room = Occupancy::new(capacity, meter.usage);
-        context.peers.rooms.note(me, room, now);
-        context.peers.rooms.forget_before(Instant(now.0.saturating_sub(VALID_FOR.0)));
-        meter.note_fullness(context);
-        meter.tell(room, context);
+        meter.next = context.now.mono.plus(MEASURE_EVERY);
+        let room = meter.report(partitions, context);
         let held = partitions.with_keys(context.partitioning).count().max(1) as u64;
-        let spare = capacity.memory / SPARE_PART / (held * u64::from(context.config.engines));
+        let spare = room.memory / SPARE_PART / (held * u64::from(context.config.engines));
         let mut evicts = false;
         partitions.each(context, |partition, context| {
             let Some(replica) = &mut partition.replica else { return false };
@@ -147,10 +143,35 @@ fn note_peak(partitions: &Partitions, context: &mut Context<'_>) {
 }
 
 impl Meter {
-    /// Ends a turn. `changed`: whether a partition has finished in it.
+    /// Measures, and tells the other nodes.
+    #[cold]
+    fn report(&mut self, partitions: &Partitions, context: &mut Context<'_>) -> Occupancy {
+        let capacity = self.capacity.expect("a measurement is due only with a capacity");
+        let (now, me) = (context.now.mono, context.config.node);
+        (self.usage, self.growth) = (usage_of(partitions, capacity.policy, context), 0);
+        note_peak(partitions, context);
+        let room = Occupancy::new(capacity, self.usage);
+        context.peers.rooms.note(me, room, now);
+        context.peers.rooms.forget_before(Instant(now.0.saturating_sub(VALID_FOR.0)));
+        self.note_fullness(context);
+        self.tell(room, context);
+        room
+    }
+
+    /// A partition has finished its turn.
     #[inline]
-    pub(super) fn end_turn(&mut self, changed: bool) {
-        self.is_stale |= changed;
+    pub(super) fn note(&mut self, partition: &mut Partition) {
+        self.is_stale = true;
+        self.growth += partition.take_growth();
+    }
+
+    /// Ends a turn. Short commands can store far more than the network brings between two
+    /// measurements. Then the commands of the next turn must meet a new report.
+    #[inline]
+    pub(super) fn end_turn(&mut self, partitions: &Partitions, context: &mut Context<'_>) {
+        if self.growth >= GROWTH_BETWEEN_REPORTS && self.capacity.is_some() {
+            self.is_urgent |= self.report(partitions, context).excess() > 0;
+        }
     }
 
     /// When the next measurement is due. Without urgency, the next heartbeat is soon enough.

@@ -32,6 +32,8 @@ pub(in crate::engine) struct Partition {
     pub(in crate::engine) deleted_at: Option<Epoch>,
     /// For a planted bug: whether any ring has left its present replica out.
     pub(in crate::engine) condemned: bool,
+    /// The memory of its keys after its last turn.
+    memory: usize,
     /// Whether it will finish at the end of this turn.
     pub(super) touched: bool,
     /// When it needs a turn even if nothing arrives.
@@ -53,6 +55,7 @@ impl Partition {
             reported: None,
             deleted_at: None,
             condemned: false,
+            memory: 0,
             touched: false,
             deadline: None,
             timer: None,
@@ -87,6 +90,13 @@ impl Partition {
     fn note_leader(&mut self) -> [Option<Leadership>; 2] {
         let now = self.replica.as_ref().and_then(|replica| Leadership::of(replica.raft()));
         [core::mem::replace(&mut self.known, now.clone()), now]
+    }
+
+    /// Bytes by which the keys of its consensus replica have grown since the last call.
+    #[inline]
+    pub(in crate::engine) fn take_growth(&mut self) -> u64 {
+        let now = self.replica.as_ref().map_or(0, |replica| replica.store.live_memory());
+        now.saturating_sub(core::mem::replace(&mut self.memory, now)) as u64
     }
 
     /// The keys of its eventual replica, if that serves.
