@@ -434,6 +434,10 @@ pub enum Bug {
     ReleasedOneByOne,
     /// A leader confirms a hold that has ended by itself.
     LapsedHoldCounts,
+    /// A replica that has moved away is deleted while a backup reads it.
+    DeletedUnderBackup,
+    /// Without `accept_loss`, a leader stays although it can neither commit nor repair.
+    LeadsBeyondRepair,
 }
 
 impl Bug {
@@ -441,7 +445,7 @@ impl Bug {
     #[inline]
     #[must_use]
     pub fn active(self, chosen: Self) -> bool {
-        let active = cfg!(feature = "planted") && self as u8 == chosen as u8;
+        let active = cfg!(feature = "planted") && self as u16 == chosen as u16;
         if active {
             core::hint::cold_path();
         }

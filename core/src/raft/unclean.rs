@@ -94,11 +94,12 @@ impl Raft {
         }
     }
 
-    /// When to look whether the partition needs an unclean election.
+    /// When to look whether the partition needs an unclean election, or its leader must give up.
     #[inline]
     pub(crate) fn unclean_due(&self, config: &EngineConfig) -> Option<Instant> {
         let repairs = || self.leading().is_some_and(|it| it.progress.iter().any(|it| it.damaged));
-        (config.accept_loss && (self.leader.is_none() || repairs())).then_some(self.unclean.look_at)
+        let repairs = || planted!(repairs(), config.bug, LeadsBeyondRepair => config.accept_loss && repairs());
+        ((config.accept_loss && self.leader.is_none()) || repairs()).then_some(self.unclean.look_at)
     }
 
     /// Whether this replica campaigns in vain, though it reaches all members.
@@ -116,11 +117,11 @@ impl Raft {
         is_ring_sure: bool,
         context: &mut Context<'_, J>,
     ) {
-        assert!(context.config.accept_loss, "only an operator accepts a loss");
         self.put_off_unclean(context);
         if self.leads() {
             return self.resign_if_beyond_repair(context);
         }
+        assert!(context.config.accept_loss, "only an operator accepts a loss");
         let waits = (self.may_be_new && self.is_blank()) || self.has_only_remains();
         if !is_ring_sure || waits || self.installing || context.peers.stalled {
             return;

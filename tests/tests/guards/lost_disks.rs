@@ -47,7 +47,6 @@ fn status_names_the_way_out_and_the_last_copy_goes_on() {
     }
     (0..2).for_each(|at| cluster.kill(at));
     (0..2).for_each(|at| cluster.wipe(at));
-    // A leader that still hears two empty nodes would stay, and let its clients wait.
     until("the last node leads nothing", || {
         let health = get(cluster.http_address(2), "/health/ready").json();
         (health["partitions_without_leader"].as_array()?.len() >= 16).then_some(())
