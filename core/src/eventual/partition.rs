@@ -42,6 +42,8 @@ pub(crate) struct EventualPartition {
     most_tombstones: u64,
     /// The node is about to stop, and takes no more commands of other nodes.
     is_retiring: bool,
+    /// The backups that scan its replica. It is not deleted before they end.
+    scans: u32,
 }
 
 /// Where the commands of this node go.
@@ -249,6 +251,21 @@ impl EventualPartition {
         let replica = self.replica.as_ref().filter(|it| it.standing().is_filled())?;
         Some(replica.trusted()?.view()).filter(|_| !replica.standing().is_leaving())
     }
+
+    /// The keys of its replica for a scan that has begun, even if the replica is leaving by now.
+    pub(crate) fn scanned(&self) -> Option<&Store> {
+        Some(self.replica.as_ref()?.trusted()?.view())
+    }
+
+    /// A backup begins to scan its replica.
+    pub(crate) fn begin_scan(&mut self) {
+        self.scans += 1;
+    }
+
+    /// Such a scan ends.
+    pub(crate) fn end_scan(&mut self) {
+        self.scans -= 1;
+    }
 }
 
 /// WAIT.
@@ -299,6 +316,7 @@ impl EventualPartition {
             stands_in: false,
             most_tombstones: u64::MAX,
             is_retiring: false,
+            scans: 0,
         }
     }
 
@@ -475,7 +493,7 @@ impl EventualPartition {
     fn delete_if_handed_over(&mut self, context: &mut Context<'_>) {
         let may_go =
             |it: &mut EventualReplica| it.is_handed_over(context) && context.wal.is_idle(self.id);
-        if let Some(replica) = self.replica.take_if(may_go) {
+        if let Some(replica) = self.replica.take_if(|it| self.scans == 0 && may_go(it)) {
             context.wal.clear(self.id, &mut context.out.disk);
             context.drop_apart(replica);
             context.counts.eventual.handovers += 1;

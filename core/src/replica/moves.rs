@@ -80,7 +80,9 @@ impl Replica {
     pub(crate) fn is_idle(&self, context: &Context<'_>) -> bool {
         let answered = self.reads.is_empty() && self.channels.len() == 0 && self.batch.is_empty();
         let applied = self.applied == self.raft.commit();
-        !self.raft.leads() && answered && applied && context.wal.is_idle(self.id)
+        let is_read =
+            planted!(self.store.has_shadows(), context.config.bug, DeletedUnderBackup => false);
+        !self.raft.leads() && answered && applied && !is_read && context.wal.is_idle(self.id)
     }
 
     /// Deletes this replica from memory.

@@ -40,6 +40,11 @@ impl Store {
         self.shadows.contains(&shadow)
     }
 
+    /// Whether some backup reads it.
+    pub(crate) fn has_shadows(&self) -> bool {
+        !self.shadows.is_empty()
+    }
+
     /// Appends the next chunk of a shadow, as [`Store::snapshot_chunk`] does.
     pub(crate) fn shadow_chunk(
         &mut self,

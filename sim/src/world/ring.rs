@@ -154,11 +154,7 @@ impl World {
     pub(super) fn check_unnoticed(&mut self, client: usize, error: &[u8]) {
         let calm = self.options.is_calm();
         let named = self.clients[client].name().is_some();
-        // The manual says that a move or a resharding fails a backup that it meets.
-        let is_excepted =
-            self.options.elastic.is_some() && error.starts_with(b"-TRYAGAIN The backup has failed");
-        if calm && !named && !is_excepted && NOT_SERVED.iter().any(|start| error.starts_with(start))
-        {
+        if calm && !named && NOT_SERVED.iter().any(|start| error.starts_with(start)) {
             let what = format!("client {client}: {}", String::from_utf8_lossy(error).trim_end());
             self.report_violation(rings::UNNOTICED, what);
         }

@@ -52,4 +52,6 @@ pub(super) const IN_SCENARIOS: &[Planted] = &[
     in_scenario!(UncleanElectsAnyCopy, "accepted_loss_elects_the_best_of_five"),
     in_scenario!(UncleanWithoutNeed, "accepted_loss_does_nothing_beside_a_majority"),
     in_scenario!(LapsedHoldCounts, "a_backup_outlasts_its_hold"),
+    in_scenario!(DeletedUnderBackup, "a_backup_outlasts_a_move_and_a_resharding"),
+    in_scenario!(LeadsBeyondRepair, "a_leader_beyond_repair_steps_down"),
 ];

@@ -171,6 +171,7 @@ impl Reader {
         context: &mut Context<'_>,
     ) -> Result<Option<Instant>, String> {
         let State::Running(run) = &mut self.state else { return Ok(None) };
+        run.retry_if_disturbed(partitions, context);
         run.advance(context)?;
         let (now, ring) = (context.now.mono, context.ring);
         match self.command.map(|(command, ..)| command) {

@@ -30,17 +30,42 @@ pub(super) struct Run {
     has_moment: bool,
     /// The first failure that a partition has reported.
     failure: Option<String>,
+    /// Whether a leader has changed, or a replica has gone.
+    is_disturbed: bool,
+    /// Until then, it may begin anew.
+    tries_until: Instant,
 }
 
 impl Run {
     pub(super) fn begin(context: &mut Context<'_>) -> Self {
+        Self::attempt(context.now.mono.plus(context.config.timing.patience), context)
+    }
+
+    fn attempt(tries_until: Instant, context: &mut Context<'_>) -> Self {
         let eventual = context.ring.eventual_partitioning();
         let ids = [context.partitioning]
             .into_iter()
             .chain(eventual)
             .flat_map(Partitioning::each_partition);
         let parts = ids.map(|id| Part::new(id, context)).collect();
-        Self { id: context.chance.bits(), parts, has_moment: false, failure: None }
+        let id = context.chance.bits();
+        Self { id, parts, has_moment: false, failure: None, is_disturbed: false, tries_until }
+    }
+
+    /// Begins anew if a handover, a move or a resharding has spoilt the moment. The client has no
+    /// part of it yet.
+    pub(super) fn retry_if_disturbed(
+        &mut self,
+        partitions: &mut Partitions,
+        context: &mut Context<'_>,
+    ) {
+        if self.has_moment || context.now.mono >= self.tries_until {
+            return;
+        }
+        if self.is_disturbed || self.parts.iter().any(|part| !context.ring.has(part.partition)) {
+            let next = Self::attempt(self.tries_until, context);
+            core::mem::replace(self, next).end(partitions, context);
+        }
     }
 
     /// The number of keys, once the moment is taken.
@@ -52,6 +77,7 @@ impl Run {
     pub(super) fn take(&mut self, partition: PartitionId, answer: &BackupAnswer<'_>, now: Instant) {
         let part = self.parts.iter_mut().find(|part| part.partition == partition);
         if let Some(Err(failure)) = part.map(|part| part.take(answer, now)) {
+            self.is_disturbed |= matches!(failure, BackupFailure::Deposed | BackupFailure::Gone);
             self.failure.get_or_insert_with(|| explain(failure, partition, answer.node));
         }
     }
@@ -87,7 +113,7 @@ impl Run {
         let mut due = None;
         for part in &mut self.parts {
             let (PartitionId(number), gives_up_at) = (part.partition, part.gives_up_at(context));
-            if !context.ring.has(part.partition) {
+            if !self.has_moment && !context.ring.has(part.partition) {
                 return Err(format!("other partitions have replaced partition {number}"));
             }
             if gives_up_at.is_some_and(|at| at <= context.now.mono) {

@@ -8,6 +8,7 @@ mod scan;
 mod shadow;
 
 use alloc::collections::BTreeMap;
+use alloc::vec::Vec;
 use core::hint::cold_path;
 
 use crate::context::Context;
@@ -18,6 +19,8 @@ use crate::message::{
     BackupAnswer, BackupFailure, BackupOutcome, BackupQuestion, BackupStep, Finding, Query,
     Question,
 };
+use crate::replica::Replica;
+use crate::store::Store;
 use crate::time::{Instant, Span};
 
 use shadow::Shadow;
@@ -36,6 +39,8 @@ pub(in crate::engine) struct Shadows {
     /// When the next hold ends by itself. A shadow that waits for its leader needs a look at least
     /// in each turn, so then this is set too.
     due: Option<Instant>,
+    /// The stores of partitions that a resharding has replaced, while backups still read them.
+    remains: Vec<Store>,
 }
 
 /// A shadow, and its last question.
@@ -89,6 +94,20 @@ impl Shadows {
         self.due
     }
 
+    /// Takes over the store of a replica whose partition has ended, if it has shadows.
+    pub(in crate::engine) fn inherit(&mut self, replica: &mut Replica) {
+        if replica.store.has_shadows() && !replica.is_corrupt() {
+            self.remains.push(core::mem::replace(&mut replica.store, Store::new(0)));
+        }
+    }
+
+    /// Frees the remains that no backup reads any more.
+    fn drop_remains(&mut self, context: &mut Context<'_>) {
+        let alive = || self.all.values().map(|it| &it.shadow).filter(|it| it.failure().is_none());
+        let is_unread = |store: &mut Store| !alive().any(|shadow| store.has_shadow(shadow.id));
+        self.remains.extract_if(.., is_unread).for_each(|store| context.drop_apart(store));
+    }
+
     /// Answers a question before there is a shadow, or begins one.
     fn begin(
         &mut self,
@@ -127,15 +146,16 @@ impl Shadows {
             return;
         }
         let served = self.all.get_mut(&key).filter(|served| is_first || served.shadow.id == named);
+        let remains = self.remains.iter_mut().find(|store| store.has_shadow(named));
         match (served, partition) {
-            (Some(Served { shadow, asked_at, .. }), Some(partition)) => {
+            (Some(Served { shadow, asked_at, .. }), partition) => {
                 *asked_at = context.now.mono;
                 let id = shadow.id;
                 let outcome = match step {
                     _ if shadow.failure().is_some() => None,
                     BackupStep::Hold => shadow.held(),
                     BackupStep::Release => shadow.release(partition),
-                    BackupStep::Read(number) => shadow.read(number, partition, context),
+                    BackupStep::Read(number) => shadow.read(number, partition, remains, context),
                     BackupStep::Probe | BackupStep::Keep | BackupStep::End => None,
                 };
                 outcome.inspect(|outcome| asker.answer(id, *outcome, context));
@@ -222,7 +242,7 @@ impl Partitions {
 
     /// At each heartbeat: drops the shadows that nobody asks for, and all if memory is short.
     pub(in crate::engine) fn review_shadows(&mut self, context: &mut Context<'_>) {
-        if self.shadows.all.is_empty() {
+        if self.shadows.all.is_empty() && self.shadows.remains.is_empty() {
             return;
         }
         let (now, mut shadows) = (context.now.mono, core::mem::take(&mut self.shadows));
@@ -235,7 +255,10 @@ impl Partitions {
             self.replica(*id)
                 .map_or(0, |replica| replica.store.shadow_memory(served.shadow.id) as u64)
         };
-        if shadows.all.iter().map(memory).sum::<u64>() > memory_for_shadows(context) {
+        shadows.drop_remains(context);
+        let remains = shadows.remains.iter().map(|store| store.memory() as u64);
+        if shadows.all.iter().map(memory).chain(remains).sum::<u64>() > memory_for_shadows(context)
+        {
             for ((id, _), served) in &mut shadows.all {
                 served.fail(BackupFailure::Memory, self.touched_mut(*id), context);
             }

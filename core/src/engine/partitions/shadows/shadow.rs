@@ -51,14 +51,12 @@ impl Shadow {
     pub(super) fn begin(partition: &mut Partition, context: &mut Context<'_>) -> Self {
         let (id, until) =
             (context.chance.bits(), context.now.mono.plus(context.config.longest_hold()));
-        let (phase, term, keys) = match &mut partition.replica {
-            Some(replica) => {
-                replica.begin_hold(id);
-                (Phase::Applying(None), replica.raft().term(), 0)
-            }
-            None => {
-                (Phase::Scanning(Scan::default()), Term(0), partition.view().map_or(0, keys_in))
-            }
+        let (phase, term, keys) = if let Some(replica) = &mut partition.replica {
+            replica.begin_hold(id);
+            (Phase::Applying(None), replica.raft().term(), 0)
+        } else {
+            partition.eventual.iter_mut().for_each(|eventual| eventual.begin_scan());
+            (Phase::Scanning(Scan::default()), Term(0), partition.view().map_or(0, keys_in))
         };
         Self { id, phase, term, until, keys, head: PageHead::default(), chunk: Vec::new() }
     }
@@ -80,13 +78,17 @@ impl Shadow {
     }
 
     /// Ends the hold. Returns the answer, if an earlier copy of the question has got it.
-    pub(super) fn release(&mut self, partition: &mut Partition) -> Option<BackupOutcome<'static>> {
+    pub(super) fn release(
+        &mut self,
+        mut partition: Option<&mut Partition>,
+    ) -> Option<BackupOutcome<'static>> {
         if matches!(self.phase, Phase::Held) {
-            let leader = partition.replica.as_mut().filter(|it| self.is_led_by(it) && it.serves());
+            let replica = partition.as_deref_mut().and_then(|it| it.replica.as_mut());
+            let leader = replica.filter(|it| self.is_led_by(it) && it.serves());
             let round = leader.and_then(|it| it.end_hold(self.id).then(|| it.confirm_leadership()));
             match round {
                 Some(round) => self.phase = Phase::Confirming(round),
-                None => self.fail(BackupFailure::Deposed, Some(partition)),
+                None => self.fail(BackupFailure::Deposed, partition),
             }
         }
         matches!(self.phase, Phase::Readable).then_some(BackupOutcome::Released)
@@ -138,43 +140,60 @@ impl Shadow {
         }
     }
 
-    /// The page with this number, if it is the last one or the next.
+    /// The page with this number, if it is the last one or the next. `remains`: its store, if its
+    /// partition has ended.
     pub(super) fn read(
         &mut self,
         number: u64,
-        partition: &mut Partition,
+        mut partition: Option<&mut Partition>,
+        remains: Option<&mut Store>,
         context: &Context<'_>,
     ) -> Option<BackupOutcome<'_>> {
         if number == self.head.number + 1 && !self.head.is_last {
-            match self.make_chunk(partition, context) {
+            match self.make_chunk(partition.as_deref_mut(), remains, context) {
                 Some(end) => {
                     let (is_cut, is_last) = (end == ChunkEnd::Cut, end == ChunkEnd::Last);
                     self.head = PageHead { number, is_cut, is_last, ..self.head };
                 }
-                None => self.fail(BackupFailure::Gone, Some(partition)),
+                None => self.fail(BackupFailure::Gone, partition),
             }
         }
         (number == self.head.number).then_some(BackupOutcome::Page(self.head, &self.chunk))
     }
 
-    fn make_chunk(&mut self, partition: &mut Partition, context: &Context<'_>) -> Option<ChunkEnd> {
+    fn make_chunk(
+        &mut self,
+        partition: Option<&mut Partition>,
+        remains: Option<&mut Store>,
+        context: &Context<'_>,
+    ) -> Option<ChunkEnd> {
         let budget = context.config.limits.chunk_bytes;
         self.chunk.clear();
         if let Phase::Scanning(scan) = &mut self.phase {
             self.head.now = context.now.wall;
-            return Some(scan.chunk(partition.view()?, &mut self.chunk, budget));
+            return Some(scan.chunk(
+                partition?.eventual.as_ref()?.scanned()?,
+                &mut self.chunk,
+                budget,
+            ));
         }
-        let replica = partition.replica.as_mut().filter(|replica| !replica.is_corrupt())?;
-        let is_readable =
-            matches!(self.phase, Phase::Readable) && replica.store.has_shadow(self.id);
-        is_readable.then(|| replica.store.shadow_chunk(self.id, &mut self.chunk, budget))
+        let replica = || partition?.replica.as_mut().filter(|replica| !replica.is_corrupt());
+        let store = remains.or_else(|| Some(&mut replica()?.store))?;
+        let is_readable = matches!(self.phase, Phase::Readable) && store.has_shadow(self.id);
+        is_readable.then(|| store.shadow_chunk(self.id, &mut self.chunk, budget))
     }
 
     /// Ends the hold and frees the memory. The partition needs a turn after that.
     pub(super) fn fail(&mut self, failure: BackupFailure, partition: Option<&mut Partition>) {
-        if let Some(replica) = partition.and_then(|partition| partition.replica.as_mut()) {
-            replica.end_hold(self.id);
-            replica.store.end_shadow(self.id);
+        match (partition, &self.phase) {
+            (Some(Partition { eventual: Some(eventual), .. }), Phase::Scanning(_)) => {
+                eventual.end_scan();
+            }
+            (Some(Partition { replica: Some(replica), .. }), _) => {
+                replica.end_hold(self.id);
+                replica.store.end_shadow(self.id);
+            }
+            _ => {}
         }
         (self.phase, self.chunk) = (Phase::Failed(failure), Vec::new());
     }
