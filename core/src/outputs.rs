@@ -122,6 +122,10 @@ impl WorkDone {
         Self(Box::new(result))
     }
 
+    pub(crate) fn peek<R: Any>(&self) -> Option<&R> {
+        self.0.downcast_ref()
+    }
+
     pub(crate) fn result<R: Any>(self) -> R {
         *self.0.downcast().expect("the engine knows what it asked for")
     }

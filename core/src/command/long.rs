@@ -83,6 +83,13 @@ pub struct LongResult {
 }
 
 impl LongResult {
+    /// Visits the keys that the command has named.
+    pub(crate) fn each_key(&self, visit: impl FnMut(Key<'_>)) {
+        let mut buffer = ArgsBuffer::default();
+        let args = self.args.decode(&mut buffer);
+        needed_by(self.spec, &args, self.keyspace).into_iter().for_each(visit);
+    }
+
     /// Takes the keys after a write over into the store of the partition. Returns the reply, and
     /// the batch of the write.
     pub fn rejoin(self, store: &mut Store) -> (Vec<u8>, Vec<u8>) {

@@ -201,6 +201,11 @@ pub fn is_import(op: &[u8]) -> bool {
     command_of(op).is_some_and(|command| command.spec.id == RING_IMPORT)
 }
 
+/// Whether an operation is a transaction.
+pub(crate) fn is_transaction(op: &[u8]) -> bool {
+    command_of(op).is_some_and(|command| command.spec.name == "exec")
+}
+
 /// The result of applying an operation.
 #[derive(Debug)]
 #[must_use]

@@ -438,6 +438,20 @@ pub enum Bug {
     DeletedUnderBackup,
     /// Without `accept_loss`, a leader stays although it can neither commit nor repair.
     LeadsBeyondRepair,
+    /// A transaction that a node forwards again is applied again.
+    TransactionRepeated,
+    /// A command that has failed in only some partitions gets their error instead of `PARTIAL`.
+    PartialLooksRefused,
+    /// A command gets `CLUSTERDOWN` after a tenth of the time that it should wait for a leader.
+    GivesUpEarly,
+    /// A `volatile` policy evicts keys without a deadline.
+    PermanentKeyEvicted,
+    /// An element is offered to the client that has waited for the shortest time.
+    NewestWaiterFirst,
+    /// A follower that misses its leader stands for election without asking for pre-votes.
+    NoPreVote,
+    /// Silent nodes are replaced although they are more than a third of the cluster.
+    SilentThirdReplaced,
 }
 
 impl Bug {

@@ -50,7 +50,8 @@ pub use crate::session::{Kind, Standing};
 pub use recovery::Recovery;
 pub use turn::{Admission, Turn};
 pub use view::{
-    EventualView, ReplicaView, describe_frames, longest_frame, part_of_batch, stamp_of,
+    EventualView, ReplicaView, describe_frames, keys_of_work, longest_frame, part_of_batch,
+    stamp_of,
 };
 
 /// A set of partitions, their keys, the log they share and their clients.

@@ -4,6 +4,7 @@ use alloc::string::String;
 use alloc::vec::Vec;
 
 use crate::command::connection::{EventualFacts, Measured};
+use crate::context::Done;
 use crate::crdt::Crdt;
 use crate::engine::partitions::Partition;
 use crate::engine::{Engine, Shared};
@@ -12,6 +13,7 @@ use crate::eventual::first_of;
 use crate::ids::{Index, KEYSPACES, Key, Keyspace, NodeId, PartitionId, Term};
 use crate::latency::Histogram;
 use crate::message;
+use crate::outputs::WorkDone;
 use crate::placement::Partitioning;
 use crate::quorum::Config;
 use crate::raft::{Leading, Role};
@@ -304,6 +306,13 @@ pub fn part_of_batch(entry: &[u8]) -> Option<(&[u8], bool)> {
     let entry = entry::decode(entry).ok()?;
     let cut = matches!(entry.kind, entry::Kind::Part | entry::Kind::Rest);
     cut.then_some((entry.body, entry.kind == entry::Kind::Rest))
+}
+
+/// Visits the keys of the long command whose result this is. Other work has none.
+pub fn keys_of_work(done: &WorkDone, visit: impl FnMut(Key<'_>)) {
+    if let Some(Done::Command { result, .. }) = done.peek() {
+        result.each_key(visit);
+    }
 }
 
 /// Bytes of the longest of some frames between engines.

@@ -91,7 +91,7 @@ impl Raft {
         self.electing.votes.clear();
         self.electing.damaged_votes.clear();
         self.electing.votes.push(self.me);
-        if self.won(context) {
+        if self.won(context) || planted!(NoPreVote, context.config.bug) {
             self.stand(false, context);
             return;
         }

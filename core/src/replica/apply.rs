@@ -167,7 +167,9 @@ impl Replica {
             let waiter = known.unwrap_or(Waiter { index, term, ..NOBODY });
             if let Some(forwarded) = forwarded {
                 let verdict = answers.judge(forwarded.node, forwarded.sequence);
-                let repeats = planted!(RetryNotDeduplicated, bug) && verdict == Verdict::Repeated;
+                let forgets = planted!(RetryNotDeduplicated, bug)
+                    || planted!(TransactionRepeated, bug) && command::is_transaction(bytes);
+                let repeats = forgets && verdict == Verdict::Repeated;
                 if verdict != Verdict::Fresh && !repeats {
                     self.answer_unapplied(verdict, waiter, forwarded, outbox, context);
                     place = next;

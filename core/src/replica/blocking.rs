@@ -439,7 +439,7 @@ impl Replica {
         command::uses(spec, keyspace, args, |one| match one {
             Use::Adds(key, kind, count) if self.woken(key, kind, context).is_some() => {
                 for _ in 0..count {
-                    let Some(waiter) = self.blocked.first(key, kind) else { break };
+                    let Some(waiter) = self.next_waiter(key, kind, context) else { break };
                     self.blocked.offer(key, waiter, true, context.now.mono);
                     self.blocked.tell(self.id, waiter, context);
                 }
@@ -469,6 +469,12 @@ impl Replica {
             }
             _ => true,
         })
+    }
+
+    /// The client that is offered the next element.
+    fn next_waiter(&self, key: Key<'_>, kind: Kind, context: &Context<'_>) -> Option<Waiter> {
+        let newest = || self.blocked.waiting(key).last().map(|(waiter, _)| waiter);
+        planted!(self.blocked.first(key, kind), context.config.bug, NewestWaiterFirst => newest())
     }
 
     /// The client that a push surely wakes: the key has no other type, and cannot get one first.
@@ -544,7 +550,7 @@ impl Replica {
         let told = self.blocked.queue(key).map_or(0, |queue| queue.told);
         let kind = items.kind();
         for _ in told..items.len() {
-            let Some(waiter) = self.blocked.first(key, kind) else { return };
+            let Some(waiter) = self.next_waiter(key, kind, context) else { return };
             self.blocked.offer(key, waiter, claims, context.now.mono);
             self.blocked.tell(self.id, waiter, context);
         }

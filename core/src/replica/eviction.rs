@@ -145,7 +145,9 @@ impl Replica {
             return false;
         }
         let (index, mut operation) = (self.batch_index(), Vec::new());
-        let victims = self.eviction.choose(&self.store, demand, context);
+        let any = Demand { policy: Policy::AllKeysRandom, ..demand };
+        let asked = planted!(demand, config.bug, PermanentKeyEvicted => any);
+        let victims = self.eviction.choose(&self.store, asked, context);
         if victims.is_empty() {
             return false;
         }

@@ -57,7 +57,7 @@ impl Ring {
     /// Like [`Ring::plan`], but no move or resharding begins without the room for it.
     pub fn plan_within(&self, space: &Space, silent: &Silent, bug: Bug) -> Option<Change> {
         let dead = planted!(&silent.overdue, bug, NoGracePeriod => &silent.nodes);
-        let away = self.replaceable(dead, silent);
+        let away = self.replaceable(dead, silent, bug);
         if !away.is_empty() {
             return Some(Change::Plan { epoch: self.epoch, away, targets: Vec::new() });
         }
@@ -159,9 +159,10 @@ impl Ring {
     }
 
     /// The dead nodes whose replicas other nodes can take.
-    fn replaceable(&self, dead: &[NodeId], silent: &Silent) -> Vec<NodeId> {
+    fn replaceable(&self, dead: &[NodeId], silent: &Silent, bug: Bug) -> Vec<NodeId> {
         let left = self.stores().filter(|member| !dead.contains(&member.node)).count();
-        if left < self.factor().max(1) || self.has_too_many_missing(silent) {
+        let waits = planted!(self.has_too_many_missing(silent), bug, SilentThirdReplaced => false);
+        if left < self.factor().max(1) || waits {
             return Vec::new();
         }
         self.members_in().map(|member| member.node).filter(|node| dead.contains(node)).collect()

@@ -110,6 +110,9 @@ impl Gather {
             if planted!(MissingPartIsEmpty, bug) {
                 return self.merge_what_is_there(&parts, out);
             }
+            if planted!(PartialLooksRefused, bug) {
+                return out.extend_from_slice(failed);
+            }
             let text = failed[1..].trim_ascii_end();
             let parts: [&[u8]; 2] = [b"PARTIAL Some keys were reached and some were not: ", text];
             Reply::new(out, self.proto).error_bytes(&parts);

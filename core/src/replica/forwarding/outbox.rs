@@ -116,7 +116,9 @@ impl Outbox {
     /// Takes a command, to send at the end of the turn.
     pub(crate) fn push(&mut self, request: &Request<'_>, context: &mut Context<'_>) {
         context.counts.forwarded += 1;
-        let deadline = context.now.mono.plus(context.config.timing.patience);
+        let (patience, bug) = (context.config.timing.patience, context.config.bug);
+        let patience = planted!(patience, bug, GivesUpEarly => Span(patience.0 / 10));
+        let deadline = context.now.mono.plus(patience);
         self.queue.push(request, deadline, context.pool);
     }
 
