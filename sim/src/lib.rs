@@ -23,6 +23,8 @@ pub mod pool;
 pub mod queue;
 pub mod run;
 pub mod scenario;
+pub mod settings;
+pub mod shrink;
 pub mod swarm;
 pub mod trace;
 pub mod world;

@@ -7,6 +7,7 @@
 )]
 
 mod memory;
+mod shrink_command;
 mod swarm_command;
 
 use std::io::{self, IsTerminal as _, Write as _};
@@ -22,6 +23,7 @@ use driftless_sim::run::{Outcome, run};
 use driftless_sim::{draw, experiment, planted, scenario};
 use indicatif::{ProgressBar, ProgressDrawTarget, ProgressStyle};
 
+use shrink_command::{Refresh, Shrink};
 use swarm_command::Swarm;
 
 /// Like `println!`, but it ignores errors, such as a closed pipe.
@@ -61,6 +63,10 @@ enum Command {
         /// The scenario, a file of `scenarios/`.
         file: PathBuf,
     },
+    /// Writes a short scenario that fails with the same checker as a seed.
+    Shrink(Shrink),
+    /// Brings `sim/planted.txt` up to date: a scenario or a seed that shows each planted bug.
+    RefreshPlanted(Refresh),
     /// Looks for each planted bug and prints the first seed that finds it.
     Planted {
         /// Only this bug.
@@ -161,6 +167,8 @@ fn main() -> ExitCode {
         Command::Run { seed, changes, bug, trace } => one(seed, &changes, bug.as_deref(), trace),
         Command::Swarm(swarm) => Ok(swarm.run()),
         Command::Replay { file } => replay(&file),
+        Command::Shrink(shrink) => shrink.run(),
+        Command::RefreshPlanted(refresh) => refresh.run(),
         Command::Planted { only, seeds, jobs } => bugs(only.as_deref(), seeds, jobs),
         Command::Experiment(Experiment::Placement { nodes }) => Ok(placement(nodes)),
         Command::Experiment(Experiment::Scale { nodes, partitions }) => {

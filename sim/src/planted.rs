@@ -1,10 +1,14 @@
 //! Hunts planted bugs: finds the first seed that shows each.
 
+mod needs;
+pub mod record;
+pub mod refresh;
+
 use std::ops::Range;
 
 use driftless_core::config::Bug;
 
-use crate::check::planted::{Planted, all, is_eventual, is_of_eviction, is_of_scripts};
+use crate::check::planted::{Planted, all};
 use crate::draw::draw_with;
 use crate::options::Options;
 use crate::scenario::replay;
@@ -22,13 +26,7 @@ pub fn select(name: Option<&str>) -> Vec<Planted> {
 
 /// Looks for a bug in a range of seeds.
 pub fn hunt(bug: Bug, seeds: Range<u64>, jobs: usize, on_done: &(dyn Fn(u64) + Sync)) -> Summary {
-    let may_show = |options: &Options| {
-        (options.workload.eventual.is_some() || !is_eventual(bug))
-            && (options.pressure.is_some() || !is_of_eviction(bug))
-            && (options.workload.stream || bug != Bug::IdFromLeadersClock)
-            && (options.workload.backups > 0 || bug != Bug::ReleasedOneByOne)
-            && (options.workload.scripts > 0 || !is_of_scripts(bug))
-    };
+    let may_show = |options: &Options| needs::may_show(bug, options);
     swarm_some(seeds, jobs, &|seed| Some(draw_with(seed, bug)).filter(may_show), on_done)
 }
 

@@ -39,6 +39,14 @@ impl<T> Queue<T> {
     pub fn pop(&mut self) -> Option<(Time, T)> {
         self.events.pop()
     }
+
+    /// Takes the first event that is wanted, among those of the next moment, `at`.
+    #[inline]
+    pub(crate) fn pop_wanted(&mut self, at: Time, is_wanted: impl Fn(&T) -> bool) -> Option<T> {
+        let mut due = self.events.iter().rev().take_while(|(other, _)| *other == at);
+        let behind = due.position(|(_, event)| is_wanted(event))?;
+        Some(self.events.remove(self.events.len() - 1 - behind).1)
+    }
 }
 
 impl<T> Default for Queue<T> {

@@ -10,6 +10,7 @@ mod scripts;
 mod streams;
 mod tracking;
 
+pub(crate) use moves::is_of_moves;
 pub use scripts::is_of_scripts;
 
 use driftless_core::config::Bug;

@@ -1,6 +1,8 @@
 //! Scenarios: scripted stories of what happens to a cluster, replayed the same way each time.
 //! `scenarios/README.md` describes the language.
 
+mod attempt;
+mod faults;
 mod parse;
 mod play;
 mod settings;
@@ -8,7 +10,10 @@ mod syntax;
 
 use std::fmt;
 
+pub(crate) use attempt::{Attempt, attempt};
+
 use crate::run;
+use crate::trace::Trace;
 use crate::world::World;
 
 /// The result of a scenario.
@@ -48,7 +53,7 @@ pub fn check(text: &str) -> Result<(), Error> {
 pub fn replay(text: &str) -> Result<Report, Error> {
     let lines = parse::parse(text)?;
     let mut world = None;
-    let played = run::catch(|| play::play(&lines, &mut world));
+    let played = run::catch(|| play::play(&lines, &mut world, |it| it.trace = Trace::new(true)));
     let mut failed = match played {
         Ok(result) => result?,
         Err(panic) => Some(format!("Assertion: {panic}")),

@@ -1,13 +1,15 @@
 //! Parses the text of a scenario. An error names its line.
 
 use driftless_core::Liveness;
+use driftless_core::time::Span;
 
+use super::faults::damage;
 use super::syntax::{Action, Expectation, Line, Side, Target};
 use super::{Error, settings};
-use crate::disk::Damage;
 use crate::network::MOST_NODES;
 use crate::queue::{MS, SECOND, Time};
-use crate::world::Stock;
+use crate::settings::Value as _;
+use crate::world::{NodeFault, Stock};
 
 pub(super) type Parsed<T> = Result<T, String>;
 
@@ -17,29 +19,29 @@ const PATIENCE: Time = 10 * SECOND;
 /// Parses a whole scenario.
 pub(super) fn parse(text: &str) -> Result<Vec<Line>, Error> {
     let mut lines = Vec::new();
-    let mut names = Vec::new();
+    let (mut names, mut settings) = (Vec::new(), Vec::new());
     for (at, whole) in text.lines().enumerate() {
         let number = at + 1;
         let text = whole.split('#').next().unwrap_or_default().trim();
-        if text.is_empty() {
-            continue;
-        }
-        let error = |what| Error { line: number, what };
-        let action =
-            Parser { words: tokens(text), at: 0, names: &names }.line(text).map_err(error)?;
-        let first = lines.is_empty();
-        if first != matches!(action, Action::Cluster(_)) {
-            let what = if first {
-                "a scenario must begin with `cluster`"
-            } else {
-                "`cluster` may appear only once"
-            };
-            return Err(error(what.to_string()));
-        }
+        let error = |what: &str| Error { line: number, what: what.into() };
+        let mut parser = Parser { words: tokens(text), at: 0, names: &names };
+        let (at, action) = match (parser.peek(), lines.len()) {
+            (None, _) => continue,
+            (Some("cluster"), 0) | (Some("set" | "workload"), 1) => {
+                settings.extend(parser.words.drain(1..));
+                lines.clear();
+                (None, settings::cluster(&settings))
+            }
+            (_, 0) => return Err(error("a scenario must begin with `cluster`")),
+            (Some("cluster"), _) => return Err(error("`cluster` may appear only once")),
+            (Some("set" | "workload"), _) => return Err(error("settings must follow `cluster`")),
+            _ => (parser.moment().map_err(|what| error(&what))?, parser.line(text)),
+        };
+        let action = action.map_err(|what| error(&what))?;
         if let Action::Name { name, .. } = &action {
             names.push(name.clone());
         }
-        lines.push(Line { number, text: text.to_string(), action });
+        lines.push(Line { number, text: text.to_string(), at, action });
     }
     if lines.is_empty() {
         return Err(Error { line: 1, what: "the scenario is empty".into() });
@@ -52,19 +54,22 @@ fn tokens(text: &str) -> Vec<String> {
     text.replace('|', " | ").split_whitespace().map(ToString::to_string).collect()
 }
 
-struct Parser<'n> {
-    words: Vec<String>,
+pub(super) struct Parser<'n> {
+    pub(super) words: Vec<String>,
     at: usize,
     names: &'n [String],
 }
 
 impl Parser<'_> {
+    /// The moment of a line that begins with `at`.
+    fn moment(&mut self) -> Parsed<Option<Time>> {
+        if self.optional("at") { span(&self.word()?).map(Some) } else { Ok(None) }
+    }
+
     fn line(mut self, text: &str) -> Parsed<Action> {
         let verb = self.word()?;
+        let lasts = self.words[self.at..].iter().nth_back(1).is_some_and(|word| word == "for");
         let action = match verb.as_str() {
-            "cluster" => {
-                return Ok(Action::Cluster(Box::new(settings::options(&self.words[1..])?)));
-            }
             "client" | "send" => return self.command(text, verb == "client"),
             "cluster-mode" => Action::ClusterMode { client: self.word()? },
             "repeat" => return self.repeat(text),
@@ -83,6 +88,15 @@ impl Parser<'_> {
             "expect" => self.expectation()?,
             "heal" => Action::Heal,
             "run" => Action::Run(span(&self.word()?)?),
+            "background-faults" => Action::Faults { are_drawn: false },
+            "drawn-faults" => Action::Faults { are_drawn: true },
+            "end" => Action::Run(0),
+            "finish" => Action::Finish,
+            "visit" => self.visit()?,
+            _ if lasts => {
+                self.words = tokens(&text.replace(',', " , "));
+                self.lasting_fault(&verb)?
+            }
             _ => self.fault(&verb)?,
         };
         self.end()?;
@@ -103,7 +117,7 @@ impl Parser<'_> {
             "reset" => Action::Reset { a: self.target()?, b: self.arrow("<->")? },
             "loss" => Action::Loss(percent(&self.word()?)?),
             "duplication" => Action::Duplication(percent(&self.word()?)?),
-            "reordering" => Action::Reordering(on_off(&self.word()?)?),
+            "reordering" => Action::Reordering(bool::read(&self.word()?)?),
             "lose" => Action::Lose(self.word()?),
             "crash" => Action::Crash(self.targets()?),
             "power-cut" => Action::PowerCut(self.targets()?),
@@ -112,19 +126,11 @@ impl Parser<'_> {
             "accept-loss" => Action::AcceptLoss(self.targets()?),
             "pause" => Action::Pause(self.target()?),
             "resume" => Action::Resume(self.target()?),
-            "graceful-restart" => Action::GracefulRestart(self.target()?),
+            "graceful-restart" => Action::OnNodes(vec![self.target()?], NodeFault::GracefulRestart),
+            "foreign-datagram" => Action::OnNodes(self.targets()?, NodeFault::ForeignDatagram),
             "corrupt-memory" => Action::CorruptMemory(self.target()?),
             "clock" => self.clock()?,
-            "drift" => {
-                let target = self.target()?;
-                let word = self.word()?;
-                let digits = word.strip_suffix("ppm").ok_or("a drift must end in ppm")?;
-                let ppm = digits.parse().map_err(|_| format!("`{word}` is not a drift"))?;
-                if ppm <= -1_000_000 {
-                    return Err("a clock cannot run backwards".into());
-                }
-                Action::Drift { target, ppm }
-            }
+            "drift" => Action::Drift { target: self.target()?, ppm: drift(&self.word()?)? },
             "disk" => self.disk()?,
             other => return Err(format!("unknown action `{other}`")),
         })
@@ -156,7 +162,7 @@ impl Parser<'_> {
     /// The words behind the colon. Only those before it remain to be parsed.
     fn take_command(&mut self, text: &str) -> Parsed<Vec<String>> {
         let (head, command) = text.split_once(':').ok_or("expected `:` before the command")?;
-        (self.words, self.at) = (tokens(head), 1);
+        self.words = tokens(head);
         let mut words = Vec::new();
         for (at, part) in command.split('"').enumerate() {
             if at % 2 == 1 {
@@ -183,20 +189,9 @@ impl Parser<'_> {
     }
 
     fn sides(&mut self) -> Parsed<Vec<Side>> {
-        let mut sides = Vec::new();
-        loop {
-            if self.optional("rest") {
-                sides.push(Side::Rest);
-            } else {
-                let mut nodes = vec![self.target()?];
-                while self.at < self.words.len() && self.words[self.at] != "|" {
-                    nodes.push(self.target()?);
-                }
-                sides.push(Side::Nodes(nodes));
-            }
-            if !self.optional("|") {
-                break;
-            }
+        let mut sides = vec![self.side()?];
+        while self.optional("|") {
+            sides.push(self.side()?);
         }
         if sides.len() < 2 {
             return Err("a partition needs at least two sides: `n1 | n2 n3`".into());
@@ -210,35 +205,25 @@ impl Parser<'_> {
         Ok(match word.as_str() {
             "freeze" => Action::Freeze(target),
             "thaw" => Action::Thaw(target),
-            step => {
-                let (sign, rest) = match (step.strip_prefix('+'), step.strip_prefix('-')) {
-                    (Some(rest), _) => (1, rest),
-                    (_, Some(rest)) => (-1, rest),
-                    _ => {
-                        return Err(format!(
-                            "expected +5s, -5s, freeze or thaw instead of `{step}`"
-                        ));
-                    }
-                };
-                Action::Step { target, milliseconds: sign * (span(rest)? / MS) as i64 }
+            "off" => Action::OnNodes(vec![target], self.clock_error()?),
+            other => {
+                let wrong = format!("expected +5s, -5s, freeze or thaw instead of `{other}`");
+                Action::Step { target, milliseconds: step(other)?.ok_or(wrong)? }
             }
         })
     }
 
     fn disk(&mut self) -> Parsed<Action> {
         let target = self.target()?;
-        let word = self.word()?;
-        let mut all = Damage::ALL.into_iter().chain(Damage::WHOLE);
-        if let Some(how) = all.find(|how| how.name() == word) {
-            return Ok(Action::Damage { target, how });
-        }
-        Ok(match word.as_str() {
-            "stall" => Action::Stall { target, span: span(&self.word()?)? },
-            "copy" => Action::Copy(target),
-            "sync-error" => Action::SyncError(target),
-            "no-space" => Action::NoSpace(target),
+        let fault = match self.word()?.as_str() {
+            name if let Some(how) = damage(name) => return Ok(Action::Damage { target, how }),
+            "stall" => NodeFault::StallDisk(span(&self.word()?)?),
+            "copy" => NodeFault::CopyDisk,
+            "sync-error" => NodeFault::SyncError,
+            "no-space" => NodeFault::NoSpace,
             other => return Err(format!("unknown disk action `{other}`")),
-        })
+        };
+        Ok(Action::OnNodes(vec![target], fault))
     }
 
     fn expectation(&mut self) -> Parsed<Action> {
@@ -297,7 +282,7 @@ impl Parser<'_> {
         text.join(" ")
     }
 
-    fn target(&mut self) -> Parsed<Target> {
+    pub(super) fn target(&mut self) -> Parsed<Target> {
         let word = self.word()?;
         if let Some(node) = word.strip_prefix('n').and_then(|digits| digits.parse::<usize>().ok()) {
             let node = node.checked_sub(1).ok_or("nodes count from n1")?;
@@ -312,7 +297,7 @@ impl Parser<'_> {
         }
     }
 
-    fn targets(&mut self) -> Parsed<Vec<Target>> {
+    pub(super) fn targets(&mut self) -> Parsed<Vec<Target>> {
         if self.optional("all") {
             return Ok((0..MOST_NODES).map(Target::Node).collect());
         }
@@ -334,23 +319,23 @@ impl Parser<'_> {
         Some(partition)
     }
 
-    fn peek(&self) -> Option<&str> {
+    pub(super) fn peek(&self) -> Option<&str> {
         self.words.get(self.at).map(String::as_str)
     }
 
-    fn word(&mut self) -> Parsed<String> {
+    pub(super) fn word(&mut self) -> Parsed<String> {
         let word = self.words.get(self.at).ok_or("the line ends too early")?;
         self.at += 1;
         Ok(word.clone())
     }
 
-    fn optional(&mut self, word: &str) -> bool {
+    pub(super) fn optional(&mut self, word: &str) -> bool {
         let there = self.peek() == Some(word);
         self.at += usize::from(there);
         there
     }
 
-    fn expect(&mut self, word: &str) -> Parsed<()> {
+    pub(super) fn expect(&mut self, word: &str) -> Parsed<()> {
         if self.optional(word) {
             return Ok(());
         }
@@ -379,22 +364,21 @@ fn percent(word: &str) -> Parsed<u64> {
     if percent > 100 { Err("a percentage is at most 100".into()) } else { Ok(percent * 100) }
 }
 
-fn on_off(word: &str) -> Parsed<bool> {
-    match word {
-        "on" => Ok(true),
-        "off" => Ok(false),
-        other => Err(format!("expected on or off instead of `{other}`")),
-    }
+pub(super) fn span(word: &str) -> Parsed<Time> {
+    Span::read(word).map(|span| span.0)
 }
 
-pub(super) fn span(word: &str) -> Parsed<Time> {
-    let units = [("ms", MS), ("us", 1_000), ("s", SECOND), ("h", 3_600 * SECOND)];
-    units
-        .iter()
-        .find_map(|(unit, length)| {
-            word.strip_suffix(unit)?.parse::<u64>().ok()?.checked_mul(*length)
-        })
-        .ok_or_else(|| format!("`{word}` is not a duration such as 250ms or 6s"))
+/// The milliseconds of a duration with a sign; nothing if it has no sign.
+pub(super) fn step(word: &str) -> Parsed<Option<i64>> {
+    let Some(rest) = word.strip_prefix(['+', '-']) else { return Ok(None) };
+    let milliseconds = (span(rest)? / MS) as i64;
+    Ok(Some(if word.starts_with('-') { -milliseconds } else { milliseconds }))
+}
+
+pub(super) fn drift(word: &str) -> Parsed<i64> {
+    let digits = word.strip_suffix("ppm").ok_or("a drift must end in ppm")?;
+    let ppm = digits.parse().map_err(|_| format!("`{word}` is not a drift"))?;
+    if ppm <= -1_000_000 { Err("a clock cannot run backwards".into()) } else { Ok(ppm) }
 }
 
 fn stock(word: &str) -> Parsed<Stock> {
@@ -418,8 +402,6 @@ fn liveness(word: &str) -> Parsed<Liveness> {
 
 #[cfg(test)]
 mod tests {
-    use driftless_core::time::Span;
-
     use super::*;
 
     #[test]
@@ -441,6 +423,12 @@ mod tests {
             2,
             "expected replicas, keys or tombstones instead of `cats`",
         );
+        check("cluster\nheal\nset lease=1s", 3, "settings must follow `cluster`");
+        check("cluster\nworkload size=3", 2, "unknown setting `size`");
+        check("cluster\nat 1s", 2, "the line ends too early");
+        check("cluster\nresume n1 for 1s", 2, "`resume` takes no `for`");
+        check("cluster\ncut n1 -> for 1s", 2, "the line ends too early");
+        check("cluster\nvisit n1 to read x", 2, "`x` is not a key from s0 to s255");
         check("cluster\nrun 6", 2, "`6` is not a duration such as 250ms or 6s");
         check("cluster\ncrash x1", 2, "`x1` is not a node");
         check("cluster\ncrash n0", 2, "nodes count from n1");
@@ -468,7 +456,7 @@ mod tests {
     fn commands_keep_their_words_and_settings_their_units() {
         let lines =
             parse("cluster nodes=5 patience=500ms\nclient c1 at n2: SET a |b|").expect("it parses");
-        let Action::Cluster(options) = &lines[0].action else { panic!() };
+        let Action::Cluster { options, .. } = &lines[0].action else { panic!() };
         assert_eq!((options.nodes, options.factor), (5, 5));
         assert_eq!(options.timing.patience, Span::millis(500));
         let Action::Ask { client, at, words } = &lines[1].action else { panic!() };

@@ -5,12 +5,13 @@ use std::collections::BTreeMap;
 use driftless_core::PartitionId;
 
 use super::Error;
-use super::syntax::{Action, Expectation, Line, Side, Target};
+use super::syntax::{Action, Arrow, Expectation, Line, Side, Target};
 use crate::check::Moment;
+use crate::disk::Damage;
 use crate::network::Links;
 use crate::options::Options;
 use crate::queue::{MS, SECOND, Time};
-use crate::world::{Stock, Stop, World};
+use crate::world::{self, NodeFault, Stock, Stop, World};
 
 /// The longest wait for the answer to a `client` line. After it the scenario goes on.
 const ANSWER_WAIT: Time = SECOND;
@@ -22,18 +23,33 @@ const AT_ONCE: usize = 1_000;
 
 type Failed = Option<String>;
 
-/// Plays a scenario. Returns the expectation that was not met, if any.
-pub(super) fn play(lines: &[Line], world: &mut Option<World>) -> Result<Failed, Error> {
+/// Plays a scenario. `prepare` gets its cluster before that starts. Returns the expectation that was
+/// not met, if any.
+pub(super) fn play(
+    lines: &[Line],
+    world: &mut Option<World>,
+    prepare: impl FnOnce(&mut World),
+) -> Result<Failed, Error> {
     let mut names = BTreeMap::new();
-    for line in lines {
+    let Action::Cluster { options, has_timeline } = &lines[0].action else {
+        unreachable!("a scenario begins with `cluster`")
+    };
+    let new = if *has_timeline { World::new } else { World::with_shared_streams };
+    let world = world.insert(new(Options::clone(options)));
+    prepare(world);
+    world.start_all();
+    if !has_timeline && !await_leaders(world) {
+        return Ok(Some(format!("line {}: a partition has no leader", lines[0].number)));
+    }
+    for line in &lines[1..] {
         let error = |what| Error { line: line.number, what };
-        if let Action::Cluster(options) = &line.action {
-            if !begin(world, options) {
-                return Ok(Some(format!("line {}: a partition has no leader", line.number)));
-            }
-            continue;
+        // Lines of one moment are carried out together, before the other events of that moment.
+        if let Some(at) = line.at.filter(|at| *at > world.now()) {
+            world.run_until(at);
         }
-        let world = world.as_mut().expect("a scenario begins with `cluster`");
+        if let Some(found) = world.violation() {
+            return Ok(Some(found.to_string()));
+        }
         world.trace.note(world.now(), format_args!("> {}", line.text));
         let mut runner = Runner { world, names: &mut names };
         let failed = runner.act(&line.action).map_err(error)?;
@@ -44,8 +60,9 @@ pub(super) fn play(lines: &[Line], world: &mut Option<World>) -> Result<Failed, 
             return Ok(Some(found.to_string()));
         }
     }
-    let world = world.as_mut().expect("a scenario begins with `cluster`");
-    world.checkers.at_end(Moment(world.now()));
+    if !lines.iter().any(|line| matches!(line.action, Action::Finish)) {
+        world.checkers.at_end(Moment(world.now()));
+    }
     Ok(None)
 }
 
@@ -54,12 +71,11 @@ fn named<'a>(name: &str, arguments: impl Iterator<Item = &'a [String]>) -> Vec<V
     arguments.map(|arguments| [&[name.to_owned()], arguments].concat()).collect()
 }
 
-/// Starts a cluster and waits until each of its partitions has a leader, or its filled replicas.
-fn begin(world: &mut Option<World>, options: &Options) -> bool {
-    let world = world.insert(World::new(Options { trace: true, ..options.clone() }));
-    world.start_all();
+/// Waits until each partition has a leader, or its filled replicas.
+fn await_leaders(world: &mut World) -> bool {
+    let factor = world.options.factor;
     let led = |world: &World| world.partitions().all(|partition| world.leader(partition).is_some());
-    let filled = |world: &World| world.fewest_copies().is_none_or(|it| it >= options.factor);
+    let filled = |world: &World| world.fewest_copies().is_none_or(|it| it >= factor);
     let there = world.run_while(START, |world| led(world) && filled(world));
     world.run_until(world.now() + 100 * MS);
     there
@@ -75,7 +91,20 @@ impl Runner<'_> {
     /// Carries out a line. `Err`: the line names something that does not exist.
     fn act(&mut self, action: &Action) -> Result<Failed, String> {
         match action {
-            Action::Cluster(_) => {}
+            Action::Cluster { .. } => {}
+            Action::OnLinks { arrows, fault, span } => {
+                let links = self.arrows(arrows)?;
+                self.world.apply(&world::Action::Links(links, *fault, *span));
+            }
+            Action::OnNodes(targets, fault) => {
+                for node in self.nodes(targets)? {
+                    self.world.apply(&world::Action::Node(node, *fault));
+                }
+            }
+            Action::Apply(action) => self.world.apply(action),
+            Action::Faults { are_drawn: true } => self.world.let_faults_in(),
+            Action::Faults { are_drawn: false } => self.world.let_background_faults_in(),
+            Action::Finish => self.world.finish(),
             Action::Ask { client, at, words } => self.ask(client, at.as_ref(), words, true)?,
             Action::Send { client, at, words } => self.ask(client, at.as_ref(), words, false)?,
             Action::ClusterMode { client } => {
@@ -111,16 +140,11 @@ impl Runner<'_> {
             | Action::AcceptLoss(_)
             | Action::Pause(_)
             | Action::Resume(_)
-            | Action::GracefulRestart(_)
             | Action::CorruptMemory(_) => self.processes(action)?,
             Action::Step { .. } | Action::Freeze(_) | Action::Thaw(_) | Action::Drift { .. } => {
                 self.clocks(action)?;
             }
-            Action::Damage { .. }
-            | Action::Copy(_)
-            | Action::Stall { .. }
-            | Action::SyncError(_)
-            | Action::NoSpace(_) => self.disks(action)?,
+            Action::Damage { target, how } => self.damage(target, *how)?,
         }
         Ok(None)
     }
@@ -174,8 +198,7 @@ impl Runner<'_> {
                 self.each(targets, |world, node| world.stop(node, Stop::PowerCut))
             }
             Action::Start(targets) => self.each(targets, |world, node| {
-                world.restore_settings(node);
-                world.start(node);
+                world.apply(&world::Action::Node(node, NodeFault::Start));
             }),
             Action::StartAlone(target) => {
                 self.each(std::slice::from_ref(target), World::start_alone)
@@ -184,12 +207,9 @@ impl Runner<'_> {
             Action::Pause(target) => self.each(std::slice::from_ref(target), World::pause),
             Action::Resume(target) => self.each(std::slice::from_ref(target), World::resume),
             Action::CorruptMemory(target) => {
-                self.each(std::slice::from_ref(target), World::corrupt_memory)
-            }
-            Action::GracefulRestart(target) => {
-                let node = self.node(target)?;
-                self.world.retire_and_restart(node);
-                Ok(())
+                self.each(std::slice::from_ref(target), |world, node| {
+                    world.apply(&world::Action::Node(node, NodeFault::CorruptMemory));
+                })
             }
             _ => unreachable!("only actions on processes come here"),
         }
@@ -218,37 +238,24 @@ impl Runner<'_> {
         Ok(())
     }
 
-    fn disks(&mut self, action: &Action) -> Result<(), String> {
-        match action {
-            Action::Damage { target, how } => {
-                let node = self.node(target)?;
-                if self.world.is_up(node) {
-                    return Err(format!("n{} runs, but disks are read only at a start", node + 1));
-                }
-                self.world.damage_disk(node, *how);
-            }
-            Action::Copy(target) => {
-                let node = self.node(target)?;
-                self.world.copy_disk(node);
-            }
-            Action::Stall { target, span } => {
-                let node = self.node(target)?;
-                self.world.stall_disk(node, *span);
-            }
-            Action::SyncError(target) => {
-                let node = self.node(target)?;
-                self.world.fail_disk(node, false);
-            }
-            Action::NoSpace(target) => {
-                let node = self.node(target)?;
-                self.world.fail_disk(node, true);
-            }
-            _ => unreachable!("only actions on disks come here"),
+    fn damage(&mut self, target: &Target, how: Damage) -> Result<(), String> {
+        let node = self.node(target)?;
+        if self.world.is_up(node) {
+            return Err(format!("n{} runs, but disks are read only at a start", node + 1));
         }
+        self.world.damage_disk(node, how);
         Ok(())
     }
 
     fn each(&mut self, targets: &[Target], act: impl Fn(&mut World, usize)) -> Result<(), String> {
+        for node in self.nodes(targets)? {
+            act(self.world, node);
+        }
+        self.world.run_until(self.world.now() + 1);
+        Ok(())
+    }
+
+    fn nodes(&mut self, targets: &[Target]) -> Result<Vec<usize>, String> {
         let mut nodes = Vec::new();
         for target in targets {
             match target {
@@ -257,11 +264,29 @@ impl Runner<'_> {
                 target => nodes.push(self.node(target)?),
             }
         }
-        for node in nodes {
-            act(self.world, node);
+        Ok(nodes)
+    }
+
+    fn arrows(&mut self, arrows: &[Arrow]) -> Result<Links, String> {
+        let mut links = Links::NONE;
+        for Arrow { from, to, both } in arrows {
+            let (from, to) = (self.side(from, to)?, self.side(to, from)?);
+            let pairs = from.iter().flat_map(|from| to.iter().map(move |to| (*from, *to)));
+            for (from, to) in pairs.filter(|(from, to)| from != to) {
+                links.add(if *both { Links::both(from, to) } else { Links::one(from, to) });
+            }
         }
-        self.world.run_until(self.world.now() + 1);
-        Ok(())
+        Ok(links)
+    }
+
+    /// The nodes at one end of an arrow.
+    fn side(&mut self, side: &Side, other: &Side) -> Result<Vec<usize>, String> {
+        let others = match (side, other) {
+            (Side::Nodes(targets), _) => return self.nodes(targets),
+            (Side::Rest, Side::Nodes(targets)) => self.nodes(targets)?,
+            (Side::Rest, Side::Rest) => Vec::new(),
+        };
+        Ok((0..self.world.options.nodes).filter(|node| !others.contains(node)).collect())
     }
 
     fn ask(

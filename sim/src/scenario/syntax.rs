@@ -5,7 +5,7 @@ use driftless_core::Liveness;
 use crate::disk::Damage;
 use crate::options::Options;
 use crate::queue::Time;
-use crate::world::Stock;
+use crate::world::{self, LinkFault, NodeFault, Stock};
 
 /// A line that does something.
 #[derive(Clone, Debug)]
@@ -14,6 +14,8 @@ pub(super) struct Line {
     pub(super) number: usize,
     /// The text as written, without the comment.
     pub(super) text: String,
+    /// The moment that it waits for.
+    pub(super) at: Option<Time>,
     pub(super) action: Action,
 }
 
@@ -41,10 +43,38 @@ pub(super) enum Side {
     Rest,
 }
 
+/// The links from each node of one side to each of the other, and perhaps back.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(super) struct Arrow {
+    pub(super) from: Side,
+    pub(super) to: Side,
+    pub(super) both: bool,
+}
+
 /// The action of a line.
 #[derive(Clone, Debug)]
 pub(super) enum Action {
-    Cluster(Box<Options>),
+    /// A cluster with a timeline has keyed random numbers, and nothing waits for its leaders.
+    Cluster {
+        options: Box<Options>,
+        has_timeline: bool,
+    },
+    /// Links have a fault for some time.
+    OnLinks {
+        arrows: Vec<Arrow>,
+        fault: LinkFault,
+        span: Time,
+    },
+    /// Something happens to each of these nodes.
+    OnNodes(Vec<Target>, NodeFault),
+    /// An action that names no node.
+    Apply(world::Action),
+    /// Background faults begin, and perhaps those that the nemesis draws.
+    Faults {
+        are_drawn: bool,
+    },
+    /// The phases and checks that end the run of a seed.
+    Finish,
     /// Sends a command and waits a while for the answer.
     Ask {
         client: String,
@@ -118,7 +148,6 @@ pub(super) enum Action {
     AcceptLoss(Vec<Target>),
     Pause(Target),
     Resume(Target),
-    GracefulRestart(Target),
     CorruptMemory(Target),
     Step {
         target: Target,
@@ -134,13 +163,6 @@ pub(super) enum Action {
         target: Target,
         how: Damage,
     },
-    Copy(Target),
-    Stall {
-        target: Target,
-        span: Time,
-    },
-    SyncError(Target),
-    NoSpace(Target),
     Expect {
         what: Expectation,
         within: Time,

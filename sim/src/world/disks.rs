@@ -7,6 +7,7 @@ use std::mem;
 use driftless_core::config::{Bug, Fsync};
 use driftless_core::{DiskBatch, DiskOp, EngineId, FileId, NodeId, SyncToken};
 
+use super::chances::Concern;
 use super::node::Input;
 use super::turn::{SOONEST, tag};
 use super::{SimEvent, World};
@@ -114,7 +115,8 @@ impl World {
             return;
         }
         worker.state = State::Waking;
-        let pause = SOONEST + self.chances.disk.up_to(self.options.disk.latency);
+        let pause =
+            SOONEST + self.streams.of(Concern::Syncs(node)).up_to(self.options.disk.latency);
         let boot = machine.boot;
         self.queue.push(
             self.now + pause,
@@ -175,7 +177,7 @@ impl World {
         let settings = &self.options.disk;
         let machine = &mut self.nodes[node];
         let boot = machine.boot;
-        let dice = self.chances.disk.bits();
+        let dice = self.streams.of(Concern::Syncs(node)).bits();
         let mut took = settings.latency + (dice >> 32) * (settings.spread + 1) / (1 << 32);
         if (dice & 0xFFFF) * 10_000 < settings.hiccups << 16 {
             took *= 100;
@@ -240,7 +242,7 @@ impl World {
         let (at, name) = (Moment(self.now), NodeId(node as u32 + 1));
         for thread in 0..self.options.engines as usize {
             let mut disk = self.nodes[node].threads[thread].disk.clone();
-            disk.power_cut(&mut self.pool, Cut::Torn, &mut self.chances.disk);
+            disk.power_cut(&mut self.pool, Cut::Torn, self.streams.of(Concern::Damage(node)));
             match self.replicas_on(&disk, name, EngineId(thread as u8)) {
                 Some(found) => self.checkers.power_would_leave(at, name, &found),
                 None => self.report_violation(

@@ -7,6 +7,7 @@ use driftless_core::cluster::{Cluster, ClusterConfig, ClusterOutputs};
 use driftless_core::rng::Seed;
 use driftless_core::{ClusterId, NodeId};
 
+use super::chances::Concern;
 use super::links::Message;
 use super::node::{Input, NEVER};
 use super::turn::CHECK_EVERY;
@@ -196,7 +197,7 @@ impl World {
         }
         let boot = self.nodes[to].boot;
         let bytes = self.pool.copy(bytes);
-        match self.network.datagram((from, to), self.now, &mut self.chances.network) {
+        match self.network.datagram((from, to), self.now, self.streams.of(Concern::Datagrams(to))) {
             Some(at) => {
                 let (from, to) = (from as u8, to as u8);
                 let slot = self.on_its_way(Message::datagram(from, to, boot, bytes));

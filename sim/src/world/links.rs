@@ -3,6 +3,7 @@
 use driftless_core::NodeId;
 use driftless_core::engine::{frames, kind_of_frame};
 
+use super::chances::Concern;
 use super::node::Input;
 use super::{SimEvent, World};
 use crate::check::message_loop::Chain;
@@ -46,8 +47,6 @@ impl Message {
 pub(super) enum DropKind {
     /// None.
     Off,
-    /// A kind that is still to be chosen: that of the message after this number of others.
-    Choose(u32),
     /// Messages of this kind.
     Named(String),
 }
@@ -63,6 +62,7 @@ impl World {
     ) {
         self.counts.messages += 1;
         assert!(to < self.nodes.len() && to != from, "an engine sends to other nodes only");
+        self.trigger_on_message(&bytes);
         let changed = self.nodes[to].up && self.drop_by_kind(&mut bytes);
         if !self.nodes[to].up || bytes.is_empty() {
             self.pool.give(bytes);
@@ -86,7 +86,12 @@ impl World {
         }
         let length = message.bytes.len();
         let leaves = self.now.max(self.leaves_at);
-        match self.network.send((from, to), length, leaves, &mut self.chances.network) {
+        match self.network.send(
+            (from, to),
+            length,
+            leaves,
+            self.streams.of(Concern::Link(from, to)),
+        ) {
             Fate::Lost => self.pool.give(message.bytes),
             Fate::Arrives(at) => self.plan_delivery(at, message),
             Fate::Twice(first, second) => {
@@ -236,24 +241,14 @@ impl World {
         self.held = kept;
         let spread = if self.options.network.reordering { self.options.network.spread } else { 0 };
         for message in released {
-            let at = self.now + 1 + self.chances.network.up_to(spread);
+            let link = Concern::Link(message.from.into(), message.to.into());
+            let at = self.now + 1 + self.streams.of(link).up_to(spread);
             self.plan_delivery(at, message);
         }
     }
 
     /// Removes the frames of the kind that is lost. Returns whether there were any.
-    fn drop_by_kind(&mut self, bytes: &mut Vec<u8>) -> bool {
-        match &mut self.drop_kind {
-            DropKind::Off => return false,
-            DropKind::Choose(0) => {
-                let kind = kind_of_frame(bytes);
-                self.trace
-                    .note(self.now, format_args!("messages of kind {kind} are lost from now on"));
-                self.drop_kind = DropKind::Named(kind);
-            }
-            DropKind::Choose(left) => *left -= 1,
-            DropKind::Named(_) => {}
-        }
+    fn drop_by_kind(&self, bytes: &mut Vec<u8>) -> bool {
         let DropKind::Named(lost) = &self.drop_kind else { return false };
         let kept: Vec<&[u8]> =
             frames(bytes).filter(|frame| kind_of_frame(frame) != *lost).collect();

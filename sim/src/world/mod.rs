@@ -1,5 +1,6 @@
 //! The simulated cluster: nodes, links, disks, clocks and clients on one event queue.
 
+mod chances;
 mod clients;
 mod disks;
 mod durable_state;
@@ -45,13 +46,16 @@ use crate::hash::TraceHash;
 use crate::network::Network;
 use crate::options::{Options, Workload};
 use crate::pool::Pool;
-use crate::queue::{Queue, SECOND, Time};
+use crate::queue::{MS, Queue, SECOND, Time};
 use crate::trace::Trace;
 
+use chances::{Actor, Concern, Streams};
 use clients::Client;
 pub use clients::eventual::KEYSPACES as EVENTUAL_KEYSPACES;
 pub use eventual::Stock;
+pub(crate) use faults::action::{Action, LinkFault, NodeFault};
 use faults::effects::ActiveEffect;
+use faults::emit::Nemesis;
 use faults::late_messages::LateMessages;
 use faults::late_replies::LateReplies;
 use links::Message;
@@ -90,7 +94,9 @@ enum SimEvent {
     /// The effect of a fault ends or changes.
     Effect { id: u32 },
     /// A step of a fault.
-    FaultStep { step: faults::triggers::FaultStep },
+    FaultStep { id: u32 },
+    /// A process stops because of a disk error, and starts again after this many milliseconds.
+    GiveUp { node: u8, pause_ms: u32 },
     /// A process starts.
     Start { node: u8 },
 }
@@ -98,13 +104,11 @@ enum SimEvent {
 // The queue holds and moves many of them.
 const _: () = assert!(size_of::<SimEvent>() <= 16);
 
-/// Random numbers, one stream for each concern.
+/// The random numbers of the current act of a client or the nemesis, one stream for each purpose.
+/// Between acts, they are those of the phases of the run. See `chances.rs`.
 #[derive(Debug)]
 struct Chances {
-    network: Chance,
-    disk: Chance,
     plan: Chance,
-    clocks: Chance,
     triggers: Chance,
     workload: Chance,
     lease_ends: Chance,
@@ -120,13 +124,9 @@ struct Chances {
 }
 
 impl Chances {
-    /// `clocks` has drawn the clocks of the nodes already.
-    fn new(root: Seed, clocks: Chance) -> Self {
+    fn new(root: Seed) -> Self {
         Self {
-            network: Chance::new(root, stream::NETWORK),
-            disk: Chance::new(root, stream::DISK),
             plan: Chance::new(root, stream::PLAN),
-            clocks,
             triggers: Chance::new(root, stream::TRIGGERS),
             workload: Chance::new(root, stream::WORKLOAD + 1_000),
             lease_ends: Chance::new(root, stream::LEASE_ENDS + 1_000),
@@ -184,6 +184,8 @@ pub struct World {
     /// Its configuration.
     pub options: Options,
     now: Time,
+    /// The last moment at which an event was played.
+    pub(crate) last_event: Time,
     /// Output of the current turn leaves no earlier than this.
     leaves_at: Time,
     queue: Queue<SimEvent>,
@@ -220,10 +222,12 @@ pub struct World {
     /// Until then a fault of many steps is under way. No other fault begins, and clients only do
     /// what it schedules.
     quiet_until: Time,
-    /// The next candidate gets one vote, which is then forgotten.
-    forgets_next_vote: bool,
-    /// The next leader retires at once.
-    next_leader_retires: bool,
+    nemesis: Nemesis,
+    followed: clients::scripted::Followed,
+    /// The commands of generated clients, if shrinking wants them.
+    pub(crate) generated: Option<Vec<(Time, Action)>>,
+    /// The node whose disks were copied last.
+    copied: Option<usize>,
     whole_answer: WholeAnswer,
     heard: Heard,
     caches: CacheIsFresh,
@@ -234,7 +238,8 @@ pub struct World {
     delivered: Delivered,
     locks: OneHolder,
     waiter_first: WaiterFirst,
-    chances: Chances,
+    chances: Box<Chances>,
+    streams: Streams,
     args: ArgsBuffer,
     /// The checkers.
     pub checkers: Checkers,
@@ -252,12 +257,23 @@ pub struct World {
 impl World {
     /// A cluster in which nothing has started yet.
     pub fn new(options: Options) -> Self {
+        Self::with_streams(Streams::keyed, options)
+    }
+
+    /// The same for a scenario without a timeline.
+    pub(crate) fn with_shared_streams(options: Options) -> Self {
+        Self::with_streams(Streams::shared, options)
+    }
+
+    fn with_streams(streams: fn(Seed) -> Streams, options: Options) -> Self {
         let root = Seed::from_number(options.seed);
-        let mut clocks = Chance::new(root, stream::CLOCKS);
-        let nodes = (0..options.nodes).map(|at| new_node(at, &options, &mut clocks)).collect();
+        let mut streams = streams(root);
+        let node = |at| new_node(at, &options, streams.of(Concern::Clock(at)));
+        let nodes = (0..options.nodes).map(node).collect();
         let placement = Arc::new(placement(&options));
         let mut world = Self {
             now: 0,
+            last_event: 0,
             leaves_at: 0,
             queue: Queue::new(),
             pool: Pool::default(),
@@ -287,8 +303,10 @@ impl World {
             corrupted: Vec::new(),
             faulty: false,
             quiet_until: 0,
-            forgets_next_vote: false,
-            next_leader_retires: false,
+            nemesis: Nemesis::default(),
+            followed: clients::scripted::Followed::default(),
+            generated: None,
+            copied: None,
             whole_answer: WholeAnswer::default(),
             heard: Heard::default(),
             caches: CacheIsFresh::default(),
@@ -298,7 +316,8 @@ impl World {
             delivered: Delivered::default(),
             locks: OneHolder::default(),
             waiter_first: WaiterFirst::default(),
-            chances: Chances::new(root, clocks),
+            chances: Box::new(Chances::new(root)),
+            streams,
             eventual: EventualCheckers::default(),
             args: ArgsBuffer::default(),
             hash: TraceHash::new(),
@@ -415,12 +434,17 @@ impl World {
         partition.engine(self.options.engines).0 as usize
     }
 
-    /// Plays all events of the next moment, then a turn of each engine they concern.
+    /// Plays all events of the next moment, then a turn of each engine they concern. The nemesis
+    /// acts before the other events of a moment, as the lines of a timeline do.
     fn step(&mut self) {
-        let Some((at, event)) = self.queue.pop() else { return };
+        let Some(at) = self.queue.next_at() else { return };
         debug_assert!(at >= self.now, "time does not go back");
-        self.now = at;
-        self.handle(event);
+        (self.now, self.last_event) = (at, at);
+        let is_of_nemesis = |it: &_| matches!(it, SimEvent::Fault | SimEvent::FaultStep { .. });
+        while let Some(event) = self.queue.pop_wanted(at, is_of_nemesis) {
+            self.handle(event);
+        }
+        self.play_ready();
         while self.queue.next_at() == Some(at) {
             let (_, event) = self.queue.pop().expect("it was just seen");
             self.handle(event);
@@ -471,10 +495,16 @@ impl World {
             SimEvent::DiskError { node, thread, boot } => {
                 self.disk_error(node as usize, thread as usize, boot);
             }
-            SimEvent::Client { client } => self.client_acts(client as usize),
-            SimEvent::Fault => self.next_fault(),
+            SimEvent::Client { client } => {
+                let actor = Actor::Client(self.client_key(client as usize));
+                self.act_as(actor, |world| world.client_acts(client as usize));
+            }
+            SimEvent::Fault => self.act_as(Actor::Plan, Self::next_fault),
             SimEvent::Effect { id } => self.effect_due(id),
-            SimEvent::FaultStep { step } => self.run_fault_step(step),
+            SimEvent::FaultStep { id } => self.step_due(id),
+            SimEvent::GiveUp { node, pause_ms } => {
+                self.stop_for(node.into(), Stop::DiskFailed, Time::from(pause_ms) * MS);
+            }
             SimEvent::Start { node } => self.start(node as usize),
         }
     }

@@ -2,6 +2,7 @@
 
 use driftless_core::{Given, Secret, SecretOutcome, SecretWork};
 
+use super::chances::Concern;
 use super::node::Input;
 use super::{SimEvent, World};
 use crate::queue::MS;
@@ -16,7 +17,7 @@ impl World {
         let machine = &mut self.nodes[node];
         let outcomes = work.secrets.iter().map(outcome).collect();
         machine.threads[thread].secrets.push_back((work.number, outcomes));
-        let at = self.now + LEAST + self.chances.workload.up_to(SPREAD);
+        let at = self.now + LEAST + self.streams.of(Concern::Work(node)).up_to(SPREAD);
         let (node, thread, boot) = (node as u8, thread as u8, machine.boot);
         self.queue.push(at, SimEvent::Secrets { node, thread, boot });
     }

@@ -2,6 +2,7 @@
 
 use driftless_core::{Index, NodeId, PartitionId};
 
+use super::chances::{Actor, Concern};
 use super::disks::State;
 use super::links::DropKind;
 use super::node::Node;
@@ -20,14 +21,19 @@ impl World {
         self.start_all();
         self.run_until(self.options.phases.warm_up);
         self.let_faults_in();
-        let copied = self.copy_some_disk();
         self.run_until(self.options.phases.warm_up + self.options.phases.faults);
+        self.finish();
+    }
+
+    /// Plays the phases after the faults.
+    pub(crate) fn finish(&mut self) {
+        self.nemesis.draws = false;
         self.split_for_long();
         if self.violation().is_some() {
             return;
         }
         self.heal();
-        copied.inspect(|node| self.restore_disk(*node));
+        self.restore_disk();
         self.run_until(self.now + LAST_COMMANDS);
         self.settle();
         self.accept_loss();
@@ -36,10 +42,20 @@ impl World {
 
     /// Lets planned and triggered faults happen from now on.
     pub fn let_faults_in(&mut self) {
-        self.faulty = true;
+        self.let_background_faults_in();
+        self.nemesis.draws = true;
         self.queue.push(self.now + 1, SimEvent::Fault);
-        self.schedule_node_loss();
-        self.schedule_changes();
+        self.act_as(Actor::Plan, |world| {
+            world.schedule_node_loss();
+            world.schedule_changes();
+            world.schedule_disk_copy();
+        });
+    }
+
+    /// Lets only the faults happen that are no actions: lost answers, late messages, and limits of
+    /// memory and disk that change.
+    pub(crate) fn let_background_faults_in(&mut self) {
+        self.faulty = true;
         self.begin_late_messages();
     }
 
@@ -73,7 +89,7 @@ impl World {
 
     /// Ends the faults of links, and lets no new faults begin.
     pub(super) fn end_faults(&mut self) {
-        self.faulty = false;
+        (self.faulty, self.nemesis.draws) = (false, false);
         self.quiet_until = 0;
         self.notice_repairs();
         self.end_effects();
@@ -84,7 +100,7 @@ impl World {
 
     pub(super) fn heal_node(&mut self, node: usize) {
         let (now, settings) = (self.now, &self.options.clocks);
-        let off = self.chances.clocks.up_to(settings.offset_ms * 2) as i64;
+        let off = self.streams.of(Concern::Clock(node)).up_to(settings.offset_ms * 2) as i64;
         let off = off - settings.offset_ms as i64;
         let machine = &mut self.nodes[node];
         machine.clock.correct(now, off);
@@ -99,7 +115,7 @@ impl World {
         self.resume(node);
         self.hasten_syncs(node);
         if !self.nodes[node].up {
-            let pause = self.chances.plan.up_to(300) * MS;
+            let pause = self.streams.of(Concern::Process(node)).up_to(300) * MS;
             self.start_in(node, pause);
         }
     }
@@ -139,15 +155,22 @@ impl World {
         Some(views.find_map(|view| view.sends_snapshot_to())?.0 as usize - 1)
     }
 
-    /// Marks a node as permanently broken, if the others are a majority of every partition, and
-    /// have all of its keys. Returns whether that is so.
-    pub(super) fn abandon(&mut self, node: usize) -> bool {
-        self.nodes[node].abandoned = true;
+    /// Whether the other nodes are a majority of every partition, and have all of its keys.
+    pub(super) fn can_do_without(&mut self, node: usize) -> bool {
+        let was_abandoned = std::mem::replace(&mut self.nodes[node].abandoned, true);
         let works = |partition| self.has_core_majority(partition) && self.has_right_copy(partition);
-        if !self.all_partitions().all(works) || !self.has_eventual_copies() {
-            self.nodes[node].abandoned = false;
+        let can = self.all_partitions().all(works) && self.has_eventual_copies();
+        self.nodes[node].abandoned = was_abandoned;
+        can
+    }
+
+    /// Marks a node as permanently broken, if the others can do without it. Returns whether that is
+    /// so.
+    pub(super) fn abandon(&mut self, node: usize) -> bool {
+        if !self.can_do_without(node) {
             return false;
         }
+        self.nodes[node].abandoned = true;
         self.trace.note(self.now, format_args!("n{} stays broken", node + 1));
         for client in 0..self.clients.len() {
             if self.connection(client) == Some(node) {

@@ -7,7 +7,7 @@ use driftless_core::rng::{Chance, Seed};
 use driftless_core::wal::WalError;
 use driftless_core::{EngineId, FileContent, Now, Recovery};
 
-use super::faults::triggers::FaultStep;
+use super::chances::Concern;
 use super::gossip::CLUSTER;
 use super::node::Input;
 use super::{SimEvent, World, placement_of};
@@ -169,10 +169,10 @@ impl World {
         if keeps_unsynced {
             self.check_power_cut(node);
         }
+        let chance = self.streams.of(Concern::Damage(node));
         // After a disk error, the node tries to cut off what was not synced.
-        let cuts = self.options.fsync == Fsync::Always
-            && how == Stop::DiskFailed
-            && self.chances.disk.chance(1, 2);
+        let cuts =
+            self.options.fsync == Fsync::Always && how == Stop::DiskFailed && chance.chance(1, 2);
         let tearing = if self.options.disk.tearing { Cut::Torn } else { Cut::Clean };
         let machine = &mut self.nodes[node];
         machine.up = false;
@@ -186,19 +186,19 @@ impl World {
                 _ if keeps_unsynced => thread.disk.process_gone(&mut self.pool),
                 Stop::Killed => thread.disk.process_gone(&mut self.pool),
                 Stop::PowerCut => {
-                    thread.disk.power_cut(&mut self.pool, tearing, &mut self.chances.disk);
+                    thread.disk.power_cut(&mut self.pool, tearing, chance);
                 }
                 _ if cuts => {
-                    thread.disk.cut_unsynced(&mut self.pool, &mut self.chances.disk);
+                    thread.disk.cut_unsynced(&mut self.pool, chance);
                 }
-                Stop::DiskFailed => thread.disk.failed(&mut self.pool, &mut self.chances.disk),
+                Stop::DiskFailed => thread.disk.failed(&mut self.pool, chance),
             }
         }
         for (_, bytes) in machine.gossip.inbox.drain(..) {
             self.pool.give(bytes);
         }
         if how == Stop::PowerCut {
-            let mono = SECOND + self.chances.clocks.up_to(SECOND);
+            let mono = SECOND + self.streams.of(Concern::Clock(node)).up_to(SECOND);
             machine.clock.reboot(self.now, mono);
             machine.last_mono = 0;
         } else {
@@ -219,9 +219,8 @@ impl World {
     /// An engine has stopped after a disk error. Its process ends, and a supervisor starts it
     /// again.
     pub(super) fn disk_failed(&mut self, node: usize) {
-        let pause_ms = self.chances.plan.between(50, 800) as u32;
-        let step = FaultStep::GiveUp { node: node as u8, pause_ms };
-        self.queue.push(self.now + 1, SimEvent::FaultStep { step });
+        let pause_ms = self.streams.of(Concern::Process(node)).between(50, 800) as u32;
+        self.queue.push(self.now + 1, SimEvent::GiveUp { node: node as u8, pause_ms });
     }
 
     /// Pauses a process.

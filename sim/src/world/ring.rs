@@ -6,9 +6,9 @@ use driftless_core::placement::Placement;
 use driftless_core::ring::{Member, NodeRole, Ring, Row, Settings, Silent, State};
 use driftless_core::{Engine, NodeId, PartitionId, ReplicaView};
 
-use super::clients::other_commands::OnAnswer;
+use super::World;
+use super::faults::action::{Action, NodeFault};
 use super::faults::triggers::FaultStep;
-use super::{SimEvent, World};
 use crate::check::Moment;
 use crate::check::rings::{self, Rings};
 use crate::coverage::Situation;
@@ -47,13 +47,13 @@ impl World {
 
     /// Schedules the starts of the nodes that join, and the operator's first command.
     pub(super) fn schedule_changes(&mut self) {
-        let Some(elastic) = &self.options.elastic else { return };
+        let Some(elastic) = self.options.elastic.clone() else { return };
         if !elastic.only_joins && elastic.gap > 0 {
-            self.queue.push(self.now + 1, SimEvent::FaultStep { step: FaultStep::Operate });
+            self.later(1, FaultStep::Operate);
         }
         for node in elastic.founders..self.nodes.len() {
             let pause = 1 + self.chances.operator.up_to(self.options.phases.faults / 2);
-            self.start_in(node, pause);
+            self.hit_later(pause, node, NodeFault::Start);
         }
     }
 
@@ -61,8 +61,7 @@ impl World {
     pub(super) fn operate(&mut self) {
         let elastic = self.options.elastic.as_ref().expect("only such clusters have an operator");
         let (chance, nodes) = (&mut self.chances.operator, self.nodes.len() as u64);
-        let next = self.now + 1 + chance.up_to(2 * elastic.gap);
-        self.queue.push(next, SimEvent::FaultStep { step: FaultStep::Operate });
+        let pause = 1 + chance.up_to(2 * elastic.gap);
         let (at, node) = (chance.up_to(nodes - 1) as usize, chance.between(1, nodes));
         let mut members = self.rings.newest().members().iter();
         let drained = members.rfind(|(_, state)| *state == State::Draining);
@@ -79,12 +78,9 @@ impl World {
             (7, _) => format!("RING SET leaders-zone {}", elastic.member(NodeId(node as u32)).zone),
             _ => format!("RING SET factor {}", chance.between(elastic.least_factor, 5)),
         };
-        let client = self.named_client("operator");
-        self.clients[client].read_only = false;
-        if !self.nodes[at].abandoned && self.connect(client, at) {
-            let words: Vec<&[u8]> = command.split(' ').map(str::as_bytes).collect();
-            self.send_unrecorded(client, &words, OnAnswer::Nothing);
-        }
+        let words = command.split(' ').map(String::from).collect();
+        self.emit(Action::Send { client: "operator".into(), node: at, words });
+        self.later(pause, FaultStep::Operate);
     }
 
     /// An engine follows a new ring.
@@ -121,7 +117,7 @@ impl World {
         if let Some(reshard) = ring.reshard().filter(|it| before.reshard() != Some(it)) {
             self.trace.note(self.now, format_args!("ring: {}", reshard.phase.name()));
             if ring.pause().is_some() {
-                self.trigger_on_pause(reshard.longest_pause().0);
+                self.trigger_on_pause(node, reshard.longest_pause().0);
             } else if before.pause().is_some() {
                 self.counts.coverage.reach(Situation::SwitchPutOff);
             }

@@ -2,8 +2,8 @@
 
 use driftless_core::{Keyspace, Liveness, NodeId};
 
-use super::World;
 use super::faults::effects::Effect;
+use super::{Action, World};
 use crate::check::{Call, Kind};
 use crate::network::{Links, NetworkSettings};
 use crate::queue::{MS, Time};
@@ -73,6 +73,7 @@ impl World {
     /// Copies the durable files of a node.
     pub fn copy_disk(&mut self, node: usize) {
         self.nodes[node].threads.iter_mut().for_each(|thread| thread.disk.copy());
+        self.copied = Some(node);
     }
 
     /// Lets no sync of a node return for a while.
@@ -96,6 +97,21 @@ impl World {
         let machine = self.nodes[node].gossip.machine.as_ref()?;
         let id = NodeId(other as u32 + 1);
         machine.members().find(|member| member.node == id).map(|member| member.liveness)
+    }
+
+    /// Notes a command of a generated client as an action, if shrinking wants that and a scenario
+    /// can state its words.
+    pub(super) fn note_generated(&mut self, client: usize, parts: &[&[u8]]) {
+        let (node, _) = self.place_of(client);
+        let is_plain = |byte: &u8| (b' '..=b'~').contains(byte) && !b"#\"".contains(byte);
+        if let Some(generated) = &mut self.generated
+            && self.clients[client].name().is_none()
+            && parts.iter().all(|part| part.iter().all(is_plain))
+        {
+            let words = parts.iter().map(|part| String::from_utf8_lossy(part).into()).collect();
+            let client = format!("c{}", client + 1);
+            generated.push((self.now, Action::Send { client, node, words }));
+        }
     }
 
     /// The last answer to a client since its last command.

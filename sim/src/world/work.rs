@@ -2,6 +2,7 @@
 
 use driftless_core::Work;
 
+use super::chances::Concern;
 use super::node::Input;
 use super::{SimEvent, World};
 use crate::coverage::Situation;
@@ -19,7 +20,7 @@ impl World {
         }
         let machine = &mut self.nodes[node];
         machine.threads[thread].work.push_back(work);
-        let chance = &mut self.chances.workload;
+        let chance = self.streams.of(Concern::Work(node));
         let slow = if chance.chance(1, SLOW) && !self.options.is_calm() { 250 } else { 1 };
         let at = self.now + chance.up_to(self.options.work_takes) * slow;
         let (node, thread, boot) = (node as u8, thread as u8, machine.boot);

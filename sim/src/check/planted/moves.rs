@@ -8,6 +8,11 @@ use crate::check::one_owner::NAME as OWNER;
 use crate::check::rings::{AGREEMENT, AT_REST, FEW_MOVES, SILENT, UNNOTICED, ZONES};
 use crate::check::{damage_remembered, election_safety, learner_not_ahead, match_index};
 
+/// Whether a bug is one of these.
+pub(crate) fn is_of_moves(bug: Bug) -> bool {
+    MOVES.iter().any(|planted| planted.bug == bug)
+}
+
 pub(super) const MOVES: &[Planted] = &[
     planted(Bug::JointNeedsOnlyNew, &[QUORUM], "old voters that are slower than the new ones"),
     planted(Bug::LearnersCount, &[QUORUM, LIVENESS], "learners that are faster than voters"),

@@ -9,12 +9,17 @@ use crate::check::{Moment, OperationId, Reply};
 use crate::coverage::Situation;
 use crate::queue::MS;
 use crate::world::World;
+use crate::world::chances::Actor;
 use crate::world::clients::other_commands::OnAnswer;
 use crate::world::clients::reply::{self, Answer};
 
 impl World {
     /// Bytes leave a node for a client.
     pub(in crate::world) fn answer(&mut self, client: usize, bytes: &[u8]) {
+        self.act_as(Actor::Answer(self.client_key(client)), |world| world.receive(client, bytes));
+    }
+
+    fn receive(&mut self, client: usize, bytes: &[u8]) {
         let mut whole = std::mem::take(&mut self.clients[client].partial);
         let mut rest = bytes;
         if !whole.is_empty() {

@@ -5,9 +5,9 @@ use driftless_core::{PartitionId, Role};
 use crate::check::{Kind, OperationId};
 use crate::coverage::Situation;
 use crate::queue::Time;
+use crate::world::World;
 use crate::world::clients::Client;
-use crate::world::faults::triggers::FaultStep;
-use crate::world::{SimEvent, World};
+use crate::world::faults::action::NodeFault;
 
 impl World {
     /// Schedules reads or writes of a key at a node, `times` of them between two moments from now
@@ -21,8 +21,7 @@ impl World {
     ) {
         for _ in 0..times {
             let pause = self.chances.lease_ends.between(from.max(1), until.max(from + 1));
-            let step = FaultStep::Contend { node: node as u8, key, writes };
-            self.queue.push(self.now + pause, SimEvent::FaultStep { step });
+            self.hit_later(pause, node, NodeFault::Contend { key, writes });
         }
     }
 

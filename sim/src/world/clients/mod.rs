@@ -13,6 +13,7 @@ mod notices;
 pub(super) mod other_commands;
 mod permanent_keys;
 mod reply;
+pub(super) mod scripted;
 mod scripts;
 mod streams;
 mod strings;
@@ -28,6 +29,7 @@ use driftless_core::bytes::{put_bytes, put_u32};
 use driftless_core::command::connection::NodeAddress;
 use driftless_core::{ClientId, Keyspace, NodeId, PartitionId};
 
+use super::chances::Concern;
 use super::node::Input;
 use super::{SimEvent, World};
 use crate::check::replay::SentCommand;
@@ -100,6 +102,20 @@ impl Client {
         self.pending.is_empty() && ordinary && self.eventual.is_none()
     }
 
+    /// A number for its kind of task.
+    fn role(&self) -> u32 {
+        let tasks = [
+            self.name.is_some(),
+            self.watch.is_some(),
+            self.listens,
+            self.cache.is_some(),
+            self.banker.is_some(),
+            self.works,
+            self.eventual.is_some(),
+        ];
+        tasks.into_iter().fold(0, |role, has| role << 1 | u32::from(has))
+    }
+
     /// When it sent the oldest command that waits for its answer.
     pub(super) fn oldest_pending(&self) -> Option<Time> {
         self.pending.front().map(|pending| pending.since)
@@ -139,7 +155,7 @@ impl World {
     pub(super) fn add_client(&mut self) -> usize {
         let node = self.clients.len() % self.nodes.len();
         let thread = self.clients.len() / self.nodes.len() % self.options.engines as usize;
-        let (workload, chance) = (&self.options.workload, &mut self.chances.workload);
+        let (workload, chance) = (&self.options.workload, self.streams.of(Concern::Modes));
         let in_cluster_mode = chance.chance(workload.in_cluster_mode, 100);
         let read_only = chance.chance(workload.read_only, 100);
         self.clients.push(Client {
@@ -172,12 +188,21 @@ impl World {
         self.clients.len() - 1
     }
 
+    /// The key of a client's random numbers: its role, and its place among the clients with that
+    /// role. Clients with other roles do not change it.
+    pub(super) fn client_key(&self, client: usize) -> u32 {
+        let role = self.clients[client].role();
+        role << 16 | self.clients[..client].iter().filter(|it| it.role() == role).count() as u32
+    }
+
     /// The client with this name in a scenario, added if it is new.
     pub fn named_client(&mut self, name: &str) -> usize {
         let known = self.clients.iter().position(|client| client.name.as_deref() == Some(name));
         known.unwrap_or_else(|| {
             let client = self.add_client();
-            self.clients[client].name = Some(name.to_string());
+            let state = &mut self.clients[client];
+            (state.name, state.in_cluster_mode, state.read_only) =
+                (Some(name.into()), false, false);
             client
         })
     }
@@ -392,6 +417,7 @@ impl World {
         text: String,
     ) {
         self.counts.commands += 1;
+        self.note_generated(client, parts);
         if self.options.workload.mixed_commands {
             let stale = self.staleness(client).unwrap_or_default();
             let in_cluster_mode = self.clients[client].in_cluster_mode;

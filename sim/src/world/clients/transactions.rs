@@ -8,7 +8,6 @@ use crate::coverage::Situation;
 use crate::world::World;
 use crate::world::clients::other_commands::OnAnswer;
 use crate::world::clients::reply::Answer;
-use crate::world::scenario_api::single;
 
 /// What a client knows about its transaction.
 #[derive(Debug, Default)]
@@ -140,16 +139,8 @@ impl World {
             }
             (_, None) => vec![words.iter().map(ToString::to_string).collect()],
         };
-        let first = OperationId(self.checkers.history().operations().len() as u32);
         let parts: Vec<Vec<&[u8]>> =
             commands.iter().map(|words| words.iter().map(String::as_bytes).collect()).collect();
-        let calls: Option<Vec<_>> = parts.iter().map(|parts| single(parts)).collect();
-        let mut count = 0;
-        for mut call in calls.unwrap_or_default() {
-            call.number = self.allow_stale(client, &mut call.kind, call.number);
-            self.invoke(client, &call);
-            count += 1;
-        }
-        (first, count)
+        self.record_scripted(client, &parts, words[0].eq_ignore_ascii_case("EXEC"))
     }
 }

@@ -2,6 +2,7 @@
 
 use crate::network::Links;
 use crate::queue::{MS, Time};
+use crate::world::chances::Concern;
 use crate::world::links::DropKind;
 use crate::world::process::Stop;
 use crate::world::{SimEvent, World};
@@ -20,8 +21,6 @@ pub(in crate::world) enum Effect {
     Cut(Links),
     /// Links hold their messages.
     Hold(Links),
-    /// After a while, links hold their messages for this long.
-    HoldLater(Links, Time),
     /// Links have little bandwidth.
     Slow(Links),
     /// Links carry no datagrams.
@@ -32,8 +31,6 @@ pub(in crate::world) enum Effect {
     DropKind,
     /// A process is paused.
     Paused(usize),
-    /// After a while, a machine is suspended for this long.
-    SuspendLater(usize, Time),
     /// A machine is suspended, since this time.
     Suspended(usize, Time),
     /// Each turn takes long.
@@ -44,8 +41,6 @@ pub(in crate::world) enum Effect {
     Frozen(usize),
     /// A monotonic clock has another rate than its usual one, which is given here.
     Drifting(usize, i64),
-    /// A process is killed soon after each start, this many times more.
-    Loop(usize, u32),
     /// A node is shutting down gracefully, and stops at this time at the latest.
     Retiring(usize, Time),
     /// The settings of a process list no other node.
@@ -74,14 +69,12 @@ impl World {
                 released.remove(self.network.held);
                 self.release(released);
             }
-            Effect::HoldLater(links, span) => self.begin(Effect::Hold(links), span),
-            Effect::SuspendLater(node, span) => self.suspend_machine(node, span),
             Effect::Flap(links, on, until) if self.now < until => {
-                let span = self.chances.plan.between(5, 400) * MS;
+                let from = links.iter().next().map_or(0, |(from, _)| from);
+                let span = self.streams.of(Concern::Flaps(from)).between(5, 400) * MS;
                 self.begin(Effect::Flap(links, !on, until), span);
             }
             Effect::Retiring(node, until) => self.retiring(node, until),
-            Effect::Loop(node, left) => self.loop_on(node, left),
             other => {
                 self.undo(&other);
                 self.apply_links();
@@ -111,7 +104,6 @@ impl World {
                 active.effect,
                 Effect::Cut(_)
                     | Effect::Hold(_)
-                    | Effect::HoldLater(..)
                     | Effect::Slow(_)
                     | Effect::NoDatagrams(_)
                     | Effect::Flap(..)
@@ -139,12 +131,9 @@ impl World {
             }
             Effect::Cut(_)
             | Effect::Hold(_)
-            | Effect::HoldLater(..)
             | Effect::Slow(_)
             | Effect::NoDatagrams(_)
             | Effect::Flap(..)
-            | Effect::SuspendLater(..)
-            | Effect::Loop(..)
             | Effect::Retiring(..) => {}
         }
     }
@@ -188,16 +177,6 @@ impl World {
         } else {
             self.stop(node, Stop::Killed);
             self.start_in(node, 100 * MS);
-        }
-    }
-
-    fn loop_on(&mut self, node: usize, left: u32) {
-        self.stop(node, Stop::Killed);
-        let pause = self.chances.plan.between(1, 60) * MS;
-        self.start_in(node, pause);
-        if left > 0 {
-            let span = pause + self.chances.plan.between(1, 500) * MS;
-            self.begin(Effect::Loop(node, left - 1), span);
         }
     }
 }

@@ -2,11 +2,11 @@
 
 use driftless_core::{NodeId, PartitionId};
 
-use super::effects::Effect;
+use super::action::{Action, LinkFault, NodeFault};
 use super::triggers::FaultStep;
 use crate::network::Links;
 use crate::queue::{MS, Time};
-use crate::world::{SimEvent, World};
+use crate::world::World;
 
 /// How long clients are silent first: a candidate whose log is behind gets no votes.
 const LULL: Time = 500 * MS;
@@ -17,22 +17,19 @@ impl World {
         if self.rings.newest().factor() < 5 || !self.may_damage() {
             return;
         }
-        self.heal_links();
-        self.quiet_until = self.now + LULL + 1;
+        self.emit(Action::Heal);
+        self.emit(Action::Quiet(LULL + 1));
         self.later(LULL, FaultStep::HideLeader);
     }
 
     /// Hides a leader from the others for a moment, so that one of them campaigns.
     pub(super) fn hide_leader(&mut self) {
         let Some(leader) = self.any_leader().filter(|_| self.may_damage()) else { return };
-        self.forgets_next_vote = true;
-        let mut links = Links::NONE;
-        for other in (0..self.nodes.len()).filter(|&other| other != leader) {
-            links.add(Links::one(leader, other));
-        }
+        self.nemesis.forgets_next_vote = true;
+        let links = self.links_from(leader);
         let span = 2 * self.options.timing.election_timeout.0;
-        self.quiet_until = self.now + span;
-        self.begin(Effect::Cut(links), span);
+        self.emit(Action::Quiet(span));
+        self.emit(Action::Links(links, LinkFault::Cut, span));
     }
 
     /// A candidate gets one vote, while a majority still follows the leader of an earlier term. The
@@ -73,30 +70,26 @@ impl World {
         alone.remove(held);
         let side = late.iter().fold(1_u8 << candidate, |side, &late| side | 1 << late);
 
-        self.heal_links();
-        self.quiet_until = self.now + end;
-        self.begin(Effect::Cut(cut), asked);
-        self.begin(Effect::Hold(held), asked);
-        self.begin(Effect::Cut(alone), voted + 1);
-        self.later(voted, FaultStep::ReplaceDisk { node: voter as u8 });
+        self.emit(Action::Heal);
+        self.emit(Action::Quiet(end));
+        self.emit(Action::Links(cut, LinkFault::Cut, asked));
+        self.emit(Action::Links(held, LinkFault::Hold, asked));
+        self.emit(Action::Links(alone, LinkFault::Cut, voted + 1));
+        self.later(voted, FaultStep::ReplaceDisk { node: voter });
         // Otherwise the repaired voter would relay the candidate's messages to the others. The late
         // voters may also have missed everything that happens meanwhile.
         let apart = if self.chances.triggers.chance(1, 2) { side } else { 1 << candidate };
-        let span_ms = ((asked - voted) / MS) as u32;
-        self.later(voted, FaultStep::CutOff { side: apart, span_ms });
-        let span_ms = ((end - parted) / MS) as u32;
-        self.later(parted, FaultStep::CutOff { side, span_ms });
+        for (side, from, until) in [(apart, voted, asked), (side, parted, end)] {
+            let cut = Action::Links(Links::between(side, nodes), LinkFault::Cut, until - from);
+            self.later(from, FaultStep::Emit(cut));
+        }
         if self.chances.triggers.chance(1, 2) {
-            self.later(parted, FaultStep::Restart { node: leader as u8 });
+            self.hit_later(parted, leader, NodeFault::Crash(MS));
         }
         for _ in 0..4 {
             let pause = parted + self.chances.triggers.up_to(end - parted);
             let node = [leader, voter, candidate][self.chances.triggers.up_to(2) as usize];
-            self.later(pause, FaultStep::Visit { node: node as u8 });
+            self.hit_later(pause, node, NodeFault::Visit);
         }
-    }
-
-    fn later(&mut self, pause: Time, step: FaultStep) {
-        self.queue.push(self.now + pause, SimEvent::FaultStep { step });
     }
 }

@@ -8,6 +8,7 @@ use crate::fault::Fault;
 use crate::network::Links;
 use crate::queue::Time;
 use crate::world::World;
+use crate::world::chances::Concern;
 use crate::world::links::Message;
 
 /// The most messages that are kept. The oldest one is lost.
@@ -54,12 +55,13 @@ impl World {
         }
         let (is_late, mut rest) =
             (self.late_messages.links.has(from.into(), to.into()), Vec::new());
+        let link = Concern::Link(from.into(), to.into());
         for frame in frames(&message.bytes) {
             let (late, goes_on) = match kind_of_frame(frame).as_str() {
-                "Batch" if is_late && self.chances.eventual.chance(1, 3) => {
+                "Batch" if is_late && self.streams.of(link).chance(1, 3) => {
                     (Some(Late::Batch), false)
                 }
-                "Batch" if is_late && self.chances.eventual.chance(1, 2) => {
+                "Batch" if is_late && self.streams.of(link).chance(1, 2) => {
                     // Batches that are kept back arrive behind this one.
                     let network = &self.options.network;
                     let pause = 1 + network.latency + network.spread;
@@ -70,7 +72,7 @@ impl World {
                 }
                 "Receipt" if is_late => (Some(Late::Receipt), false),
                 "PieceOfRange" if is_late => (Some(Late::Piece), true),
-                "AskPiece" if self.chances.eventual.chance(1, 4) => {
+                "AskPiece" if self.streams.of(link).chance(1, 4) => {
                     self.deliver_late((from, thread), 1, |late, sender| {
                         late == Late::Batch || (late, sender) == (Late::Piece, to)
                     });

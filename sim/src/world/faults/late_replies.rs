@@ -8,6 +8,7 @@ use driftless_core::{Event, PartitionId};
 
 use crate::fault::Fault;
 use crate::world::World;
+use crate::world::chances::Concern;
 use crate::world::links::Message;
 
 /// How many messages are duplicated each time a node leaves a partition.
@@ -54,7 +55,8 @@ impl World {
         self.trace.note(self.now, format_args!("old replies of n{} arrive again", node + 1));
         let round_trip = 2 * (self.options.network.latency + self.options.network.spread);
         for message in messages.into_iter().filter(|message| !message.bytes.is_empty()) {
-            let at = self.now + 1 + self.chances.triggers.up_to(2 * round_trip);
+            let link = Concern::Link(node, message.to.into());
+            let at = self.now + 1 + self.streams.of(link).up_to(2 * round_trip);
             self.plan_delivery(at, message);
         }
     }

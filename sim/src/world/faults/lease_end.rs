@@ -3,12 +3,14 @@
 
 use driftless_core::{Event, PartitionId, Role};
 
-use super::effects::Effect;
+use super::action::{Action, LinkFault, NodeFault};
 use super::triggers::FaultStep;
 use crate::coverage::Situation;
+use crate::fault::Fault;
 use crate::network::Links;
 use crate::queue::{MS, Time};
-use crate::world::{SimEvent, World};
+use crate::world::World;
+use crate::world::chances::Concern;
 
 impl World {
     /// Cuts off a leader, which does not notice.
@@ -20,12 +22,12 @@ impl World {
         if !self.nodes[leader].runs() || running <= self.nodes.len() / 2 {
             return;
         }
-        self.heal_links();
+        self.emit(Action::Heal);
         let key = self.contended_key(partition);
         match self.chances.lease_ends.up_to(3) {
             0 => self.hold_acknowledgements(leader, key),
             1 => {
-                self.next_leader_retires = true;
+                self.nemesis.next_leader_retires = true;
                 self.replace_forgotten(leader, key);
             }
             _ => self.replace_forgotten(leader, key),
@@ -40,13 +42,12 @@ impl World {
         let (timeout, lease) = (timing.election_timeout.0, timing.lease.0);
         let alone = timeout / 10;
         let over = alone + lease + lease / 4;
-        self.quiet_until = self.now + over;
+        self.emit(Action::Quiet(over));
         self.drift_apart(leader, over);
         self.schedule_contention(leader, key, true, (4, 0, alone));
-        self.begin(Effect::HoldLater(Links::of(leader, nodes), over), alone);
+        self.hold_later(alone, Links::of(leader, nodes), over);
         for node in (0..nodes).filter(|&node| node != leader) {
-            let step = FaultStep::Restart { node: node as u8 };
-            self.queue.push(self.now + alone, SimEvent::FaultStep { step });
+            self.hit_later(alone, node, NodeFault::Crash(MS));
         }
         self.schedule_contention_elsewhere(
             leader,
@@ -60,7 +61,7 @@ impl World {
     fn drift_apart(&mut self, slow: usize, span: Time) {
         let most = self.options.clocks.fault_ppm as i64;
         for node in 0..self.nodes.len() {
-            self.drift_for(node, if node == slow { -most } else { most }, span);
+            self.hit(node, NodeFault::Drift(if node == slow { -most } else { most }, span));
         }
     }
 
@@ -76,12 +77,12 @@ impl World {
             from.add(Links::one(leader, other));
         }
         let over = begin + late + lease;
-        self.quiet_until = self.now + over;
+        self.emit(Action::Quiet(over));
         self.schedule_contention(leader, key, true, (1, 0, 1));
-        self.begin(Effect::HoldLater(to, late), begin);
-        self.begin(Effect::HoldLater(to, lease), begin + late + 2 * MS);
+        self.hold_later(begin, to, late);
+        self.hold_later(begin + late + 2 * MS, to, lease);
         self.schedule_contention(leader, key, true, (1, begin + 1, begin + MS));
-        self.begin(Effect::HoldLater(from, over), begin + timeout / 10);
+        self.hold_later(begin + timeout / 10, from, over);
         self.schedule_contention_elsewhere(leader, key, (timeout, timeout + timeout / 2));
         self.schedule_contention(leader, key, false, (16, timeout, over));
     }
@@ -109,10 +110,9 @@ impl World {
         if leads && self.options.settings_differ {
             self.counts.coverage.reach(Situation::SettingsDiffer);
         }
-        if leads && std::mem::take(&mut self.next_leader_retires) {
-            let pause = self.chances.lease_ends.between(2, 40) * MS;
-            let step = FaultStep::Retire { node: node as u8 };
-            self.queue.push(self.now + pause, SimEvent::FaultStep { step });
+        if leads && std::mem::take(&mut self.nemesis.next_leader_retires) {
+            let pause = self.streams.of(Concern::Triggers(node)).between(2, 40) * MS;
+            self.trigger(Fault::LeaseEnd, pause, FaultStep::Retire { node });
         }
     }
 
@@ -125,7 +125,7 @@ impl World {
         if new {
             self.counts.coverage.reach(Situation::RetiredBeforeFirstCommit);
         }
-        self.retire_and_restart(node);
+        self.hit(node, NodeFault::GracefulRestart);
     }
 
     /// The leader that has ordered this candidate to take over, if there is one.
@@ -143,8 +143,8 @@ impl World {
         let timing = &self.options.timing;
         let (timeout, lease, key) =
             (timing.election_timeout.0, timing.lease.0, self.contended_key(partition));
-        self.quiet_until = self.now + lease;
-        self.begin(Effect::Hold(Links::of(leader, self.nodes.len())), timeout);
+        self.emit(Action::Quiet(lease));
+        self.emit(Action::Links(Links::of(leader, self.nodes.len()), LinkFault::Hold, timeout));
         self.schedule_contention_elsewhere(leader, key, (MS, lease / 2));
         self.schedule_contention(leader, key, false, (12, MS, lease));
     }

@@ -2,12 +2,11 @@
 
 use driftless_core::FileId;
 
+use super::action::NodeFault;
 use super::triggers::FaultStep;
-use crate::coverage::Situation;
 use crate::draw::CHECKPOINTS;
 use crate::queue::{MS, SECOND, Time};
-use crate::world::process::Stop;
-use crate::world::{SimEvent, World};
+use crate::world::World;
 
 /// When to try again if all nodes are still needed.
 const TRY_AGAIN: Time = 100 * MS;
@@ -19,25 +18,22 @@ impl World {
     pub(in crate::world) fn schedule_node_loss(&mut self) {
         if self.options.phases.lost_nodes {
             let pause = 1 + self.chances.extras.up_to(self.options.phases.faults / 2);
-            self.queue.push(self.now + pause, SimEvent::FaultStep { step: FaultStep::LoseNodes });
+            self.later(pause, FaultStep::LoseNodes);
         }
     }
 
     /// A minority of the nodes loses power and never returns.
     pub(super) fn lose_nodes(&mut self) {
         if self.now < self.quiet_until || !self.may_damage() {
-            self.queue
-                .push(self.now + TRY_AGAIN, SimEvent::FaultStep { step: FaultStep::LoseNodes });
-            return;
+            return self.later(TRY_AGAIN, FaultStep::LoseNodes);
         }
         let nodes = self.nodes.len();
         let first = self.chances.extras.up_to(nodes as u64 - 1) as usize;
         for node in (first..first + nodes).map(|node| node % nodes) {
-            if !self.abandon(node) {
+            if !self.can_do_without(node) {
                 return;
             }
-            self.stop(node, Stop::PowerCut);
-            self.counts.coverage.reach(Situation::NodeLost);
+            self.hit(node, NodeFault::Lost);
             if self.chances.extras.chance(1, 2) {
                 return;
             }

@@ -5,6 +5,7 @@ use driftless_core::store::Text;
 use driftless_core::{Engine, Key, Keyspace, PartitionId, ReplicaView};
 
 use crate::world::World;
+use crate::world::chances::Concern;
 
 /// First letter of the keys that may be corrupted.
 pub(in crate::world) const CORRUPTIBLE: char = 'w';
@@ -40,9 +41,10 @@ impl World {
     /// Corrupts a key in a replica of a node, unless another one is still wrong. Each key is
     /// corrupted once.
     pub(in crate::world) fn corrupt_key(&mut self, node: usize) {
+        let chance = self.streams.of(Concern::Process(node));
         let partition =
-            PartitionId(1 + self.chances.plan.up_to(u64::from(self.options.partitions) - 1) as u32);
-        let pick = self.chances.plan.bits() as usize;
+            PartitionId(1 + chance.up_to(u64::from(self.options.partitions) - 1) as u32);
+        let pick = chance.bits() as usize;
         if self.options.factor == 1 || !self.has_spare_copies() || self.still_corrupted().is_some()
         {
             return;

@@ -1,7 +1,11 @@
-//! Faults: the nemesis that draws them, their triggers, and their lasting effects.
+//! Faults: the nemesis that draws them, the actions that it emits, and their lasting effects.
 
 mod accepted_loss;
+pub(super) mod action;
+mod apply;
+mod damage;
 pub(super) mod effects;
+pub(super) mod emit;
 mod forgotten_vote;
 pub(super) mod late_messages;
 pub(super) mod late_replies;

@@ -2,10 +2,11 @@
 
 use driftless_core::PartitionId;
 
+use super::action::NodeFault;
 use super::triggers::FaultStep;
 use crate::coverage::Situation;
 use crate::queue::{SECOND, Time};
-use crate::world::{SimEvent, World};
+use crate::world::World;
 
 /// A repair without any writes has two entries: one of a new leader, and one that completes the
 /// repair.
@@ -18,16 +19,13 @@ impl World {
         if self.now < self.quiet_until || self.chances.extras.chance(1, 2) {
             return;
         }
-        let nodes = self.nodes.len() as u64;
         for _ in 0..12 {
-            let at = self.now + pause + self.chances.extras.up_to(SECOND);
-            let node = self.chances.extras.up_to(nodes - 1) as u8;
-            self.queue.push(at, SimEvent::FaultStep { step: FaultStep::Visit { node } });
+            let (pause, host) = (pause + self.chances.extras.up_to(SECOND), self.any_node());
+            self.hit_later(pause, host, NodeFault::Visit);
         }
         if self.chances.extras.chance(1, 3) {
-            let at = self.now + pause + self.chances.extras.up_to(SECOND / 2);
-            let step = FaultStep::CrashOther { except: node as u8 };
-            self.queue.push(at, SimEvent::FaultStep { step });
+            let pause = pause + self.chances.extras.up_to(SECOND / 2);
+            self.later(pause, FaultStep::CrashOther { except: node });
         }
     }
 

@@ -1,6 +1,8 @@
 //! A disk is copied while faults go on, and restored from that copy after the heal. It brings back
 //! records that were removed long ago, and lacks dots that its node has used since.
 
+use super::action::NodeFault;
+use super::triggers::FaultStep;
 use crate::coverage::Situation;
 use crate::disk::Damage;
 use crate::queue::{SECOND, Time};
@@ -11,29 +13,29 @@ use crate::world::process::Stop;
 const RECOVERS: Time = 5 * SECOND;
 
 impl World {
-    /// Lets time pass, and copies the disks of a node, if the options ask for it. Returns that
-    /// node.
-    pub(in crate::world) fn copy_some_disk(&mut self) -> Option<usize> {
-        if !self.options.phases.restores_disk {
-            return None;
+    /// Schedules the copy of a disk, if the options ask for it.
+    pub(in crate::world) fn schedule_disk_copy(&mut self) {
+        if self.options.phases.restores_disk {
+            let pause = self.chances.operator.up_to(self.options.phases.faults);
+            self.later(pause, FaultStep::CopyDisk);
         }
-        let chance = &mut self.chances.eventual;
-        let (pause, node) = (chance.up_to(self.options.phases.faults), chance.bits() as usize);
-        self.run_until(self.now + pause);
-        let node = Some(node % self.nodes.len()).filter(|node| !self.nodes[*node].damaged)?;
+    }
+
+    /// Copies the disks of a node.
+    pub(super) fn copy_some_disk(&mut self) {
+        let node = self.any_node();
         // From such a copy, the only voter of a partition would lead again without asking anybody.
         let has_voted_alone =
             self.rings.all().any(|ring| ring.rows().any(|(_, row)| row.voters().len() < 2));
-        if has_voted_alone {
-            return None;
+        if !self.nodes[node].damaged && !has_voted_alone {
+            self.hit(node, NodeFault::CopyDisk);
         }
-        self.copy_disk(node);
-        Some(node)
     }
 
     /// Restores that copy. Consensus replicas are safe only if the other nodes know a later life of
     /// the node. So it restarts first, and they all run and hear it.
-    pub(in crate::world) fn restore_disk(&mut self, node: usize) {
+    pub(in crate::world) fn restore_disk(&mut self) {
+        let Some(node) = self.copied.filter(|_| self.options.phases.restores_disk) else { return };
         if self.core().count() < self.nodes.len() || !self.network.cut.is_empty() {
             return;
         }

@@ -2,6 +2,7 @@
 
 use driftless_core::config::Bug;
 
+use super::action::NodeFault;
 use super::effects::Effect;
 use crate::coverage::Situation;
 use crate::network::Links;
@@ -23,8 +24,8 @@ impl World {
         let awake = replaced + span;
         self.schedule_contention(node, key, true, (2, 0, timeout / 10));
         let slept = timeout / 10;
-        self.begin(Effect::SuspendLater(node, awake), slept);
-        self.begin(Effect::HoldLater(Links::of(node, self.nodes.len()), awake + lease), slept);
+        self.hit_later(slept, node, NodeFault::Suspend(awake));
+        self.hold_later(slept, Links::of(node, self.nodes.len()), awake + lease);
         self.schedule_contention_elsewhere(node, key, (slept + replaced, slept + awake));
         self.schedule_contention(node, key, false, (4, slept + awake - MS, slept + awake + lease));
     }

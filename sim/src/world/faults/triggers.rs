@@ -2,106 +2,114 @@
 
 use driftless_core::{Event, PartitionId};
 
-use super::effects::Effect;
+use super::action::{Action, LinkFault, NodeFault};
 use crate::disk::Damage;
 use crate::fault::Fault;
 use crate::network::Links;
 use crate::queue::{MS, Time};
-use crate::world::process::Stop;
-use crate::world::{SimEvent, World};
+use crate::world::World;
+use crate::world::chances::Concern;
 
-/// A step of a fault, scheduled for some moment.
-#[derive(Clone, Copy, Debug)]
+/// A step of a fault, scheduled for some moment. It makes its remaining choices then.
+#[derive(Clone, Debug)]
 pub(in crate::world) enum FaultStep {
+    /// An action whose choices are all made.
+    Emit(Action),
     /// A process is killed.
-    Crash { node: u8 },
+    Crash { node: usize },
     /// A node loses power.
-    PowerCut { node: u8 },
+    PowerCut { node: usize },
     /// A node is cut off, with at most one companion.
-    Isolate { node: u8 },
-    /// All links of a node hold their messages.
-    Hold { node: u8 },
-    /// The link from one node to another holds its messages.
-    HoldLink { from: u8, to: u8 },
-    /// The link from one node to another breaks, perhaps in both directions.
-    CutLink { from: u8, to: u8, both: bool },
-    /// Two nodes are cut off together.
-    IsolateBoth { nodes: [u8; 2] },
+    Isolate { node: usize },
+    /// Links have a fault, for at least this number of election timeouts.
+    Links { links: Links, fault: LinkFault, timeouts: u64 },
+    /// Messages of one kind are lost, for at least this long.
+    Lose { kind: &'static str, least: Time },
     /// The current leader is killed, unless it is this node.
-    CrashOther { except: u8 },
-    /// An idle client connects to a node and sends commands.
-    Visit { node: u8 },
-    /// A process stops because of a disk error, and starts again after this many milliseconds.
-    GiveUp { node: u8, pause_ms: u32 },
+    CrashOther { except: usize },
     /// A leader is hidden from the others for a moment. The next candidate gets one vote, which is
     /// then forgotten.
     HideLeader,
     /// A candidate gets one vote, which is then forgotten.
-    ForgetVote { partition: PartitionId, candidate: u8 },
+    ForgetVote { partition: PartitionId, candidate: usize },
     /// A node loses power, and its disk is replaced by an empty one.
-    ReplaceDisk { node: u8 },
-    /// A process is killed, and starts again at once.
-    Restart { node: u8 },
-    /// A client reads or writes a contended key at a node.
-    Contend { node: u8, key: u8, writes: bool },
+    ReplaceDisk { node: usize },
     /// A node shuts down gracefully.
-    Retire { node: u8 },
+    Retire { node: usize },
     /// A leader is cut off before it learns the result of its order to take over.
-    CutOffOldLeader { leader: u8, partition: PartitionId },
-    /// Nodes are cut off together, for this many milliseconds.
-    CutOff { side: u8, span_ms: u32 },
+    CutOffOldLeader { leader: usize, partition: PartitionId },
     /// A minority of the nodes loses power for ever.
     LoseNodes,
+    /// A disk is copied.
+    CopyDisk,
     /// The operator changes the ring.
     Operate,
-    /// Only the voters of partition 0 learn new rings.
-    LoseRings,
+}
+
+impl FaultStep {
+    fn cut(links: Links) -> Self {
+        Self::Links { links, fault: LinkFault::Cut, timeouts: 1 }
+    }
+
+    fn hold(links: Links, timeouts: u64) -> Self {
+        Self::Links { links, fault: LinkFault::Hold, timeouts }
+    }
 }
 
 impl World {
     /// Injects the fault that an event triggers, if any.
     pub(in crate::world) fn trigger_fault(&mut self, node: usize, event: &Event) {
-        let target = node as u8;
         if let Event::Campaigning { partition, .. } = *event
-            && std::mem::take(&mut self.forgets_next_vote)
+            && std::mem::take(&mut self.nemesis.forgets_next_vote)
         {
-            let step = FaultStep::ForgetVote { partition, candidate: target };
-            self.queue.push(self.now + 1, SimEvent::FaultStep { step });
-            return;
+            let step = FaultStep::ForgetVote { partition, candidate: node };
+            return self.trigger(Fault::ForgottenVote, 1, step);
         }
         self.retire_successor(node, event);
         self.trigger_on_return(node, event);
-        if !self.faulty || self.options.faults.trigger == 0 {
-            return;
+        if self.nemesis.draws
+            && self.options.faults.trigger > 0
+            && let Some((fault, step)) = self.fault_after(node, event)
+        {
+            self.maybe_inject(node, fault, step, 100);
         }
-        let (fault, step) = match event {
+    }
+
+    /// A fault that suits an event of a node.
+    fn fault_after(&mut self, node: usize, event: &Event) -> Option<(Fault, FaultStep)> {
+        let nodes = self.nodes.len();
+        let dice = self.streams.of(Concern::Triggers(node)).bits() as u32 as usize;
+        let hold_all = FaultStep::hold(Links::of(node, nodes), 1);
+        Some(match *event {
             Event::Campaigning { partition, .. }
-                if let Some(leader) = self.transfer_ordered_by(*partition)
+                if let Some(leader) = self.transfer_ordered_by(partition)
                     && self.options.may(Fault::CutOffOldLeader) =>
             {
-                (
-                    Fault::CutOffOldLeader,
-                    FaultStep::CutOffOldLeader { leader: leader as u8, partition: *partition },
-                )
+                (Fault::CutOffOldLeader, FaultStep::CutOffOldLeader { leader, partition })
             }
-            Event::Campaigning { .. } => (Fault::CrashCandidate, FaultStep::Crash { node: target }),
-            Event::Following { .. } => (Fault::CutVoter, FaultStep::PowerCut { node: target }),
-            Event::Leading { .. } => self.against_new_leader(node),
+            Event::Campaigning { .. } => (Fault::CrashCandidate, FaultStep::Crash { node }),
+            Event::Following { .. } => (Fault::CutVoter, FaultStep::PowerCut { node }),
+            Event::Leading { .. } => match (dice % 3, dice / 3 % nodes) {
+                (0, _) => (Fault::IsolateNewLeader, FaultStep::Isolate { node }),
+                (1, _) => (Fault::HoldAcrossTerm, hold_all),
+                (_, from) if from == node => return None,
+                (_, from) => (Fault::HoldAnswers, FaultStep::hold(Links::one(from, node), 4)),
+            },
             Event::SnapshotMade { .. } | Event::SnapshotInstalled { .. } => {
-                (Fault::CutAfterSnapshot, FaultStep::PowerCut { node: target })
+                (Fault::CutAfterSnapshot, FaultStep::PowerCut { node })
             }
-            Event::Truncated { partition, .. } if self.chances.triggers.chance(1, 2) => {
-                let leader = self.leader(*partition).unwrap_or(node);
-                (Fault::IsolateCut, FaultStep::IsolateBoth { nodes: [target, leader as u8] })
+            Event::Truncated { partition, .. } if dice.is_multiple_of(2) => {
+                let leader = self.leader(partition).unwrap_or(node);
+                (Fault::IsolateCut, FaultStep::cut(Links::between(1 << node | 1 << leader, nodes)))
             }
-            Event::Truncated { .. } => (Fault::CrashTruncated, FaultStep::Crash { node: target }),
+            Event::Truncated { .. } => (Fault::CrashTruncated, FaultStep::Crash { node }),
             Event::SnapshotSending { to, .. } => {
-                let to = to.0 as u8 - 1;
-                let step = match self.chances.triggers.up_to(3) {
-                    0 => FaultStep::Crash { node: target },
+                let to = to.0 as usize - 1;
+                let step = match dice % 4 {
+                    0 => FaultStep::Crash { node },
                     1 => FaultStep::Isolate { node: to },
-                    2 => FaultStep::CutLink { from: target, to, both: true },
-                    _ => FaultStep::CutLink { from: target, to, both: false },
+                    2 => FaultStep::cut(Links::both(node, to)),
+                    _ => FaultStep::cut(Links::one(node, to)),
                 };
                 (Fault::BreakSnapshot, step)
             }
@@ -109,54 +117,38 @@ impl World {
             | Event::ReplicaDeleted { .. }
             | Event::HandedOver { .. }
             | Event::StandsIn { .. } => {
-                let steps =
-                    [FaultStep::PowerCut { node: target }, FaultStep::Hold { node: target }];
-                (Fault::BreakMove, steps[self.chances.triggers.up_to(1) as usize])
+                let cuts = dice.is_multiple_of(2);
+                (Fault::BreakMove, if cuts { FaultStep::PowerCut { node } } else { hold_all })
             }
             Event::RingChanged { .. } if self.rings.newest().pause().is_some() => {
-                let node = target;
-                let steps = [
-                    FaultStep::Restart { node },
-                    FaultStep::PowerCut { node },
-                    FaultStep::Hold { node },
-                    FaultStep::LoseRings,
-                ];
-                (Fault::BreakMove, steps[self.chances.triggers.up_to(3) as usize])
+                let step = match dice % 4 {
+                    0 => FaultStep::Emit(Action::Node(node, NodeFault::Crash(MS))),
+                    1 => FaultStep::PowerCut { node },
+                    2 => hold_all,
+                    // Only the voters of partition 0 learn new rings.
+                    _ => FaultStep::Lose { kind: "AskRing", least: 0 },
+                };
+                (Fault::BreakMove, step)
             }
-            Event::Repaired { .. } => (Fault::CutRepaired, FaultStep::PowerCut { node: target }),
-            _ => return,
-        };
-        self.maybe_inject(fault, step, 100);
+            Event::Repaired { .. } => (Fault::CutRepaired, FaultStep::PowerCut { node }),
+            _ => return None,
+        })
     }
 
     /// A phase of a resharding has begun. Partition 0 may get no reports until it is too late.
-    pub(in crate::world) fn trigger_on_pause(&mut self, longest: Time) {
-        if self.faulty && self.options.may(Fault::BreakMove) && self.chances.triggers.chance(1, 3) {
+    pub(in crate::world) fn trigger_on_pause(&mut self, node: usize, longest: Time) {
+        let may = self.nemesis.draws && self.options.may(Fault::BreakMove);
+        if may && self.streams.of(Concern::Triggers(node)).chance(1, 3) {
             self.counts.faults += 1;
-            self.trace.note(self.now, format_args!("reports to the ring are lost"));
-            let span = longest + self.any_span();
-            self.lose_kind("RingChanges");
-            self.begin(Effect::DropKind, span);
-        }
-    }
-
-    fn against_new_leader(&mut self, leader: usize) -> (Fault, FaultStep) {
-        let node = leader as u8;
-        match self.chances.triggers.up_to(2) {
-            0 => (Fault::IsolateNewLeader, FaultStep::Isolate { node }),
-            1 => (Fault::HoldAcrossTerm, FaultStep::Hold { node }),
-            _ => {
-                let nodes = self.nodes.len() as u64;
-                let from = (leader as u64 + self.chances.triggers.up_to(nodes - 1)) % nodes;
-                (Fault::HoldAnswers, FaultStep::HoldLink { from: from as u8, to: node })
-            }
+            let step = FaultStep::Lose { kind: "RingChanges", least: longest };
+            self.trigger(Fault::BreakMove, 1, step);
         }
     }
 
     /// A node has just written to its disk. If it leads, it may be cut off now.
     pub(in crate::world) fn trigger_on_append(&mut self, node: usize) {
-        if !self.faulty || self.options.faults.trigger == 0 || !self.options.may(Fault::CutAppender)
-        {
+        let may = self.options.faults.trigger > 0 && self.options.may(Fault::CutAppender);
+        if !self.nemesis.draws || !may {
             return;
         }
         let leads = |partition| {
@@ -164,85 +156,52 @@ impl World {
                 && self.leader(partition) == Some(node)
         };
         if self.partitions().any(leads) {
-            self.maybe_inject(Fault::CutAppender, FaultStep::Isolate { node: node as u8 }, 2_000);
+            self.maybe_inject(node, Fault::CutAppender, FaultStep::Isolate { node }, 2_000);
         }
     }
 
-    fn maybe_inject(&mut self, fault: Fault, step: FaultStep, whole: u64) {
-        let parts = self.options.faults.trigger;
-        if self.now < self.quiet_until {
-            return;
-        }
-        if self.options.may(fault) && self.chances.triggers.chance(parts, whole) {
+    fn maybe_inject(&mut self, node: usize, fault: Fault, step: FaultStep, whole: u64) {
+        let chance = self.streams.of(Concern::Triggers(node));
+        let may = self.now >= self.quiet_until && self.options.may(fault);
+        if may && chance.chance(self.options.faults.trigger, whole) {
             self.counts.faults += 1;
-            self.trace.note(self.now, format_args!("fault {}", fault.name()));
             // Either before the next event, or a few messages later.
-            let most = if self.chances.triggers.chance(1, 2) { 1 } else { 5 * MS };
-            let pause = 1 + self.chances.triggers.up_to(most);
-            self.queue.push(self.now + pause, SimEvent::FaultStep { step });
+            let most = if chance.chance(1, 2) { 1 } else { 5 * MS };
+            let pause = 1 + chance.up_to(most);
+            self.trigger(fault, pause, step);
         }
     }
 
-    /// Carries out a step of a fault.
-    pub(in crate::world) fn run_fault_step(&mut self, step: FaultStep) {
-        if let FaultStep::GiveUp { node, pause_ms } = step {
-            self.stop_for(node as usize, Stop::DiskFailed, Time::from(pause_ms) * MS);
-            return;
-        }
-        if !self.faulty {
-            return;
-        }
+    /// Draws the actions of a step.
+    pub(super) fn run_fault_step(&mut self, step: FaultStep) {
         let span = self.any_span();
         match step {
-            FaultStep::Crash { node } => self.stop_for(node as usize, Stop::Killed, span),
-            FaultStep::PowerCut { node } => self.stop_for(node as usize, Stop::PowerCut, span),
-            FaultStep::Isolate { node } => self.isolate(node as usize, span),
-            FaultStep::Hold { node } => {
-                let links = Links::of(node as usize, self.nodes.len());
-                self.begin(Effect::Hold(links), span + self.options.timing.election_timeout.0);
+            FaultStep::Emit(action) => self.emit(action),
+            FaultStep::Crash { node } => self.hit(node, NodeFault::Crash(span)),
+            FaultStep::PowerCut { node } => self.hit(node, NodeFault::PowerCut(span)),
+            FaultStep::Isolate { node } => self.isolate(node, span),
+            FaultStep::Links { links, fault, timeouts } => {
+                let least = timeouts * self.options.timing.election_timeout.0;
+                self.emit(Action::Links(links, fault, least + span));
             }
-            FaultStep::HoldLink { from, to } => {
-                let links = Links::one(from as usize, to as usize);
-                self.begin(Effect::Hold(links), span + 4 * self.options.timing.election_timeout.0);
-            }
-            FaultStep::CutLink { from, to, both } => {
-                let (from, to) = (from as usize, to as usize);
-                let links = if both { Links::both(from, to) } else { Links::one(from, to) };
-                self.begin(Effect::Cut(links), span + self.options.timing.election_timeout.0);
-            }
-            FaultStep::IsolateBoth { nodes: [one, other] } => {
-                let links = Links::between(1 << one | 1 << other, self.nodes.len());
-                self.begin(Effect::Cut(links), span + self.options.timing.election_timeout.0);
-            }
+            FaultStep::Lose { kind, least } => self.emit(Action::Lose(kind.into(), least + span)),
             FaultStep::CrashOther { except } => {
-                let leader = self.any_leader().filter(|&leader| leader != except as usize);
-                if let Some(leader) = leader {
-                    self.stop_for(leader, Stop::Killed, span);
+                if let Some(leader) = self.any_leader().filter(|&leader| leader != except) {
+                    self.hit(leader, NodeFault::Crash(span));
                 }
             }
-            FaultStep::Visit { node } => self.visit(node as usize),
-            FaultStep::Restart { node } => self.stop_for(node as usize, Stop::Killed, MS),
-            FaultStep::Contend { node, key, writes } => self.contend(node as usize, key, writes),
-            FaultStep::Retire { node } => self.retire_new_leader(node as usize),
+            FaultStep::Retire { node } => self.retire_new_leader(node),
             FaultStep::CutOffOldLeader { leader, partition } => {
-                self.cut_off_old_leader(leader as usize, partition);
+                self.cut_off_old_leader(leader, partition);
             }
             FaultStep::HideLeader => self.hide_leader(),
             FaultStep::ForgetVote { partition, candidate } => {
-                self.forget_vote(partition, candidate as usize);
+                self.forget_vote(partition, candidate);
             }
-            FaultStep::ReplaceDisk { node } => self.damage(node as usize, Damage::Wiped, 50 * MS),
-            FaultStep::CutOff { side, span_ms } => {
-                let links = Links::between(side, self.nodes.len());
-                self.begin(Effect::Cut(links), Time::from(span_ms) * MS);
-            }
-            FaultStep::LoseRings => {
-                self.lose_kind("AskRing");
-                self.begin(Effect::DropKind, span);
-            }
+            FaultStep::ReplaceDisk { node } => self.inject_damage(node, Damage::Wiped, 50 * MS),
             FaultStep::Operate => self.operate(),
             FaultStep::LoseNodes => self.lose_nodes(),
-            FaultStep::GiveUp { .. } => {}
+            FaultStep::CopyDisk => self.copy_some_disk(),
         }
     }
 }

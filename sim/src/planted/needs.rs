@@ -1,0 +1,129 @@
+//! What a seed has to draw so that a planted bug may show. A hunt skips all other seeds.
+
+use driftless_core::config::{Bug, Fsync, Reads};
+use driftless_core::ring::Ack;
+
+use crate::check::planted::{is_eventual, is_of_eviction, is_of_moves, is_of_scripts};
+use crate::fault::Fault;
+use crate::options::Options;
+use crate::queue::MS;
+
+/// Whether a seed has the features that a bug needs, or that make it far more likely.
+pub(super) fn may_show(bug: Bug, options: &Options) -> bool {
+    let workload = &options.workload;
+    (workload.eventual.is_some() || !is_eventual(bug))
+        && (options.pressure.is_some() || !is_of_eviction(bug))
+        && (workload.scripts > 0 || !is_of_scripts(bug))
+        && (options.elastic.is_some() || !is_of_moves(bug) || bug == Bug::AllIsMajority)
+        && has_clients_for(bug, options)
+        && has_cluster_for(bug, options)
+        && has_faults_for(bug, options)
+}
+
+fn has_clients_for(bug: Bug, options: &Options) -> bool {
+    let workload = &options.workload;
+    match bug {
+        Bug::IdFromLeadersClock => workload.stream,
+        Bug::ReleasedOneByOne => workload.backups > 0 && options.partitions > 1,
+        Bug::NewsOvertakesAnswer | Bug::SilentFeedTrusted => workload.caches > 0,
+        Bug::UnansweredHasNoSubscribers | Bug::LostMessageUnnoticed | Bug::EventsRepeated => {
+            workload.subscribers > 0
+        }
+        Bug::TimeOverWhileTaking
+        | Bug::TakenForNobody
+        | Bug::WaiterOvertaken
+        | Bug::RenameWakesNobody
+        | Bug::LostQuestionUnnoticed => workload.workers > 0 && !workload.stream,
+        Bug::WatchedComparedOnArrival | Bug::TransactionSeenHalfDone => workload.transactions > 0,
+        Bug::WriteToldInPart => workload.watchers > 0,
+        Bug::WaitCountsConnected => workload.waits > 0,
+        Bug::AllIsMajority => workload.ack == Ack::All,
+        Bug::RightsOfLogin => workload.users > 0,
+        Bug::StaleUnbounded | Bug::FreshWhenTold => {
+            workload.read_only > 0 && options.timing.max_staleness.0 <= 10 * MS
+        }
+        Bug::MovedThoughTaken | Bug::MovedToLearner => workload.in_cluster_mode > 0,
+        Bug::MovedWithoutNotice => workload.notices,
+        Bug::EntryUncut | Bug::SnapshotUncut => workload.large_bytes > 0,
+        Bug::SpanFromWallClock
+        | Bug::LogClockStandsStill
+        | Bug::LogClockJumps
+        | Bug::OldDeadlineStays => workload.expiring > 0,
+        Bug::KindBeforeClosed => workload.eventual.is_some_and(|it| it.changes_kind),
+        _ => true,
+    }
+}
+
+fn has_cluster_for(bug: Bug, options: &Options) -> bool {
+    let (phases, elastic) = (&options.phases, options.elastic.as_ref());
+    let has_leases = options.reads == Reads::Lease && options.factor >= 3;
+    match bug {
+        Bug::LastPassSkipped
+        | Bug::FirstSourceSwitches
+        | Bug::EarlierImportsStay
+        | Bug::NewLogTimeBehind
+        | Bug::OldReadyCounts => elastic.is_some_and(|it| it.reshards),
+        Bug::SealWithoutPause => elastic.is_some_and(|it| it.reshards && it.calm),
+        Bug::ZonesIgnored => elastic.is_some_and(|it| it.zones > 1),
+        Bug::TableFromNothing | Bug::NoGracePeriod => elastic.is_some_and(|it| it.only_joins),
+        Bug::AllAreNeighbours => options.limits.mesh_nodes < options.nodes,
+        Bug::AbandonedTargetForgotten
+        | Bug::LateReportCounts
+        | Bug::DeletedReplicaAcks
+        | Bug::DeletedByOldRing
+        | Bug::DeletedByOwnLog
+        | Bug::DeletionNotReconsidered
+        | Bug::PartitionBeginsTwice
+        | Bug::OldTargetFollowed
+        | Bug::OldPlanApplied => elastic.is_some_and(|it| !it.only_joins && it.gap == 100 * MS),
+        Bug::ReportedUnwritten | Bug::SnapshotNotSynced | Bug::VoteNotSynced => {
+            options.fsync != Fsync::Always
+        }
+        Bug::TermBeginsUnsynced | Bug::OverruledStays | Bug::ConfigNotSynced => {
+            options.may_lose_writes()
+        }
+        Bug::SnapshotEndsLoss | Bug::SalvageKeepsSeen => options.nodes == 1,
+        Bug::NoIndirectProbe => phases.datagram_loss,
+        Bug::NoRelay => phases.broken_links,
+        Bug::SuspicionForever | Bug::LogKeptForAll => phases.core_only || phases.lost_nodes,
+        Bug::FirstKeyDecides | Bug::MissingPartIsEmpty => options.partitions > 1,
+        Bug::UnreachableLeaderFollowed => options.factor < options.nodes,
+        Bug::OldEntryHeals | Bug::StaleAckCounted | Bug::UnsortedQuorum => options.factor >= 5,
+        Bug::LeaseForgetsDrift => has_leases && options.timing.drift_ppm >= 200_000,
+        Bug::LeaseBySettings => has_leases && options.settings_differ,
+        Bug::LeaseFromAnswer
+        | Bug::TransfersUnsettled
+        | Bug::ReadsAfterOrder
+        | Bug::SleepLeftOut
+        | Bug::NoCommitWait => has_leases,
+        _ => true,
+    }
+}
+
+fn has_faults_for(bug: Bug, options: &Options) -> bool {
+    let fault = match bug {
+        Bug::LeaseForgetsDrift
+        | Bug::LeaseFromAnswer
+        | Bug::LeaseBySettings
+        | Bug::TransfersUnsettled
+        | Bug::NoCommitWait => Fault::LeaseEnd,
+        Bug::ReadsAfterOrder => Fault::CutOffOldLeader,
+        Bug::SleepLeftOut => Fault::Suspend,
+        Bug::OldEntryHeals => Fault::ForgottenVote,
+        Bug::StaleAckCounted => Fault::StaleAnswers,
+        Bug::MajorityBySettings => Fault::StartAlone,
+        Bug::LostDiskIsNew => Fault::Wiped,
+        Bug::ChecksumNotChained => Fault::Misdirected,
+        Bug::UnreadableIsTorn => Fault::Unreadable,
+        Bug::CacheTrusted => Fault::SyncError,
+        Bug::CorruptionForgotten | Bug::RepairNeedsMajority => Fault::MemoryCorruption,
+        Bug::ClustersMerge => Fault::ForeignCluster,
+        Bug::LogClockJumps => Fault::ClockForward,
+        Bug::DeletedReplicaAcks => Fault::BreakMove,
+        Bug::OldPieceTaken | Bug::LateBatchTaken | Bug::ReceiptOutlivesWrite => Fault::LateMessages,
+        _ => return true,
+    };
+    let faults = &options.faults;
+    options.may(fault)
+        && if fault.is_triggered() { faults.trigger > 0 } else { faults.gap <= 600 * MS }
+}

@@ -1,0 +1,52 @@
+//! Plays a scenario for shrinking and for the record of planted bugs: without a trace, and with
+//! what they want to know of its run.
+
+use driftless_core::config::Bug;
+
+use super::{Error, parse, play};
+use crate::check::planted::ASSERTION;
+use crate::queue::Time;
+use crate::run::{self, Finding};
+use crate::world::{Action, World};
+
+/// The name of the checker where an expectation is not met.
+const EXPECTATION: &str = "Expectation";
+
+/// What happened in a scenario.
+#[derive(Clone, Debug, Default)]
+pub(crate) struct Attempt {
+    pub(crate) finding: Option<Finding>,
+    /// The moment of the violation, or of the end.
+    pub(crate) took: Time,
+    pub(crate) events: u64,
+    #[cfg(test)]
+    pub(crate) hash: u64,
+    /// The actions of the nemesis.
+    pub(crate) emitted: Vec<(Time, Action)>,
+    /// The commands of generated clients.
+    pub(crate) generated: Vec<(Time, Action)>,
+}
+
+/// Plays a scenario with a planted bug, up to its first violation.
+pub(crate) fn attempt(text: &str, bug: Bug) -> Result<Attempt, Error> {
+    let (lines, mut world) = (parse::parse(text)?, None);
+    let prepare =
+        |world: &mut World| (world.options.bug, world.generated) = (bug, Some(Vec::new()));
+    let stopped = match run::catch(|| play::play(&lines, &mut world, prepare)) {
+        Ok(unmet) => unmet?.map(|what| Finding { checker: EXPECTATION.into(), what }),
+        Err(what) => Some(Finding { checker: ASSERTION.into(), what }),
+    };
+    let Some(mut world) = world else { return Ok(Attempt { finding: stopped, ..<_>::default() }) };
+    let has_panicked = stopped.as_ref().is_some_and(|it| it.checker == ASSERTION);
+    let violation = world.violation().filter(|_| !has_panicked);
+    let found = violation.map(|it| Finding { checker: it.checker.into(), what: it.to_string() });
+    Ok(Attempt {
+        finding: found.or(stopped),
+        took: violation.map_or(world.now(), |it| it.at.0.max(world.last_event)),
+        events: world.counts.events,
+        #[cfg(test)]
+        hash: world.hash.value(),
+        emitted: world.emitted().to_vec(),
+        generated: world.generated.take().unwrap_or_default(),
+    })
+}

@@ -1,0 +1,198 @@
+//! Shrinks a failing run to a short scenario that fails with the same checker.
+//!
+//! The run first becomes a scenario that states its settings and the actions of its nemesis. Then
+//! the passes of `passes.rs` propose simpler ones. Each candidate is written, parsed and played as
+//! any scenario is, so the result is exactly what was tested.
+
+mod draft;
+mod passes;
+
+use std::collections::BTreeSet;
+
+use driftless_core::config::Bug;
+
+pub(crate) use draft::wrap;
+
+use crate::check::planted::ASSERTION;
+use crate::options::Options;
+use crate::queue::{MS, SECOND, Time};
+use crate::run::Finding;
+use crate::scenario::{Attempt, attempt};
+use draft::{Draft, Faults, Step};
+
+/// How many simulation events shrinking plays, unless its caller wants another limit.
+pub const EVENTS: u64 = 10_000_000;
+/// A scenario goes on for at least this long after its violation, which may come later in the next
+/// candidate, or after a change of the core.
+const SLACK: Time = 500 * MS;
+
+/// A short scenario that fails as a run does.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Shrunk {
+    /// The scenario. It does not name the planted bug, and passes without it.
+    pub text: String,
+    /// Its violation.
+    pub finding: Finding,
+    /// The number of candidates that were played.
+    pub runs: u64,
+}
+
+/// Shrinks the run of these options. It proposes no more candidates once they have played this
+/// number of simulation events, so the result depends on nothing else.
+///
+/// # Errors
+/// If the run does not fail, or fails without its planted bug too.
+pub fn shrink(options: &Options, events: u64) -> Result<Shrunk, String> {
+    let whole = Draft::of_run(options);
+    let played = attempt(&whole.text(), options.bug).map_err(|error| error.to_string())?;
+    let Some(finding) = played.finding.clone() else { return Err("the run does not fail".into()) };
+    let mut shrinker = Shrinker {
+        bug: options.bug,
+        best: Best { draft: whole, finding, generated: Vec::new() },
+        rejected: BTreeSet::new(),
+        is_careful: false,
+        runs: 1,
+        events_left: events,
+    };
+    shrinker.accept(shrinker.best.draft.clone(), played.clone());
+    if !shrinker.passes_without_bug(&shrinker.best.draft.text()) {
+        return Err("the run fails without the planted bug too".into());
+    }
+    shrinker.pass(|shrinker| {
+        let stated = shrinker.best.draft.with_steps(played.emitted.clone());
+        shrinker.tries(Draft { faults: Faults::Background, ..stated });
+    });
+    for pass in passes::ALL {
+        shrinker.pass(pass);
+    }
+    let Best { draft, finding, .. } = shrinker.best;
+    Ok(Shrunk { text: draft.text(), finding, runs: shrinker.runs })
+}
+
+/// The simplest scenario so far.
+#[derive(Clone, Debug)]
+struct Best {
+    draft: Draft,
+    finding: Finding,
+    /// The commands of its generated clients.
+    generated: Vec<Step>,
+}
+
+#[derive(Debug)]
+struct Shrinker {
+    bug: Bug,
+    best: Best,
+    /// The texts of the candidates that were of no use.
+    rejected: BTreeSet<String>,
+    /// Whether each candidate is also played without the bug.
+    is_careful: bool,
+    runs: u64,
+    events_left: u64,
+}
+
+impl Shrinker {
+    /// Runs a pass. Few candidates fail without the bug, so only its result is played that way. If
+    /// that fails, the pass is repeated with care.
+    fn pass(&mut self, pass: impl Fn(&mut Self)) {
+        let before = self.best.clone();
+        pass(self);
+        let text = self.best.draft.text();
+        if !self.is_careful && text != before.draft.text() && !self.passes_without_bug(&text) {
+            (self.best, self.is_careful) = (before, true);
+            pass(self);
+        }
+    }
+
+    /// Plays a candidate, which becomes the best one if it fails as that does.
+    fn tries(&mut self, draft: Draft) -> bool {
+        let text = draft.text();
+        if text == self.best.draft.text() {
+            return true;
+        }
+        let mut relations = self.best.draft.relations().into_iter().zip(draft.relations());
+        let breaks_relation = relations.any(|(held, holds)| held && !holds);
+        if self.events_left == 0 || breaks_relation || self.rejected.contains(&text) {
+            return false;
+        }
+        let is_wanted = |played: &Attempt, wanted: &Finding| {
+            played.finding.as_ref().is_some_and(|found| is_alike(found, wanted))
+        };
+        if let Some(played) = self.play(&text, self.bug)
+            && is_wanted(&played, &self.best.finding)
+            && (!self.is_careful || self.passes_without_bug(&text))
+        {
+            self.accept(draft, played);
+            return true;
+        }
+        self.rejected.insert(text);
+        false
+    }
+
+    /// Keeps a candidate, without the steps and phases behind its violation.
+    fn accept(&mut self, mut draft: Draft, played: Attempt) {
+        if played.took < draft.end {
+            draft.steps.retain(|(at, _)| *at <= played.took);
+            draft.end = draft.end.min((played.took + SLACK).next_multiple_of(SECOND));
+            draft.finishes = false;
+            if played.took < draft.begin {
+                draft.faults = Faults::None;
+            }
+        }
+        let finding = played.finding.expect("only a candidate that fails is accepted");
+        self.best = Best { draft, finding, generated: played.generated };
+    }
+
+    fn passes_without_bug(&mut self, text: &str) -> bool {
+        self.bug == Bug::None || self.play(text, Bug::None).is_some_and(|it| it.finding.is_none())
+    }
+
+    /// Plays a scenario, unless its settings contradict each other.
+    fn play(&mut self, text: &str, bug: Bug) -> Option<Attempt> {
+        let played = attempt(text, bug).ok()?;
+        self.runs += 1;
+        self.events_left = self.events_left.saturating_sub(played.events);
+        Some(played)
+    }
+}
+
+/// Whether two violations have the same checker. Failed assertions need the same place too.
+fn is_alike(one: &Finding, other: &Finding) -> bool {
+    let same_place = one.what.rsplit('(').next() == other.what.rsplit('(').next();
+    one.checker == other.checker && (one.checker != ASSERTION || same_place)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::draw::{draw, draw_with};
+    use crate::run::run;
+
+    #[test]
+    fn the_actions_of_a_seed_repeat_its_run() {
+        for options in (0..12).map(draw) {
+            let (seed, drawn) = (options.seed, Draft::of_run(&options));
+            let played = attempt(&drawn.text(), Bug::None).expect("it parses");
+            assert_eq!(played.hash, run(options).hash, "seed {seed}");
+            let stated = Draft { faults: Faults::Background, ..drawn.with_steps(played.emitted) };
+            let again = attempt(&stated.text(), Bug::None).expect("it parses");
+            assert_eq!(again.hash, played.hash, "seed {seed}:\n{}", stated.text());
+        }
+    }
+
+    #[test]
+    fn a_failing_seed_shrinks_to_a_few_lines() {
+        let bug = Bug::NoUpToDateCheck;
+        let failing = |options: Options| Some((run(options.clone()).failed?, options));
+        let found = (0..).find_map(|seed| failing(draw_with(seed, bug)));
+        let (finding, options) = found.expect("some seed fails");
+        let shrunk = shrink(&options, EVENTS / 10).expect("it fails");
+        assert!(shrunk.text.lines().count() <= 40, "{}", shrunk.text);
+        let checker = |bug| attempt(&shrunk.text, bug).map(|it| Some(it.finding?.checker));
+        assert_eq!((checker(bug), checker(Bug::None)), (Ok(Some(finding.checker)), Ok(None)));
+    }
+
+    #[test]
+    fn a_run_that_passes_cannot_be_shrunk() {
+        assert_eq!(shrink(&Options::quiet(1, 1), EVENTS), Err("the run does not fail".into()));
+    }
+}

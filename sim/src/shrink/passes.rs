@@ -1,0 +1,193 @@
+//! The passes of shrinking. Each proposes candidates that are simpler in one respect. None of them
+//! knows a particular setting or workload: they work on the table of settings.
+
+use super::Shrinker;
+use super::draft::{Draft, Faults, Step};
+use crate::fault::Fault;
+use crate::options::Workload;
+use crate::queue::{MS, SECOND, Time};
+use crate::settings::{self, Setting};
+use crate::world::Action;
+
+/// The passes in their order. Those that make runs cheaper come first. Settings and steps come
+/// twice, since fewer of the one often need fewer of the other.
+pub(super) const ALL: [fn(&mut Shrinker); 12] = [
+    end_sooner,
+    remove_steps,
+    remove_other_faults,
+    remove_settings,
+    lower_counts,
+    remove_steps,
+    end_sooner,
+    state_commands,
+    close_gaps,
+    remove_settings,
+    remove_other_faults,
+    round_times,
+];
+
+/// The most commands that a scenario states. If it needs more, it keeps its generated clients.
+const MOST_COMMANDS: usize = 16;
+/// The longest word of such a command.
+const LONGEST_WORD: usize = 60;
+/// Numbers up to this one count nodes, clients, partitions and the like.
+const HIGHEST_COUNT: u64 = 8;
+/// What is left of a time in which nothing happens.
+const GAP: Time = 200 * MS;
+
+/// Leaves out the last phases, or begins them sooner.
+fn end_sooner(shrinker: &mut Shrinker) {
+    let best = shrinker.best.draft.clone();
+    if best.finishes {
+        shrinker.tries(Draft { finishes: false, ..best.clone() });
+    }
+    for end in (0..).map(|doublings| best.begin + (SECOND / 2) * (1 << doublings)) {
+        let best = &shrinker.best.draft;
+        if end >= best.end || shrinker.tries(Draft { end, ..best.clone() }) {
+            return;
+        }
+    }
+}
+
+fn remove_steps(shrinker: &mut Shrinker) {
+    let best = &shrinker.best.draft;
+    let steps = best.steps.iter().filter(|(at, _)| *at < best.end).cloned().collect();
+    reduce(shrinker, steps, usize::MAX, |best, steps| best.with_steps(steps.to_vec()));
+}
+
+/// Removes the faults that no step states.
+fn remove_other_faults(shrinker: &mut Shrinker) {
+    let options = &shrinker.best.draft.options;
+    let possible = Fault::ALL.into_iter().filter(|fault| options.may(*fault)).collect();
+    reduce(shrinker, possible, usize::MAX, |best, possible| {
+        let mut draft = best.clone();
+        for fault in Fault::ALL.into_iter().filter(|fault| !possible.contains(fault)) {
+            draft.options.faults.weights[fault as usize] = 0;
+        }
+        draft
+    });
+    shrinker.tries(Draft { faults: Faults::None, ..shrinker.best.draft.clone() });
+}
+
+/// Moves settings back to their defaults. That also removes whole kinds of clients.
+fn remove_settings(shrinker: &mut Shrinker) {
+    let settings = settings::changed(&shrinker.best.draft.options);
+    reduce(shrinker, settings, usize::MAX, Draft::with_settings);
+}
+
+/// Removes nodes, clients, partitions and whatever else a small number counts.
+fn lower_counts(shrinker: &mut Shrinker) {
+    let counts = |draft: &Draft| {
+        let mut settings = settings::changed(&draft.options);
+        settings.retain(|it| it.name != "nodes" && it.name != "seed");
+        let value = draft.options.nodes.to_string();
+        settings.insert(0, Setting { name: "nodes", value, is_of_workload: false });
+        settings
+    };
+    for Setting { name, value, .. } in counts(&shrinker.best.draft) {
+        let count = value.parse().ok().filter(|count| *count <= HIGHEST_COUNT);
+        for lower in 1..count.unwrap_or(0) {
+            let mut settings = counts(&shrinker.best.draft);
+            let Some(setting) = settings.iter_mut().find(|it| it.name == name) else { break };
+            setting.value = lower.to_string();
+            if shrinker.tries(shrinker.best.draft.with_settings(&settings)) {
+                break;
+            }
+        }
+    }
+}
+
+/// Replaces the generated clients by the few of their commands that matter.
+fn state_commands(shrinker: &mut Shrinker) {
+    let before = shrinker.best.clone();
+    let mut draft = before.draft.clone();
+    draft.options.workload = Workload::none();
+    let with =
+        |best: &Draft, commands: &[Step]| best.with_steps([&before.draft.steps, commands].concat());
+    let commands: Vec<_> = before.generated.iter().map(with_short_words).collect();
+    if commands.is_empty() || !shrinker.tries(with(&draft, &commands)) {
+        return;
+    }
+    if reduce(shrinker, commands, 3 * MOST_COMMANDS, with) > MOST_COMMANDS {
+        shrinker.best = before;
+    } else {
+        remove_steps(shrinker);
+    }
+}
+
+/// A command whose values have no padding. A long value keeps only its length.
+fn with_short_words((at, action): &Step) -> Step {
+    let mut action = action.clone();
+    if let Action::Send { words, .. } = &mut action {
+        for word in words {
+            if word.len() > 1_000 {
+                *word = format!("x*{}", word.len());
+            } else if word.trim_end_matches('x').ends_with(';') {
+                word.truncate(word.trim_end_matches('x').len());
+            } else if word.len() > LONGEST_WORD && !word.contains(' ') {
+                *word = format!("x*{}", word.len());
+            }
+        }
+    }
+    (*at, action)
+}
+
+/// Shortens the times in which no step happens.
+fn close_gaps(shrinker: &mut Shrinker) {
+    for next in 0..shrinker.best.draft.steps.len() {
+        let mut draft = shrinker.best.draft.clone();
+        let Some(&(at, _)) = draft.steps.get(next) else { return };
+        let last = next.checked_sub(1).map_or(0, |last| draft.steps[last].0).max(draft.begin);
+        if at > last + 2 * GAP {
+            let saved = at - last - GAP;
+            draft.steps[next..].iter_mut().for_each(|(at, _)| *at -= saved);
+            draft.end = (draft.end.max(at) - saved).next_multiple_of(GAP);
+            shrinker.tries(draft);
+        }
+    }
+}
+
+/// Rounds moments and durations up, as far as the violation bears it.
+fn round_times(shrinker: &mut Shrinker) {
+    for unit in [MS, 100 * MS] {
+        let round = |(at, action): &mut Step| {
+            *at = at.next_multiple_of(unit);
+            action.lasts().into_iter().for_each(|span| *span = span.next_multiple_of(unit));
+        };
+        let mut steps = shrinker.best.draft.steps.clone();
+        steps.iter_mut().for_each(round);
+        if shrinker.tries(shrinker.best.draft.with_steps(steps)) {
+            continue;
+        }
+        for one in (0..shrinker.best.draft.steps.len()).rev() {
+            let mut steps = shrinker.best.draft.steps.clone();
+            steps.get_mut(one).map(round);
+            shrinker.tries(shrinker.best.draft.with_steps(steps));
+        }
+    }
+}
+
+/// Delta debugging (Zeller and Hildebrandt, 2002): removes all items, then halves, quarters and so
+/// on, later ones first. It gives up once the items fall into more than `most_parts` parts. `with`
+/// makes the candidate that has some of the items. Returns how many are left.
+fn reduce<T: Clone>(
+    shrinker: &mut Shrinker,
+    mut items: Vec<T>,
+    most_parts: usize,
+    with: impl Fn(&Draft, &[T]) -> Draft,
+) -> usize {
+    let mut part = items.len();
+    while part > 0 && items.len() / part <= most_parts {
+        let mut end = items.len();
+        while end > 0 {
+            let start = end.saturating_sub(part);
+            let rest = [&items[..start], &items[end..]].concat();
+            if shrinker.tries(with(&shrinker.best.draft, &rest)) {
+                items = rest;
+            }
+            end = start;
+        }
+        part = if part == 1 { 0 } else { part.min(items.len()).div_ceil(2) };
+    }
+    items.len()
+}

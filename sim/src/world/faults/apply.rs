@@ -1,0 +1,137 @@
+//! Carries out actions. Nothing here depends on whether the nemesis has drawn them or a scenario
+//! states them, so the actions of a seed repeat its run.
+
+use driftless_core::{Index, PartitionId};
+
+use super::action::{Action, LinkFault, NodeFault};
+use super::effects::Effect;
+use crate::coverage::Situation;
+use crate::queue::{MS, Time};
+use crate::world::World;
+use crate::world::chances::Actor;
+use crate::world::process::Stop;
+
+impl World {
+    /// Carries out an action, as far as the state of its victim allows.
+    pub(crate) fn apply(&mut self, action: &Action) {
+        match action {
+            &Action::Links(links, fault, span) => match fault {
+                LinkFault::Cut => self.begin(Effect::Cut(links), span),
+                LinkFault::Hold => self.begin(Effect::Hold(links), span),
+                LinkFault::Slow => self.begin(Effect::Slow(links), span),
+                LinkFault::Flap => self.flap(links, span),
+                LinkFault::LoseDatagrams => self.begin(Effect::NoDatagrams(links), span),
+            },
+            &Action::Node(node, fault) => {
+                if self.faulty {
+                    self.notice_repairs();
+                }
+                self.act_as(Actor::Victim(node), |world| world.apply_to_node(node, fault));
+            }
+            &Action::Reset(one, other) => self.break_connection(one, other),
+            Action::Lose(kind, span) => {
+                self.lose_kind(kind);
+                self.begin(Effect::DropKind, *span);
+            }
+            Action::Heal => self.heal_links(),
+            Action::Quiet(span) => self.quiet_until = self.now + span,
+            Action::Send { client, node, words } => {
+                let client = self.named_client(client);
+                if self.connect(client, *node) {
+                    self.send_words(client, &words.iter().map(String::as_str).collect::<Vec<_>>());
+                }
+            }
+        }
+    }
+
+    fn apply_to_node(&mut self, node: usize, fault: NodeFault) {
+        let (now, machine) = (self.now, &mut self.nodes[node]);
+        match fault {
+            NodeFault::Crash(span) => self.stop_for(node, Stop::Killed, span),
+            NodeFault::PowerCut(span) => self.stop_for(node, Stop::PowerCut, span),
+            NodeFault::Lost => self.lose_node(node),
+            NodeFault::Start => {
+                self.restore_settings(node);
+                self.start(node);
+            }
+            NodeFault::StartAlone(span) => self.start_as_if_alone(node, span),
+            NodeFault::GracefulRestart => self.retire_and_restart(node),
+            NodeFault::Pause(span) => self.pause_for(node, span),
+            NodeFault::Suspend(span) => self.suspend_machine(node, span),
+            NodeFault::SlowCpu(turn, span) => {
+                machine.turn_cost = turn;
+                self.begin(Effect::SlowCpu(node), span);
+            }
+            NodeFault::CorruptMemory => self.corrupt_memory(node),
+            NodeFault::ForeignDatagram => self.receive_foreign_datagram(node),
+            NodeFault::Damage(how, span) => self.damage(node, how, span),
+            NodeFault::CopyDisk => self.copy_disk(node),
+            NodeFault::StallDisk(span) => self.stall_disk(node, span),
+            NodeFault::SlowDisk(span) => {
+                machine.disk_faults.slowness = 20;
+                self.begin(Effect::SlowDisk(node), span);
+            }
+            NodeFault::SyncError => self.fail_disk(node, false),
+            NodeFault::NoSpace => self.fail_disk(node, true),
+            NodeFault::SetClock(error) => machine.clock.correct(now, error),
+            NodeFault::FreezeClock(span) => {
+                machine.clock.freeze(now);
+                self.begin(Effect::Frozen(node), span);
+            }
+            NodeFault::Drift(ppm, span) => self.drift_for(node, ppm, span),
+            NodeFault::Visit => self.visit(node),
+            NodeFault::Contend { key, writes } => self.contend(node, key, writes),
+        }
+    }
+
+    pub(in crate::world) fn stop_for(&mut self, node: usize, how: Stop, span: Time) {
+        if self.nodes[node].up {
+            self.stop(node, how);
+            self.start_in(node, span);
+        }
+    }
+
+    fn pause_for(&mut self, node: usize, span: Time) {
+        if self.nodes[node].runs() {
+            self.pause(node);
+            self.begin(Effect::Paused(node), span);
+        }
+    }
+
+    fn lose_node(&mut self, node: usize) {
+        let is_damaged = self.nodes.iter().any(|machine| machine.damaged);
+        if !is_damaged && self.all_have_begun() && self.abandon(node) {
+            self.stop(node, Stop::PowerCut);
+            self.counts.coverage.reach(Situation::NodeLost);
+        }
+    }
+
+    /// Shuts a node down gracefully: it transfers its leaderships first. Then it starts again.
+    pub fn retire_and_restart(&mut self, node: usize) {
+        self.retire(node);
+        self.begin(Effect::Retiring(node, self.now + 2_000 * MS), 10 * MS);
+    }
+
+    /// Restarts a process with settings that list no other node. Only its log can correct that, so
+    /// it must have one for each partition.
+    fn start_as_if_alone(&mut self, node: usize, span: Time) {
+        let machine = &self.nodes[node];
+        let holds = |id: PartitionId| self.view(node, id).is_some_and(|it| it.durable > Index(0));
+        let is_known = self.options.factor == self.nodes.len() && self.partitions().all(holds);
+        if is_known && machine.up && !machine.damaged && !machine.alone && self.nodes.len() > 1 {
+            self.stop(node, Stop::Killed);
+            self.start_alone(node);
+            self.begin(Effect::Alone(node), span);
+        }
+    }
+
+    /// Changes the rate of a monotonic clock for a while, unless it is changed already.
+    fn drift_for(&mut self, node: usize, ppm: i64, span: Time) {
+        let drifts = |effect: &Effect| matches!(effect, Effect::Drifting(it, _) if *it == node);
+        if !self.active.iter().any(|active| drifts(&active.effect)) {
+            let usual = self.nodes[node].clock.ppm();
+            self.drift(node, ppm);
+            self.begin(Effect::Drifting(node, usual), span);
+        }
+    }
+}
