@@ -1,5 +1,6 @@
 #!/usr/bin/env bash
-# Checks the page of a cluster in headless Chromium. Installs the browser if it is missing and the
+# Checks the pages of a cluster and of a simulated run in headless Chromium.
+# Installs the browser if it is missing and the
 # system allows it. Without a browser, the script only prints a message, because the rest of
 # `.ci/run` needs none.
 set -euo pipefail

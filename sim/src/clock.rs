@@ -108,6 +108,11 @@ impl Clock {
         self.wall_zero = wall as i64 - (mono / MS) as i64;
     }
 
+    /// Whether the wall clock stands still.
+    pub fn is_frozen(&self) -> bool {
+        self.frozen.is_some()
+    }
+
     /// Error of the rate, in parts per million.
     pub fn ppm(&self) -> i64 {
         self.ppm

@@ -9,22 +9,27 @@
 mod memory;
 mod shrink_command;
 mod swarm_command;
+mod view;
 
 use std::io::{self, IsTerminal as _, Write as _};
 use std::path::PathBuf;
 use std::process::ExitCode;
 
 use clap::{Parser, Subcommand};
+use driftless_core::config::Bug;
 use driftless_sim::check::planted::Planted;
 use driftless_sim::fault::Fault;
 use driftless_sim::options::Options;
 use driftless_sim::queue::SECOND;
-use driftless_sim::run::{Outcome, run};
+use driftless_sim::run::{Outcome, run_traced};
+use driftless_sim::settings::{self, Setting};
 use driftless_sim::{draw, experiment, planted, scenario};
 use indicatif::{ProgressBar, ProgressDrawTarget, ProgressStyle};
 
 use shrink_command::{Refresh, Shrink};
 use swarm_command::Swarm;
+
+use view::View;
 
 /// Like `println!`, but it ignores errors, such as a closed pipe.
 macro_rules! say {
@@ -55,6 +60,8 @@ enum Command {
         /// Prints the trace: what changed, in virtual milliseconds.
         #[arg(long)]
         trace: bool,
+        #[command(flatten)]
+        view: View,
     },
     /// Plays many seeds and stops at the first violation.
     Swarm(Swarm),
@@ -62,6 +69,11 @@ enum Command {
     Replay {
         /// The scenario, a file of `scenarios/`.
         file: PathBuf,
+        /// Plays it with this planted bug.
+        #[arg(long)]
+        bug: Option<String>,
+        #[command(flatten)]
+        view: View,
     },
     /// Writes a short scenario that fails with the same checker as a seed.
     Shrink(Shrink),
@@ -164,9 +176,11 @@ fn main() -> ExitCode {
     memory::keep_freed();
     let arguments = Arguments::parse();
     let result = match arguments.command {
-        Command::Run { seed, changes, bug, trace } => one(seed, &changes, bug.as_deref(), trace),
+        Command::Run { seed, changes, bug, trace, view } => {
+            one(seed, &changes, bug.as_deref(), trace, &view)
+        }
         Command::Swarm(swarm) => Ok(swarm.run()),
-        Command::Replay { file } => replay(&file),
+        Command::Replay { file, bug, view } => replay(&file, bug.as_deref(), &view),
         Command::Shrink(shrink) => shrink.run(),
         Command::RefreshPlanted(refresh) => refresh.run(),
         Command::Planted { only, seeds, jobs } => bugs(only.as_deref(), seeds, jobs),
@@ -184,20 +198,48 @@ fn main() -> ExitCode {
     }
 }
 
-fn one(seed: u64, changes: &Changes, bug: Option<&str>, trace: bool) -> Result<ExitCode, String> {
+fn one(
+    seed: u64,
+    changes: &Changes,
+    bug: Option<&str>,
+    prints: bool,
+    view: &View,
+) -> Result<ExitCode, String> {
     let mut options = changes.world(seed);
-    options.trace = trace;
     if let Some(name) = bug {
-        options.bug = planted::select(Some(name)).first().ok_or("unknown bug")?.bug;
+        options.bug = bug_named(name)?;
     }
-    let outcome = run(options);
-    if trace {
-        _ = write!(io::stdout(), "{}", outcome.trace);
-    }
+    let settings = settings::changed(&options);
+    print_settings(&settings);
+    let (outcome, trace) = run_traced(options, view.trace(prints));
+    view.print(&trace, prints);
     print_counts(seed, &outcome);
+    let with = bug.map(|name| format!(" --bug {name}")).unwrap_or_default();
+    view.draw(&trace, &format!("run --seed {seed}{}{with}", changes.words()), &pairs(settings))?;
     let Some(finding) = outcome.failed else { return Ok(ExitCode::SUCCESS) };
     say!("VIOLATION {}: {}", finding.checker, finding.what);
     Ok(ExitCode::FAILURE)
+}
+
+fn bug_named(name: &str) -> Result<Bug, String> {
+    Ok(planted::select(Some(name)).first().ok_or("unknown bug")?.bug)
+}
+
+/// Prints settings as the first line of a scenario would have them, in lines of 100 columns.
+fn print_settings(settings: &[Setting]) {
+    let mut line = String::from("settings");
+    for word in settings.iter().map(|setting| format!(" {setting}")) {
+        if line.len() + word.len() > 100 {
+            say!("{line}");
+            line = String::from("        ");
+        }
+        line += &word;
+    }
+    say!("{line}");
+}
+
+fn pairs(settings: Vec<Setting>) -> Vec<(String, String)> {
+    settings.into_iter().map(|setting| (setting.name.to_owned(), setting.value)).collect()
 }
 
 fn print_counts(seed: u64, outcome: &Outcome) {
@@ -277,12 +319,16 @@ fn progress(length: u64, what: &str) -> ProgressBar {
     bar
 }
 
-fn replay(file: &PathBuf) -> Result<ExitCode, String> {
+fn replay(file: &PathBuf, bug: Option<&str>, view: &View) -> Result<ExitCode, String> {
     let text =
         std::fs::read_to_string(file).map_err(|error| format!("{}: {error}", file.display()))?;
-    let report = scenario::replay(&text).map_err(|error| format!("{}: {error}", file.display()))?;
-    _ = write!(io::stdout(), "{}", report.trace);
+    let in_file = |error| format!("{}: {error}", file.display());
+    let settings = scenario::settings_of(&text).map_err(in_file)?;
+    let bug = bug.map(bug_named).transpose()?;
+    let (report, trace) = scenario::replay_traced(&text, bug, view.trace(true)).map_err(in_file)?;
+    view.print(&trace, true);
     say!("hash {:016x}", report.hash);
+    view.draw(&trace, &file.display().to_string(), &pairs(settings))?;
     let Some(what) = report.failed else { return Ok(ExitCode::SUCCESS) };
     say!("FAILED {what}");
     Ok(ExitCode::FAILURE)

@@ -7,6 +7,7 @@ use std::sync::Once;
 use crate::check::planted::ASSERTION;
 use crate::options::Options;
 use crate::queue::Time;
+use crate::trace::Trace;
 use crate::world::{Counts, World};
 
 /// The result of one run.
@@ -35,13 +36,33 @@ pub struct Finding {
 
 /// Plays one run to its end.
 pub fn run(options: Options) -> Outcome {
-    let mut world = None;
-    let caught = catch(|| world.insert(World::new(options)).play());
+    let trace = Trace::new(options.trace);
+    run_traced(options, trace).0
+}
+
+/// Plays one run to its end, and fills a trace.
+pub fn run_traced(options: Options, trace: Trace) -> (Outcome, Trace) {
+    let play = |options, trace| {
+        let mut world = None;
+        let caught = catch(|| {
+            let world = world.insert(World::new(options));
+            world.trace = trace;
+            world.play();
+        });
+        (world, caught)
+    };
+    let (mut world, caught) = play(options.clone(), trace);
     let mut outcome = world.as_mut().map(report).unwrap_or_default();
     if let Err(what) = caught {
         outcome.failed = Some(Finding { checker: ASSERTION.into(), what });
     }
-    outcome
+    let Some(mut world) = world else { return (outcome, Trace::default()) };
+    let mut failure = outcome.failed.as_mut().map(|finding| &mut finding.what);
+    if let Some(what) = &mut failure {
+        what.extend(world.differing_keys(|trace| play(options, trace).0));
+    }
+    let trace = world.finish_trace(failure.map(|what| what.as_str()));
+    (outcome, trace)
 }
 
 /// The result of a run.

@@ -10,9 +10,12 @@ mod syntax;
 
 use std::fmt;
 
+use driftless_core::config::Bug;
+
 pub(crate) use attempt::{Attempt, attempt};
 
 use crate::run;
+use crate::settings::{Setting, changed};
 use crate::trace::Trace;
 use crate::world::World;
 
@@ -49,11 +52,43 @@ pub fn check(text: &str) -> Result<(), Error> {
     parse::parse(text).map(drop)
 }
 
+/// The settings of a scenario that differ from the defaults.
+pub fn settings_of(text: &str) -> Result<Vec<Setting>, Error> {
+    match &parse::parse(text)?[0].action {
+        syntax::Action::Cluster { options, .. } => Ok(changed(options)),
+        _ => unreachable!("a scenario begins with `cluster`"),
+    }
+}
+
 /// Plays a scenario.
 pub fn replay(text: &str) -> Result<Report, Error> {
+    Ok(play_once(&parse::parse(text)?, None, Trace::new(true))?.0)
+}
+
+/// Plays a scenario, perhaps with a planted bug, and fills a trace, which has to be enabled. Where
+/// digests differ, the report also names the keys.
+pub fn replay_traced(text: &str, bug: Option<Bug>, trace: Trace) -> Result<(Report, Trace), Error> {
     let lines = parse::parse(text)?;
+    let (mut report, world) = play_once(&lines, bug, trace)?;
+    let Some(mut world) = world else { return Ok((report, Trace::default())) };
+    if let Some(what) = &mut report.failed {
+        what.extend(world.differing_keys(|trace| play_once(&lines, bug, trace).ok()?.1));
+    }
+    let trace = world.finish_trace(report.failed.as_deref());
+    Ok((report, trace))
+}
+
+fn play_once(
+    lines: &[syntax::Line],
+    bug: Option<Bug>,
+    trace: Trace,
+) -> Result<(Report, Option<World>), Error> {
     let mut world = None;
-    let played = run::catch(|| play::play(&lines, &mut world, |it| it.trace = Trace::new(true)));
+    let prepare = |world: &mut World| {
+        world.trace = trace;
+        world.options.bug = bug.unwrap_or(world.options.bug);
+    };
+    let played = run::catch(|| play::play(lines, &mut world, prepare));
     let mut failed = match played {
         Ok(result) => result?,
         Err(panic) => Some(format!("Assertion: {panic}")),
@@ -65,5 +100,5 @@ pub fn replay(text: &str) -> Result<Report, Error> {
         trace = world.trace.take();
         hash = world.hash.value();
     }
-    Ok(Report { trace, failed, hash })
+    Ok((Report { trace, failed, hash }, world))
 }

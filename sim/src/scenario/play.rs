@@ -11,6 +11,7 @@ use crate::disk::Damage;
 use crate::network::Links;
 use crate::options::Options;
 use crate::queue::{MS, SECOND, Time};
+use crate::trace::{Kind, Party};
 use crate::world::{self, NodeFault, Stock, Stop, World};
 
 /// The longest wait for the answer to a `client` line. After it the scenario goes on.
@@ -50,7 +51,7 @@ pub(super) fn play(
         if let Some(found) = world.violation() {
             return Ok(Some(found.to_string()));
         }
-        world.trace.note(world.now(), format_args!("> {}", line.text));
+        world.trace.tell(world.now(), Party::Cluster, Kind::Script, format_args!("{}", line.text));
         let mut runner = Runner { world, names: &mut names };
         let failed = runner.act(&line.action).map_err(error)?;
         if let Some(what) = failed {

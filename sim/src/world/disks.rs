@@ -15,6 +15,7 @@ use crate::check::Moment;
 use crate::disk::Cut;
 use crate::pool::Pool;
 use crate::queue::{MS, Time};
+use crate::trace::{Kind, Party};
 
 /// The thread of one disk.
 #[derive(Debug, Default)]
@@ -220,7 +221,7 @@ impl World {
     /// A write or sync has returned an error.
     pub(super) fn disk_error(&mut self, node: usize, thread: usize, boot: u32) {
         if self.nodes[node].boot == boot {
-            self.trace.note(self.now, format_args!("n{} disk error", node + 1));
+            self.trace.tell(self.now, Party::node(node), Kind::Harm, format_args!("disk error"));
             self.input(node, thread, Input::Failed);
         }
     }

@@ -10,11 +10,11 @@ use driftless_core::{ClusterId, NodeId};
 use super::chances::Concern;
 use super::links::Message;
 use super::node::{Input, NEVER};
+use super::tracing::id_of;
 use super::turn::CHECK_EVERY;
 use super::{SimEvent, World};
 use crate::check::Moment;
 use crate::queue::Time;
-use crate::trace;
 
 /// The cluster of all simulated nodes.
 pub(super) const CLUSTER: ClusterId = ClusterId(0x5EED);
@@ -90,6 +90,7 @@ impl World {
         let Message { from, to, boot, bytes, .. } = self.arrived(slot);
         let machine = &mut self.nodes[to as usize];
         if machine.up && machine.boot == boot {
+            self.trace.datagram_arrived(self.now, id_of(from.into()), id_of(to.into()), &bytes);
             machine.gossip.inbox.push((from as usize, bytes));
             self.wake_gossip(to as usize);
         } else {
@@ -167,10 +168,7 @@ impl World {
 
     fn carry_out_gossip(&mut self, node: usize, out: &ClusterOutputs) {
         for event in &out.events {
-            if self.trace.enabled() {
-                let what = trace::describe(event);
-                self.trace.note(self.now, format_args!("n{} {what}", node + 1));
-            }
+            self.trace.event(self.now, id_of(node), event);
         }
         for &(id, liveness) in &out.liveness {
             self.hash.number(tag::LIVENESS, u64::from(id.0) << 8 | liveness as u64);
@@ -192,6 +190,7 @@ impl World {
 
     fn send_datagram(&mut self, from: usize, to: usize, bytes: &[u8]) {
         self.counts.messages += 1;
+        self.trace.datagram_sent(self.now, id_of(from), id_of(to), bytes);
         if to >= self.nodes.len() || !self.nodes[to].up {
             return;
         }

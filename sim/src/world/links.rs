@@ -5,11 +5,13 @@ use driftless_core::engine::{frames, kind_of_frame};
 
 use super::chances::Concern;
 use super::node::Input;
+use super::tracing::id_of;
 use super::{SimEvent, World};
 use crate::check::message_loop::Chain;
 use crate::hash::ByteHash;
 use crate::network::{Fate, Links};
 use crate::queue::Time;
+use crate::trace::{Kind, Party};
 
 /// A message in flight, or a datagram.
 #[derive(Debug, Default)]
@@ -63,6 +65,7 @@ impl World {
         self.counts.messages += 1;
         assert!(to < self.nodes.len() && to != from, "an engine sends to other nodes only");
         self.trigger_on_message(&bytes);
+        self.trace.sent(self.now, id_of(from), id_of(to), &bytes);
         let changed = self.nodes[to].up && self.drop_by_kind(&mut bytes);
         if !self.nodes[to].up || bytes.is_empty() {
             self.pool.give(bytes);
@@ -111,7 +114,8 @@ impl World {
             Fate::Held => self.held.push(message),
             Fate::Overflow => {
                 self.pool.give(message.bytes);
-                self.trace.note(self.now, format_args!("n{} -> n{} overflows", from + 1, to + 1));
+                let what = format_args!("-> n{} overflows", to + 1);
+                self.trace.tell_of(self.now, Party::node(from), Kind::Harm, Party::node(to), what);
                 self.reset(from, to);
             }
         }
@@ -148,6 +152,7 @@ impl World {
             self.pool.give(message.bytes);
             return;
         }
+        self.trace.arrived(self.now, id_of(from), id_of(to), &message.bytes);
         let chain = &mut machine.threads[thread].chain;
         *chain = message.chain.max(*chain);
         let tail = &mut machine.threads[thread].tails[from];

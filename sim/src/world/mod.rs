@@ -14,6 +14,8 @@ mod phases;
 mod process;
 mod ring;
 mod scenario_api;
+mod state;
+mod tracing;
 mod turn;
 mod work;
 
@@ -382,6 +384,9 @@ impl World {
         while self.queue.next_at().is_some_and(|at| at < until) && self.violation().is_none() {
             self.step();
         }
+        if self.trace.is_detailed() {
+            self.dump_before(until);
+        }
         self.now = self.now.max(until);
     }
 
@@ -439,6 +444,9 @@ impl World {
     fn step(&mut self) {
         let Some(at) = self.queue.next_at() else { return };
         debug_assert!(at >= self.now, "time does not go back");
+        if self.trace.is_detailed() {
+            self.dump_before(at);
+        }
         (self.now, self.last_event) = (at, at);
         let is_of_nemesis = |it: &_| matches!(it, SimEvent::Fault | SimEvent::FaultStep { .. });
         while let Some(event) = self.queue.pop_wanted(at, is_of_nemesis) {
@@ -454,13 +462,19 @@ impl World {
 
     fn play_ready(&mut self) {
         loop {
+            if self.trace.comparison.is_some() {
+                self.compare_replicas();
+            }
             if let Some(node) = self.gossip_ready.pop_front() {
                 self.gossip_turn(node as usize);
             } else if let Some((node, thread)) = self.ready.pop_front() {
                 self.turn(node as usize, thread as usize);
             } else {
-                return;
+                break;
             }
+        }
+        if self.trace.is_detailed() {
+            self.trace_conditions();
         }
     }
 

@@ -11,6 +11,7 @@ use super::{SimEvent, World};
 use crate::check::{Moment, liveness, rings, watch_guarantees};
 use crate::network::Links;
 use crate::queue::{MS, SECOND, Time};
+use crate::trace::{Kind, Party};
 
 /// How long clients go on after the heal.
 const LAST_COMMANDS: Time = 2 * SECOND;
@@ -61,7 +62,7 @@ impl World {
 
     /// Ends all faults: everywhere, or in a core with a majority while the rest stays broken.
     pub fn heal(&mut self) {
-        self.trace.note(self.now, format_args!("heal"));
+        self.trace.tell(self.now, Party::Cluster, Kind::Harm, format_args!("heal"));
         self.end_faults();
         self.end_late_messages();
         let damaged = self.nodes.iter().any(|machine| machine.damaged);
@@ -171,7 +172,7 @@ impl World {
             return false;
         }
         self.nodes[node].abandoned = true;
-        self.trace.note(self.now, format_args!("n{} stays broken", node + 1));
+        self.trace.tell(self.now, Party::node(node), Kind::Harm, format_args!("stays broken"));
         for client in 0..self.clients.len() {
             if self.connection(client) == Some(node) {
                 self.disconnect_client(client);
@@ -213,10 +214,8 @@ impl World {
                 };
                 self.network.cut.add(links);
                 let (one, other) = (one + 1, other + 1);
-                self.trace.note(
-                    self.now,
-                    format_args!("the link between n{one} and n{other} stays broken"),
-                );
+                let what = format_args!("the link between n{one} and n{other} stays broken");
+                self.trace.tell(self.now, Party::Cluster, Kind::Harm, what);
             }
         }
     }
@@ -326,7 +325,8 @@ impl World {
         self.run_until(self.now + 2 * period);
         let from = self.any_node();
         let to = (from + 1 + self.chances.plan.up_to(nodes as u64 - 2) as usize) % nodes;
-        self.trace.note(self.now, format_args!("n{} -> n{} loses datagrams", from + 1, to + 1));
+        let what = format_args!("-> n{} loses datagrams", to + 1);
+        self.trace.tell_of(self.now, Party::node(from), Kind::Harm, Party::node(to), what);
         self.network.without_datagrams.add(Links::one(from, to));
         self.checkers.all_is_well();
         // Each member is probed once a round.

@@ -15,6 +15,7 @@ use crate::check::Moment;
 use crate::disk::Cut;
 use crate::draw::{stream, vary_settings};
 use crate::queue::{SECOND, Time};
+use crate::trace::{Kind, Party, Process};
 
 use driftless_core::NodeId;
 
@@ -59,7 +60,12 @@ impl World {
         if self.nodes[node].up || self.nodes[node].abandoned {
             return;
         }
-        self.trace.note(self.now, format_args!("n{} starts", node + 1));
+        self.trace.tell(
+            self.now,
+            Party::node(node),
+            Kind::Process(Process::Up),
+            format_args!("starts"),
+        );
         let machine = &mut self.nodes[node];
         machine.up = true;
         machine.paused = false;
@@ -163,7 +169,12 @@ impl World {
             Stop::PowerCut => "loses power",
             Stop::DiskFailed => "stops after a disk error",
         };
-        self.trace.note(self.now, format_args!("n{} {word}", node + 1));
+        self.trace.tell(
+            self.now,
+            Party::node(node),
+            Kind::Process(Process::Down),
+            format_args!("{word}"),
+        );
         self.heard.crashed(Moment(self.now), node);
         let keeps_unsynced = self.options.disk.keeps_unsynced && how != Stop::Killed;
         if keeps_unsynced {
@@ -226,7 +237,12 @@ impl World {
     /// Pauses a process.
     pub fn pause(&mut self, node: usize) {
         if self.nodes[node].runs() {
-            self.trace.note(self.now, format_args!("n{} is paused", node + 1));
+            self.trace.tell(
+                self.now,
+                Party::node(node),
+                Kind::Process(Process::Paused),
+                format_args!("is paused"),
+            );
             self.nodes[node].paused = true;
         }
     }
@@ -236,7 +252,12 @@ impl World {
         if !self.nodes[node].paused {
             return;
         }
-        self.trace.note(self.now, format_args!("n{} resumes", node + 1));
+        self.trace.tell(
+            self.now,
+            Party::node(node),
+            Kind::Process(Process::Up),
+            format_args!("resumes"),
+        );
         self.nodes[node].paused = false;
         for thread in 0..self.options.engines as usize {
             self.nodes[node].threads[thread].turn_planned = false;
@@ -251,7 +272,12 @@ impl World {
         if !self.nodes[node].runs() {
             return;
         }
-        self.trace.note(self.now, format_args!("n{} shuts down", node + 1));
+        self.trace.tell(
+            self.now,
+            Party::node(node),
+            Kind::Process(Process::Up),
+            format_args!("shuts down"),
+        );
         self.nodes[node].retiring = true;
         self.nodes[node].gossip.leaving = true;
         for thread in 0..self.options.engines as usize {

@@ -13,6 +13,7 @@ use crate::check::Moment;
 use crate::check::rings::{self, Rings};
 use crate::coverage::Situation;
 use crate::options::Options;
+use crate::trace::{Kind, Party};
 
 /// Errors that say that a partition has not served a command.
 const NOT_SERVED: [&[u8]; 5] =
@@ -107,15 +108,19 @@ impl World {
             }
         }
         for (id, row) in ring.rows().filter(|(id, row)| row.target != before.row(*id).target) {
-            let nodes: Vec<u32> = row.target.iter().map(|node| node.0).collect();
-            self.trace.note(self.now, format_args!("ring: p{} belongs on {nodes:?}", id.0));
+            self.trace_target(id, row.target);
             let leaver = before.row(id).target.iter().find(|it| !row.target.contains(it));
             if let Some(node) = leaver.filter(|_| !ring.is_eventual(id)) {
                 self.trigger_on_leaving(node.0 as usize - 1, id);
             }
         }
         if let Some(reshard) = ring.reshard().filter(|it| before.reshard() != Some(it)) {
-            self.trace.note(self.now, format_args!("ring: {}", reshard.phase.name()));
+            self.trace.tell(
+                self.now,
+                Party::Cluster,
+                Kind::Ring,
+                format_args!("{}", reshard.phase.name()),
+            );
             if ring.pause().is_some() {
                 self.trigger_on_pause(node, reshard.longest_pause().0);
             } else if before.pause().is_some() {
@@ -124,7 +129,12 @@ impl World {
         }
         if ring.partitioning() != before.partitioning() {
             let (first, end) = (ring.partitioning().first().0, ring.partitioning().end().0);
-            self.trace.note(self.now, format_args!("ring: p{first} to p{} take over", end - 1));
+            self.trace.tell(
+                self.now,
+                Party::Cluster,
+                Kind::Ring,
+                format_args!("p{first} to p{} take over", end - 1),
+            );
             self.counts.coverage.reach(Situation::Resharded);
             self.heard.resharded();
             self.checkers.resharded(Moment(self.now));

@@ -20,7 +20,6 @@ use crate::coverage::Situation;
 use crate::hash::TraceHash;
 use crate::pool::Pool;
 use crate::queue::{MS, Time};
-use crate::trace;
 
 /// Tags in the hash of the run.
 pub(super) mod tag {
@@ -303,11 +302,7 @@ impl World {
         let mut malformed = None;
         for event in events {
             cold_path();
-            if self.trace.enabled()
-                && let Some(what) = trace::describe_unless_routine(event)
-            {
-                self.trace.note(self.now, format_args!("n{} {what}", node + 1));
-            }
+            self.trace.event(self.now, NodeId(node as u32 + 1), event);
             self.note_leadership(node, event);
             match *event {
                 Event::PeerMalformed { from } => malformed = Some(from.0 as usize - 1),
@@ -348,26 +343,9 @@ impl World {
             self.trigger_fault(node, event);
         }
         if self.trace.shows_answers() {
-            self.note_commits(node, thread);
+            self.trace_commits(node, thread);
         }
         malformed
-    }
-
-    /// Adds the commit index of each partition to the trace, where it leads.
-    #[cold]
-    fn note_commits(&mut self, node: usize, thread: usize) {
-        let Some(engine) = &self.nodes[node].threads[thread].engine else { return };
-        for partition in engine.partitions() {
-            let Some(view) = engine.view(partition) else { continue };
-            let leads = view.role == driftless_core::Role::Leader;
-            self.last_commits.resize(self.last_commits.len().max(partition.0 as usize + 1), 0);
-            let last = &mut self.last_commits[partition.0 as usize];
-            if leads && partition.0 > 0 && view.commit.0 > *last {
-                *last = view.commit.0;
-                let line = format_args!("n{} p{} commits {}", node + 1, partition.0, *last);
-                self.trace.note(self.now, line);
-            }
-        }
     }
 }
 

@@ -15,6 +15,7 @@ use driftless_core::store::{Change, ChangeKind, Store, Version};
 use driftless_core::{Index, Keyspace, NodeId, PartitionId};
 
 use crate::check::hash;
+use crate::trace::show_bytes;
 
 /// The name in violations.
 pub const NAME: &str = "WatchGuarantees";
@@ -163,6 +164,12 @@ fn sum(change: &Change<'_>) -> u64 {
     hash::of_bytes(&bytes)
 }
 
+fn show(change: &Change<'_>) -> String {
+    let Change { kind, version, key, value, expires_at, .. } = change;
+    let (key, value) = (show_bytes(key.name), value.map_or("nil".into(), show_bytes));
+    format!("{kind:?} of {key} to {value} until {expires_at:?} in version {}", version.0)
+}
+
 /// Compares replicas of a partition that have applied the same entries. Returns what is wrong, if
 /// anything.
 pub fn check(partition: PartitionId, replicas: &[(NodeId, &Store)]) -> Option<String> {
@@ -178,10 +185,13 @@ pub fn check(partition: PartitionId, replicas: &[(NodeId, &Store)]) -> Option<St
         else {
             continue;
         };
-        if !ours.eq(others) {
+        let mut pairs = ours.map(Some).chain([None]).zip(others.map(Some).chain([None]));
+        if let Some(pair) = pairs.find(|(ours, others)| ours != others) {
+            let [ours, others] =
+                [pair.0, pair.1].map(|it| it.as_ref().map_or("no more".into(), show));
             return Some(format!(
-                "partition {}: nodes {} and {} remember different changes after {}",
-                partition.0, one.0, other.0, from.0
+                "partition {}: after {}, node {} remembers {ours}, and node {} {others}",
+                partition.0, from.0, one.0, other.0
             ));
         }
     }

@@ -15,12 +15,14 @@ use driftless_core::{Epoch, Index, Keyspace, PartitionId, ReplicaView, Term, Wal
 
 use crate::check::cluster_view::Violations;
 use crate::check::hash;
+use crate::trace::{show_bytes, show_value};
 
 /// The name in violations.
 pub const NAME: &str = "OneOwner";
 
-/// By keyspace and name: a hash of the value without its expiring fields, and the deadline.
-type Keys = BTreeMap<(u8, Vec<u8>), (u64, Option<WallTime>)>;
+/// By keyspace and name: a hash of the value without its expiring fields, the deadline, and the
+/// value as text.
+type Keys = BTreeMap<(u8, Vec<u8>), (u64, Option<WallTime>, String)>;
 
 /// The epoch of a seal, and the new partitions.
 type Seal = (Epoch, Partitioning);
@@ -76,7 +78,7 @@ impl OneOwner {
                     && let Some(key) = difference(&sealed.keys, &keys_of(view))
                 {
                     let id = id.0;
-                    found.report(NAME, || format!("{key} has changed in sealed partition {id}"));
+                    found.report(NAME, || format!("{key} in sealed partition {id}"));
                 }
             }
             Some(same) if same.digest == digest => {
@@ -98,7 +100,7 @@ impl OneOwner {
             side.each_partition().flat_map(|id| self.states[&id].keys.clone()).collect()
         };
         if let Some(key) = difference(&union(from), &union(to)) {
-            found.report(NAME, || format!("{key} differs in the new partitions"));
+            found.report(NAME, || format!("{key} in the new partitions"));
         }
         for id in to.each_partition() {
             let source = from.partition_of_slot(to.slots_of(id).0);
@@ -113,7 +115,10 @@ fn keys_of(view: &ReplicaView<'_>) -> Keys {
     let mut keys = Keys::new();
     for keyspace in 0..=Keyspace::USERS.0 {
         view.store().scan(Keyspace(keyspace), 0, usize::MAX, &mut |name, value| {
-            keys.insert((keyspace, name.to_vec()), (hash_of(value), value.ends_at()));
+            keys.insert(
+                (keyspace, name.to_vec()),
+                (hash_of(value), value.ends_at(), show_value(value)),
+            );
         });
     }
     keys
@@ -135,9 +140,10 @@ fn hash_of(value: Value<'_>) -> u64 {
 
 fn difference(one: &Keys, other: &Keys) -> Option<String> {
     let differs = |key: &&_| match (one.get(*key), other.get(*key)) {
-        (Some((_, Some(_))), None) | (None, Some((_, Some(_)))) => false,
-        (here, there) => here != there,
+        (Some((_, ends, _)), None) | (None, Some((_, ends, _))) => ends.is_none(),
+        (here, there) => here.map(|it| (it.0, it.1)) != there.map(|it| (it.0, it.1)),
     };
-    let (keyspace, name) = one.keys().chain(other.keys()).find(differs)?;
-    Some(format!("key {:?} of keyspace {keyspace}", String::from_utf8_lossy(name)))
+    let key = one.keys().chain(other.keys()).find(differs)?;
+    let [was, is] = [one, other].map(|keys| keys.get(key).map_or("missing", |held| &held.2));
+    Some(format!("key {} of keyspace {} was {was}, and is {is}", show_bytes(&key.1), key.0))
 }

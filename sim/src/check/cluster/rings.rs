@@ -68,7 +68,12 @@ impl Rings {
     pub fn followed(&mut self, at: Moment, ring: &Arc<Ring>) -> Option<(&'static str, String)> {
         let epoch = ring.epoch().0;
         if let Some(known) = self.all.insert(ring.epoch(), Arc::clone(ring)) {
-            return (known != *ring).then(|| (AGREEMENT, format!("two rings have epoch {epoch}")));
+            return (known != *ring).then(|| {
+                let rows = known.rows().zip(ring.rows()).find(|(one, other)| one != other);
+                let both =
+                    rows.map_or_else(|| format!("{known:?}, {ring:?}"), |it| format!("{it:?}"));
+                (AGREEMENT, format!("two rings have epoch {epoch}: {both}"))
+            });
         }
         if let Some(node) = self.all.get(&Epoch(epoch - 1)).and_then(|it| unfit_node(it, ring)) {
             return Some((AGREEMENT, format!("epoch {epoch} gives node {} a replica", node.0)));

@@ -14,6 +14,7 @@ use driftless_core::{Index, Term};
 
 use crate::check::cluster_view::{Change, Committed, Partition, Violations};
 use crate::check::hash;
+use crate::trace::show_bytes;
 
 /// The name in violations.
 pub const NAME: &str = "CommittedImmutable";
@@ -39,7 +40,8 @@ pub fn same(
         });
     } else if known.hash != 0 && hash::of_bytes(bytes) != known.hash {
         found.report(NAME, || {
-            format!("{}: index {} is committed with other bytes", change.who(), index.0)
+            let (who, bytes) = (change.who(), show_bytes(bytes));
+            format!("{who}: index {} is committed as {bytes}, elsewhere with other bytes", index.0)
         });
     }
 }

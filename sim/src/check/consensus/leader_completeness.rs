@@ -44,11 +44,14 @@ pub fn check(change: &Change<'_>, partition: &Partition, found: &mut Violations)
             .map(Index)
             .find(|&index| terms.at(index) != partition.committed(index).map(|entry| entry.term));
         found.report(NAME, || {
+            let index = first.unwrap_or(upto);
             format!(
-                "{}: leads in term {} with another entry than the committed one at index {}",
+                "{}: leads in term {} with an entry of term {} at index {}; the committed one has term {}",
                 change.who(),
                 new.term.0,
-                first.unwrap_or(upto).0
+terms.at(index).unwrap_or_default().0,
+index.0,
+partition.committed(index).map_or(0, |entry| entry.term.0)
             )
         });
     }

@@ -15,6 +15,7 @@ use driftless_core::{Index, PartitionId, Term};
 
 use crate::check::cluster_view::Violations;
 use crate::check::hash;
+use crate::trace::show_bytes;
 
 /// The name in violations.
 pub const NAME: &str = "LogMatching";
@@ -65,10 +66,15 @@ impl LogMatching {
             (_, None) => false,
         };
         if bytes_differ || past_differs {
-            let what = if bytes_differ { "entries" } else { "entries before it" };
+            let what = if bytes_differ {
+                format!("entries, one of them {}", show_bytes(bytes))
+            } else {
+                let [one, other] = [known.previous, previous].map(|it| it.unwrap_or_default().0);
+                format!("entries before it, of terms {one} and {other}")
+            };
             found.report(NAME, || {
                 format!(
-                    "partition {}: two logs hold different {what} at index {}, term {}",
+                    "partition {}: at index {}, term {}, two logs hold different {what}",
                     partition.0, index.0, term.0
                 )
             });

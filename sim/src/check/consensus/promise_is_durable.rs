@@ -337,7 +337,9 @@ fn durable(partition: &Partition, replica: &Replica, there: &Log<'_>, found: &mu
     });
     if let Some(index) = wrong {
         found.report(NAME, || {
-            format!("{}: {place} has another entry at index {}", who(replica), index.0)
+            let terms = [(there.term)(index), replica.terms.at(index)];
+            let ([has, said], who) = (terms.map(|term| term.unwrap_or_default().0), who(replica));
+            format!("{who}: {place} has an entry of term {has} at index {}, not {said}", index.0)
         });
     }
 }

@@ -19,7 +19,10 @@ pub(super) fn check(partition: &Partition, target: &[(NodeId, &Store)], found: &
         let (own, other) = (partition.replica(node).now(), first.now());
         let dot = own.beyond(other).chain(other.beyond(own)).next();
         if dot.is_some() || own.seen != other.seen {
-            let what = dot.map_or_else(|| "`seen`".into(), |dot| partition.describe(dot));
+            let seen = || format!("`seen`: {:?} against {:?}", own.seen, other.seen);
+            let whose = if own.beyond(other).next().is_some() { "it" } else { "the other" };
+            let only = |dot| format!("{}, which only {whose} has", partition.describe(dot));
+            let what = dot.map_or_else(seen, only);
             let (who, other) = (partition.who(node), first.node.0);
             found.report(CONVERGED, || format!("{who}: differs from node {other} in {what}"));
         }

@@ -8,6 +8,7 @@ use super::Pending;
 use crate::check::{Moment, OperationId, Reply};
 use crate::coverage::Situation;
 use crate::queue::MS;
+use crate::trace::{Kind, Party, Record};
 use crate::world::World;
 use crate::world::chances::Actor;
 use crate::world::clients::other_commands::OnAnswer;
@@ -119,21 +120,22 @@ impl World {
 
     /// Keeps an answer for scenarios, and adds it to the trace.
     fn show_answer(&mut self, client: usize, pending: &Pending, bytes: &[u8]) {
-        let named = self.clients[client].name.clone();
-        if let Some(name) = named {
-            let shown = reply::show(bytes);
-            let took = (self.now - pending.since) / MS;
-            let text = &pending.text;
-            if self.trace.shows_answers() {
-                let line = format_args!("{name}: {text} -> {shown} ({took} ms)");
-                self.trace.note(self.now, line);
-            }
-            self.clients[client].last_answer = Some(shown);
-        } else if self.trace.enabled() {
-            let shown = reply::show(bytes);
-            let (took, text) = ((self.now - pending.since) / 1_000, &pending.text);
-            let line = format_args!("client {client}: {text} -> {shown} ({took} us)");
-            self.trace.note(self.now, line);
+        let is_named = self.clients[client].name.is_some();
+        if is_named {
+            self.clients[client].last_answer = Some(reply::show(bytes));
+        }
+        if self.trace.shows_answers() || (self.trace.enabled() && !is_named) {
+            let Pending { since, partition, ref text, .. } = *pending;
+            let (unit, name) = if is_named { (MS, "ms") } else { (1_000, "us") };
+            let took = (self.now - since) / unit;
+            self.trace.add(Record {
+                at: self.now,
+                party: Party::client(client),
+                kind: Kind::Answer { since },
+                partition,
+                peer: Some(Party::node(self.clients[client].node)),
+                text: format!("{text} -> {} ({took} {name})", reply::show(bytes)),
+            });
         }
     }
 

@@ -35,6 +35,7 @@ use super::{SimEvent, World};
 use crate::check::replay::SentCommand;
 use crate::check::{Kind, Moment, OperationId};
 use crate::queue::{MS, Time};
+use crate::trace::{self, Party};
 
 use other_commands::OnAnswer;
 use users::UsersInForce;
@@ -121,6 +122,13 @@ impl Client {
         self.pending.front().map(|pending| pending.since)
     }
 
+    /// The commands that wait for their answers: node, time of sending, partition and text.
+    pub(super) fn open_commands(
+        &self,
+    ) -> impl Iterator<Item = (usize, Time, Option<PartitionId>, &str)> {
+        self.pending.iter().map(|it| (self.node, it.since, it.partition, it.text.as_str()))
+    }
+
     /// Whether it is connected to this run of its node.
     pub(super) fn connected_to(&self, boot: u32) -> bool {
         self.connected && self.boot == boot
@@ -203,6 +211,7 @@ impl World {
             let state = &mut self.clients[client];
             (state.name, state.in_cluster_mode, state.read_only) =
                 (Some(name.into()), false, false);
+            self.trace.name_client(client as u32, name);
             client
         })
     }
@@ -432,7 +441,7 @@ impl World {
         }
         let mut text = text;
         if self.trace.enabled() && text.is_empty() {
-            text = String::from_utf8_lossy(&parts.join(&b' ')).into_owned();
+            text = trace::show_words(parts.iter().copied());
         }
         let since = self.now;
         let key = parts.get(1).filter(|_| operations.1 == 1);
@@ -443,6 +452,7 @@ impl World {
             Pending { since, operations, partition, text, purpose: None, on_answer, users };
         state.pending.push_back(pending);
         let (node, thread, boot) = (state.node, state.thread, state.boot);
+        self.trace_command((client, node), partition, parts);
         self.note_read(client, operations, partition, false);
         // A connection to a machine that lost power still looks open to the client. Commands sent
         // there are lost.
@@ -460,8 +470,9 @@ impl World {
             return;
         }
         (state.connected, state.user, state.keyspace) = (false, None, Keyspace(0));
-        if let Some(name) = &state.name {
-            self.trace.note(self.now, format_args!("{name} is disconnected"));
+        if state.name.is_some() || self.trace.is_detailed() {
+            let kind = if state.name.is_some() { trace::Kind::Note } else { trace::Kind::Hangup };
+            self.trace.tell(self.now, Party::client(client), kind, format_args!("is disconnected"));
         }
         let pops = |pending: &Pending| pending.on_answer == OnAnswer::Popped;
         if state.pending.iter().any(pops) {

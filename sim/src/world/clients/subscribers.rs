@@ -8,6 +8,7 @@ use super::other_commands::OnAnswer;
 use crate::check::{Moment, heard};
 use crate::coverage::Situation;
 use crate::queue::{MS, SECOND};
+use crate::trace::{Kind, Party};
 use crate::world::{SimEvent, World};
 
 const CHANNELS: [&str; 3] = ["c0", "c1", "c2"];
@@ -103,8 +104,9 @@ impl World {
 
     /// Handles an answer that is a message in a channel. Returns whether it is one.
     pub(super) fn take_message(&mut self, client: usize, answer: &[u8]) -> bool {
-        if let (Some(name), [b'>', ..]) = (self.clients[client].name(), answer) {
-            self.trace.note(self.now, format_args!("{name} hears {}", super::reply::show(answer)));
+        if let (Some(_), [b'>', ..]) = (self.clients[client].name(), answer) {
+            let what = format_args!("hears {}", super::reply::show(answer));
+            self.trace.tell(self.now, Party::client(client), Kind::Note, what);
             return true;
         }
         if self.clients[client].banker.is_some() {
@@ -129,8 +131,9 @@ impl World {
         if !word.ends_with("message") {
             return false;
         }
-        if let Some(listener) = self.clients[client].name() {
-            self.trace.note(self.now, format_args!("{listener} hears {message} in {name}"));
+        if self.clients[client].name().is_some() {
+            let what = format_args!("hears {message} in {name}");
+            self.trace.tell(self.now, Party::client(client), Kind::Note, what);
             return true;
         }
         if message.starts_with(collections::TAG) {

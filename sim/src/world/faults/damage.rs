@@ -4,6 +4,7 @@ use driftless_core::NodeId;
 
 use crate::disk::{Damage, Disk};
 use crate::queue::Time;
+use crate::trace::{Kind, Party};
 use crate::world::World;
 use crate::world::chances::Concern;
 use crate::world::node::Node;
@@ -44,8 +45,8 @@ impl World {
         self.nodes[node].damaged = true;
         self.checkers.disk_damaged(NodeId(node as u32 + 1));
         self.eventual_disk_lost(node);
-        let line = format_args!("n{} disk: {} in {file:?} at {at}", node + 1, how.name());
-        self.trace.note(self.now, line);
+        let line = format_args!("disk: {} in {file:?} at {at}", how.name());
+        self.trace.tell(self.now, Party::node(node), Kind::Harm, line);
     }
 
     /// Empties the disks of a node, or restores them from their copy.
@@ -63,7 +64,12 @@ impl World {
         }
         self.eventual_disk_lost(node);
         self.nodes[node].damaged = true;
-        self.trace.note(self.now, format_args!("n{} disk: {}", node + 1, how.name()));
+        self.trace.tell(
+            self.now,
+            Party::node(node),
+            Kind::Harm,
+            format_args!("disk: {}", how.name()),
+        );
     }
 
     /// Marks nodes as repaired that vote again and have all committed entries.

@@ -9,6 +9,7 @@ use super::triggers::FaultStep;
 use crate::fault::Fault;
 use crate::network::Links;
 use crate::queue::Time;
+use crate::trace::{Kind, Party};
 use crate::world::chances::Actor;
 use crate::world::{SimEvent, World};
 
@@ -51,7 +52,8 @@ impl World {
         if self.trace.enabled() {
             let name = self.nemesis.cause.map_or("of the plan", Fault::name);
             let line = action.line(self.nodes.len());
-            self.trace.note(self.now, format_args!("fault {name}: {line}"));
+            let victim = action.victim().map_or(Party::Cluster, Party::node);
+            self.trace.tell(self.now, victim, Kind::Fault, format_args!("{name}: {line}"));
         }
         self.apply(&action);
         self.nemesis.emitted.push((self.now, action));

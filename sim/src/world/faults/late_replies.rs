@@ -7,6 +7,7 @@ use driftless_core::engine::{frames, kind_of_frame};
 use driftless_core::{Event, PartitionId};
 
 use crate::fault::Fault;
+use crate::trace::{Kind, Party};
 use crate::world::World;
 use crate::world::chances::Concern;
 use crate::world::links::Message;
@@ -52,7 +53,12 @@ impl World {
         }
         let Some(messages) = self.late_replies.kept.remove(&(node, partition)) else { return };
         self.counts.faults += 1;
-        self.trace.note(self.now, format_args!("old replies of n{} arrive again", node + 1));
+        self.trace.tell(
+            self.now,
+            Party::node(node),
+            Kind::Harm,
+            format_args!("has its old replies delivered again"),
+        );
         let round_trip = 2 * (self.options.network.latency + self.options.network.spread);
         for message in messages.into_iter().filter(|message| !message.bytes.is_empty()) {
             let link = Concern::Link(node, message.to.into());

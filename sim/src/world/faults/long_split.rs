@@ -9,6 +9,7 @@ use crate::check::planted::AVAILABLE;
 use crate::coverage::Situation;
 use crate::network::Links;
 use crate::queue::{MS, SECOND, Time};
+use crate::trace::{Kind, Party};
 use crate::world::process::Stop;
 use crate::world::{EVENTUAL_KEYSPACES, World};
 
@@ -34,7 +35,7 @@ impl World {
         self.run_until(self.now + CALM);
         let mut probed: Vec<usize> = self.core().filter(|node| self.knows_users(*node)).collect();
         self.run_until(self.now + CALM / 4);
-        self.trace.note(self.now, format_args!("a long split begins"));
+        self.trace.tell(self.now, Party::Cluster, Kind::Harm, format_args!("a long split begins"));
         for _ in 0..2 {
             let links = Links::between(self.chances.eventual.bits() as u8, self.nodes.len());
             self.begin(Effect::Cut(links), Time::MAX / 4);

@@ -7,6 +7,7 @@ use super::effects::Effect;
 use crate::coverage::Situation;
 use crate::network::Links;
 use crate::queue::{MS, Time};
+use crate::trace::{Kind, Party};
 use crate::world::World;
 
 impl World {
@@ -32,7 +33,7 @@ impl World {
 
     pub(super) fn suspend_machine(&mut self, node: usize, span: Time) {
         if self.nodes[node].runs() {
-            self.trace.note(self.now, format_args!("n{} is suspended", node + 1));
+            self.trace.tell(self.now, Party::node(node), Kind::Harm, format_args!("is suspended"));
             self.pause(node);
             self.begin(Effect::Suspended(node, self.now), span);
         }

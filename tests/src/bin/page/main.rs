@@ -1,7 +1,8 @@
-//! Checks the web page of a cluster in a real browser, in each of its states. `tests/page.sh` finds
-//! the browser.
+//! Checks the web page of a cluster in a real browser, in each of its states, and the page of a
+//! simulated run. `tests/page.sh` finds the browser.
 
 mod browser;
+mod trace;
 
 use std::path::{Path, PathBuf};
 use std::process::ExitCode;
@@ -35,6 +36,7 @@ fn main() -> ExitCode {
     let pictures = Arguments::parse().pictures;
     let Some(browser) = Browser::start() else { return ExitCode::from(NO_BROWSER) };
     browser.resize(SCREEN.0, SCREEN.1);
+    trace::check(&browser, &pictures);
     empty_then_healthy_then_broken(&browser, &pictures);
     the_last_backup(&browser, &pictures);
     whoever_has_no_password(&browser, &pictures);

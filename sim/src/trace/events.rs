@@ -1,62 +1,87 @@
-//! The trace: one line for each change, in virtual milliseconds. It is meant for people, and stable
-//! enough for snapshot tests.
+//! The events of engines and membership machines, as records of the trace.
 
-use std::fmt::{Arguments, Write as _};
+use driftless_core::{Event, Life, NodeId, PartitionId, Role};
 
-use driftless_core::{Event, Life, NodeId};
+use super::{Kind, Party, Record};
+use crate::queue::Time;
 
-use crate::queue::{MS, Time};
-
-/// Lines of the trace, if it is enabled.
-#[derive(Debug, Default)]
-pub struct Trace {
-    enabled: bool,
-    quiet: bool,
-    text: String,
+/// The record of an event of a node.
+pub(super) fn record(at: Time, node: NodeId, event: &Event) -> Record {
+    let (partition, peer) = (partition_of(event), peer_of(event));
+    let (kind, text) = (kind_of(event), describe(event));
+    Record { at, party: Party::Node(node), kind, partition, peer, text }
 }
 
-impl Trace {
-    /// A trace; a disabled one costs nothing.
-    pub fn new(enabled: bool) -> Self {
-        Self { enabled, quiet: false, text: String::new() }
+fn kind_of(event: &Event) -> Kind {
+    match event {
+        Event::Campaigning { .. } => Kind::Role(Some(Role::Candidate)),
+        Event::Leading { .. } => Kind::Role(Some(Role::Leader)),
+        Event::Following { .. } => Kind::Role(Some(Role::Follower)),
+        Event::SteppedDown { .. } | Event::ReplicaDeleted { .. } => Kind::Role(None),
+        Event::Member { .. }
+        | Event::DatagramMalformed { .. }
+        | Event::DuplicateNode { .. }
+        | Event::ForeignCluster => Kind::Gossip,
+        _ if is_routine(event) => Kind::Routine,
+        _ => Kind::Engine,
     }
+}
 
-    /// Whether the trace is enabled.
-    pub fn enabled(&self) -> bool {
-        self.enabled
+fn partition_of(event: &Event) -> Option<PartitionId> {
+    match *event {
+        Event::Campaigning { partition, .. }
+        | Event::Leading { partition, .. }
+        | Event::Following { partition, .. }
+        | Event::SteppedDown { partition, .. }
+        | Event::Truncated { partition, .. }
+        | Event::Overruled { partition, .. }
+        | Event::Born { partition }
+        | Event::Repaired { partition, .. }
+        | Event::ReplicaCreated { partition }
+        | Event::ReplicaDeleted { partition }
+        | Event::Reconfigured { partition, .. }
+        | Event::SnapshotMade { partition, .. }
+        | Event::SnapshotInstalled { partition, .. }
+        | Event::SnapshotSending { partition, .. }
+        | Event::Diverged { partition, .. }
+        | Event::LossAccepted { partition, .. }
+        | Event::LeadsUnclean { partition, .. }
+        | Event::Contradicted { partition, .. }
+        | Event::OtherVoters { partition }
+        | Event::Corrupt { partition }
+        | Event::CorruptionKept { partition }
+        | Event::Filled { partition }
+        | Event::StandsIn { partition }
+        | Event::HandedOver { partition }
+        | Event::Merged { partition, .. }
+        | Event::Mismatch { partition, .. }
+        | Event::Swept { partition, .. }
+        | Event::ElementLost { partition } => Some(partition),
+        _ => None,
     }
+}
 
-    /// Adds a line.
-    #[inline]
-    pub fn note(&mut self, now: Time, what: Arguments<'_>) {
-        if self.enabled() {
-            writeln!(self.text, "{:>8} {what}", now / MS).expect("a string takes it");
+fn peer_of(event: &Event) -> Option<Party> {
+    match *event {
+        Event::Following { leader: node, .. }
+        | Event::Overruled { leader: node, .. }
+        | Event::Forgot { told_by: node, .. }
+        | Event::SnapshotSending { to: node, .. }
+        | Event::PeerMalformed { from: node }
+        | Event::MessagesLost { from: node }
+        | Event::Diverged { node, .. }
+        | Event::Contradicted { node, .. }
+        | Event::Merged { node, .. }
+        | Event::Mismatch { node, .. }
+        | Event::PeerRestarted { node }
+        | Event::PeerSilent { node, .. }
+        | Event::PeerRelayed { node, .. }
+        | Event::Member { node, .. }
+        | Event::DuplicateNode { node } => Some(Party::Node(node)),
+        Event::AnswerLost { client } | Event::LoginFailed { client } => {
+            Some(Party::Client(client.0))
         }
-    }
-
-    /// Whether answers and commits get a line at the moment.
-    pub fn shows_answers(&self) -> bool {
-        self.enabled && !self.quiet
-    }
-
-    /// Leaves answers and commits out for a while, where there are many.
-    pub fn set_quiet(&mut self, quiet: bool) {
-        self.quiet = quiet;
-    }
-
-    /// Whether some line contains this text. Lines that echo the scenario do not count.
-    pub fn has_line_with(&self, text: &str) -> bool {
-        self.text.lines().any(|line| !line.contains("> ") && line.contains(text))
-    }
-
-    /// All lines.
-    pub fn text(&self) -> &str {
-        &self.text
-    }
-
-    /// Takes all lines.
-    pub fn take(&mut self) -> String {
-        std::mem::take(&mut self.text)
+        _ => None,
     }
 }
 
@@ -175,7 +200,9 @@ fn describe_relay(node: NodeId, relay: Option<NodeId>) -> String {
 
 /// The same, but nothing for what engines do at each change of the ring, or in each round.
 pub fn describe_unless_routine(event: &Event) -> Option<String> {
-    let is_routine =
-        matches!(event, Event::RingChanged { .. } | Event::Merged { .. } | Event::Swept { .. });
-    (!is_routine).then(|| describe(event))
+    (!is_routine(event)).then(|| describe(event))
+}
+
+fn is_routine(event: &Event) -> bool {
+    matches!(event, Event::RingChanged { .. } | Event::Merged { .. } | Event::Swept { .. })
 }

@@ -1,0 +1,193 @@
+//! The state of the whole world as records of the trace, and the keys behind a violation.
+
+use driftless_core::{Engine, EventualView, FileId, PartitionId, ReplicaView};
+
+use super::World;
+use super::tracing::id_of;
+use crate::check::planted::RECOVERED_STAYS;
+use crate::check::{liveness, state_equal, users_known};
+use crate::clock::EPOCH_MS;
+use crate::queue::{MS, Time};
+use crate::run::catch;
+use crate::trace::{Comparison, Keys, Kind, Party, Record, Trace};
+
+/// The most keys of a replica in a dump.
+const MOST_KEYS: usize = 200;
+
+/// The checkers that know only digests of the keys.
+const BY_DIGEST: [&str; 6] = [
+    state_equal::NAME,
+    state_equal::RECOVERY,
+    liveness::CONVERGED,
+    liveness::LIVENESS,
+    users_known::NAME,
+    RECOVERED_STAYS,
+];
+
+impl World {
+    /// Dumps the state for each wanted time before `next`. Nothing happens until then.
+    #[cold]
+    pub(super) fn dump_before(&mut self, next: Time) {
+        while self.violation().is_none()
+            && let Some(at) = self.trace.take_dump_before(next)
+        {
+            self.dump(at);
+        }
+    }
+
+    /// Completes the trace of a run that has ended, and takes it.
+    pub(crate) fn finish_trace(&mut self, failure: Option<&str>) -> Trace {
+        if self.trace.is_detailed() {
+            let end = self.violation().map_or(self.now, |violation| violation.at.0);
+            for message in self.messages.iter().chain(&self.held) {
+                let (from, to) = (id_of(message.from.into()), id_of(message.to.into()));
+                self.trace.in_flight(from, to, &message.bytes);
+            }
+            if let Some(what) = failure {
+                self.trace.tell(end, Party::Cluster, Kind::Violation, format_args!("{what}"));
+            }
+            // An engine that has panicked may be in any state, and panic again.
+            if self.trace.take_dump_before(Time::MAX).is_some() {
+                _ = catch(|| self.dump(end));
+            }
+        }
+        std::mem::take(&mut self.trace)
+    }
+
+    /// The keys that differ, as an addition to the text of a violation that is about digests.
+    /// `again` plays the same run once more, with the trace that it gets.
+    pub(crate) fn differing_keys(
+        &self,
+        again: impl FnOnce(Trace) -> Option<Self>,
+    ) -> Option<String> {
+        self.violation().filter(|violation| BY_DIGEST.contains(&violation.checker))?;
+        let engines = (0..self.nodes.len()).flat_map(|node| self.engines_of(node));
+        let indexes = engines.flat_map(views).map(|view| (view.partition, view.applied));
+        let mut trace = Trace::new(self.trace.enabled());
+        trace.comparison = Some(Comparison::at(indexes));
+        again(trace)?.trace.comparison?.found().map(|keys| format!("; {keys}"))
+    }
+
+    /// Shows all replicas to the comparison of the trace.
+    #[cold]
+    pub(super) fn compare_replicas(&mut self) {
+        let Some(mut comparison) = self.trace.comparison.take() else { return };
+        for node in 0..self.nodes.len() {
+            self.engines_of(node).flat_map(views).for_each(|it| comparison.look(id_of(node), &it));
+        }
+        self.trace.comparison = Some(comparison);
+    }
+
+    fn engines_of(&self, node: usize) -> impl Iterator<Item = &Engine> {
+        self.nodes[node].threads.iter().filter_map(|thread| thread.engine.as_ref())
+    }
+
+    fn dump(&mut self, at: Time) {
+        let mut records = Vec::new();
+        let mut add = |party, partition, peer, text| {
+            records.push(Record { at, party, kind: Kind::State, partition, peer, text });
+        };
+        for node in 0..self.nodes.len() {
+            let party = Party::node(node);
+            self.machine_lines(node, at).into_iter().for_each(|text| add(party, None, None, text));
+            for engine in self.engines_of(node) {
+                let eventual = engine.eventual_views().map(|view| eventual_lines(&view));
+                for (id, lines) in views(engine).map(|view| replica_lines(&view)).chain(eventual) {
+                    for line in lines {
+                        add(party, Some(id), None, format!("p{} {line}", id.0));
+                    }
+                }
+            }
+        }
+        for (number, client) in self.clients.iter().enumerate() {
+            for (node, since, partition, command) in client.open_commands() {
+                let waited = at.saturating_sub(since) / MS;
+                let text = format!("has waited {waited} ms at n{} for {command}", node + 1);
+                add(Party::client(number), partition, Some(Party::node(node)), text);
+            }
+        }
+        for record in records {
+            self.trace.add(record);
+        }
+    }
+
+    /// The process, the clocks, the links and the disks of a node.
+    fn machine_lines(&self, node: usize, at: Time) -> Vec<String> {
+        let machine = &self.nodes[node];
+        let process = match (machine.up, machine.paused) {
+            (false, _) => "down",
+            (true, true) => "paused",
+            (true, false) => "up",
+        };
+        let wall = machine.clock.read(at.max(self.now)).wall.0;
+        let error = wall as i64 - (EPOCH_MS + at.max(self.now) / MS) as i64;
+        let mut lines = vec![
+            format!("process {process}, start {}", machine.boot),
+            format!("clock {wall}, off by {error} ms, drifts by {} ppm", machine.clock.ppm()),
+        ];
+        lines.extend(self.conditions(node));
+        for (engine, thread) in machine.threads.iter().enumerate() {
+            let file = |(id, bytes)| {
+                let durable = thread.disk.durable(id).map_or(0, <[u8]>::len);
+                format!("{} ({durable} of {bytes} bytes durable)", name_of(id))
+            };
+            let files: Vec<_> = thread.disk.listing().into_iter().map(file).collect();
+            let damaged = if machine.damaged { ", damaged" } else { "" };
+            lines.push(format!("disk of engine {engine}{damaged}: {}", files.join(", ")));
+        }
+        lines
+    }
+}
+
+fn name_of(file: FileId) -> String {
+    match file {
+        FileId::Segment(number) => format!("segment {number}"),
+        FileId::Snapshot { partition, index, .. } => {
+            format!("snapshot of p{} up to {}", partition.0, index.0)
+        }
+    }
+}
+
+fn views(engine: &Engine) -> impl Iterator<Item = ReplicaView<'_>> {
+    engine.partitions().filter_map(|partition| engine.view(partition))
+}
+
+fn replica_lines(view: &ReplicaView<'_>) -> (PartitionId, Vec<String>) {
+    let ReplicaView { role, term, before, last, durable, commit, applied, .. } = *view;
+    let leader = view.leader.map_or("none".into(), |node| format!("n{}", node.0));
+    let voters: Vec<_> = view.config.voters.iter().map(|node| node.0).collect();
+    let flags = flags([(view.damaged, "damaged"), (view.corrupt, "corrupt")]);
+    let head = format!(
+        "{} in term {}, leader {leader}, voters {voters:?}, log ({}, {}], durable {}, commit {}, \
+         applied {}{flags}",
+        format!("{role:?}").to_lowercase(),
+        term.0,
+        before.0,
+        last.0,
+        durable.0,
+        commit.0,
+        applied.0,
+    );
+    (view.partition, with_keys(&head, &Keys::of(view.store())))
+}
+
+fn eventual_lines(view: &EventualView<'_>) -> (PartitionId, Vec<String>) {
+    let flags = flags([(view.filled, "filled"), (view.leaving, "leaving")]);
+    let (last, durable, records) = (view.last.0, view.durable.0, view.crdt.len());
+    let head = format!("eventual, log up to {last}, durable {durable}, {records} records{flags}");
+    (view.partition, with_keys(&head, &Keys::of(view.crdt.view())))
+}
+
+fn flags(all: [(bool, &str); 2]) -> String {
+    all.into_iter().filter(|(is_set, _)| *is_set).flat_map(|(_, name)| [", ", name]).collect()
+}
+
+fn with_keys(head: &str, keys: &Keys) -> Vec<String> {
+    let count = keys.lines().len();
+    let mut lines = vec![format!("{head}, {count} keys")];
+    lines.extend(keys.lines().take(MOST_KEYS).map(|line| format!("key {line}")));
+    if count > MOST_KEYS {
+        lines.push(format!("has {} more keys", count - MOST_KEYS));
+    }
+    lines
+}
