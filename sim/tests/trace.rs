@@ -75,7 +75,10 @@ fn filters_leave_only_the_wanted_lines() {
     check("--all --node n2", &|line| line.contains("n2"));
     check("--all --client c2", &|line| line.contains(" c2"));
     check("--kind message --partition p1", &|line| line.contains(" p1"));
-    check("--all --from 0.5s --until 599.9", &|line| line.starts_with('5') && &line[3..4] == ".");
+    let time = |line: &str| line.split(' ').next().and_then(|time| time.parse::<f64>().ok());
+    check("--all --from 0.5s --until 900", &|it| {
+        time(it).is_some_and(|ms| (500.0..=900.0).contains(&ms))
+    });
 }
 
 #[test]

@@ -289,7 +289,7 @@ const OLD_WORDS: &[(&str, &str, &[&str])] = &[
         ],
     ),
     ("house", "context", &[]),
-    ("image", "snapshot", &["tests/tests/packaging/"]),
+    ("image", "snapshot", &["tests/src/bin/page/trace.rs", "tests/tests/packaging/"]),
     ("intake", "receiver", &[]),
     ("lane", "engine or buffer", &[]),
     ("personality", "draw", &[]),

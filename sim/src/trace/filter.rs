@@ -4,6 +4,7 @@ use std::fmt::Write as _;
 
 use driftless_core::{NodeId, PartitionId};
 
+use super::frames::on_one_line;
 use super::{Kind, Party, Record, Trace};
 use crate::queue::{MS, Time};
 
@@ -67,14 +68,14 @@ impl Filter {
 
 impl Trace {
     /// The lines of the records that pass a filter. Where it may show details, times have
-    /// microseconds.
+    /// microseconds, and line breaks in values are escaped.
     pub fn lines(&self, filter: &Filter) -> String {
         let is_exact = filter.details || !filter.kinds.is_empty();
         let mut text = String::new();
         for record in self.records().into_iter().filter(|record| filter.accepts(self, record)) {
             let (ms, us, line) = (record.at / MS, record.at % MS / 1_000, self.names.line(record));
             let written = if is_exact {
-                writeln!(text, "{ms:>8}.{us:03} {line}")
+                writeln!(text, "{ms:>8}.{us:03} {}", on_one_line(&line.to_string()))
             } else {
                 writeln!(text, "{ms:>8} {line}")
             };

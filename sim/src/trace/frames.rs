@@ -134,6 +134,15 @@ pub fn show_bytes(bytes: &[u8]) -> String {
     text
 }
 
+/// A text with escapes for its control characters.
+pub(super) fn on_one_line(text: &str) -> String {
+    let mut line = String::new();
+    for letter in text.chars() {
+        if letter.is_control() { line.extend(letter.escape_default()) } else { line.push(letter) }
+    }
+    line
+}
+
 /// A command on one line. A long one is cut.
 pub fn show_words<'a>(mut words: impl Iterator<Item = &'a [u8]>) -> String {
     let mut shown: Vec<_> = words.by_ref().take(MOST_WORDS).map(show_bytes).collect();

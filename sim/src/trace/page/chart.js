@@ -10,7 +10,7 @@ import { FAMILIES, firstAt, isMessage } from "./run.js";
 /** Pixels for the names of lanes, and for the scale of time. */
 const [LEFT, TOP] = [76, 24];
 /** The heights of lanes, in relation to each other. */
-const WEIGHTS = { cluster: 1.7, node: 4.4, client: 1 };
+const WEIGHTS = { cluster: 1.7, node: 5, client: 1 };
 /** The shortest range of time that can be shown, in microseconds. */
 const SHORTEST = 50;
 const COLOURS = [
@@ -300,7 +300,7 @@ export class Chart {
     const lines = this.drawn.filter(({ item }) => isMessage(item.kind));
     const points = this.drawn.filter(({ item }) => !isMessage(item.kind));
     const strength = Math.min(0.85, Math.max(0.08, (0.3 * this.width) / (lines.length + 1)));
-    this.isSparse = lines.length < this.width / 2;
+    this.isSparse = lines.length < this.width / 3;
     const draw = (/** @type {typeof lines} */ events, /** @type {number} */ usual) => {
       for (const { item, ends } of events) {
         this.pen.globalAlpha = !this.found ? usual : this.found.has(item) ? 1 : usual / 7;

@@ -12,6 +12,7 @@ use serde_json::{Value, json};
 
 use crate::queue::Time;
 use crate::trace::Party;
+use crate::trace::frames::on_one_line;
 use crate::trace::record::Names;
 
 /// Stands for a number in a pattern. No text has it, since control characters are escaped.
@@ -113,7 +114,7 @@ fn in_order<T>(list: BTreeMap<T, usize>) -> Vec<T> {
 /// The pattern of a text, and its numbers. Leading zeros become numbers of their own.
 fn split(text: &str) -> (String, Vec<u64>) {
     let (mut pattern, mut numbers, mut digits) = (String::new(), Vec::new(), 0);
-    for letter in text.chars() {
+    for letter in on_one_line(text).chars() {
         match (letter.to_digit(10).map(u64::from), numbers.last_mut()) {
             (Some(digit), Some(last)) if *last > 0 && (1..MOST_DIGITS).contains(&digits) => {
                 (*last, digits) = (*last * 10 + digit, digits + 1);
@@ -125,11 +126,7 @@ fn split(text: &str) -> (String, Vec<u64>) {
             }
             (None, _) => {
                 digits = 0;
-                if letter.is_control() {
-                    pattern.extend(letter.escape_default());
-                } else {
-                    pattern.push(letter);
-                }
+                pattern.push(letter);
             }
         }
     }
