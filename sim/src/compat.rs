@@ -1,6 +1,10 @@
 //! Former names, so that programs for earlier releases compile. Each module here is exported by the
 //! module that had the names. Nothing else in this crate may use them.
 
+pub mod collection_model;
+pub mod partition_model;
+pub mod replay;
+
 use std::collections::BTreeMap;
 
 use driftless_core::{NodeId, Outline, PartitionId, Term, former_methods};
@@ -18,6 +22,8 @@ pub(crate) mod root {
 }
 
 pub(crate) mod check {
+    #[doc(hidden)]
+    pub use super::{collection_model, partition_model, replay};
     #[doc(hidden)]
     pub use crate::check::watch_guarantees as changes_told;
     #[doc(hidden)]
@@ -38,6 +44,7 @@ pub(crate) mod check {
 }
 
 pub(crate) mod model {
+    pub use super::{collection_model, partition_model};
     pub use crate::check::register_model::{NOTHING, RegisterModel as Model, State, Step};
 }
 

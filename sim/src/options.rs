@@ -224,8 +224,10 @@ pub struct Workload {
     pub read_only: u64,
     /// The acknowledgement level of the writes of the first two clients.
     pub ack: Ack,
-    /// Whether clients send all kinds of commands, in several keyspaces. It needs a single
-    /// partition.
+    /// Number of further clients that send all commands of the table, which a model follows.
+    pub modelled: usize,
+    /// Whether those clients own all keys: they may send FLUSHALL, and any key may be evicted. The
+    /// others then send nothing that the history records.
     pub mixed_commands: bool,
     /// Answers in 1,000 that are lost with their connection.
     pub lost_answers: u64,
@@ -410,6 +412,7 @@ impl Workload {
             in_cluster_mode: 0,
             read_only: 0,
             ack: Ack::Majority,
+            modelled: 0,
             mixed_commands: false,
             lost_answers: 0,
             patience: 8 * SECOND,

@@ -9,6 +9,7 @@ use crate::check::Searched;
 pub use crate::compat::swarm::*;
 use crate::coverage::Coverage;
 use crate::options::Options;
+use crate::rows::RowCounts;
 use crate::run::{Finding, Outcome, run};
 
 /// Totals over many seeds.
@@ -33,6 +34,8 @@ pub struct Summary {
     pub searched: Searched,
     /// Coverage of rare situations.
     pub coverage: Coverage,
+    /// How often each row of the command table was applied.
+    pub rows: RowCounts,
     /// Hashes of all runs, folded in the order of the seeds.
     pub hash: u64,
     /// The lowest seed that failed, and its violation.
@@ -63,6 +66,7 @@ impl Summary {
         }
         self.searched.add(counts.searched);
         self.coverage.add(&counts.coverage);
+        self.rows.add(&counts.rows);
     }
 }
 
@@ -132,6 +136,7 @@ fn merge(sum: &mut Summary, own: Summary) {
     }
     sum.searched.add(own.searched);
     sum.coverage.add(&own.coverage);
+    sum.rows.add(&own.rows);
     if let Some((seed, finding)) = own.failed
         && sum.failed.as_ref().is_none_or(|(first, _)| seed < *first)
     {

@@ -8,6 +8,7 @@ use std::str::FromStr;
 use driftless_sim::coverage::Situation;
 use driftless_sim::options::Options;
 use driftless_sim::queue::SECOND;
+use driftless_sim::rows;
 use driftless_sim::swarm::{Summary, swarm_some, usage};
 use serde_json::{Map, Value, json};
 
@@ -46,6 +47,9 @@ pub(crate) struct Swarm {
     /// Plays only the seeds in which clients use scripts.
     #[arg(long)]
     scripts: bool,
+    /// Plays only the seeds in which a model follows clients of all commands
+    #[arg(long)]
+    modelled: bool,
     /// Plays only the seeds in which nodes accept a loss, and most lose their disks.
     #[arg(long)]
     accepted_loss: bool,
@@ -101,6 +105,7 @@ impl Swarm {
                 && (!self.caches || options.workload.caches > 0)
                 && (!self.accepted_loss || options.phases.accepts_loss)
                 && (!self.backups || options.workload.backups > 0)
+                && (!self.modelled || options.workload.modelled > 0)
                 && (!self.scripts || options.workload.scripts > 0)
         })
     }
@@ -119,7 +124,19 @@ impl Swarm {
                 "FAILED: the search gave up more than {MOST_GIVEN_UP} % of the operations"
             ));
         }
+        let missing = sum.rows.missing();
+        if sum.seeds >= rows::ENOUGH_SEEDS && self.plays_seeds_as_drawn() && !missing.is_empty() {
+            return Err(format!("FAILED: no seed has applied {}", missing.join(", ")));
+        }
         Ok(())
+    }
+
+    /// Whether no flag changes the seeds, or chooses some of a kind.
+    fn plays_seeds_as_drawn(&self) -> bool {
+        let Self { full_nodes, streams, caches, accepted_loss, backups, scripts, modelled, .. } =
+            *self;
+        let chooses = [full_nodes, streams, caches, accepted_loss, backups, scripts, modelled];
+        self.changes.words().is_empty() && !chooses.contains(&true)
     }
 
     fn reproduce(&self, seed: u64) -> String {
@@ -146,6 +163,7 @@ impl Swarm {
             "faults": sum.faults,
             "hash": format!("{:016x}", sum.hash),
             "situations": situations.collect::<Map<_, _>>(),
+            "commands_applied": sum.rows.iter().map(|(name, count)| (name.into(), count.into())).collect::<Map<_, _>>(),
             "failure": failure,
             "violation": violation,
         })
@@ -194,6 +212,14 @@ fn print_sum(sum: &Summary, cpu: f64, peak: f64) {
         "the search for a linearization gave up {:.2} % of {} operations",
         sum.searched.percent_given_up(),
         sum.searched.operations
+    );
+    let (all, missing) = (sum.rows.iter().count(), sum.rows.missing().len());
+    say!(
+        "{} of {all} rows of the command table were applied; \
+         the model was unsure after {} of {} writes",
+        all - missing,
+        sum.rows.unsure,
+        sum.rows.modelled
     );
     for (situation, count) in sum.coverage.iter() {
         say!("  {:<24} {count:>10}", format!("{situation:?}"));

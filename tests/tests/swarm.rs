@@ -10,6 +10,7 @@ use std::time::{Duration, Instant};
 use driftless_sim::check::Searched;
 use driftless_sim::coverage::Coverage;
 use driftless_sim::draw::draw;
+use driftless_sim::rows::RowCounts;
 use driftless_sim::run::{Outcome, run};
 
 const SEEDS: u64 = 400;
@@ -68,11 +69,12 @@ fn reproduce(seed: u64) -> String {
 #[test]
 fn no_seed_violates_an_invariant() {
     let (mut searched, mut coverage) = (Searched::default(), Coverage::default());
-    let outcomes = play(SEEDS);
+    let (outcomes, mut rows) = (play(SEEDS), RowCounts::default());
     assert_eq!(outcomes.len() as u64, SEEDS);
     for (seed, outcome) in (0..).zip(outcomes) {
         searched.add(outcome.counts.searched);
         coverage.add(&outcome.counts.coverage);
+        rows.add(&outcome.counts.rows);
         if let Some(finding) = outcome.failed {
             panic!("seed {seed}: {}: {}\n{}", finding.checker, finding.what, reproduce(seed));
         }
@@ -83,6 +85,7 @@ fn no_seed_violates_an_invariant() {
     for (situation, count) in coverage.iter() {
         assert!(count > 0, "no seed reached {situation:?}");
     }
+    assert!(rows.missing().is_empty(), "no seed applied {:?}", rows.missing());
 }
 
 #[test]

@@ -54,8 +54,8 @@ use watch_guarantees::WatchedChanges;
 
 pub use crate::compat::check::*;
 pub use answers::{
-    acl_enforced, bounded, cache_is_fresh, delivered, exactly_once, heard, linearizable,
-    one_holder, one_moment, popped, replay, reply_matches_commit, search, ttl_bounds,
+    acl_enforced, as_modelled, bounded, cache_is_fresh, delivered, exactly_once, heard,
+    linearizable, one_holder, one_moment, popped, reply_matches_commit, search, ttl_bounds,
     unix_time_kept, users_known, wait_is_true, waiter_first, watch_guarantees, whole_answer,
     whole_transaction,
 };
@@ -70,7 +70,7 @@ pub use consensus::{
     term_monotonic, term_start_kept,
 };
 pub use history::{Call, History, Kind, Operation, OperationId, Reply, token};
-pub use model::{batch, collection_model, partition_model, register_model, wall_clocks};
+pub use model::{batch, register_model, wall_clocks};
 pub use observe::{Moment, Observed, ReplicaState};
 pub use promise_is_durable::DiskProbe;
 
@@ -113,8 +113,9 @@ pub struct Setup {
     pub fsync: Fsync,
     /// Whether power cuts may lose acknowledged writes.
     pub may_lose_writes: bool,
-    /// Whether the log is replayed against a model. This needs a single partition, and calls of
-    /// [`Checkers::command_sent`] and [`Checkers::command_answered`] for all commands.
+    /// For programs of earlier releases: whether the former checker `Replay` runs. It needs a
+    /// single partition, and calls of [`Checkers::command_sent`] and [`Checkers::command_answered`]
+    /// for all commands. The simulator itself uses [`as_modelled`] instead.
     pub replays: bool,
     /// The most steps of the search for a linearization, for each key.
     pub search_steps: u64,

@@ -19,10 +19,9 @@ use super::{
     acl_enforced, applied_monotonic, bounded, commit_is_final, committed_immutable, config_overlap,
     durable_quorum, election_safety, exactly_once, false_suspicion, heard, leader_completeness,
     life_grows, linearizable, liveness, log_matching, match_index, members_converged,
-    membership_lattice, message_loop, one_owner, popped, promise_is_durable, replay,
-    reply_matches_commit, state_equal, state_machine_safety, term_monotonic, term_start_kept,
-    ttl_bounds, unix_time_kept, users_known, wait_is_true, waiter_first, watch_guarantees,
-    whole_answer, whole_transaction,
+    membership_lattice, message_loop, one_owner, popped, promise_is_durable, reply_matches_commit,
+    state_equal, state_machine_safety, term_monotonic, term_start_kept, ttl_bounds, unix_time_kept,
+    users_known, wait_is_true, waiter_first, watch_guarantees, whole_answer, whole_transaction,
 };
 
 const ELECTION: &str = election_safety::NAME;
@@ -37,7 +36,7 @@ const QUORUM: &str = durable_quorum::NAME;
 const SHADOW: &str = match_index::NAME;
 const PROMISE: &str = promise_is_durable::NAME;
 const REPLY: &str = reply_matches_commit::NAME;
-const REPLAY: &str = replay::NAME;
+const REPLAY: &str = super::as_modelled::NAME;
 const LINEARIZABLE: &str = linearizable::NAME;
 const ONCE: &str = exactly_once::NAME;
 const STATE: &str = state_equal::NAME;

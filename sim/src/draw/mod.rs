@@ -5,6 +5,7 @@
 mod backups;
 mod caches;
 mod eventual;
+mod modelled;
 mod pressure;
 mod scripts;
 mod streams;
@@ -158,7 +159,7 @@ pub fn draw(seed: u64) -> Options {
     draw_large(&mut Chance::new(root, stream::LARGE), &mut options);
     draw_lease_ends(&mut Chance::new(root, stream::LEASE_ENDS), &mut options);
     draw_extras(&mut Chance::new(root, stream::EXTRAS), &mut options);
-    draw_mixed_commands(&mut Chance::new(root, stream::MIXED_COMMANDS), &mut options);
+    modelled::draw(&mut Chance::new(root, stream::MIXED_COMMANDS), &mut options);
     draw_subscribers(&mut Chance::new(root, stream::CHANNELS), &mut options.workload);
     caches::draw(&mut Chance::new(root, stream::CACHES), &mut options);
     draw_workers(&mut Chance::new(root, stream::QUEUES), &mut options);
@@ -219,8 +220,7 @@ fn draw_limits(chance: &mut Chance, limits: &mut Limits) {
 
 /// In half of the configurations, nodes come and go.
 fn draw_elastic(chance: &mut Chance, options: &mut Options) {
-    // The replay of mixed commands knows only one log. That leaves six configurations of seven.
-    if options.workload.mixed_commands || !chance.chance(7, 12) {
+    if !chance.chance(1, 2) {
         return;
     }
     let (only_joins, least_factor) = (chance.chance(1, 6), pick(chance, &[1, 2, 3]));
@@ -272,17 +272,6 @@ fn draw_ack(chance: &mut Chance, options: &mut Options) {
         options.workload.ack = Ack::Local;
     } else if all_return && chance.chance(1, 8) {
         options.workload.ack = Ack::All;
-    }
-}
-
-fn draw_mixed_commands(chance: &mut Chance, options: &mut Options) {
-    if options.partitions == 1 && !options.may_lose_writes() && chance.chance(1, 4) {
-        let workload = &mut options.workload;
-        workload.mixed_commands = true;
-        // The replay has to know the selected keyspace, which a refused command would leave in
-        // doubt.
-        (workload.users, workload.waits, workload.watchers, workload.permanent_keys) = (0, 0, 0, 0);
-        workload.transactions = 0;
     }
 }
 
@@ -454,6 +443,7 @@ fn draw_workload(chance: &mut Chance, options: &Options) -> Workload {
         in_cluster_mode: pick(chance, &[0, 0, 30, 100]),
         read_only: pick(chance, &[0, 0, 50, 100]),
         ack: Ack::Majority,
+        modelled: 0,
         mixed_commands: false,
         eventual: None,
     }

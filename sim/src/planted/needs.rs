@@ -25,6 +25,8 @@ fn has_clients_for(bug: Bug, options: &Options) -> bool {
     match bug {
         Bug::IdFromLeadersClock => workload.stream,
         Bug::ReleasedOneByOne => workload.backups > 0 && options.partitions > 1,
+        Bug::CopyForgetsDeadline | Bug::MSetNxSetsSome => workload.modelled > 0,
+        Bug::FlushMissesKeyspace => workload.mixed_commands,
         Bug::NewsOvertakesAnswer | Bug::SilentFeedTrusted => workload.caches > 0,
         Bug::UnansweredHasNoSubscribers | Bug::LostMessageUnnoticed | Bug::EventsRepeated => {
             workload.subscribers > 0

@@ -258,6 +258,7 @@ const WORKLOAD: &[Row] = &[
     row!("in_cluster_mode", workload.in_cluster_mode),
     row!("read_only", workload.read_only),
     row!("ack", workload.ack),
+    row!("modelled", workload.modelled),
     row!("mixed_commands", workload.mixed_commands),
     row!("lost_answers", workload.lost_answers),
     row!("client_patience", workload.patience as Time),

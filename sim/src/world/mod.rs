@@ -178,6 +178,8 @@ pub struct Counts {
     pub searched: Searched,
     /// Coverage of rare situations.
     pub coverage: Coverage,
+    /// How often each row of the command table was applied.
+    pub rows: crate::rows::RowCounts,
 }
 
 /// A simulated cluster and everything around it.
@@ -239,6 +241,7 @@ pub struct World {
     popped: Popped,
     delivered: Delivered,
     locks: OneHolder,
+    modelled: clients::modelled::Modelled,
     waiter_first: WaiterFirst,
     chances: Box<Chances>,
     streams: Streams,
@@ -290,6 +293,7 @@ impl World {
             drop_kind: links::DropKind::Off,
             checkers: Checkers::new(setup(&options, &placement)),
             rings: ring::first_rings(&options, &placement),
+            modelled: clients::modelled::Modelled::new(&options, &placement),
             placement,
             only_requests: false,
             out: None,
@@ -359,6 +363,7 @@ impl World {
             self.start_wanting_notices(client);
         }
         self.add_bankers();
+        self.add_modelled_clients();
     }
 
     /// Starts the founders, and the clients.
@@ -569,7 +574,7 @@ fn setup(options: &Options, placement: &Placement) -> Setup {
         recover_every: options.recover_every,
         fsync: options.fsync,
         may_lose_writes: options.may_lose_writes(),
-        replays: options.workload.mixed_commands,
+        replays: false,
         search_steps: 200_000,
     }
 }

@@ -286,9 +286,7 @@ impl World {
         if let Some(what) = (!may_differ).then(apart).flatten() {
             self.report_violation(watch_guarantees::NAME, what);
         }
-        for node in 0..self.nodes.len() {
-            self.compare_keys(node);
-        }
+        self.check_model();
         self.checkers.at_end(Moment(self.now));
         self.check_subscribers();
         self.check_caches();
@@ -341,6 +339,7 @@ impl World {
             if self.options.workload.clients > 0
                 && !client.listens
                 && !client.works
+                && client.modelled.is_none()
                 && client.eventual.is_none()
                 && client.name().is_none()
                 && let Some(partition) = self.not_served(client)

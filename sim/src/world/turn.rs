@@ -231,9 +231,7 @@ impl World {
             let changed = engine.finished().iter().copied();
             self.checkers.after_turn(at, place, engine, changed, out);
         }
-        if self.options.workload.mixed_commands && turns.is_multiple_of(COMPARE_EVERY) {
-            self.compare_keys(node);
-        }
+        self.follow_logs(node, thread, turns.is_multiple_of(COMPARE_EVERY));
         if self.options.workload.collections > 0 && turns.is_multiple_of(COMPARE_EVERY) {
             self.count_pages(node, thread);
         }

@@ -1,6 +1,7 @@
 //! Checkers of the answers that clients get.
 
 pub mod acl_enforced;
+pub mod as_modelled;
 pub mod bounded;
 pub mod cache_is_fresh;
 pub mod delivered;
@@ -10,7 +11,6 @@ pub mod linearizable;
 pub mod one_holder;
 pub mod one_moment;
 pub mod popped;
-pub mod replay;
 pub mod reply_matches_commit;
 pub mod search;
 pub mod ttl_bounds;

@@ -1,8 +1,8 @@
 //! **`UnixTimeKept`**: a key that ends at a Unix time gets the time that is left until then. A
 //! clock that was ahead before the command takes nothing from it.
 //!
-//! The leader shifts such a time by whole tenths of a second. So [`Replay`](super::replay::Replay)
-//! knows these writes by their last two digits, and takes the rest from the log.
+//! The leader shifts such a time by whole tenths of a second. So [`super::as_modelled`] knows
+//! these writes by their last two digits, and takes the rest from the log.
 //!
 //! Finds: `SkewIgnored`.
 

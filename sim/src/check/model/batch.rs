@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use driftless_core::bytes::{Malformed, Reader};
 
-use crate::check::partition_model::Place;
+use crate::check::model::database::Place;
 
 /// Origin of a write that one node has forwarded to another. The log may contain it more than once.
 #[derive(Clone, Copy, Debug)]
@@ -60,7 +60,7 @@ pub fn evicted(operation: &[u8]) -> Option<Vec<(Place, u64)>> {
 }
 
 /// For each node, the life and number of its last forwarded write that took effect.
-#[derive(Debug, Default)]
+#[derive(Clone, Debug, Default)]
 pub struct Streams(BTreeMap<u32, (u64, u64)>);
 
 impl Streams {

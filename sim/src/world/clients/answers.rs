@@ -63,9 +63,7 @@ impl World {
             self.check_unnoticed(client, bytes);
         }
         self.check_permanent_keys(client, pending.purpose, &answer);
-        if self.options.workload.mixed_commands {
-            self.mixed_command_answered(client, &answer);
-        }
+        self.ask_model(client, &pending, bytes);
         let (first, count) = pending.operations;
         let answer = match pending.on_answer {
             OnAnswer::Executed(sum) => self.outcome_of_exec(sum, answer),
@@ -116,6 +114,9 @@ impl World {
             return self.disconnect_client(client);
         }
         self.show_answer(client, &pending, bytes);
+        if self.is_spent(client) {
+            self.disconnect_client(client);
+        }
     }
 
     /// Keeps an answer for scenarios, and adds it to the trace.

@@ -29,7 +29,7 @@ impl World {
     /// this command.
     pub(in crate::world) fn contend(&mut self, node: usize, key: u8, writes: bool) {
         if self.options.workload.mixed_commands {
-            // Each client may have selected another keyspace.
+            // The history records nothing in such a run.
             return self.visit(node);
         }
         let exacting = |client: &Client| client.is_idle() && !client.read_only;

@@ -8,7 +8,7 @@ mod contention;
 pub(super) mod eventual;
 mod eventual_commands;
 mod handover;
-mod mixed_commands;
+pub(super) mod modelled;
 mod notices;
 pub(super) mod other_commands;
 mod permanent_keys;
@@ -32,8 +32,8 @@ use driftless_core::{ClientId, Keyspace, NodeId, PartitionId};
 use super::chances::Concern;
 use super::node::Input;
 use super::{SimEvent, World};
-use crate::check::replay::SentCommand;
-use crate::check::{Kind, Moment, OperationId};
+use crate::check::as_modelled::Sent;
+use crate::check::{Kind, OperationId};
 use crate::queue::{MS, Time};
 use crate::trace::{self, Party};
 
@@ -78,6 +78,8 @@ pub(super) struct Client {
     cache: Option<caches::Cache>,
     /// Its task, if it reads backups or makes transfers.
     banker: Option<backups::Banker>,
+    /// The state of its connection, if a model follows its commands.
+    pub(super) modelled: Option<modelled::Stage>,
     /// Whether it uses queues.
     pub(super) works: bool,
     /// What it does in eventual keyspaces, if it uses them.
@@ -86,8 +88,6 @@ pub(super) struct Client {
     keyspace: Keyspace,
     /// The user that it is logged in as.
     pub(super) user: Option<u8>,
-    /// The cursor of its SCAN.
-    pub(super) cursor: String,
     /// The last answer, for scenarios.
     pub(super) last_answer: Option<String>,
     /// The partitions that have served it since the heal: they gave an answer that was no error.
@@ -100,12 +100,13 @@ impl Client {
     /// Whether it waits for nothing and has no special task.
     fn is_idle(&self) -> bool {
         let ordinary = self.name.is_none() && self.watch.is_none() && !self.listens && !self.works;
-        self.pending.is_empty() && ordinary && self.eventual.is_none()
+        self.pending.is_empty() && ordinary && self.eventual.is_none() && self.modelled.is_none()
     }
 
     /// A number for its kind of task.
     fn role(&self) -> u32 {
         let tasks = [
+            self.modelled.is_some(),
             self.name.is_some(),
             self.watch.is_some(),
             self.listens,
@@ -156,6 +157,8 @@ struct Pending {
     on_answer: OnAnswer,
     /// The users in force at its node when it was sent.
     users: Option<UsersInForce>,
+    /// The command for the model.
+    sent: Sent,
 }
 
 impl World {
@@ -184,11 +187,11 @@ impl World {
             notices: None,
             cache: None,
             banker: None,
+            modelled: None,
             works: false,
             eventual: None,
             keyspace: Keyspace(0),
             user: None,
-            cursor: "0".into(),
             last_answer: None,
             served: BTreeSet::new(),
             done: false,
@@ -234,9 +237,6 @@ impl World {
         self.input(node, thread, Input::Opened(id));
         if self.clients[client].in_cluster_mode {
             self.input(node, thread, Input::InClusterMode(id));
-        }
-        if self.options.workload.mixed_commands {
-            self.select(client);
         }
         if self.clients[client].read_only {
             self.send_command(client, &[b"READONLY"], (OperationId(0), 0), String::new());
@@ -324,6 +324,9 @@ impl World {
         if self.clients[client].banker.is_some() {
             return self.banker_acts(client);
         }
+        if self.clients[client].modelled.is_some() {
+            return self.modelled_client_acts(client);
+        }
         if self.clients[client].listens {
             return self.subscriber_acts(client);
         }
@@ -367,6 +370,7 @@ impl World {
         for (client, state) in (0..).zip(&mut self.clients) {
             if !state.listens
                 && !state.works
+                && state.modelled.is_none()
                 && state.name.is_none()
                 && std::mem::take(&mut state.done)
             {
@@ -427,13 +431,7 @@ impl World {
     ) {
         self.counts.commands += 1;
         self.note_generated(client, parts);
-        if self.options.workload.mixed_commands {
-            let stale = self.staleness(client).unwrap_or_default();
-            let in_cluster_mode = self.clients[client].in_cluster_mode;
-            let (client, keyspace) = (client as u32, mixed_commands::keyspace_of(client));
-            let command = SentCommand { client, keyspace, words: parts, stale, in_cluster_mode };
-            self.checkers.command_sent(Moment(self.now), &command);
-        }
+        let sent = self.tell_model(client, parts);
         let mut bytes = self.pool.take();
         put_u32(&mut bytes, parts.len() as u32);
         for part in parts {
@@ -449,7 +447,7 @@ impl World {
         let (on_answer, users) = (OnAnswer::Nothing, self.users_in_force(client));
         let state = &mut self.clients[client];
         let pending =
-            Pending { since, operations, partition, text, purpose: None, on_answer, users };
+            Pending { since, operations, partition, text, purpose: None, on_answer, users, sent };
         state.pending.push_back(pending);
         let (node, thread, boot) = (state.node, state.thread, state.boot);
         self.trace_command((client, node), partition, parts);
@@ -484,6 +482,7 @@ impl World {
         state.transaction = transactions::Transaction::default();
         let (node, thread, boot) = (state.node, state.thread, state.boot);
         self.checkers.gone(client as u32);
+        self.leave_model(client);
         self.eventual.gone(client as u32);
         self.heard.gone(client);
         self.caches.drop(client, None);

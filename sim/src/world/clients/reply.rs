@@ -13,16 +13,6 @@ pub(super) enum Answer {
     Many(Vec<Reply>),
 }
 
-impl Answer {
-    /// Its elements.
-    pub(super) fn elements(&self) -> &[Reply] {
-        match self {
-            Self::One(reply) => std::slice::from_ref(reply),
-            Self::Many(replies) => replies,
-        }
-    }
-}
-
 /// Parses the reply at the start of `bytes`. Returns it, whether it was an error, and its length.
 /// Servers send whole replies.
 pub(super) fn take(bytes: &[u8]) -> Result<(Answer, bool, usize), String> {
@@ -57,7 +47,7 @@ fn one(bytes: &[u8]) -> Result<(Reply, usize), String> {
         b'-' => Ok((error(line), end)),
         b':' => Ok((Reply::Integer(number(bytes)?.0), end)),
         // A null reply. The history records no command that answers with a map or a nested array.
-        b'_' | b'*' | b'%' => match decode(bytes) {
+        b'_' | b'*' | b'%' | b'~' | b',' | b'=' | b'#' => match decode(bytes) {
             Ok(Some((_, end))) => Ok((Reply::Nil, end)),
             _ => Err("an array ends too early".into()),
         },

@@ -28,7 +28,10 @@ impl World {
             return self.send_large_value(client);
         }
         if workload.mixed_commands {
-            return self.send_mixed_command(client);
+            // The history could not explain a key that FLUSHALL or an eviction removes.
+            let words: &[&[u8]] =
+                if chance.chance(1, 2) { &[b"INCR", b"n"] } else { &[b"GET", b"n"] };
+            return self.send_command(client, words, (OperationId(0), 0), String::new());
         }
         if self.wants_permanent_keys(client) {
             return self.use_permanent_keys(client);

@@ -1,0 +1,168 @@
+//! Whether an answer in RESP is one of those that the model allows.
+
+use driftless_core::resp::{Proto, Value};
+
+use crate::check::model::database::{Answer, Order, Shape, payload};
+
+/// The way that an answer has taken to its client.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Way {
+    Direct(Proto),
+    /// Through Lua, which speaks RESP2 and has only floating-point numbers.
+    Script,
+}
+
+impl Way {
+    pub(super) fn fits(self, answer: &Answer, got: &Value<'_>) -> bool {
+        let is_resp3 = self == Self::Direct(Proto::Resp3);
+        match (answer, got) {
+            (Answer::Any, _) | (Answer::Null, Value::Null) => true,
+            (Answer::Status(start), Value::Simple(text))
+            | (Answer::Error(start), Value::Error(text)) => text.starts_with(start.as_bytes()),
+            (Answer::Integer(right), Value::Integer(got)) => {
+                right == got || self == Self::Script && right.unsigned_abs() >= 1 << 53
+            }
+            (Answer::Between(least, most), Value::Integer(got)) => (least..=most).contains(&got),
+            (Answer::Shifted(right), Value::Integer(got)) => right % 100 == got % 100,
+            (Answer::Bulk(right), Value::Bulk(got)) => right == got,
+            (Answer::Text(parts), Value::Bulk(got) | Value::Verbatim(_, got)) => {
+                parts.iter().all(|part| String::from_utf8_lossy(got).contains(part))
+            }
+            (Answer::Verbatim(right), Value::Bulk(got) | Value::Verbatim(_, got)) => {
+                right.as_bytes() == *got
+            }
+            (Answer::Help, Value::Array(lines)) => {
+                lines.len() > 1 && lines.clone().all(|line| matches!(line, Value::Simple(_)))
+            }
+            (Answer::Double(right), Value::Double(got)) => is_resp3 && is_score(*right, got),
+            (Answer::Double(right), Value::Bulk(got)) => !is_resp3 && is_score(*right, got),
+            (Answer::Near(right, most), Value::Bulk(got) | Value::Double(got)) => number(got)
+                .is_some_and(|got| got.total_cmp(right).is_eq() || (got - right).abs() <= *most),
+            (Answer::Dump(right), Value::Bulk(got)) => {
+                let is_same = || payload::decode(got).as_ref() == Some(right);
+                payload::is_sealed(got) && (!payload::is_plain(right) || is_same())
+            }
+            (Answer::Rows(rows, order, shape), _) => {
+                self.elements(*shape, got).is_some_and(|got| self.has_rows(rows, *order, &got))
+            }
+            (Answer::Page(rows, begins), _) => page(got).is_some_and(|(cursor, got)| {
+                let width = rows.first().map_or(1, Vec::len);
+                let is_whole = *begins && cursor == b"0";
+                let count = if is_whole { rows.len() } else { got.len() / width };
+                self.has_rows(rows, Order::Different(count), &got)
+            }),
+            (Answer::OneOf(all), _) => all.iter().any(|answer| self.fits(answer, got)),
+            (Answer::Scripted(answer), _) => Self::Script.fits(answer, got),
+            _ => false,
+        }
+    }
+
+    /// The elements of all rows, if an answer has a shape.
+    fn elements<'a>(self, shape: Shape, got: &Value<'a>) -> Option<Vec<Value<'a>>> {
+        let pair = |row| match row {
+            Value::Array(row) if row.len() == 2 => Some(row.collect::<Vec<_>>()),
+            _ => None,
+        };
+        match (shape, self == Self::Direct(Proto::Resp3), got.clone()) {
+            (Shape::Pairs, true, Value::Array(rows))
+            | (Shape::Streams, false, Value::Array(rows)) => {
+                Some(rows.map(pair).collect::<Option<Vec<_>>>()?.concat())
+            }
+            (Shape::Array, _, Value::Array(all))
+            | (_, false, Value::Array(all))
+            | (Shape::Set, true, Value::Set(all))
+            | (Shape::Map | Shape::Streams, true, Value::Map(all)) => Some(all.collect()),
+            _ => None,
+        }
+    }
+
+    fn has_rows(self, rows: &[Vec<Answer>], order: Order, got: &[Value<'_>]) -> bool {
+        let is_row = |row: &[Answer], got: &[Value<'_>]| {
+            row.len() == got.len() && row.iter().zip(got).all(|(right, got)| self.fits(right, got))
+        };
+        let (Order::Different(count) | Order::Repeated(count)) = order else {
+            let mut rest = got;
+            let is_next =
+                |row: &Vec<_>| rest.split_off(..row.len()).is_some_and(|it| is_row(row, it));
+            return rows.iter().all(is_next) && rest.is_empty();
+        };
+        let (width, mut unused) = (rows.first().map_or(1, Vec::len), Vec::from_iter(rows));
+        got.len() == count * width
+            && got.chunks(width).all(|got| {
+                let Some(at) = unused.iter().position(|row| is_row(row, got)) else { return false };
+                if matches!(order, Order::Different(_)) {
+                    unused.swap_remove(at);
+                }
+                true
+            })
+    }
+}
+
+/// The cursor and the elements in the answer to a scan.
+pub(super) fn page<'a>(got: &Value<'a>) -> Option<(&'a [u8], Vec<Value<'a>>)> {
+    let Value::Array(parts) = got.clone() else { return None };
+    match &parts.collect::<Vec<_>>()[..] {
+        [Value::Bulk(cursor), Value::Array(elements)] => Some((cursor, elements.clone().collect())),
+        _ => None,
+    }
+}
+
+fn number(text: &[u8]) -> Option<f64> {
+    str::from_utf8(text).ok()?.parse().ok()
+}
+
+/// A score has the fewest digits that tell it from all others. Only extreme ones have an exponent.
+fn is_score(right: f64, got: &[u8]) -> bool {
+    let is_extreme = right != 0.0 && right.is_finite() && !(1e-4..1e7).contains(&right.abs());
+    right.to_string().as_bytes() == got
+        || is_extreme && number(got).is_some_and(|got| got.total_cmp(&right).is_eq())
+}
+
+/// An answer for people.
+pub(super) fn show(got: &Value<'_>) -> String {
+    match got.clone() {
+        Value::Null => "nil".into(),
+        Value::Simple(text) => format!("+{}", text.escape_ascii()),
+        Value::Error(text) => format!("-{}", String::from_utf8_lossy(text)),
+        Value::Integer(number) => number.to_string(),
+        Value::Boolean(truth) => truth.to_string(),
+        Value::Bulk(text)
+        | Value::Double(text)
+        | Value::BigNumber(text)
+        | Value::Verbatim(_, text) => {
+            format!("\"{}\"", text.escape_ascii())
+        }
+        Value::Array(all) | Value::Map(all) | Value::Set(all) | Value::Push(all) => {
+            format!("[{}]", all.map(|element| show(&element)).collect::<Vec<_>>().join(", "))
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use driftless_core::resp::decode;
+
+    use super::*;
+
+    #[test]
+    fn a_choice_is_checked_for_being_allowed() {
+        let rows = || Answer::singles(["a", "b"]);
+        let sample = |order| Answer::Rows(rows(), order, Shape::Array);
+        for (answer, got, is_allowed) in [
+            (sample(Order::Fixed), "*2 $1 b $1 a", false),
+            (sample(Order::Different(2)), "*2 $1 b $1 a", true),
+            (sample(Order::Different(2)), "*2 $1 a $1 a", false),
+            (sample(Order::Different(2)), "*1 $1 a", false),
+            (sample(Order::Repeated(2)), "*2 $1 a $1 a", true),
+            (sample(Order::Repeated(2)), "*2 $1 a $1 c", false),
+            (Answer::Page(rows(), true), "*2 $1 7 *1 $1 a", true),
+            (Answer::Page(rows(), true), "*2 $1 0 *1 $1 a", false),
+            (Answer::Double(1.5), "$4 1.50", false),
+            (Answer::Error("WRONGTYPE"), "-ERR", false),
+        ] {
+            let bytes = got.replace(' ', "\r\n") + "\r\n";
+            let (value, _) = decode(bytes.as_bytes()).ok().flatten().expect("it is RESP");
+            assert_eq!(Way::Direct(Proto::Resp2).fits(&answer, &value), is_allowed, "{got}");
+        }
+    }
+}

@@ -1,0 +1,252 @@
+//! Whether the model has given an answer at some step while its client waited.
+//!
+//! A command on several partitions is atomic only within each. So each partition has to explain its
+//! own share of the answer.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use driftless_core::command::spec::flag;
+use driftless_core::command::{Merge, Scope};
+use driftless_core::placement::Partitioning;
+use driftless_core::resp::{Value, decode};
+use driftless_core::{Key, Keyspace, PartitionId};
+
+use super::fits::{Way, page};
+use super::log::Log;
+use super::request::{Request, Work};
+use super::texts::Texts;
+use crate::check::model::database::{Answer, Bytes, Place};
+use crate::check::observe::Moment;
+
+/// The earliest steps that explain a client's last read and last write of each key. In a pipeline,
+/// only two reads of a key may change places.
+#[derive(Debug, Default)]
+pub(super) struct Floors(BTreeMap<(PartitionId, Place), [usize; 2]>);
+
+impl Floors {
+    /// The next commands on these keys take effect at this step or later.
+    pub(super) fn raise(&mut self, work: &Work, (home, step): (PartitionId, usize)) {
+        for place in work.places() {
+            self.0.entry((home, place)).or_default()[usize::from(work.writes())] = step;
+        }
+    }
+
+    fn of(&self, work: &Work, home: PartitionId) -> usize {
+        let known = work.places().into_iter().filter_map(|place| self.0.get(&(home, place)));
+        let floor =
+            |&[read, write]: &[usize; 2]| if work.writes() { read.max(write) } else { write };
+        known.map(floor).max().unwrap_or(0)
+    }
+}
+
+/// The partition and the step that explain an answer, unless it is from several partitions.
+pub(super) type Explanation = Option<(PartitionId, usize)>;
+
+/// The circumstances of an answer.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct Judge<'a> {
+    pub(super) logs: &'a BTreeMap<PartitionId, Log>,
+    pub(super) partitioning: &'a Partitioning,
+    pub(super) floors: &'a Floors,
+    /// The earliest moment at which the command may have taken effect.
+    pub(super) since: Moment,
+    pub(super) way: Way,
+    /// In cluster mode, a node may leave out the partitions that it does not lead.
+    pub(super) in_cluster_mode: bool,
+}
+
+impl Judge<'_> {
+    /// `Err` has the answers that would be right.
+    pub(super) fn explain(&self, work: &Work, got: &Value<'_>) -> Result<Explanation, Vec<Answer>> {
+        let mut homes: BTreeSet<_> =
+            work.requests.iter().flat_map(|it| it.homes(self.partitioning)).collect();
+        if homes.is_empty() {
+            // A wrong count of keys names none.
+            homes.insert(self.partitioning.first());
+        }
+        let (request, is_alone) = (&work.requests[0], !work.is_transaction);
+        if is_alone && Texts::concern(request) && homes.len() > 1 {
+            // Partitions may apply the changes of two clients in different orders.
+            return Ok(None);
+        }
+        let has_choice =
+            self.in_cluster_mode && request.spec.keys.is_empty() && !Texts::concern(request);
+        if is_alone && (homes.len() > 1 || has_choice) {
+            return self.explain_shares(request, &homes, got).then_some(None).ok_or_else(Vec::new);
+        }
+        let mut all = Vec::new();
+        for home in homes {
+            for (step, answer) in self.answers(home, work) {
+                if self.way.fits(&answer, got) {
+                    return Ok(Some((home, step)));
+                }
+                all.push(answer);
+            }
+        }
+        Err(all)
+    }
+
+    /// The answers that a partition may have given, each with its step, from the earliest on.
+    fn answers(&self, home: PartitionId, work: &Work) -> Vec<(usize, Answer)> {
+        let Some(log) = self.logs.get(&home).filter(|log| !log.is_lost) else {
+            return vec![(0, Answer::Any)];
+        };
+        let steps = log.steps_since(self.since);
+        let floor = if log.has_lost_writes { 0 } else { self.floors.of(work, home) };
+        let first = steps.start.max(floor);
+        let logged = log.answers.get(&work.fingerprint()).into_iter().flatten();
+        let mut answers: Vec<_> = logged.filter(|(step, _)| *step > first).cloned().collect();
+        let spec = work.requests[0].spec;
+        for step in (first..steps.end).filter(|_| !work.is_transaction) {
+            let (before, mut state) = (&log.steps[step].1, log.steps[step].1.clone());
+            let answer = state.run(work, log.site(self.partitioning));
+            // A leader refuses wrong arguments without an entry, and a script may run as a read.
+            let needs_no_entry = !spec.has(flag::WRITE) || matches!(answer, Answer::Error(_));
+            if before.is_unsure || needs_no_entry && before.database == state.database {
+                answers.push((step, answer));
+            }
+        }
+        answers.sort_by_key(|(step, _)| *step);
+        answers
+    }
+
+    fn allows(&self, home: PartitionId, request: &Request, encoded: &[u8]) -> bool {
+        let Ok(Some((got, _))) = decode(encoded) else { return false };
+        let answers = self.answers(home, &Work::of(request.clone()));
+        answers.iter().any(|(_, answer)| self.way.fits(answer, &got))
+    }
+
+    fn home_of(&self, request: &Request, name: &[u8]) -> PartitionId {
+        self.partitioning.home_of(Key { keyspace: Keyspace(request.keyspace), name })
+    }
+
+    /// The command with only the keys of a partition.
+    fn share(&self, request: &Request, home: PartitionId) -> Request {
+        let Some(keys) = request.spec.keys.first() else { return request.clone() };
+        let own = request.words[1..]
+            .chunks(keys.step())
+            .filter(|it| self.home_of(request, &it[0]) == home);
+        let words = request.words[..1].iter().chain(own.flatten()).cloned().collect();
+        Request { words, ..request.clone() }
+    }
+
+    fn explain_shares(
+        &self,
+        request: &Request,
+        homes: &BTreeSet<PartitionId>,
+        got: &Value<'_>,
+    ) -> bool {
+        let may_skip = self.in_cluster_mode && request.spec.keys.is_empty();
+        let all = |share: &dyn Fn(PartitionId) -> Option<Bytes>| {
+            let allows = |home, it: Bytes| self.allows(home, &self.share(request, home), &it);
+            homes.iter().all(|home| share(*home).is_none_or(|it| allows(*home, it)))
+        };
+        let names_in = |home, names: &[Value<'_>]| {
+            let own = |it: &&Value<'_>| match it {
+                Value::Bulk(name) => self.home_of(request, name) == home,
+                _ => true,
+            };
+            Some(array(names.iter().filter(own))).filter(|own| !(may_skip && own == b"*0\r\n"))
+        };
+        match (request.spec.scope, got.clone()) {
+            (_, Value::Error(_)) => homes.iter().any(|home| {
+                let answers = self.answers(*home, &Work::of(request.clone()));
+                answers.iter().any(|(_, answer)| self.way.fits(answer, got))
+            }),
+            (
+                Scope::SplitRead(Merge::Sum)
+                | Scope::SplitWrite(Merge::Sum)
+                | Scope::EveryRead(Merge::Sum),
+                Value::Integer(sum),
+            ) => self.is_sum(request, homes, may_skip, sum),
+            (Scope::SplitWrite(_) | Scope::EveryWrite(_), Value::Simple(b"OK")) => {
+                all(&|_| Some(b"+OK\r\n".into()))
+            }
+            (Scope::SplitRead(Merge::ByKey), Value::Array(values))
+                if values.len() == request.args().len() =>
+            {
+                let values: Vec<_> = values.zip(request.args()).collect();
+                all(&|home| {
+                    Some(array(
+                        values
+                            .iter()
+                            .filter(|it| self.home_of(request, it.1) == home)
+                            .map(|it| &it.0),
+                    ))
+                })
+            }
+            (Scope::EveryRead(Merge::Concat), Value::Array(names)) => {
+                all(&|home| names_in(home, &names.clone().collect::<Vec<_>>()))
+            }
+            (Scope::RandomKey, Value::Null) => may_skip || all(&|_| Some(b"_\r\n".into())),
+            (Scope::RandomKey, Value::Bulk(name)) => {
+                self.allows(self.home_of(request, name), request, &encode(got))
+            }
+            (Scope::Scan, _) => page(got).is_some_and(|(_, names)| {
+                let step = |names: Bytes| [&b"*2\r\n$1\r\n1\r\n"[..], &names].concat();
+                all(&|home| names_in(home, &names).map(step))
+            }),
+            _ => false,
+        }
+    }
+
+    /// Whether numbers of all partitions add up to a sum.
+    fn is_sum(
+        &self,
+        request: &Request,
+        homes: &BTreeSet<PartitionId>,
+        may_skip: bool,
+        sum: i64,
+    ) -> bool {
+        let mut sums = BTreeSet::from([0]);
+        for home in homes {
+            let mut numbers = BTreeSet::from_iter(may_skip.then_some(0));
+            for (_, answer) in self.answers(*home, &Work::of(self.share(request, *home))) {
+                match answer {
+                    Answer::Integer(number) => _ = numbers.insert(number),
+                    Answer::Any => numbers.extend(0..=sum),
+                    _ => {}
+                }
+            }
+            sums = sums
+                .iter()
+                .flat_map(|sum| numbers.iter().map(move |number| sum + number))
+                .collect();
+        }
+        sums.contains(&sum)
+    }
+
+    /// The names that a scan had to return: each step since its start has had them.
+    pub(super) fn lasting_names(&self, scan: &Request) -> BTreeSet<Bytes> {
+        let names = |(_, answer): (usize, Answer)| {
+            let Answer::Page(rows, _) = answer else { return BTreeSet::new() };
+            let firsts = rows.into_iter().filter_map(|row| row.into_iter().next());
+            firsts
+                .filter_map(|it| if let Answer::Bulk(name) = it { Some(name) } else { None })
+                .collect()
+        };
+        let lasting = |home| {
+            let steps = self.answers(home, &Work::of(scan.clone())).into_iter().map(names);
+            steps.reduce(|one, other| &one & &other).unwrap_or_default()
+        };
+        scan.homes(self.partitioning).into_iter().flat_map(lasting).collect()
+    }
+}
+
+/// A string or null in RESP.
+fn encode(value: &Value<'_>) -> Bytes {
+    match value {
+        Value::Bulk(bytes) => [format!("${}\r\n", bytes.len()).as_bytes(), bytes, b"\r\n"].concat(),
+        Value::Null => b"_\r\n".into(),
+        _ => b"-neither a string nor null\r\n".into(),
+    }
+}
+
+fn array<'a>(elements: impl Iterator<Item = &'a Value<'a>>) -> Bytes {
+    array_of(&elements.map(encode).collect::<Vec<_>>())
+}
+
+/// An array of encoded elements.
+pub(super) fn array_of(elements: &[Bytes]) -> Bytes {
+    [format!("*{}\r\n", elements.len()).into_bytes(), elements.concat()].concat()
+}

@@ -1,0 +1,333 @@
+//! Follows the committed entries of one partition, and keeps each state of its model.
+//!
+//! Where writes may be lost, a later leader replaces committed entries. Then the model goes back to
+//! the last common entry, and follows the new ones.
+
+use std::collections::BTreeMap;
+use std::ops::Range;
+use std::rc::Rc;
+
+use driftless_core::engine::{part_of_batch, stamp_of};
+use driftless_core::placement::Partitioning;
+use driftless_core::store::Store;
+use driftless_core::{Index, PartitionId, ReplicaView, Role, Term};
+
+use super::request::{Fingerprint, Operation, Work};
+use super::state::{Site, State};
+use super::stored::{self, Witness};
+use super::texts::Texts;
+use super::versions::Versions;
+use crate::check::batch::{self, Streams};
+use crate::check::model::database::{Answer, Bytes, Dumps, Place};
+use crate::check::observe::Moment;
+use crate::generate::KEYSPACES;
+
+/// A committed entry, and all that follows from the log up to it.
+#[derive(Clone, Debug, Default)]
+struct Link {
+    term: Term,
+    state: State,
+    streams: Rc<Streams>,
+}
+
+/// A write that the model has carried out.
+#[derive(Debug)]
+pub(super) struct Applied {
+    pub(super) work: Work,
+    /// The time of the log.
+    pub(super) now: i64,
+    pub(super) is_unsure: bool,
+}
+
+/// The log of one partition.
+#[derive(Debug)]
+pub(super) struct Log {
+    id: PartitionId,
+    /// The partitions that it serves with. A new partition has none while it is filled.
+    partitioning: Option<Partitioning>,
+    /// By index.
+    links: Vec<Link>,
+    /// Each state, with the moment at which it was known to be committed.
+    pub(super) steps: Vec<(Moment, State)>,
+    /// The step and the answer of each time that a write took effect.
+    pub(super) answers: BTreeMap<Fingerprint, Vec<(usize, Answer)>>,
+    versions: Versions,
+    dumps: Rc<Dumps>,
+    /// The entries that leaders have not committed yet, by their terms as leaders. A leader may
+    /// drop an entry in the turn that commits it.
+    proposed: BTreeMap<(Term, u64), (Term, Vec<u8>)>,
+    /// The parts of a large batch, so far.
+    parts: Vec<u8>,
+    /// The number of steps when a replica was last compared with the model.
+    compared: usize,
+    /// Whether it evicted keys while it was filled.
+    has_evicted_early: bool,
+    /// Whether committed entries were replaced.
+    pub(super) has_lost_writes: bool,
+    /// Whether an entry was committed that the checker has not seen. Then it follows no more.
+    pub(super) is_lost: bool,
+}
+
+impl Log {
+    pub(super) fn new(id: PartitionId, partitioning: Option<Partitioning>) -> Self {
+        let is_unsure = partitioning.is_none();
+        let state = State { texts: Texts::EMPTY, is_unsure, ..State::default() };
+        Self {
+            id,
+            partitioning,
+            links: vec![Link { state: state.clone(), ..Link::default() }],
+            steps: Vec::from_iter((!is_unsure).then_some((Moment(0), state))),
+            answers: BTreeMap::new(),
+            versions: Versions::default(),
+            dumps: Rc::default(),
+            proposed: BTreeMap::new(),
+            parts: Vec::new(),
+            compared: 0,
+            has_evicted_early: false,
+            has_lost_writes: false,
+            is_lost: false,
+        }
+    }
+
+    pub(super) fn state(&self) -> &State {
+        &self.links[self.links.len() - 1].state
+    }
+
+    /// The steps that were the latest one at some moment from `since` on.
+    pub(super) fn steps_since(&self, since: Moment) -> Range<usize> {
+        self.steps.partition_point(|(at, _)| *at < since).saturating_sub(1)..self.steps.len()
+    }
+
+    /// The site of a command that is not in the log.
+    pub(super) fn site<'a>(&'a self, partitioning: &'a Partitioning) -> Site<'a> {
+        Site { partition: self.id, partitioning, witness: None, dumps: &self.dumps, version: None }
+    }
+
+    /// DUMP has returned a payload. If its key has had one value since the command was sent, then
+    /// RESTORE must bring that back.
+    pub(super) fn dumped(&mut self, since: Moment, place: &Place, payload: Bytes) {
+        let item = self.state().database.get(place).cloned().filter(|_| !self.is_lost);
+        let is_same = |(_, state): &(Moment, State)| {
+            !state.is_unsure && state.skew == 0 && state.database.get(place) == item.as_ref()
+        };
+        if let Some(item) =
+            item.as_ref().filter(|_| self.steps[self.steps_since(since)].iter().all(is_same))
+        {
+            Rc::make_mut(&mut self.dumps).insert(payload, item.value.clone());
+        }
+    }
+
+    /// A new partition begins to serve. It must have its share of the keys of the old ones.
+    pub(super) fn take_over(&mut self, at: Moment, partitioning: Partitioning, share: State) {
+        let State { now, skew, is_sealed, .. } = *self.state();
+        let is_unsure = share.is_unsure || self.has_evicted_early || self.has_lost_writes;
+        let mut state = State { now, skew, is_sealed, is_unsure, ..share };
+        state.database.expire(now);
+        self.partitioning = Some(partitioning);
+        self.replace_state(at, state);
+    }
+
+    fn replace_state(&mut self, at: Moment, state: State) {
+        self.versions.forget((self.links.len() as u64) << 16);
+        self.steps.push((at, state.clone()));
+        self.links.last_mut().expect("index 0 stays").state = state;
+    }
+
+    /// Carries out the entries that a replica has newly committed. Returns their writes.
+    pub(super) fn follow(&mut self, at: Moment, view: &ReplicaView<'_>) -> Vec<Applied> {
+        let (commit, mut applied) = (view.commit.min(view.last).0, Vec::new());
+        if self.is_lost {
+            return applied;
+        }
+        for index in (commit + 1..=view.last.0).rev().filter(|_| view.role == Role::Leader) {
+            let entry = view
+                .entry(Index(index))
+                .filter(|_| !self.proposed.contains_key(&(view.term, index)));
+            let Some((term, bytes)) = entry else { break };
+            self.proposed.insert((view.term, index), (term, bytes.to_vec()));
+        }
+        let latest = self.links[self.links.len() - 1].term;
+        match view.entry(Index(commit)) {
+            Some((term, _)) if term < latest => return applied,
+            Some((term, _)) if term > latest => self.go_back_to(at, view),
+            _ => {}
+        }
+        for index in self.links.len() as u64..=commit {
+            let proposed = self.proposed.remove(&(view.term, index));
+            let entry =
+                view.entry(Index(index)).or(proposed.as_ref().map(|(term, it)| (*term, &it[..])));
+            self.is_lost |= entry.is_none();
+            let Some((term, bytes)) = entry.filter(|_| !self.is_lost) else { break };
+            let has_just_applied = view.applied.0 == index && !view.within_entry && !view.corrupt;
+            applied.extend(self.append(at, term, bytes, has_just_applied.then(|| view.store())));
+        }
+        applied
+    }
+
+    /// Forgets the entries that a replica of a later term does not have.
+    fn go_back_to(&mut self, at: Moment, view: &ReplicaView<'_>) {
+        let differs = |index: &usize| match view.entry(Index(*index as u64)) {
+            Some((term, _)) => term != self.links[*index].term,
+            None => *index as u64 > view.last.0,
+        };
+        let lost = (1..self.links.len()).rev().take_while(differs).count();
+        if lost > 0 {
+            self.links.truncate(self.links.len() - lost);
+            // Its snapshot may be of entries that were lost earlier.
+            self.is_lost |= self.has_lost_writes && self.links.len() as u64 <= view.before.0 + 1;
+            self.has_lost_writes = true;
+            self.replace_state(at, self.state().clone());
+        }
+    }
+
+    fn append(
+        &mut self,
+        at: Moment,
+        term: Term,
+        entry: &[u8],
+        store: Option<&Store>,
+    ) -> Vec<Applied> {
+        let mut link = Link { term, ..self.links[self.links.len() - 1].clone() };
+        link.state.now = stamp_of(entry).expect("an entry has a stamp").wall().0.cast_signed();
+        let before = link.state.database.clone();
+        link.state.database.expire(link.state.now);
+        if before != link.state.database {
+            self.versions.expired([&before, &link.state.database]);
+            self.steps.push((at, link.state.clone()));
+        }
+        let part = part_of_batch(entry);
+        self.parts.extend_from_slice(part.map_or(&[], |(part, _)| part));
+        let parts =
+            if let Some((_, false)) = part { Vec::new() } else { std::mem::take(&mut self.parts) };
+        let body = if part.is_some() { &parts } else { batch::body_of(entry) };
+        let (mut operations, mut applied) = (Vec::new(), Vec::new());
+        let read = batch::each(body, |forwarded, operation, _| {
+            let is_fresh = forwarded.is_none() || Rc::make_mut(&mut link.streams).take(forwarded);
+            operations.push(if is_fresh {
+                Operation::decode(operation)
+            } else {
+                Ok(Operation::Other)
+            });
+        });
+        let operations = read.and(operations.into_iter().collect::<Result<Vec<_>, _>>());
+        let operations = operations.expect("a committed entry can be read");
+        let store = store.filter(|_| operations.iter().all(Operation::names_its_keys));
+        let witness = store.map(|store| Witness { store, batch: body });
+        for (version, operation) in ((self.links.len() as u64) << 16..).zip(operations) {
+            let work = self.carry_out(at, (version, witness), operation, &mut link.state);
+            let State { now, is_unsure, .. } = link.state;
+            applied.extend(work.map(|work| Applied { work, now, is_unsure }));
+        }
+        self.links.push(link);
+        applied
+    }
+
+    /// Returns the commands of the operation, if they took effect.
+    fn carry_out(
+        &mut self,
+        at: Moment,
+        (version, witness): (u64, Option<Witness<'_>>),
+        operation: Operation,
+        state: &mut State,
+    ) -> Option<Work> {
+        match operation {
+            Operation::Seal(is_sealed) => state.is_sealed = is_sealed,
+            Operation::Skew(skew) => state.skew = skew,
+            Operation::Other => return None,
+            _ if state.is_sealed => return None,
+            Operation::Evict(keys) => keys.iter().for_each(|key| self.evict(key, state)),
+            Operation::Write(work, watched) => {
+                let concerns_model = work.requests.iter().any(|it| {
+                    KEYSPACES.contains(&it.keyspace)
+                        || it.spec.keys.is_empty() && it.spec.name != "flushdb"
+                });
+                if let Some(partitioning) = self.partitioning.filter(|_| concerns_model) {
+                    let (partition, dumps, version) =
+                        (self.id, &Rc::clone(&self.dumps), Some(version));
+                    let site =
+                        Site { partition, partitioning: &partitioning, witness, dumps, version };
+                    let answer = self.write(&work, &watched, site, state);
+                    self.answers
+                        .entry(work.fingerprint())
+                        .or_default()
+                        .push((self.steps.len(), answer));
+                    self.steps.push((at, state.clone()));
+                }
+                return Some(work);
+            }
+        }
+        self.steps.extend(self.partitioning.map(|_| (at, state.clone())));
+        None
+    }
+
+    fn evict(&mut self, key: &(Place, u64), state: &mut State) {
+        self.has_evicted_early |= self.partitioning.is_none();
+        match self.versions.has(&state.database, key) {
+            Some(true) => state.database.put(key.0.clone(), None),
+            Some(false) => {}
+            None => state.is_unsure = true,
+        }
+    }
+
+    fn write(
+        &mut self,
+        work: &Work,
+        watched: &[(Place, u64)],
+        site: Site<'_>,
+        state: &mut State,
+    ) -> Answer {
+        let (before, mut is_known) = (state.database.clone(), true);
+        for key in watched {
+            match self.versions.has(&before, key) {
+                Some(false) if !state.is_unsure => return Answer::Null,
+                has => is_known &= has.is_some(),
+            }
+        }
+        state.is_unsure |= !is_known;
+        let (was_unsure, answer) = (state.is_unsure, state.run(work, site));
+        self.versions.wrote(site.version.unwrap_or(0), work, [&before, &state.database]);
+        if was_unsure { Answer::Any } else { answer }
+    }
+
+    /// Compares a replica with the model, once after each step or else if `insists`. A model that
+    /// is unsure takes the keys of the replica instead.
+    pub(super) fn compare(
+        &mut self,
+        at: Moment,
+        view: &ReplicaView<'_>,
+        insists: bool,
+    ) -> Result<(), String> {
+        let is_latest = view.applied.0 + 1 == self.links.len() as u64;
+        let is_due = insists || is_latest && self.compared < self.steps.len();
+        let link = self.links.get(view.applied.0 as usize).filter(|_| is_due && !self.is_lost);
+        let Some(Link { term, state, .. }) = link else { return Ok(()) };
+        let has_same_entry =
+            view.entry(view.applied).map_or(!self.has_lost_writes, |it| it.0 == *term);
+        if !has_same_entry || view.corrupt || view.within_entry || self.partitioning.is_none() {
+            return Ok(());
+        }
+        let (model, database) = (state.clone(), stored::database(view.store(), state.now));
+        if model.is_unsure && is_latest {
+            self.replace_state(at, State { database, is_unsure: false, ..model });
+        } else if !model.is_unsure && database != model.database {
+            let mut places = database.iter().chain(model.database.iter()).map(|(place, _)| place);
+            let place =
+                places.find(|it| database.get(it) != model.database.get(it)).expect("one differs");
+            let [has, right] =
+                [&database, &model.database].map(|it| it.get(place).map(ToString::to_string));
+            let [has, right] = [has, right].map(|shown| shown.unwrap_or("nothing".into()));
+            return Err(format!(
+                "partition {} at index {}: the key {} of keyspace {} holds {has}, \
+                 but should hold {right}",
+                self.id.0,
+                view.applied.0,
+                place.1.escape_ascii(),
+                place.0,
+            ));
+        }
+        if is_latest {
+            self.compared = self.steps.len();
+        }
+        Ok(())
+    }
+}

@@ -1,0 +1,335 @@
+//! **`AsModelled`**: each answer and the keys of each replica are those of
+//! [the model](crate::check::model::database).
+//!
+//! Schneider, *Implementing fault-tolerant services using the state machine approach* (1990),
+//! requires equal replicas. This checker requires right ones as well. The model carries out what
+//! each log commits. A write must get the answer that the model gave there, and a read that of some
+//! step while its client waited. A client's commands on a key take effect in order.
+//!
+//! It judges every client that has selected one of the [`KEYSPACES`], in a scenario too.
+//!
+//! Where the manual allows several effects and the log does not tell which, the model is *unsure*.
+//! It then allows any answer, until a replica has applied that entry, and takes over its keys.
+//!
+//! Finds: `CopyForgetsDeadline`, `MSetNxSetsSome`, `FlushMissesKeyspace`, `EvictedByName`.
+
+mod fits;
+mod judge;
+mod log;
+mod request;
+mod scans;
+mod session;
+mod state;
+mod stored;
+mod texts;
+mod versions;
+mod writes;
+
+use std::collections::BTreeMap;
+
+use driftless_core::command::spec::flag;
+use driftless_core::command::{Scope, Spec};
+use driftless_core::placement::Partitioning;
+use driftless_core::resp::{Value, decode};
+use driftless_core::{Engine, Key, Keyspace, NodeId, PartitionId, Span, WallTime};
+
+use crate::check::model::database::Answer;
+use crate::check::observe::Moment;
+use crate::generate::{Command, KEYSPACES, spec_of};
+use crate::rows::RowCounts;
+use fits::Way;
+use judge::{Floors, Judge};
+use log::Log;
+use request::{Request, Work};
+use scans::{Progress, Scans};
+use session::{Due, Session};
+use state::State;
+use texts::Texts;
+use writes::Writes;
+
+/// The name in violations.
+pub const NAME: &str = "AsModelled";
+
+/// The name of a checker, and what it has found.
+pub type Finding = (&'static str, String);
+
+/// The starts of errors which promise that nothing was done.
+const REFUSALS: [&str; 8] = [
+    "TRYAGAIN",
+    "CLUSTERDOWN",
+    "NOREPLICAS",
+    "LOADING",
+    "MOVED",
+    "OOM",
+    "ERR node ",
+    "ERR Script killed",
+];
+/// The starts of errors that promise nothing.
+const DOUBTS: [&str; 2] = ["PARTIAL", "UNKNOWN"];
+
+/// A command that waits for its answer.
+#[derive(Debug)]
+pub struct Sent {
+    spec: Option<&'static Spec>,
+    /// Its words, if the checker judges its client.
+    pub words: Option<Command>,
+    at: Moment,
+}
+
+/// How a client reads.
+#[derive(Clone, Copy, Debug, Default)]
+pub struct Reader {
+    /// The allowed staleness.
+    pub stale: Span,
+    /// Whether it uses cluster mode.
+    pub in_cluster_mode: bool,
+}
+
+/// The logs of all partitions with their models, and the clients.
+#[derive(Debug)]
+pub struct AsModelled {
+    /// The partitions so far, each set with the moment at which the next one took over.
+    partitionings: Vec<(Partitioning, Moment)>,
+    logs: BTreeMap<PartitionId, Log>,
+    sessions: BTreeMap<u32, Session>,
+    writes: Writes,
+    scans: Scans,
+}
+
+impl AsModelled {
+    /// A checker for a cluster that has not started.
+    pub fn new(partitioning: Partitioning) -> Self {
+        let log = |id| (id, Log::new(id, Some(partitioning)));
+        Self {
+            partitionings: vec![(partitioning, Moment(u64::MAX))],
+            logs: partitioning.each_partition().map(log).collect(),
+            sessions: BTreeMap::new(),
+            writes: Writes::default(),
+            scans: Scans::default(),
+        }
+    }
+
+    /// An engine has read its wall clock.
+    pub fn clock_shows(&mut self, at: Moment, node: NodeId, wall: WallTime) {
+        self.writes.unix_times.clock_shows(at, node, wall);
+    }
+
+    /// An engine has finished a turn, and its answers have not left yet. If `is_thorough`, all its
+    /// replicas are compared with the model.
+    pub fn after_turn(
+        &mut self,
+        at: Moment,
+        engine: &Engine,
+        is_thorough: bool,
+        rows: &mut RowCounts,
+    ) -> Result<(), Finding> {
+        self.follow_ring(at, *engine.ring().partitioning());
+        let all = engine.partitions().filter(|_| is_thorough);
+        for view in engine.finished().iter().copied().chain(all).filter_map(|id| engine.view(id)) {
+            let id = view.partition;
+            let log = self.logs.entry(id).or_insert_with(|| Log::new(id, None));
+            let applied = log.follow(at, &view);
+            self.writes.may_repeat |= log.has_lost_writes;
+            for applied in &applied {
+                applied.work.requests.iter().for_each(|request| rows.logged(request.spec));
+                if applied.work.requests.iter().any(|it| KEYSPACES.contains(&it.keyspace)) {
+                    rows.modelled += 1;
+                    rows.unsure += u64::from(applied.is_unsure);
+                }
+                self.writes.applied(at, applied)?;
+            }
+            log.compare(at, &view, is_thorough).map_err(|what| (NAME, what))?;
+        }
+        Ok(())
+    }
+
+    /// New partitions take the keys of the old ones.
+    fn follow_ring(&mut self, at: Moment, new: Partitioning) {
+        let (old, until) = self.partitionings.last_mut().expect("there is a first one");
+        if new.first() <= old.first() {
+            return;
+        }
+        let old = *old;
+        *until = at;
+        self.partitionings.push((new, Moment(u64::MAX)));
+        for id in new.each_partition() {
+            let mut share =
+                State { texts: self.logs[&old.first()].state().texts, ..State::default() };
+            for source in old.each_partition().map(|id| &self.logs[&id]) {
+                let State { database, texts, is_unsure, .. } = source.state();
+                share.is_unsure |= *is_unsure || source.is_lost || source.has_lost_writes;
+                share.texts = share.texts.common(*texts);
+                for (place, item) in database.iter() {
+                    if new.home_of(Key { keyspace: Keyspace(place.0), name: &place.1 }) == id {
+                        share.database.put(place.clone(), Some(item.clone()));
+                    }
+                }
+            }
+            self.logs.entry(id).or_insert_with(|| Log::new(id, None)).take_over(at, new, share);
+        }
+    }
+
+    /// A client sends a command.
+    pub fn sent(&mut self, at: Moment, client: u32, words: &[&[u8]]) -> Sent {
+        let spec = spec_of(words);
+        let is_modelled =
+            |word: &[u8]| KEYSPACES.iter().any(|it| it.to_string().as_bytes() == word);
+        if spec.is_some_and(|spec| spec.name == "select" && is_modelled(words[1])) {
+            self.sessions.entry(client).or_default();
+        }
+        let Some(session) = self.sessions.get_mut(&client) else {
+            return Sent { spec, words: None, at };
+        };
+        let words: Command = words.iter().map(|word| word.to_vec()).collect();
+        if let Some(spec) = spec {
+            session.waits += usize::from(spec.has(flag::BLOCKING));
+            self.writes
+                .sent(at, &Request { spec, keyspace: 0, words: words.clone(), envelope: None });
+        }
+        Sent { spec, words: Some(words), at }
+    }
+
+    /// A client has disconnected.
+    pub fn gone(&mut self, client: u32) {
+        self.writes.may_put_back |= self.sessions.remove(&client).is_some_and(|it| it.waits > 0);
+    }
+
+    /// The answer to a command leaves a node.
+    pub fn answered(
+        &mut self,
+        (at, client): (Moment, u32),
+        reader: Reader,
+        sent: &Sent,
+        answer: &[u8],
+        rows: &mut RowCounts,
+    ) -> Result<(), Finding> {
+        sent.spec.inspect(|spec| rows.answered(spec, answer));
+        let (Some(words), Some(session)) = (&sent.words, self.sessions.get_mut(&client)) else {
+            return Ok(());
+        };
+        session.waits -= usize::from(sent.spec.is_some_and(|spec| spec.has(flag::BLOCKING)));
+        let partitionings: Vec<_> = self.partitionings.iter().map(|it| it.0).collect();
+        let due = session.answered(words, answer, &partitionings, rows);
+        let wrong = |shown: String, right: String| {
+            let got =
+                decode(answer).ok().flatten().map(|(got, _)| fits::show(&got)).unwrap_or_default();
+            (NAME, format!("client {client} got {got} for {shown}, but should get {right}"))
+        };
+        match due {
+            // The clock of a node may run fast, but not twice as fast.
+            Due::Timeout(millis) if at < sent.at.plus_ms(millis / 2) => {
+                Err(wrong(request::show(words), "no answer before its timeout".into()))
+            }
+            Due::Nothing | Due::Timeout(_) => Ok(()),
+            Due::Wrong(right) => Err(wrong(request::show(words), right.to_string())),
+            Due::Refused(requests) => requests.iter().try_for_each(|it| self.writes.refused(it)),
+            Due::Answer(work, answer) => {
+                self.judge(client, reader, sent.at, &work, &answer).map_err(|right| {
+                    let commands: Vec<_> =
+                        work.requests.iter().map(|it| request::show(&it.words)).collect();
+                    wrong(
+                        format!(
+                            "{} in keyspace {}",
+                            commands.join("; "),
+                            work.requests[0].keyspace
+                        ),
+                        right,
+                    )
+                })
+            }
+        }
+    }
+
+    /// `Err` describes the right answer.
+    fn judge(
+        &mut self,
+        client: u32,
+        reader: Reader,
+        sent: Moment,
+        work: &Work,
+        answer: &[u8],
+    ) -> Result<(), String> {
+        let Ok(Some((got, _))) = decode(answer) else { return Err("RESP".into()) };
+        let (session, no_floors) =
+            (self.sessions.get_mut(&client).expect("it has asked"), Floors::default());
+        let alone = work.requests.first().filter(|_| !work.is_transaction);
+        let reads = |it: &Request| it.spec.has(flag::READONLY) || Texts::concern(it);
+        let is_stale = reader.stale > Span(0) && alone.is_some_and(reads);
+        let since = Moment(sent.0.saturating_sub(if is_stale { reader.stale.0 } else { 0 }));
+        let (logs, way, in_cluster_mode) =
+            (&self.logs, Way::Direct(session.proto), reader.in_cluster_mode);
+        let (mut right, mut explained) = (Vec::new(), None);
+        for (partitioning, _) in self.partitionings.iter().filter(|(_, until)| *until >= since) {
+            let floors = if is_stale { &no_floors } else { &session.floors };
+            match (Judge { logs, partitioning, floors, since, way, in_cluster_mode })
+                .explain(work, &got)
+            {
+                Ok(explanation) => explained = explained.or(Some(explanation)),
+                Err(answers) => right = answers,
+            }
+        }
+        let Some(explanation) = explained else { return Err(describe(right, &got, way)) };
+        if let Some(step) = explanation.filter(|_| !is_stale) {
+            session.floors.raise(work, step);
+        }
+        match (alone, &got) {
+            (Some(dump), Value::Bulk(payload)) if dump.spec.name == "dump" => {
+                let place = (dump.keyspace, dump.words[1].clone());
+                let homes = dump.homes(&self.partitionings[self.partitionings.len() - 1].0);
+                let log = homes.first().and_then(|home| self.logs.get_mut(home));
+                if let Some(log) = log.filter(|_| {
+                    self.partitionings.iter().all(|it| !(since..Moment(u64::MAX)).contains(&it.1))
+                }) {
+                    log.dumped(since, &place, payload.to_vec());
+                }
+                Ok(())
+            }
+            // In cluster mode, SCAN leaves out partitions.
+            (Some(scan), _) if scan.spec.scope == Scope::Scan && in_cluster_mode => Ok(()),
+            (Some(scan), _) if scan.spec.name.ends_with("scan") => {
+                self.follow_scan(scan, since, &got)
+            }
+            _ => Ok(()),
+        }
+    }
+
+    /// At its end, a scan must have returned each name that was there all the time.
+    fn follow_scan(
+        &mut self,
+        step: &Request,
+        since: Moment,
+        got: &Value<'_>,
+    ) -> Result<(), String> {
+        let Some(Progress { since, names }) = self.scans.step(step, since, got) else {
+            return Ok(());
+        };
+        let (logs, floors, way) = (&self.logs, &Floors::default(), Way::Script);
+        let partitionings = self.partitionings.iter().filter(|(_, until)| *until >= since);
+        let lasting = partitionings.map(|(partitioning, _)| {
+            Judge { logs, partitioning, floors, since, way, in_cluster_mode: false }
+                .lasting_names(step)
+        });
+        let lasting = lasting.reduce(|one, other| &one & &other).unwrap_or_default();
+        let missing = lasting.difference(&names).next();
+        missing.map_or(Ok(()), |name| Err(format!("{} before its scan ends", name.escape_ascii())))
+    }
+}
+
+/// The last few of the right answers. Of an array, it names the first element that differs.
+fn describe(mut right: Vec<Answer>, got: &Value<'_>, way: Way) -> String {
+    right.dedup();
+    if let (Some(Answer::Rows(rows, ..)), Value::Array(got)) = (right.last(), got)
+        && let [row] = &rows[..]
+        && let Some((at, (right, got))) =
+            row.iter().zip(got.clone()).enumerate().find(|(_, (right, got))| !way.fits(right, got))
+    {
+        return format!("{right} instead of {} as element {}", fits::show(&got), at + 1);
+    }
+    let shown: Vec<_> = right.iter().rev().take(3).map(ToString::to_string).collect();
+    if shown.is_empty() { "an answer that a log explains".into() } else { shown.join(" or ") }
+}
+
+fn is_error(answer: &[u8], starts: &[&str]) -> bool {
+    let text = answer.strip_prefix(b"-");
+    text.is_some_and(|text| starts.iter().any(|start| text.starts_with(start.as_bytes())))
+}

@@ -1,0 +1,219 @@
+//! Commands as clients send them, and as logs hold them.
+
+use core::time::Duration;
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::LazyLock;
+
+use driftless_core::bytes::{Malformed, Reader};
+use driftless_core::command::spec::flag::{BLOCKING, WRITE};
+use driftless_core::command::{self, Scope, Spec};
+use driftless_core::placement::Partitioning;
+use driftless_core::resp::{Args, ArgsBuffer};
+use driftless_core::{Keyspace, PartitionId};
+
+use crate::check::model::database::{Bytes, Place};
+use crate::generate::{Command, spec_of};
+
+/// The rows by the codes that stand for them in a log: the FNV-1a hashes of their names.
+static CODES: LazyLock<BTreeMap<u32, &'static Spec>> = LazyLock::new(|| {
+    let add = |code: u32, byte| (code ^ u32::from(byte)).wrapping_mul(0x0100_0193);
+    command::every().map(|spec| (spec.name.bytes().fold(0x811C_9DC5, add), spec)).collect()
+});
+
+/// A command with a known name and a right number of arguments.
+#[derive(Clone, Debug)]
+pub(super) struct Request {
+    pub(super) spec: &'static Spec,
+    pub(super) keyspace: u8,
+    pub(super) words: Command,
+    /// What the engine has added to a script in the log.
+    pub(super) envelope: Option<Bytes>,
+}
+
+/// A command without what may differ between its client and the log.
+pub(super) type Fingerprint = Command;
+
+impl Request {
+    pub(super) fn new(keyspace: u8, words: Command) -> Option<Self> {
+        Some(Self { spec: spec_of(&words)?, keyspace, words, envelope: None })
+    }
+
+    /// The arguments behind the name, and behind that of a subcommand.
+    pub(super) fn args(&self) -> &[Bytes] {
+        &self.words[1 + usize::from(self.spec.name.contains('|'))..]
+    }
+
+    pub(super) fn with_args<R>(&self, look: impl FnOnce(&Args<'_>) -> R) -> R {
+        let words: Vec<_> = self.words.iter().map(Vec::as_slice).collect();
+        look(&ArgsBuffer::default().compose(&mut Vec::new(), &words))
+    }
+
+    /// The partitions that it needs. Without keys, these are all.
+    pub(super) fn homes(&self, partitioning: &Partitioning) -> BTreeSet<PartitionId> {
+        if self.spec.keys.is_empty() {
+            return partitioning.each_partition().collect();
+        }
+        self.with_args(|args| {
+            let keys = command::keys_of(self.spec, args, Keyspace(self.keyspace));
+            keys.map(|key| partitioning.home_of(key)).collect()
+        })
+    }
+
+    /// Whether it is a SORT whose patterns may name keys of another partition.
+    pub(super) fn strays(&self, home: PartitionId, partitioning: &Partitioning) -> bool {
+        partitioning.whole(Keyspace(self.keyspace)).is_none()
+            && self.with_args(|args| command::strays(self.spec, args, home, partitioning).is_some())
+    }
+
+    /// The milliseconds for which it may wait, if it may.
+    pub(super) fn timeout(&self) -> Option<u64> {
+        let (word, unit) = match self.spec.name {
+            "xread" | "xreadgroup" => (
+                self.words.iter().skip_while(|word| !word.eq_ignore_ascii_case(b"BLOCK")).nth(1)?,
+                1,
+            ),
+            "blmpop" | "bzmpop" => (&self.words[1], 1_000),
+            _ => (self.words.last().filter(|_| self.spec.has(BLOCKING))?, 1_000),
+        };
+        let number = Duration::try_from_secs_f64(str::from_utf8(word).ok()?.parse().ok()?).ok()?;
+        Some(number.saturating_mul(unit).as_secs())
+    }
+
+    /// The position of its Unix time, and that time in milliseconds.
+    pub(super) fn unix_time(&self) -> Option<(usize, u64)> {
+        let is_unit = |word: &Bytes| word == b"EXAT" || word == b"PXAT";
+        let (at, in_seconds) = match self.spec.name {
+            "expireat" | "hexpireat" => (2, true),
+            "pexpireat" | "hpexpireat" | "restore" => (2, false),
+            _ => self
+                .words
+                .iter()
+                .rposition(is_unit)
+                .map(|at| (at + 1, self.words[at][0] == b'E'))?,
+        };
+        let number: u64 = str::from_utf8(self.words.get(at)?).ok()?.parse().ok()?;
+        Some((at, number.saturating_mul(if in_seconds { 1_000 } else { 1 })))
+    }
+
+    /// The leader turns a Unix time into milliseconds, and shifts it by whole tenths of a second.
+    pub(super) fn fingerprint(&self) -> Fingerprint {
+        let mut words = self.words.clone();
+        words[0] = self.spec.name.replace("pexpireat", "expireat").into();
+        if let Some((at, time)) = self.unix_time() {
+            words[at] = if time < 1 << 60 { time % 100 } else { 100 }.to_string().into();
+        }
+        words.iter_mut().filter(|word| *word == b"EXAT").for_each(|word| word[0] = b'P');
+        words
+    }
+
+    /// The same command as its client has sent it.
+    fn without_envelope(mut self) -> Self {
+        self.envelope = self.words.pop_if(|_| self.spec.runs_script());
+        self
+    }
+}
+
+/// One command, or those of a transaction.
+#[derive(Clone, Debug)]
+pub(super) struct Work {
+    pub(super) requests: Vec<Request>,
+    pub(super) is_transaction: bool,
+}
+
+impl Work {
+    /// Whether it goes through the log, unless its arguments are wrong.
+    pub(super) fn writes(&self) -> bool {
+        self.is_transaction || self.requests[0].spec.has(WRITE)
+    }
+
+    /// The keys that it names.
+    pub(super) fn places(&self) -> Vec<Place> {
+        let own = |it: &Request| -> Vec<Place> {
+            it.with_args(|args| {
+                let keys = command::keys_of(it.spec, args, Keyspace(it.keyspace));
+                keys.map(|key| (key.keyspace.0, key.name.to_vec())).collect()
+            })
+        };
+        self.requests.iter().flat_map(own).collect()
+    }
+
+    pub(super) fn of(request: Request) -> Self {
+        Self { requests: vec![request], is_transaction: false }
+    }
+
+    pub(super) fn fingerprint(&self) -> Fingerprint {
+        let own = |it: &Request| [vec![it.keyspace]].into_iter().chain(it.fingerprint());
+        self.requests.iter().flat_map(own).chain([vec![self.is_transaction.into()]]).collect()
+    }
+}
+
+/// An operation of a log.
+#[derive(Debug)]
+pub(super) enum Operation {
+    /// Commands, and the versions that watched keys must have.
+    Write(Work, Vec<(Place, u64)>),
+    Evict(Vec<(Place, u64)>),
+    Seal(bool),
+    /// The log is this many milliseconds ahead of Unix time.
+    Skew(i64),
+    /// It changes nothing that the model has.
+    Other,
+}
+
+impl Operation {
+    pub(super) fn decode(bytes: &[u8]) -> Result<Self, Malformed> {
+        let mut reader = Reader::new(bytes);
+        Ok(match reader.u8()? {
+            1 | 64..=95 => {
+                let (keyspace, spec) = (reader.u8()?, *CODES.get(&reader.u32()?).ok_or(Malformed)?);
+                let mut words = vec![Bytes::new()];
+                while !reader.is_empty() {
+                    words.push(reader.short()?.to_vec());
+                }
+                if spec.scope == Scope::Exec {
+                    return Self::transaction(&words[1..]).ok_or(Malformed);
+                }
+                let request = Request { spec, keyspace, words, envelope: None };
+                Self::Write(Work::of(request.without_envelope()), Vec::new())
+            }
+            3 => Self::Seal(reader.u64().and_then(|_epoch| reader.u8())? != 0),
+            5 => Self::Evict(crate::check::batch::evicted(bytes).ok_or(Malformed)?),
+            32 => Self::Skew(reader.u32().and_then(|_node| reader.u64())?.cast_signed()),
+            _ => Self::Other,
+        })
+    }
+
+    /// Whether it changes only keys whose names are among its bytes.
+    pub(super) fn names_its_keys(&self) -> bool {
+        let Self::Write(work, _) = self else { return true };
+        work.requests.iter().all(|it| !(it.spec.keys.is_empty() && it.spec.has(WRITE)))
+    }
+
+    /// The arguments of EXEC: the watched keys, and then each command behind a word with its
+    /// keyspace and length.
+    fn transaction(mut words: &[Bytes]) -> Option<Self> {
+        let (mut watched, mut requests) = (Vec::new(), Vec::new());
+        for _ in 0..Reader::new(words.split_off_first()?).u32().ok()? {
+            let (mut state, name) =
+                (Reader::new(words.split_off_first()?), words.split_off_first()?);
+            watched.push(((state.u8().ok()?, name.clone()), state.u64().ok()?));
+        }
+        while let Some(mut head) = words.split_off_first().map(|head| Reader::new(head)) {
+            let (keyspace, count) = (head.u8().ok()?, head.u32().ok()? as usize);
+            requests.push(
+                Request::new(keyspace, words.split_off(..count)?.to_vec())?.without_envelope(),
+            );
+        }
+        Some(Self::Write(Work { requests, is_transaction: true }, watched))
+    }
+}
+
+/// A command for people.
+pub(super) fn show(words: &[Bytes]) -> String {
+    let shown = |word: &Bytes| match word.len() {
+        0 => "\"\"".into(),
+        1..=48 => word.escape_ascii().to_string(),
+        bytes => format!("({bytes} bytes)"),
+    };
+    words.iter().map(shown).collect::<Vec<_>>().join(" ")
+}

@@ -1,0 +1,225 @@
+//! The state of a connection, as its answers show it: the keyspace, the protocol, the transaction.
+
+use std::collections::BTreeSet;
+
+use driftless_core::command::{Scope, may_join};
+use driftless_core::placement::Partitioning;
+use driftless_core::resp::{Proto, Value, decode};
+
+use super::fits::Way;
+use super::judge::{Floors, array_of};
+use super::request::{Request, Work};
+use super::texts::Texts;
+use super::{DOUBTS, REFUSALS, is_error};
+use crate::check::model::connection::Connection;
+use crate::check::model::database::{Answer, Bytes};
+use crate::generate::{Command, KEYSPACES};
+use crate::rows::RowCounts;
+
+/// What is left to check of an answer.
+#[derive(Debug)]
+pub(super) enum Due {
+    Nothing,
+    /// It is wrong, and this would be right.
+    Wrong(Answer),
+    /// The client must have waited for this many milliseconds.
+    Timeout(u64),
+    /// These commands must never take effect.
+    Refused(Vec<Request>),
+    /// A log must explain this answer to these commands.
+    Answer(Work, Bytes),
+}
+
+/// The commands since MULTI.
+#[derive(Debug, Default)]
+struct Transaction {
+    queued: Vec<Request>,
+    has_failed: bool,
+}
+
+#[derive(Debug)]
+pub(super) struct Session {
+    pub(super) proto: Proto,
+    pub(super) floors: Floors,
+    /// The number of its open commands that may wait for an element.
+    pub(super) waits: usize,
+    connection: Connection,
+    watched: Vec<Request>,
+    transaction: Option<Transaction>,
+}
+
+impl Default for Session {
+    fn default() -> Self {
+        let (floors, connection) = (Floors::default(), Connection::default());
+        Self {
+            proto: Proto::Resp2,
+            floors,
+            waits: 0,
+            connection,
+            watched: Vec::new(),
+            transaction: None,
+        }
+    }
+}
+
+impl Session {
+    /// `partitionings` are all that the cluster has had. A node may still go by an old one.
+    pub(super) fn answered(
+        &mut self,
+        words: &Command,
+        answer: &[u8],
+        partitionings: &[Partitioning],
+        rows: &mut RowCounts,
+    ) -> Due {
+        let request = Request::new(self.connection.keyspace, words.clone());
+        if let Some(transaction) = &mut self.transaction {
+            transaction.has_failed |=
+                answer.starts_with(b"-") && request.as_ref().is_none_or(|it| !ends_or_nests(it));
+        }
+        let Some(request) = request else { return self.expect(Answer::Error("ERR"), answer) };
+        if request.spec.name == "watch" && self.transaction.is_none() {
+            // A WATCH that fails may still end its transaction, if a resharding meets it.
+            self.watched.push(request.clone());
+        }
+        let is_queued = self.transaction.is_some() && !ends_or_nests(&request);
+        match request.spec.name {
+            "exec" if self.transaction.is_some() => self.executed(answer, partitionings, rows),
+            // A script may find that out in the log.
+            _ if request.spec.runs_script() && is_error(answer, &["OOM"]) => Due::Nothing,
+            _ if is_error(answer, &REFUSALS)
+                || self.is_misplaced(&request, answer, partitionings) =>
+            {
+                Due::Refused(vec![request])
+            }
+            _ if is_error(answer, &DOUBTS) => Due::Nothing,
+            _ if is_queued => {
+                let may_be_queued = may_join(request.spec) || request.spec.name == "echo";
+                self.transaction.get_or_insert_default().queued.push(request);
+                self.expect(
+                    if may_be_queued { Answer::Status("QUEUED") } else { Answer::Any },
+                    answer,
+                )
+            }
+            "multi" | "watch" if self.transaction.is_some() => {
+                self.expect(Answer::Error("ERR"), answer)
+            }
+            "exec" if is_error(answer, &["EXECABORT"]) => Due::Nothing,
+            "exec" | "discard" if self.transaction.is_none() => {
+                self.expect(Answer::Error("ERR"), answer)
+            }
+            name @ ("multi" | "watch" | "unwatch" | "discard") => {
+                match name {
+                    "multi" => self.transaction = Some(Transaction::default()),
+                    "watch" => {}
+                    _ => (self.transaction, self.watched) = (None, Vec::new()),
+                }
+                self.expect(Answer::OK, answer)
+            }
+            _ => self.outside_of_transaction(request, answer),
+        }
+    }
+
+    fn outside_of_transaction(&mut self, request: Request, answer: &[u8]) -> Due {
+        let Request { spec, keyspace, .. } = request;
+        if !may_join(spec) && !Texts::concern(&request) || spec.name == "config|setshared" {
+            let right = self.connection.run(spec.name, request.args());
+            self.proto = if self.connection.speaks_resp3 { Proto::Resp3 } else { Proto::Resp2 };
+            return self.expect(right, answer);
+        }
+        // A client may reach its timeout without any word from a leader.
+        if let (Some(millis), Ok(Some((Value::Null, _)))) = (request.timeout(), decode(answer)) {
+            return Due::Timeout(millis);
+        }
+        // The log does not show the limits of a script that ran as a read.
+        let has = |text: &[u8]| answer.windows(text.len()).any(|part| part == text);
+        let is_limited =
+            spec.runs_script() && (has(b"\n-OOM ") || has(b"-ERR the script took more than"));
+        if is_limited || !KEYSPACES.contains(&keyspace) {
+            return Due::Nothing;
+        }
+        Due::Answer(Work::of(request), answer.to_vec())
+    }
+
+    /// Whether the answer rightly says that the keys lie in several partitions.
+    fn is_misplaced(
+        &self,
+        request: &Request,
+        answer: &[u8],
+        partitionings: &[Partitioning],
+    ) -> bool {
+        let is_joined = self.transaction.is_some() || request.spec.name == "watch";
+        let queued =
+            self.transaction.iter().flat_map(|it| &it.queued).filter(|it| may_join(it.spec));
+        let earlier: Vec<_> = queued.chain(&self.watched).filter(|_| is_joined).collect();
+        let is_atomic = is_joined
+            || matches!(request.spec.scope, Scope::Read | Scope::Write)
+            || request.spec.name == "swapdb";
+        answer.starts_with(b"-")
+            && partitionings.iter().any(|partitioning| {
+                let homes = earlier.iter().chain([&request]).flat_map(|it| it.homes(partitioning));
+                let homes: BTreeSet<_> = homes.collect();
+                let names_none = is_joined
+                    && request.homes(partitioning).is_empty()
+                    && partitioning.partitions() > 1;
+                is_error(answer, &["CROSSSLOT"]) && is_atomic && (homes.len() > 1 || names_none)
+                    || is_error(answer, &["ERR BY option", "ERR GET option"])
+                        && homes.iter().any(|home| request.strays(*home, partitioning))
+            })
+    }
+
+    fn executed(
+        &mut self,
+        answer: &[u8],
+        partitionings: &[Partitioning],
+        rows: &mut RowCounts,
+    ) -> Due {
+        let Transaction { queued, has_failed } = self.transaction.take().unwrap_or_default();
+        // A resharding ends transactions whose keys it moves apart, and changes watched keys.
+        let (has_resharded, watches) =
+            (partitionings.len() > 1, !std::mem::take(&mut self.watched).is_empty());
+        let is_aborted = is_error(answer, &["EXECABORT"]) && (has_failed || has_resharded);
+        let reason = answer.strip_prefix(b"-EXECABORT Transaction discarded because of: ");
+        let error = reason.map_or(answer.to_vec(), |reason| [b"-", reason].concat());
+        if is_aborted || is_error(&error, &REFUSALS) {
+            return Due::Refused(queued);
+        }
+        let requests: Vec<_> = queued.iter().filter(|it| may_join(it.spec)).cloned().collect();
+        let is_modelled = requests.iter().any(|it| KEYSPACES.contains(&it.keyspace));
+        let work = Work { requests, is_transaction: true };
+        let mut answers = match decode(answer) {
+            _ if has_failed => return Due::Wrong(Answer::Error("EXECABORT")),
+            Ok(Some((Value::Array(answers), _))) if answers.len() == queued.len() => answers,
+            Ok(Some((Value::Null, _))) if watches && (has_resharded || !is_modelled) => {
+                return Due::Nothing;
+            }
+            _ if !is_modelled => {
+                return Due::Wrong(Answer::array(queued.iter().map(|_| Answer::Any)));
+            }
+            _ => return Due::Answer(work, answer.to_vec()),
+        };
+        let mut of_keys = Vec::new();
+        for request in queued {
+            let answer = answers.next_encoded().unwrap_or_default();
+            rows.answered(request.spec, answer);
+            if may_join(request.spec) {
+                of_keys.push(answer.to_vec());
+            } else if let wrong @ Due::Wrong(_) = self.outside_of_transaction(request, answer) {
+                return wrong;
+            }
+        }
+        if is_modelled { Due::Answer(work, array_of(&of_keys)) } else { Due::Nothing }
+    }
+
+    fn expect(&self, right: Answer, answer: &[u8]) -> Due {
+        let fits = decode(answer)
+            .ok()
+            .flatten()
+            .is_some_and(|(got, _)| Way::Direct(self.proto).fits(&right, &got));
+        if fits { Due::Nothing } else { Due::Wrong(right) }
+    }
+}
+
+/// Whether a command runs at once within a transaction.
+fn ends_or_nests(request: &Request) -> bool {
+    ["exec", "discard", "multi", "watch", "reset", "quit"].contains(&request.spec.name)
+}

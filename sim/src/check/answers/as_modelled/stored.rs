@@ -1,0 +1,99 @@
+//! Looks into the store of a replica, and shows its keys in the terms of the model.
+
+use std::collections::BTreeSet;
+use std::rc::Rc;
+
+use driftless_core::store::{self, Content, Kind, Store, StreamId, score_of};
+use driftless_core::{Key, Keyspace, WallTime};
+
+use crate::check::model::database::{
+    Bytes, Consumer, ConsumerGroup, Database, Field, Id, Item, Pending, Stream, Value,
+};
+use crate::generate::KEYSPACES;
+
+/// The keys in the keyspaces of the model that have not ended by `now`.
+pub(super) fn database(store: &Store, now: i64) -> Database {
+    let mut database = Database::default();
+    for keyspace in KEYSPACES {
+        store.scan(Keyspace(keyspace), 0, usize::MAX, &mut |name, stored| {
+            let item = Item { value: value(stored.content), deadline: stored.expires_at.map(time) };
+            database.put((keyspace, name.to_vec()), Some(Rc::new(item)));
+        });
+    }
+    database.expire(now);
+    database
+}
+
+/// A replica that has just applied an entry. It shows what SPOP has chosen there.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct Witness<'a> {
+    pub(super) store: &'a Store,
+    /// The operations of the entry.
+    pub(super) batch: &'a [u8],
+}
+
+impl Witness<'_> {
+    /// The members of a set, unless several commands of the entry name it.
+    pub(super) fn members(self, keyspace: u8, name: &[u8]) -> Option<BTreeSet<Bytes>> {
+        let mentions = self.batch.windows(name.len().max(1)).filter(|bytes| *bytes == name).count();
+        let stored = self.store.get(Key { keyspace: Keyspace(keyspace), name });
+        (mentions == 1).then(|| match stored.map(|stored| value(stored.content)) {
+            Some(Value::Set(members)) => members,
+            _ => BTreeSet::new(),
+        })
+    }
+}
+
+fn time(time: WallTime) -> i64 {
+    time.0.cast_signed()
+}
+
+fn id(id: StreamId) -> Id {
+    (id.millis, id.sequence)
+}
+
+fn value(content: Content<'_>) -> Value {
+    let items = match content {
+        Content::Text(text) => return Value::String(text.to_vec()),
+        Content::Items(items) => items,
+    };
+    let field = |it: store::Field<'_>| {
+        (it.name.to_vec(), Field { value: it.value.to_vec(), deadline: it.expires_at.map(time) })
+    };
+    let member = |(score, name): (store::Score, &[u8])| (name.to_vec(), score.number());
+    match items.kind() {
+        Kind::List | Kind::String => Value::List(items.iter().map(<[u8]>::to_vec).collect()),
+        Kind::Set => Value::Set(items.iter().map(<[u8]>::to_vec).collect()),
+        Kind::Hash => Value::Hash(items.iter().map(store::Field::of).map(field).collect()),
+        Kind::SortedSet => Value::SortedSet(items.iter().map(score_of).map(member).collect()),
+        Kind::Stream => Value::Stream(stream(store::Stream::of(items))),
+    }
+}
+
+fn stream(stream: store::Stream<'_>) -> Stream {
+    let entries = stream.entries(0..usize::MAX);
+    let entries =
+        entries.map(|it| (id(it.id), it.pairs().flatten().map(store::Word::to_vec).collect()));
+    let groups = stream.groups().map(|(name, group)| {
+        let consumers = stream.consumers(group).map(|(name, it)| {
+            (name.to_vec(), Consumer { seen: time(it.seen_at), active: it.active_at.map(time) })
+        });
+        let pending = stream.pending(group, StreamId::MIN, StreamId::MAX).map(|it| {
+            let (owner, since) = (stream.owner(group, it).to_vec(), time(it.delivered_at));
+            (id(it.id), Pending { owner, since, deliveries: it.deliveries })
+        });
+        let (consumers, pending) = (consumers.collect(), pending.collect());
+        (
+            name.to_vec(),
+            ConsumerGroup { last: id(group.last_id), read: group.entries_read, consumers, pending },
+        )
+    });
+    let head = stream.head();
+    Stream {
+        entries: entries.collect(),
+        last: id(head.last_id),
+        deleted: id(head.max_deleted_id),
+        added: head.entries_added,
+        groups: groups.collect(),
+    }
+}

@@ -1,0 +1,117 @@
+//! The model of SCRIPT and FUNCTION. It knows only the script and the library of the generator.
+
+use super::request::Request;
+use crate::check::model::database::{Answer, Order, Shape};
+use crate::generate::script::{self, LIBRARY, READER};
+
+/// Whether a partition has each text; `None` if that is not known.
+#[derive(Clone, Copy, Debug, Default)]
+pub(super) struct Texts {
+    pub(super) script: Option<bool>,
+    pub(super) library: Option<bool>,
+}
+
+impl Texts {
+    pub(super) const EMPTY: Self = Self { script: Some(false), library: Some(false) };
+
+    /// Whether a command is a subcommand of SCRIPT or FUNCTION that the partitions answer.
+    pub(super) fn concern(request: &Request) -> bool {
+        let parts = request.spec.name.split_once('|');
+        matches!(parts, Some(("script" | "function", name)) if !["help", "kill"].contains(&name))
+    }
+
+    /// What two partitions agree on.
+    pub(super) fn common(self, other: Self) -> Self {
+        Self {
+            script: self.script.filter(|_| self.script == other.script),
+            library: self.library.filter(|_| self.library == other.library),
+        }
+    }
+
+    pub(super) fn run(&mut self, request: &Request) -> Answer {
+        let has = |text: &str| request.args().iter().any(|word| word == text.as_bytes());
+        match request.spec.name {
+            "script|load" | "script|cache" if has(script::text()) => {
+                self.script = Some(true);
+                Answer::bulk(script::sha())
+            }
+            "script|flush" => {
+                self.script = Some(false);
+                Answer::OK
+            }
+            "script|exists" => Answer::array(request.args().iter().map(|sha| match self.script {
+                Some(has) if *sha == script::sha().as_bytes() => Answer::Integer(has.into()),
+                _ => Answer::Between(0, (sha.len() == 40).into()),
+            })),
+            "function|flush" => {
+                self.library = Some(false);
+                Answer::OK
+            }
+            "function|load" if has(&script::library()) => {
+                self.add(has("REPLACE"), Answer::bulk(LIBRARY))
+            }
+            "function|restore" if request.args()[0] == script::library_payload() => {
+                self.add(has("REPLACE") || has("FLUSH"), Answer::OK)
+            }
+            "function|load" | "function|restore" => {
+                self.library = None;
+                Answer::Any
+            }
+            "function|delete" if has(LIBRARY) => match self.library.replace(false) {
+                Some(had) => {
+                    if had {
+                        Answer::OK
+                    } else {
+                        Answer::Error("ERR Library not found")
+                    }
+                }
+                None => Answer::Any,
+            },
+            "function|list" if let Some(exists) = self.library => {
+                Answer::array((exists && !has("none")).then(|| described(has("WITHCODE"))))
+            }
+            "function|stats" if let Some(exists) = self.library => {
+                let count = i64::from(exists);
+                let counts = [("libraries_count", count), ("functions_count", 2 * count)];
+                let counts =
+                    Answer::map(counts.map(|(name, count)| (name, Answer::Integer(count))));
+                Answer::map([
+                    ("running_script", Answer::Null),
+                    ("engines", Answer::map([("LUA", counts)])),
+                ])
+            }
+            _ => Answer::Any,
+        }
+    }
+
+    fn add(&mut self, replaces: bool, answer: Answer) -> Answer {
+        match self.library.replace(true) {
+            Some(true) if !replaces => Answer::Error("ERR Library 'model' already exists"),
+            None if !replaces => Answer::Any,
+            _ => answer,
+        }
+    }
+}
+
+/// The library in the answer of FUNCTION LIST.
+fn described(with_code: bool) -> Answer {
+    let functions =
+        [(LIBRARY, None), (READER, Some(Answer::Status("no-writes")))].map(|(name, flag)| {
+            let flags = Answer::Rows(vec![Vec::from_iter(flag)], Order::Fixed, Shape::Set);
+            vec![Answer::map([
+                ("name", Answer::bulk(name)),
+                ("description", Answer::Null),
+                ("flags", flags),
+            ])]
+        });
+    let fields = [
+        ("library_name", Answer::bulk(LIBRARY)),
+        ("engine", Answer::bulk("LUA")),
+        ("functions", Answer::unordered(functions.into(), Shape::Array)),
+    ];
+    Answer::map(
+        fields
+            .into_iter()
+            .chain(with_code.then(|| ("library_code", Answer::bulk(script::library())))),
+    )
+}

@@ -1,0 +1,461 @@
+//! The consumer groups of streams, and XINFO.
+
+use super::args::{Args, NO_KEY, Parsed, SYNTAX, require};
+use super::streams::{FIRST, LAST, Reading, bound, bounds, id, served, shown};
+use super::{
+    Answer, Bytes, Clock, Commands, Consumer, ConsumerGroup, Id, Keys, Outcome, Pending, Stream,
+};
+
+pub(super) const COMMANDS: Commands = &[
+    ("xack", acknowledge),
+    ("xautoclaim", claim_next),
+    ("xclaim", claim),
+    ("xgroup|create", create),
+    ("xgroup|createconsumer", create_consumer),
+    ("xgroup|delconsumer", delete_consumer),
+    ("xgroup|destroy", destroy),
+    ("xgroup|setid", set_id),
+    ("xinfo|consumers", describe_consumers),
+    ("xinfo|groups", describe_groups),
+    ("xinfo|stream", describe_stream),
+    ("xpending", pending),
+    ("xreadgroup", read),
+];
+
+const NO_GROUP: &str = "NOGROUP No such";
+const NEEDS_KEY: &str = "ERR The XGROUP subcommand requires the key to exist";
+
+/// A group, taken out of its stream.
+struct Opened<'a> {
+    key: &'a [u8],
+    name: &'a [u8],
+    stream: Stream,
+    group: ConsumerGroup,
+}
+
+impl<'a> Opened<'a> {
+    /// `no_key` is the error for a missing stream.
+    fn new([key, name]: [&'a [u8]; 2], keys: &Keys<'_>, no_key: &'static str) -> Parsed<Self> {
+        let mut stream = keys.find::<Stream>(key)?.ok_or(no_key)?;
+        let group = stream.groups.remove(name).ok_or(NO_GROUP)?;
+        Ok(Self { key, name, stream, group })
+    }
+
+    fn close(mut self, keys: &mut Keys<'_>) {
+        self.stream.groups.insert(self.name.to_vec(), self.group);
+        keys.update(self.key, self.stream);
+    }
+}
+
+impl ConsumerGroup {
+    /// A consumer asks for entries.
+    fn see(&mut self, consumer: &[u8], now: i64) -> &mut Consumer {
+        let consumer = self.consumers.entry(consumer.to_vec()).or_default();
+        consumer.seen = now;
+        consumer
+    }
+
+    fn pending_of(&self, consumer: Option<&[u8]>) -> impl Iterator<Item = (&Id, &Pending)> {
+        self.pending.iter().filter(move |(_, it)| consumer.is_none_or(|name| it.owner == name))
+    }
+}
+
+impl Stream {
+    fn first(&self) -> Id {
+        self.entries.keys().next().copied().unwrap_or(FIRST)
+    }
+
+    /// Whether XDEL has left a gap at or behind an id.
+    fn has_gap_from(&self, id: Id) -> bool {
+        !self.entries.is_empty() && self.deleted != FIRST && id <= self.deleted
+    }
+
+    /// The number of entries that were ever added up to an id, where Redis can tell it.
+    fn added_up_to(&self, id: Id) -> Option<u64> {
+        let trimmed = self.added.saturating_sub(self.entries.len() as u64);
+        match id {
+            _ if self.added == 0 || self.entries.is_empty() && id <= self.last => Some(self.added),
+            _ if id != FIRST && id < self.deleted || id > self.last => None,
+            _ if id == self.last => Some(self.added),
+            _ if self.deleted >= self.first() || id > self.first() => None,
+            _ => Some(trimmed + u64::from(id == self.first())),
+        }
+    }
+
+    /// How far a group is, as XINFO shows it.
+    fn progress(&self, group: &ConsumerGroup) -> [(&'static str, Answer); 3] {
+        let read = group.read.filter(|_| !self.has_gap_from(group.last));
+        let lag = if self.added == 0 || self.entries.is_empty() {
+            Some(0)
+        } else if group.last.max(self.deleted) < self.first() {
+            Some(self.entries.len() as u64)
+        } else {
+            read.or_else(|| self.added_up_to(group.last)).map(|read| self.added.wrapping_sub(read))
+        };
+        let known = |count: Option<u64>| count.map_or(Answer::Null, number);
+        [
+            ("last-delivered-id", shown(group.last)),
+            ("entries-read", known(group.read)),
+            ("lag", known(lag)),
+        ]
+    }
+}
+
+fn number(count: u64) -> Answer {
+    Answer::Integer(count.cast_signed())
+}
+
+/// The options of CREATE and SETID: whether to make the stream, and the count of read entries.
+fn options(mut args: Args<'_>, creates: bool) -> Parsed<(bool, Option<u64>)> {
+    let (mut makes, mut read) = (false, -1);
+    while let Some(option) = args.option() {
+        match option.as_str() {
+            "MKSTREAM" if creates => makes = true,
+            "ENTRIESREAD" if !args.is_empty() => read = args.integer()?,
+            _ => return Err("ERR unknown subcommand or wrong number of arguments"),
+        }
+        require(read >= -1, "ERR value for ENTRIESREAD must be positive or -1")?;
+    }
+    Ok((makes, read.try_into().ok()))
+}
+
+fn create(mut args: Args<'_>, keys: &mut Keys<'_>) -> Outcome {
+    let (key, name, last) = (args.word()?, args.word()?, args.word()?);
+    let ((makes, read), mut stream) = (options(args, true)?, keys.get::<Stream>(key)?);
+    require(makes || keys.has(key), NEEDS_KEY)?;
+    require(args.len() <= 3, "ERR unknown subcommand or wrong number of arguments")?;
+    let last = if last == b"$" { stream.last } else { id(last)? };
+    let group = ConsumerGroup {
+        last,
+        read: read.map(|read| read.min(stream.added)),
+        ..ConsumerGroup::default()
+    };
+    require(stream.groups.insert(name.to_vec(), group).is_none(), "BUSYGROUP")?;
+    keys.update(key, stream);
+    Ok(Answer::OK)
+}
+
+fn set_id(mut args: Args<'_>, keys: &mut Keys<'_>) -> Outcome {
+    let (names, last) = ([args.word()?, args.word()?], args.word()?);
+    let ((_, read), mut it) = (options(args, false)?, Opened::new(names, keys, NEEDS_KEY)?);
+    it.group.last = match last {
+        b"$" => it.stream.last,
+        b"-" | b"+" => bound(last, true)?,
+        _ => id(last)?,
+    };
+    it.group.read = read.map(|read| read.min(it.stream.added));
+    it.close(keys);
+    Ok(Answer::OK)
+}
+
+fn destroy(mut args: Args<'_>, keys: &mut Keys<'_>) -> Outcome {
+    let key = args.word()?;
+    let mut stream = keys.find::<Stream>(key)?.ok_or(NEEDS_KEY)?;
+    let existed = stream.groups.remove(args.word()?).is_some();
+    keys.update(key, stream);
+    Ok(Answer::flag(existed))
+}
+
+fn create_consumer(mut args: Args<'_>, keys: &mut Keys<'_>) -> Outcome {
+    let (mut it, name) =
+        (Opened::new([args.word()?, args.word()?], keys, NEEDS_KEY)?, args.word()?);
+    let is_new = !it.group.consumers.contains_key(name);
+    if is_new {
+        it.group.see(name, keys.clock.now);
+    }
+    it.close(keys);
+    Ok(Answer::flag(is_new))
+}
+
+fn delete_consumer(mut args: Args<'_>, keys: &mut Keys<'_>) -> Outcome {
+    let (mut it, name) =
+        (Opened::new([args.word()?, args.word()?], keys, NEEDS_KEY)?, args.word()?);
+    let count = it.group.pending_of(Some(name)).count();
+    it.group.consumers.remove(name);
+    it.group.pending.retain(|_, pending| pending.owner != name);
+    it.close(keys);
+    Ok(Answer::count(count))
+}
+
+fn read(args: Args<'_>, keys: &mut Keys<'_>) -> Outcome {
+    let (reading, now) = (Reading::parse(args, true)?, keys.clock.now);
+    let (group, consumer) = (&reading.reader[0], &reading.reader[1]);
+    let (mut wanted, mut rows) = (Vec::new(), Vec::new());
+    for &(key, after) in &reading.streams {
+        Opened::new([key, group], keys, NO_GROUP)?;
+        wanted.push((key, if after == b">" { LAST } else { id(after).map_err(|_| "ERR")? }));
+    }
+    for (key, after) in wanted {
+        let mut it = Opened::new([key, group], keys, NO_GROUP)?;
+        it.group.see(consumer, now);
+        let ids = if after == LAST {
+            deliver(&mut it, &reading, now)
+        } else {
+            let own = it.group.pending_of(Some(consumer)).map(|(id, _)| *id);
+            own.filter(|id| *id > after).take(reading.count).collect::<Vec<_>>()
+        };
+        for (id, pending) in it.group.pending.iter_mut().filter(|_| after != LAST) {
+            if ids.contains(id) && it.stream.entries.contains_key(id) {
+                (pending.since, pending.deliveries) = (now, pending.deliveries + 1);
+            }
+        }
+        if after != LAST || !ids.is_empty() {
+            rows.push(vec![Answer::bulk(key), it.stream.listed(ids)]);
+        }
+        it.close(keys);
+    }
+    Ok(served(rows))
+}
+
+/// Gives a consumer the entries that its group has not read.
+fn deliver(
+    Opened { stream, group, .. }: &mut Opened<'_>,
+    reading: &Reading<'_>,
+    now: i64,
+) -> Vec<Id> {
+    let (ids, owner) = (stream.ids_after(group.last, reading.count), &reading.reader[1]);
+    for &id in &ids {
+        let follows = group.last >= stream.first() && !stream.has_gap_from(group.last);
+        let read = group.read.filter(|_| follows).map(|read| read + 1);
+        (group.last, group.read) = (id, read.or_else(|| stream.added_up_to(id)));
+        if reading.needs_ack {
+            group.pending.insert(id, Pending { owner: owner.clone(), since: now, deliveries: 1 });
+            group.see(owner, now).active = Some(now);
+        }
+    }
+    ids
+}
+
+fn acknowledge(mut args: Args<'_>, keys: &mut Keys<'_>) -> Outcome {
+    let mut it = match Opened::new([args.word()?, args.word()?], keys, NO_GROUP) {
+        Err(NO_GROUP) => return Ok(Answer::Integer(0)),
+        opened => opened?,
+    };
+    let ids = args.rest().iter().map(|text| id(text)).collect::<Parsed<Vec<_>>>()?;
+    let count = ids.iter().filter_map(|id| it.group.pending.remove(id)).count();
+    it.close(keys);
+    Ok(Answer::count(count))
+}
+
+fn pending(mut args: Args<'_>, keys: &mut Keys<'_>) -> Outcome {
+    let names = [args.word()?, args.word()?];
+    if args.is_empty() {
+        return Ok(summary(&Opened::new(names, keys, NO_GROUP)?.group));
+    }
+    require((3..=6).contains(&args.len()), SYNTAX)?;
+    let idle = if args.take("IDLE") { args.integer()? } else { 0 };
+    let (ends, count) = (args.words(2)?, args.integer()?.try_into().unwrap_or(0));
+    let (range, clock) = (bounds(&ends[0], &ends[1])?, keys.clock);
+    let group = Opened::new(names, keys, NO_GROUP)?.group;
+    if idle > 0 && !clock.is_exact {
+        return Ok(Answer::Any);
+    }
+    let all = group.pending_of(args.word().ok());
+    let listed = all.filter(|(id, it)| range.contains(id) && clock.now - it.since >= idle);
+    Ok(Answer::array(listed.take(count).map(|(id, it)| {
+        Answer::array([
+            shown(*id),
+            Answer::bulk(&it.owner),
+            clock.since(it.since),
+            number(it.deliveries),
+        ])
+    })))
+}
+
+fn summary(group: &ConsumerGroup) -> Answer {
+    let ids = || group.pending.keys().copied().map(shown);
+    let Some((first, last)) = ids().next().zip(ids().next_back()) else {
+        return Answer::array([Answer::Integer(0), Answer::Null, Answer::Null, Answer::Null]);
+    };
+    let counts = group.consumers.keys().map(|name| (name, group.pending_of(Some(name)).count()));
+    let owners = counts.filter(|(_, count)| *count > 0);
+    let owners =
+        owners.map(|(name, count)| Answer::strings([name.clone(), count.to_string().into()]));
+    Answer::array([Answer::count(group.pending.len()), first, last, Answer::array(owners)])
+}
+
+/// How XCLAIM and XAUTOCLAIM take entries.
+#[derive(Default)]
+struct Claim {
+    owner: Bytes,
+    idle: i64,
+    now: i64,
+    since: Option<i64>,
+    deliveries: Option<u64>,
+    is_forced: bool,
+    just_ids: bool,
+}
+
+impl Claim {
+    fn parse(args: &mut Args<'_>, now: i64) -> Parsed<Self> {
+        let (owner, idle) =
+            (args.word()?.to_vec(), args.integer().map_err(|_| "ERR Invalid min-idle")?);
+        Ok(Self { owner, idle, now, ..Self::default() })
+    }
+
+    /// Takes an entry if it is due, and returns it. One that is gone stops being pending.
+    fn take(&self, id: Id, Opened { stream, group, .. }: &mut Opened<'_>) -> Option<Answer> {
+        if !stream.entries.contains_key(&id) {
+            return group.pending.remove(&id).and(None);
+        }
+        let before = match group.pending.get(&id) {
+            Some(pending) => {
+                (self.now - pending.since >= self.idle).then_some(pending.deliveries)?
+            }
+            None => self.is_forced.then_some(1)?,
+        };
+        let deliveries = self.deliveries.unwrap_or(before + u64::from(!self.just_ids));
+        let since = self.since.filter(|since| (0..self.now).contains(since)).unwrap_or(self.now);
+        group.pending.insert(id, Pending { owner: self.owner.clone(), since, deliveries });
+        group.see(&self.owner, self.now).active = Some(self.now);
+        Some(if self.just_ids { shown(id) } else { stream.entry(id) })
+    }
+}
+
+fn claim(mut args: Args<'_>, keys: &mut Keys<'_>) -> Outcome {
+    let (mut it, clock) = (Opened::new([args.word()?, args.word()?], keys, NO_GROUP)?, keys.clock);
+    let mut claim = Claim::parse(&mut args, clock.now)?;
+    let ids: Vec<_> = args.rest().iter().map_while(|text| id(text).ok()).collect();
+    args.words(ids.len())?;
+    while let Some(option) = args.option() {
+        let mut number = || args.integer().map_err(|_| "ERR");
+        match option.as_str() {
+            "FORCE" => claim.is_forced = true,
+            "JUSTID" => claim.just_ids = true,
+            "IDLE" => claim.since = clock.now.checked_sub(number()?),
+            "TIME" => {
+                let time = Some(number()?).filter(|time| *time >= 0);
+                claim.since = time.map(|time| time.saturating_add(clock.skew).max(0));
+            }
+            "RETRYCOUNT" => claim.deliveries = number()?.try_into().ok(),
+            "LASTID" => {
+                it.group.last = it.group.last.max(args.word().and_then(id).map_err(|_| "ERR")?);
+            }
+            _ => return Err("ERR Unrecognized XCLAIM option"),
+        }
+    }
+    it.group.see(&claim.owner, clock.now);
+    let answer = Answer::array(ids.into_iter().filter_map(|id| claim.take(id, &mut it)));
+    it.close(keys);
+    Ok(answer)
+}
+
+fn claim_next(mut args: Args<'_>, keys: &mut Keys<'_>) -> Outcome {
+    const BAD_COUNT: &str = "ERR COUNT must be > 0";
+    let (names, mut claim) =
+        ([args.word()?, args.word()?], Claim::parse(&mut args, keys.clock.now)?);
+    let (first, mut count) = (bound(args.word()?, true)?, 100);
+    while let Some(option) = args.option() {
+        match option.as_str() {
+            "JUSTID" => claim.just_ids = true,
+            "COUNT" => count = args.at_least(1, BAD_COUNT)?,
+            _ => return Err(SYNTAX),
+        }
+        require(count < 1 << 59, BAD_COUNT)?;
+    }
+    let mut it = Opened::new(names, keys, NO_GROUP)?;
+    it.group.see(&claim.owner, claim.now);
+    let mut rest =
+        it.group.pending.range(first..).map(|(id, _)| *id).collect::<Vec<_>>().into_iter();
+    let (mut taken, mut gone) = (Vec::new(), Vec::new());
+    for id in rest.by_ref().take(10 * count) {
+        gone.extend((!it.stream.entries.contains_key(&id)).then(|| shown(id)));
+        taken.extend(claim.take(id, &mut it));
+        if taken.len() + gone.len() == count {
+            break;
+        }
+    }
+    it.close(keys);
+    Ok(Answer::array([
+        shown(rest.next().unwrap_or(FIRST)),
+        Answer::array(taken),
+        Answer::array(gone),
+    ]))
+}
+
+fn describe_consumers(mut args: Args<'_>, keys: &mut Keys<'_>) -> Outcome {
+    let (group, clock) =
+        (Opened::new([args.word()?, args.word()?], keys, NO_KEY)?.group, keys.clock);
+    Ok(Answer::array(group.consumers.iter().map(|(name, consumer)| {
+        Answer::map([
+            ("name", Answer::bulk(name)),
+            ("pending", Answer::count(group.pending_of(Some(name)).count())),
+            ("idle", clock.since(consumer.seen)),
+            ("inactive", consumer.active.map_or(Answer::Integer(-1), |at| clock.since(at))),
+        ])
+    })))
+}
+
+fn describe_groups(mut args: Args<'_>, keys: &mut Keys<'_>) -> Outcome {
+    let stream = keys.find::<Stream>(args.word()?)?.ok_or(NO_KEY)?;
+    Ok(Answer::array(stream.groups.iter().map(|(name, group)| {
+        let counts = [
+            ("name", Answer::bulk(name)),
+            ("consumers", Answer::count(group.consumers.len())),
+            ("pending", Answer::count(group.pending.len())),
+        ];
+        Answer::map(counts.into_iter().chain(stream.progress(group)))
+    })))
+}
+
+fn describe_stream(mut args: Args<'_>, keys: &mut Keys<'_>) -> Outcome {
+    let stream = keys.find::<Stream>(args.word()?)?.ok_or(NO_KEY)?;
+    let is_full = args.take("FULL");
+    let count = if is_full && args.len() == 2 && args.take("COUNT") { args.integer()? } else { 10 };
+    require(args.is_empty(), "ERR unknown subcommand or wrong number of arguments")?;
+    let most = if count == 0 { usize::MAX } else { count.try_into().unwrap_or(10) };
+    let (len, ids) = (stream.entries.len(), || stream.entries.keys().copied());
+    let mut fields = vec![
+        ("length", Answer::count(len)),
+        ("radix-tree-keys", Answer::count(len.div_ceil(100))),
+        ("radix-tree-nodes", Answer::count(len.div_ceil(100) + 1)),
+        ("last-generated-id", shown(stream.last)),
+        ("max-deleted-entry-id", shown(stream.deleted)),
+        ("entries-added", number(stream.added)),
+        ("recorded-first-entry-id", shown(stream.first())),
+    ];
+    if is_full {
+        let groups = stream.groups.iter().map(|it| whole_group(&stream, it, most, keys.clock));
+        fields.extend([
+            ("entries", stream.listed(ids().take(most))),
+            ("groups", Answer::array(groups)),
+        ]);
+    } else {
+        let entry = |id: Option<Id>| id.map_or(Answer::Null, |id| stream.entry(id));
+        fields.push(("groups", Answer::count(stream.groups.len())));
+        fields.extend([
+            ("first-entry", entry(ids().next())),
+            ("last-entry", entry(ids().next_back())),
+        ]);
+    }
+    Ok(Answer::map(fields))
+}
+
+/// A group with its consumers, and at most this many pending entries of each.
+fn whole_group(
+    stream: &Stream,
+    (name, group): (&Bytes, &ConsumerGroup),
+    most: usize,
+    clock: Clock,
+) -> Answer {
+    let unix_time = |time: i64| Answer::Integer((time - clock.skew).max(0));
+    let pending = |consumer: Option<&[u8]>| {
+        let listed = group.pending_of(consumer).take(most).map(|(id, it)| {
+            let owner = consumer.is_none().then(|| Answer::bulk(&it.owner));
+            let times = [unix_time(it.since), number(it.deliveries)];
+            Answer::array([shown(*id)].into_iter().chain(owner).chain(times))
+        });
+        let count = Answer::count(group.pending_of(consumer).count());
+        [("pel-count", count), ("pending", Answer::array(listed))]
+    };
+    let consumers = group.consumers.iter().map(|(name, consumer)| {
+        let facts = [
+            ("name", Answer::bulk(name)),
+            ("seen-time", unix_time(consumer.seen)),
+            ("active-time", consumer.active.map_or(Answer::Integer(-1), unix_time)),
+        ];
+        Answer::map(facts.into_iter().chain(pending(Some(name))))
+    });
+    let start = [("name", Answer::bulk(name))].into_iter().chain(stream.progress(group));
+    Answer::map(start.chain(pending(None)).chain([("consumers", Answer::array(consumers))]))
+}

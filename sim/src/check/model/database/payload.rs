@@ -1,0 +1,127 @@
+//! Payloads of DUMP and RESTORE in the plain forms of the RDB format. Streams and deadlines of
+//! fields have other forms, which the model does not read.
+
+use super::args::float;
+use super::{Bytes, Field, Value};
+
+const VERSION: [u8; 2] = [6, 0];
+/// The version and the checksum.
+const FOOTER: usize = 10;
+
+/// The payload of a value. Panics for a stream.
+pub fn encode(value: &Value) -> Bytes {
+    let (kind, strings): (u8, Vec<Bytes>) = match value.clone() {
+        Value::String(text) => (0, vec![text]),
+        Value::List(list) => (1, list),
+        Value::Set(set) => (2, set.into_iter().collect()),
+        // A score is text, with a length of one byte like a short string.
+        Value::SortedSet(set) => (
+            3,
+            set.into_iter().flat_map(|(name, score)| [name, score.to_string().into()]).collect(),
+        ),
+        Value::Hash(hash) => {
+            (4, hash.into_iter().flat_map(|(name, it)| [name, it.value]).collect())
+        }
+        Value::Stream(_) => panic!("a stream has no plain form"),
+    };
+    let count = if kind == 0 { Vec::new() } else { length(value.elements()) };
+    seal(&[&[kind], &*count].concat(), &strings)
+}
+
+/// A payload with these first bytes, and these strings behind them.
+pub fn seal(start: &[u8], strings: &[Bytes]) -> Bytes {
+    let mut bytes = start.to_vec();
+    for string in strings {
+        bytes.extend(length(string.len()).iter().chain(string));
+    }
+    bytes.extend(VERSION);
+    bytes.extend(checksum(&bytes).to_le_bytes());
+    bytes
+}
+
+/// Whether the checksum of a payload is right.
+pub fn is_sealed(payload: &[u8]) -> bool {
+    let parts = payload.split_last_chunk().filter(|_| payload.len() >= FOOTER);
+    parts.is_some_and(|(bytes, sum)| checksum(bytes) == u64::from_le_bytes(*sum))
+}
+
+/// Whether DUMP writes a value in a plain form.
+pub fn is_plain(value: &Value) -> bool {
+    match value {
+        Value::Stream(_) => false,
+        Value::Hash(hash) => hash.values().all(|field| field.deadline.is_none()),
+        _ => true,
+    }
+}
+
+/// The value in a payload, if it has a plain form.
+pub fn decode(payload: &[u8]) -> Option<Value> {
+    let mut reader = Reader(payload.get(..payload.len().checked_sub(FOOTER)?)?);
+    let kind = reader.take(1)?[0];
+    let all = 0..if kind == 0 { 1 } else { reader.length()? };
+    let value = match kind {
+        0 => Value::String(reader.string()?),
+        1 => Value::List(all.map(|_| reader.string()).collect::<Option<_>>()?),
+        2 => Value::Set(all.map(|_| reader.string()).collect::<Option<_>>()?),
+        3 => Value::SortedSet(
+            all.map(|_| reader.string().zip(reader.score())).collect::<Option<_>>()?,
+        ),
+        4 => Value::Hash(all.map(|_| reader.string().zip(reader.field())).collect::<Option<_>>()?),
+        _ => return None,
+    };
+    reader.0.is_empty().then_some(value)
+}
+
+fn length(length: usize) -> Bytes {
+    match length {
+        0..64 => vec![length as u8],
+        _ => [&[128], &(length as u32).to_be_bytes()[..]].concat(),
+    }
+}
+
+/// CRC-64 with the polynomial of Jones.
+fn checksum(bytes: &[u8]) -> u64 {
+    let shift = |sum: u64, _| (sum >> 1) ^ ((sum & 1) * 0x95AC_9329_AC4B_C9B5);
+    bytes.iter().fold(0, |sum, byte| (0..8).fold(sum ^ u64::from(*byte), shift))
+}
+
+struct Reader<'a>(&'a [u8]);
+
+impl<'a> Reader<'a> {
+    fn take(&mut self, count: usize) -> Option<&'a [u8]> {
+        self.0.split_off(..count)
+    }
+
+    fn length(&mut self) -> Option<usize> {
+        let (start, more) = match self.take(1)?[0] {
+            first @ 0..64 => (first, 0),
+            first @ 64..128 => (first - 64, 1),
+            128 => (0, 4),
+            _ => return None,
+        };
+        Some(self.take(more)?.iter().fold(start.into(), |sum, byte| sum << 8 | usize::from(*byte)))
+    }
+
+    fn string(&mut self) -> Option<Bytes> {
+        let Some(form @ 0xC0..=0xC2) = self.0.first() else {
+            let length = self.length()?;
+            return self.take(length).map(<[u8]>::to_vec);
+        };
+        // A signed number of 1, 2 or 4 bytes.
+        let (last, rest) = self.take(1 + (1 << (form - 0xC0)))?[1..].split_last()?;
+        let high = i64::from(last.cast_signed());
+        Some(rest.iter().rfold(high, |sum, byte| sum << 8 | i64::from(*byte)).to_string().into())
+    }
+
+    fn field(&mut self) -> Option<Field> {
+        Some(Field { value: self.string()?, deadline: None })
+    }
+
+    fn score(&mut self) -> Option<f64> {
+        match self.take(1)?[0] {
+            254 => Some(f64::INFINITY),
+            255 => Some(f64::NEG_INFINITY),
+            length => float(self.take(length.into())?),
+        }
+    }
+}

@@ -1,0 +1,264 @@
+//! The entries of streams. XREAD never waits, as in a transaction.
+
+use std::ops::RangeInclusive;
+
+use super::args::{ARITY, Args, NO_KEY, Parsed, SYNTAX, require};
+use super::{Answer, Bytes, Commands, Id, Keys, Order, Outcome, Shape, Stream};
+
+pub(super) const COMMANDS: Commands = &[
+    ("xadd", add),
+    ("xdel", delete),
+    ("xlen", |mut args, keys| Ok(Answer::count(keys.get::<Stream>(args.word()?)?.entries.len()))),
+    ("xrange", |args, keys| range(args, keys, true)),
+    ("xread", read),
+    ("xrevrange", |args, keys| range(args, keys, false)),
+    ("xsetid", set_id),
+    ("xtrim", trim),
+];
+
+pub(super) const FIRST: Id = (0, 0);
+pub(super) const LAST: Id = (u64::MAX, u64::MAX);
+const BAD_ID: &str = "ERR Invalid stream ID specified as stream command argument";
+
+/// An id whose second part is `missing` if it is left out.
+fn id_or(text: &[u8], missing: u64) -> Parsed<Id> {
+    let text = str::from_utf8(text).map_err(|_| BAD_ID)?;
+    let number = |digits: &str| digits.parse::<u64>().map_err(|_| BAD_ID);
+    match text.split_once('-') {
+        Some((millis, sequence)) => Ok((number(millis)?, number(sequence)?)),
+        None => Ok((number(text)?, missing)),
+    }
+}
+
+pub(super) fn id(text: &[u8]) -> Parsed<Id> {
+    id_or(text, 0)
+}
+
+fn step(id: Id, by: i128) -> Option<Id> {
+    let number = (u128::from(id.0) << 64 | u128::from(id.1)).checked_add_signed(by)?;
+    Some(((number >> 64) as u64, number as u64))
+}
+
+/// The first or the last id of a range.
+pub(super) fn bound(text: &[u8], is_first: bool) -> Parsed<Id> {
+    let (missing, inwards) = if is_first { (0, 1) } else { (u64::MAX, -1) };
+    match text {
+        b"-" => Ok(FIRST),
+        b"+" => Ok(LAST),
+        [b'(', text @ ..] => step(id_or(text, missing)?, inwards).ok_or("ERR invalid"),
+        _ => id_or(text, missing),
+    }
+}
+
+pub(super) fn bounds(first: &[u8], last: &[u8]) -> Parsed<RangeInclusive<Id>> {
+    Ok(bound(first, true)?..=bound(last, false)?)
+}
+
+pub(super) fn shown((millis, sequence): Id) -> Answer {
+    Answer::bulk(format!("{millis}-{sequence}"))
+}
+
+impl Stream {
+    /// An entry in an answer. One that is gone has no fields.
+    pub(super) fn entry(&self, id: Id) -> Answer {
+        Answer::array([shown(id), self.entries.get(&id).map_or(Answer::Null, Answer::strings)])
+    }
+
+    pub(super) fn listed(&self, ids: impl IntoIterator<Item = Id>) -> Answer {
+        Answer::array(ids.into_iter().map(|id| self.entry(id)))
+    }
+
+    pub(super) fn ids_after(&self, after: Id, count: usize) -> Vec<Id> {
+        self.entries.keys().copied().filter(|id| *id > after).take(count).collect()
+    }
+}
+
+/// The options of XADD and XTRIM.
+#[derive(Default)]
+struct Trim {
+    most: Option<usize>,
+    least: Option<Id>,
+    is_rough: bool,
+    limit: Option<usize>,
+}
+
+impl Trim {
+    /// Takes the next option, if it is one of these.
+    fn take(&mut self, args: &mut Args<'_>) -> Parsed<bool> {
+        if args.len() < 2 {
+            return Ok(false);
+        }
+        if args.take("LIMIT") {
+            self.limit = Some(args.at_least(0, "ERR")?);
+            return Ok(true);
+        }
+        let Ok(by_length) = args.either("MAXLEN", "MINID") else { return Ok(false) };
+        require(self.most.is_none() && self.least.is_none(), SYNTAX)?;
+        self.is_rough = args.len() >= 2 && args.either("~", "=") == Ok(true);
+        if by_length {
+            self.most = Some(args.at_least(0, "ERR")?);
+        } else {
+            self.least = Some(id(args.word()?)?);
+        }
+        Ok(true)
+    }
+
+    fn check(&self, is_needed: bool) -> Parsed<()> {
+        require(!is_needed || self.most.is_some() || self.least.is_some(), SYNTAX)?;
+        require(self.is_rough || self.limit.is_none(), SYNTAX)
+    }
+
+    /// With `~`, it removes whole hundreds of entries, or all. Returns their number.
+    fn run(&self, stream: &mut Stream) -> usize {
+        let len = stream.entries.len();
+        let older = stream.entries.keys().filter(|id| Some(**id) < self.least).count();
+        let mut count = self.most.map_or(older, |most| len.saturating_sub(most));
+        if self.is_rough {
+            count = count.min(self.limit.filter(|limit| *limit > 0).unwrap_or(usize::MAX));
+            count -= if count == len { 0 } else { count % 100 };
+        }
+        stream.entries = std::mem::take(&mut stream.entries).into_iter().skip(count).collect();
+        count
+    }
+}
+
+fn add(mut args: Args<'_>, keys: &mut Keys<'_>) -> Outcome {
+    let (name, mut trim, mut creates) = (args.word()?, Trim::default(), true);
+    loop {
+        if args.take("NOMKSTREAM") {
+            creates = false;
+        } else if !trim.take(&mut args)? {
+            break;
+        }
+    }
+    let (millis, sequence) = match args.word().map_err(|_| "ERR")? {
+        b"*" => (None, None),
+        [millis @ .., b'-', b'*'] if !millis.contains(&b'-') => (Some(id(millis)?.0), None),
+        text => id(text).map(|id| (Some(id.0), Some(id.1)))?,
+    };
+    trim.check(false).and_then(|()| args.pairs(ARITY))?;
+    require(millis.zip(sequence) != Some(FIRST), "ERR The ID specified in XADD must be greater")?;
+    let mut stream: Stream = keys.get(name)?;
+    if !creates && !keys.has(name) {
+        return Ok(Answer::Null);
+    }
+    let next = step(stream.last, 1).ok_or("ERR The stream has exhausted the last possible ID")?;
+    let id = match (millis, sequence) {
+        (None, _) => next.max(((keys.clock.now - keys.clock.skew).unsigned_abs(), 0)),
+        (Some(millis), None) if millis == next.0 => next,
+        (Some(millis), sequence) => (millis, sequence.unwrap_or(0)),
+    };
+    require(id >= next, "ERR The ID specified in XADD is equal or smaller")?;
+    stream.entries.insert(id, args.rest().to_vec());
+    (stream.last, stream.added) = (id, stream.added + 1);
+    trim.run(&mut stream);
+    keys.update(name, stream);
+    Ok(shown(id))
+}
+
+fn trim(mut args: Args<'_>, keys: &mut Keys<'_>) -> Outcome {
+    let (name, mut trim) = (args.word()?, Trim::default());
+    while trim.take(&mut args)? {}
+    args.end().and_then(|()| trim.check(true))?;
+    let Some(mut stream) = keys.find(name)? else { return Ok(Answer::Integer(0)) };
+    let removed = trim.run(&mut stream);
+    keys.update(name, stream);
+    Ok(Answer::count(removed))
+}
+
+fn delete(mut args: Args<'_>, keys: &mut Keys<'_>) -> Outcome {
+    let name = args.word()?;
+    let Some(mut stream) = keys.find::<Stream>(name)? else { return Ok(Answer::Integer(0)) };
+    let mut ids = args.rest().iter().map(|text| id(text)).collect::<Parsed<Vec<_>>>()?;
+    ids.retain(|id| stream.entries.remove(id).is_some());
+    stream.deleted = ids.iter().copied().fold(stream.deleted, Id::max);
+    keys.update(name, stream);
+    Ok(Answer::count(ids.len()))
+}
+
+fn set_id(mut args: Args<'_>, keys: &mut Keys<'_>) -> Outcome {
+    const SMALLER: &str = "ERR The ID specified in XSETID is smaller than";
+    let (name, last, mut added, mut deleted) = (args.word()?, id(args.word()?)?, None, FIRST);
+    while let Some(option) = args.option() {
+        match option.as_str() {
+            "ENTRIESADDED" => added = Some(args.at_least(0, "ERR")?),
+            "MAXDELETEDID" => deleted = id(args.word()?)?,
+            _ => return Err(SYNTAX),
+        }
+        require(last >= deleted, SMALLER)?;
+    }
+    let mut stream = keys.find::<Stream>(name)?.ok_or(NO_KEY)?;
+    require(stream.entries.keys().chain([&stream.deleted]).all(|id| last >= *id), SMALLER)?;
+    require(added.is_none_or(|it| it >= stream.entries.len()), "ERR The entries_added specified")?;
+    (stream.last, stream.added) = (last, added.map_or(stream.added, |added| added as u64));
+    stream.deleted = if deleted == FIRST { stream.deleted } else { deleted };
+    keys.update(name, stream);
+    Ok(Answer::OK)
+}
+
+fn range(mut args: Args<'_>, keys: &mut Keys<'_>, rises: bool) -> Outcome {
+    let (name, start, stop, mut count) = (args.word()?, args.word()?, args.word()?, usize::MAX);
+    let range = if rises { bounds(start, stop)? } else { bounds(stop, start)? };
+    while args.take("COUNT") {
+        count = args.integer()?.try_into().unwrap_or(0);
+    }
+    args.end()?;
+    let Some(stream) = keys.find::<Stream>(name)? else { return Ok(Answer::array([])) };
+    let mut ids: Vec<_> = stream.entries.keys().copied().filter(|id| range.contains(id)).collect();
+    if !rises {
+        ids.reverse();
+    }
+    Ok(if count == 0 { Answer::Null } else { stream.listed(ids.into_iter().take(count)) })
+}
+
+/// The arguments of XREAD and XREADGROUP.
+pub(super) struct Reading<'a> {
+    pub(super) count: usize,
+    /// The group and the consumer.
+    pub(super) reader: &'a [Bytes],
+    pub(super) needs_ack: bool,
+    /// Each key with its id.
+    pub(super) streams: Vec<(&'a Bytes, &'a Bytes)>,
+}
+
+impl<'a> Reading<'a> {
+    pub(super) fn parse(mut args: Args<'a>, for_group: bool) -> Parsed<Self> {
+        let (mut count, mut reader, mut needs_ack) = (usize::MAX, &[][..], true);
+        loop {
+            match args.option().ok_or(SYNTAX)?.as_str() {
+                "COUNT" => count = args.integer()?.try_into().unwrap_or(0),
+                "BLOCK" => {
+                    require(args.at_least(0, "ERR")? < 1 << 62, "ERR timeout is out of range")?;
+                }
+                "GROUP" if for_group => reader = args.words(2)?,
+                "NOACK" if for_group => needs_ack = false,
+                "STREAMS" if !args.is_empty() => break,
+                _ => return Err("ERR"),
+            }
+        }
+        require(args.len().is_multiple_of(2), "ERR Unbalanced")?;
+        require(for_group != reader.is_empty(), "ERR Missing GROUP option for XREADGROUP")?;
+        let streams = args.words(args.len() / 2)?.iter().zip(args.rest()).collect();
+        Ok(Self { count: if count == 0 { usize::MAX } else { count }, reader, needs_ack, streams })
+    }
+}
+
+/// The answer from a row for each stream that has something to show.
+pub(super) fn served(rows: Vec<Vec<Answer>>) -> Answer {
+    if rows.is_empty() { Answer::Null } else { Answer::Rows(rows, Order::Fixed, Shape::Streams) }
+}
+
+fn read(args: Args<'_>, keys: &mut Keys<'_>) -> Outcome {
+    let (reading, mut rows) = (Reading::parse(args, false)?, Vec::new());
+    for (name, after) in reading.streams {
+        let stream: Stream = keys.get(name)?;
+        let ids = match after.as_slice() {
+            b">" => return Err("ERR The > ID can be specified only when calling XREADGROUP"),
+            b"$" => Vec::new(),
+            b"+" => Vec::from_iter(stream.entries.keys().last().copied()),
+            after => stream.ids_after(id(after)?, reading.count),
+        };
+        rows.extend((!ids.is_empty()).then(|| vec![Answer::bulk(name), stream.listed(ids)]));
+    }
+    Ok(served(rows))
+}

@@ -1,0 +1,200 @@
+//! The values of keys.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::fmt;
+
+pub(super) const WRONG_TYPE: &str =
+    "WRONGTYPE Operation against a key holding the wrong kind of value";
+
+/// A string.
+pub type Bytes = Vec<u8>;
+pub(super) type List = Vec<Bytes>;
+pub(super) type Set = BTreeSet<Bytes>;
+pub(super) type Hash = BTreeMap<Bytes, Field>;
+pub(super) type SortedSet = BTreeMap<Bytes, f64>;
+
+/// What a key holds.
+#[derive(Clone, Debug, PartialEq)]
+pub struct Item {
+    /// Its value.
+    pub value: Value,
+    /// When it ends, in the time of the log.
+    pub deadline: Option<i64>,
+}
+
+/// A value of any type.
+#[derive(Clone, Debug, PartialEq)]
+pub enum Value {
+    /// Bytes, which may also be a number, a bitmap or a `HyperLogLog`.
+    String(Bytes),
+    /// Elements in order.
+    List(List),
+    /// Different members.
+    Set(Set),
+    /// Fields by name.
+    Hash(Hash),
+    /// The score of each member.
+    SortedSet(SortedSet),
+    /// Entries and groups.
+    Stream(Stream),
+}
+
+/// A field of a hash.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Field {
+    /// Its value.
+    pub value: Bytes,
+    /// When it ends, in the time of the log.
+    pub deadline: Option<i64>,
+}
+
+/// The id of an entry: milliseconds, and a number within them.
+pub type Id = (u64, u64);
+
+/// A stream.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct Stream {
+    /// Each entry has fields and values in turn.
+    pub entries: BTreeMap<Id, Vec<Bytes>>,
+    /// The next entry needs a greater id.
+    pub last: Id,
+    /// The greatest id that XDEL has removed.
+    pub deleted: Id,
+    /// The number of entries that were ever added.
+    pub added: u64,
+    /// Its consumer groups, by name.
+    pub groups: BTreeMap<Bytes, ConsumerGroup>,
+}
+
+/// A consumer group.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct ConsumerGroup {
+    /// The last id that was delivered.
+    pub last: Id,
+    /// The number of entries up to that id, if it is known.
+    pub read: Option<u64>,
+    /// Its consumers, by name.
+    pub consumers: BTreeMap<Bytes, Consumer>,
+    /// The entries that were delivered and not acknowledged.
+    pub pending: BTreeMap<Id, Pending>,
+}
+
+/// A consumer of a group.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct Consumer {
+    /// When it last asked for entries.
+    pub seen: i64,
+    /// When it last got one.
+    pub active: Option<i64>,
+}
+
+/// An entry that waits for its acknowledgement.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Pending {
+    /// Its consumer.
+    pub owner: Bytes,
+    /// When it was last delivered.
+    pub since: i64,
+    /// How often it was delivered.
+    pub deliveries: u64,
+}
+
+/// One of the types of [`Value`].
+pub(super) trait Type: Clone + Default {
+    fn of(value: &Value) -> Option<&Self>;
+    fn into_value(self) -> Value;
+}
+
+macro_rules! types {
+    ($($variant:ident($inner:ty)),*) => {$(
+        impl Type for $inner {
+            fn of(value: &Value) -> Option<&Self> {
+                if let Value::$variant(inner) = value { Some(inner) } else { None }
+            }
+
+            fn into_value(self) -> Value {
+                Value::$variant(self)
+            }
+        }
+    )*};
+}
+
+types!(String(Bytes), List(List), Set(Set), Hash(Hash), SortedSet(SortedSet), Stream(Stream));
+
+impl Value {
+    /// The answer of TYPE.
+    pub fn type_name(&self) -> &'static str {
+        match self {
+            Self::String(_) => "string",
+            Self::List(_) => "list",
+            Self::Set(_) => "set",
+            Self::Hash(_) => "hash",
+            Self::SortedSet(_) => "zset",
+            Self::Stream(_) => "stream",
+        }
+    }
+
+    /// The number of its elements. A string has one.
+    pub fn elements(&self) -> usize {
+        match self {
+            Self::String(_) => 1,
+            Self::List(list) => list.len(),
+            Self::Set(set) => set.len(),
+            Self::Hash(hash) => hash.len(),
+            Self::SortedSet(set) => set.len(),
+            Self::Stream(stream) => stream.entries.len(),
+        }
+    }
+}
+
+impl fmt::Display for Item {
+    fn fmt(&self, out: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let text = |bytes: &Bytes| format!("\"{}\"", bytes.escape_ascii());
+        let until =
+            |deadline: Option<i64>| deadline.map(|at| format!(" until {at}")).unwrap_or_default();
+        let elements = match &self.value {
+            Value::String(bytes) => vec![text(bytes)],
+            Value::List(list) => list.iter().map(text).collect(),
+            Value::Set(set) => set.iter().map(text).collect(),
+            Value::Hash(hash) => {
+                let field = |(name, it): (_, &Field)| {
+                    format!("{}: {}{}", text(name), text(&it.value), until(it.deadline))
+                };
+                hash.iter().map(field).collect()
+            }
+            Value::SortedSet(set) => {
+                set.iter().map(|(name, score)| format!("{}: {score}", text(name))).collect()
+            }
+            Value::Stream(stream) => vec![format!("{stream:?}")],
+        };
+        write!(
+            out,
+            "the {} [{}]{}",
+            self.value.type_name(),
+            elements.join(", "),
+            until(self.deadline)
+        )
+    }
+}
+
+impl Item {
+    /// The deadlines of the key and of its fields.
+    pub fn deadlines(&self) -> impl Iterator<Item = i64> {
+        let fields = Hash::of(&self.value).into_iter().flat_map(Hash::values);
+        fields.filter_map(|field| field.deadline).chain(self.deadline)
+    }
+
+    /// What is left of it at a time.
+    pub fn at(&self, now: i64) -> Option<Self> {
+        self.clone().into_rest(now)
+    }
+
+    pub(super) fn into_rest(mut self, now: i64) -> Option<Self> {
+        let lasts = |deadline: Option<i64>| deadline.is_none_or(|at| at > now);
+        if let Value::Hash(hash) = &mut self.value {
+            hash.retain(|_, field| lasts(field.deadline));
+        }
+        let is_empty = self.value.elements() == 0 && !matches!(self.value, Value::Stream(_));
+        (lasts(self.deadline) && !is_empty).then_some(self)
+    }
+}

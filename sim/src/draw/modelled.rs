@@ -1,0 +1,19 @@
+//! Draws the clients whose commands a model follows.
+
+use driftless_core::rng::Chance;
+
+use super::pick;
+use crate::options::Options;
+
+/// About two seeds of five get such clients, beside all that they have. In a seed of ten, they own
+/// all keys, which leaves no room for clients that count on theirs.
+pub(super) fn draw(chance: &mut Chance, options: &mut Options) {
+    let workload = &mut options.workload;
+    if chance.chance(1, 10) {
+        workload.mixed_commands = true;
+        (workload.watchers, workload.permanent_keys, workload.transactions) = (0, 0, 0);
+    }
+    if workload.mixed_commands || chance.chance(1, 3) {
+        workload.modelled = pick(chance, &[1, 2, 2, 3]);
+    }
+}

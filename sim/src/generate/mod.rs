@@ -1,0 +1,238 @@
+//! Makes up commands from the command table of the core and a grammar of their arguments.
+//!
+//! The table gives the rows, the type of their keys, and what may stand in a transaction or a
+//! script. Keys are few, so commands build on each other, and some meet a key of another type.
+
+pub mod grammar;
+pub mod script;
+mod words;
+
+use driftless_core::command::spec::flag;
+use driftless_core::command::{self, Spec};
+use driftless_core::resp::ArgsBuffer;
+use driftless_core::rng::Chance;
+
+use crate::check::model::database::{self, Bytes};
+use grammar::{GRAMMAR, Row, Sender};
+use words::{Heard, Words};
+
+/// The keyspaces of these commands. The grammar names them too.
+pub const KEYSPACES: [u8; 2] = [5, 6];
+
+/// The groups of commands for each type of key, as `COMMAND DOCS` names them.
+const TYPES: [&str; 9] =
+    ["string", "bitmap", "hyperloglog", "hash", "list", "set", "sorted-set", "geo", "stream"];
+
+/// Words that are wrong in most places. None is a keyspace, or a timeout without end.
+const WRONG: [&str; 6] = ["x", "", "-1", "1.5", "nan", "9223372036854775807"];
+
+/// A command: its name and its arguments.
+pub type Command = Vec<Bytes>;
+
+/// Commands that a client sends at once.
+#[derive(Debug, Default)]
+pub struct Burst {
+    /// The commands.
+    pub commands: Vec<Command>,
+    /// Whether the connection is of no more use afterwards.
+    pub is_last: bool,
+}
+
+/// The source of the commands of one run.
+#[derive(Debug)]
+pub struct Generator {
+    /// The types of this run. With few of them, their values get a long history.
+    types: Vec<&'static str>,
+    /// The rows of those types, the rows for all types, and the rows without keys. Each is here as
+    /// often as its weight says.
+    rows: [Vec<&'static Row>; 3],
+    /// The most elements that one command adds.
+    many: u64,
+    heard: Heard,
+}
+
+impl Generator {
+    /// A generator of the rows that `admits` accepts.
+    pub fn new(chance: &mut Chance, admits: impl Fn(&Spec) -> bool) -> Self {
+        let types: Vec<_> = (0..chance.between(1, 4)).map(|_| pick(chance, &TYPES)).collect();
+        let mut rows = [Vec::new(), Vec::new(), Vec::new()];
+        for row in GRAMMAR.rows.values() {
+            let Spec { name, docs, .. } = *row.spec;
+            let class = match row.sender {
+                Sender::Wraps | Sender::Others | Sender::Internal | Sender::Node => continue,
+                _ if !admits(row.spec) => continue,
+                _ if !database::knows(name) => 2,
+                _ if !TYPES.contains(&docs.group) => 1,
+                _ if types.contains(&docs.group) => 0,
+                _ => continue,
+            };
+            rows[class].extend(std::iter::repeat_n(row, row.weight));
+        }
+        Self { types, rows, many: pick(chance, &[3, 12, 40, 160]), heard: Heard::default() }
+    }
+
+    /// The next commands of a client. `unix_millis` is the present time.
+    pub fn burst(&self, chance: &mut Chance, unix_millis: u64) -> Burst {
+        let mut words = Words::new(self, chance, unix_millis);
+        let mut burst = Burst::default();
+        for _ in 0..words.chance.between(1, 4) {
+            match words.chance.up_to(19) {
+                0..9 => burst.commands.push(words.on_keys()),
+                9..14 => words.transaction(&mut burst.commands),
+                14..16 => burst.commands.push(words.script()),
+                _ => {
+                    let row = pick(words.chance, &self.rows[2]);
+                    burst.commands.push(words.command(row));
+                    if row.sender == Sender::Last {
+                        return Burst { is_last: true, ..burst };
+                    }
+                }
+            }
+        }
+        burst
+    }
+
+    /// Learns from an answer, so that later commands can name its ids, cursors and payloads.
+    pub fn hear(&mut self, command: &Command, answer: &[u8]) {
+        self.heard.add(command, answer);
+    }
+
+    /// One command on keys, without a transaction or a script around it.
+    pub fn on_keys(&self, chance: &mut Chance, unix_millis: u64) -> Command {
+        Words::new(self, chance, unix_millis).on_keys()
+    }
+}
+
+impl Words<'_> {
+    fn on_keys(&mut self) -> Command {
+        if self.chance.chance(1, 3)
+            && let Some(next) = self.generator.heard.next_of_scan()
+            && self.chance.chance(1, 2)
+        {
+            return next;
+        }
+        let class = usize::from(self.chance.chance(1, 4));
+        let row = pick(self.chance, &self.generator.rows[class]);
+        let empties = row.spec.has(flag::WRITE) && row.spec.keys.is_empty();
+        if empties && self.chance.chance(2, 3) {
+            return self.on_keys();
+        }
+        let mut command = self.command(row);
+        if self.chance.chance(1, 12) {
+            self.spoil(&mut command, 1 + usize::from(row.spec.name.contains('|')));
+        }
+        command
+    }
+
+    /// Makes a mistake in the arguments from `first` on.
+    fn spoil(&mut self, command: &mut Command, first: usize) {
+        let is_scan = command[0].to_ascii_uppercase().ends_with(b"SCAN");
+        let wrong = pick(self.chance, if is_scan { &["x", "", "1.5"] } else { &WRONG[..] }).into();
+        let at = self.chance.between(first as u64, command.len() as u64) as usize;
+        match (self.chance.up_to(4), command.get(at).cloned()) {
+            (_, None) => command.push(wrong),
+            (0, _) => command.truncate(at),
+            (1, _) => _ = command.remove(at),
+            (2, Some(word)) => command.insert(at, word),
+            _ => command[at] = wrong,
+        }
+    }
+
+    /// A command that has its keys in one partition and a right number of arguments, nearly always.
+    /// One that has not would spoil a whole transaction.
+    fn joining(&mut self) -> Command {
+        loop {
+            let command = self.on_keys();
+            let joins = spec_of(&command).is_some_and(|spec| !spec.keys.is_empty());
+            if joins || self.chance.chance(1, 6) {
+                return command;
+            }
+        }
+    }
+
+    fn transaction(&mut self, commands: &mut Vec<Command>) {
+        self.may_stray = self.chance.chance(1, 20);
+        if self.chance.chance(1, 5) {
+            commands.push(vec!["WATCH".into(), self.key("generic")]);
+            commands.extend(self.chance.chance(1, 2).then(|| self.on_keys()));
+        }
+        commands.push(vec!["MULTI".into()]);
+        for _ in 0..self.chance.up_to(16) {
+            commands.push(match self.chance.up_to(39) {
+                0 => self.script(),
+                1 => vec!["ECHO".into(), "queued".into()],
+                _ => self.joining(),
+            });
+        }
+        commands.push(vec![if self.chance.chance(1, 30) { "DISCARD" } else { "EXEC" }.into()]);
+    }
+
+    fn script(&mut self) -> Command {
+        let calls: Vec<_> = (0..self.chance.between(1, 4)).map(|_| self.joining()).collect();
+        let name = pick(self.chance, &["EVAL", "EVAL", "EVALSHA", "FCALL"]);
+        script::wrap(name, self.chance.chance(1, 6), &self.key("generic"), &calls)
+    }
+}
+
+/// The row of a command, unless its name or the number of its arguments is wrong.
+pub fn spec_of(command: &[impl AsRef<[u8]>]) -> Option<&'static Spec> {
+    let words: Vec<&[u8]> = command.iter().map(AsRef::as_ref).collect();
+    command::resolve(&ArgsBuffer::default().compose(&mut Vec::new(), &words)).ok()
+}
+
+fn pick<T: Copy>(chance: &mut Chance, from: &[T]) -> T {
+    from[chance.up_to(from.len() as u64 - 1) as usize]
+}
+
+#[cfg(test)]
+mod tests {
+    use driftless_core::command::{Scope, may_join};
+    use driftless_core::rng::Seed;
+
+    use super::*;
+
+    #[test]
+    fn each_row_of_the_command_table_has_a_grammar() {
+        let is_container = |spec: &&Spec| !spec.subcommands().is_empty() && !spec.accepts(1);
+        let rows = command::every().filter(|spec| !is_container(spec)).map(|spec| spec.name);
+        let missing: Vec<_> = rows.filter(|name| !GRAMMAR.rows.contains_key(name)).collect();
+        assert!(missing.is_empty(), "add {missing:?} to src/generate/commands.grammar");
+    }
+
+    #[test]
+    fn the_model_has_each_command_on_keys() {
+        for Row { spec, sender, .. } in GRAMMAR.rows.values() {
+            let is_on_keys = may_join(spec) && !matches!(sender, Sender::Wraps | Sender::Internal);
+            assert_eq!(database::knows(spec.name), is_on_keys, "{}", spec.name);
+        }
+    }
+
+    #[test]
+    fn only_commands_of_a_connection_are_left_to_the_node() {
+        for row in GRAMMAR.rows.values().filter(|row| row.sender == Sender::Node) {
+            assert_eq!(row.spec.scope, Scope::Connection, "{}", row.spec.name);
+        }
+    }
+
+    #[test]
+    fn the_grammar_agrees_with_the_table_on_arity_and_keys() {
+        let chance = &mut Chance::new(Seed::from_number(1), 0);
+        let generator = Generator::new(chance, |_| true);
+        let is_sent = |row: &&Row| matches!(row.sender, Sender::Any | Sender::Fails | Sender::Last);
+        for row in GRAMMAR.rows.values().filter(is_sent).cycle().take(10_000) {
+            let command = Words::new(&generator, chance, 0).command(row);
+            assert_eq!(spec_of(&command).map(|spec| spec.name), Some(row.spec.name), "{command:?}");
+            let words: Vec<&[u8]> = command.iter().map(Vec::as_slice).collect();
+            let (mut buffer, mut bytes) = (ArgsBuffer::default(), Vec::new());
+            let args = buffer.compose(&mut bytes, &words);
+            let keys: Vec<_> = row.spec.keys_in(&args).map(|(at, _)| at).collect();
+            let is_key = |at: &usize| matches!(words[*at], [b'{', _, b'}', _, b'0'..=b'9']);
+            assert_eq!(
+                keys,
+                (0..words.len()).filter(is_key).collect::<Vec<_>>(),
+                "{}",
+                row.spec.name
+            );
+        }
+    }
+}

@@ -1,0 +1,210 @@
+//! Expands the grammar of a row into words.
+
+use std::collections::VecDeque;
+
+use driftless_core::resp::{Value as Resp, decode};
+use driftless_core::rng::Chance;
+use xxhash_rust::xxh3::xxh3_64;
+
+use super::grammar::{GRAMMAR, Part, Repeat, Row};
+use super::{Command, Generator, TYPES, pick, script};
+use crate::check::model::database::{Bytes, Field, Value, payload};
+
+/// The number of ids that the generator remembers.
+const IDS: usize = 8;
+
+/// What answers have told the generator.
+#[derive(Debug, Default)]
+pub(super) struct Heard {
+    /// The latest ids of entries.
+    ids: VecDeque<Bytes>,
+    /// The next step of a scan that has not ended.
+    scan: Option<Command>,
+    payload: Option<Bytes>,
+    node_id: Bytes,
+}
+
+impl Heard {
+    pub(super) fn add(&mut self, command: &Command, answer: &[u8]) {
+        let Ok(Some((answer, _))) = decode(answer) else { return };
+        match (command[0].to_ascii_uppercase().as_slice(), answer) {
+            (name @ [.., b'S', b'C', b'A', b'N'], Resp::Array(mut parts)) => {
+                let Some(Resp::Bulk(cursor)) = parts.next() else { return };
+                let mut next = command.clone();
+                next[if name == b"SCAN" { 1 } else { 2 }] = cursor.to_vec();
+                self.scan = (cursor != b"0").then_some(next);
+            }
+            ([.., b'S', b'C', b'A', b'N'], _) => self.scan = None,
+            (b"DUMP", Resp::Bulk(payload)) => self.payload = Some(payload.to_vec()),
+            (b"CLUSTER", Resp::Bulk(id)) if id.len() == 40 => self.node_id = id.to_vec(),
+            (b"EXEC" | [b'X', ..], answer) => self.add_ids(answer),
+            _ => {}
+        }
+    }
+
+    fn add_ids(&mut self, answer: Resp<'_>) {
+        match answer {
+            Resp::Array(parts) | Resp::Map(parts) => parts.for_each(|part| self.add_ids(part)),
+            Resp::Bulk(id @ [b'1'..=b'9', .., b'0'..=b'9']) if id.contains(&b'-') => {
+                self.ids.push_front(id.to_vec());
+                self.ids.truncate(IDS);
+            }
+            _ => {}
+        }
+    }
+
+    pub(super) fn next_of_scan(&self) -> Option<Command> {
+        self.scan.clone()
+    }
+}
+
+/// Makes up the words of a few commands, whose keys mostly have one hash tag.
+pub(super) struct Words<'a> {
+    pub(super) generator: &'a Generator,
+    pub(super) chance: &'a mut Chance,
+    /// Whether a key may have another tag.
+    pub(super) may_stray: bool,
+    unix_millis: u64,
+    tag: &'static str,
+    /// The count of the latest repetition.
+    repeats: u64,
+}
+
+impl<'a> Words<'a> {
+    pub(super) fn new(generator: &'a Generator, chance: &'a mut Chance, unix_millis: u64) -> Self {
+        let tag = if chance.chance(1, 10) { "{b}" } else { "{a}" };
+        Self { generator, chance, may_stray: true, unix_millis, tag, repeats: 0 }
+    }
+
+    pub(super) fn command(&mut self, row: &Row) -> Command {
+        let mut name = row.spec.name.to_owned();
+        if self.chance.chance(7, 8) {
+            name.make_ascii_uppercase();
+        }
+        let mut command = name.split('|').map(Bytes::from).collect();
+        self.repeats = 0;
+        self.expand(&row.arguments, row.spec.docs.group, &mut command);
+        command
+    }
+
+    /// A key for a group of commands. Its letter stands for the type that it mostly has.
+    pub(super) fn key(&mut self, group: &str) -> Bytes {
+        let letter = match group {
+            _ if self.chance.chance(1, 60) => return self.key_of_any(&TYPES),
+            "string" | "bitmap" => 's',
+            "hyperloglog" => 'p',
+            "hash" => 'h',
+            "list" => 'l',
+            "set" => 'm',
+            "sorted-set" | "zset" => 'z',
+            "names" => 'n',
+            "geo" => 'g',
+            "stream" => 'x',
+            _ => return self.key_of_any(&self.generator.types),
+        };
+        let strays = self.may_stray && self.chance.chance(1, 25);
+        let tag = if strays { pick(self.chance, &["{a}", "{b}", "{c}"]) } else { self.tag };
+        format!("{tag}{letter}{}", pick(self.chance, &[0, 0, 0, 1, 1, 2])).into()
+    }
+
+    fn key_of_any(&mut self, groups: &[&str]) -> Bytes {
+        let group = pick(self.chance, groups);
+        self.key(group)
+    }
+
+    fn expand(&mut self, part: &Part, group: &str, out: &mut Command) {
+        match part {
+            Part::Literal(text) => out.push((*text).into()),
+            Part::Name("multitude") => {
+                // So many elements make a HyperLogLog dense.
+                let count = if self.chance.chance(1, 30) { 2_500 } else { 30 };
+                out.extend((0..count).map(|number| number.to_string().into()));
+            }
+            Part::Name(name) => match GRAMMAR.rules.get(name) {
+                Some(rule) => self.expand(rule, group, out),
+                None => out.push(self.word(name, group)),
+            },
+            Part::Number(least, most) => {
+                let above = self.chance.up_to(most.abs_diff(*least));
+                out.push((least + above.cast_signed()).to_string().into());
+            }
+            Part::Joined(parts) => {
+                let mut words = Vec::new();
+                parts.iter().for_each(|part| self.expand(part, group, &mut words));
+                out.push(words.concat());
+            }
+            Part::Sequence(parts) => parts.iter().for_each(|part| self.expand(part, group, out)),
+            Part::Choice(parts) => {
+                let chosen = self.chance.up_to(parts.len() as u64 - 1) as usize;
+                self.expand(&parts[chosen], group, out);
+            }
+            Part::Repeated(repeat, part) => {
+                self.repeats = match repeat {
+                    Repeat::AsBefore => self.repeats,
+                    Repeat::Many if self.chance.chance(1, 5) => {
+                        self.chance.between(1, self.generator.many)
+                    }
+                    _ => self.chance.between(1, 3),
+                };
+                out.extend((*repeat == Repeat::Counted).then(|| self.repeats.to_string().into()));
+                (0..self.repeats).for_each(|_| self.expand(part, group, out));
+            }
+        }
+    }
+
+    /// A word that the grammar names, but has no rule for.
+    fn word(&mut self, name: &str, group: &str) -> Bytes {
+        let (chance, heard) = (&mut *self.chance, &self.generator.heard);
+        match name {
+            "key" => self.key(group),
+            "list" | "set" | "zset" | "names" => self.key(name),
+            "tag" => self.tag.into(),
+            "member" if self.repeats > 3 => chance.up_to(2 * self.repeats).to_string().into(),
+            "member" if chance.chance(1, 200) => "m".repeat(70).into(),
+            "member" => {
+                pick(chance, &["0", "1", "2", "3", "0", "1", "a", "b", "ab", "", "17"]).into()
+            }
+            "text" => (0..pick(chance, &[9, 44, 45, 65, 300]))
+                .map(|_| pick(chance, b"abc\0\xFF"))
+                .collect(),
+            "digest" => format!("{:016x}", xxh3_64(pick(chance, &[b"0", b"1", b"a"]))).into(),
+            "unix_millis" => self.moment().to_string().into(),
+            "unix_seconds" => (self.moment() / 1_000).to_string().into(),
+            "cursor" => "0".into(),
+            "heard_id" => heard
+                .ids
+                .get(chance.up_to(IDS as u64 - 1) as usize)
+                .cloned()
+                .unwrap_or("1-0".into()),
+            "node_id" => heard.node_id.clone(),
+            "payload" => self.payload(),
+            "script" => script::text().into(),
+            "sha" => script::sha().into(),
+            "library" => script::library().into(),
+            "library_payload" => script::library_payload(),
+            _ => panic!("the grammar has no rule {name}"),
+        }
+    }
+
+    /// A Unix time that has passed, comes soon, or comes after the run.
+    fn moment(&mut self) -> u64 {
+        let ahead = pick(self.chance, &[0, 1_000, 4_000, 4_000_000, 4_000_000]);
+        (self.unix_millis + self.chance.up_to(ahead)).saturating_sub(200)
+    }
+
+    fn payload(&mut self) -> Bytes {
+        let members = (0..self.chance.between(1, 5)).map(|number| Bytes::from(number.to_string()));
+        let field = Field { value: "v".into(), deadline: None };
+        let mut bytes = payload::encode(&match self.chance.up_to(9) {
+            0 => Value::String(members.flatten().collect()),
+            1 => Value::List(members.collect()),
+            2 => Value::Set(members.collect()),
+            3 => Value::Hash(members.map(|name| (name, field.clone())).collect()),
+            4 => Value::SortedSet(members.zip([2.5, -1.0, 0.0]).collect()),
+            _ if let Some(heard) = &self.generator.heard.payload => return heard.clone(),
+            _ => Value::String(Bytes::new()),
+        });
+        bytes[1] ^= u8::from(self.chance.chance(1, 10));
+        bytes
+    }
+}
