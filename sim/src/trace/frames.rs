@@ -80,6 +80,8 @@ fn condense(description: &str) -> Summary {
             wrapper = word;
         } else if wrapper == "PartitionId" && partition.is_none() {
             partition = word.parse().ok().map(PartitionId);
+        } else if field == "term" && fields.ends_with("fate=Done") {
+            // The answer to a command that is done has counters in the place of its term.
         } else if !MINOR.contains(&field) {
             fields += &value_of(field, wrapper, word);
         }

@@ -105,6 +105,22 @@ impl Browser {
         self.of_page("POST", "/actions", &actions);
     }
 
+    /// Presses the mouse at one point of the window, and releases it at another.
+    pub(crate) fn drag(&self, from: (u32, u32), to: (u32, u32)) {
+        let go = |(x, y)| json!({"type": "pointerMove", "x": x, "y": y});
+        let button = |what| json!({"type": what, "button": 0});
+        let steps = [go(from), button("pointerDown"), go(to), button("pointerUp")];
+        let actions = json!({"actions": [{"type": "pointer", "id": "mouse", "actions": steps}]});
+        self.of_page("POST", "/actions", &actions);
+    }
+
+    /// Turns the wheel of the mouse at a point of the window.
+    pub(crate) fn scroll(&self, (x, y): (u32, u32), pixels: i32) {
+        let step = json!({"type": "scroll", "x": x, "y": y, "deltaX": 0, "deltaY": pixels});
+        let actions = json!({"actions": [{"type": "wheel", "id": "wheel", "actions": [step]}]});
+        self.of_page("POST", "/actions", &actions);
+    }
+
     /// Sets the size of the window.
     pub(crate) fn resize(&self, width: u32, height: u32) {
         let screen = json!({"width": width, "height": height, "deviceScaleFactor": 1, "mobile": width < 600});

@@ -25,7 +25,7 @@ partition n1 | n2 n3
 run 3s
 heal
 crash n2
-run 2s
+run 10s
 client c2 at n3: GET a
 expect c2 says 2
 ";
@@ -62,8 +62,12 @@ fn range(browser: &Browser) -> (f64, f64) {
 
 /// Presses keys, and waits for the chart to show another range.
 fn steer(browser: &Browser, keys: &str) -> (f64, f64) {
+    range_after(browser, || browser.press(keys))
+}
+
+fn range_after(browser: &Browser, act: impl FnOnce()) -> (f64, f64) {
     let before = browser.text("#range");
-    browser.press(keys);
+    act();
     browser.until_text("#range", |text| text != before);
     range(browser)
 }
@@ -150,6 +154,7 @@ fn a_violation(browser: &Browser, pictures: &Path) {
         browser.picture(pictures, &format!("trace-{scheme}"));
         assert_eq!(steer(browser, "v"), (from, until), "back at the violation");
     }
+    the_mouse_zooms_moves_and_chooses(browser);
     for (tab, wanted) in [("state", "key a = 1"), ("settings", "nodes")] {
         browser.run(&format!("document.querySelector('[data-tab={tab}]').click()"));
         browser.until_text("#details", |text| text.contains(wanted));
@@ -158,6 +163,20 @@ fn a_violation(browser: &Browser, pictures: &Path) {
     browser.run("document.querySelector('#families button').click()");
     browser.until_text("#count", |text| text != all);
     makes_no_request(browser);
+}
+
+fn the_mouse_zooms_moves_and_chooses(browser: &Browser) {
+    let top = browser.run("return document.querySelector('main').offsetTop").as_u64();
+    // The middle lane is that of n2, which is down at the end.
+    let height = browser.run("return document.querySelector('main').offsetHeight").as_u64();
+    let point = (700, (top.expect("it is a number") + height.expect("it is a number") / 2) as u32);
+    let (from, until) = range(browser);
+    let closer = range_after(browser, || browser.scroll(point, -100));
+    assert!(from < closer.0 && closer.1 < until, "{closer:?} within {from} to {until}");
+    let earlier = range_after(browser, || browser.drag(point, (point.0 + 50, point.1)));
+    assert!(earlier.0 < closer.0 && earlier.1 < closer.1, "{earlier:?} before {closer:?}");
+    browser.drag(point, point);
+    browser.until_text("#details", |text| text.contains("is killed") || text.contains("→"));
 }
 
 fn keys_stay_text(browser: &Browser, pictures: &Path) {
