@@ -299,7 +299,7 @@ export class Chart {
   drawEventsAndBands() {
     const lines = this.drawn.filter(({ item }) => isMessage(item.kind));
     const points = this.drawn.filter(({ item }) => !isMessage(item.kind));
-    const strength = Math.min(0.85, Math.max(0.08, (0.3 * this.width) / (lines.length + 1)));
+    const strength = Math.min(0.85, Math.max(0.04, (0.3 * this.width) / (lines.length + 1)));
     this.isSparse = lines.length < this.width / 3;
     const draw = (/** @type {typeof lines} */ events, /** @type {number} */ usual) => {
       for (const { item, ends } of events) {

@@ -167,7 +167,7 @@ fn a_violation(browser: &Browser, pictures: &Path) {
 
 fn the_mouse_zooms_moves_and_chooses(browser: &Browser) {
     let top = browser.run("return document.querySelector('main').offsetTop").as_u64();
-    // The middle lane is that of n2, which is down at the end.
+    // In the middle of the chart is n2, which is down at the end.
     let height = browser.run("return document.querySelector('main').offsetHeight").as_u64();
     let point = (700, (top.expect("it is a number") + height.expect("it is a number") / 2) as u32);
     let (from, until) = range(browser);
