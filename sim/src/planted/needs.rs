@@ -1,4 +1,4 @@
-//! What a seed has to draw so that a planted bug may show. A hunt skips all other seeds.
+//! What a seed has to draw so that a planted bug may show, or is likely to. Hunts skip other seeds.
 
 use driftless_core::config::{Bug, Fsync, Reads};
 use driftless_core::ring::Ack;
@@ -8,25 +8,33 @@ use crate::fault::Fault;
 use crate::options::Options;
 use crate::queue::MS;
 
-/// Whether a seed has the features that a bug needs, or that make it far more likely.
+/// One of this many seeds counts as promising whatever it draws, since a hint may be wrong.
+const ANYWAY: u64 = 256;
+
+/// Whether a seed has the features that a bug needs.
 pub(super) fn may_show(bug: Bug, options: &Options) -> bool {
     let workload = &options.workload;
     (workload.eventual.is_some() || !is_eventual(bug))
         && (options.pressure.is_some() || !is_of_eviction(bug))
         && (workload.scripts > 0 || !is_of_scripts(bug))
         && (options.elastic.is_some() || !is_of_moves(bug) || bug == Bug::AllIsMajority)
-        && has_clients_for(bug, options)
-        && has_cluster_for(bug, options)
-        && has_faults_for(bug, options)
+        && (workload.stream || bug != Bug::IdFromLeadersClock)
+        && (workload.backups > 0 || bug != Bug::ReleasedOneByOne)
+}
+
+/// Whether it also has those that make the bug far more likely.
+pub(super) fn is_promising(bug: Bug, options: &Options) -> bool {
+    let hints = [has_clients_for, has_cluster_for, has_faults_for];
+    may_show(bug, options)
+        && (hints.iter().all(|hint| hint(bug, options)) || options.seed % ANYWAY == ANYWAY - 1)
 }
 
 fn has_clients_for(bug: Bug, options: &Options) -> bool {
     let workload = &options.workload;
     match bug {
-        Bug::IdFromLeadersClock => workload.stream,
-        Bug::ReleasedOneByOne => workload.backups > 0 && options.partitions > 1,
         Bug::CopyForgetsDeadline | Bug::MSetNxSetsSome => workload.modelled > 0,
         Bug::FlushMissesKeyspace => workload.mixed_commands,
+        Bug::ReleasedOneByOne => options.partitions > 1,
         Bug::NewsOvertakesAnswer | Bug::SilentFeedTrusted => workload.caches > 0,
         Bug::UnansweredHasNoSubscribers | Bug::LostMessageUnnoticed | Bug::EventsRepeated => {
             workload.subscribers > 0
@@ -85,6 +93,11 @@ fn has_cluster_for(bug: Bug, options: &Options) -> bool {
             options.may_lose_writes()
         }
         Bug::SnapshotEndsLoss | Bug::SalvageKeepsSeen => options.nodes == 1,
+        Bug::SnapshotDropsNewer | Bug::SnapshotVoidsNewer => {
+            options.limits.chunk_bytes <= 64 && options.limits.log_bytes <= 16 << 10
+        }
+        Bug::StaleVoteCounted => options.timing.election_spread.0 <= 150 * MS,
+        Bug::HandsOnward => options.timing.rebalance_after.0 <= 200 * MS,
         Bug::NoIndirectProbe => phases.datagram_loss,
         Bug::NoRelay => phases.broken_links,
         Bug::SuspicionForever | Bug::LogKeptForAll => phases.core_only || phases.lost_nodes,
@@ -97,6 +110,7 @@ fn has_cluster_for(bug: Bug, options: &Options) -> bool {
         | Bug::TransfersUnsettled
         | Bug::ReadsAfterOrder
         | Bug::SleepLeftOut
+        | Bug::ReadWithoutLease
         | Bug::NoCommitWait => has_leases,
         _ => true,
     }
@@ -108,6 +122,7 @@ fn has_faults_for(bug: Bug, options: &Options) -> bool {
         | Bug::LeaseFromAnswer
         | Bug::LeaseBySettings
         | Bug::TransfersUnsettled
+        | Bug::ReadWithoutLease
         | Bug::NoCommitWait => Fault::LeaseEnd,
         Bug::ReadsAfterOrder => Fault::CutOffOldLeader,
         Bug::SleepLeftOut => Fault::Suspend,

@@ -1,5 +1,5 @@
-//! The record of how each planted bug is shown: by a scenario, or by a seed. `cargo test` plays each
-//! entry, so a checker that goes blind fails a test.
+//! The record of how each planted bug is shown: by a scenario, or by a seed. `cargo test` plays
+//! each entry, so a checker that goes blind fails a test.
 
 use std::collections::BTreeMap;
 use std::fmt;
@@ -10,7 +10,7 @@ use driftless_core::config::Bug;
 
 use super::select;
 use crate::draw::draw_with;
-use crate::run::run;
+use crate::run::{Finding, run};
 use crate::scenario::attempt;
 
 /// The command that brings the record up to date.
@@ -90,10 +90,10 @@ impl Record {
     pub fn check(&self, bug: Bug) -> Result<(), String> {
         let Entry { checker, witness } = self.entries.get(&bug).ok_or("it has no entry")?;
         let found = match witness {
-            Witness::Seed(seed) => run(draw_with(*seed, bug)).failed.map(|found| found.checker),
-            Witness::Scenario(name) => finder_in(&read(&self.path_of(name))?, bug)?,
+            Witness::Seed(seed) => run(draw_with(*seed, bug)).failed,
+            Witness::Scenario(name) => finding_in(&read(&self.path_of(name))?, bug)?,
         };
-        match found {
+        match found.map(|found| found.checker) {
             Some(found) if found == *checker => Ok(()),
             Some(found) => Err(format!("{found} finds it instead of {checker}")),
             None => Err(format!("{checker} no longer finds it")),
@@ -106,13 +106,13 @@ impl Record {
     }
 }
 
-/// The checker that finds a bug in a scenario. It is an error if the scenario fails without the bug.
-pub(super) fn finder_in(scenario: &str, bug: Bug) -> Result<Option<String>, String> {
+/// The violation of a scenario with a bug. It is an error if it fails without the bug too.
+pub(super) fn finding_in(scenario: &str, bug: Bug) -> Result<Option<Finding>, String> {
     let play = |bug| attempt(scenario, bug).map(|it| it.finding).map_err(|it| it.to_string());
     let Some(found) = play(bug)? else { return Ok(None) };
     match play(Bug::None)? {
         Some(other) => Err(format!("its scenario fails without it too: {}", other.what)),
-        None => Ok(Some(found.checker)),
+        None => Ok(Some(found)),
     }
 }
 

@@ -4,15 +4,17 @@ use std::fs;
 
 use driftless_core::config::Bug;
 
-use super::needs::may_show;
-use super::record::{Entry, Record, Witness, finder_in, read, write};
+use super::needs::is_promising;
+use super::record::{Entry, Record, Witness, finding_in, read, write};
 use crate::check::planted::Planted;
 use crate::draw::draw_with;
-use crate::run::run;
+use crate::run::Finding;
 use crate::shrink::{Shrunk, shrink, wrap};
 
 /// The most lines of a scenario that is kept, with its comments.
 pub const MOST_LINES: usize = 40;
+/// The most words of a paragraph of those comments.
+const MOST_WORDS: usize = 45;
 /// The names of the scenarios that a refresh writes begin with this. It changes no others.
 const PREFIX: &str = "planted_";
 /// The seeds with which a stale scenario is tried.
@@ -40,30 +42,40 @@ pub fn refresh(
 ) -> Result<Option<Entry>, String> {
     let (bug, name) = (planted.bug, name_of(planted.bug));
     let path = record.path_of(&name);
-    let in_scenario = |checker, text: &str| {
-        write(&path, text)
-            .map(|()| Some(Entry { checker, witness: Witness::Scenario(name.clone()) }))
+    let keep = |text: String, checker| {
+        write(&path, &text)?;
+        Ok(Some(Entry { checker, witness: Witness::Scenario(name.clone()) }))
     };
-    if let Some((entry, old)) = record.entries.get(&bug).zip(read(&path).ok()) {
-        let shows = |text: &String| finder_in(text, bug) == Ok(Some(entry.checker.clone()));
-        if let Some(text) = (1..=OTHER_SEEDS).map(|seed| with_seed(&old, seed)).find(shows) {
-            return in_scenario(entry.checker.clone(), &text);
-        }
+    if let Some((text, found)) = read(&path).ok().and_then(|old| revive(record, planted, &old)) {
+        return keep(story(record, bug, &found)? + &text, found.checker);
     }
     let seeds = effort.first_seed..effort.first_seed.saturating_add(SKIPPED * effort.seeds);
-    let fit = seeds.map(|seed| draw_with(seed, bug)).filter(|options| may_show(bug, options));
+    let fit = seeds.map(|seed| draw_with(seed, bug)).filter(|options| is_promising(bug, options));
     for options in fit.take(effort.seeds as usize) {
-        let Some(found) = run(options.clone()).failed else { continue };
-        // A seed that fails without the bug too shows nothing.
-        let Ok(shrunk) = shrink(&options, effort.events) else { continue };
-        let text = story(record, planted, &shrunk)? + &shrunk.text;
+        // That is an error if the seed passes, or fails without the bug too.
+        let Ok(Shrunk { text, finding, .. }) = shrink(&options, effort.events) else { continue };
+        let text = story(record, bug, &finding)? + &text;
         if text.lines().count() <= MOST_LINES {
-            return in_scenario(found.checker, &text);
+            return keep(text, finding.checker);
         }
         _ = fs::remove_file(&path);
-        return Ok(Some(Entry { checker: found.checker, witness: Witness::Seed(options.seed) }));
+        return Ok(Some(Entry { checker: finding.checker, witness: Witness::Seed(options.seed) }));
     }
     Ok(None)
+}
+
+/// A stale scenario without its comments, and with a seed by which a known checker finds its bug.
+fn revive(record: &Record, planted: &Planted, stale: &str) -> Option<(String, Finding)> {
+    let lines = stale.lines().filter(|line| !line.starts_with('#'));
+    let same: String = lines.flat_map(|line| [line, "\n"]).collect();
+    let recorded = record.entries.get(&planted.bug).map(|entry| &entry.checker);
+    let is_known =
+        |it: &Finding| recorded == Some(&it.checker) || planted.finders.contains(&&*it.checker);
+    let others = (1..=OTHER_SEEDS).map(|seed| with_seed(&same, seed));
+    std::iter::once(same.clone()).chain(others).find_map(|text| {
+        let found = finding_in(&text, planted.bug).ok()?.filter(is_known)?;
+        Some((text, found))
+    })
 }
 
 /// The name of a bug's scenario, such as `planted_quorum_is_half`.
@@ -87,18 +99,51 @@ fn with_seed(scenario: &str, seed: u64) -> String {
     scenario.lines().map(line).collect()
 }
 
-/// The first comment of a bug's scenario. It quotes the documentation of the bug.
-fn story(record: &Record, planted: &Planted, shrunk: &Shrunk) -> Result<String, String> {
-    let (bug, source) = (planted.bug, read(&record.root.join("core/src/config/bug.rs"))?);
+/// The first comment of a bug's scenario: the documentation of the bug, and what the checker sees.
+fn story(record: &Record, bug: Bug, finding: &Finding) -> Result<String, String> {
+    let source = read(&record.root.join("core/src/config/bug.rs"))?;
     let before = source.split(&format!("\n    {bug:?},")).next().unwrap_or_default();
     let mut lines: Vec<_> =
         before.lines().rev().map_while(|it| it.trim().strip_prefix("///")).collect();
     lines.reverse();
-    let story = format!(
-        "The planted bug {bug:?}: {} What brings it out: {}. {} finds it here.",
-        lines.concat(),
-        planted.helped_by,
-        shrunk.finding.checker
-    );
-    Ok(wrap("#", "#", &story.split_whitespace().collect::<Vec<_>>()))
+    let comment = |text: String| {
+        wrap("#", "#", &text.split_whitespace().take(MOST_WORDS).collect::<Vec<_>>())
+    };
+    // The moment and the place in the source change too often to be quoted.
+    let what = finding.what.split_once(" us: ").map_or(&*finding.what, |(_, what)| what);
+    let what = what.rsplit_once(" (core/").map_or(what, |(what, _)| what);
+    let what = what.lines().next().unwrap_or_default();
+    Ok(comment(format!("The planted bug {bug:?}: {}", lines.concat()))
+        + &comment(format!("With it, {} reports: {what}", finding.checker)))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::planted::select;
+
+    #[test]
+    fn a_refresh_finds_missing_entries_and_mends_stale_ones() {
+        let root = std::env::temp_dir().join(format!("driftless-refresh-{}", std::process::id()));
+        for folder in ["scenarios", "core/src/config", "sim"] {
+            fs::create_dir_all(root.join(folder)).expect("it is a temporary folder");
+        }
+        write(&root.join("core/src/config/bug.rs"), "    /// It forgets.\n    LifeReused,\n")
+            .expect("its folder exists");
+        let (planted, bug) = (select(Some("life-reused"))[0], Bug::LifeReused);
+        let mut record = Record { root: root.clone(), entries: <_>::default() };
+        let path = record.path_of("planted_life_reused");
+        let effort = Effort { first_seed: 0, seeds: 20, events: 100_000 };
+        for why in ["it has no entry", "LifeGrows no longer finds it"] {
+            assert_eq!(record.check(bug), Err(why.into()));
+            let entry = refresh(&record, &planted, effort).expect("it can write");
+            record.entries.insert(bug, entry.expect("any restart shows it"));
+            record.write().expect("its folder exists");
+            assert_eq!(Record::read(&root).and_then(|read| read.check(bug)), Ok(()));
+            let text = read(&path).expect("it was written");
+            assert!(text.starts_with("# The planted bug LifeReused: It forgets.\n"), "{text}");
+            write(&path, "cluster timeline nodes=1\nat 1ms end\n").expect("its folder exists");
+        }
+        fs::remove_dir_all(root).expect("it is a temporary folder");
+    }
 }

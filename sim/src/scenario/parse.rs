@@ -43,9 +43,10 @@ pub(super) fn parse(text: &str) -> Result<Vec<Line>, Error> {
         }
         lines.push(Line { number, text: text.to_string(), at, action });
     }
-    if lines.is_empty() {
+    let Some(Line { number, action: Action::Cluster { options, .. }, .. }) = lines.first() else {
         return Err(Error { line: 1, what: "the scenario is empty".into() });
-    }
+    };
+    settings::check(options).map_err(|what| Error { line: *number, what })?;
     Ok(lines)
 }
 

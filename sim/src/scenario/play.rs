@@ -24,8 +24,8 @@ const AT_ONCE: usize = 1_000;
 
 type Failed = Option<String>;
 
-/// Plays a scenario. `prepare` gets its cluster before that starts. Returns the expectation that was
-/// not met, if any.
+/// Plays a scenario. `prepare` gets its cluster before that starts. Returns the expectation that
+/// was not met, if any.
 pub(super) fn play(
     lines: &[Line],
     world: &mut Option<World>,

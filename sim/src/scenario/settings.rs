@@ -19,7 +19,6 @@ pub(super) fn cluster(words: &[String]) -> Parsed<Action> {
             None => return Err(format!("`{word}` is not name=value")),
         }
     }
-    check(&options)?;
     if options.elastic.is_some() && !has_timeline {
         options.factor = options.factor.min(3);
     }
@@ -34,7 +33,7 @@ pub(super) fn cluster(words: &[String]) -> Parsed<Action> {
 }
 
 /// Refuses settings that contradict each other.
-fn check(options: &Options) -> Parsed<()> {
+pub(super) fn check(options: &Options) -> Parsed<()> {
     let (workload, is_fixed) = (&options.workload, options.elastic.is_none());
     let mistakes = [
         (options.founders() > options.nodes, "a cluster has no more founders than nodes"),

@@ -21,7 +21,7 @@ use crate::scenario::{Attempt, attempt};
 use draft::{Draft, Faults, Step};
 
 /// How many simulation events shrinking plays, unless its caller wants another limit.
-pub const EVENTS: u64 = 10_000_000;
+pub const EVENTS: u64 = 3_000_000;
 /// A scenario goes on for at least this long after its violation, which may come later in the next
 /// candidate, or after a change of the core.
 const SLACK: Time = 500 * MS;
@@ -181,12 +181,12 @@ mod tests {
 
     #[test]
     fn a_failing_seed_shrinks_to_a_few_lines() {
-        let bug = Bug::NoUpToDateCheck;
+        let bug = Bug::LifeReused;
         let failing = |options: Options| Some((run(options.clone()).failed?, options));
         let found = (0..).find_map(|seed| failing(draw_with(seed, bug)));
         let (finding, options) = found.expect("some seed fails");
-        let shrunk = shrink(&options, EVENTS / 10).expect("it fails");
-        assert!(shrunk.text.lines().count() <= 40, "{}", shrunk.text);
+        let shrunk = shrink(&options, EVENTS / 5).expect("it fails");
+        assert!(shrunk.text.lines().count() <= 10, "{}", shrunk.text);
         let checker = |bug| attempt(&shrunk.text, bug).map(|it| Some(it.finding?.checker));
         assert_eq!((checker(bug), checker(Bug::None)), (Ok(Some(finding.checker)), Ok(None)));
     }

@@ -9,12 +9,14 @@ use crate::queue::{MS, SECOND, Time};
 use crate::settings::{self, Setting};
 use crate::world::Action;
 
-/// The passes in their order. Those that make runs cheaper come first. Settings and steps come
-/// twice, since fewer of the one often need fewer of the other.
-pub(super) const ALL: [fn(&mut Shrinker); 12] = [
+/// The passes in their order. Those that gain much with few runs come first. Settings and steps
+/// come several times, since fewer of the one often need fewer of the other.
+pub(super) const ALL: [fn(&mut Shrinker); 14] = [
     end_sooner,
-    remove_steps,
+    |shrinker| remove_parts_of_steps(shrinker, FEW_PARTS),
     remove_other_faults,
+    |shrinker| remove_parts_of_settings(shrinker, FEW_PARTS),
+    remove_steps,
     remove_settings,
     lower_counts,
     remove_steps,
@@ -26,6 +28,8 @@ pub(super) const ALL: [fn(&mut Shrinker); 12] = [
     round_times,
 ];
 
+/// The first passes cut a list into no more parts than this.
+const FEW_PARTS: usize = 8;
 /// The most commands that a scenario states. If it needs more, it keeps its generated clients.
 const MOST_COMMANDS: usize = 16;
 /// The longest word of such a command.
@@ -50,9 +54,13 @@ fn end_sooner(shrinker: &mut Shrinker) {
 }
 
 fn remove_steps(shrinker: &mut Shrinker) {
+    remove_parts_of_steps(shrinker, usize::MAX);
+}
+
+fn remove_parts_of_steps(shrinker: &mut Shrinker, most_parts: usize) {
     let best = &shrinker.best.draft;
     let steps = best.steps.iter().filter(|(at, _)| *at < best.end).cloned().collect();
-    reduce(shrinker, steps, usize::MAX, |best, steps| best.with_steps(steps.to_vec()));
+    reduce(shrinker, steps, most_parts, |best, steps| best.with_steps(steps.to_vec()));
 }
 
 /// Removes the faults that no step states.
@@ -71,8 +79,12 @@ fn remove_other_faults(shrinker: &mut Shrinker) {
 
 /// Moves settings back to their defaults. That also removes whole kinds of clients.
 fn remove_settings(shrinker: &mut Shrinker) {
+    remove_parts_of_settings(shrinker, usize::MAX);
+}
+
+fn remove_parts_of_settings(shrinker: &mut Shrinker, most_parts: usize) {
     let settings = settings::changed(&shrinker.best.draft.options);
-    reduce(shrinker, settings, usize::MAX, Draft::with_settings);
+    reduce(shrinker, settings, most_parts, Draft::with_settings);
 }
 
 /// Removes nodes, clients, partitions and whatever else a small number counts.

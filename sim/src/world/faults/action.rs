@@ -105,8 +105,10 @@ impl Action {
     pub(crate) fn lasts(&mut self) -> Option<&mut Time> {
         use NodeFault as Of;
         match self {
-            Self::Links(.., span) | Self::Lose(_, span) | Self::Quiet(span) => Some(span),
-            Self::Node(
+            Self::Links(.., span)
+            | Self::Lose(_, span)
+            | Self::Quiet(span)
+            | Self::Node(
                 _,
                 Of::Crash(span)
                 | Of::PowerCut(span)

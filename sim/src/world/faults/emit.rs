@@ -127,3 +127,24 @@ impl World {
         }
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use crate::fault::Fault;
+    use crate::options::Options;
+    use crate::queue::SECOND;
+    use crate::run::run;
+
+    #[test]
+    fn a_fault_line_names_the_real_victim() {
+        let mut options = Options { trace: true, ..Options::quiet(1, 5) };
+        options.faults.weights[Fault::CrashLeader as usize] = 1;
+        options.faults.gap = SECOND;
+        let trace = run(options).trace;
+        let after = trace.split("fault crash-leader: crash ").skip(1);
+        let victims: Vec<_> = after.map(|rest| &rest[..2]).collect();
+        let killed = trace.lines().filter_map(|line| line.strip_suffix(" is killed"));
+        let killed: Vec<_> = killed.map(|line| &line[line.len() - 2..]).collect();
+        assert!(victims.len() > 3 && victims == killed, "{trace}");
+    }
+}
