@@ -1,6 +1,8 @@
 //! Coverage: rare situations that the seeds must reach. Each once hid a mistake while no seed
 //! reached it. `swarm` counts them, and the tests fail if one never happens.
 
+use crate::meetings::Meetings;
+
 /// A rare situation.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Situation {
@@ -106,11 +108,21 @@ pub enum Situation {
     NodeFull,
     /// A seed evicts keys.
     KeysEvicted,
+    /// A leader lacks committed entries that a power cut has taken.
+    WritesLost,
+    /// Clients wait for one key, and get their elements one by one.
+    WaitersServed,
+    /// A follower of a settled cluster is cut off from its leader, paused or restarted.
+    FollowerTroubled,
+    /// More than a third of a settled cluster is silent for longer than the grace period.
+    ThirdSilent,
+    /// Messages arrive again after a change of term, process, voters or partitions.
+    MessagesEchoed,
 }
 
 impl Situation {
     /// All situations, in the order of their declaration.
-    pub const ALL: [Self; 51] = [
+    pub const ALL: [Self; 56] = [
         Self::LeaseNearlyOver,
         Self::ReadBeforeFirstCommit,
         Self::TransferOrdered,
@@ -162,16 +174,21 @@ impl Situation {
         Self::CommandAsInRedis,
         Self::NodeFull,
         Self::KeysEvicted,
+        Self::WritesLost,
+        Self::WaitersServed,
+        Self::FollowerTroubled,
+        Self::ThirdSilent,
+        Self::MessagesEchoed,
     ];
 }
 
-/// How often each situation was reached.
+/// How often each situation was reached, and which features have met.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Coverage([u64; Situation::ALL.len()]);
+pub struct Coverage([u64; Situation::ALL.len()], Meetings);
 
 impl Default for Coverage {
     fn default() -> Self {
-        Self([0; _])
+        Self([0; _], Meetings::default())
     }
 }
 
@@ -196,6 +213,16 @@ impl Coverage {
         for (own, other) in self.0.iter_mut().zip(others.0) {
             *own += other;
         }
+        self.1.add(&others.1);
+    }
+
+    /// The features that have met.
+    pub fn meetings(&self) -> &Meetings {
+        &self.1
+    }
+
+    pub(crate) fn meetings_mut(&mut self) -> &mut Meetings {
+        &mut self.1
     }
 
     /// Each situation with its count.

@@ -17,6 +17,7 @@ pub mod experiment;
 pub mod fault;
 pub mod generate;
 pub mod hash;
+pub mod meetings;
 pub mod network;
 pub mod options;
 pub mod planted;

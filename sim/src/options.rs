@@ -45,6 +45,12 @@ pub struct Options {
     pub fsync: Fsync,
     /// Whether each run of a node varies the settings in which nodes may differ.
     pub settings_differ: bool,
+    /// Whether each node has the address of only one other node in its settings.
+    pub few_peers: bool,
+    /// Whether the last node speaks only the first level of the protocol, until the heal.
+    pub older_node: bool,
+    /// Whether old messages arrive again after elections, restarts and changes of the ring.
+    pub echoes: bool,
     /// The planted bug.
     pub bug: Bug,
     /// How links behave all the time.
@@ -210,6 +216,8 @@ pub struct Workload {
     pub stream: bool,
     /// Commands in 100 that are scripts, and about as many that run within one.
     pub scripts: u64,
+    /// Commands in 100 on journals: lists that transactions and scripts write too.
+    pub journals: u64,
     /// Whether a further client in cluster mode wants notices of moves.
     pub notices: bool,
     /// Longest value, in bytes.
@@ -321,6 +329,9 @@ impl Options {
             reads: Reads::Lease,
             fsync: Fsync::Always,
             settings_differ: false,
+            few_peers: false,
+            older_node: false,
+            echoes: false,
             bug: Bug::None,
             network: NetworkSettings::default(),
             disk: DiskSettings {
@@ -405,6 +416,7 @@ impl Workload {
             workers: 0,
             stream: false,
             scripts: 0,
+            journals: 0,
             notices: false,
             value_bytes: 8,
             large_bytes: 0,

@@ -6,6 +6,7 @@ use std::process::ExitCode;
 use std::str::FromStr;
 
 use driftless_sim::coverage::Situation;
+use driftless_sim::meetings::{ENOUGH_SEEDS, Feature};
 use driftless_sim::options::Options;
 use driftless_sim::queue::SECOND;
 use driftless_sim::rows;
@@ -53,6 +54,9 @@ pub(crate) struct Swarm {
     /// Plays only the seeds in which nodes accept a loss, and most lose their disks.
     #[arg(long)]
     accepted_loss: bool,
+    /// Plays only the seeds in which power cuts may lose acknowledged writes.
+    #[arg(long)]
+    lost_writes: bool,
     #[command(flatten)]
     changes: Changes,
 }
@@ -106,6 +110,7 @@ impl Swarm {
                 && (!self.accepted_loss || options.phases.accepts_loss)
                 && (!self.backups || options.workload.backups > 0)
                 && (!self.modelled || options.workload.modelled > 0)
+                && (!self.lost_writes || options.may_lose_writes())
                 && (!self.scripts || options.workload.scripts > 0)
         })
     }
@@ -128,6 +133,10 @@ impl Swarm {
         if sum.seeds >= rows::ENOUGH_SEEDS && self.plays_seeds_as_drawn() && !missing.is_empty() {
             return Err(format!("FAILED: no seed has applied {}", missing.join(", ")));
         }
+        let never = sum.coverage.meetings().never();
+        if sum.seeds >= ENOUGH_SEEDS && self.plays_seeds_as_drawn() && !never.is_empty() {
+            return Err(format!("FAILED: these features have never met on a key: {never:?}"));
+        }
         Ok(())
     }
 
@@ -136,7 +145,7 @@ impl Swarm {
         let Self { full_nodes, streams, caches, accepted_loss, backups, scripts, modelled, .. } =
             *self;
         let chooses = [full_nodes, streams, caches, accepted_loss, backups, scripts, modelled];
-        self.changes.words().is_empty() && !chooses.contains(&true)
+        self.changes.words().is_empty() && !chooses.contains(&true) && !self.lost_writes
     }
 
     fn reproduce(&self, seed: u64) -> String {
@@ -147,6 +156,9 @@ impl Swarm {
     /// The hashes of all shards add up to that of the whole range, modulo 2^64.
     fn as_json(&self, sum: &Summary, cpu: f64, failure: Option<&str>) -> Value {
         let situations = sum.coverage.iter().map(|(it, count)| (format!("{it:?}"), count.into()));
+        let met = |(one, other)| {
+            (format!("{one:?}+{other:?}"), sum.coverage.meetings().on_key(one, other).into())
+        };
         let violation = sum.failed.as_ref().map(|(seed, finding)| {
             json!({
                 "seed": seed,
@@ -164,6 +176,7 @@ impl Swarm {
             "hash": format!("{:016x}", sum.hash),
             "situations": situations.collect::<Map<_, _>>(),
             "commands_applied": sum.rows.iter().map(|(name, count)| (name.into(), count.into())).collect::<Map<_, _>>(),
+            "pairs": Feature::pairs().map(met).collect::<Map<_, _>>(),
             "failure": failure,
             "violation": violation,
         })
@@ -224,4 +237,5 @@ fn print_sum(sum: &Summary, cpu: f64, peak: f64) {
     for (situation, count) in sum.coverage.iter() {
         say!("  {:<24} {count:>10}", format!("{situation:?}"));
     }
+    say!("{}", sum.coverage.meetings());
 }

@@ -13,7 +13,7 @@ use driftless_sim::draw::draw;
 use driftless_sim::rows::RowCounts;
 use driftless_sim::run::{Outcome, run};
 
-const SEEDS: u64 = 400;
+const SEEDS: u64 = driftless_sim::meetings::ENOUGH_SEEDS;
 /// Seeds that are played twice.
 const TWICE: u64 = 20;
 /// If no seed ends within this time, one never will. Most take a fraction of a second.
@@ -86,6 +86,7 @@ fn no_seed_violates_an_invariant() {
         assert!(count > 0, "no seed reached {situation:?}");
     }
     assert!(rows.missing().is_empty(), "no seed applied {:?}", rows.missing());
+    assert_eq!(coverage.meetings().never(), [], "these features have never met on a key");
 }
 
 #[test]

@@ -2,8 +2,9 @@
 
 use driftless_core::{EngineId, Index, NodeId, Role, Term};
 
-use super::cluster_view::{Change, Partition, Replica, Violations};
+use super::cluster_view::{Change, Committed, Partition, Replica, Violations};
 use super::log_matching::LogMatching;
+use super::losses::Losses;
 use super::observe::Observed;
 use super::replay::Replay;
 use super::reply_matches_commit::ReplyMatchesCommit;
@@ -18,11 +19,14 @@ use super::{
 struct Readers<'a> {
     replies: &'a mut ReplyMatchesCommit,
     replay: Option<&'a mut Replay>,
+    losses: &'a mut Losses,
 }
 
 impl Checkers {
     /// Checks a replica. `fresh`: it was just recovered.
     pub(super) fn look(&mut self, node: NodeId, engine: EngineId, new: &Observed<'_>, fresh: bool) {
+        let may_lose = self.setup.may_lose_writes;
+        let may_lack = may_lose && self.follow_losses(node, new);
         let Some(partition) = self.cluster.partition_mut(new.state.partition) else { return };
         let Some(place) = partition.place(node) else { return };
         let old = partition.replicas[place].state;
@@ -38,9 +42,10 @@ impl Checkers {
         term_monotonic::check(&change, &partition.replicas[place], found);
         applied_monotonic::check(&change, found);
         if fresh {
-            promise_is_durable::restarted(partition, place, new, found);
+            restarted(&change, partition, may_lose && !self.killed.contains(&node), found);
         }
-        let readers = &mut Readers { replies: &mut self.replies, replay: self.replay.as_mut() };
+        let (replies, losses) = (&mut self.replies, &mut self.losses);
+        let readers = &mut Readers { replies, replay: self.replay.as_mut(), losses };
         follow_log(&change, partition, &mut self.log_matching, readers, found);
         take_note(&change, &mut partition.replicas[place]);
         if old.role == Role::Leader && new.state.role != Role::Leader {
@@ -52,18 +57,21 @@ impl Checkers {
         term_start_kept::check(&change, partition, found);
         config_overlap::check(&change, partition, found);
         if change.leads_newly() {
-            leader_completeness::check(&change, partition, found);
+            if !may_lack {
+                leader_completeness::check(&change, partition, found);
+            }
             let life = partition.replicas[place].life;
             self.election_safety.leads(partition.id, new.state.term, node, life, found);
             self.promises.leads(&change, engine, partition);
         }
-        let readers = &mut Readers { replies: &mut self.replies, replay: self.replay.as_mut() };
-        follow_commit(&change, partition, readers, found);
-        if fresh || new.state.applied != old.applied {
-            state_machine_safety::check(&change, partition, found);
+        if !partition.forgotten.is_astray(new) {
+            follow_commit(&change, partition, readers, found);
+            if fresh || new.state.applied != old.applied {
+                state_machine_safety::check(&change, partition, found);
+            }
+            learner_not_ahead::check(&change, partition, found);
+            state_equal::check(&change, partition, found);
         }
-        learner_not_ahead::check(&change, partition, found);
-        state_equal::check(&change, partition, found);
         damage_remembered::check(&change, partition, found);
         match_index::check(&change, partition, found);
         if new.state.durable > old.durable && !fresh {
@@ -73,6 +81,21 @@ impl Checkers {
         matched.clear();
         matched.extend_from_slice(new.matched);
     }
+}
+
+/// Checks a replica that was just recovered. `may_lose`: its machine may have lost unsynced writes.
+fn restarted(
+    change: &Change<'_>,
+    partition: &mut Partition,
+    may_lose: bool,
+    found: &mut Violations,
+) {
+    if !may_lose && !partition.forgotten.is_overruled(change.node) {
+        return promise_is_durable::restarted(partition, change.place, change.new, found);
+    }
+    promise_is_durable::restarted_unsynced(partition, change.place, change.new, found);
+    let replica = &partition.replicas[change.place];
+    partition.forgotten.keeps(replica, agreed(change, replica));
 }
 
 /// Whether a replica is unchanged. If its log was rewritten to the same length, the term of its
@@ -104,7 +127,6 @@ fn follow_log(
     } else {
         terms.cut(keep.next());
     }
-    let committed = partition.commit();
     let replica = &mut partition.replicas[change.place];
     replica.kept = if change.fresh && !replica.disk_damaged {
         replica.promised().min(new.last)
@@ -126,7 +148,11 @@ fn follow_log(
         let previous = terms.at(terms.last());
         terms.push(term);
         log_matching.entered(partition.id, index, term, previous, bytes, found);
-        if index > committed {
+        let is_other = |known: &Committed| known.term != term;
+        if found.may_lose_writes() {
+            readers.losses.entered(found.at, (partition.id, index, term), bytes);
+        }
+        if partition.committed.get(index.0 as usize - 1).is_none_or(is_other) {
             readers.replies.entered(partition.id, index, term, bytes);
             if let Some(replay) = &mut readers.replay {
                 replay.entered(index, term, bytes);
@@ -206,6 +232,7 @@ fn follow_commit(
         }
     }
     if partition.commit() > known {
+        readers.losses.committed(found.at, partition.id, partition.commit());
         durable_quorum::check(change, partition, found);
         commit_is_final::check(change, partition, found);
     }

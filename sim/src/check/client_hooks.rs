@@ -29,8 +29,9 @@ impl Checkers {
     pub fn answered(&mut self, at: Moment, id: OperationId, reply: &Reply) {
         self.found.at = at;
         self.answered[id.0 as usize] = true;
-        self.replies.answered(id, &self.history, reply, &mut self.found);
         let operation = self.history.operation(id);
+        let reply = &self.losses.promise(id, operation, reply.clone());
+        self.replies.answered(id, &self.history, reply, &mut self.found);
         if reply_matches_commit::took_effect(operation.kind, reply)
             && let Some(token) = reply_matches_commit::write_token(operation)
             && let Some(write) = self.replies.copies(token)
@@ -53,12 +54,17 @@ impl Checkers {
             self.answered(at, id, &reply);
         }
         self.found.at = at;
+        let reply = self.losses.promise(id, self.history.operation(id), reply);
         self.history.completed(at, id, reply);
         let operation = self.history.operation(id);
         if let Some(waiting) = self.waiting.get_mut(&operation.client) {
             waiting.retain(|waits| *waits != id);
         }
         if self.linearizable.expiring(operation.key) {
+            if !self.losses.evictions().is_empty() {
+                let name = self.history.name(operation.key);
+                self.ttl_bounds.evicted_until = self.losses.evicted_until(&name);
+            }
             self.ttl_bounds.completed(id, &self.history, &self.replies, &mut self.found);
         }
         self.exactly_once.completed(id, &self.history, &self.replies, &mut self.found);

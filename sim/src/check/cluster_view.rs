@@ -4,6 +4,7 @@
 use driftless_core::ring::Ring;
 use driftless_core::{Index, Life, NodeId, PartitionId, Term};
 
+use super::lost_writes::Forgotten;
 use super::observe::{Moment, NodeSet, Observed, ReplicaState, Voters};
 use super::term_start_kept::TermStart;
 use super::terms::Terms;
@@ -15,13 +16,14 @@ use crate::network::MOST_NODES;
 pub struct Violations {
     /// When the current event happened.
     pub at: Moment,
-    /// Whether acknowledged writes may be lost. The invariants in [`KEPT`] must hold all the same.
+    /// Whether acknowledged writes may be lost.
     may_lose_writes: bool,
+    /// Whether an operator has accepted a loss of any size. Then only [`KEPT`] must hold.
+    has_accepted_loss: bool,
     list: Vec<Violation>,
 }
 
-/// Checkers whose invariants hold even if power cuts lose acknowledged writes: see
-/// [`driftless_core::config::Fsync`].
+/// Checkers whose invariants hold even after the accepted loss of most disks.
 const KEPT: [&str; 13] = [
     super::best_copy_leads::NAME,
     super::one_owner::NAME,
@@ -54,13 +56,13 @@ impl Violations {
 
     /// Acknowledged writes are lost, and an operator has accepted that.
     pub fn excuse_lost_writes(&mut self) {
-        self.may_lose_writes = true;
+        (self.may_lose_writes, self.has_accepted_loss) = (true, true);
     }
 
     /// Records a violation. `what` is called only if it is kept.
     #[cold]
     pub fn report(&mut self, checker: &'static str, what: impl FnOnce() -> String) {
-        if self.list.len() < Self::MOST && (!self.may_lose_writes || KEPT.contains(&checker)) {
+        if self.list.len() < Self::MOST && (!self.has_accepted_loss || KEPT.contains(&checker)) {
             self.list.push(Violation { checker, at: self.at, what: what() });
         }
     }
@@ -207,6 +209,8 @@ pub struct Partition {
     /// Whether corrupted keys were kept because no replica had the right ones. Their values are
     /// unknown.
     pub keeps_wrong_keys: bool,
+    /// What power cuts have taken from its replicas.
+    pub forgotten: Forgotten,
 }
 
 impl Partition {
@@ -227,6 +231,7 @@ impl Partition {
             term_start: TermStart::default(),
             corrupted: false,
             keeps_wrong_keys: false,
+            forgotten: Forgotten::default(),
         }
     }
 

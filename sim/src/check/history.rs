@@ -171,6 +171,14 @@ impl History {
         self.operations[id.0 as usize].gone = true;
     }
 
+    /// Records that an answer promises nothing after all, unless it is a refusal.
+    pub(super) fn void(&mut self, id: OperationId) {
+        let operation = &mut self.operations[id.0 as usize];
+        if !operation.refused() {
+            operation.reply = Reply::Unknown;
+        }
+    }
+
     /// Replaces an answer after the fact.
     #[cfg(test)]
     pub(super) fn replace_reply(&mut self, id: OperationId, reply: Reply) {

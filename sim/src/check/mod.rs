@@ -6,6 +6,8 @@
 pub mod cluster_view;
 pub mod eventual;
 pub mod history;
+pub mod losses;
+pub mod lost_writes;
 pub mod observe;
 pub mod planted;
 pub mod terms;
@@ -29,6 +31,7 @@ use std::sync::Arc;
 use driftless_core::cluster::ClusterOutputs;
 use driftless_core::config::Fsync;
 use driftless_core::ring::Ring;
+use driftless_core::room::Policy;
 use driftless_core::{
     DiskOp, Engine, EngineId, Event, FileId, Index, Keyspace, NodeId, Outline, Outputs,
     PartitionId, Span, Term, WallTime,
@@ -54,14 +57,14 @@ use watch_guarantees::WatchedChanges;
 
 pub use crate::compat::check::*;
 pub use answers::{
-    acl_enforced, as_modelled, bounded, cache_is_fresh, delivered, exactly_once, heard,
-    linearizable, one_holder, one_moment, popped, reply_matches_commit, search, ttl_bounds,
-    unix_time_kept, users_known, wait_is_true, waiter_first, watch_guarantees, whole_answer,
-    whole_transaction,
+    acl_enforced, appended_once, as_modelled, bounded, cache_is_fresh, delivered, error_fits,
+    evicts_by_policy, exactly_once, heard, linearizable, one_holder, one_moment, popped,
+    reply_matches_commit, search, ttl_bounds, unix_time_kept, users_known, wait_is_true,
+    waiter_first, watch_guarantees, whole_answer, whole_transaction,
 };
 pub use cluster::{
     false_suspicion, life_grows, liveness, members_converged, membership_lattice, message_loop,
-    one_owner, rings,
+    one_owner, restraint, rings,
 };
 pub use consensus::{
     applied_monotonic, best_copy_leads, commit_is_final, committed_immutable, config_overlap,
@@ -177,6 +180,11 @@ pub struct Checkers {
     watched_changes: Option<WatchedChanges>,
     /// The replay against a model, if all commands are recorded.
     replay: Option<Replay>,
+    losses: losses::Losses,
+    /// What the nodes may evict.
+    policy: Policy,
+    /// The nodes whose last process has ended without a loss of written bytes.
+    killed: Vec<NodeId>,
 }
 
 impl Checkers {
@@ -208,6 +216,9 @@ impl Checkers {
             waits: WaitIsTrue::default(),
             watched_changes: None,
             replay: setup.replays.then(Replay::new),
+            losses: losses::Losses::default(),
+            policy: Policy::NoEviction,
+            killed: Vec::new(),
             setup,
         }
     }
@@ -244,6 +255,7 @@ impl Checkers {
             if let Some(view) = &engine.view(partition) {
                 self.look(node, id, &Observed::of(view), false);
                 self.owners.observe(view, &mut self.found);
+                self.check_evictions(view.store());
                 if let Some(changes) = &mut self.watched_changes {
                     let whole = (!view.within_entry).then_some(view.applied);
                     changes.applied(partition, whole, view.store());
@@ -344,6 +356,7 @@ impl Checkers {
     pub fn crashed(&mut self, node: NodeId) {
         self.cluster.on_node(node).for_each(|replica| replica.up = false);
         self.membership.started(node);
+        self.killed.retain(|other| *other != node);
     }
 
     /// An engine has been recovered, or created, and has not taken a turn yet.
@@ -440,6 +453,7 @@ impl Checkers {
         if let Some(what) = self.members_apart() {
             self.found.report(members_converged::NAME, || what);
         }
+        self.replies.at_end(&self.history, &mut self.found);
         self.search();
     }
 

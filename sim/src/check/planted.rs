@@ -5,6 +5,7 @@ mod backups;
 mod eventual;
 mod eviction;
 mod moves;
+mod promises;
 mod scenarios;
 mod scripts;
 mod streams;
@@ -107,6 +108,7 @@ pub fn all() -> Vec<Planted> {
         tracking::TRACKING,
         scripts::SCRIPTS,
         backups::BACKUPS,
+        promises::PROMISES,
     ];
     let mut all = tables.concat();
     all.sort_by_key(|planted| planted.bug);

@@ -27,6 +27,11 @@ impl Checkers {
                     partition.keeps_wrong_keys = true;
                 }
             }
+            Event::Overruled { partition, .. } => {
+                if let Some(partition) = self.cluster.partition_mut(partition) {
+                    partition.forgotten.overrules(node);
+                }
+            }
             Event::Truncated { partition, .. } => self.promises.replaced(node, partition),
             Event::ReplicaCreated { partition } if !engine.ring().is_eventual(partition) => {
                 let view = engine.view(partition).expect("it was just created");
@@ -57,12 +62,14 @@ impl Checkers {
             }
         }
         let sealing = ring.reshard().filter(|reshard| reshard.phase == Phase::Sealing);
+        self.replies.may_refuse_in_log |= ring.reshard().is_some();
         self.owners.seals(sealing.map(|reshard| (reshard.since, reshard.to)));
     }
 
     /// An operator accepts the loss of data, so the node may follow old rings again.
     pub fn accepts_loss(&mut self) {
         self.has_lost_rings = true;
+        self.found.excuse_lost_writes();
     }
 
     /// The partition that stores the users.
@@ -99,6 +106,7 @@ impl Checkers {
         let Some(partition) = self.cluster.partition_mut(partition) else { return };
         if let Some(place) = partition.place(node) {
             let replica = &mut partition.replicas[place];
+            partition.forgotten.replaces(replica, index);
             replica.terms.restart(index);
             // The snapshot that repairs a replica may be older than its last entry. While a long
             // write runs, the replica stays behind.

@@ -4,12 +4,9 @@ use driftless_core::rng::Chance;
 
 use crate::options::Options;
 
-/// The accounts must keep all transfers, so no other client clears keyspaces, and no write is lost.
+/// The accounts must keep all transfers, so no other client clears keyspaces.
 pub(super) fn draw(chance: &mut Chance, options: &mut Options) {
-    let workload = &options.workload;
-    let accounts_last =
-        !workload.mixed_commands && workload.watchers == 0 && !options.may_lose_writes();
-    if accounts_last && workload.users == 0 && chance.chance(1, 3) {
+    if !super::clears_all(&options.workload) && chance.chance(1, 5) {
         options.workload.backups = chance.between(1, 2) as usize;
     }
 }

@@ -12,10 +12,7 @@ use crate::world::EVENTUAL_KEYSPACES;
 
 /// About two seeds of five get eventual keyspaces, beside all that they have.
 pub(super) fn draw(chance: &mut Chance, options: &mut Options) {
-    let workload = &options.workload;
-    // FLUSHALL would clear these keyspaces too.
-    let clears_all = workload.mixed_commands || workload.watchers == workload.clients;
-    if clears_all || !chance.chance(7, 15) {
+    if super::clears_all(&options.workload) || !chance.chance(7, 15) {
         return;
     }
     if options.elastic.is_none() {

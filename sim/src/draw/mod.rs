@@ -8,7 +8,10 @@ mod eventual;
 mod modelled;
 mod pressure;
 mod scripts;
+pub mod stream;
 mod streams;
+mod together;
+mod unkind;
 
 use driftless_core::cluster::GossipTiming;
 use driftless_core::config::{Bug, EngineConfig, Fsync, Limits, Reads, Timing};
@@ -22,86 +25,6 @@ use crate::options::{
     ClockSettings, DiskSettings, Elastic, FaultSettings, Options, Phases, Workload,
 };
 use crate::queue::{MS, SECOND, Time};
-
-/// Streams of random numbers, one for each concern.
-pub mod stream {
-    /// Size and shape of the cluster.
-    pub const SHAPE: u64 = 1;
-    /// Limits and timeouts.
-    pub const KNOBS: u64 = 2;
-    /// Which faults happen.
-    pub const FAULTS: u64 = 3;
-    /// Commands of clients.
-    pub const WORKLOAD: u64 = 4;
-    /// Faults of messages.
-    pub const NETWORK: u64 = 5;
-    /// How long disks take, and what they lose.
-    pub const DISK: u64 = 6;
-    /// When planned faults happen, and which nodes they hit.
-    pub const PLAN: u64 = 7;
-    /// Errors of clocks.
-    pub const CLOCKS: u64 = 8;
-    /// Which events trigger a fault.
-    pub const TRIGGERS: u64 = 9;
-    /// Timing of the membership protocol.
-    pub const MEMBERS: u64 = 10;
-    /// How often the checkers read disks.
-    pub const CHECKS: u64 = 11;
-    /// When logs are synced.
-    pub const FSYNC: u64 = 12;
-    /// Whether there are large values.
-    pub const LARGE: u64 = 13;
-    /// Whether workers use a stream.
-    pub const STREAMS: u64 = 70;
-    /// Events at the end of leases.
-    pub const LEASE_ENDS: u64 = 14;
-    /// Whether clients send all kinds of commands.
-    pub const MIXED_COMMANDS: u64 = 16;
-    /// How collections are stored, and whether clients use them.
-    pub const COLLECTIONS: u64 = 17;
-    /// Whether there are lost nodes, and further commands such as WAIT and CHANGES.
-    pub const EXTRAS: u64 = 20;
-    /// The random choices of those.
-    pub const EXTRA_CHOICES: u64 = 21;
-    /// Whether clients use channels.
-    pub const CHANNELS: u64 = 22;
-    /// The random choices of those clients.
-    pub const CHANNEL_CHOICES: u64 = 23;
-    /// Whether clients cache keys.
-    pub const CACHES: u64 = 70;
-    /// The random choices of those clients.
-    pub const CACHE_CHOICES: u64 = 71;
-    /// Whether clients read backups, and their choices from 1,000 above on.
-    pub const BACKUPS: u64 = 72;
-    /// Whether clients use queues.
-    pub const QUEUES: u64 = 24;
-    /// The random choices of those clients.
-    pub const QUEUE_CHOICES: u64 = 25;
-    /// The random choices of clients that use collections.
-    pub const COLLECTION_CHOICES: u64 = 26;
-    /// Whether and how nodes come and go.
-    pub const ELASTIC: u64 = 27;
-    /// Acknowledgement levels.
-    pub const ACK: u64 = 29;
-    /// When nodes join, and what the operator does.
-    pub const OPERATOR: u64 = 28;
-    /// Whether there are eventual keyspaces, and what clients do there.
-    pub const EVENTUAL: u64 = 30;
-    /// The random choices of those clients.
-    pub const EVENTUAL_CHOICES: u64 = 31;
-    /// Whether nodes run short of memory and disk.
-    pub const PRESSURE: u64 = 40;
-    /// Whether clients use scripts, and their choices from 1,000 above on.
-    pub const SCRIPTS: u64 = 60;
-    /// Whether nodes accept the loss of writes.
-    pub const ACCEPTED_LOSS: u64 = 90;
-    /// Which disks are lost then.
-    pub const LOST_DISKS: u64 = 91;
-    /// Settings of each run of a node, from this number on.
-    pub const SETTINGS: u64 = 1 << 32;
-    /// The limits of each node in each period, from this number on.
-    pub const LIMITS: u64 = 1 << 48;
-}
 
 /// The configuration of a seed.
 pub fn draw(seed: u64) -> Options {
@@ -156,23 +79,30 @@ pub fn draw(seed: u64) -> Options {
         accepts_loss: nodes > 1 && Chance::new(root, stream::ACCEPTED_LOSS).chance(1, 12),
         ..options.phases
     };
-    draw_large(&mut Chance::new(root, stream::LARGE), &mut options);
-    draw_lease_ends(&mut Chance::new(root, stream::LEASE_ENDS), &mut options);
-    draw_extras(&mut Chance::new(root, stream::EXTRAS), &mut options);
-    modelled::draw(&mut Chance::new(root, stream::MIXED_COMMANDS), &mut options);
-    draw_subscribers(&mut Chance::new(root, stream::CHANNELS), &mut options.workload);
-    caches::draw(&mut Chance::new(root, stream::CACHES), &mut options);
-    draw_workers(&mut Chance::new(root, stream::QUEUES), &mut options);
-    streams::draw(&mut Chance::new(root, stream::STREAMS), &mut options);
-    draw_collections(&mut Chance::new(root, stream::COLLECTIONS), &mut options);
-    draw_elastic(&mut Chance::new(root, stream::ELASTIC), &mut options);
-    draw_ack(&mut Chance::new(root, stream::ACK), &mut options);
-    eventual::draw(&mut Chance::new(root, stream::EVENTUAL), &mut options);
-    pressure::draw(&mut Chance::new(root, stream::PRESSURE), &mut options);
-    scripts::draw(&mut Chance::new(root, stream::SCRIPTS), &mut options);
-    backups::draw(&mut Chance::new(root, stream::BACKUPS), &mut options);
+    draw_features(root, &mut options);
     options.recover_every = draw_recover_every(&mut Chance::new(root, stream::CHECKS));
     options
+}
+
+/// Adds the features, each from a stream of its own.
+fn draw_features(root: Seed, options: &mut Options) {
+    draw_large(&mut Chance::new(root, stream::LARGE), options);
+    draw_lease_ends(&mut Chance::new(root, stream::LEASE_ENDS), options);
+    draw_extras(&mut Chance::new(root, stream::EXTRAS), options);
+    modelled::draw(&mut Chance::new(root, stream::MIXED_COMMANDS), options);
+    draw_subscribers(&mut Chance::new(root, stream::CHANNELS), &mut options.workload);
+    caches::draw(&mut Chance::new(root, stream::CACHES), options);
+    draw_workers(&mut Chance::new(root, stream::QUEUES), options);
+    streams::draw(&mut Chance::new(root, stream::STREAMS), options);
+    draw_collections(&mut Chance::new(root, stream::COLLECTIONS), options);
+    draw_elastic(&mut Chance::new(root, stream::ELASTIC), options);
+    draw_ack(&mut Chance::new(root, stream::ACK), options);
+    eventual::draw(&mut Chance::new(root, stream::EVENTUAL), options);
+    pressure::draw(&mut Chance::new(root, stream::PRESSURE), options);
+    scripts::draw(&mut Chance::new(root, stream::SCRIPTS), options);
+    backups::draw(&mut Chance::new(root, stream::BACKUPS), options);
+    together::draw(&mut Chance::new(root, stream::TOGETHER), options);
+    unkind::draw(&mut Chance::new(root, stream::UNKIND), options);
 }
 
 /// The configuration of a seed with a planted bug. All else is as without it.
@@ -224,7 +154,7 @@ fn draw_elastic(chance: &mut Chance, options: &mut Options) {
         return;
     }
     let (only_joins, least_factor) = (chance.chance(1, 6), pick(chance, &[1, 2, 3]));
-    let mut elastic = Elastic {
+    let elastic = Elastic {
         founders: pick(chance, &[1, 2, 3, 3, 5, 7]).min(options.nodes),
         zones: pick(chance, &[1, 1, 2, 3]),
         unequal: chance.chance(1, 4),
@@ -251,24 +181,35 @@ fn draw_elastic(chance: &mut Chance, options: &mut Options) {
     if chance.chance(1, 3) && !options.phases.broken_links {
         options.limits.mesh_nodes = pick(chance, &[1, 3]);
     }
-    // A watch ends with its partition, and a copy does not notice corrupted memory.
-    elastic.reshards = chance.chance(1, 3) && options.workload.watchers == 0 && !only_joins;
-    if elastic.reshards {
-        options.faults.weights[Fault::MemoryCorruption as usize] = 0;
-        // Large values are copied one chunk at a time, and a round trip may take 200 ms.
-        options.phases.settle *= if options.workload.large_bytes > 0 { 4 } else { 1 };
-    }
     options.elastic = Some(elastic);
+    if chance.chance(1, 3) && !only_joins {
+        let_reshard(options);
+    }
+}
+
+/// Lets the operator change the number of partitions.
+fn let_reshard(options: &mut Options) {
+    let Some(elastic) = options.elastic.as_mut().filter(|it| !it.reshards) else { return };
+    elastic.reshards = true;
+    // A copy does not notice corrupted memory, as the manual says.
+    options.faults.weights[Fault::MemoryCorruption as usize] = 0;
+    // Large values are copied one chunk at a time, and a round trip may take 200 ms.
+    options.phases.settle *= if options.workload.large_bytes > 0 { 4 } else { 1 };
+}
+
+/// Whether clients send FLUSHALL. It would take the keys that other checkers follow.
+fn clears_all(workload: &Workload) -> bool {
+    workload.mixed_commands || workload.watchers == workload.clients
 }
 
 /// Writes of level `local` may be lost.
 fn draw_ack(chance: &mut Chance, options: &mut Options) {
     // Writes of level `all` are refused while a node is away, and some checks need writes.
     let all_return = !options.phases.core_only && !options.phases.lost_nodes;
-    if options.workload.mixed_commands || options.workload.users > 0 {
+    if options.workload.mixed_commands {
         return;
     }
-    if options.may_lose_writes() && chance.chance(1, 3) {
+    if chance.chance(1, 10) {
         options.workload.ack = Ack::Local;
     } else if all_return && chance.chance(1, 8) {
         options.workload.ack = Ack::All;
@@ -276,15 +217,13 @@ fn draw_ack(chance: &mut Chance, options: &mut Options) {
 }
 
 fn draw_subscribers(chance: &mut Chance, workload: &mut Workload) {
-    if workload.users == 0 && !workload.mixed_commands && chance.chance(1, 8) {
+    if !workload.mixed_commands && chance.chance(1, 8) {
         workload.subscribers = chance.between(1, 4) as usize;
     }
 }
 
 fn draw_workers(chance: &mut Chance, options: &mut Options) {
-    // Other clients may clear all keyspaces.
-    let clears = options.workload.mixed_commands || options.workload.watchers > 0;
-    if !clears && !options.may_lose_writes() && chance.chance(1, 8) {
+    if !clears_all(&options.workload) && chance.chance(1, 8) {
         options.workload.workers = 6;
         if chance.chance(1, 4) {
             // As many messages come twice as are lost, so their number does not show a loss.
@@ -438,6 +377,7 @@ fn draw_workload(chance: &mut Chance, options: &Options) -> Workload {
         workers: 0,
         stream: false,
         scripts: 0,
+        journals: 0,
         users: pick(chance, &[0, 0, 0, 3, 15]),
         permanent_keys: 0,
         in_cluster_mode: pick(chance, &[0, 0, 30, 100]),
@@ -484,7 +424,7 @@ fn draw_lease_ends(chance: &mut Chance, options: &mut Options) {
         options.faults.weights[fault as usize] = sometimes(chance, &[10, 30]) as u32;
     }
     options.workload.permanent_keys = sometimes(chance, &[3, 10]);
-    options.settings_differ = chance.chance(1, 4) && !options.may_lose_writes();
+    options.settings_differ = chance.chance(1, 3);
     if options.workload.read_only > 0 && chance.chance(1, 4) {
         // The key changes faster than some messages arrive, and replicas may hardly lag.
         options.timing.max_staleness = Span::millis(2);
@@ -516,6 +456,7 @@ pub fn vary_settings(mut config: EngineConfig, chance: &mut Chance) -> EngineCon
     if chance.chance(1, 2) {
         config.fsync = Fsync::Always;
     }
+    unkind::vary_limits(&mut config, chance);
     config
 }
 

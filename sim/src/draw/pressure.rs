@@ -8,13 +8,27 @@ use crate::fault::Fault;
 use crate::options::{Options, Pressure};
 use crate::queue::MS;
 
-/// About a seed of six gets full nodes. Only the model of mixed commands can follow an eviction, so
-/// half of the seeds with that workload evict, and no others.
+/// The policies that evict only keys with a deadline.
+pub(super) const VOLATILE: [Policy; 4] =
+    [Policy::VolatileLru, Policy::VolatileLfu, Policy::VolatileRandom, Policy::VolatileTtl];
+
+/// Gives the nodes limits, and one of some policies.
+pub(super) fn add(chance: &mut Chance, policies: &[Policy], options: &mut Options) {
+    let (policy, period) = (pick(chance, policies), pick(chance, &[100, 500, 2_000]) * MS);
+    options.pressure = Some(Pressure { policy, period });
+}
+
+/// About a seed of six gets full nodes. Half of the seeds with mixed commands evict by any policy.
+/// In other seeds, checkers need keys that stay, so only keys with a deadline may be evicted.
 pub(super) fn draw(chance: &mut Chance, options: &mut Options) {
     let evicts = options.workload.mixed_commands && chance.chance(1, 2);
     if !options.is_calm() && (evicts || chance.chance(1, 8)) {
-        let policy = if evicts { pick(chance, &Policy::ALL[..7]) } else { Policy::NoEviction };
-        options.pressure = Some(Pressure { policy, period: pick(chance, &[100, 500, 2_000]) * MS });
+        let policies = match (evicts, chance.chance(1, 2)) {
+            (true, _) => &Policy::ALL[..7],
+            (false, true) => &VOLATILE,
+            (false, false) => &[Policy::NoEviction][..],
+        };
+        add(chance, policies, options);
         if evicts {
             // The checkers need a corrupted key to stay. Its removal would change the digest.
             options.faults.weights[Fault::MemoryCorruption as usize] = 0;

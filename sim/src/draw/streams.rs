@@ -6,10 +6,8 @@ use crate::options::Options;
 
 /// One of eight seeds that could have workers on lists, and have none, gets workers on a stream.
 pub(super) fn draw(chance: &mut Chance, options: &mut Options) {
-    let workload = &options.workload;
-    // Other clients may clear all keyspaces.
-    let is_taken = workload.mixed_commands || workload.watchers + workload.workers > 0;
-    if !is_taken && !options.may_lose_writes() && chance.chance(1, 8) {
+    let is_taken = super::clears_all(&options.workload) || options.workload.workers > 0;
+    if !is_taken && chance.chance(1, 8) {
         (options.workload.workers, options.workload.stream) = (6, true);
     }
 }

@@ -42,9 +42,17 @@ fn has_clients_for(bug: Bug, options: &Options) -> bool {
         Bug::TimeOverWhileTaking
         | Bug::TakenForNobody
         | Bug::WaiterOvertaken
+        | Bug::NewestWaiterFirst
         | Bug::RenameWakesNobody
         | Bug::LostQuestionUnnoticed => workload.workers > 0 && !workload.stream,
         Bug::WatchedComparedOnArrival | Bug::TransactionSeenHalfDone => workload.transactions > 0,
+        Bug::TransactionRepeated => workload.journals > 0 && options.network.loss > 0,
+        Bug::PartialLooksRefused => workload.multi > 0 && options.partitions > 1,
+        Bug::PermanentKeyEvicted => options.pressure.is_some_and(|it| it.policy.is_volatile()),
+        Bug::SilentThirdReplaced => {
+            options.nodes >= 5 && options.elastic.as_ref().is_some_and(|it| it.grace_s <= 3)
+        }
+        Bug::NoPreVote => !options.phases.core_only && !options.phases.broken_links,
         Bug::WriteToldInPart => workload.watchers > 0,
         Bug::WaitCountsConnected => workload.waits > 0,
         Bug::AllIsMajority => workload.ack == Ack::All,

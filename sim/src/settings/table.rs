@@ -96,6 +96,9 @@ const CLUSTER: &[Row] = &[
     row!("reads", reads),
     row!("fsync", fsync),
     row!("settings_differ", settings_differ),
+    row!("few_peers", few_peers),
+    row!("older_node", older_node),
+    row!("echoes", echoes),
     special("eviction", |it| Some(it.pressure?.policy.show()), set_eviction),
     row!("limits_last", "eviction", pressure => period as Time),
 ];
@@ -251,6 +254,7 @@ const WORKLOAD: &[Row] = &[
     row!("workers", workload.workers),
     row!("stream", workload.stream),
     row!("scripts", workload.scripts),
+    row!("journals", workload.journals),
     row!("notices", workload.notices),
     row!("value_bytes", workload.value_bytes),
     row!("large_bytes", workload.large_bytes),

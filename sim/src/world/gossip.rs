@@ -120,13 +120,16 @@ impl World {
     }
 
     fn cluster_config(&self, node: usize, incarnation: u64) -> ClusterConfig {
+        // With few peers, the nodes form a chain.
+        let previous = node.checked_sub(1).unwrap_or(1);
+        let is_peer = |&other: &_| other != node && (!self.options.few_peers || other == previous);
         ClusterConfig {
             cluster: CLUSTER,
             node: NodeId(node as u32 + 1),
             address: address(node),
             fingerprint: FINGERPRINT,
             about: Vec::new(),
-            seeds: (0..self.options.nodes).filter(|&other| other != node).map(address).collect(),
+            seeds: (0..self.options.nodes).filter(is_peer).map(address).collect(),
             incarnation,
             timing: self.options.gossip.clone(),
             bug: self.options.bug,

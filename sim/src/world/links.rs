@@ -83,6 +83,7 @@ impl World {
             chain: self.nodes[from].threads[thread].chain,
         };
         self.keep_replies(&message);
+        self.keep_echo(&message);
         self.keep_late(&mut message);
         if message.bytes.is_empty() {
             return;
@@ -124,6 +125,13 @@ impl World {
     pub(super) fn plan_delivery(&mut self, at: Time, message: Message) {
         let slot = self.on_its_way(message);
         self.queue.push(at, SimEvent::Deliver { slot });
+    }
+
+    /// Delivers an old message on the present connection, to the present process.
+    pub(super) fn deliver_again(&mut self, at: Time, message: Message) {
+        let (from, to) = (usize::from(message.from), usize::from(message.to));
+        let (boot, epoch) = (self.nodes[to].boot, self.epochs[from * self.nodes.len() + to]);
+        self.plan_delivery(at, Message { boot, epoch, ..message });
     }
 
     /// Keeps a message in flight. Returns its slot, for [`World::arrived`].

@@ -5,15 +5,19 @@ mod clients;
 mod disks;
 mod durable_state;
 mod eventual;
+mod excuses;
 mod faults;
+mod features;
 mod gossip;
 mod links;
 mod node;
 mod passwords;
 mod phases;
 mod process;
+mod restraint;
 mod ring;
 mod scenario_api;
+mod setup;
 mod state;
 mod tracing;
 mod turn;
@@ -24,11 +28,12 @@ use std::sync::Arc;
 
 use driftless_core::cluster::ClusterOutputs;
 use driftless_core::command::connection::NodeAddress;
-use driftless_core::placement::{Partitioning, Placement, Site};
+use driftless_core::placement::{Partitioning, Placement};
 use driftless_core::resp::ArgsBuffer;
 use driftless_core::rng::{Chance, Seed};
-use driftless_core::{NodeId, Outputs, PartitionId, Role, SyncToken};
+use driftless_core::{Outputs, PartitionId, Role, SyncToken};
 
+use crate::check::appended_once::AppendedOnce;
 use crate::check::cache_is_fresh::CacheIsFresh;
 use crate::check::delivered::Delivered;
 use crate::check::eventual::EventualCheckers;
@@ -36,11 +41,11 @@ use crate::check::heard::Heard;
 use crate::check::one_holder::OneHolder;
 use crate::check::one_moment::OneMoment;
 use crate::check::popped::Popped;
+use crate::check::restraint::LeaderStays;
 use crate::check::rings::Rings;
-use crate::check::ttl_bounds::ClockErrors;
 use crate::check::waiter_first::WaiterFirst;
 use crate::check::whole_answer::WholeAnswer;
-use crate::check::{Checkers, Moment, Searched, Setup, Violation};
+use crate::check::{Checkers, Moment, Searched, Violation};
 use crate::clock::Clock;
 use crate::coverage::Coverage;
 use crate::draw::stream;
@@ -63,6 +68,7 @@ use faults::late_replies::LateReplies;
 use links::Message;
 use node::Node;
 pub use process::Stop;
+use setup::{placement, placement_of, setup};
 
 /// An event of the simulation.
 #[derive(Clone, Copy, Debug)]
@@ -201,6 +207,7 @@ pub struct World {
     held: Vec<Message>,
     late_replies: LateReplies,
     late_messages: LateMessages,
+    echoes: faults::echoes::Echoes,
     /// Number of connections made between each pair of nodes. Bytes of earlier connections are
     /// void.
     epochs: Vec<u32>,
@@ -245,6 +252,9 @@ pub struct World {
     waiter_first: WaiterFirst,
     chances: Box<Chances>,
     streams: Streams,
+    journals: AppendedOnce,
+    leader_stays: LeaderStays,
+    features: features::Features,
     args: ArgsBuffer,
     /// The checkers.
     pub checkers: Checkers,
@@ -289,9 +299,10 @@ impl World {
             held: Vec::new(),
             late_replies: LateReplies::default(),
             late_messages: LateMessages::default(),
+            echoes: <_>::default(),
             epochs: vec![0; options.nodes * options.nodes],
             drop_kind: links::DropKind::Off,
-            checkers: Checkers::new(setup(&options, &placement)),
+            checkers: setup::checkers(&options, &placement),
             rings: ring::first_rings(&options, &placement),
             modelled: clients::modelled::Modelled::new(&options, &placement),
             placement,
@@ -324,6 +335,9 @@ impl World {
             waiter_first: WaiterFirst::default(),
             chances: Box::new(Chances::new(root)),
             streams,
+            journals: AppendedOnce::default(),
+            leader_stays: LeaderStays::default(),
+            features: features::Features::default(),
             eventual: EventualCheckers::default(),
             args: ArgsBuffer::default(),
             hash: TraceHash::new(),
@@ -436,6 +450,9 @@ impl World {
     /// Reports a violation that the simulation itself found.
     #[cold]
     fn report_violation(&mut self, checker: &'static str, what: String) {
+        if self.is_excused(checker) {
+            return;
+        }
         let at = Moment(self.now);
         self.own_violation.get_or_insert(Violation { checker, at, what });
     }
@@ -540,41 +557,4 @@ fn new_node(at: usize, options: &Options, chance: &mut Chance) -> Node {
     let mono = SECOND + chance.up_to(1_000 * SECOND);
     let clock = Clock::new(0, mono, offset, ppm);
     Node::new(clock, options.engines, options.nodes, options.turn_cost)
-}
-
-fn placement(options: &Options) -> Placement {
-    let nodes: Vec<_> = (1..=options.founders() as u32).map(NodeId).collect();
-    placement_of(&nodes, options, options.factor)
-}
-
-/// The placement that follows from settings with these nodes.
-fn placement_of(nodes: &[NodeId], options: &Options, factor: usize) -> Placement {
-    let zones = options.elastic.as_ref().map_or(u32::MAX, |elastic| elastic.zones);
-    let site = |&node: &NodeId| Site { node, weight: 100, zone: node.0 % zones };
-    let sites: Vec<_> = nodes.iter().map(site).collect();
-    Placement::first(&sites, options.partitions, factor)
-}
-
-fn setup(options: &Options, placement: &Placement) -> Setup {
-    let partitions = (1..=options.partitions).map(PartitionId);
-    let clocks = &options.clocks;
-    // A wall clock can be wrong by its initial offset, by steps in both directions, and by the time
-    // it stood still. Drift over some seconds and the delay of an answer add to that.
-    let frozen_ms = options.faults.longest / 1_000_000;
-    let ppm = clocks.fault_ppm.max(clocks.ppm);
-    let drift_ms = ppm * 30 / 1_000;
-    let wall_ms = clocks.offset_ms * 2 + clocks.step_ms * 4 + frozen_ms * 2 + drift_ms + 2_000;
-    Setup {
-        nodes: options.nodes as u32,
-        moves: options.elastic.is_some(),
-        replicas: partitions.map(|partition| placement.replicas(partition).to_vec()).collect(),
-        clock_errors: ClockErrors { wall_ms, ppm },
-        election_timeout: options.timing.election_timeout,
-        patience: options.timing.patience,
-        recover_every: options.recover_every,
-        fsync: options.fsync,
-        may_lose_writes: options.may_lose_writes(),
-        replays: false,
-        search_steps: 200_000,
-    }
 }

@@ -37,6 +37,7 @@ impl World {
         self.restore_disk();
         self.run_until(self.now + LAST_COMMANDS);
         self.settle();
+        self.check_restraint();
         self.accept_loss();
         self.lose_majority();
     }
@@ -65,6 +66,7 @@ impl World {
         self.trace.tell(self.now, Party::Cluster, Kind::Harm, format_args!("heal"));
         self.end_faults();
         self.end_late_messages();
+        self.upgrade_older_node();
         let damaged = self.nodes.iter().any(|machine| machine.damaged);
         let begun = self.all_have_begun();
         if self.options.phases.core_only && begun && !damaged {
@@ -281,9 +283,7 @@ impl World {
         {
             self.lose_datagrams();
         }
-        let may_differ = self.options.may_lose_writes();
-        let apart = || self.partitions().find_map(|partition| self.changes_apart(partition));
-        if let Some(what) = (!may_differ).then(apart).flatten() {
+        if let Some(what) = self.partitions().find_map(|partition| self.changes_apart(partition)) {
             self.report_violation(watch_guarantees::NAME, what);
         }
         self.check_model();
@@ -292,6 +292,7 @@ impl World {
         self.check_caches();
         self.check_queues();
         self.check_backups();
+        self.check_journals();
         self.count_void_changes();
         self.counts.searched = self.checkers.searched();
     }

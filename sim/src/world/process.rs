@@ -52,7 +52,10 @@ impl World {
         }
         let run = u64::from(self.nodes[node].boot) << 8 | node as u64;
         let root = Seed::from_number(self.options.seed);
-        vary_settings(config, &mut Chance::new(root, stream::SETTINGS + run))
+        let varied = vary_settings(config, &mut Chance::new(root, stream::SETTINGS + run));
+        // A node that syncs gives up no committed entry, so it could not follow such a loss.
+        let fsync = if self.options.may_lose_writes() { self.options.fsync } else { varied.fsync };
+        EngineConfig { fsync, ..varied }
     }
 
     /// Starts a process, unless it runs or its node is permanently broken.
@@ -141,6 +144,17 @@ impl World {
         self.out = Some(out);
     }
 
+    /// From now on all nodes speak the newest level.
+    pub(super) fn upgrade_older_node(&mut self) {
+        if std::mem::take(&mut self.options.older_node) {
+            for node in 0..self.nodes.len() {
+                for thread in 0..self.options.engines as usize {
+                    self.input(node, thread, Input::Addresses);
+                }
+            }
+        }
+    }
+
     /// Starts a process whose settings list no other node.
     pub fn start_alone(&mut self, node: usize) {
         self.nodes[node].alone = true;
@@ -218,6 +232,9 @@ impl World {
             self.reset_all(node);
         }
         self.checkers.crashed(NodeId(node as u32 + 1));
+        if how == Stop::Killed {
+            self.checkers.keeps_written(NodeId(node as u32 + 1));
+        }
         self.eventual_stopped(node, how);
         self.server_stopped(node, how != Stop::PowerCut);
     }

@@ -122,8 +122,7 @@ impl World {
         let (lone, capacity) = (self.lone_write(node, thread), self.capacity(node, thread));
         let state = &mut self.nodes[node].threads[thread];
         let Some(engine) = &mut state.engine else { return };
-        self.counts.turns += 1;
-        state.turns += 1;
+        (self.counts.turns, state.turns) = (self.counts.turns + 1, state.turns + 1);
         let mut out = self.out.take().unwrap_or_default();
         out.clear();
         self.hash.number(tag::TURN, (node as u64) << 8 | thread as u64);
@@ -150,6 +149,7 @@ impl World {
             stalled: &mut state.stalled,
             partial: &mut state.partial,
             addresses: &self.addresses,
+            has_older_node: self.options.older_node,
         };
         if !player.stalled.is_empty() {
             player.play_stalled();
@@ -235,6 +235,7 @@ impl World {
         if self.options.workload.collections > 0 && turns.is_multiple_of(COMPARE_EVERY) {
             self.count_pages(node, thread);
         }
+        self.note_losses();
         self.answer_probes();
     }
 
@@ -339,6 +340,7 @@ impl World {
                 _ => self.count_eventual(event),
             }
             self.trigger_fault(node, event);
+            self.echo_after(node, event);
         }
         if self.trace.shows_answers() {
             self.trace_commits(node, thread);
@@ -365,6 +367,7 @@ struct Player<'w, 't> {
     stalled: &'w mut std::collections::VecDeque<(ClientId, Vec<u8>)>,
     partial: &'w mut [Vec<u8>],
     addresses: &'w [NodeAddress],
+    has_older_node: bool,
 }
 
 impl Player<'_, '_> {
@@ -428,8 +431,8 @@ impl Player<'_, '_> {
             Input::Addresses => {
                 self.hash.number(tag::INPUT, 9 << 56);
                 self.turn.addresses(self.addresses);
-                let levels = self.addresses.iter().map(|address| (address.node, Level::SPOKEN));
-                self.turn.levels(&levels.collect::<Vec<_>>());
+                let levels = self.levels();
+                self.turn.levels(&levels);
             }
             Input::Request(client, bytes) => {
                 self.hash.bytes(tag::BYTES_IN, (2, client.0), &bytes);
@@ -445,6 +448,16 @@ impl Player<'_, '_> {
                 self.turn.retire();
             }
         }
+    }
+
+    /// The highest level that each node announces.
+    fn levels(&self) -> Vec<(NodeId, Level)> {
+        let mut levels: Vec<_> =
+            self.addresses.iter().map(|address| (address.node, Level::SPOKEN)).collect();
+        if let Some((_, level)) = levels.last_mut().filter(|_| self.has_older_node) {
+            *level = Level::FIRST;
+        }
+        levels
     }
 
     fn receive(&mut self, from: NodeId, bytes: Vec<u8>) {

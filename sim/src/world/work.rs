@@ -14,10 +14,6 @@ const SLOW: u64 = 100;
 impl World {
     /// Another thread begins to run a command.
     pub(super) fn begin_work(&mut self, node: usize, thread: usize, work: Work) {
-        // Plans of the ring run there too, and must not pass for commands.
-        if self.options.elastic.is_none() {
-            self.counts.coverage.reach(Situation::CommandRanLong);
-        }
         let machine = &mut self.nodes[node];
         machine.threads[thread].work.push_back(work);
         let chance = self.streams.of(Concern::Work(node));
@@ -33,7 +29,11 @@ impl World {
             return;
         }
         if let Some(work) = self.nodes[node].threads[thread].work.pop_front() {
-            self.input(node, thread, Input::Worked(work.run()));
+            let done = work.run();
+            if self.note_work(&done) {
+                self.counts.coverage.reach(Situation::CommandRanLong);
+            }
+            self.input(node, thread, Input::Worked(done));
         }
     }
 }

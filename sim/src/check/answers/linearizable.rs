@@ -12,6 +12,8 @@
 //! Finds: `ReadWithoutLease`, `ReadBeforeCommit`, `NoCommitWait`, `DoubtfulTailIgnored`, and lost
 //! writes of any cause.
 
+use driftless_core::{Index, PartitionId};
+
 use crate::check::cluster_view::Violations;
 use crate::check::history::{self, History, KeyId, Kind, Operation, OperationId, Reply};
 use crate::check::observe::Moment;
@@ -100,6 +102,16 @@ impl Linearizable {
             }
             self.writers[at] = Some(id);
         }
+    }
+
+    /// Forgets the writes of a partition from an index on, because a power cut has taken them.
+    pub fn forget(&mut self, partition: PartitionId, from: Index) {
+        let stays = |it: &Floor| it.order.partition != partition || it.order.index < from;
+        for key in &mut self.keys {
+            key.floors.retain(|(_, floor)| stays(floor));
+            key.own.retain(|(.., floor)| stays(floor));
+        }
+        self.floors.iter_mut().for_each(|floor| *floor = floor.filter(stays));
     }
 
     /// Whether a key has ever had a time to live.

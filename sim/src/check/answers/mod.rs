@@ -1,10 +1,13 @@
 //! Checkers of the answers that clients get.
 
 pub mod acl_enforced;
+pub mod appended_once;
 pub mod as_modelled;
 pub mod bounded;
 pub mod cache_is_fresh;
 pub mod delivered;
+pub mod error_fits;
+pub mod evicts_by_policy;
 pub mod exactly_once;
 pub mod heard;
 pub mod linearizable;

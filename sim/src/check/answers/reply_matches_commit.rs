@@ -7,10 +7,13 @@
 //! times. At most one copy takes effect. It is not always the first: a copy that leaves a gap in
 //! its stream is skipped. So a write has its place between its first and its last copy.
 //!
-//! Finds: `ReplyBeforeCommit`, `WaiterByIndex`.
+//! In the end, the log has no copy of a refused write that took effect, whether a client has read
+//! it or not. And no write has two such copies.
+//!
+//! Finds: `ReplyBeforeCommit`, `WaiterByIndex`, `PartialLooksRefused`.
 
-use std::collections::BTreeMap;
 use std::collections::btree_map::Entry;
+use std::collections::{BTreeMap, BTreeSet};
 
 use driftless_core::command::is_import;
 use driftless_core::engine::{part_of_batch, stamp_of};
@@ -19,6 +22,7 @@ use driftless_core::{Index, PartitionId, Stamp, Term, WallTime};
 use crate::check::batch::{self, Forwarded, Streams};
 use crate::check::cluster_view::Violations;
 use crate::check::history::{self, History, Kind, Operation, OperationId, Reply};
+use crate::check::losses::Eviction;
 pub use crate::compat::reply_matches_commit::*;
 
 /// The name in violations.
@@ -61,6 +65,13 @@ pub struct ReplyMatchesCommit {
     /// Whether an entry was committed that no checker has seen. Then there is nothing more to
     /// check.
     blind: bool,
+    /// By token, the writes of the log that carry it and were not skipped: their entries and ends.
+    effects: BTreeMap<u32, BTreeSet<LogPosition>>,
+    /// Whether a write of the log may be refused when it is applied, or be counted wrongly here.
+    /// That takes a seal, or a loss of entries.
+    pub(in crate::check) may_refuse_in_log: bool,
+    /// The evictions that have entered a log, until the checkers take them.
+    evictions: Vec<Eviction>,
 }
 
 /// An entry with writes: its time, the offset of each token, and the end offset of each write.
@@ -107,6 +118,9 @@ impl ReplyMatchesCommit {
                 let copied = start + end - operation.len()..start + end;
                 tokens.retain(|(_, place)| !copied.contains(&(*place as usize)));
             }
+            for (key, version) in batch::evicted(operation).unwrap_or_default() {
+                self.evictions.push(Eviction::new((partition, index), key, version));
+            }
             writes.push((forwarded, (start + end) as u32));
         });
         if !writes.is_empty() || !tokens.is_empty() {
@@ -141,9 +155,52 @@ impl ReplyMatchesCommit {
             let fresh = streams.take(forwarded);
             while let Some((token, place)) = tokens.next_if(|(_, place)| *place < end) {
                 note(token, place, fresh);
+                if fresh && !self.may_refuse_in_log {
+                    let write = LogPosition { partition, index, place: end };
+                    self.effects.entry(token).or_default().insert(write);
+                }
             }
         }
         tokens.for_each(|(token, place)| note(token, place, true));
+    }
+
+    /// An eviction that has entered a log.
+    pub fn take_eviction(&mut self) -> Option<Eviction> {
+        self.evictions.pop()
+    }
+
+    /// Forgets the entries of a partition from an index on, because a power cut has taken them.
+    pub fn forget(&mut self, partition: PartitionId, from: Index) {
+        let is_lost = |it: &LogPosition| it.partition == partition && it.index >= from;
+        for known in &mut self.tokens {
+            known.take_if(|copies| is_lost(&copies.first));
+        }
+        self.effects.values_mut().for_each(|writes| writes.retain(|it| !is_lost(it)));
+        self.streams.remove(&partition);
+        self.may_refuse_in_log = true;
+    }
+
+    /// The write with a token has failed when it was applied.
+    pub fn had_no_effect(&mut self, token: u32) {
+        self.effects.remove(&token);
+    }
+
+    /// Checks that each write has taken effect at most once, and a refused one never.
+    pub fn at_end(&self, history: &History, found: &mut Violations) {
+        for operation in history.operations() {
+            let effects = write_token(operation).and_then(|token| self.effects.get(&token));
+            let Some(writes) = effects.filter(|it| it.len() > usize::from(!operation.refused()))
+            else {
+                continue;
+            };
+            found.report(NAME, || {
+                let Operation { client, kind, reply, .. } = operation;
+                let key = history.name(operation.key);
+                format!(
+                    "client {client} got {reply:?} for {kind:?} of {key:?}, logged at {writes:?}"
+                )
+            });
+        }
     }
 
     /// Whether an entry was committed that no checker has seen.

@@ -56,6 +56,8 @@ pub struct TtlBounds {
     /// When new partitions last took over.
     resharded_at: Moment,
     writes: Vec<Write>,
+    /// The latest moment at which the key of the next answer may be evicted.
+    pub(in crate::check) evicted_until: Option<Moment>,
 }
 
 /// How fast log time approaches a wall clock, in parts per million.
@@ -73,6 +75,7 @@ impl TtlBounds {
             started_at: Moment(0),
             resharded_at: Moment(0),
             writes: Vec::new(),
+            evicted_until: None,
         }
     }
 
@@ -94,6 +97,13 @@ impl TtlBounds {
     /// New partitions have taken over.
     pub fn resharded(&mut self, at: Moment) {
         (self.started_at, self.resharded_at) = (at, at);
+    }
+
+    /// Forgets what reads have shown of some writes, because a power cut may have undone it.
+    pub fn forget(&mut self, writes: &[OperationId]) {
+        for id in writes {
+            self.writes.get_mut(id.0 as usize).map(std::mem::take);
+        }
     }
 
     /// An operation on a key that may expire has been answered, and the history has the answer.
@@ -230,7 +240,8 @@ impl TtlBounds {
         };
         let mut givers = givers(write, on_key, history).peekable();
         let endless = givers.peek().is_none();
-        if givers.all(too_early) {
+        let is_evicted = !endless && self.evicted_until >= Some(write.invoked_at);
+        if !is_evicted && givers.all(too_early) {
             found.report(NAME, || {
                 let key = history.name(read.key);
                 let age = since(write.invoked_at, completed_at);

@@ -25,6 +25,8 @@ pub struct UsersKnown {
     digests: BTreeMap<Place, u128>,
     /// By node and engine, the earliest index whose users it may apply.
     least: [[Option<Place>; MOST_ENGINES]; MOST_NODES],
+    /// The first place that a power cut has taken. It and the later ones name several sets.
+    lost: Option<Place>,
 }
 
 impl UsersKnown {
@@ -33,10 +35,22 @@ impl UsersKnown {
         *self.least(node, engine) = Some(commit);
     }
 
+    /// A power cut has taken the entries of a partition from an index on.
+    pub fn forget(&mut self, partition: PartitionId, from: Index) {
+        self.lost = self.lost.into_iter().chain([(partition, from)]).min();
+        for least in self.least.iter_mut().flatten().flatten() {
+            least.1 = if least.0 == partition { least.1.min(from.previous()) } else { least.1 };
+        }
+    }
+
+    fn is_lost(&self, place: Place) -> bool {
+        self.lost.is_some_and(|lost| lost.0 == place.0 && lost.1 <= place.1)
+    }
+
     /// A replica has applied the log up to an index, and holds the users with this digest.
     pub fn applied(&mut self, node: NodeId, place: Place, digest: u128, found: &mut Violations) {
         // There is nothing to compare before the first user exists.
-        if digest == 0 && self.digests.is_empty() {
+        if digest == 0 && self.digests.is_empty() || self.is_lost(place) {
             return;
         }
         let known = *self.digests.entry(place).or_insert(digest);
@@ -56,6 +70,9 @@ impl UsersKnown {
         digest: u128,
         found: &mut Violations,
     ) {
+        if self.is_lost(place) {
+            return;
+        }
         let least = self.least(node, engine).get_or_insert(place);
         if place < *least {
             let least = *least;

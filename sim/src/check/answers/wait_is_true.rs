@@ -32,6 +32,13 @@ impl WaitIsTrue {
         *last = write.first.index.max(*last);
     }
 
+    /// Forgets the writes of a partition from an index on, because a power cut has taken them.
+    pub fn forget(&mut self, partition: PartitionId, from: Index) {
+        for written in self.written.values_mut() {
+            written.retain(|id, index| *id != partition || *index < from);
+        }
+    }
+
     /// A connection has ended.
     pub fn gone(&mut self, client: u32) {
         self.written.remove(&client);
@@ -40,9 +47,12 @@ impl WaitIsTrue {
     /// Checks the writes of a client with the level `all`. A voter that was added later may lag.
     pub fn all_have(&self, client: u32, cluster: &ClusterView, found: &mut Violations) {
         for (&id, &index) in self.written.get(&client).into_iter().flatten() {
-            let Some(partition) = cluster.partition(id).filter(|it| !it.moves) else { continue };
+            let is_whole = |it: &&Partition| it.voters.epoch.0 == 0 && !it.forgotten.covers(index);
+            let Some(partition) = cluster.partition(id).filter(is_whole) else { continue };
             let Some(entry) = partition.committed(index) else { continue };
-            let lacks = |it: &&Replica| !it.disk_damaged && !it.holds(index, entry.term);
+            let lacks = |it: &&Replica| {
+                partition.voters.has(it.node) && !it.disk_damaged && !it.holds(index, entry.term)
+            };
             if let Some(replica) = partition.replicas.iter().find(lacks) {
                 found.report(NAME, || {
                     format!("node {} lacks index {} of client {client}", replica.node.0, index.0)
@@ -81,7 +91,8 @@ impl WaitIsTrue {
 /// The number of replicas with an entry on disk, apart from the leader that answered. That may be
 /// any replica that has led since `since`.
 fn others(partition: &Partition, index: Index, since: Moment) -> i64 {
-    let Some(entry) = partition.committed(index) else { return i64::MAX };
+    let entry = partition.committed(index).filter(|_| !partition.forgotten.covers(index));
+    let Some(entry) = entry else { return i64::MAX };
     // The promise of a damaged disk or a deleted replica was true when it was made.
     let has = |replica: &&Replica| {
         replica.disk_damaged

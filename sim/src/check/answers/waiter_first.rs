@@ -3,12 +3,18 @@
 //! So all clients get the answers of Redis, which serves waiting clients right after each command.
 //! That holds under one leader, and if the woken client is heard within 100 ms.
 //!
-//! Finds: `WaiterOvertaken`.
+//! **`ServedInOrder`**: clients that wait for one key get its elements in the order in which they
+//! began to wait, whichever nodes they use.
+//!
+//! Find: `WaiterOvertaken`, `NewestWaiterFirst`.
 
 use std::collections::BTreeMap;
 
 /// The name in violations.
 pub const NAME: &str = "WaiterFirst";
+
+/// The name in violations.
+pub const IN_ORDER: &str = "ServedInOrder";
 
 /// Commands with the answers of Redis. Key `{h}` is missing at first, and so are `{h}2` and `{h}3`.
 #[derive(Clone, Copy, Debug)]
@@ -56,6 +62,16 @@ pub const HANDOVERS: &[Handover] = &[
         pipeline: &[PUSH, ("LRANGE {h} 0 -1", "[x]"), ("LLEN {h}2", "0")],
     },
 ];
+
+/// Clients that begin to wait one after the other, and the pushes that serve them one by one.
+pub const QUEUE: Handover = Handover {
+    waiters: &[
+        ("BLPOP {h}4 0", "[{h}4, first]"),
+        ("BRPOP {h}5 {h}4 0", "[{h}4, second]"),
+        ("BLMOVE {h}4 {h}6 LEFT LEFT 0", "third"),
+    ],
+    pipeline: &[("RPUSH {h}4 first", "1"), ("RPUSH {h}4 second", "1"), ("RPUSH {h}4 third", "1")],
+};
 
 /// The answers during one handover.
 #[derive(Debug, Default)]

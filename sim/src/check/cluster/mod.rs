@@ -7,4 +7,5 @@ pub mod members_converged;
 pub mod membership_lattice;
 pub mod message_loop;
 pub mod one_owner;
+pub mod restraint;
 pub mod rings;

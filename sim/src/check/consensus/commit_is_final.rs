@@ -28,6 +28,9 @@ pub fn check(change: &Change<'_>, partition: &Partition, found: &mut Violations)
             )
         });
     }
+    if partition.forgotten.covers(index) {
+        return;
+    }
     let sound = |replica: &&Replica| !replica.disk_damaged && !replica.state.damaged;
     let lacks = |replica: &&Replica| {
         index > replica.terms.before() && replica.terms.at(index) != Some(term)

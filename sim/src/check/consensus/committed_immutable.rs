@@ -60,7 +60,7 @@ pub fn given_up(change: &Change<'_>, partition: &Partition, from: Index, found: 
         replica.terms.at(index) == partition.committed(index).map(|entry| entry.term)
             && index > change.new.state.before
     });
-    if let Some(index) = lost {
+    if let Some(index) = lost.filter(|index| !partition.forgotten.covers(*index)) {
         found.report(NAME, || {
             format!("{}: dropped the committed entry at index {}", change.who(), index.0)
         });

@@ -23,7 +23,7 @@ pub fn check(change: &Change<'_>, partition: &Partition, found: &mut Violations)
         partition.nodes_where(|replica| replica.disk_damaged || replica.holds(index, entry.term));
     // A leader commits before it appends the next configuration.
     let voters = partition.voters_of(if change.fresh { &change.new.state } else { &change.old });
-    if !voters.is_quorum(holders) {
+    if !voters.is_quorum(holders) && !partition.forgotten.covers(index) {
         found.report(NAME, || {
             format!(
                 "{}: considers index {} (term {}) committed; no quorum of {voters:?} has it on disk: {}",

@@ -31,7 +31,7 @@ pub fn check(change: &Change<'_>, partition: &Partition, found: &mut Violations)
             && !follower.disk_damaged
             && !follower.state.damaged
             && follower.state.term <= new.term;
-        if index.0 == 0 || !asked {
+        if index.0 == 0 || !asked || partition.forgotten.covers(index) {
             continue;
         }
         let same = index <= follower.terms.before()

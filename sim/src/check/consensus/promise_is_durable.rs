@@ -239,9 +239,27 @@ pub fn restarted(
     recovered: &Observed<'_>,
     found: &mut Violations,
 ) {
-    let replica = &partition.replicas[at];
+    if has_promises(&partition.replicas[at], recovered, found) {
+        restarted_whole(partition, &partition.replicas[at], recovered, found);
+    }
+}
+
+/// The same after a power cut that may have taken acknowledged entries, but no term or vote.
+pub fn restarted_unsynced(
+    partition: &Partition,
+    at: usize,
+    recovered: &Observed<'_>,
+    found: &mut Violations,
+) {
+    if has_promises(&partition.replicas[at], recovered, found) {
+        hard_state(&partition.replicas[at], (recovered.state.term, recovered.state.vote), found);
+    }
+}
+
+/// Whether a recovered replica has to keep its promises. It may report damage only after a fault.
+fn has_promises(replica: &Replica, recovered: &Observed<'_>, found: &mut Violations) -> bool {
     if replica.disk_damaged && (recovered.state.damaged || replica.put_back) {
-        return;
+        return false;
     }
     // To the replica, a disk without any trace of the partition looks like a new one.
     let blank = recovered.state.term == Term(0) && recovered.state.last == Index(0);
@@ -250,10 +268,7 @@ pub fn restarted(
             format!("{}: reports damage, though no fault has damaged its disk", who(replica))
         });
     }
-    if found.may_lose_writes() {
-        return hard_state(replica, (recovered.state.term, recovered.state.vote), found);
-    }
-    restarted_whole(partition, replica, recovered, found);
+    true
 }
 
 /// Whether a recovered replica still has everything that it is known to have promised.

@@ -5,7 +5,8 @@ use driftless_core::resp::decode;
 use driftless_core::ring::Ack;
 
 use super::Pending;
-use crate::check::{Moment, OperationId, Reply};
+use crate::check::error_fits::{self, Causes};
+use crate::check::{self, Moment, OperationId, Reply};
 use crate::coverage::Situation;
 use crate::queue::MS;
 use crate::trace::{Kind, Party, Record};
@@ -59,9 +60,7 @@ impl World {
                 format!("client {client} got an unexpected answer: {shown}"),
             );
         };
-        if failed {
-            self.check_unnoticed(client, bytes);
-        }
+        self.check_outcome(client, &pending, failed, bytes);
         self.check_permanent_keys(client, pending.purpose, &answer);
         self.ask_model(client, &pending, bytes);
         let (first, count) = pending.operations;
@@ -69,7 +68,9 @@ impl World {
             OnAnswer::Executed(sum) => self.outcome_of_exec(sum, answer),
             _ => answer,
         };
-        let replies = replies_of(answer, count);
+        let is_partial = bytes.starts_with(b"-PARTIAL");
+        let answer = if is_partial { Answer::One(Reply::Unknown) } else { answer };
+        let mut replies = replies_of(answer, count);
         let named = self.clients[client].name.clone();
         if named.is_none() && replies.len() != count as usize {
             let shown = reply::show(bytes);
@@ -79,7 +80,8 @@ impl World {
             );
         }
         let ids = (first.0..first.0 + count).map(OperationId);
-        for (id, reply) in ids.clone().zip(&replies) {
+        for (id, reply) in ids.clone().zip(&mut replies) {
+            self.interpret(client, id, reply);
             self.checkers.answered(Moment(self.now), id, reply);
         }
         if self.ack_of(client) == Ack::All {
@@ -103,7 +105,7 @@ impl World {
             self.clients[client].served.extend(pending.partition);
             self.note_read(client, pending.operations, pending.partition, true);
             self.note_overwritten(pending.operations);
-        } else if bytes.starts_with(b"-PARTIAL") {
+        } else if is_partial {
             self.counts.coverage.reach(Situation::OnePartitionFailed);
         }
         if named.is_none() && bytes.starts_with(b"-MOVED") {
@@ -116,6 +118,57 @@ impl World {
         self.show_answer(client, &pending, bytes);
         if self.is_spent(client) {
             self.disconnect_client(client);
+        }
+    }
+
+    /// Checks an error, or notes the features of a command that has succeeded.
+    fn check_outcome(&mut self, client: usize, pending: &Pending, failed: bool, bytes: &[u8]) {
+        if !failed {
+            return self.note_uses(&pending.uses, bytes);
+        }
+        self.check_unnoticed(client, bytes);
+        self.check_error(client, pending, bytes);
+        let (first, count) = pending.operations;
+        for id in (first.0..first.0 + count).filter(|_| pending.uses.has_script()) {
+            self.checkers.failed_in_script(OperationId(id));
+        }
+    }
+
+    /// Gives a reply the meaning that the manual gives it.
+    fn interpret(&mut self, client: usize, id: OperationId, reply: &mut Reply) {
+        let kind = self.checkers.history().operation(id).kind;
+        let is_set = matches!(kind, check::Kind::Set | check::Kind::SetExpiring);
+        if *reply == Reply::Error && kind != check::Kind::Increment {
+            // A command with an error was not applied. That of INCRBY also shows the value.
+            *reply = Reply::Refused;
+        } else if *reply == Reply::Ok && is_set && self.ack_of(client) == Ack::Local {
+            self.checkers.answered_by_leader(id);
+        }
+    }
+
+    /// Checks that an error has a cause that the manual names.
+    fn check_error(&mut self, client: usize, pending: &Pending, error: &[u8]) {
+        let (state, options) = (&self.clients[client], &self.options);
+        if state.name.is_some() || state.eventual.is_some() {
+            return;
+        }
+        let fastest = 1_000_000 + options.clocks.ppm.max(options.clocks.fault_ppm);
+        // The clients of the model send all commands, some of them with mistakes.
+        let sends_all = state.modelled.is_some();
+        let causes = Causes {
+            has_waited: (self.now - pending.since + MS) * fastest / 1_000_000
+                >= options.timing.patience.0,
+            may_be_full: options.pressure.is_some(),
+            wants_all: sends_all || self.ack_of(client) == Ack::All,
+            in_cluster_mode: state.in_cluster_mode,
+            has_users: sends_all || options.workload.users > 0,
+            publishes: sends_all || matches!(pending.on_answer, OnAnswer::Published(_)),
+            is_split: sends_all
+                || self.rings.all().any(|ring| ring.partitioning().partitions() > 1),
+            is_faultless: pending.operations.1 > 0 && !pending.uses.has_script(),
+        };
+        if let Some(what) = error_fits::judge(error, causes) {
+            self.report_violation(error_fits::NAME, format!("client {client}: {what}"));
         }
     }
 
@@ -173,8 +226,6 @@ fn replies_of(answer: Answer, count: u32) -> Vec<Reply> {
     match answer {
         _ if count == 0 => Vec::new(),
         Answer::One(reply) if count == 1 => vec![reply],
-        // An error of one partition says nothing about the writes of the other partitions.
-        Answer::One(Reply::Refused | Reply::Error) => vec![Reply::Unknown; count as usize],
         Answer::One(reply) => vec![reply; count as usize],
         // EXEC has done nothing, since a watched key has changed.
         Answer::Many(replies) if replies.is_empty() => vec![Reply::Refused; count as usize],

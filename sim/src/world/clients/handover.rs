@@ -3,7 +3,7 @@
 use driftless_core::{PartitionId, Term};
 
 use super::other_commands::OnAnswer;
-use crate::check::waiter_first::{self, HANDOVERS, Handover, WaiterFirst};
+use crate::check::waiter_first::{self, HANDOVERS, Handover, QUEUE, WaiterFirst};
 use crate::coverage::Situation;
 use crate::queue::{MS, SECOND, Time};
 use crate::world::World;
@@ -39,6 +39,40 @@ impl World {
                 if let Err(what) = clients.iter().try_for_each(check) {
                     self.report_violation(waiter_first::NAME, what);
                 }
+            }
+        }
+        for (client, _) in clients {
+            self.disconnect_client(client);
+        }
+    }
+
+    /// Lets clients at random nodes of the settled cluster wait for one key, and serves them.
+    pub(super) fn check_order_of_waiters(&mut self) {
+        let partition = self.partitioning().partition_of(b"{h}");
+        let Some((term, before)) = self.waiting_at_leader(partition) else { return };
+        self.waiter_first = WaiterFirst::default();
+        let (mut clients, mut in_time) = (Vec::new(), self.violation().is_none());
+        for waiter in QUEUE.waiters.chunks(1) {
+            clients.push((self.start_with(waiter), waiter));
+            let all_wait = Some((term, before + clients.len()));
+            let known = |world: &Self| world.waiting_at_leader(partition) == all_wait;
+            in_time &= self.run_while(self.now + SECOND, known);
+            // A question may be on its way for some time, which its leader cannot know.
+            self.run_until(self.now + PATIENCE);
+        }
+        for (served, push) in QUEUE.pipeline.chunks(1).enumerate() {
+            let pusher = self.start_with(push);
+            let are_served = |world: &Self| {
+                clients.iter().filter(|(client, _)| !world.waits(*client)).count() > served
+            };
+            in_time &= self.run_while(self.now + PATIENCE, are_served);
+            self.disconnect_client(pusher);
+        }
+        if in_time && self.waiting_at_leader(partition).is_some_and(|(now, _)| now == term) {
+            self.counts.coverage.reach(Situation::WaitersServed);
+            let check = |&(client, commands)| self.waiter_first.check(client, commands);
+            if let Err(what) = clients.iter().try_for_each(check) {
+                self.report_violation(waiter_first::IN_ORDER, what);
             }
         }
         for (client, _) in clients {

@@ -8,10 +8,11 @@ mod contention;
 pub(super) mod eventual;
 mod eventual_commands;
 mod handover;
+mod journals;
 pub(super) mod modelled;
 mod notices;
 pub(super) mod other_commands;
-mod permanent_keys;
+pub(super) mod permanent_keys;
 mod reply;
 pub(super) mod scripted;
 mod scripts;
@@ -30,6 +31,7 @@ use driftless_core::command::connection::NodeAddress;
 use driftless_core::{ClientId, Keyspace, NodeId, PartitionId};
 
 use super::chances::Concern;
+use super::features::Uses;
 use super::node::Input;
 use super::{SimEvent, World};
 use crate::check::as_modelled::Sent;
@@ -159,6 +161,8 @@ struct Pending {
     users: Option<UsersInForce>,
     /// The command for the model.
     sent: Sent,
+    /// The keys that it uses.
+    uses: Uses,
 }
 
 impl World {
@@ -445,9 +449,18 @@ impl World {
         let key = parts.get(1).filter(|_| operations.1 == 1);
         let partition = key.map(|key| self.partitioning().partition_of(key));
         let (on_answer, users) = (OnAnswer::Nothing, self.users_in_force(client));
-        let state = &mut self.clients[client];
-        let pending =
-            Pending { since, operations, partition, text, purpose: None, on_answer, users, sent };
+        let (state, uses) = (&mut self.clients[client], self.features.sent(client, parts));
+        let pending = Pending {
+            since,
+            operations,
+            partition,
+            text,
+            purpose: None,
+            on_answer,
+            users,
+            sent,
+            uses,
+        };
         state.pending.push_back(pending);
         let (node, thread, boot) = (state.node, state.thread, state.boot);
         self.trace_command((client, node), partition, parts);
@@ -485,6 +498,8 @@ impl World {
         self.leave_model(client);
         self.eventual.gone(client as u32);
         self.heard.gone(client);
+        self.features.gone(client);
+        self.journals.gone(client);
         self.caches.drop(client, None);
         if self.nodes[node].boot == boot {
             self.input(node, thread, Input::Gone(ClientId(client as u32)));

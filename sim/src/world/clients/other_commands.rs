@@ -60,6 +60,8 @@ pub(in crate::world) enum OnAnswer {
     Items,
     /// Check the deadline of a field that was just set.
     FieldSet,
+    /// Check the answer to the command on a journal that has this number.
+    Journal(usize),
     /// The connection may be used in its eventual keyspace, if this was its last preparation.
     Prepared,
     /// The checkers of eventual keyspaces know the command.
@@ -154,6 +156,7 @@ impl World {
             OnAnswer::Cache(meaning) => self.cache_answered(client, meaning, answer),
             OnAnswer::Bank(meaning) => self.bank_answered(client, meaning, answer),
             OnAnswer::FieldSet => self.check_field(answer),
+            OnAnswer::Journal(number) => self.journal_answered(number, answer),
             OnAnswer::Prepared => self.prepared(client, failed),
             OnAnswer::Eventual { id, .. } => self.eventual_answered(client, id, answer),
             OnAnswer::HandedOver => self.waiter_first.answered(client, super::reply::show(answer)),

@@ -1,6 +1,8 @@
 //! Clients that write permanent keys and count them, in one partition or in all. No key there is
 //! ever deleted.
 
+use driftless_core::ring::Ack;
+
 use crate::check::whole_answer::{self, KEYS, KeySet};
 use crate::check::{Kind, OperationId, Reply};
 use crate::coverage::Situation;
@@ -9,6 +11,9 @@ use crate::world::clients::reply::Answer;
 
 /// The keyspace of the permanent keys, so that all keys in it can be counted.
 const KEYSPACE: &[u8] = b"13";
+
+/// The start of their names.
+pub(in crate::world) const PREFIX: &str = "kept:";
 
 /// The purpose of a command on permanent keys.
 #[derive(Clone, Copy, Debug)]
@@ -44,11 +49,11 @@ impl World {
         let chance = &mut self.chances.lease_ends;
         let (first, writes) = (chance.up_to(KEYS - 3), chance.chance(1, 2));
         let (later, what) = (first + chance.between(1, 2), chance.up_to(7));
-        let names: Vec<String> = (first..first + 3).map(|key| format!("k{key}")).collect();
+        let names: Vec<String> = (first..first + 3).map(|key| format!("{PREFIX}{key}")).collect();
         let some = KeySet(0b111 << first);
         self.send_with_purpose(client, &[b"SELECT", KEYSPACE], Purpose::Select(true));
         if writes {
-            let name = format!("k{later}");
+            let name = format!("{PREFIX}{later}");
             let write = Purpose::Write(KeySet(1 << later));
             self.send_with_purpose(client, &[b"SET", name.as_bytes(), b"x"], write);
         }
@@ -94,13 +99,14 @@ impl World {
         answer: &Answer,
     ) {
         let Some(purpose) = purpose else { return };
+        let lasts = self.ack_of(client) != Ack::Local;
         let own = &mut self.clients[client].permanent_keys;
         let count = match (purpose, answer) {
             (Purpose::Select(there), answer) => {
                 own.there = there && *answer == Answer::One(Reply::Ok);
                 return;
             }
-            (Purpose::Write(keys), Answer::One(Reply::Ok)) if own.there => {
+            (Purpose::Write(keys), Answer::One(Reply::Ok)) if own.there && lasts => {
                 own.wrote = own.wrote.or(keys);
                 return self.whole_answer.wrote(keys);
             }
@@ -111,9 +117,6 @@ impl World {
             _ => return,
         };
         let (Purpose::Count(keys, known), true) = (purpose, own.there) else { return };
-        if self.options.may_lose_writes() {
-            return;
-        }
         // Answers keep the order of commands: what the client has written by now came before this
         // count.
         let before = known.or(own.wrote);

@@ -66,13 +66,11 @@ impl World {
     pub(super) fn use_scripts(&mut self, client: usize) {
         let (idle, first) = (self.idle(), KEYS[0]);
         let sha = sha1_smol::Sha1::from(TOGETHER).digest().to_string();
-        // Watchers may clear all keyspaces.
-        let has_locks = self.options.workload.watchers == 0;
         // A user may lack the right to MULTI, and EXEC would forget a watched key.
         let may_queue = self.clients[client].user.is_none() && !self.is_counting(client);
         let (words, on_answer): (&[&str], _) = match self.chances.scripts.up_to(39) {
-            0..16 if has_locks => return self.use_lock(client),
-            0..20 => (&["EVALSHA", &sha, "1", first, &idle], OnAnswer::Nothing),
+            0..16 => return self.use_lock(client),
+            16..20 => (&["EVALSHA", &sha, "1", first, &idle], OnAnswer::Nothing),
             20..23 => (&["EVAL", TOGETHER, "1", first, &idle], OnAnswer::Nothing),
             23 => (&["EVAL", TOGETHER, "1", first, "1e18"], OnAnswer::Undone),
             24 => (&["SCRIPT", "FLUSH"], OnAnswer::Nothing),
@@ -124,19 +122,21 @@ impl World {
         }
     }
 
-    /// A number that grows when a process starts, or when new partitions take over.
+    /// A number that grows when a process starts, new partitions take over, or a lock is evicted.
     fn era(&self) -> u64 {
         let starts: u64 = self.nodes.iter().map(|node| u64::from(node.boot)).sum();
-        starts + u64::from(self.partitioning().first().0)
+        let evictions = self.checkers.losses().evictions().iter();
+        let evicted = evictions.filter(|it| it.key().name.starts_with(b"lock")).count();
+        starts + u64::from(self.partitioning().first().0) + evicted as u64
     }
 
     /// The rounds of an idle loop: none in half of the scripts.
-    fn idle(&mut self) -> String {
+    pub(super) fn idle(&mut self) -> String {
         let chance = &mut self.chances.scripts;
         (chance.up_to(1) * chance.up_to(MOST_IDLE)).to_string()
     }
 
-    fn send_texts(&mut self, client: usize, words: &[&str], on_answer: OnAnswer) {
+    pub(super) fn send_texts(&mut self, client: usize, words: &[&str], on_answer: OnAnswer) {
         let parts: Vec<&[u8]> = words.iter().map(|word| word.as_bytes()).collect();
         self.send_unrecorded(client, &parts, on_answer);
     }

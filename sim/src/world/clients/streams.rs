@@ -63,7 +63,7 @@ impl World {
     pub(super) fn check_stream(&mut self) {
         let partition = self.partitioning().partition_of(STREAM.as_bytes());
         let is_sound = self.violation().is_none() && !self.checkers.keeps_wrong_keys(partition);
-        if !is_sound || !self.delivered.has_group() {
+        if !is_sound || self.is_excused(delivered::NAME) || !self.delivered.has_group() {
             return;
         }
         self.run_until(self.now + 2 * SECOND);

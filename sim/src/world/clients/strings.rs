@@ -33,6 +33,9 @@ impl World {
                 if chance.chance(1, 2) { &[b"INCR", b"n"] } else { &[b"GET", b"n"] };
             return self.send_command(client, words, (OperationId(0), 0), String::new());
         }
+        if self.wants_journal() {
+            return self.use_journal(client);
+        }
         if self.wants_permanent_keys(client) {
             return self.use_permanent_keys(client);
         }

@@ -76,9 +76,7 @@ impl World {
 
     /// An ordinary client publishes a message, or changes a key with the same effect.
     pub(super) fn publish(&mut self, client: usize) {
-        // A lost write could reset the setting.
-        let lasts = !self.options.may_lose_writes();
-        if lasts && !self.options.workload.mixed_commands && self.chances.channels.chance(1, 3) {
+        if !self.options.workload.mixed_commands && self.chances.channels.chance(1, 3) {
             return self.cause_event(client);
         }
         let channel = CHANNELS[self.chances.channels.up_to(2) as usize];
@@ -153,6 +151,7 @@ impl World {
 
     /// Notes which node leads.
     pub(in crate::world) fn note_leadership(&mut self, node: usize, event: &Event) {
+        self.check_leader_stays(node, event);
         let at = Moment(self.now);
         match *event {
             Event::Leading { partition, .. } => self.heard.leads(at, partition, node),

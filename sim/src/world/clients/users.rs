@@ -34,6 +34,9 @@ impl World {
         }
         let parts: Vec<_> = words.iter().map(|word| word.as_bytes()).collect();
         self.send_unrecorded(client, &parts, on_answer);
+        if words == ["RESET"] {
+            self.choose_ack(client);
+        }
         if words[0] == "ACL" && self.options.workload.collections > 0 {
             // Both commands may share an entry, which then may take several turns.
             self.use_collection(client);

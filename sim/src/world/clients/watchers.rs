@@ -1,6 +1,8 @@
 //! Clients that change many keys at once, in a keyspace of their own, and watch the changes. They
 //! move between nodes, and resume where they were.
 
+use std::collections::BTreeMap;
+
 use driftless_core::PartitionId;
 use driftless_core::store::Version;
 
@@ -12,13 +14,13 @@ use crate::world::World;
 
 /// By partition, the version after which a client continues; `None`: from now on.
 #[derive(Debug, Default)]
-pub(in crate::world) struct Watch(Vec<Option<Version>>);
+pub(in crate::world) struct Watch(BTreeMap<PartitionId, Option<Version>>);
 
 impl World {
     /// Makes a client watch changes.
     pub(in crate::world) fn start_watching(&mut self, client: usize) {
         let state = &mut self.clients[client];
-        state.watch = Some(Watch(vec![None; self.options.partitions as usize]));
+        state.watch = Some(Watch::default());
         (state.in_cluster_mode, state.read_only) = (false, false);
         self.checkers.watch_changes();
     }
@@ -43,11 +45,12 @@ impl World {
         if self.chances.extras.chance(2, 5) {
             return self.change_many_keys(client);
         }
+        let (first, end) = (self.partitioning().first().0, self.partitioning().end().0);
         let chance = &mut self.chances.extras;
-        let partition = PartitionId(chance.between(1, u64::from(self.options.partitions)) as u32);
+        let partition = PartitionId(chance.between(first.into(), u64::from(end) - 1) as u32);
         let count = chance.between(1, 8) as usize;
         let watch = self.clients[client].watch.as_ref();
-        let after = watch.and_then(|watch| watch.0[partition.0 as usize - 1]);
+        let after = watch.and_then(|watch| *watch.0.get(&partition)?);
         let last = self.checkers.watched_changes().last(partition);
         let place = after.map_or("$".to_string(), |place| place.0.to_string());
         let (name, most) = (partition.0.to_string(), count.to_string());
@@ -100,7 +103,7 @@ impl World {
     pub(super) fn check_changes(&mut self, client: usize, request: ChangesRequest, answer: &[u8]) {
         let next = match self.checkers.watched_changes().check_reply(&request, answer) {
             // The reported changes may be lost, and others may have taken their place.
-            Err(_) if self.options.may_lose_writes() => None,
+            Err(_) if self.is_excused(watch_guarantees::NAME) => None,
             Err(what) => {
                 return self
                     .report_violation(watch_guarantees::NAME, format!("client {client}: {what}"));
@@ -116,7 +119,7 @@ impl World {
             Ok(None) => request.after,
         };
         if let Some(watch) = &mut self.clients[client].watch {
-            watch.0[request.partition.0 as usize - 1] = next;
+            watch.0.insert(request.partition, next);
         }
     }
 }

@@ -138,7 +138,9 @@ impl World {
         let forgotten =
             |world: &Self| waiting.iter().find(|client| world.waits_until_end(**client));
         self.run_while(self.now + 2 * SECOND, |world| forgotten(world).is_none());
-        if let Some(client) = forgotten(self).filter(|_| self.violation().is_none()) {
+        // A node that begins a new life closes its connections, so the push may be lost.
+        let has_pushed = self.violation().is_none() && self.connection(pusher).is_some();
+        if let Some(client) = forgotten(self).filter(|_| has_pushed) {
             let what =
                 format!("client {client} waits for an element, and its leader has forgotten");
             self.report_violation(liveness::LIVENESS, what);
@@ -192,6 +194,7 @@ impl World {
             let what = "a client waits for an element that is there".to_string();
             self.report_violation(liveness::LIVENESS, what);
         }
+        self.check_order_of_waiters();
         self.check_handover();
     }
 

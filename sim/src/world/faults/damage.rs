@@ -1,20 +1,21 @@
 //! Damage to disks, and when the cluster can bear it.
 
-use driftless_core::NodeId;
+use driftless_core::config::Fsync;
+use driftless_core::{EngineId, NodeId, PartitionId};
 
 use crate::disk::{Damage, Disk};
 use crate::queue::Time;
 use crate::trace::{Kind, Party};
 use crate::world::World;
 use crate::world::chances::Concern;
-use crate::world::node::Node;
+use crate::world::node::{Node, Thread};
 use crate::world::process::Stop;
 
 impl World {
     /// A node loses power, and returns after a pause with damage to acknowledged bytes. Does
-    /// nothing unless all nodes hold good copies.
+    /// nothing unless good copies keep their majority.
     pub(super) fn damage(&mut self, node: usize, how: Damage, pause: Time) {
-        if self.may_damage() {
+        if self.may_damage() || self.may_damage_second(node) {
             self.stop(node, Stop::PowerCut);
             self.damage_disk(node, how);
             self.start_in(node, pause);
@@ -29,6 +30,19 @@ impl World {
         !self.nodes.iter().enumerate().any(unfit)
             && self.all_have_begun()
             && self.has_spare_copies()
+    }
+
+    /// Whether five replicas of each partition can bear a damaged node beside this one.
+    fn may_damage_second(&self, node: usize) -> bool {
+        let options = &self.options;
+        let others = self.nodes.iter().enumerate().filter(|(other, _)| *other != node);
+        let is_plain = options.elastic.is_none() && options.fsync == Fsync::Always;
+        is_plain
+            && options.factor >= 5
+            && self.corrupted.is_empty()
+            && others.filter(|(_, machine)| machine.damaged).count() == 1
+            && !self.nodes.iter().any(|machine| machine.abandoned || machine.alone)
+            && self.all_have_begun()
     }
 
     /// Damages a disk of a node whose process does not run.
@@ -81,13 +95,24 @@ impl World {
         }
     }
 
+    /// Whether the bytes on the disks of a node hold all committed entries. Only its process knows
+    /// whether an old copy has been noticed, so that must report no damage either.
     fn caught_up(&self, node: usize) -> bool {
+        let name = NodeId(node as u32 + 1);
+        let own = || self.all_partitions().filter(|id| self.rings.newest().holds(name, *id));
+        let votes = |id| self.view(node, id).is_some_and(|view| !view.damaged);
+        let has_all = |(thread, state): (usize, &Thread)| {
+            let found = self.replicas_on(&state.disk, name, EngineId(thread as u8));
+            let holds = |id: PartitionId| {
+                let commit = self.checkers.cluster().partition(id).map_or(0, |it| it.commit().0);
+                let outline = found.as_ref().and_then(|found| found.get(&id));
+                outline
+                    .is_some_and(|it| !it.damaged && it.before.0 + it.terms.len() as u64 >= commit)
+            };
+            own().filter(|id| self.engine_of(*id) == thread).all(holds)
+        };
         self.knows_ring(node)
-            && self.all_partitions().all(|partition| {
-                let view = |node: usize| self.view(node, partition);
-                let holds = self.rings.newest().holds(NodeId(node as u32 + 1), partition);
-                let Some(leader) = self.leader(partition).and_then(view) else { return false };
-                !holds || view(node).is_some_and(|own| !own.damaged && own.durable >= leader.commit)
-            })
+            && own().all(votes)
+            && self.nodes[node].threads.iter().enumerate().all(has_all)
     }
 }

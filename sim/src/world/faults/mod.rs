@@ -4,6 +4,7 @@ mod accepted_loss;
 pub(super) mod action;
 mod apply;
 mod damage;
+pub(super) mod echoes;
 pub(super) mod effects;
 pub(super) mod emit;
 mod forgotten_vote;

@@ -1,0 +1,191 @@
+//! The keys that leaders have evicted, and the writes that power cuts have taken. Each excuses
+//! what it explains, and nothing else.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use driftless_core::room::Policy;
+use driftless_core::store::{Store, Version};
+use driftless_core::{Index, Key, Keyspace, NodeId, PartitionId, Term};
+
+use super::history::{KeyId, Kind, Operation, OperationId, Reply};
+use super::observe::Moment;
+use super::reply_matches_commit::write_token;
+use super::{Checkers, evicts_by_policy};
+
+impl Checkers {
+    /// The evictions and the lost writes so far.
+    pub fn losses(&self) -> &Losses {
+        &self.losses
+    }
+
+    /// The nodes may evict keys by this policy.
+    pub fn evicts_by(&mut self, policy: Policy) {
+        self.policy = policy;
+    }
+
+    /// The process of a node has ended, and its machine keeps all that it has written. Call this
+    /// after [`Checkers::crashed`].
+    pub fn keeps_written(&mut self, node: NodeId) {
+        self.killed.push(node);
+    }
+
+    /// A write is answered at the level `local`, so it may be lost with its leader.
+    pub fn answered_by_leader(&mut self, id: OperationId) {
+        let token = write_token(self.history.operation(id));
+        if token.and_then(|token| self.replies.copies(token)).is_none() {
+            self.losses.voids(id);
+        }
+    }
+
+    /// The only call of a script has failed. The log may have the script, which changed nothing.
+    pub fn failed_in_script(&mut self, id: OperationId) {
+        if let Some(token) = write_token(self.history.operation(id)) {
+            self.replies.had_no_effect(token);
+        }
+    }
+
+    /// Checks the evictions that have just entered the log of a replica with this store.
+    pub(super) fn check_evictions(&mut self, store: &Store) {
+        while let Some(eviction) = self.replies.take_eviction() {
+            evicts_by_policy::check(&eviction, self.policy, store, &mut self.found);
+            self.losses.evictions.push(eviction);
+        }
+    }
+}
+
+/// A leader has logged the eviction of a key.
+#[derive(Clone, Debug)]
+pub struct Eviction {
+    /// The version that it names.
+    pub version: Version,
+    place: (Keyspace, Vec<u8>),
+    entry: (PartitionId, Index),
+    /// When the entry was committed.
+    committed: Option<Moment>,
+}
+
+impl Eviction {
+    pub(super) fn new(entry: (PartitionId, Index), key: (u8, Vec<u8>), version: u64) -> Self {
+        Self { version: Version(version), place: (Keyspace(key.0), key.1), entry, committed: None }
+    }
+
+    /// Its key.
+    pub fn key(&self) -> Key<'_> {
+        Key { keyspace: self.place.0, name: &self.place.1 }
+    }
+}
+
+/// The end of a log that a later leader lacks.
+#[derive(Debug)]
+struct LostEnd {
+    /// When its first entry was written, and when the leader lacked it.
+    span: (Moment, Moment),
+    bytes: Vec<u8>,
+}
+
+impl LostEnd {
+    fn names(&self, name: &str) -> bool {
+        self.bytes.windows(name.len()).any(|part| part == name.as_bytes())
+    }
+}
+
+/// All losses of a run.
+#[derive(Debug, Default)]
+pub struct Losses {
+    evictions: Vec<Eviction>,
+    /// The number of evictions whose entries are committed or replaced.
+    settled: usize,
+    /// Each entry, with when it was written. They are kept only if writes may be lost.
+    entries: BTreeMap<(PartitionId, Index, Term), (Moment, Vec<u8>)>,
+    lost: Vec<LostEnd>,
+    /// The operations whose answers promise nothing.
+    void: BTreeSet<OperationId>,
+    /// When a write of each key was last lost.
+    keys: BTreeMap<KeyId, Moment>,
+}
+
+impl Losses {
+    /// All evictions, oldest first.
+    pub fn evictions(&self) -> &[Eviction] {
+        &self.evictions
+    }
+
+    /// Whether an eviction of a key may have taken effect after a moment.
+    pub fn is_evicted_since(&self, name: &str, since: Moment) -> bool {
+        self.evicted_until(name) >= Some(since)
+    }
+
+    /// The latest moment at which an eviction of a key may take effect.
+    pub fn evicted_until(&self, name: &str) -> Option<Moment> {
+        let own = self.evictions.iter().filter(|it| it.place.1 == name.as_bytes());
+        own.map(|it| it.committed.unwrap_or(Moment(u64::MAX))).max()
+    }
+
+    /// Whether a power cut has taken any committed entry.
+    pub fn has_lost_any(&self) -> bool {
+        !self.lost.is_empty()
+    }
+
+    /// Whether it has taken a write that names a key which begins like this.
+    pub fn has_lost(&self, name: &str) -> bool {
+        self.lost.iter().any(|end| end.names(name))
+    }
+
+    /// Whether that may be a write that was sent and answered at these moments.
+    pub fn has_lost_between(&self, name: &str, sent: Moment, answered: Moment) -> bool {
+        self.lost.iter().any(|end| end.span.0 <= answered && sent <= end.span.1 && end.names(name))
+    }
+
+    /// A partition has committed its entries up to an index.
+    pub(super) fn committed(&mut self, at: Moment, partition: PartitionId, commit: Index) {
+        for eviction in &mut self.evictions[self.settled..] {
+            if eviction.entry.0 == partition && eviction.entry.1 <= commit {
+                eviction.committed.get_or_insert(at);
+            }
+        }
+        let open = self.evictions[self.settled..].iter();
+        self.settled += open.take_while(|it| it.committed.is_some()).count();
+    }
+
+    /// An entry that may be lost has entered a log.
+    pub(super) fn entered(&mut self, at: Moment, entry: (PartitionId, Index, Term), bytes: &[u8]) {
+        self.entries.entry(entry).or_insert_with(|| (at, bytes.to_vec()));
+    }
+
+    /// The leader of a term lacks the entries from an index on. Returns when the first of them was
+    /// written.
+    pub(super) fn lacks(
+        &mut self,
+        at: Moment,
+        (id, from, term): (PartitionId, Index, Term),
+    ) -> Moment {
+        let end = self.entries.range((id, from, Term(0))..(id, Index(u64::MAX), Term(0)));
+        let mut lost = LostEnd { span: (at, at), bytes: Vec::new() };
+        for (_, (written, bytes)) in end.filter(|((.., of), _)| *of < term) {
+            lost.span.0 = lost.span.0.min(*written);
+            lost.bytes.extend_from_slice(bytes);
+        }
+        let since = lost.span.0;
+        self.lost.push(lost);
+        since
+    }
+
+    /// A write of a key may be among the lost ones.
+    pub(super) fn hits(&mut self, at: Moment, key: KeyId) {
+        self.keys.insert(key, at);
+    }
+
+    /// The answer to an operation promises nothing, unless it is a refusal.
+    pub(super) fn voids(&mut self, id: OperationId) {
+        self.void.insert(id);
+    }
+
+    /// What an answer promises. A stale read may show a time before a loss.
+    pub(super) fn promise(&self, id: OperationId, operation: &Operation, reply: Reply) -> Reply {
+        let is_older = |lost: &Moment| operation.earliest() <= *lost;
+        let is_void = self.void.contains(&id)
+            || operation.kind == Kind::GetStale
+                && self.keys.get(&operation.key).is_some_and(is_older);
+        if is_void && reply != Reply::Refused { Reply::Unknown } else { reply }
+    }
+}

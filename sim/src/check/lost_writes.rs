@@ -1,0 +1,151 @@
+//! Follows the loss of committed entries where they are acknowledged before they are synced.
+//!
+//! A leader may lack an entry only if some replica has really lost it: in a power cut, or with the
+//! log that it gave up for a leader. From its election on, the answers that depend on such entries
+//! promise nothing. Once it commits, the checkers drop those entries and follow its log. All other
+//! answers, entries and replicas are checked as in any run.
+
+use driftless_core::{Index, NodeId, PartitionId, Role, Term};
+
+use super::Checkers;
+use super::cluster_view::{Partition, Replica};
+use super::history::{KeyId, OperationId};
+use super::observe::Observed;
+
+/// What the replicas of one partition have lost.
+#[derive(Debug, Default)]
+pub struct Forgotten {
+    /// The first and last index of each loss of a replica.
+    ranges: Vec<(Index, Index)>,
+    /// The first index of each end of the log that was given up, and the term that replaced it.
+    given_up: Vec<(Index, Term)>,
+    /// The replicas that are about to give up committed entries for their leader.
+    overruled: Vec<NodeId>,
+}
+
+impl Forgotten {
+    /// Whether a replica has lost an entry at this index.
+    pub fn covers(&self, index: Index) -> bool {
+        self.ranges.iter().any(|(first, last)| (*first..=*last).contains(&index))
+    }
+
+    /// Whether a replica may have committed entries that were given up.
+    pub fn is_astray(&self, replica: &Observed<'_>) -> bool {
+        let newest = || replica.log.entry(replica.state.last).map(|(term, _)| term);
+        let holds = |&(from, term): &_| replica.state.commit >= from && newest() < Some(term);
+        self.given_up.iter().any(holds)
+    }
+
+    /// Whether a replica gives up its log for that of its leader.
+    pub fn is_overruled(&self, node: NodeId) -> bool {
+        self.overruled.contains(&node)
+    }
+
+    /// A replica has kept its entries only up to an index.
+    pub(super) fn keeps(&mut self, replica: &Replica, kept: Index) {
+        if kept < replica.terms.last() {
+            self.ranges.push((kept.next(), replica.terms.last()));
+        }
+    }
+
+    /// A replica has found that its leader lacks entries which it has committed.
+    pub(super) fn overrules(&mut self, node: NodeId) {
+        if !self.ranges.is_empty() && !self.is_overruled(node) {
+            self.overruled.push(node);
+        }
+    }
+
+    /// A snapshot up to an index replaces the log of a replica.
+    pub(super) fn replaces(&mut self, replica: &mut Replica, index: Index) {
+        if self.is_overruled(replica.node) {
+            self.overruled.retain(|node| *node != replica.node);
+            self.keeps(replica, index);
+            let state = &mut replica.state;
+            (state.before, state.applied, state.commit) = (Index(0), Index(0), Index(0));
+            // Its digest belongs to no index any more.
+            state.within_entry = true;
+        }
+    }
+}
+
+impl Checkers {
+    /// Looks at a replica before the other checkers do. Returns whether it begins to lead without
+    /// committed entries, and may do so.
+    pub(super) fn follow_losses(&mut self, node: NodeId, new: &Observed<'_>) -> bool {
+        let (id, state) = (new.state.partition, &new.state);
+        let Some(partition) = self.cluster.partition(id) else { return false };
+        let Some(replica) = partition.place(node).map(|at| &partition.replicas[at]) else {
+            return false;
+        };
+        let newest = partition.committed_in.last().map_or(Term(0), |(_, term)| *term);
+        let term_at = |index| new.log.entry(index).map(|it| it.0).or(replica.terms.at(index));
+        let begins = state.role == Role::Leader
+            && (replica.state.role != Role::Leader || replica.state.term != state.term);
+        let commits = state.term > newest && term_at(state.commit) == Some(state.term);
+        if !begins && !commits {
+            return false;
+        }
+        let lacks = |index: &Index| {
+            let own = term_at(*index).filter(|_| *index <= state.last);
+            (*index > state.before || own.is_some())
+                && own != partition.committed(*index).map(|entry| entry.term)
+        };
+        let known = replica.state.before.min(state.before).0 + 1;
+        let first = (known..=partition.commit_before(state.term).0).map(Index).find(lacks);
+        let Some(first) = first.filter(|first| partition.forgotten.covers(*first)) else {
+            return false;
+        };
+        self.void_answers(id, first, state.term);
+        if commits {
+            self.roll_back(id, first, state.term);
+        }
+        begins
+    }
+
+    /// Voids the answers on each key that the entries from an index on may have changed.
+    fn void_answers(&mut self, id: PartitionId, from: Index, term: Term) {
+        let now = self.found.at;
+        let since = self.losses.lacks(now, (id, from, term));
+        self.linearizable.forget(id, from);
+        self.waits.forget(id, from);
+        self.users.forget(id, from);
+        for key in (0..self.history.by_key().len() as u32).map(KeyId) {
+            let name = self.history.name(key);
+            let home = self.ring.as_ref().map(|it| it.partitioning().partition_of(name.as_bytes()));
+            let operation = |id: &OperationId| self.history.operation(*id);
+            let is_recent =
+                |id: &OperationId| operation(id).completed_at.is_none_or(|it| it >= since);
+            let all = &self.history.by_key()[key.0 as usize];
+            let recent: Vec<_> = all.iter().copied().filter(is_recent).collect();
+            // The entry that has removed an ended key may be lost too.
+            let is_changed = self.linearizable.expiring(key)
+                || recent.iter().any(|id| !operation(id).kind.is_read());
+            if home.is_some_and(|home| home != id) || !is_changed {
+                continue;
+            }
+            self.ttl_bounds.forget(all);
+            self.losses.hits(now, key);
+            for id in recent {
+                self.losses.voids(id);
+                self.history.void(id);
+            }
+        }
+    }
+
+    /// Drops the committed entries from an index on. Those of a leader of `term` replace them.
+    fn roll_back(&mut self, id: PartitionId, from: Index, term: Term) {
+        let partition = self.cluster.partition_mut(id).expect("it has a leader");
+        partition.give_up(from);
+        partition.forgotten.given_up.push((from, term));
+        self.replies.forget(id, from);
+    }
+}
+
+impl Partition {
+    fn give_up(&mut self, from: Index) {
+        let kept = from.previous();
+        self.committed.truncate(kept.0 as usize);
+        self.committed_in.retain(|(first, _)| *first <= kept);
+        self.replicas.iter_mut().for_each(|it| it.damaged_at = it.damaged_at.min(kept));
+    }
+}

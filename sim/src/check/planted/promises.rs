@@ -1,0 +1,20 @@
+//! The planted bugs of errors, fairness and restraint.
+
+use driftless_core::config::Bug;
+
+use super::{LINEARIZABLE, LIVENESS, Planted, REPLY, planted};
+use crate::check::{appended_once, error_fits, evicts_by_policy, restraint, waiter_first};
+
+pub(super) const PROMISES: &[Planted] = &[
+    planted(Bug::TransactionRepeated, &[appended_once::NAME], "journals, and a lost answer"),
+    planted(Bug::PartialLooksRefused, &[REPLY, LINEARIZABLE], "MSET, and a partition that fails"),
+    planted(Bug::GivesUpEarly, &[error_fits::NAME], "any election while clients write"),
+    planted(Bug::PermanentKeyEvicted, &[evicts_by_policy::NAME], "a `volatile` policy"),
+    planted(Bug::NewestWaiterFirst, &[waiter_first::IN_ORDER], "workers on lists"),
+    planted(Bug::NoPreVote, &[restraint::LEADER_STAYS, LIVENESS], "a follower that loses one link"),
+    planted(
+        Bug::SilentThirdReplaced,
+        &[restraint::NOTHING_MOVES],
+        "five nodes, two of them silent",
+    ),
+];

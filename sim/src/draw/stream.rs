@@ -1,0 +1,100 @@
+//! Streams of random numbers, one for each concern.
+
+/// Size and shape of the cluster.
+pub const SHAPE: u64 = 1;
+/// Limits and timeouts.
+pub const KNOBS: u64 = 2;
+/// Which faults happen.
+pub const FAULTS: u64 = 3;
+/// Commands of clients.
+pub const WORKLOAD: u64 = 4;
+/// Faults of messages.
+pub const NETWORK: u64 = 5;
+/// How long disks take, and what they lose.
+pub const DISK: u64 = 6;
+/// When planned faults happen, and which nodes they hit.
+pub const PLAN: u64 = 7;
+/// Errors of clocks.
+pub const CLOCKS: u64 = 8;
+/// Which events trigger a fault.
+pub const TRIGGERS: u64 = 9;
+/// Timing of the membership protocol.
+pub const MEMBERS: u64 = 10;
+/// How often the checkers read disks.
+pub const CHECKS: u64 = 11;
+/// When logs are synced.
+pub const FSYNC: u64 = 12;
+/// Whether there are large values.
+pub const LARGE: u64 = 13;
+/// Whether workers use a stream.
+pub const STREAMS: u64 = 50;
+/// Events at the end of leases.
+pub const LEASE_ENDS: u64 = 14;
+/// Whether clients send all kinds of commands.
+pub const MIXED_COMMANDS: u64 = 16;
+/// How collections are stored, and whether clients use them.
+pub const COLLECTIONS: u64 = 17;
+/// Whether there are lost nodes, and further commands such as WAIT and CHANGES.
+pub const EXTRAS: u64 = 20;
+/// The random choices of those.
+pub const EXTRA_CHOICES: u64 = 21;
+/// Whether clients use channels.
+pub const CHANNELS: u64 = 22;
+/// The random choices of those clients.
+pub const CHANNEL_CHOICES: u64 = 23;
+/// Whether clients cache keys.
+pub const CACHES: u64 = 70;
+/// The random choices of those clients.
+pub const CACHE_CHOICES: u64 = 71;
+/// Whether clients read backups, and their choices from 1,000 above on.
+pub const BACKUPS: u64 = 72;
+/// Whether clients use queues.
+pub const QUEUES: u64 = 24;
+/// The random choices of those clients.
+pub const QUEUE_CHOICES: u64 = 25;
+/// The random choices of clients that use collections.
+pub const COLLECTION_CHOICES: u64 = 26;
+/// Whether and how nodes come and go.
+pub const ELASTIC: u64 = 27;
+/// Acknowledgement levels.
+pub const ACK: u64 = 29;
+/// When nodes join, and what the operator does.
+pub const OPERATOR: u64 = 28;
+/// Whether there are eventual keyspaces, and what clients do there.
+pub const EVENTUAL: u64 = 30;
+/// The random choices of those clients.
+pub const EVENTUAL_CHOICES: u64 = 31;
+/// Whether nodes run short of memory and disk.
+pub const PRESSURE: u64 = 40;
+/// Whether clients use scripts, and their choices from 1,000 above on.
+pub const SCRIPTS: u64 = 60;
+/// Whether clients append to journals, and whether all features occur together.
+pub const TOGETHER: u64 = 80;
+/// How a settled cluster is troubled.
+pub const RESTRAINT: u64 = 81;
+/// Whether there are echoes, few peers, or an older node.
+pub const UNKIND: u64 = 82;
+/// Which old messages arrive again at each node, from this number on.
+pub const ECHOES: u64 = 8_300;
+/// Whether nodes accept the loss of writes.
+pub const ACCEPTED_LOSS: u64 = 90;
+/// Which disks are lost then.
+pub const LOST_DISKS: u64 = 91;
+/// Settings of each run of a node, from this number on.
+pub const SETTINGS: u64 = 1 << 32;
+/// The limits of each node in each period, from this number on.
+pub const LIMITS: u64 = 1 << 48;
+
+#[cfg(test)]
+mod tests {
+    #[test]
+    fn each_stream_has_its_own_number() {
+        let declarations = include_str!("stream.rs").lines().filter(|it| it.starts_with("pub"));
+        let streams: Vec<_> = declarations.filter_map(|it| it.split_once(" = ")).collect();
+        assert!(streams.len() > 30, "the streams are declared in this file");
+        for (at, (name, number)) in streams.iter().enumerate() {
+            let twin = streams[..at].iter().find(|(_, other)| other == number);
+            assert_eq!(twin, None, "{name} has the same number");
+        }
+    }
+}

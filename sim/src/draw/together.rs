@@ -1,0 +1,27 @@
+//! Draws journals, on which features meet. Independent draws would rarely bring the rare features
+//! together, so some seeds get all of them.
+
+use driftless_core::rng::Chance;
+
+use super::{clears_all, let_reshard, pick, pressure, scripts};
+use crate::options::Options;
+use crate::queue::MS;
+
+/// A third of the seeds gets journals, and about one of twelve gets all features.
+pub(super) fn draw(chance: &mut Chance, options: &mut Options) {
+    if clears_all(&options.workload) {
+        return;
+    }
+    options.workload.journals = pick(chance, &[0, 0, 0, 0, 20, 50]);
+    let has_operator = options.elastic.as_ref().is_some_and(|it| it.gap > 0 && !it.only_joins);
+    if !has_operator || options.is_calm() || !chance.chance(1, 5) {
+        return;
+    }
+    let_reshard(options);
+    scripts::add(chance, options);
+    pressure::add(chance, &pressure::VOLATILE, options);
+    let (workload, limits) = (&mut options.workload, &mut options.limits);
+    (workload.journals, workload.think) = (60, workload.think.min(60 * MS));
+    (limits.packed_bytes, limits.page_bytes) = (0, 16);
+    (limits.steps, limits.write_steps) = (6, 4);
+}

@@ -1,0 +1,60 @@
+//! Draws the ways in which nodes and links are less than ideal, although nothing fails.
+
+use driftless_core::config::{EngineConfig, Reads};
+use driftless_core::rng::Chance;
+
+use super::pick;
+use crate::fault::Fault;
+use crate::options::Options;
+
+/// The largest `command_bytes` of a seed without large values.
+const USUAL_COMMAND_BYTES: usize = 1 << 20;
+
+/// Draws echoes, peers and the versions of nodes.
+pub(super) fn draw(chance: &mut Chance, options: &mut Options) {
+    let Options { phases, workload, .. } = &*options;
+    let may_fail = options.nodes > 1 && !options.is_calm();
+    // The pieces of large values need connections that keep their order.
+    let echoes = chance.chance(1, 3) && may_fail && workload.large_bytes == 0;
+    // A chain holds only if all its nodes and links return.
+    let all_heal = !phases.core_only && !phases.lost_nodes && !phases.broken_links;
+    // A peer that has left is not contacted again, so the chain would break there.
+    let leaves = [Fault::GracefulRestart, Fault::LeaseEnd, Fault::CutOffOldLeader];
+    let few_peers = chance.chance(2, 3) && all_heal && !leaves.iter().any(|it| options.may(*it));
+    // Founders with eventual keyspaces begin at a later level.
+    let has_first_level = options.elastic.is_some() && workload.eventual.is_none();
+    options.older_node = chance.chance(1, 8) && may_fail && has_first_level;
+    (options.echoes, options.few_peers) = (echoes, few_peers);
+}
+
+/// Lowers some limits of one run of a node, and changes how it stores values and confirms reads.
+/// Checkers go by the limits of the seed, so none is raised.
+pub(super) fn vary_limits(config: &mut EngineConfig, chance: &mut Chance) {
+    let limits = &mut config.limits;
+    let mut lower = |limit: &mut usize, to: usize| {
+        if chance.chance(1, 3) {
+            *limit = to.min(*limit);
+        }
+    };
+    lower(&mut limits.client_pending, 2);
+    lower(&mut limits.client_bytes, 64);
+    lower(&mut limits.outbox, 4);
+    lower(&mut limits.forwarded_bytes, 64);
+    lower(&mut limits.waiting_reads, 2);
+    lower(&mut limits.waiting_bytes, 256);
+    lower(&mut limits.freed_pages, 1);
+    lower(&mut limits.steps, 6);
+    lower(&mut limits.write_steps, 4);
+    if limits.command_bytes <= USUAL_COMMAND_BYTES {
+        lower(&mut limits.in_flight_bytes, 1 << 10);
+        lower(&mut limits.uncommitted_bytes, 4 << 10);
+        lower(&mut limits.chunk_bytes, 64);
+    }
+    limits.client_reads = limits.client_reads.min(limits.client_pending);
+    limits.segment_bytes = limits.segment_bytes.min(pick(chance, &[2 << 10, 1 << 20]));
+    limits.expire_batch = pick(chance, &[1, 16, 256]);
+    limits.page_bytes = pick(chance, &[16, 96, 4096]);
+    if chance.chance(1, 4) {
+        config.reads = Reads::Quorum;
+    }
+}

@@ -1,0 +1,71 @@
+//! Old messages arrive again, at the moment when they have just become wrong: after a new term, a
+//! restart, a change of voters or a new ring. A relay that was paused or clogged does that.
+
+use driftless_core::Event;
+use driftless_core::rng::{Chance, Seed};
+
+use crate::coverage::Situation;
+use crate::draw::stream;
+use crate::queue::MS;
+use crate::world::World;
+use crate::world::links::Message;
+
+/// The most messages that are kept for each receiver. A new one replaces a random one, so a few
+/// are kept for very long.
+const MOST: u64 = 48;
+/// One of this number of messages is kept.
+const KEEPS: u64 = 6;
+
+/// Copies of old messages, by receiver.
+#[derive(Debug, Default)]
+pub(in crate::world) struct Echoes {
+    kept: Vec<(Chance, Vec<Message>)>,
+}
+
+impl World {
+    /// May keep a copy of a message that is being sent.
+    pub(in crate::world) fn keep_echo(&mut self, message: &Message) {
+        if !self.options.echoes {
+            return;
+        }
+        let (root, all) = (Seed::from_number(self.options.seed), &mut self.echoes.kept);
+        for node in all.len()..self.nodes.len() {
+            all.push((Chance::new(root, stream::ECHOES + node as u64), Vec::new()));
+        }
+        let (chance, kept) = &mut all[usize::from(message.to)];
+        if chance.chance(1, KEEPS) {
+            if kept.len() as u64 == MOST {
+                kept.swap_remove(chance.up_to(MOST - 1) as usize);
+            }
+            kept.push(message.with_bytes(message.bytes.clone()));
+        }
+    }
+
+    /// Delivers some old messages to a node at which an event has made them wrong.
+    pub(in crate::world) fn echo_after(&mut self, node: usize, event: &Event) {
+        let is_change = matches!(
+            event,
+            Event::Campaigning { .. }
+                | Event::Leading { .. }
+                | Event::Following { .. }
+                | Event::Reconfigured { .. }
+                | Event::ReplicaCreated { .. }
+                | Event::RingChanged { .. }
+                | Event::SnapshotInstalled { .. }
+        );
+        let Some((chance, kept)) = self.echoes.kept.get_mut(node) else { return };
+        if !self.faulty || !is_change || kept.is_empty() || !chance.chance(1, 2) {
+            return;
+        }
+        let mut due = Vec::new();
+        for _ in 0..chance.between(1, 8) {
+            let message = &kept[chance.up_to(kept.len() as u64 - 1) as usize];
+            let longest = [MS / 10, 5 * MS, 100 * MS][chance.up_to(2) as usize];
+            due.push((chance.between(1, longest), message.with_bytes(message.bytes.clone())));
+        }
+        self.counts.coverage.reach(Situation::MessagesEchoed);
+        for (delay, message) in due {
+            self.deliver_again(self.now + delay, message);
+        }
+    }
+}
