@@ -1,7 +1,6 @@
 #!/usr/bin/env bash
 # Runs ruff, ESLint and ShellCheck on the programs that drive locks and queues, and ESLint and
-# TypeScript on the simulator's page. Installs missing linters in target/tools. If that fails, it
-# skips their check.
+# TypeScript on the simulator's page. Installs missing linters in target/tools.
 set -euo pipefail
 cd "$(dirname "$0")/.."
 tools=$PWD/target/tools/linters
@@ -13,7 +12,8 @@ lint() {
     if has "$1"; then
         "$@"
     else
-        echo "NOT CHECKED: there is no $1 here, and none could be installed" >&2
+        echo "This needs $1, and could not install it: install python3 with pip, and npm" >&2
+        exit 1
     fi
 }
 

@@ -1,7 +1,7 @@
 #!/usr/bin/env bash
-# Compares the HTTP API with its OpenAPI document, by schemathesis (from PyPI). If promtool is
-# installed, it checks the format of the metrics. `.ci/run` does not run this script, because
-# `cargo test` checks both without these tools.
+# Compares the HTTP API with its OpenAPI document, by schemathesis (from PyPI), and checks the
+# format of the metrics by promtool. `.ci/run` does not run this script, because `cargo test` checks
+# both without these tools.
 set -euo pipefail
 cd "$(dirname "$0")/.."
 
@@ -40,4 +40,7 @@ schemathesis run "$at/openapi.json" --exclude-path-regex '^/(ring/(drain|undrain
 if command -v promtool >/dev/null; then
     curl --silent "$at/metrics" | promtool check metrics
     echo "promtool: no complaint"
+else
+    echo "This needs promtool. On Debian and Ubuntu: apt install prometheus" >&2
+    exit 1
 fi

@@ -1,8 +1,6 @@
 #!/usr/bin/env bash
-# Checks the pages of a cluster and of a simulated run in headless Chromium.
-# Installs the browser if it is missing and the
-# system allows it. Without a browser, the script only prints a message, because the rest of
-# `.ci/run` needs none.
+# Checks the pages of a cluster and of a simulated run in headless Chromium. Installs the browser if
+# it is missing and the system allows it.
 set -euo pipefail
 cd "$(dirname "$0")/.."
 
@@ -13,8 +11,8 @@ if missing && [ "$(id -u)" = 0 ] && command -v apt-get >/dev/null; then
         >/dev/null 2>&1 || true
 fi
 if missing; then
-    echo "NOT CHECKED: there is no chromedriver here, and none could be installed" >&2
-    exit 0
+    echo "This needs chromedriver. On Debian: apt install chromium chromium-driver" >&2
+    exit 1
 fi
 # This reuses what `cargo test --workspace` has compiled; see `build` in src/cargo.rs.
 cargo build --quiet --workspace --bin page --test tidy
@@ -22,7 +20,6 @@ status=0
 "${CARGO_TARGET_DIR:-target}/debug/page" "$@" || status=$?
 # Exit code 3: the browser does not run on this machine.
 if [ "$status" = 3 ]; then
-    echo "NOT CHECKED: the browser does not run here" >&2
-    exit 0
+    echo "The browser does not run here: install a Chromium that fits chromedriver" >&2
 fi
 exit "$status"

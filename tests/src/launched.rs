@@ -9,6 +9,8 @@ use std::process::{Command, Output};
 use std::sync::atomic::{AtomicU32, Ordering};
 use std::sync::{Mutex, PoisonError};
 
+use rustix::process::{Pid, Signal, kill_process};
+
 use crate::cluster::{SEVERAL, binary, free_port};
 
 /// The highest possible first port of a cluster: the ports between nodes are 10,000 higher.
@@ -164,8 +166,7 @@ impl Drop for Launched {
 }
 
 fn kill(process: u32) -> bool {
-    let status = Command::new("kill").args(["-9", &process.to_string()]).status();
-    status.is_ok_and(|status| status.success())
+    Pid::from_raw(process.cast_signed()).is_some_and(|id| kill_process(id, Signal::KILL).is_ok())
 }
 
 /// The cells of a line of the table, which are separated by two spaces or more.

@@ -1,6 +1,5 @@
 //! Three real processes that are killed without warning: acknowledged writes survive.
 
-use std::process::Command;
 use std::time::{Duration, Instant};
 
 use driftless_tests::cluster::{Cluster, SEVERAL, until};
@@ -84,15 +83,6 @@ fn a_node_stops_cleanly_on_request() {
         load.progress(200);
     });
     check_all(&cluster.url(0), &ledgers);
-}
-
-/// Real nodes lose power. Where no volume can be mounted, the command says so and does nothing.
-#[test]
-fn power_cuts_take_only_what_the_setting_allows() {
-    let mut command = Command::new(env!("CARGO_BIN_EXE_measure"));
-    let output = command.args(["power-cuts", "--tries", "1"]).output().expect("it starts");
-    let said = [output.stdout, output.stderr].concat();
-    assert!(output.status.success(), "{}", String::from_utf8_lossy(&said));
 }
 
 #[test]

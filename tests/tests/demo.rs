@@ -6,6 +6,7 @@ use std::path::PathBuf;
 use std::process::{Command, Stdio};
 
 use driftless_tests::cluster::binary;
+use rustix::process::{Pid, Signal, kill_process};
 
 /// The demonstration with a directory for its files.
 fn demo(name: &str) -> (Command, PathBuf) {
@@ -46,8 +47,7 @@ fn an_interrupted_demonstration_leaves_no_files() {
     let said = BufReader::new(demo.stdout.take().expect("it was asked to be piped"));
     let mut lines = said.lines().map(|line| line.expect("the output is UTF-8"));
     assert!(lines.any(|line| line.contains("node 3 listens")), "a node starts");
-    let kill = Command::new("kill").args(["-TERM", &demo.id().to_string()]).status();
-    assert!(kill.expect("`kill` runs").success(), "a child can be signalled");
+    kill_process(Pid::from_child(&demo), Signal::TERM).expect("a child can be signalled");
     assert_eq!(demo.wait().expect("it ends").code(), Some(130));
     fs::remove_dir(directory).expect("nothing is left");
 }

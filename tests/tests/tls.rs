@@ -18,6 +18,7 @@ use rcgen::{
     BasicConstraints, CertificateParams, DnType, ExtendedKeyUsagePurpose, IsCa, Issuer, KeyPair,
     date_time_ymd,
 };
+use rustix::process::{Pid, Signal, kill_process};
 use rustls::pki_types::pem::PemObject as _;
 use rustls::pki_types::{CertificateDer, PrivateKeyDer, ServerName};
 use rustls::{
@@ -430,8 +431,8 @@ fn certificates_are_reloaded_and_slow_handshakes_time_out() {
     // A signal reloads the files at once.
     place.write("cert.pem", &old.cert);
     place.write("key.pem", &old.key);
-    let process = cluster.process(0).to_string();
-    assert!(Command::new("kill").args(["-HUP", &process]).status().expect("it runs").success());
+    let process = Pid::from_raw(cluster.process(0).cast_signed()).expect("a process has a number");
+    kill_process(process, Signal::HUP).expect("a child can be signalled");
     until("the old one is back", || (shown(ports[1], &config) == old.der().0[0]).then_some(()));
     assert_eq!(
         redis(&mut before, &["GET", "a"]),

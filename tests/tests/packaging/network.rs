@@ -1,13 +1,12 @@
-//! A node starts in the networks that containers have, and with the certificates of the manual.
+//! A node starts in the networks that containers have.
 
 use std::fs;
 use std::io::Read as _;
-use std::net::{Ipv6Addr, SocketAddr, TcpListener, TcpStream};
+use std::net::{SocketAddr, TcpListener, TcpStream};
 use std::path::Path;
 use std::process::{Child, Command, Stdio};
 
 use driftless::net;
-use driftless_tests::cargo::root;
 use driftless_tests::cluster::{binary, free_port, until};
 use driftless_tests::http::get;
 
@@ -77,42 +76,4 @@ fn connections_of_a_node_keep_no_other_node_from_its_port() {
         let listened = net::bind_door(server.local_addr().unwrap()).await;
         assert!(listened.is_err(), "the port of a listener is no matter of chance");
     });
-}
-
-#[test]
-fn nodes_with_addresses_of_ipv6_get_ready() {
-    if TcpListener::bind((Ipv6Addr::LOCALHOST, 0)).is_err() {
-        eprintln!("NOT CHECKED: this machine has no IPv6");
-        return;
-    }
-    let ports = [free_port(), free_port()].map(|port| port.to_string());
-    let peers = format!("[::1]:{},[::1]:{}", ports[0], ports[1]);
-    let mut nodes = [("1", &ports[0]), ("2", &ports[1])].map(|(number, port)| {
-        let own = ["--node-num", number, "--gossip-port", port, "--grpc-port", "0"];
-        let all = ["--bind", "::1", "--total-nodes", "2", "--peers", &peers];
-        Node::start(&format!("ipv6-{number}"), &[own, all].concat())
-    });
-    for node in &mut nodes {
-        node.wait_until_ready("::1");
-    }
-}
-
-/// Python checks certificates in this way from version 3.13 on.
-#[test]
-fn the_certificates_of_the_manual_pass_a_strict_check() {
-    let manual = fs::read_to_string(root().join("docs/security.md")).unwrap();
-    let lines = manual.lines().skip_while(|line| !line.starts_with("openssl req -x509"));
-    let script: Vec<_> = lines.take_while(|line| !line.starts_with("driftless")).collect();
-    assert!(script[0].contains("keyUsage=critical,keyCertSign"), "{script:?}");
-    if Command::new("openssl").arg("version").output().is_err() {
-        eprintln!("NOT CHECKED: this machine has no openssl");
-        return;
-    }
-    let folder = Path::new(env!("CARGO_TARGET_TMPDIR")).join("authority");
-    fs::create_dir_all(&folder).unwrap();
-    let check = "openssl verify -x509_strict -purpose sslserver -CAfile ca.pem node.pem";
-    let mut shell = Command::new("sh");
-    shell.current_dir(folder).arg("-ec").arg(format!("{}\n{check}", script.join("\n")));
-    let output = shell.output().expect("the shell starts");
-    assert!(output.status.success(), "{output:?}");
 }

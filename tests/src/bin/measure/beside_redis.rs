@@ -6,7 +6,7 @@ use driftless_tests::cluster::Cluster;
 use crate::Failure;
 use crate::costs::{Costs, Server};
 use crate::redis_server::{RedisServer, version_of};
-use crate::table::Table;
+use crate::table::{Table, goal};
 
 #[derive(clap::Args, Debug)]
 pub(crate) struct BesideRedis {
@@ -18,7 +18,7 @@ pub(crate) struct BesideRedis {
     requests: u64,
 }
 
-/// The commands, how many are in flight, and the limit of the ratio to Redis.
+/// The commands, how many are in flight, and the goal for the ratio to Redis.
 const LOADS: [(&str, u64, f64); 4] =
     [("set", 16, 1.0), ("get", 16, 1.0), ("set", 1, 1.1), ("get", 1, 1.1)];
 
@@ -29,7 +29,7 @@ pub(crate) fn run(arguments: &BesideRedis) -> Result<(), Failure> {
     let own = Cluster::start(1, &["--fsync", "never"]);
     println!("one node with --fsync never beside {version}");
     println!("redis-benchmark -c 50 -d 64 -r 100000; microseconds of the server's processor time");
-    let headings = ["command", "round", "redis", "driftless", "ratio", "limit"];
+    let headings = ["command", "round", "redis", "driftless", "ratio", "goal"];
     let table = Table::new(&headings, u64::from(arguments.rounds) * LOADS.len() as u64);
     let mut costs = LOADS.map(|_| Costs::default());
     let servers = [redis.server(), Server::node(&own, 0)];
@@ -45,19 +45,11 @@ pub(crate) fn run(arguments: &BesideRedis) -> Result<(), Failure> {
             table.step();
         }
     }
-    let mut over = Vec::new();
     for (load, costs) in LOADS.iter().zip(&costs) {
         let [redis, own] = costs.median();
         show(&table, *load, "median", redis, own);
-        if own / redis > load.2 {
-            over.push(name_of(*load));
-        }
     }
-    if over.is_empty() {
-        Ok(())
-    } else {
-        Err(format!("above the limit: {}", over.join(", ")).into())
-    }
+    Ok(())
 }
 
 fn show(table: &Table, load: (&str, u64, f64), round: &str, redis: f64, own: f64) {
@@ -67,7 +59,7 @@ fn show(table: &Table, load: (&str, u64, f64), round: &str, redis: f64, own: f64
         format!("{redis:.2}"),
         format!("{own:.2}"),
         format!("{:.2}", own / redis),
-        format!("{:.1}", load.2),
+        goal(format!("{:.1}", load.2), own / redis <= load.2),
     ]);
 }
 

@@ -12,14 +12,14 @@ use redis::{Connection, cmd};
 use crate::Failure;
 use crate::costs::Server;
 use crate::redis_server::{RedisServer, version_of};
-use crate::table::{Table, pause};
+use crate::table::{Table, goal, pause};
 use crate::types::Filler;
 
 const NODES: usize = 3;
-/// Limit of the longest PING.
+/// Goal for the longest PING.
 const MOST: Duration = Duration::from_millis(50);
-/// Limit of the processor time of a turn.
-pub(crate) const MOST_TURN: Duration = Duration::from_millis(5);
+/// Goal for the processor time of a turn.
+const MOST_TURN: Duration = Duration::from_millis(5);
 /// Bytes of a large value.
 const VALUE: usize = 1_000_000;
 /// The pause between two PINGs.
@@ -33,9 +33,9 @@ pub(crate) struct BigKey {
     /// Number of values of 1 MB
     #[arg(long, default_value_t = 700)]
     values: u64,
-    /// Leave one core free, so that the host of a virtual machine pauses it less often
-    #[arg(long)]
-    spare_core: bool,
+    /// A flag of release 0.1, without effect
+    #[arg(long = "spare-core", hide = true)]
+    _spare_core: bool,
 }
 
 const HEADINGS: [&str; 6] =
@@ -54,10 +54,7 @@ const STEPS: [(&str, &[&str]); 7] = [
 
 pub(crate) fn run(arguments: &BigKey) -> Result<(), Failure> {
     println!("{}", version_of("redis-server")?);
-    let BigKey { members, values, spare_core } = *arguments;
-    if spare_core {
-        leave_a_core_free()?;
-    }
+    let BigKey { members, values, .. } = *arguments;
     let settings = ["--partitions", "1", "--fsync", "never", "--log-level", "debug"];
     let mut cluster = Cluster::start(NODES, &settings);
     let redis = RedisServer::start()?;
@@ -113,35 +110,12 @@ pub(crate) fn run(arguments: &BigKey) -> Result<(), Failure> {
     let redis = redis_pings.during(|| carry_out(&["FLUSHALL"], &mut theirs))?;
     report("values removed", &cluster, own, Some(redis));
     drop(table);
-    judge(longest, longest_turn)
-}
-
-/// Keeps this thread, and all threads and processes that it starts, off the last core. For the
-/// reason, see [`crate::pauses`].
-fn leave_a_core_free() -> Result<(), Failure> {
-    #[cfg(target_os = "linux")]
-    {
-        use rustix::thread::{CpuSet, sched_getaffinity, sched_setaffinity};
-        let mut cores = sched_getaffinity(None)?;
-        let all = cores.count();
-        if let Some(last) = (0..CpuSet::MAX_CPU).rfind(|&core| all > 1 && cores.is_set(core)) {
-            cores.unset(last);
-            sched_setaffinity(None, &cores)?;
-        }
-        println!("all servers and clients share {} of {all} cores", cores.count());
-    }
-    Ok(())
-}
-
-fn judge(ping: Duration, turn: Duration) -> Result<(), Failure> {
-    println!("the longest PING took {ping:.1?}; limit {MOST:?}");
-    println!("the longest turn took {turn:.1?} of processor time; limit {MOST_TURN:?}");
-    if ping > MOST {
-        return Err("other clients wait for large values".into());
-    }
-    if turn > MOST_TURN {
-        return Err("a turn took too long; run `pauses` to check this machine".into());
-    }
+    println!(
+        "the longest PING took {longest:.1?}; goal {}",
+        goal(format!("{MOST:?}"), longest <= MOST)
+    );
+    let most = goal(format!("{MOST_TURN:?}"), longest_turn <= MOST_TURN);
+    println!("the longest turn took {longest_turn:.1?} of processor time; goal {most}");
     Ok(())
 }
 

@@ -8,10 +8,10 @@ use driftless_tests::launched::Launched;
 use driftless_tests::load::{Ledgers, Load};
 
 use crate::Failure;
-use crate::table::{Table, pause};
+use crate::table::{Table, goal, pause};
 
 const NODES: usize = 3;
-/// The longest time a writer may go without an answer when one node dies.
+/// The goal for the longest time that a writer goes without an answer when one node dies.
 const LONGEST_GAP: Duration = Duration::from_secs(1);
 /// How long the writers write before a kill, and after the recovery.
 const LOAD: Duration = Duration::from_secs(1);
@@ -56,7 +56,7 @@ pub(crate) fn run(arguments: &Crashes) -> Result<(), Failure> {
     let table = Table::new(&headings, u64::from(arguments.tries) * 2);
     let mut cluster = Launched::start(NODES);
     await_healthy(&cluster);
-    let mut kept = Vec::new();
+    let (mut kept, mut longest) = (Vec::new(), Duration::ZERO);
     for number in 1..=arguments.tries {
         for all in [false, true] {
             let name = format!("{}{number}", if all { "all" } else { "one" });
@@ -66,15 +66,16 @@ pub(crate) fn run(arguments: &Crashes) -> Result<(), Failure> {
                 if all { kill_all(&mut cluster, load) } else { kill_one(&mut cluster, load) };
             table.doing("comparing");
             show(&table, number, &crash, &cluster)?;
-            let gap = crash.ledgers.longest_gap();
-            if !all && gap >= LONGEST_GAP {
-                return Err(format!("a writer waited {gap:?}, limit {LONGEST_GAP:?}").into());
+            if !all {
+                longest = longest.max(crash.ledgers.longest_gap());
             }
             kept.push(crash.ledgers);
             table.step();
         }
     }
     drop(table);
+    let most = goal(millis(LONGEST_GAP), longest < LONGEST_GAP);
+    println!("the longest gap after the kill of one node was {}; goal {most}", millis(longest));
     check_again(&cluster, &kept)
 }
 

@@ -15,13 +15,13 @@ use tonic::transport::Endpoint;
 
 use crate::Failure;
 use crate::hollow::Process;
-use crate::table::Table;
+use crate::table::{Table, goal};
 
 /// Length of the value in bytes.
 pub(crate) const VALUE: usize = 64;
-/// The limit of the cost of a protocol, relative to its codec and a GET by Redis's protocol
-/// together. It allows for noise.
-const LIMIT: f64 = 1.1;
+/// The goal for the cost of a protocol, relative to its codec and a GET by Redis's protocol
+/// together.
+const GOAL: f64 = 1.1;
 
 #[derive(clap::Args, Debug)]
 pub(crate) struct Doors {
@@ -52,7 +52,7 @@ pub(crate) fn run(arguments: &Doors) -> Result<(), Failure> {
         "codec",
         "Redis's door",
         "ratio",
-        "limit",
+        "goal",
     ];
     let table = Table::new(&headings, 5 * arguments.seconds);
     let get = b"*2\r\n$3\r\nGET\r\n$3\r\nkey\r\n";
@@ -64,7 +64,6 @@ pub(crate) fn run(arguments: &Doors) -> Result<(), Failure> {
     table.row(&["Redis".to_owned(), format!("{redis:.0}"), shown(redis)]);
     let by_http = |at| move |asking: &Asking| by_bytes(asking, at, http, b"}", 1);
     let by_grpc = |at| move |asking: &Asking| by_grpc(asking, at);
-    let mut beyond = Vec::new();
     for (name, door, at) in
         [("HTTP", "http", cluster.http_address(0)), ("gRPC", "grpc", cluster.grpc_address(0))]
     {
@@ -77,9 +76,6 @@ pub(crate) fn run(arguments: &Doors) -> Result<(), Failure> {
             (own, measure(arguments, hollow.id(), &table, by_grpc(hollow.address)))
         };
         let ratio = 1.0 / own / (1.0 / codec + 1.0 / redis);
-        if ratio > LIMIT {
-            beyond.push(name);
-        }
         let cells = [format!("{own:.0}"), shown(own), shown(codec), shown(redis)];
         let [own, each, codec, redis] = cells;
         table.row(&[
@@ -89,14 +85,10 @@ pub(crate) fn run(arguments: &Doors) -> Result<(), Failure> {
             codec,
             redis,
             format!("{ratio:.2}"),
-            LIMIT.to_string(),
+            goal(GOAL, ratio <= GOAL),
         ]);
     }
-    if beyond.is_empty() {
-        Ok(())
-    } else {
-        Err(format!("beyond the limit: {}", beyond.join(", ")).into())
-    }
+    Ok(())
 }
 
 /// Processor time of a request, in microseconds.

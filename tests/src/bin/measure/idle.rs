@@ -11,14 +11,14 @@ use driftless_tests::process::{processor_time, resident_bytes};
 use rustix::process::{Resource, getrlimit, setrlimit};
 
 use crate::Failure;
-use crate::table::Table;
+use crate::table::{Table, goal};
 
 const NODES: usize = 3;
-/// Limit of the processor time of an idle node, in percent of a core.
+/// Goal for the processor time of an idle node, in percent of a core.
 const MOST_PROCESSOR: f64 = 2.0;
 /// Limit of the messages that an idle node receives from the others in a second.
 const MOST_MESSAGES: f64 = 20.0;
-/// Limit of the processor time that clients in BLPOP add, in percent of a core.
+/// Goal for the processor time that clients in BLPOP add, in percent of a core.
 const MOST_FOR_BLOCKED: f64 = 0.1;
 /// Open files of a node besides connections of clients.
 const OTHER_FILES: u64 = 200;
@@ -67,7 +67,7 @@ pub(crate) fn run(arguments: &Idle) -> Result<(), Failure> {
         "node",
         "clients",
         "processor",
-        "limit",
+        "goal",
         "messages/s",
         "limit",
         "entries",
@@ -91,8 +91,9 @@ pub(crate) fn run(arguments: &Idle) -> Result<(), Failure> {
     drop(holders);
     let more = blocked.iter().zip(&idle).map(|(blocked, idle)| blocked - idle);
     let most = more.fold(0.0, f64::max);
-    println!("clients in BLPOP add {most:.2} % of a core at most; limit {MOST_FOR_BLOCKED} %");
-    if most > MOST_FOR_BLOCKED { Err("waiting clients cost too much".into()) } else { Ok(()) }
+    let wanted = goal(format!("{MOST_FOR_BLOCKED} %"), most <= MOST_FOR_BLOCKED);
+    println!("clients in BLPOP add {most:.2} % of a core at most; goal {wanted}");
+    Ok(())
 }
 
 /// Measures all nodes for a while. Returns the processor time of each, in percent of a core.
@@ -116,7 +117,7 @@ fn measure(
             (at + 1).to_string(),
             clients_are.to_owned(),
             format!("{processor:.2} %"),
-            format!("{MOST_PROCESSOR} %"),
+            goal(format!("{MOST_PROCESSOR} %"), processor < MOST_PROCESSOR),
             format!("{messages:.1}"),
             format!("{MOST_MESSAGES}"),
             entries.to_string(),
@@ -126,7 +127,7 @@ fn measure(
         if clients < arguments.connections {
             return Err(format!("node {} has closed connections that were idle", at + 1).into());
         }
-        if processor >= MOST_PROCESSOR || messages >= MOST_MESSAGES || entries > 0 {
+        if messages >= MOST_MESSAGES || entries > 0 {
             return Err("an idle node does more than it may".into());
         }
         used.push(processor);

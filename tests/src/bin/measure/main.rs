@@ -15,10 +15,11 @@ mod eviction;
 #[cfg(not(madsim))]
 mod hollow;
 mod idle;
-mod pauses;
+mod machine;
 mod power_cuts;
 mod queue;
 mod rdb_files;
+mod recording;
 mod redis_server;
 mod same_as_redis;
 mod same_lua;
@@ -30,7 +31,8 @@ use std::process::ExitCode;
 
 use clap::{Parser, Subcommand};
 
-/// Measures real nodes of Driftless on this machine; fails if a limit is exceeded.
+/// Measures real nodes of Driftless on this machine. A command fails on a wrong answer or count.
+/// It prints times beside their goals.
 #[derive(Parser, Debug)]
 #[command(version)]
 struct Arguments {
@@ -52,8 +54,14 @@ enum Command {
     /// Publishes to many subscribers, also while a leader dies. Each message must arrive once.
     Channels(channels::Channels),
     /// Cuts the power of a volume while nodes write to it, and checks the promise of each `--fsync`
-    /// setting. Without the permission to mount a volume, it prints that and does nothing.
+    /// setting. It needs `mkfs.ext4`, and the permission to mount a volume.
     PowerCuts(power_cuts::PowerCuts),
+    /// Starts two nodes with addresses of IPv6. The machine needs the address `::1`.
+    Ipv6,
+    /// Makes the certificates of the manual, and checks them strictly. It needs `openssl`.
+    Certificates,
+    /// Compares the processor time of a node that records with that of one that does not.
+    Recording(recording::Recording),
     /// Compares the processor time of a command with that of redis-server.
     BesideRedis(beside_redis::BesideRedis),
     /// Uses three nodes as a cache: measures their memory, and compares the hit rate with Redis.
@@ -64,8 +72,12 @@ enum Command {
     RdbFiles(rdb_files::RdbFiles),
     /// Works on a set of millions of members, and measures how long other clients wait.
     BigKey(big_key::BigKey),
-    /// Checks that this machine does not count its own pauses as processor time.
-    Pauses(pauses::Pauses),
+    /// A command of release 0.1, which has nothing left to check.
+    #[command(hide = true)]
+    Pauses {
+        #[arg(long = "seconds")]
+        _seconds: Option<u64>,
+    },
     /// Uses lists and sorted sets as queues while leaders are killed: every element is taken once.
     Queue(queue::Queue),
     /// Compares the memory and the processor time of collections with those of redis-server.
@@ -104,7 +116,13 @@ fn main() -> ExitCode {
         Command::DumpRestore(arguments) => dump_restore::run(&arguments),
         Command::RdbFiles(arguments) => rdb_files::run(&arguments),
         Command::BigKey(arguments) => big_key::run(&arguments),
-        Command::Pauses(arguments) => pauses::run(&arguments),
+        Command::Pauses { .. } => {
+            println!("pauses of a machine fail no measurement, so this command does nothing");
+            Ok(())
+        }
+        Command::Ipv6 => machine::ipv6(),
+        Command::Certificates => machine::certificates(),
+        Command::Recording(arguments) => recording::run(&arguments),
         Command::Queue(arguments) => queue::run(&arguments),
         Command::Types(arguments) => types::run(&arguments),
         Command::SameAsRedis(arguments) => same_as_redis::run(&arguments),

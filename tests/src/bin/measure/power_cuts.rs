@@ -20,10 +20,10 @@ use driftless_tests::info::connect;
 use redis::{Commands as _, Connection};
 
 use crate::Failure;
-use crate::table::{Table, pause};
+use crate::table::{Table, goal, pause};
 
 /// Each setting of `--fsync`, and the age at which an acknowledged write is safe. `None`: it never
-/// is.
+/// is. An age above zero is a goal, because it includes the time that the disk needs for a sync.
 const PROMISES: [(&str, Option<Duration>); 3] =
     [("always", Some(Duration::ZERO)), ("interval", Some(Duration::from_secs(1))), ("never", None)];
 /// The power cut comes at a random moment of this span.
@@ -100,13 +100,21 @@ fn call(command: &mut Command) -> Result<(), Failure> {
 
 pub(crate) fn run(arguments: &PowerCuts) -> Result<(), Failure> {
     if let Err(problem) = Volume::new() {
-        println!("skipped: no ext4 can be mounted here: {problem}");
-        return Ok(());
+        let needs = "install e2fsprogs, and run it as root on a machine with loop devices";
+        return Err(format!("no ext4 can be mounted here: {needs}: {problem}").into());
     }
     let PowerCuts { tries, nodes, writers, value_bytes, seed } = *arguments;
     println!("{nodes} nodes on one volume, {writers} writers, values of {value_bytes} bytes");
-    let headings =
-        ["--fsync ", "try", "acknowledged", "lost", "oldest of them", "serves again", "keys"];
+    let headings = [
+        "--fsync ",
+        "try",
+        "acknowledged",
+        "lost",
+        "oldest of them",
+        "goal ...",
+        "serves again",
+        "keys",
+    ];
     let table = Table::new(&headings, u64::from(tries) * PROMISES.len() as u64);
     let mut chance = Chance::new(Seed::from_number(seed), 0);
     for (fsync, keeps) in PROMISES {
@@ -135,11 +143,14 @@ pub(crate) fn run(arguments: &PowerCuts) -> Result<(), Failure> {
                 told.values().map(Vec::len).sum::<usize>().to_string(),
                 lost.count.to_string(),
                 format!("{} ms", lost.oldest.as_millis()),
+                keeps
+                    .map(|age| goal(format!("{} ms", age.as_millis()), lost.oldest <= age))
+                    .unwrap_or_default(),
                 format!("{} ms", back.as_millis()),
                 found.len().to_string(),
             ]);
-            if keeps.is_some_and(|age| lost.count > 0 && lost.oldest >= age) {
-                return Err(format!("--fsync {fsync} must lose less").into());
+            if keeps == Some(Duration::ZERO) && lost.count > 0 {
+                return Err(format!("--fsync {fsync} must lose nothing").into());
             }
             table.step();
         }

@@ -1,5 +1,6 @@
 //! Prints a table row by row, with a progress bar below it.
 
+use std::fmt::Display;
 use std::io::{IsTerminal as _, stdout};
 use std::time::{Duration, Instant};
 
@@ -56,6 +57,11 @@ impl Drop for Table {
     fn drop(&mut self) {
         self.bar.finish_and_clear();
     }
+}
+
+/// The goal of a time, as text. A missed goal fails no command: times depend on the machine.
+pub(crate) fn goal(goal: impl Display, is_met: bool) -> String {
+    format!("{goal}{}", if is_met { "" } else { " (missed)" })
 }
 
 /// Waits.

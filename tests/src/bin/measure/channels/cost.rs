@@ -11,27 +11,27 @@ use redis::Commands as _;
 use crate::Failure;
 use crate::costs::{Costs, Server};
 use crate::redis_server::{RedisServer, version_of};
-use crate::table::Table;
+use crate::table::{Table, goal};
 
 /// Number of messages in a measurement.
 const MESSAGES: u64 = 300_000;
 /// Numbers of subscribers.
 const SUBSCRIBERS: [usize; 2] = [0, 10];
-/// Limit of the ratio to Redis.
+/// Goal for the ratio to Redis.
 const MOST: f64 = 1.3;
 
-/// Prints a table. Fails if a PUBLISH costs too much.
+/// Prints a table.
 pub(super) fn run(rounds: u32) -> Result<(), Failure> {
     let version = version_of("redis-server")?;
     version_of("redis-benchmark")?;
     println!("\nPUBLISH at one node beside {version}");
     println!("redis-benchmark -c 50 -P 16; microseconds of the server's processor time");
-    let headings = ["subscribers", "redis", "driftless", "ratio", "limit"];
+    let headings = ["subscribers", "redis", "driftless", "ratio", "goal"];
     let table = Table::new(&headings, u64::from(rounds) * SUBSCRIBERS.len() as u64);
     let redis = RedisServer::start()?;
     let own = Cluster::start(1, &["--fsync", "never"]);
     let servers = [redis.server(), Server::node(&own, 0)];
-    let (mut subscribed, mut is_over) = (0, false);
+    let mut subscribed = 0;
     for subscribers in SUBSCRIBERS {
         for server in servers {
             (subscribed..subscribers).try_for_each(|_| subscribe(server))?;
@@ -50,11 +50,10 @@ pub(super) fn run(rounds: u32) -> Result<(), Failure> {
             format!("{redis:.2}"),
             format!("{own:.2}"),
             format!("{:.2}", own / redis),
-            format!("{MOST:.2}"),
+            goal(format!("{MOST:.2}"), own / redis <= MOST),
         ]);
-        is_over |= own / redis > MOST;
     }
-    if is_over { Err("a PUBLISH costs more than its limit".into()) } else { Ok(()) }
+    Ok(())
 }
 
 /// Starts a subscriber that throws its messages away. It ends with the server.

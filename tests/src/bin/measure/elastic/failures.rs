@@ -78,9 +78,12 @@ pub(super) fn zones(report: &mut Report) -> Result<(), Failure> {
     // These keys reach all partitions.
     let lost = missing(&cluster.url(1), 200);
     fill(&cluster.url(1), 200);
-    let took = begun.elapsed();
-    let result = format!("east is killed: all partitions are read and written after {took:.0?}");
-    report.check(lost == 0 && took <= LONGEST, result);
+    Report::took(
+        "east is killed: all partitions are read and written after",
+        begun.elapsed(),
+        LONGEST,
+    );
+    report.check(lost == 0, format!("{lost} of the keys that were read are lost"));
     report.complete(&cluster, KEYS);
     Ok(())
 }

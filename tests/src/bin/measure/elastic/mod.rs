@@ -15,10 +15,11 @@ use driftless_tests::counting::{Counted, fill, missing};
 use driftless_tests::ring;
 
 use crate::Failure;
+use crate::table::goal;
 
 /// Keys that each cluster holds besides the counters.
 const KEYS: u64 = 10_000;
-/// No command may wait longer during a planned change.
+/// The goal for the longest wait of a command during a planned change.
 const LONGEST: Duration = Duration::from_secs(1);
 
 #[derive(clap::Args, Debug)]
@@ -66,6 +67,9 @@ enum Story {
 }
 
 pub(crate) fn run(wanted: &Elastic) -> Result<(), Failure> {
+    if wanted.only == Some(Story::Notices) && !wanted.clients {
+        return Err("this story needs --clients".into());
+    }
     let mut report = Report::default();
     if let Some(rounds) = wanted.kill {
         kills::run(rounds, &mut report)?;
@@ -80,7 +84,7 @@ pub(crate) fn run(wanted: &Elastic) -> Result<(), Failure> {
     for story in Story::value_variants().iter().filter(chosen) {
         println!("{story:?}");
         match story {
-            Story::Found => planned::found(&mut report),
+            Story::Found => planned::found(),
             Story::Writes => speed::under_writes(&mut report)?,
             Story::Grow => planned::grow(&mut report),
             Story::Replace => planned::replace(wanted.clients, &mut report)?,
@@ -98,7 +102,7 @@ pub(crate) fn run(wanted: &Elastic) -> Result<(), Failure> {
     if report.broken.is_empty() { Ok(()) } else { Err(report.broken.join("; ").into()) }
 }
 
-/// Prints results, and remembers those that break a limit.
+/// Prints results, and remembers those that are wrong.
 #[derive(Default)]
 struct Report {
     broken: Vec<String>,
@@ -110,16 +114,24 @@ impl Report {
         self.broken.extend((!holds).then_some(result));
     }
 
+    /// Prints a time, or a speed, beside its goal.
+    fn time(result: &str, wanted: &str, is_met: bool) {
+        println!("  {result}; goal {}", goal(wanted, is_met));
+    }
+
+    /// Prints how long something has taken, beside its goal.
+    fn took(what: &str, took: Duration, most: Duration) {
+        Self::time(&format!("{what} {took:.1?}"), &format!("{most:?}"), took <= most);
+    }
+
     /// A client must not notice planned changes.
     fn undisturbed(&mut self, name: &str, counted: &Counted) {
         let Counted { answered, errors, wrong, longest } = counted;
         let first = errors.first().map(|error| format!(" ({error})")).unwrap_or_default();
-        let result = format!(
-            "{name}: {answered} INCRs, {} errors{first}, {wrong} wrong, longest wait {} ms",
-            errors.len(),
-            longest.as_millis()
-        );
-        self.check(errors.is_empty() && *wrong == 0 && *longest <= LONGEST, result);
+        let result =
+            format!("{name}: {answered} INCRs, {} errors{first}, {wrong} wrong", errors.len());
+        self.check(errors.is_empty() && *wrong == 0, result);
+        Self::took("its longest wait is", *longest, LONGEST);
     }
 
     /// A client may get errors while nodes die, but no wrong number.

@@ -16,13 +16,12 @@ use crate::Failure;
 /// Replicas of 16 partitions.
 const REPLICAS: usize = 48;
 
-pub(super) fn found(report: &mut Report) {
+pub(super) fn found() {
     let begun = Instant::now();
     let cluster = Cluster::start(3, SEVERAL);
     // These keys reach all partitions.
     fill(&cluster.url(0), 200);
-    let took = begun.elapsed();
-    report.check(took <= Duration::from_secs(5), format!("three new nodes serve after {took:.1?}"));
+    Report::took("three new nodes serve after", begun.elapsed(), Duration::from_secs(5));
 }
 
 pub(super) fn grow(report: &mut Report) {
@@ -37,8 +36,8 @@ pub(super) fn grow(report: &mut Report) {
     cluster.join(&[]);
     ring::settled(&cluster, 0);
     let (took, copies) = (begun.elapsed(), ring::number(&cluster, "live-copies"));
-    let holds = copies == 3 && took <= Duration::from_secs(30);
-    report.check(holds, format!("{copies} copies after {took:.1?}"));
+    report.check(copies == 3, format!("{copies} copies"));
+    Report::took("they are there after", took, Duration::from_secs(30));
     report.undisturbed("plain client", &client.stop());
     for at in 0..3 {
         cluster.kill(at);

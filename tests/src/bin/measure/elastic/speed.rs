@@ -28,7 +28,7 @@ pub(super) fn run(megabytes: u32, report: &mut Report) -> Result<(), Failure> {
     ring::change(&cluster, &["set", "factor", "auto"]);
     copy_at_once(&mut cluster, megabytes, report)?;
     ring::change(&cluster, &["drain", "2"]);
-    copy_with_breaks(&cluster, report)
+    copy_with_breaks(&cluster)
 }
 
 /// Measures the speed, and the memory of the sender.
@@ -41,7 +41,7 @@ fn copy_at_once(cluster: &mut Cluster, megabytes: u32, report: &mut Report) -> R
         Waits::default().add_round(&url)?;
         most = most.max(resident_bytes(sender));
     }
-    check_speed(cluster, megabytes, f64::from(megabytes) / begun.elapsed().as_secs_f64(), report);
+    show_speed(cluster, megabytes, f64::from(megabytes) / begun.elapsed().as_secs_f64());
     let grown = most as f64 / before as f64;
     report.check(grown <= 1.1, format!("memory of the sender: {grown:.2} times as much"));
     Ok(())
@@ -49,7 +49,7 @@ fn copy_at_once(cluster: &mut Cluster, megabytes: u32, report: &mut Report) -> R
 
 /// Measures the cost for clients. The speed of a disk drifts, and each finished move adds a copy to
 /// write. So seconds at the default speed alternate with calm ones, at 1 MB a second.
-fn copy_with_breaks(cluster: &Cluster, report: &mut Report) -> Result<(), Failure> {
+fn copy_with_breaks(cluster: &Cluster) -> Result<(), Failure> {
     let (url, usual) = (cluster.url(0), ring::number(cluster, "move-mb").to_string());
     let (mut calm, mut moving) = (Waits::default(), Waits::default());
     ring::begin(cluster, &["undrain", "2"]);
@@ -60,11 +60,9 @@ fn copy_with_breaks(cluster: &Cluster, report: &mut Report) -> Result<(), Failur
         }
     }
     let (rate, p99) = (moving.rate() / calm.rate(), moving.p99().div_duration_f64(calm.p99()));
-    report.check(
-        rate >= 0.8,
-        format!("throughput meanwhile: {rate:.2} of {:.0} a second", calm.rate()),
-    );
-    report.check(p99 <= 2.0, format!("p99 meanwhile: {p99:.2} times {:.1?}", calm.p99()));
+    let result = format!("throughput meanwhile: {rate:.2} of {:.0} a second", calm.rate());
+    Report::time(&result, "0.8", rate >= 0.8);
+    Report::time(&format!("p99 meanwhile: {p99:.2} times {:.1?}", calm.p99()), "2", p99 <= 2.0);
     Ok(())
 }
 
@@ -85,15 +83,14 @@ pub(super) fn under_writes(report: &mut Report) -> Result<(), Failure> {
         (written, longest) = (written + 1, longest.max(sent.elapsed()));
     }
     let seconds = begun.elapsed().as_secs_f64();
-    check_speed(&cluster, MEGABYTES, f64::from(MEGABYTES) / seconds, report);
+    show_speed(&cluster, MEGABYTES, f64::from(MEGABYTES) / seconds);
     let sent = cluster
         .log(0)
         .matches("sends a snapshot to a replica that is far behind engine=0 partition=1 ")
         .count();
     let rate = f64::from(written) / seconds;
-    let result =
-        format!("{sent} snapshots under {rate:.0} MB/s of writes, longest wait {longest:.2?}");
-    report.check(sent == 1 && longest <= LONGEST, result);
+    report.check(sent == 1, format!("{sent} snapshots under {rate:.0} MB/s of writes"));
+    Report::took("the longest wait is", longest, LONGEST);
     Ok(())
 }
 
@@ -102,10 +99,10 @@ fn write_megabyte(at: u32, connection: &mut Connection) -> RedisResult<()> {
     cmd("MSET").arg(pairs).exec(connection)
 }
 
-fn check_speed(cluster: &Cluster, megabytes: u32, speed: f64, report: &mut Report) {
+fn show_speed(cluster: &Cluster, megabytes: u32, speed: f64) {
     let limit = ring::number(cluster, "move-mb") as f64;
     let result = format!("{megabytes} MB move at {speed:.1} MB/s of {limit}");
-    report.check(speed >= 0.9 * limit, result);
+    Report::time(&result, &format!("{:.1}", 0.9 * limit), speed >= 0.9 * limit);
 }
 
 /// How long each write has taken.

@@ -8,7 +8,7 @@ use super::Both;
 use super::fill::Filler;
 use crate::Failure;
 use crate::costs::Server;
-use crate::table::{Table, pause};
+use crate::table::{Table, goal, pause};
 
 /// Number of elements of a large collection, and number of small ones in a copy.
 const COUNT: u64 = 100_000;
@@ -31,7 +31,7 @@ struct Load {
     fill: fn(&mut Filler, u64) -> Result<(), Failure>,
     /// Limit of the bytes for a piece.
     most_bytes: f64,
-    /// Limit of the ratio to Redis.
+    /// Goal for the ratio to Redis 7.0. Other versions need other amounts.
     most_ratio: f64,
 }
 
@@ -90,7 +90,7 @@ const LOADS: [Load; 6] = [
 pub(super) fn run() -> Result<Vec<String>, Failure> {
     println!("\nbytes of memory; the sorted sets have had ten changes of each score");
     let headings =
-        ["                                    ", "redis", "driftless", "limit", "ratio", "limit"];
+        ["                                    ", "redis", "driftless", "limit", "ratio", "goal"];
     let table = Table::new(&headings, 2 * LOADS.len() as u64);
     let mut over = Vec::new();
     for load in LOADS {
@@ -108,9 +108,9 @@ pub(super) fn run() -> Result<Vec<String>, Failure> {
             format!("{own:.1}"),
             format!("{:.0}", load.most_bytes),
             format!("{:.2}", own / redis),
-            format!("{:.2}", load.most_ratio),
+            goal(format!("{:.2}", load.most_ratio), own / redis <= load.most_ratio),
         ]);
-        if own > load.most_bytes || own / redis > load.most_ratio {
+        if own > load.most_bytes {
             over.push(format!("memory of a {}", load.piece));
         }
     }

@@ -26,8 +26,8 @@ pub(crate) fn run(arguments: &Types) -> Result<(), Failure> {
     let version = version_of("redis-server")?;
     version_of("redis-benchmark")?;
     println!("one node with --fsync never beside {version}");
-    let mut over = memory::run()?;
-    over.extend(time::run(arguments)?);
+    let over = memory::run()?;
+    time::run(arguments)?;
     if over.is_empty() {
         Ok(())
     } else {

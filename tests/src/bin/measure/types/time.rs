@@ -4,7 +4,7 @@ use super::fill::Filler;
 use super::{Both, Types};
 use crate::Failure;
 use crate::costs::Costs;
-use crate::table::Table;
+use crate::table::{Table, goal};
 
 /// Number of elements of each collection.
 const ELEMENTS: u64 = 100_000;
@@ -12,7 +12,7 @@ const ELEMENTS: u64 = 100_000;
 /// The key for SADD. It is deleted before each round, because SADD ignores existing members.
 const NEW: &str = "new";
 
-/// A command, and the limit of the ratio to Redis. `__rand_int__` becomes a number of 12 digits.
+/// A command, and the goal for the ratio to Redis. `__rand_int__` becomes a number of 12 digits.
 /// LPOP comes after RPUSH, so the list keeps its length. XREADGROUP reads what XADD has added.
 const LOADS: [(&str, f64); 11] = [
     ("HSET hash field:__rand_int__ 0123456789abcdef", 0.95),
@@ -28,10 +28,10 @@ const LOADS: [(&str, f64); 11] = [
     ("XREADGROUP GROUP readers reader COUNT 1 STREAMS stream >", 1.0),
 ];
 
-/// Prints a table. Returns the results above their limits.
-pub(super) fn run(arguments: &Types) -> Result<Vec<String>, Failure> {
+/// Prints a table.
+pub(super) fn run(arguments: &Types) -> Result<(), Failure> {
     println!("\nredis-benchmark -c 50 -P 16; microseconds of the server's processor time");
-    let headings = ["command   ", "redis", "driftless", "ratio", "limit"];
+    let headings = ["command   ", "redis", "driftless", "ratio", "goal"];
     let table = Table::new(&headings, u64::from(arguments.rounds) * LOADS.len() as u64);
     let both = Both::start()?;
     let servers = both.servers();
@@ -62,8 +62,7 @@ pub(super) fn run(arguments: &Types) -> Result<Vec<String>, Failure> {
             table.step();
         }
     }
-    let mut over = Vec::new();
-    for ((command, limit), costs) in LOADS.iter().zip(&costs) {
+    for ((command, most), costs) in LOADS.iter().zip(&costs) {
         let name = command.split(' ').next().unwrap_or_default();
         let [redis, own] = costs.median();
         let ratio = own / redis;
@@ -72,11 +71,8 @@ pub(super) fn run(arguments: &Types) -> Result<Vec<String>, Failure> {
             format!("{redis:.2}"),
             format!("{own:.2}"),
             format!("{ratio:.2}"),
-            format!("{limit:.2}"),
+            goal(format!("{most:.2}"), ratio <= *most),
         ]);
-        if ratio > *limit {
-            over.push(format!("time of {name}"));
-        }
     }
-    Ok(over)
+    Ok(())
 }
