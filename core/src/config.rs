@@ -16,6 +16,7 @@ pub const VERSION: &str = env!("CARGO_PKG_VERSION");
 
 /// The configuration of an engine.
 #[derive(Clone, Debug)]
+#[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 pub struct EngineConfig {
     /// The cluster.
     pub cluster: ClusterId,
@@ -43,11 +44,13 @@ pub struct EngineConfig {
     /// which a partition without an intact majority goes on with its best copy.
     pub accept_loss: bool,
     /// The active planted bug. Has no effect without the feature `planted`.
+    #[cfg_attr(feature = "serde", serde(skip))]
     pub bug: Bug,
 }
 
 /// Information about the server for clients, and the rules for their connections.
 #[derive(Clone, Debug, Default)]
+#[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 pub struct Server {
     /// The port for clients.
     pub port: u16,
@@ -62,6 +65,7 @@ pub struct Server {
     /// The password that clients need, if any.
     pub password: Option<Vec<u8>>,
     /// The settings of the server by name, as CONFIG GET shows them.
+    #[cfg_attr(feature = "serde", serde(skip))]
     pub settings: Vec<(&'static str, String)>,
 }
 
@@ -100,6 +104,7 @@ impl EngineConfig {
 
 /// How leaders confirm linearizable reads.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+#[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 pub enum Reads {
     /// By leader leases, which each committed entry renews. No messages are needed while there are
     /// writes. Safe if monotonic clocks drift apart by at most [`Timing::drift_ppm`].
@@ -118,6 +123,7 @@ pub enum Reads {
 ///   on them. So a power loss never causes two leaders in one term, and recovery never mistakes it
 ///   for damage.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+#[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 pub enum Fsync {
     /// Before entries are acknowledged. A power loss takes no acknowledged write.
     #[default]
@@ -143,6 +149,7 @@ impl Fsync {
 
 /// The limits of queues and buffers.
 #[derive(Clone, Debug)]
+#[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 pub struct Limits {
     /// Bytes of entries in one `AppendEntries` message: a few milliseconds at 1 Gbit/s.
     pub append_bytes: usize,
@@ -267,6 +274,7 @@ impl Default for Limits {
 
 /// The timeouts.
 #[derive(Clone, Debug)]
+#[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 pub struct Timing {
     /// How often an engine sends a heartbeat to the same engine of another node.
     pub heartbeat_every: Span,

@@ -157,6 +157,7 @@ pub enum StepDown {
 
 /// The membership layer's opinion of a node.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
+#[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 pub enum Liveness {
     /// Answers.
     Alive,

@@ -5,11 +5,13 @@ pub use crate::compat::ids::*;
 /// The id of a node. Its operator chooses it once and never reuses it. Ids begin with 1 and are
 /// small, because they index buffers.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
+#[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 pub struct NodeId(pub u32);
 
 /// The number of an engine within its node. Engine `i` of one node communicates with engine `i` of
 /// other nodes.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
+#[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 pub struct EngineId(pub u8);
 
 impl NodeId {
@@ -25,6 +27,7 @@ impl NodeId {
 /// The id of a partition: the keys of a range of slots, and one replicated log. Ids of partitions
 /// with keys begin with 1, and are never used again.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
+#[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 pub struct PartitionId(pub u32);
 
 impl PartitionId {
@@ -52,10 +55,12 @@ pub struct Epoch(pub u64);
 /// The number of a client connection, chosen by the driver. Numbers are small, and reused after
 /// [`crate::Turn::client_gone`].
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
+#[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 pub struct ClientId(pub u32);
 
 /// A cluster. Frames, datagrams and files of another cluster are refused.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
+#[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 pub struct ClusterId(pub u64);
 
 /// The number of a keyspace, as in `SELECT n`. Keys with the same name in two keyspaces are
@@ -85,6 +90,7 @@ pub const KEYSPACES: u8 = 16;
 /// The index of an entry in a partition's log. The first entry has index 1; 0 means "before the
 /// first".
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]
+#[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 pub struct Index(pub u64);
 
 impl Index {

@@ -101,33 +101,85 @@ impl Outputs {
 }
 
 /// A computation that depends on no other state, so any thread can run it.
-pub struct Work(Box<dyn FnOnce() -> WorkDone + Send>);
+pub struct Work {
+    run: Box<Run>,
+    number: Option<u64>,
+    only_frees: bool,
+}
 
 /// The result of [`Work`], for the engine that asked for it.
-pub struct WorkDone(Box<dyn Any + Send>);
+pub struct WorkDone {
+    result: Anything,
+    number: Option<u64>,
+    _held: Held,
+}
+
+type Run = dyn FnOnce(Option<&mut Held>) -> Anything + Send;
+type Anything = Box<dyn Any + Send>;
+
+/// Values that stay alive until a turn takes the result of their work.
+pub(crate) type Held = Vec<Anything>;
 
 impl Work {
     pub(crate) fn new<R: Any + Send>(run: impl FnOnce() -> R + Send + 'static) -> Self {
-        Self(Box::new(|| WorkDone(Box::new(run()))))
+        Self::sharing(|_| run())
+    }
+
+    /// Work on values that share pages with the store. If `run` gets a list, it must put a copy of
+    /// them there: see [`Work::set_number`].
+    pub(crate) fn sharing<R: Any + Send>(
+        run: impl FnOnce(Option<&mut Held>) -> R + Send + 'static,
+    ) -> Self {
+        Self { run: Box::new(|held| Box::new(run(held))), number: None, only_frees: false }
+    }
+
+    pub(crate) fn freeing<R: Any + Send>(run: impl FnOnce() -> R + Send + 'static) -> Self {
+        Self { only_frees: true, ..Self::new(run) }
+    }
+
+    /// Whether the work only frees memory. The engine does not need its result.
+    pub fn only_frees(&self) -> bool {
+        self.only_frees
+    }
+
+    /// Names the work, so that a recording can say which result a turn has taken.
+    ///
+    /// Work with a number keeps its share of the store's pages until that turn. The store copies a
+    /// shared page before it changes it, and that shows in its memory. So a replay would otherwise
+    /// have to know when the other thread has finished.
+    pub fn set_number(&mut self, number: u64) {
+        self.number = Some(number);
+    }
+
+    /// The number of the work, if it has one.
+    pub fn number(&self) -> Option<u64> {
+        self.number
     }
 
     /// Does the work.
     pub fn run(self) -> WorkDone {
-        (self.0)()
+        let mut held = Held::new();
+        let result = (self.run)(self.number.map(|_| &mut held));
+        WorkDone { result, number: self.number, _held: held }
     }
 }
 
 impl WorkDone {
     pub(crate) fn new<R: Any + Send>(result: R) -> Self {
-        Self(Box::new(result))
+        Self { result: Box::new(result), number: None, _held: Held::new() }
+    }
+
+    /// The number of its work, if that has one.
+    pub fn number(&self) -> Option<u64> {
+        self.number
     }
 
     pub(crate) fn peek<R: Any>(&self) -> Option<&R> {
-        self.0.downcast_ref()
+        self.result.downcast_ref()
     }
 
     pub(crate) fn result<R: Any>(self) -> R {
-        *self.0.downcast().expect("the engine knows what it asked for")
+        *self.result.downcast().expect("the engine knows what it asked for")
     }
 }
 
@@ -183,6 +235,7 @@ impl fmt::Debug for Given {
 
 /// The outcome of the work on a [`Secret`].
 #[derive(Clone, Debug, PartialEq, Eq)]
+#[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 pub enum SecretOutcome {
     /// A new hash of it: begins with `$`, graphic ASCII without spaces, at most 256 bytes.
     Hash(String),
@@ -332,6 +385,7 @@ pub enum DiskOp {
 
 /// Names a file of an engine; the driver maps it to a path.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
+#[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 pub enum FileId {
     /// A snapshot of one partition up to an index.
     Snapshot {
@@ -349,4 +403,5 @@ pub enum FileId {
 
 /// Names a sync or report. Later ones have larger tokens.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]
+#[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 pub struct SyncToken(pub u64);

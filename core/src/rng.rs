@@ -6,6 +6,7 @@ use rand_core::{Rng as _, SeedableRng as _};
 
 /// The seed of all randomness of an engine or a membership state machine.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 pub struct Seed(pub [u8; 32]);
 
 impl Seed {

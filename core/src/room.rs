@@ -44,6 +44,7 @@ impl fmt::Display for Resource {
 
 /// Which keys go when memory is full: Redis's `maxmemory-policy`.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+#[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 pub enum Policy {
     /// The least recently used of the keys with a deadline.
     VolatileLru,
@@ -123,6 +124,7 @@ impl Policy {
 
 /// The limits of a node, and what its other engines use.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 pub struct Capacity {
     /// Bytes of memory for keys.
     pub memory: u64,
@@ -136,6 +138,7 @@ pub struct Capacity {
 
 /// What replicas use, in bytes.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+#[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 pub struct Usage {
     /// Memory that counts towards the limit: the keys, and what is kept beside them.
     pub memory: u64,

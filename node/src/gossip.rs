@@ -9,6 +9,7 @@ use driftless_core::cluster::{Cluster, ClusterOutputs};
 use driftless_core::command::connection::NodeAddress;
 use driftless_core::ring::Level;
 use driftless_core::{Event, NodeId};
+use driftless_recording::{MembershipInput, Recorder};
 use tokio::sync::{mpsc, oneshot, watch};
 use tokio::time::sleep_until;
 
@@ -47,7 +48,16 @@ pub struct Gossip {
 
 impl Gossip {
     /// Runs until `leave` is ready. Then it announces that this node leaves.
-    pub async fn run(mut self, mut leave: oneshot::Receiver<()>) {
+    pub async fn run(self, leave: oneshot::Receiver<()>) {
+        self.run_recorded(leave, Recorder::default()).await;
+    }
+
+    /// Like [`Gossip::run`], with a recorder that has the start of the protocol.
+    pub(crate) async fn run_recorded(
+        mut self,
+        mut leave: oneshot::Receiver<()>,
+        mut recorder: Recorder,
+    ) {
         let mut clock = Clock::new();
         let mut out = ClusterOutputs::default();
         let mut buffer = vec![0; DATAGRAM_BYTES];
@@ -57,20 +67,16 @@ impl Gossip {
         let (mut sent, mut levels) = (Vec::new(), Vec::new());
         loop {
             out.clear();
-            let mut turn = self.cluster.turn(clock.now(), &mut out);
-            if let Some((length, from)) = received.take() {
+            let datagram = received.take().and_then(|(length, from)| {
                 self.engines.iter().for_each(|engine| engine.count_datagram());
-                if let Some(datagram) = self.links.guard().check_datagram(from, &buffer[..length]) {
-                    turn.receive(from, datagram);
-                }
-            }
-            if let Some(address) = seed.take() {
-                turn.seed(address);
-            }
-            if leaving {
-                turn.leave();
-            }
-            turn.finish();
+                let datagram = self.links.guard().check_datagram(from, &buffer[..length])?;
+                Some(MembershipInput::Receive(from, datagram))
+            });
+            let inputs = datagram
+                .into_iter()
+                .chain(seed.take().map(MembershipInput::Seed))
+                .chain(leaving.then_some(MembershipInput::Leave));
+            recorder.membership_turn(&mut self.cluster, clock.now(), &mut out, inputs);
             self.carry_out(&out).await;
             // Each datagram is a turn. Copying unchanged facts every time would waste work.
             if !out.events.is_empty()

@@ -26,6 +26,7 @@ pub mod overview;
 pub mod passwords;
 pub mod ports;
 pub mod proto;
+mod recording;
 pub mod runtime_settings;
 pub mod saves;
 pub mod settings;

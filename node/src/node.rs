@@ -15,6 +15,8 @@ use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use driftless_core::cluster::{Cluster, ClusterConfig};
+use driftless_core::rng::Seed;
+use driftless_recording::{Entry, MembershipStart, Recorder};
 use tokio::sync::{mpsc, oneshot, watch};
 use tokio::task::JoinHandle;
 
@@ -26,6 +28,7 @@ use crate::inbox::{Inbox, Note};
 use crate::link::{Addresses, Links};
 use crate::local_client::LocalClients;
 use crate::net::{self, BoundPort, Datagrams};
+use crate::recording::Recording;
 use crate::runtime_settings::RuntimeSettings;
 use crate::saves::Saver;
 use crate::settings::Settings;
@@ -87,10 +90,11 @@ pub async fn run_reporting(
     check(&mut failed)?;
 
     disks.claim()?;
+    let recording = Recording::start(&node.settings)?;
     let saver = node.saver();
     let seed = config::seed()?;
     let (shutdown, mut requested) = mpsc::channel(1);
-    let recovery = node.start_engines(ports.clients, &mut disks, seed, &shutdown);
+    let recovery = node.start_engines(ports.clients, &mut disks, seed, &recording, &shutdown);
     let Some(started) = unless_stopped(&mut stop, recovery).await? else { return Ok(()) };
     let (engines, recovered) = started?;
     node.log_start(&recovered);
@@ -99,8 +103,8 @@ pub async fn run_reporting(
     node.links.check_rings()?;
     check(&mut failed)?;
 
-    let cluster = Cluster::new(cluster, seed);
-    let gossip = node.start_gossip(cluster, ports.gossip, publish, silent);
+    let recorder = recording.of_membership();
+    let gossip = node.start_gossip((cluster, seed), recorder, ports.gossip, publish, silent);
     let _open = node.open_doors(ports.doors, gossip.seeds.clone())?;
     let mut report = |stage| report(stage, &node.settings, &recovered);
     report(Stage::Open);
@@ -261,14 +265,18 @@ impl Node {
     /// Starts gossip and the connections to other nodes.
     fn start_gossip(
         &self,
-        cluster: Cluster,
+        (config, seed): (ClusterConfig, Seed),
+        mut recorder: Recorder,
         socket: Datagrams,
         addresses: watch::Sender<Addresses>,
         silent: Vec<SocketAddr>,
     ) -> RunningGossip {
         let (tell, found) = mpsc::channel(8);
+        recorder.start(|| {
+            Entry::Membership(Box::new(MembershipStart { config: config.clone(), seed }))
+        });
         let gossip = Gossip {
-            cluster,
+            cluster: Cluster::new(config, seed),
             socket,
             engines: self.inboxes.clone(),
             addresses,
@@ -278,7 +286,7 @@ impl Node {
             found,
         };
         let (leave, left) = oneshot::channel();
-        let task = net::spawn(gossip.run(left));
+        let task = net::spawn(gossip.run_recorded(left, recorder));
         self.links.serve();
         self.links.keep_probing(silent, tell.clone());
         self.links.keep_looking_up(&self.settings.own.peers, tell.clone());

@@ -23,6 +23,7 @@ pub mod options;
 pub mod planted;
 pub mod pool;
 pub mod queue;
+pub mod recording;
 pub mod rows;
 pub mod run;
 pub mod scenario;

@@ -7,6 +7,7 @@
 )]
 
 mod memory;
+mod replay_command;
 mod shrink_command;
 mod swarm_command;
 mod view;
@@ -21,6 +22,7 @@ use driftless_sim::check::planted::Planted;
 use driftless_sim::fault::Fault;
 use driftless_sim::options::Options;
 use driftless_sim::queue::SECOND;
+use driftless_sim::recording::is_recording;
 use driftless_sim::run::{Outcome, run_traced};
 use driftless_sim::settings::{self, Setting};
 use driftless_sim::{draw, experiment, planted, scenario};
@@ -65,11 +67,12 @@ enum Command {
     },
     /// Plays many seeds and stops at the first violation.
     Swarm(Swarm),
-    /// Plays a scenario and prints its trace.
+    /// Plays a scenario, or the recordings of real nodes, and prints the trace.
     Replay {
-        /// The scenario, a file of `scenarios/`.
-        file: PathBuf,
-        /// Plays it with this planted bug.
+        /// The scenario, a file of `scenarios/`. Or directories of `driftless serve --record`.
+        #[arg(required = true, value_name = "PATH")]
+        paths: Vec<PathBuf>,
+        /// Plays the scenario with this planted bug.
         #[arg(long)]
         bug: Option<String>,
         #[command(flatten)]
@@ -180,7 +183,11 @@ fn main() -> ExitCode {
             one(seed, &changes, bug.as_deref(), trace, &view)
         }
         Command::Swarm(swarm) => Ok(swarm.run()),
-        Command::Replay { file, bug, view } => replay(&file, bug.as_deref(), &view),
+        Command::Replay { paths, bug, view } => match paths.as_slice() {
+            [file] if !is_recording(file) => replay(file, bug.as_deref(), &view),
+            _ if bug.is_some() => Err("--bug needs one scenario".into()),
+            _ => replay_command::recordings(&paths, &view),
+        },
         Command::Shrink(shrink) => shrink.run(),
         Command::RefreshPlanted(refresh) => refresh.run(),
         Command::Planted { only, seeds, jobs } => bugs(only.as_deref(), seeds, jobs),

@@ -2,6 +2,8 @@
 
 use std::fs;
 use std::io::{self, Write as _};
+use std::ops::RangeInclusive;
+use std::os::unix::fs::OpenOptionsExt as _;
 use std::path::PathBuf;
 
 use driftless_core::{NodeId, PartitionId};
@@ -77,6 +79,18 @@ impl View {
         (filter.details, filter.state) = (true, true);
         let page = trace.page(title, settings, &filter);
         fs::write(file, page).map_err(|error| format!("{}: {error}", file.display()))
+    }
+
+    /// Creates the file of the page with mode 0600, if one is wanted and does not exist.
+    pub(crate) fn make_page_private(&self) -> Result<(), String> {
+        let Some(file) = &self.html else { return Ok(()) };
+        let opened = fs::OpenOptions::new().create(true).append(true).mode(0o600).open(file);
+        opened.map(drop).map_err(|error| format!("{}: {error}", file.display()))
+    }
+
+    /// The times of the wanted events.
+    pub(crate) fn window(&self) -> RangeInclusive<Time> {
+        self.from.unwrap_or(0)..=self.until.unwrap_or(Time::MAX)
     }
 
     /// Whether a flag chooses lines, and so asks for them.

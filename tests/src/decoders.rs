@@ -7,6 +7,7 @@ mod entries;
 mod files;
 mod format1;
 mod lua;
+mod recording;
 mod restore;
 mod ring;
 mod texts;
@@ -39,6 +40,7 @@ pub use entries::entries;
 pub use files::files;
 pub use format1::format1;
 pub use lua::{cjson, cmsgpack, lua, structs};
+pub use recording::recording;
 pub use restore::restore;
 pub use ring::{changes, ring};
 pub use texts::{answers, greeting, settings, stories};
@@ -47,7 +49,7 @@ pub use texts::{answers, greeting, settings, stories};
 pub type Decoder = (&'static str, fn(&[u8]), fn() -> Vec<Vec<u8>>);
 
 /// All decoders.
-pub const DECODERS: [Decoder; 26] = [
+pub const DECODERS: [Decoder; 27] = [
     ("resp", resp, resp_samples),
     ("arguments", arguments, arguments_samples),
     ("frames", frames, frames_samples),
@@ -61,6 +63,7 @@ pub const DECODERS: [Decoder; 26] = [
     ("format1", format1, format1::samples),
     ("restore", restore, restore::samples),
     ("files", files, files::samples),
+    ("recording", recording, recording::samples),
     ("ring", ring, ring::ring_samples),
     ("changes", changes, ring::changes_samples),
     ("batches", batches, crdt::batches_samples),

@@ -46,13 +46,16 @@ fn the_client_contains_neither_a_node_nor_a_server() {
     }
 }
 
-/// `deny.toml` allows this unmaintained package because only the simulated network of the tests
-/// uses it.
+/// `deny.toml` allows this unmaintained package because only recordings use it.
 #[test]
-fn bincode_is_in_no_program() {
+fn only_recordings_use_bincode() {
     for package in ["driftless", "driftless-sim"] {
+        let arguments = ["-e", "normal,build", "--prefix", "none", "--depth", "1"];
+        let users = tree(&[&["-p", package, "--invert", "bincode@2"], &arguments[..]].concat());
+        let names: Vec<&str> = users.lines().filter_map(|line| line.split(' ').next()).collect();
+        assert_eq!(names, ["bincode", "driftless-recording"], "{package}");
         let built = tree(&["-p", package, "-e", "normal,build", "--prefix", "none"]);
-        assert!(!built.lines().any(|line| line.starts_with("bincode ")), "{package}:\n{built}");
+        assert!(!built.contains("bincode v1"), "{package}:\n{built}");
     }
     let core = tree(&["-p", "driftless-core", "-e", "all", "--target", "all", "--prefix", "none"]);
     assert!(!core.lines().any(|line| line.starts_with("bincode ")), "{core}");

@@ -199,3 +199,8 @@ fn rings_of_other_nodes() {
 fn changes_of_the_ring() {
     check("changes");
 }
+
+#[test]
+fn recordings_of_nodes() {
+    check("recording");
+}

@@ -15,18 +15,17 @@ fn has_snapshot(path: &Path) -> bool {
 fn scenarios_keep_their_traces() {
     insta::with_settings!({ omit_expression => true, prepend_module_to_snapshot => false }, {
         insta::glob!("../../scenarios", "*.scn", |path| {
-            if !has_snapshot(path) {
-                return;
+            if has_snapshot(path) {
+                let text = fs::read_to_string(path).expect("a scenario is text");
+                let name = path.display();
+                let report = match replay(&text) {
+                    Ok(report) => report,
+                    Err(error) => panic!("{name}: {error}"),
+                };
+                let failed = report.failed;
+                assert_eq!(failed, None, "{name} failed:\n{}", report.trace);
+                insta::assert_snapshot!(report.trace);
             }
-            let text = fs::read_to_string(path).expect("a scenario is text");
-            let name = path.display();
-            let report = match replay(&text) {
-                Ok(report) => report,
-                Err(error) => panic!("{name}: {error}"),
-            };
-            let failed = report.failed;
-            assert_eq!(failed, None, "{name} failed:\n{}", report.trace);
-            insta::assert_snapshot!(report.trace);
         });
     });
 }

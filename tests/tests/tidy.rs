@@ -53,7 +53,7 @@ const NODE_LAYERS: [(&str, &[&str]); 8] = [
     ("data", &["inbox", "log", "status", "usage", "value"]),
     ("settings", &["settings"]),
     ("service", &["bounds", "capacity", "disk", "history", "long_commands", "passwords", "tls"]),
-    ("connection", &["backup", "events", "link", "local_client", "runtime_settings"]),
+    ("connection", &["backup", "events", "link", "local_client", "recording", "runtime_settings"]),
     ("task", &["doors", "engine", "gossip", "saves"]),
     ("boundary", &["node"]),
     ("tool", &["offline"]),
@@ -185,7 +185,7 @@ type Ban = (&'static [&'static str], &'static str, &'static str, &'static [&'sta
 /// The crates without a standard library.
 const CORES: &[&str] = &["core/src", "core/lua/src"];
 /// The crates that must be deterministic.
-const PURE: &[&str] = &["core/src", "core/lua/src", "sim/src"];
+const PURE: &[&str] = &["core/src", "core/lua/src", "core/recording/src", "sim/src"];
 
 const BANS: &[Ban] = &[
     (CORES, "std::", "the core has no std", &[]),
@@ -243,6 +243,28 @@ fn no_test_is_skipped_or_sleeps() {
         }
     }
     report("tests that are skipped or sleep", &wrong);
+}
+
+/// A test that needs more of a machine than a compiler is a command of this crate.
+#[test]
+fn no_test_returns_early() {
+    let mut wrong = Vec::new();
+    for source in sources(&ALL) {
+        // The last line of the present test.
+        let mut end: Option<String> = None;
+        for (at, line) in source.code.lines().enumerate() {
+            let (indent, text) = line.split_at(line.len() - line.trim_start().len());
+            if text.starts_with("#[") && text.ends_with("test]") {
+                end = Some(format!("{indent}}}"));
+            } else if end.take_if(|end| end == line).is_none()
+                && end.is_some()
+                && ["return;", "return }", "return,"].iter().any(|word| text.contains(word))
+            {
+                wrong.push(format!("{}:{}", source.path.display(), at + 1));
+            }
+        }
+    }
+    report("tests that may pass without their checks", &wrong);
 }
 
 #[test]

@@ -152,6 +152,13 @@ impl LongCommand {
         Self { most, ..self }
     }
 
+    /// Another store with its keys, which shares their pages.
+    pub(crate) fn shared_keys(&self) -> Store {
+        let mut buffer = ArgsBuffer::default();
+        let args = self.args.decode(&mut buffer);
+        self.store.part(needed_by(self.spec, &args, self.keyspace).into_iter())
+    }
+
     /// Runs the command.
     pub fn run(self) -> LongResult {
         let Self { spec, keyspace, proto, args, mut store, state, most } = self;

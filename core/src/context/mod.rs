@@ -34,7 +34,7 @@ use crate::wal::Wal;
 pub(crate) use receiver::{Arrival, Receiver};
 pub(crate) use request::{Origin, Request, always_answers_ok, writes};
 pub(crate) use scan::{cursor_of, is_within_partition, partition_of_cursor, scan};
-pub(crate) use work::{Done, open_apart};
+pub(crate) use work::{Done, command_apart, open_apart};
 pub(crate) use written::Written;
 
 use work::free_apart;
@@ -207,7 +207,7 @@ impl Context<'_> {
 
     /// Lets another thread free something large.
     pub(crate) fn drop_apart(&mut self, large: impl Send + 'static) {
-        self.out.work.push(Work::new(move || {
+        self.out.work.push(Work::freeing(move || {
             drop(large);
             Done::Freed
         }));

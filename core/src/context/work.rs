@@ -3,12 +3,12 @@
 use alloc::boxed::Box;
 use alloc::vec::Vec;
 
-use crate::bytes::Malformed;
-use crate::command::LongResult;
-use crate::context::Context;
-use crate::ids::{NodeId, PartitionId};
+use crate::bytes::{Malformed, Reader, put_bytes, put_u16, put_u32, put_u64};
+use crate::command::{LongCommand, LongResult};
+use crate::context::{Context, Origin};
+use crate::ids::{ClientId, NodeId, PartitionId};
 use crate::message::{Answer, Ticket, open_answer};
-use crate::outputs::Work;
+use crate::outputs::{Work, WorkDone};
 use crate::ring::Change;
 
 /// A turn frees buffers up to this size by itself.
@@ -29,6 +29,51 @@ pub(crate) enum Done {
     Freed,
 }
 
+impl WorkDone {
+    /// A result in [`crate::Outputs::passed`] as bytes. `None` for the result of [`Work`].
+    pub fn encode_passed(&self) -> Option<Vec<u8>> {
+        let Done::Answer { ticket, bytes } = self.peek()? else { return None };
+        let mut encoded = Vec::new();
+        put_u32(&mut encoded, ticket.client.0);
+        put_u32(&mut encoded, ticket.generation);
+        put_u64(&mut encoded, ticket.sequence);
+        put_u16(&mut encoded, ticket.part);
+        put_bytes(&mut encoded, bytes);
+        Some(encoded)
+    }
+
+    /// Decodes the output of [`WorkDone::encode_passed`].
+    pub fn decode_passed(bytes: &[u8]) -> Result<Self, Malformed> {
+        let mut reader = Reader::new(bytes);
+        let ticket = Ticket {
+            client: ClientId(reader.u32()?),
+            generation: reader.u32()?,
+            sequence: reader.u64()?,
+            part: reader.u16()?,
+        };
+        let bytes = reader.bytes()?.to_vec();
+        reader.end()?;
+        Ok(Self::new(Done::Answer { ticket, bytes }))
+    }
+}
+
+/// Lets another thread run a command and prepare the answer. The result bears `number`.
+pub(crate) fn command_apart(
+    command: Box<LongCommand>,
+    origin: Origin,
+    (partition, number): (PartitionId, u64),
+    context: &mut Context<'_>,
+) {
+    context.out.work.push(Work::sharing(move |held| {
+        if let Some(held) = held {
+            held.push(Box::new(command.shared_keys()));
+        }
+        let mut result = command.run();
+        result.reply = result.reply.map(|reply| origin.prepare(partition, reply));
+        Done::Command { partition, number, result: Box::new(result) }
+    }));
+}
+
 /// Lets another thread decode a long answer.
 pub(crate) fn open_apart(from: NodeId, frame: Vec<u8>, context: &mut Context<'_>) {
     let open = move || Done::Opened { from, answer: open_answer(frame) };
@@ -38,7 +83,7 @@ pub(crate) fn open_apart(from: NodeId, frame: Vec<u8>, context: &mut Context<'_>
 /// Lets another thread free long buffers: the system needs a millisecond for about 10 MB.
 pub(super) fn free_apart(buffers: Vec<Vec<u8>>, work: &mut Vec<Work>) {
     if buffers.iter().any(|buffer| buffer.capacity() > FREED_AT_ONCE) {
-        work.push(Work::new(move || {
+        work.push(Work::freeing(move || {
             drop(buffers);
             Done::Freed
         }));

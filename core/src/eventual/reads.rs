@@ -5,9 +5,8 @@ use alloc::vec::Vec;
 use core::cell::Cell;
 
 use crate::command::{self, Found, LongCommand, LongResult, Outcome, Reading, Scope};
-use crate::context::{Context, Done, Origin, Request, scan};
+use crate::context::{Context, Origin, Request, command_apart, scan};
 use crate::ids::PartitionId;
-use crate::outputs::Work;
 use crate::resp::Reply;
 use crate::store::Store;
 
@@ -68,11 +67,7 @@ impl LongReads {
         let number = self.last;
         self.running.push((number, origin));
         context.counts.long += 1;
-        context.out.work.push(Work::new(move || {
-            let mut result = command.run();
-            result.reply = result.reply.map(|reply| origin.prepare(partition, reply));
-            Done::Command { partition, number, result: Box::new(result) }
-        }));
+        command_apart(command, origin, (partition, number), context);
     }
 
     /// Answers a read that has run.

@@ -37,6 +37,7 @@ pub struct Site {
 
 /// The assignment of partitions to nodes when a cluster is founded. Equal on every node.
 #[derive(Clone, Debug, PartialEq, Eq)]
+#[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 pub struct Placement {
     /// The nodes of each partition, partition after partition, the preferred leader first.
     replicas: Vec<NodeId>,

@@ -7,6 +7,7 @@ use crate::ids::{KEYSPACES, Key, Keyspace, PartitionId};
 /// The division of all keys into partitions. Their ids are consecutive, and each has a contiguous
 /// range of slots.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 pub struct Partitioning {
     first: u32,
     partitions: u32,
@@ -15,6 +16,7 @@ pub struct Partitioning {
 
 /// A set of keyspaces, one bit each.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+#[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 pub struct KeyspaceSet(pub u16);
 
 impl KeyspaceSet {

@@ -13,11 +13,10 @@ use alloc::vec::Vec;
 use core::hint::cold_path;
 
 use crate::command::{LongCommand, LongResult};
-use crate::context::{Context, Done, Origin};
+use crate::context::{Context, Origin, command_apart};
 use crate::entry::Forwarded;
 use crate::ids::Term;
 use crate::message::Fate;
-use crate::outputs::Work;
 use crate::replica::apply::Place;
 use crate::replica::{Outbox, Replica, Waiter};
 use crate::time::Instant;
@@ -82,11 +81,7 @@ impl Replica {
         context: &mut Context<'_>,
     ) -> u64 {
         let (partition, number) = (self.id, self.long_commands.begin(context));
-        context.out.work.push(Work::new(move || {
-            let mut result = command.run();
-            result.reply = result.reply.map(|reply| origin.prepare(partition, reply));
-            Done::Command { partition, number, result: Box::new(result) }
-        }));
+        command_apart(command, origin, (partition, number), context);
         number
     }
 

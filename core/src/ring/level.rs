@@ -24,6 +24,7 @@ const FEATURES: &[&str] = &[
 
 /// A level of the protocol. A node that announces none speaks level 0.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
+#[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 pub struct Level(pub u8);
 
 impl Level {

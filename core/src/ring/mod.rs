@@ -75,6 +75,7 @@ pub struct Ring {
 
 /// A node, as it describes itself.
 #[derive(Clone, Debug, PartialEq, Eq)]
+#[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 pub struct Member {
     /// Its number.
     pub node: NodeId,
@@ -89,6 +90,7 @@ pub struct Member {
 /// What a node holds. Nodes of all roles serve clients. Earlier roles are preferred as voters of
 /// partition 0.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+#[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 pub enum NodeRole {
     /// The ring, and no keys.
     Gateway,

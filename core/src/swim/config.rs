@@ -11,6 +11,7 @@ use crate::time::{Instant, Span};
 
 /// The settings of the membership protocol.
 #[derive(Clone, Debug)]
+#[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 pub struct ClusterConfig {
     /// The cluster. Datagrams of other clusters are dropped.
     pub cluster: ClusterId,
@@ -30,11 +31,13 @@ pub struct ClusterConfig {
     /// Timeouts and counts.
     pub timing: GossipTiming,
     /// The active planted bug, for simulations.
+    #[cfg_attr(feature = "serde", serde(skip))]
     pub bug: Bug,
 }
 
 /// Timeouts and counts of the membership protocol.
 #[derive(Clone, Debug)]
+#[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 pub struct GossipTiming {
     /// The protocol period: how often this node probes a member.
     pub probe_every: Span,

@@ -3,16 +3,16 @@
 use std::sync::Arc;
 
 use driftless_core::command::connection::Buffered;
-use driftless_core::resp::{
-    ArgsBuffer, ParseError, Parsed, STRANGER_ARGUMENTS, STRANGER_BULK, parse, parse_more,
-};
-use driftless_core::{Admission, ClientId, Instant, Span, Standing, Turn};
+use driftless_core::resp::ArgsBuffer;
+use driftless_core::{ClientId, Instant, Span, Standing};
+use driftless_recording::{Input, RecordedTurn};
 use slab::Slab;
 use tokio::sync::OwnedSemaphorePermit;
 
 use super::arena::Arena;
 use super::backlog::{Backlog, Stall};
 use super::connection::{Connection, READ_BYTES, ReadOutcome, Stream};
+use super::requests::{Halt, request_all, resume};
 use crate::inbox::{ReadyQueue, Token};
 use crate::net::{self, Claimant};
 use crate::runtime_settings::ClientLimits;
@@ -26,8 +26,6 @@ const KEEP_REPLY_BYTES: usize = 16 << 10;
 /// Time between two searches for clients that have stalled.
 const STALLS_EVERY: Span = Span::millis(1_000);
 
-/// Commands of one client in one turn, so that others are served too.
-const MOST_COMMANDS: usize = 1_024;
 /// After this many bytes of commands, the other clients wait for the next turn.
 const MOST_BYTES: usize = 1 << 20;
 
@@ -106,17 +104,6 @@ struct Client {
 enum Source {
     Arena(usize, usize),
     Unused,
-}
-
-/// Why some commands of a client were not taken.
-enum Halt {
-    /// The next one is incomplete. It needs at least this many bytes.
-    Incomplete(usize),
-    /// The engine refused the next one for now.
-    Busy,
-    /// The client has used up its share of this turn.
-    Enough,
-    Broken(ParseError),
 }
 
 impl Client {
@@ -315,28 +302,33 @@ impl Clients {
     }
 
     /// Passes everything that was read to the engine. Appends the clients to read again to `again`.
-    pub(super) fn submit(&mut self, turn: &mut Turn<'_>, arena: &Arena, again: &mut Vec<Token>) {
+    pub(super) fn submit(
+        &mut self,
+        turn: &mut RecordedTurn<'_>,
+        arena: &Arena,
+        again: &mut Vec<Token>,
+    ) {
         for (id, in_cluster_mode) in self.opened.drain(..) {
-            turn.client_opened(ClientId(id));
+            turn.give(&Input::ClientOpened(ClientId(id)));
             if in_cluster_mode {
-                turn.client_in_cluster_mode(ClientId(id));
+                turn.give(&Input::ClientInClusterMode(ClientId(id)));
             }
             if let Some(Some(connection)) =
                 self.open.get(id as usize).map(|client| &client.connection)
             {
                 let (peer, local) = connection.addresses();
-                turn.client_address(ClientId(id), &peer, &local);
+                turn.give(&Input::ClientAddress(ClientId(id), peer, local));
                 if connection.is_of_node() {
-                    turn.client_of_node(ClientId(id));
+                    turn.give(&Input::ClientOfNode(ClientId(id)));
                 } else if connection.is_local() {
-                    turn.client_within(ClientId(id));
+                    turn.give(&Input::ClientWithin(ClientId(id)));
                 }
             }
         }
         for id in self.resized.drain(..) {
             let Some(client) = self.open.get_mut(id as usize) else { continue };
             client.reported = client.connection.as_ref().map(Connection::buffered);
-            turn.client_buffered(ClientId(id), client.reported.unwrap_or_default());
+            turn.give(&Input::ClientBuffered(ClientId(id), client.reported.unwrap_or_default()));
         }
         (self.resume, self.taken) = (false, 0);
         for id in std::mem::take(&mut self.halted) {
@@ -361,21 +353,21 @@ impl Clients {
         for id in std::mem::take(&mut self.ended) {
             match self.open.get(id as usize) {
                 Some(client) if !client.is_through() => {
-                    turn.client_waits_no_longer(ClientId(id));
+                    turn.give(&Input::ClientWaitsNoLonger(ClientId(id)));
                     self.ended.push(id);
                 }
-                Some(_) => turn.client_ended(ClientId(id), None),
+                Some(_) => turn.give(&Input::ClientEnded(ClientId(id), None)),
                 None => (),
             }
         }
         for id in self.gone.drain(..) {
-            turn.client_gone(ClientId(id));
+            turn.give(&Input::ClientGone(ClientId(id)));
             self.open.remove(id as usize);
         }
     }
 
     /// Passes the commands of one client to the engine.
-    fn feed(&mut self, turn: &mut Turn<'_>, id: u32, arena: &Arena, source: Source) {
+    fn feed(&mut self, turn: &mut RecordedTurn<'_>, id: u32, arena: &Arena, source: Source) {
         let Some(client) = self.open.get_mut(id as usize) else { return };
         let Some(connection) = &mut client.connection else { return };
         let most = self.limits.command_bytes;
@@ -429,14 +421,14 @@ impl Clients {
     }
 
     /// Notes why the engine has taken no further command of a client.
-    fn halt(&mut self, turn: &mut Turn<'_>, id: u32, halt: &Halt) {
+    fn halt(&mut self, turn: &mut RecordedTurn<'_>, id: u32, halt: &Halt) {
         let (client, client_id) = (&mut self.open[id as usize], ClientId(id));
         let connection = client.connection.as_mut().expect("its commands were just taken");
-        client.halted = matches!(halt, Halt::Busy | Halt::Enough);
+        client.halted = matches!(halt, Halt::Busy(_) | Halt::Enough);
         client.needs = 0;
         if client.halted {
             self.halted.push(id);
-            let before = std::mem::replace(&mut client.standing, turn.standing(client_id));
+            let before = std::mem::replace(&mut client.standing, turn.ask().standing(client_id));
             if client.standing == Standing::Waiting && before != Standing::Waiting {
                 connection.ready().notify();
             }
@@ -448,11 +440,11 @@ impl Clients {
                     connection.expect(at_least);
                 }
             }
-            Halt::Busy => (),
+            Halt::Busy(_) => (),
             Halt::Enough => self.resume = true,
             Halt::Broken(ref error) => {
                 client.ended = true;
-                turn.client_ended(client_id, Some(&error.to_string()));
+                turn.give(&Input::ClientEnded(client_id, Some(error.to_string())));
             }
         }
     }
@@ -518,77 +510,4 @@ impl Clients {
             self.halted.retain(|&halted| halted != id);
         }
     }
-}
-
-/// Continues parsing a large command, then takes the commands behind it.
-fn resume(
-    turn: &mut Turn<'_>,
-    client: ClientId,
-    bytes: &[u8],
-    args: &mut ArgsBuffer,
-    most: usize,
-) -> (usize, Halt) {
-    match turn.check_stranger(client, bytes) {
-        Ok(Admission::Taken) => {}
-        Ok(Admission::Busy) => return (0, Halt::Busy),
-        Err(error) => return (bytes.len(), Halt::Broken(error)),
-    }
-    match parse_more(bytes, args, most) {
-        Ok(Parsed::Incomplete { at_least }) => (0, Halt::Incomplete(at_least)),
-        Err(error) => (bytes.len(), Halt::Broken(error)),
-        Ok(Parsed::Command { used }) => {
-            if turn.request(client, &args.args(bytes)) == Admission::Busy {
-                return (0, Halt::Busy);
-            }
-            turn.client_sent(client, &bytes[..used]);
-            let (more, halt) = request_all(turn, client, &bytes[used..], args, most);
-            (used + more, halt)
-        }
-    }
-}
-
-fn request_all(
-    turn: &mut Turn<'_>,
-    client: ClientId,
-    bytes: &[u8],
-    args: &mut ArgsBuffer,
-    most: usize,
-) -> (usize, Halt) {
-    let (used, halt) = request_each(turn, client, bytes, args, most);
-    turn.client_sent(client, &bytes[..used]);
-    (used, halt)
-}
-
-fn request_each(
-    turn: &mut Turn<'_>,
-    client: ClientId,
-    bytes: &[u8],
-    args: &mut ArgsBuffer,
-    most: usize,
-) -> (usize, Halt) {
-    let mut used = 0;
-    for _ in 0..MOST_COMMANDS {
-        let parsed = parse(&bytes[used..], args, most);
-        let is_short = matches!(parsed, Ok(Parsed::Command { used }) if used <= STRANGER_BULK)
-            && args.args(bytes).len() <= STRANGER_ARGUMENTS;
-        if !is_short {
-            match turn.check_stranger(client, &bytes[used..]) {
-                Ok(Admission::Taken) => {}
-                Ok(Admission::Busy) => return (used, Halt::Busy),
-                Err(error) => return (bytes.len(), Halt::Broken(error)),
-            }
-        }
-        match parsed {
-            Ok(Parsed::Incomplete { at_least }) => return (used, Halt::Incomplete(at_least)),
-            Err(error) => return (bytes.len(), Halt::Broken(error)),
-            Ok(Parsed::Command { used: count }) => {
-                let command = args.args(&bytes[used..]);
-                if !command.is_empty() && turn.request(client, &command) == Admission::Busy {
-                    return (used, Halt::Busy);
-                }
-                used += count;
-            }
-        }
-    }
-    (used, Halt::Enough)
 }

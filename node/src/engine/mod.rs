@@ -6,9 +6,11 @@ mod arena;
 mod backlog;
 mod clients;
 mod connection;
+mod inputs;
 mod measure;
 mod peers;
 mod recover;
+mod requests;
 
 use std::collections::BTreeSet;
 use std::future::{Future as _, poll_fn};
@@ -17,17 +19,16 @@ use std::sync::Arc;
 use std::task::{Context, Poll, Waker};
 use std::time::Duration;
 
-use driftless_core::command::connection::{NodeAddress, Process, Saves};
-use driftless_core::ring::Level;
+use driftless_core::command::connection::Process;
 use driftless_core::{
-    ClientId, Engine, EngineId, Event, Instant as Moment, Liveness, NodeId, Now, Outputs,
-    SecretOutcome, Span, SyncToken, WorkDone,
+    ClientId, Engine, EngineId, Event, Instant as Moment, Liveness, NodeId, Now, Outputs, Span,
 };
+use driftless_recording::{Input, Recorder};
 use tokio::sync::mpsc;
 use tokio::time::Sleep;
 
-pub(crate) use recover::explain;
 pub use recover::recover;
+pub(crate) use recover::{explain, recover_recorded};
 
 use crate::clock::Clock;
 pub use crate::compat::engine::*;
@@ -49,6 +50,7 @@ use acceptor::Acceptor;
 use arena::Arena;
 use clients::{Clients, NewClient};
 use connection::{READ_BYTES, Stream};
+use inputs::Inputs;
 use peers::Peers;
 
 /// Longest time for the transfer of leaderships before the node stops.
@@ -99,7 +101,15 @@ pub struct EngineParts {
 
 /// Drives an engine until it has to stop or its disk fails.
 pub async fn drive(parts: EngineParts) -> Result<(), NodeError> {
-    let mut driver = Driver::new(parts);
+    drive_recorded(parts, Recorder::default()).await
+}
+
+/// Like [`drive`], with the recorder that has seen the recovery.
+pub(crate) async fn drive_recorded(
+    parts: EngineParts,
+    recorder: Recorder,
+) -> Result<(), NodeError> {
+    let mut driver = Driver::new(parts, recorder);
     driver.carry_out();
     driver.log_events(Moment(0));
     driver.soon = true;
@@ -131,27 +141,11 @@ pub async fn drive(parts: EngineParts) -> Result<(), NodeError> {
     }
 }
 
-/// Input for the next turn that does not come from a connection.
-#[derive(Debug, Default)]
-struct Inputs {
-    synced: Vec<SyncToken>,
-    liveness: Vec<(NodeId, Liveness)>,
-    handoffs: Vec<(EngineId, Vec<u8>)>,
-    secrets: Vec<(u64, Option<Vec<SecretOutcome>>)>,
-    worked: Vec<WorkDone>,
-    /// New addresses of the nodes.
-    addresses: Option<Arc<[NodeAddress]>>,
-    levels: Option<Arc<[(NodeId, Level)]>>,
-    raise: Option<Level>,
-    saves: Option<Box<Saves>>,
-    /// The node is about to stop. The engine may transfer leaderships for this long.
-    retire: Option<Span>,
-}
-
 struct Driver {
     id: EngineId,
     engine: Engine,
     out: Outputs,
+    recorder: Recorder,
     clock: Clock,
     acceptor: Option<Acceptor>,
     inbox: Arc<Inbox>,
@@ -201,11 +195,12 @@ struct Driver {
 }
 
 impl Driver {
-    fn new(parts: EngineParts) -> Self {
+    fn new(parts: EngineParts, recorder: Recorder) -> Self {
         Self {
             id: parts.id,
             engine: parts.engine,
             out: parts.outputs,
+            recorder,
             clock: parts.clock,
             acceptor: parts.listener.map(|it| Acceptor::new(it, parts.inbox.ready_queue())),
             inbox: parts.inbox,
@@ -409,42 +404,28 @@ impl Driver {
         }
         self.clients.close_stalled(now.mono);
         let (measured, capacity) = (self.measure(now.mono), self.capacity(now.mono));
-        let mut turn = self.engine.turn(now, &mut self.out);
-        turn.measured(&measured);
-        capacity.inspect(|capacity| turn.capacity(*capacity));
-        for token in self.inputs.synced.drain(..) {
-            turn.disk_synced(token);
-        }
-        if self.disk_error.is_some() {
-            turn.disk_failed();
-        }
-        for (node, liveness) in self.inputs.liveness.drain(..) {
-            turn.liveness(node, liveness);
-        }
-        self.peers.submit(&mut turn, &self.arena);
-        for (from, bytes) in self.inputs.handoffs.drain(..) {
-            turn.handoff(from, &bytes);
-        }
-        if let Some(addresses) = self.inputs.addresses.take() {
-            turn.addresses(&addresses);
-        }
-        if let Some(levels) = self.inputs.levels.take() {
-            turn.levels(&levels);
-        }
-        self.inputs.saves.take().inspect(|saves| turn.saves(saves));
-        if let Some(level) = self.inputs.raise.take() {
-            turn.raise(level);
-        }
-        for (number, outcomes) in self.inputs.secrets.drain(..) {
-            turn.secrets_done(number, outcomes.as_deref());
-        }
-        for done in self.inputs.worked.drain(..) {
-            turn.work_done(done);
-        }
-        self.clients.submit(&mut turn, &self.arena, &mut self.again);
-        let Some(patience) = self.inputs.retire.take() else { return turn.finish() };
-        turn.retire();
-        turn.finish();
+        self.recorder.turn(&mut self.engine, now, &mut self.out, |turn| {
+            turn.give(&Input::Measured(measured));
+            if let Some(capacity) = capacity {
+                turn.give(&Input::Capacity(capacity));
+            }
+            for token in self.inputs.synced.drain(..) {
+                turn.give(&Input::DiskSynced(token));
+            }
+            if self.disk_error.is_some() {
+                turn.give(&Input::DiskFailed);
+            }
+            for (node, liveness) in self.inputs.liveness.drain(..) {
+                turn.give(&Input::Liveness(node, liveness));
+            }
+            self.peers.submit(turn, &self.arena);
+            self.inputs.submit_from_threads(turn);
+            self.clients.submit(turn, &self.arena, &mut self.again);
+            if self.inputs.retire.is_some() {
+                turn.give(&Input::Retire);
+            }
+        });
+        let Some(patience) = self.inputs.retire.take() else { return };
         self.acceptor = None;
         let awaited = patience > Span(0) && self.engine.has_clients_leaving();
         self.retire_by = Some(now.mono.plus(if awaited { RETIRE_DRAINED } else { patience }));

@@ -3,7 +3,8 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use driftless_core::{NodeId, Turn};
+use driftless_core::NodeId;
+use driftless_recording::{Input, RecordedTurn};
 use tokio::sync::oneshot;
 
 use super::arena::Arena;
@@ -89,12 +90,12 @@ impl Peers {
     }
 
     /// Passes everything that was read to the engine.
-    pub(super) fn submit(&mut self, turn: &mut Turn<'_>, arena: &Arena) {
+    pub(super) fn submit(&mut self, turn: &mut RecordedTurn<'_>, arena: &Arena) {
         for node in self.resets.drain(..) {
-            turn.peer_reset(node);
+            turn.give(&Input::PeerReset(node));
         }
         for (&node, peer) in &self.by_node {
-            turn.peer_unsent(NodeId(node), peer.connection.unsent_len());
+            turn.give(&Input::PeerUnsent(NodeId(node), peer.connection.unsent_len()));
         }
         for (node, source) in self.arrived.drain(..) {
             let Some(peer) = self.by_node.get_mut(&node) else { continue };

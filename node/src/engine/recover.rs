@@ -8,6 +8,7 @@ use driftless_core::ring::{Member, Ring};
 use driftless_core::rng::Seed;
 use driftless_core::wal::WalError;
 use driftless_core::{Engine, FileContent, FileId, Outputs, Recovery, Span};
+use driftless_recording::{EngineStart, Entry, Recorder};
 
 use crate::clock::Clock;
 use crate::disk::Disk;
@@ -23,12 +24,25 @@ const TELL_EVERY: Span = Span::millis(5_000);
 /// Reads the files of an engine and continues from its last durable state. The error is one line
 /// that names the problem.
 pub fn recover(
+    config: EngineConfig,
+    placement: &Arc<Placement>,
+    ring: (Ring, Member),
+    seed: Seed,
+    disk: &mut dyn Disk,
+    clock: &mut Clock,
+) -> Result<(Engine, Outputs), String> {
+    recover_recorded(config, placement, ring, seed, disk, clock, &mut Recorder::default())
+}
+
+/// Like [`recover`], and gives the recorder all that is read.
+pub(crate) fn recover_recorded(
     mut config: EngineConfig,
     placement: &Arc<Placement>,
     (first, me): (Ring, Member),
     seed: Seed,
     disk: &mut dyn Disk,
     clock: &mut Clock,
+    recorder: &mut Recorder,
 ) -> Result<(Engine, Outputs), String> {
     let listing = disk.list().map_err(|error| format!("cannot list its files: {error}"))?;
     let room =
@@ -38,6 +52,11 @@ pub fn recover(
     // The log shrinks by whole segments, so a small volume needs small ones.
     limits.segment_bytes =
         (limits.volume_bytes / LEAST_SEGMENTS).clamp(SMALLEST_SEGMENT, limits.segment_bytes);
+    recorder.start(|| {
+        let start =
+            EngineStart::new(clock.now(), &config, placement, (&first, &me), seed, &listing);
+        Entry::Engine(Box::new(start))
+    });
     let mut recovery = Recovery::new(config, placement, seed, &listing).with_ring(first, me);
     // Recovery reads each segment twice.
     let times = |file: &FileId| if matches!(file, FileId::Segment(_)) { 2 } else { 1 };
@@ -52,10 +71,13 @@ pub fn recover(
         }
     };
     while let Some(file) = recovery.wants() {
-        feed(file, disk, &mut recovery, &mut note_progress).map_err(|error| explain(&error))?;
+        feed(file, disk, &mut recovery, recorder, &mut note_progress)
+            .map_err(|error| explain(&error))?;
     }
     let mut outputs = Outputs::default();
-    let engine = recovery.finish(clock.now(), &mut outputs).map_err(|error| explain(&error))?;
+    let engine = recorder
+        .finish_recovery(recovery, clock.now(), &mut outputs)
+        .map_err(|error| explain(&error))?;
     Ok((engine, outputs))
 }
 
@@ -64,6 +86,7 @@ fn feed(
     file: FileId,
     disk: &mut dyn Disk,
     recovery: &mut Recovery,
+    recorder: &mut Recorder,
     note_progress: &mut impl FnMut(usize),
 ) -> Result<(), WalError> {
     let most = if matches!(file, FileId::Segment(_)) { usize::MAX } else { PIECE_BYTES };
@@ -75,7 +98,7 @@ fn feed(
         });
         note_progress(piece.bytes.len());
         from += piece.bytes.len() as u64;
-        recovery.feed_piece(piece, is_last)?;
+        recorder.feed_piece(recovery, piece, is_last)?;
         if is_last {
             return Ok(());
         }

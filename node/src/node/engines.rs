@@ -8,17 +8,19 @@ use driftless_core::config::EngineConfig;
 use driftless_core::placement::Placement;
 use driftless_core::rng::Seed;
 use driftless_core::{EngineId, Span};
+use driftless_recording::Recorder;
 use tokio::sync::{mpsc, oneshot};
 
 use super::{Node, config};
 use crate::clock::Clock;
 use crate::disk::{Disk, DiskQueue, Disks};
-use crate::engine::{EngineParts, drive, recover};
+use crate::engine::{EngineParts, drive_recorded, recover_recorded};
 use crate::error::NodeError;
 use crate::inbox::{Inbox, Note};
 use crate::long_commands::LongCommands;
 use crate::net::{self, BoundPort};
 use crate::passwords::Passwords;
+use crate::recording::Recording;
 use crate::settings::RingSummary;
 
 /// The result of reading the disk.
@@ -45,6 +47,7 @@ impl Node {
         ports: Vec<Option<BoundPort>>,
         disks: &mut impl Disks,
         seed: Seed,
+        recording: &Recording,
         shutdown: &mpsc::Sender<bool>,
     ) -> Result<(Vec<oneshot::Receiver<()>>, Recovered), NodeError> {
         let begun = Instant::now();
@@ -62,6 +65,7 @@ impl Node {
                 seed: config::engine_seed(seed, id),
                 port,
                 disk: disks.open(id)?,
+                recorder: recording.of_engine(id),
                 passwords: passwords.clone(),
                 long_commands: long_commands.clone(),
                 shutdown: shutdown.clone(),
@@ -116,6 +120,7 @@ struct StartingEngine {
     seed: Seed,
     port: Option<BoundPort>,
     disk: Box<dyn Disk>,
+    recorder: Recorder,
     passwords: Passwords,
     long_commands: LongCommands,
     shutdown: mpsc::Sender<bool>,
@@ -131,13 +136,14 @@ impl StartingEngine {
         self.config.limits.volume_bytes = runtime_settings.capacities.disk(u64::MAX);
         let mut clock = Clock::new();
         let ring = (config::first_ring(&settings, &self.placement), config::member(&settings));
+        let (placement, disk, recorder) = (&self.placement, self.disk.as_mut(), &mut self.recorder);
         let (engine, outputs) =
-            recover(self.config, &self.placement, ring, self.seed, self.disk.as_mut(), &mut clock)
+            recover_recorded(self.config, placement, ring, self.seed, disk, &mut clock, recorder)
                 .map_err(|problem| NodeError::Log {
-                    path: settings.own.data_dir.clone(),
-                    engine: id.0,
-                    problem,
-                })?;
+                path: settings.own.data_dir.clone(),
+                engine: id.0,
+                problem,
+            })?;
         status.update_ring(engine.ring());
         let disk = DiskQueue::new(self.disk);
         let worker = run_disk(disk.clone(), inbox.clone());
@@ -147,7 +153,7 @@ impl StartingEngine {
         let listener = self.port.map(BoundPort::listen).transpose();
         let listener = listener.map_err(NodeError::system("listening to clients"))?;
         let _ = recovered.send((engine.keys(), engine.unapplied()));
-        drive(EngineParts {
+        let parts = EngineParts {
             id,
             engine,
             outputs,
@@ -163,8 +169,8 @@ impl StartingEngine {
             shutdown: self.shutdown,
             links,
             peer_silence: Span(2 * settings.timing.election_timeout.0),
-        })
-        .await
+        };
+        drive_recorded(parts, self.recorder).await
     }
 }
 

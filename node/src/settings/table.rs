@@ -144,6 +144,13 @@ Own {
     /// Number of its backups that this node keeps in backup-dir
     backup_keep: u32 = 24,
         env "DRIFTLESS_BACKUP_KEEP", value "COUNT", in 1..=MOST_NUMBER;
+    /// Directory into which this node records all its inputs, for `driftless-sim replay`.
+    /// Recordings hold values and passwords
+    record: PathBuf,
+        env "DRIFTLESS_RECORD", value "DIR";
+    /// Bytes of the recording of one run, such as 4gb; the node then goes on without recording
+    record_bytes: Bytes = Bytes(1 << 30),
+        env "DRIFTLESS_RECORD_BYTES", value "BYTES";
 
     /// Address to listen on
     bind: IpAddr = IpAddr::V4(Ipv4Addr::LOCALHOST),

@@ -189,6 +189,10 @@ impl Trace {
         self.dumps.insert(at.min(Time::MAX - 1));
     }
 
+    pub(crate) fn wants_dump(&self) -> bool {
+        !self.dumps.is_empty()
+    }
+
     pub(crate) fn take_dump_before(&mut self, next: Time) -> Option<Time> {
         self.dumps.first().filter(|at| **at < next)?;
         self.dumps.pop_first()

@@ -8,11 +8,12 @@ use driftless_core::VERSION;
 use driftless_tests::cargo::{cargo, root};
 
 /// The published crates, and a file of each that lies elsewhere in the repository or is no code.
-const CRATES: [(&str, &str); 5] = [
+const CRATES: [(&str, &str); 6] = [
     ("driftless", "proto/driftless/v1/driftless.proto"),
     ("driftless-client", "proto/driftless/v1/driftless.proto"),
     ("driftless-core", "ARCHITECTURE.md"),
     ("driftless-lua", "README.md"),
+    ("driftless-recording", "README.md"),
     ("driftless-sim", "scenarios/torn_tail.scn"),
 ];
 

@@ -73,6 +73,7 @@ pub enum BackupCommand {
 
 /// The backups that the driver writes to its folder.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
+#[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 pub struct Saves {
     /// Attempts that have begun since the start of the process.
     pub begun: u64,

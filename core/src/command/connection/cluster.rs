@@ -21,6 +21,7 @@ use crate::resp::{Args, Reply};
 
 /// The addresses of a node.
 #[derive(Clone, Debug, PartialEq, Eq)]
+#[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 pub struct NodeAddress {
     /// The node.
     pub node: NodeId,

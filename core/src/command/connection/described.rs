@@ -10,6 +10,7 @@ use crate::time::Now;
 
 /// The buffers that a driver has for a client, in bytes.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+#[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 pub struct Buffered {
     /// Commands that the engine has not taken yet.
     pub input: usize,

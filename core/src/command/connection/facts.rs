@@ -18,6 +18,7 @@ use crate::time::Span;
 
 /// Measurements of the driver of an engine. All numbers only grow, except those of memory.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+#[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 pub struct Measured {
     /// Time spent in turns, from reading the clock until the answers have left.
     pub busy: Span,
@@ -35,6 +36,7 @@ pub struct Measured {
 
 /// Measurements of the operating system.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+#[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 pub struct Process {
     /// Bytes of memory that it holds.
     pub resident: u64,
