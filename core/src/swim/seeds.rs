@@ -5,8 +5,8 @@
 use alloc::vec::Vec;
 use core::net::SocketAddr;
 
+use super::member::Member;
 use super::view::View;
-use crate::event::Liveness;
 use crate::ids::NodeId;
 use crate::rng::Chance;
 use crate::time::{Instant, Span};
@@ -94,13 +94,13 @@ impl Seeds {
 }
 
 impl Seed {
-    /// Whether a member is known there. One that left is not contacted again.
+    /// Whether a live member is known there. One that left may return without knowing this node.
     fn is_joined(&self, view: &View) -> bool {
         let found = match self.node {
             Some(node) => view.member(node),
             None => view.members().find(|member| member.address == self.address),
         };
-        found.is_some_and(|member| member.liveness != Liveness::Dead)
+        found.is_some_and(Member::is_live)
     }
 }
 
