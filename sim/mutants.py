@@ -1,0 +1,237 @@
+#!/usr/bin/env python3
+"""Measures the checkers: makes random small mistakes in the core, and lets the swarm look for each.
+
+The mistakes are those of cargo-mutants: another operator, a missing `!`, a guard that always or
+never holds, a function that does nothing. That tool builds once for each mutant. Here one build of
+a copy holds all of them, and the variable MUTANT switches one on. A first pass notes the seeds in
+which a mutant makes a difference, so it is played only in those.
+"""
+
+import argparse
+import json
+import os
+import random
+import re
+import resource
+import shutil
+import subprocess
+import sys
+from collections.abc import Iterator
+from concurrent.futures import ThreadPoolExecutor
+from dataclasses import dataclass
+from pathlib import Path
+
+import tree_sitter_rust
+from tree_sitter import Language, Node, Parser
+
+ROOT = Path(__file__).resolve().parent.parent
+COPY = ROOT / "target/mutants"
+PARTS = ["raft", "replica", "engine", "command"]
+# A mutant may loop or allocate for ever. A seed takes a fraction of these.
+MOST_SECONDS, MOST_BYTES = 30, 4 << 30
+
+COMPARISONS = {"==": "!=", "!=": "==", "<": "== > <=", ">": "== < >=", "<=": ">", ">=": "<"}
+OPERATORS = {
+    "&&": "||", "||": "&&", "<<": ">>", ">>": "<<", "&": "| ^", "|": "& ^", "^": "| &",
+    "+": "- *", "-": "+ /", "*": "+ /", "/": "% *", "%": "/ +",
+    "+=": "-= *=", "-=": "+= /=", "*=": "+= /=", "|=": "&= ^=", "&=": "|= ^=",
+}
+RESULTS = {r"\(\)": "()", "bool": "true false", "Option<.*": "None", r"[ui](\d+|size)": "0 1"}
+RESULTS |= {r"Result<\(\),.*|Outcome": "Ok(())", "Vec<.*": "Default::default()"}
+
+SWITCH = """
+#[allow(warnings)]
+pub(crate) mod mutant {
+    extern crate std;
+    use std::sync::{LazyLock, atomic::{AtomicBool, Ordering::Relaxed}};
+    static CHOSEN: LazyLock<Option<usize>> =
+        LazyLock::new(|| std::env::var("MUTANT").ok()?.parse().ok());
+    static SEEN: [AtomicBool; 4096] = [const { AtomicBool::new(false) }; 4096];
+    pub(crate) fn on(number: usize) -> bool {
+        if !SEEN[number].load(Relaxed) {
+            SEEN[number].store(true, Relaxed);
+            std::eprintln!("mutant {number}");
+        }
+        *CHOSEN == Some(number)
+    }
+    pub(crate) fn pick(number: usize, right: bool, wrong: bool) -> bool {
+        if right != wrong && on(number) { wrong } else { right }
+    }
+}
+"""
+
+
+@dataclass(frozen=True)
+class Mutant:
+    """Replaces the bytes from `start` to `end`. In `code`, NUMBER stands for its number."""
+
+    path: Path
+    line: int
+    start: int
+    end: int
+    code: str
+    what: str
+
+    def __str__(self) -> str:
+        return f"{self.path}:{self.line}: {self.what}"
+
+    def overlaps(self, other: "Mutant") -> bool:
+        return self.path == other.path and self.start < other.end and other.start < self.end
+
+
+def text(node: Node | None) -> str:
+    return (node.text or b"").decode() if node else ""
+
+
+def is_left_out(node: Node) -> bool:
+    """Tests, constants and planted bugs do not run in a node."""
+    before = node.prev_named_sibling
+    is_test = before is not None and re.match(r"#\[(cfg\()?test", text(before)) is not None
+    is_constant = re.match(r"(pub\S* )?(const|static) ", text(node)) is not None
+    is_planted = node.type == "if_expression" and text(node).startswith("if planted!(")
+    return is_test or is_constant or (is_planted and "=>" not in text(node.named_children[0]))
+
+
+def changes(node: Node) -> Iterator[tuple[Node, str, str]]:
+    """Each way to spoil a node: the part to replace, its new code, and a description."""
+    names = ["left", "operator", "right", "name", "return_type"]
+    left, operator, right, name, result = (text(node.child_by_field_name(it)) for it in names)
+    body, guard = node.child_by_field_name("body"), node.child_by_field_name("condition")
+    brief = " ".join(text(node).split())[:70]
+    for other in COMPARISONS.get(operator, "").split():
+        both = f"crate::mutant::pick(NUMBER, *l {operator} *r, *l {other} *r)"
+        yield node, f"(match (&({left}), &({right})) {{ (l, r) => {both} }})", f"{other} in {brief}"
+    for other in OPERATORS.get(operator, "").split():
+        wrong = f"({left}) {other} ({right})"
+        code = f"(if crate::mutant::on(NUMBER) {{ {wrong} }} else {{ {text(node)} }})"
+        yield node, code, f"{other} in {brief}"
+    if node.type == "unary_expression" and brief.startswith("!"):
+        yield node, f"({text(node)} != crate::mutant::on(NUMBER))", f"no ! in {brief}"
+    if node.type == "match_pattern" and guard:
+        for value in ["true", "false"]:
+            yield guard, f"crate::mutant::pick(NUMBER, {text(guard)}, {value})", f"guard {value}"
+    if node.type == "function_item" and body:
+        values = (it for pattern, it in RESULTS.items() if re.fullmatch(pattern, result or "()"))
+        for value in next(values, "").split():
+            code = f"{{ if crate::mutant::on(NUMBER) {{ return {value}; }}"
+            yield body.children[0], code, f"{name} returns {value}"
+
+
+def mutants_of(path: Path, node: Node) -> Iterator[Mutant]:
+    if is_left_out(node):
+        return
+    for part, code, what in changes(node):
+        yield Mutant(path, part.start_point.row + 1, part.start_byte, part.end_byte, code, what)
+    for child in node.named_children:
+        yield from mutants_of(path, child)
+
+
+def sample(count: int, seed: int) -> list[Mutant]:
+    parser, found = Parser(Language(tree_sitter_rust.language())), list[Mutant]()
+    for path in sorted(it for part in PARTS for it in (ROOT / "core/src" / part).rglob("*.rs")):
+        if "test" not in str(path.relative_to(ROOT)) and "fixture" not in path.name:
+            found += mutants_of(path.relative_to(ROOT), parser.parse(path.read_bytes()).root_node)
+    random.Random(seed).shuffle(found)
+    chosen: list[Mutant] = []
+    for mutant in found:
+        if len(chosen) < count and not any(map(mutant.overlaps, chosen)):
+            chosen.append(mutant)
+    print(f"{len(chosen)} of {len(found)} possible mutants")
+    return chosen
+
+
+def write(mutants: dict[int, Mutant], paths: set[Path]) -> dict[int, range]:
+    """Writes files of the copy. Returns the bytes that each mutant has there."""
+    places = {}
+    for path in paths:
+        source, out, done = (ROOT / path).read_bytes(), b"", 0
+        for number, it in sorted(mutants.items(), key=lambda pair: pair[1].start):
+            if it.path == path:
+                out += source[done : it.start]
+                code = it.code.replace("NUMBER", str(number), 1).encode()
+                places[number] = range(len(out), len(out) + len(code))
+                out, done = out + code, it.end
+        (COPY / path).write_bytes(out + source[done:])
+    return places
+
+
+def build(chosen: list[Mutant]) -> dict[int, Mutant]:
+    """Builds the simulator with the mutants that compile, and returns those."""
+    shutil.copytree(ROOT, COPY, ignore=shutil.ignore_patterns("target", ".git"), dirs_exist_ok=True)
+    with (COPY / "core/src/lib.rs").open("a") as root:
+        root.write(SWITCH)
+    mutants = dict(enumerate(chosen))
+    while True:
+        places = write(mutants, {it.path for it in chosen})
+        command = ["cargo", "build", "-q", "-p", "driftless-sim", "--message-format=json"]
+        done = subprocess.run(command, cwd=COPY, stdout=subprocess.PIPE, text=True, check=False)
+        if done.returncode == 0:
+            return mutants
+        messages = (json.loads(line).get("message", {}) for line in done.stdout.splitlines())
+        errors = [it for it in messages if it.get("level") == "error"]
+        unviable = {
+            number
+            for span in (span for error in errors for span in error["spans"])
+            for number, it in mutants.items()
+            if span["file_name"] == str(it.path) and span["byte_start"] in places[number]
+        }
+        if not unviable:
+            sys.exit("".join(error["rendered"] for error in errors))
+        mutants = {number: it for number, it in mutants.items() if number not in unviable}
+
+
+@dataclass(frozen=True)
+class Run:
+    """One seed. `met` has the mutants that would have made a difference in it."""
+
+    failure: str | None
+    hash: list[str]
+    met: set[int]
+
+
+def play(seed: int, mutant: int | None = None) -> Run:
+    command = [str(COPY / "target/debug/driftless-sim"), "run", "--seed", str(seed)]
+    environment, pipe = os.environ | {"MUTANT": str(mutant)}, subprocess.PIPE
+    with subprocess.Popen(command, env=environment, stdout=pipe, stderr=pipe) as process:
+        resource.prlimit(process.pid, resource.RLIMIT_CPU, (MOST_SECONDS, MOST_SECONDS))
+        resource.prlimit(process.pid, resource.RLIMIT_DATA, (MOST_BYTES, MOST_BYTES))
+        said = b"".join(process.communicate()).decode(errors="replace")
+    checker = [*re.findall(r"^VIOLATION (\w+)", said, re.MULTILINE), "no end"][0]
+    met = set(map(int, re.findall(r"^mutant (\d+)$", said, re.MULTILINE)))
+    return Run(checker if process.returncode else None, re.findall(r"hash (\w+):", said), met)
+
+
+def hunt(number: int, plain: list[Run]) -> tuple[bool, str]:
+    """Whether the swarm catches a mutant, and the details."""
+    seeds, changed = [seed for seed, run in enumerate(plain) if number in run.met], 0
+    for seed in seeds:
+        run = play(seed, number)
+        if run.failure:
+            return True, f"{run.failure} in seed {seed}"
+        changed += run.hash != plain[seed].hash
+    return False, f"met in {len(seeds)} seeds, changes {changed}"
+
+
+def main() -> None:
+    parser = argparse.ArgumentParser(description=__doc__)
+    parser.add_argument("--mutants", type=int, default=100, help="mutants to play")
+    parser.add_argument("--sample", type=int, default=1, help="the seed that chooses them")
+    parser.add_argument("--seeds", type=int, default=400, help="seeds of the swarm")
+    parser.add_argument("--jobs", type=int, default=os.cpu_count(), help="processes at once")
+    arguments = parser.parse_args()
+    viable = build(sample(arguments.mutants * 3 // 2, arguments.sample))
+    mutants, caught = dict(list(viable.items())[: arguments.mutants]), 0
+    with ThreadPoolExecutor(arguments.jobs) as pool:
+        plain = list(pool.map(play, range(arguments.seeds)))
+        for seed, run in enumerate(plain):
+            if run.failure:
+                sys.exit(f"seed {seed} fails without a mutant: {run.failure}")
+        hunts = pool.map(lambda number: hunt(number, plain), mutants)
+        for (number, mutant), (is_caught, how) in zip(mutants.items(), hunts, strict=True):
+            caught += is_caught
+            print(f"{'caught' if is_caught else 'SURVIVES'} {number} {mutant} ({how})", flush=True)
+    print(f"the swarm catches {caught} of {len(mutants)}")
+
+
+if __name__ == "__main__":
+    main()
