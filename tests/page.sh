@@ -7,7 +7,7 @@ cd "$(dirname "$0")/.."
 missing() { ! command -v chromedriver >/dev/null; }
 
 if missing && [ "$(id -u)" = 0 ] && command -v apt-get >/dev/null; then
-    (timeout 60 apt-get update -qq && timeout 180 apt-get install -y -qq --no-install-recommends chromium-driver chromium) \
+    (timeout 60 apt-get update -qq && timeout 420 apt-get install -y -qq --no-install-recommends chromium-driver chromium) \
         >/dev/null 2>&1 || true
 fi
 if missing; then
