@@ -4,7 +4,6 @@ use driftless_core::config::{EngineConfig, Reads};
 use driftless_core::rng::Chance;
 
 use super::pick;
-use crate::fault::Fault;
 use crate::options::Options;
 
 /// The largest `command_bytes` of a seed without large values.
@@ -18,9 +17,7 @@ pub(super) fn draw(chance: &mut Chance, options: &mut Options) {
     let echoes = chance.chance(1, 3) && may_fail && workload.large_bytes == 0;
     // A chain holds only if all its nodes and links return.
     let all_heal = !phases.core_only && !phases.lost_nodes && !phases.broken_links;
-    // A peer that has left is not contacted again, so the chain would break there.
-    let leaves = [Fault::GracefulRestart, Fault::LeaseEnd, Fault::CutOffOldLeader];
-    let few_peers = chance.chance(2, 3) && all_heal && !leaves.iter().any(|it| options.may(*it));
+    let few_peers = chance.chance(2, 3) && all_heal;
     // Founders with eventual keyspaces begin at a later level.
     let has_first_level = options.elastic.is_some() && workload.eventual.is_none();
     options.older_node = chance.chance(1, 8) && may_fail && has_first_level;

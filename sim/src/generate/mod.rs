@@ -126,8 +126,7 @@ impl Words<'_> {
 
     /// Makes a mistake in the arguments from `first` on.
     fn spoil(&mut self, command: &mut Command, first: usize) {
-        let is_scan = command[0].to_ascii_uppercase().ends_with(b"SCAN");
-        let wrong = pick(self.chance, if is_scan { &["x", "", "1.5"] } else { &WRONG[..] }).into();
+        let wrong = pick(self.chance, &WRONG).into();
         let at = self.chance.between(first as u64, command.len() as u64) as usize;
         match (self.chance.up_to(4), command.get(at).cloned()) {
             (_, None) => command.push(wrong),
