@@ -5,8 +5,8 @@ use driftless_core::command::{CommandId, Spec};
 
 use crate::generate::grammar::{GRAMMAR, Sender};
 
-/// So many seeds reach every row.
-pub const ENOUGH_SEEDS: u64 = 400;
+/// Any so many seeds reach every row. The rarest, RING REMOVE, comes once in about 200 seeds.
+pub const ENOUGH_SEEDS: u64 = 3_000;
 
 /// How often a row was applied.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]

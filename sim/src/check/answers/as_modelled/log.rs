@@ -190,7 +190,10 @@ impl Log {
         let mut link = Link { term, ..self.links[self.links.len() - 1].clone() };
         link.state.now = stamp_of(entry).expect("an entry has a stamp").wall().0.cast_signed();
         let before = link.state.database.clone();
-        link.state.database.expire(link.state.now);
+        // New partitions go on from the time of the seal, however long this log goes on.
+        if !link.state.is_sealed {
+            link.state.database.expire(link.state.now);
+        }
         if before != link.state.database {
             self.versions.expired([&before, &link.state.database]);
             self.steps.push((at, link.state.clone()));
@@ -231,7 +234,13 @@ impl Log {
         state: &mut State,
     ) -> Option<Work> {
         match operation {
-            Operation::Seal(is_sealed) => state.is_sealed = is_sealed,
+            Operation::Seal(true) => state.is_sealed = true,
+            Operation::Seal(false) => {
+                let before = state.database.clone();
+                state.database.expire(state.now);
+                self.versions.expired([&before, &state.database]);
+                state.is_sealed = false;
+            }
             Operation::Skew(skew) => state.skew = skew,
             Operation::Other => return None,
             _ if state.is_sealed => return None,
@@ -306,8 +315,9 @@ impl Log {
         if !has_same_entry || view.corrupt || view.within_entry || self.partitioning.is_none() {
             return Ok(());
         }
-        let (model, database) = (state.clone(), stored::database(view.store(), state.now));
-        if model.is_unsure && is_latest {
+        let (mut model, database) = (state.clone(), stored::database(view.store(), state.now));
+        model.database.expire(model.now);
+        if model.is_unsure && is_latest && !model.is_sealed {
             self.replace_state(at, State { database, is_unsure: false, ..model });
         } else if !model.is_unsure && database != model.database {
             let mut places = database.iter().chain(model.database.iter()).map(|(place, _)| place);
