@@ -114,7 +114,7 @@ fn random(args: Args<'_>, keys: &mut Keys<'_>) -> Outcome {
 pub(super) fn count_of_random(args: &mut Args<'_>, option: &str) -> Parsed<(i64, bool)> {
     let (count, has_option) = (args.integer()?, args.take(option));
     args.end()?;
-    require(!has_option || count.abs() <= i64::MAX / 2, "ERR value is out of range")?;
+    require(!has_option || count >= -(i64::MAX / 2), "ERR value is out of range")?;
     Ok((count, has_option))
 }
 
