@@ -71,11 +71,18 @@ impl Draft {
     }
 
     /// The relations between settings that seeds keep, and whether each holds. A cluster without
-    /// one of them may fail although the core is right.
-    pub(super) fn relations(&self) -> [bool; 6] {
+    /// one of them may fail although the core is right, or take hours to play.
+    pub(super) fn relations(&self) -> [bool; 7] {
         let Options { timing, limits, clocks, .. } = &self.options;
         let drift = 2 * clocks.ppm.max(clocks.fault_ppm);
+        // Some scripts of the workload loop until their limit, which is far away by default.
+        let is_script = |(_, action): &Step| match action {
+            Action::Send { words, .. } => words[0].starts_with("EVAL") || words[0] == "FCALL",
+            _ => false,
+        };
+        let has_scripts = self.options.workload.scripts > 0 || self.steps.iter().any(is_script);
         [
+            !has_scripts || limits.script_steps < settings::defaults().limits.script_steps,
             timing.lease <= timing.election_timeout,
             2 * timing.heartbeat_every.0 <= timing.election_timeout.0,
             self.options.reads == Reads::Quorum || drift <= timing.drift_ppm,
