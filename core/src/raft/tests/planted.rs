@@ -45,10 +45,15 @@ const CAUGHT_BY: [(Bug, &str); 40] = [
     (Bug::LearnerGetsNewTerm, "a_learner_does_not_block_an_election"),
 ];
 
-/// An unclean election needs a ring, which these stories lack. So scenarios of the simulator catch
-/// its bugs, and a test of the simulator plays them.
-const CAUGHT_BY_SCENARIOS: [Bug; 3] =
-    [Bug::UncleanByMajority, Bug::UncleanElectsAnyCopy, Bug::UncleanWithoutNeed];
+/// These bugs need a ring or clients, which the stories lack. So scenarios of the simulator catch
+/// them, and a test of the simulator plays those.
+const CAUGHT_BY_SCENARIOS: [Bug; 5] = [
+    Bug::UncleanByMajority,
+    Bug::UncleanElectsAnyCopy,
+    Bug::UncleanWithoutNeed,
+    Bug::LeadsBeyondRepair,
+    Bug::NoPreVote,
+];
 
 #[test]
 fn each_planted_bug_is_caught_by_its_story() {
@@ -64,9 +69,13 @@ fn each_planted_bug_of_consensus_has_a_story() {
     let paths = files.map(|file| file.expect("directories can be read").path());
     for path in paths.filter(|path| path.is_file()).chain([source.join("quorum.rs")]) {
         let text = fs::read_to_string(&path).expect("source is text");
-        // The name of the bug stands between the right expression and the wrong one.
+        // The name of the bug comes first, or between the right expression and the wrong one.
         for planted in text.split("planted!(").skip(1) {
-            let name = planted.split(" => ").next().and_then(|before| before.rsplit(' ').next());
+            let name = if planted.starts_with(char::is_uppercase) {
+                planted.split(',').next()
+            } else {
+                planted.split(" => ").next().and_then(|before| before.rsplit(' ').next())
+            };
             let mut caught = CAUGHT_BY.iter().map(|(bug, _)| bug).chain(&CAUGHT_BY_SCENARIOS);
             let has_story = caught.any(|bug| Some(format!("{bug:?}").as_str()) == name);
             assert!(has_story, "no story for {name:?}");

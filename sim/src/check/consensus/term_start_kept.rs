@@ -76,8 +76,16 @@ mod tests {
     #[test]
     fn a_power_cut_may_take_later_entries() {
         let mut fixture = begun();
-        fixture.append(1, 2, b"c");
+        for node in 1..=2 {
+            fixture.append(node, 2, b"c");
+            fixture.sync(node);
+        }
         fixture.commit(1, 3, 8);
+        for node in 1..=2 {
+            fixture.crash(node);
+            fixture.replica(node).lose_from(3);
+        }
+        fixture.recover(2);
         fixture.leads(2, 3);
         fixture.clean();
     }
