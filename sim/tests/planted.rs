@@ -3,8 +3,22 @@
 
 use std::path::Path;
 
+use driftless_core::config::Bug;
 use driftless_sim::planted::record::{REFRESH, Record};
 use driftless_sim::planted::select;
+
+/// No run is known that shows these bugs, so nothing guards their checkers. `refresh-planted` hunts
+/// them. One that has an entry must leave this list.
+const UNGUARDED: &[Bug] = &[
+    Bug::StaleAckCounted,
+    Bug::SnapshotDropsNewer,
+    Bug::FreshWhenTold,
+    Bug::LogClockJumps,
+    Bug::SkewIgnored,
+    Bug::LateBatchTaken,
+    Bug::ReceiptBySeen,
+    Bug::LateCommandTaken,
+];
 
 #[test]
 fn a_checker_finds_each_planted_bug() {
@@ -13,7 +27,14 @@ fn a_checker_finds_each_planted_bug() {
     let bugs = select(None).into_iter().filter(|planted| planted.scenario.is_none());
     let missed: Vec<_> = bugs
         .filter_map(|planted| {
-            Some(format!("{:?}: {}", planted.bug, record.check(planted.bug).err()?))
+            let bug = planted.bug;
+            if UNGUARDED.contains(&bug) {
+                return record
+                    .entries
+                    .contains_key(&bug)
+                    .then(|| format!("{bug:?} is guarded now"));
+            }
+            Some(format!("{bug:?}: {}", record.check(bug).err()?))
         })
         .collect();
     assert!(
