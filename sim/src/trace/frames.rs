@@ -137,7 +137,7 @@ pub fn show_bytes(bytes: &[u8]) -> String {
 }
 
 /// A text with escapes for its control characters.
-pub(super) fn on_one_line(text: &str) -> String {
+pub(crate) fn on_one_line(text: &str) -> String {
     let mut line = String::new();
     for letter in text.chars() {
         if letter.is_control() { line.extend(letter.escape_default()) } else { line.push(letter) }

@@ -20,6 +20,7 @@ use crate::queue::{MS, Time};
 pub use events::{describe, describe_unless_routine};
 pub use filter::Filter;
 use flights::Flights;
+pub(crate) use frames::on_one_line;
 pub use frames::{show_bytes, show_words};
 pub(crate) use keys::Comparison;
 pub use keys::{Keys, show_value};

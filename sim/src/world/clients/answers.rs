@@ -9,7 +9,7 @@ use crate::check::error_fits::{self, Causes};
 use crate::check::{self, Moment, OperationId, Reply};
 use crate::coverage::Situation;
 use crate::queue::MS;
-use crate::trace::{Kind, Party, Record};
+use crate::trace::{Kind, Party, Record, on_one_line};
 use crate::world::World;
 use crate::world::chances::Actor;
 use crate::world::clients::other_commands::OnAnswer;
@@ -188,7 +188,7 @@ impl World {
                 kind: Kind::Answer { since },
                 partition,
                 peer: Some(Party::node(self.clients[client].node)),
-                text: format!("{text} -> {} ({took} {name})", reply::show(bytes)),
+                text: format!("{text} -> {} ({took} {name})", on_one_line(&reply::show(bytes))),
             });
         }
     }

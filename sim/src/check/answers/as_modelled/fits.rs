@@ -111,10 +111,14 @@ fn number(text: &[u8]) -> Option<f64> {
     str::from_utf8(text).ok()?.parse().ok()
 }
 
-/// A score has the fewest digits that tell it from all others. Only extreme ones have an exponent.
+/// A score has the fewest digits that tell it from all others. Only extreme ones have an exponent,
+/// and those from 10,000 on that have more than six decimals.
 fn is_score(right: f64, got: &[u8]) -> bool {
-    let is_extreme = right != 0.0 && right.is_finite() && !(1e-4..1e7).contains(&right.abs());
-    right.to_string().as_bytes() == got
+    let plain = right.to_string();
+    let is_long = plain.split_once('.').is_some_and(|(_, decimals)| decimals.len() > 6);
+    let usual = 1e-4..if is_long { 1e4 } else { 1e7 };
+    let is_extreme = right != 0.0 && right.is_finite() && !usual.contains(&right.abs());
+    plain.as_bytes() == got
         || is_extreme && number(got).is_some_and(|got| got.total_cmp(&right).is_eq())
 }
 
@@ -158,6 +162,8 @@ mod tests {
             (Answer::Page(rows(), true), "*2 $1 7 *1 $1 a", true),
             (Answer::Page(rows(), true), "*2 $1 0 *1 $1 a", false),
             (Answer::Double(1.5), "$4 1.50", false),
+            (Answer::Double(42_153.840_074_1), "$16 4.21538400741e+4", true),
+            (Answer::Double(42_153.84), "$11 4.215384e+4", false),
             (Answer::Error("WRONGTYPE"), "-ERR", false),
         ] {
             let bytes = got.replace(' ', "\r\n") + "\r\n";
