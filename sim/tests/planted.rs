@@ -10,11 +10,8 @@ use driftless_sim::planted::select;
 /// No run is known that shows these bugs, so nothing guards their checkers. `refresh-planted` hunts
 /// them. One that has an entry must leave this list.
 const UNGUARDED: &[Bug] = &[
-    Bug::StaleAckCounted,
     Bug::SnapshotDropsNewer,
     Bug::FreshWhenTold,
-    Bug::LogClockJumps,
-    Bug::SkewIgnored,
     Bug::LateBatchTaken,
     Bug::ReceiptBySeen,
     Bug::LateCommandTaken,
