@@ -169,10 +169,9 @@ fn each_policy_evicts_the_keys_that_it_should() {
         run(&mut client, &format!("SET late {value} EX 9000"));
         let refused = (0..1_500).step_by(10).any(|first| {
             let mut batch = redis::pipe();
-            if policy.ends_with("lru") {
-                // Keys that were used within the same 10 ms are equally old.
-                batch.blpop("nothing", 0.01);
-            }
+            // Keys that were used within the same 10 ms are equally old. And without a pause, more
+            // keys arrive between two measurements than so small a node holds.
+            batch.blpop("nothing", 0.01);
             for key in first..first + 10 {
                 batch.set_ex(key, &value, 1_000).strlen("hot");
             }
