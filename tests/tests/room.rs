@@ -208,7 +208,7 @@ fn a_full_follower_makes_the_leader_evict_and_subscribers_hear_of_it() {
     let mut listener = listener.as_pubsub();
     listener.subscribe("__keyevent@0__:evicted").expect("the cluster serves");
     run(&mut follower, "CONFIG SET maxmemory 1mb maxmemory-policy allkeys-lfu");
-    run(&mut client, "SET old 1");
+    until("the follower has room", || ask::<()>(&mut client, "SET old 1").ok());
     until("the leader counts uses", || {
         run(&mut client, "GET old");
         ask::<u8>(&mut client, "OBJECT FREQ old").ok().filter(|count| *count > 5)
