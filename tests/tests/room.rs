@@ -42,6 +42,14 @@ fn fill(connection: &mut Connection) -> (usize, String) {
     (count, refusal(connection, "SET small 1"))
 }
 
+/// A node refuses writes for a moment after its limit has fallen far. Waits until that is over.
+fn await_room(lowered: &mut Connection, writer: &mut Connection) {
+    for connection in [lowered, writer] {
+        run(connection, "BLPOP nothing 0.1");
+        until("the node has room", || ask::<()>(connection, "SET nothing 1 XX").ok());
+    }
+}
+
 fn problems(cluster: &Cluster) -> String {
     get(cluster.http_address(0), "/status").json()["problems"].to_string()
 }
@@ -56,6 +64,7 @@ fn one_full_node_refuses_growing_writes_at_all_nodes_until_keys_are_deleted() {
     run(&mut other, "CONFIG SET maxmemory 2mb");
     assert_eq!(Info::ask(&cluster.url(2)).expect("it runs").number("maxmemory"), 2 << 20);
     let mut writer = open(&cluster, 1);
+    await_room(&mut other, &mut writer);
     let is_full = || problems(&cluster).contains("the memory of node 3 is full");
     let (count, error) = fill(&mut writer);
     assert!(count >= 90 && error == format!("OOM {OOM}"), "{count} keys, then {error}");
@@ -208,7 +217,8 @@ fn a_full_follower_makes_the_leader_evict_and_subscribers_hear_of_it() {
     let mut listener = listener.as_pubsub();
     listener.subscribe("__keyevent@0__:evicted").expect("the cluster serves");
     run(&mut follower, "CONFIG SET maxmemory 1mb maxmemory-policy allkeys-lfu");
-    until("the follower has room", || ask::<()>(&mut client, "SET old 1").ok());
+    await_room(&mut follower, &mut client);
+    run(&mut client, "SET old 1");
     until("the leader counts uses", || {
         run(&mut client, "GET old");
         ask::<u8>(&mut client, "OBJECT FREQ old").ok().filter(|count| *count > 5)
