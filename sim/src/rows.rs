@@ -5,7 +5,7 @@ use driftless_core::command::{CommandId, Spec};
 
 use crate::generate::grammar::{GRAMMAR, Sender};
 
-/// Any so many seeds reach every row. The rarest, RING REMOVE, comes once in about 200 seeds.
+/// This number of seeds reaches every row. The rarest, RING REMOVE, comes once in about 200 seeds.
 pub const ENOUGH_SEEDS: u64 = 3_000;
 
 /// How often a row was applied.
