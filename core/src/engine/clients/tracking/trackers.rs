@@ -16,7 +16,7 @@ use crate::message::Memo;
 use crate::placement::slot_of;
 use crate::resp::{Proto, Reply};
 
-/// The open reads of a client that are searched for a key. With more, the last one counts for all.
+/// The open reads of a client that are searched for a key. With more, each may read it.
 const SEARCHED_READS: usize = 256;
 /// The bytes of the keys that wait for the answers of one client. With more, all its keys go.
 const REPEATED_BYTES: usize = 64 << 10;
@@ -54,11 +54,16 @@ struct Tracker {
 }
 
 impl Tracker {
-    /// The last open command that may read a key, or any key.
-    fn last_read(&self, name: Option<&[u8]>) -> Option<u64> {
-        let slot = name.filter(|_| (1..=SEARCHED_READS).contains(&self.reads.len())).map(slot_of);
-        let mut reads = self.reads.iter().rev();
-        reads.find(|(_, of)| slot.is_none_or(|slot| slot == *of)).map(|(command, _)| *command)
+    /// The open commands that may read a key, or any key. The answer to one may come long before
+    /// that to the next.
+    fn commands_on(&self, name: Option<&[u8]>) -> Vec<u64> {
+        let reads = &self.reads;
+        if let Some(name) = name.filter(|_| (1..=SEARCHED_READS).contains(&reads.len())) {
+            let slot = slot_of(name);
+            return reads.iter().filter(|it| it.1 == slot).map(|it| it.0).collect();
+        }
+        let next = |last: &u64| Some(reads.get(reads.partition_point(|it| it.0 <= *last))?.0);
+        core::iter::successors(reads.front().map(|it| it.0), next).collect()
     }
 
     fn repeat_behind(&mut self, command: u64, name: Option<Vec<u8>>) {
@@ -175,7 +180,7 @@ impl Trackers {
         let Some(tracker) = self.open_reads(id, context) else { return };
         let each = names.into_iter().flatten().map(|name| Some(*name));
         for name in each.chain(names.is_none().then_some(None)).filter(|_| !overtakes) {
-            if let Some(command) = tracker.last_read(name) {
+            for command in tracker.commands_on(name) {
                 tracker.repeat_behind(command, name.map(<[u8]>::to_vec));
             }
         }
@@ -312,4 +317,21 @@ pub(super) fn engine_of(id: u64, context: &Context<'_>) -> Option<EngineId> {
 
 fn options_of<'c>(id: ClientId, context: &'c Context<'_>) -> Option<&'c TrackingOptions> {
     context.sessions.client(id)?.connection.tracking.as_deref()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// A write between two reads may hold up the second answer for longer than a second.
+    #[test]
+    fn an_invalidation_follows_each_open_read_of_its_key() {
+        let reads = [(1, "a"), (1, "b"), (3, "b"), (4, "a")];
+        let reads = reads.map(|(command, key)| (command, slot_of(key.as_bytes())));
+        let mut tracker = Tracker { reads: reads.into(), ..Tracker::default() };
+        assert_eq!(tracker.commands_on(Some(b"a")), [1, 4]);
+        assert_eq!(tracker.commands_on(None), [1, 3, 4]);
+        tracker.reads.extend([(5, slot_of(b"b")); SEARCHED_READS]);
+        assert_eq!(tracker.commands_on(Some(b"a")), [1, 3, 4, 5]);
+    }
 }
