@@ -104,7 +104,7 @@ impl Clients {
         context: &mut Context<'_>,
     ) {
         let Asked { spec, ref args, ticket, proto, .. } = *asked;
-        if !writes(spec) && context.ring.level() < Level::SCRIPTS && !context.ring.is_fixed() {
+        if !writes(spec) && has_no_scripts(context) {
             return context
                 .reply(ticket, proto, |reply| command::read_without_scripts(spec, args, reply));
         }
@@ -294,6 +294,13 @@ impl Clients {
             self.router.route(&unanswered(args), partitions, context);
         }
     }
+}
+
+/// Whether the cluster has a member that is too old for scripts, and could not parse a question about
+/// them. A low level alone proves nothing, because the ring here may be old.
+fn has_no_scripts(Context { ring, peers, .. }: &Context<'_>) -> bool {
+    let may_be_old = |node| peers.level(node).map_or(peers.alive(node), |it| it < Level::SCRIPTS);
+    ring.level() < Level::SCRIPTS && !ring.is_fixed() && ring.nodes().any(may_be_old)
 }
 
 /// Whether the first argument of a command is the text of a script.
