@@ -49,7 +49,7 @@ pub(super) struct Held {
 enum Stage {
     /// The driver compares the password with these hashes.
     Checking { hashes: Vec<String>, refreshed: bool },
-    /// The password has none of these hashes; the leader may know others.
+    /// The leader may know other hashes than these.
     Refreshing { tried: Vec<String>, since: Instant },
     /// The driver hashes the passwords in ACL SETUSER. Those to remove are among `known`.
     Hashing { known: Vec<String> },
@@ -266,10 +266,14 @@ impl Logins {
 
     /// ACL SETUSER: the driver hashes its passwords before anything is written. Returns whether
     /// there are none, so that it can be written at once.
+    ///
+    /// It compares them with the hashes of the user, which must be fresh. Otherwise a password could
+    /// get a second hash, and outlive its removal.
     pub(super) fn on_set_user(
         &mut self,
         asked: &Asked<'_>,
-        users: &Users,
+        looked: &Looked,
+        users: &mut Users,
         context: &mut Context<'_>,
     ) -> bool {
         // Every replica processes all of the command.
@@ -294,7 +298,12 @@ impl Logins {
         if secrets.is_empty() {
             return true;
         }
-        self.hand_out(asked, Stage::Hashing { known }, secrets, context);
+        if *looked == Looked::NotYet {
+            self.hold(asked, Stage::Refreshing { tried: known, since: context.now.mono }, context);
+            users.urgent = true;
+        } else {
+            self.hand_out(asked, Stage::Hashing { known }, secrets, context);
+        }
         false
     }
 }

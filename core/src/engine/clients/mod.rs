@@ -392,7 +392,7 @@ impl Clients {
             _ if asked.spec.wait_for_entries(&asked.args).is_some() => self.block(asked, context),
             Scope::Read if asked.spec.id == WATCH => self.watch(asked, partitions, context),
             Scope::WriteUsers if asked.spec.name == "acl|setuser" => {
-                if self.logins.on_set_user(asked, &self.users, context) {
+                if self.logins.on_set_user(asked, &Looked::NotYet, &mut self.users, context) {
                     self.router.ask_one(asked, partitions, context);
                 }
             }
@@ -460,7 +460,12 @@ impl Clients {
         let Some(asked_at) = self.users.hear(partitions, context) else { return };
         core::hint::cold_path();
         for (held, looked) in self.logins.refreshed(asked_at, &mut self.users, context) {
-            held.run(|asked| self.on_connection(asked, &looked, partitions, context));
+            held.run(|asked| match asked.spec.scope {
+                Scope::WriteUsers => {
+                    self.logins.on_set_user(asked, &looked, &mut self.users, context);
+                }
+                _ => self.on_connection(asked, &looked, partitions, context),
+            });
         }
     }
 }
