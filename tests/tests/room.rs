@@ -42,14 +42,6 @@ fn fill(connection: &mut Connection) -> (usize, String) {
     (count, refusal(connection, "SET small 1"))
 }
 
-/// A node refuses writes for a moment after its limit has fallen far. Waits until that is over.
-fn await_room(lowered: &mut Connection, writer: &mut Connection) {
-    for connection in [lowered, writer] {
-        run(connection, "BLPOP nothing 0.1");
-        until("the node has room", || ask::<()>(connection, "SET nothing 1 XX").ok());
-    }
-}
-
 fn problems(cluster: &Cluster) -> String {
     get(cluster.http_address(0), "/status").json()["problems"].to_string()
 }
@@ -64,7 +56,6 @@ fn one_full_node_refuses_growing_writes_at_all_nodes_until_keys_are_deleted() {
     run(&mut other, "CONFIG SET maxmemory 2mb");
     assert_eq!(Info::ask(&cluster.url(2)).expect("it runs").number("maxmemory"), 2 << 20);
     let mut writer = open(&cluster, 1);
-    await_room(&mut other, &mut writer);
     let is_full = || problems(&cluster).contains("the memory of node 3 is full");
     let (count, error) = fill(&mut writer);
     assert!(count >= 90 && error == format!("OOM {OOM}"), "{count} keys, then {error}");
@@ -217,7 +208,6 @@ fn a_full_follower_makes_the_leader_evict_and_subscribers_hear_of_it() {
     let mut listener = listener.as_pubsub();
     listener.subscribe("__keyevent@0__:evicted").expect("the cluster serves");
     run(&mut follower, "CONFIG SET maxmemory 1mb maxmemory-policy allkeys-lfu");
-    await_room(&mut follower, &mut client);
     run(&mut client, "SET old 1");
     until("the leader counts uses", || {
         run(&mut client, "GET old");

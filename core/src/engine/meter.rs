@@ -17,7 +17,8 @@ use crate::time::{Instant, Span};
 
 /// The least time between two measurements: a few megabytes at 10 Gbit/s.
 const MEASURE_EVERY: Span = Span::millis(5);
-/// Keys that grow by this number of bytes are reported sooner.
+/// Keys that grow by this number of bytes are reported sooner, and so are those that fill the
+/// tolerance of a small node.
 const GROWTH_BETWEEN_REPORTS: u64 = 1 << 20;
 /// How often a node repeats a report that has no urgent news.
 const REPEAT_EVERY: Span = Span::millis(1_000);
@@ -39,6 +40,9 @@ pub(super) struct Meter {
     is_urgent: bool,
     /// Bytes by which the keys have grown since the last measurement.
     growth: u64,
+    most_growth: u64,
+    /// After the limit has fallen, engines shorten their histories. Until then only keys count.
+    trims_until: Instant,
     /// The last report to each node.
     told: BTreeMap<NodeId, Told>,
     /// The last [`Event::Full`], and the earliest time for the next one.
@@ -56,7 +60,19 @@ struct Told {
 impl Default for Meter {
     fn default() -> Self {
         let (capacity, usage, is_stale, is_urgent, growth, told, event) = <_>::default();
-        Self { capacity, usage, next: Instant(u64::MAX), is_stale, is_urgent, growth, told, event }
+        let (next, most_growth, trims_until) = (Instant(u64::MAX), u64::MAX, Instant(0));
+        Self {
+            capacity,
+            usage,
+            next,
+            is_stale,
+            is_urgent,
+            growth,
+            most_growth,
+            trims_until,
+            told,
+            event,
+        }
     }
 }
 
@@ -66,7 +82,12 @@ impl Turn<'_> {
     pub fn capacity(&mut self, capacity: Capacity) {
         let Engine { shared, meter, .. } = &mut *self.engine;
         let limits = |it: Capacity| (it.memory, it.policy);
-        if meter.capacity.replace(capacity).map(limits) != Some(limits(capacity)) {
+        let before = meter.capacity.replace(capacity);
+        if before.is_some_and(|before| before.memory > capacity.memory) {
+            let beats = Span(3 * shared.config.timing.heartbeat_every.0);
+            meter.trims_until = shared.now.mono.plus(beats);
+        }
+        if before.map(limits) != Some(limits(capacity)) {
             // The commands of this turn meet the new limits.
             meter.next = shared.now.mono;
             self.engine.measure(self.out);
@@ -150,7 +171,11 @@ impl Meter {
         let (now, me) = (context.now.mono, context.config.node);
         (self.usage, self.growth) = (usage_of(partitions, capacity.policy, context), 0);
         note_peak(partitions, context);
-        let room = Occupancy::new(capacity, self.usage);
+        let mut room = Occupancy::new(capacity, self.usage);
+        if now < self.trims_until {
+            room.used.memory = room.used.data;
+        }
+        self.most_growth = room.tolerance().clamp(1, GROWTH_BETWEEN_REPORTS);
         context.peers.rooms.note(me, room, now);
         context.peers.rooms.forget_before(Instant(now.0.saturating_sub(VALID_FOR.0)));
         self.note_fullness(context);
@@ -169,7 +194,7 @@ impl Meter {
     /// measurements. Then the commands of the next turn must meet a new report.
     #[inline]
     pub(super) fn end_turn(&mut self, partitions: &Partitions, context: &mut Context<'_>) {
-        if self.growth >= GROWTH_BETWEEN_REPORTS && self.capacity.is_some() {
+        if self.growth >= self.most_growth {
             self.is_urgent |= self.report(partitions, context).excess() > 0;
         }
     }
