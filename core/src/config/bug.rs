@@ -452,6 +452,12 @@ pub enum Bug {
     NoPreVote,
     /// Silent nodes are replaced although they are more than a third of the cluster.
     SilentThirdReplaced,
+    /// An eventual replica that has refused a command is asked again before all others have.
+    RefusersRotate,
+    /// A snapshot from the leader ends the backups that read its receiver.
+    SnapshotEndsBackup,
+    /// Only the numbers of a node tell a repeated message in a channel, also across its restart.
+    OldLifeHeardAgain,
 }
 
 impl Bug {

@@ -27,15 +27,24 @@ impl Context<'_> {
         }
     }
 
-    /// Takes a message in a channel from its leader. Returns whether earlier messages were lost.
+    /// Takes a message in a channel from its leader. Returns whether a message was lost.
     pub(crate) fn on_published(&mut self, from: NodeId, published: &Published<'_>) -> bool {
         let listeners = self.sessions.channels.listeners(published.partition);
         let Some(peer) = self.peers.peer_mut(from) else { return false };
-        if published.term < listeners.term || published.number <= peer.received {
+        // The numbers of a node begin anew when it restarts. Those within a term do not.
+        let place = (published.term, published.number);
+        let is_repeated = planted!(place <= listeners.latest, self.config.bug, OldLifeHeardAgain => {
+            published.number <= peer.received
+        });
+        if published.term < listeners.term || is_repeated {
             return false;
         }
-        listeners.term = published.term;
+        (listeners.term, listeners.latest) = (published.term, place);
         let before = core::mem::replace(&mut peer.received, published.number);
+        if published.number <= before {
+            // It was overtaken, or the count is from a late message of an earlier life.
+            return true;
+        }
         self.pass_on(published);
         published.number > before + 1 || self.ring.has_dropped(published.partition)
     }

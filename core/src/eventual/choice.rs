@@ -2,6 +2,7 @@
 
 use alloc::vec::Vec;
 
+use crate::config::planted;
 use crate::context::Context;
 use crate::ids::{Epoch, NodeId, PartitionId};
 use crate::time::{Instant, Span};
@@ -12,8 +13,10 @@ pub(super) struct Choice {
     /// The node that got the last commands. It gets the next ones too, so a client reads its own
     /// writes.
     chosen: Option<NodeId>,
-    /// Nodes without a filled replica, and when to try them again.
-    refused: Vec<(NodeId, Instant)>,
+    /// Nodes without a filled replica. They are tried again once no other is left, and after a
+    /// pause. So a command notices that all have refused, however long their answers take.
+    refused: Vec<NodeId>,
+    retry_at: Instant,
     /// When commands first found no replica, and when last.
     deserted: Option<(Instant, Instant)>,
     /// An epoch whose ring has the partition. Nodes with an older ring may ignore commands.
@@ -26,7 +29,6 @@ impl Choice {
         let (ring, me, now) = (context.ring, context.config.node, context.now.mono);
         let row = ring.row(id);
         row.nodes().for_each(|node| context.need(node));
-        self.refused.retain(|(_, until)| now < *until);
         let known_at = *self.known_at.get_or_insert(ring.epoch());
         let may_serve = |node: &NodeId| {
             row.has(*node)
@@ -35,8 +37,14 @@ impl Choice {
                     .peers
                     .peer(*node)
                     .is_some_and(|peer| !peer.stalled && peer.life.0 != 0 && peer.epoch >= known_at)
-                && self.refused.iter().all(|(refused, _)| refused != node)
         };
+        let is_left = |node| may_serve(&node) && !self.refused.contains(&node);
+        let is_due =
+            planted!(!row.nodes().any(is_left), context.config.bug, RefusersRotate => true);
+        if is_due && now >= self.retry_at {
+            self.refused.clear();
+        }
+        let may_serve = |node: &NodeId| may_serve(node) && !self.refused.contains(node);
         let zone = |node| ring.member(node).map(|(member, _)| &member.zone);
         // Nodes begin at different places of the row, so that its replicas share the work.
         let rank = |(place, node): &(usize, NodeId)| {
@@ -50,7 +58,8 @@ impl Choice {
 
     /// A node has no filled replica.
     pub(super) fn note_refusal(&mut self, node: NodeId, context: &Context<'_>) {
-        self.refused.push((node, context.now.mono.plus(context.config.timing.resend_every)));
+        self.refused.push(node);
+        self.retry_at = context.now.mono.plus(context.config.timing.resend_every);
     }
 
     /// A replica serves, here or on another node.

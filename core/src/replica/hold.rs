@@ -4,9 +4,16 @@ use crate::context::Context;
 use crate::ids::Index;
 use crate::replica::Replica;
 use crate::replica::changes::version_of;
+use crate::store::Store;
 use crate::time::WallTime;
 
 impl Replica {
+    /// Takes out the store, if backups read it and its keys are right.
+    pub(crate) fn take_shadowed(&mut self) -> Option<Store> {
+        let is_read = self.store.has_shadows() && !self.is_corrupt();
+        is_read.then(|| core::mem::replace(&mut self.store, Store::new(0)))
+    }
+
     /// Whether a backup holds writes back. They wait in the outboxes of their nodes.
     #[inline]
     pub(crate) fn is_held(&self) -> bool {

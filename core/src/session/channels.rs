@@ -38,6 +38,8 @@ pub(crate) struct Listeners {
     /// The latest leader that has asked for them. The node takes no messages of earlier ones, since
     /// other nodes may have heard those before the new leader's.
     pub(crate) term: Term,
+    /// The term and number of the latest message from another node.
+    pub(crate) latest: (Term, u64),
     /// The latest event of a key that this node has passed on.
     pub(crate) event: EventPlace,
 }

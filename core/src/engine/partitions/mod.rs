@@ -346,6 +346,10 @@ impl Partitions {
                 if self.get_mut(id).is_some_and(|it| it.note_durable(news, context)) {
                     self.touch(id);
                 }
+                if matches!(news, Durable::Snapshot { .. }) {
+                    let replaced = self.replica_mut(id).and_then(|it| it.snapshot.replaced.take());
+                    self.shadows.inherit(replaced.map(|store| *store));
+                }
             }
         }
     }

@@ -312,7 +312,7 @@ impl Engine {
             let id = partition.id;
             if let Some(mut replica) = partition.replica.take() {
                 replica.abandon(&mut partition.outbox, context);
-                self.partitions.shadows.inherit(&mut replica);
+                self.partitions.shadows.inherit(replica.take_shadowed());
                 replica.delete(context);
                 self.ring.leftovers.insert(id, RecoveredPartition::default());
             }

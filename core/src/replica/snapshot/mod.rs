@@ -12,6 +12,7 @@ use crate::config::EngineConfig;
 use crate::ids::{Index, NodeId, Term};
 use crate::peers::Peers;
 use crate::replica::state::Snapshot;
+use crate::store::Store;
 use crate::time::{Instant, Span};
 
 /// The snapshots of a replica: one that it makes, and one that it takes in.
@@ -33,6 +34,8 @@ pub(crate) struct Snapshots {
     /// A follower that has installed one and still lacks the log behind it, and the size of that
     /// snapshot.
     catching_up: Option<(NodeId, u64)>,
+    /// The store that a snapshot has just replaced, if backups still read it.
+    pub(crate) replaced: Option<Box<Store>>,
 }
 
 /// A snapshot that this replica makes.

@@ -1,5 +1,6 @@
 //! Takes in snapshots from a leader.
 
+use alloc::boxed::Box;
 use alloc::collections::BTreeMap;
 use alloc::vec::Vec;
 
@@ -215,6 +216,11 @@ impl Replica {
             self.raft.installed(index, term, config, &context.raft());
         }
         self.snapshot.newest = index;
+        let is_read =
+            planted!(self.store.has_shadows(), context.config.bug, SnapshotEndsBackup => false);
+        if is_read && !force {
+            self.snapshot.replaced = self.take_shadowed().map(Box::new);
+        }
         self.store.replace(store);
         self.remember_changes(planted!(index, context.config.bug, ChangesJumped => Index(0)));
         self.answers = answers;

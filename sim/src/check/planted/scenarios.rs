@@ -54,4 +54,7 @@ pub(super) const IN_SCENARIOS: &[Planted] = &[
     in_scenario!(LapsedHoldCounts, "a_backup_outlasts_its_hold"),
     in_scenario!(DeletedUnderBackup, "a_backup_outlasts_a_move_and_a_resharding"),
     in_scenario!(LeadsBeyondRepair, "a_leader_beyond_repair_steps_down"),
+    in_scenario!(RefusersRotate, "unfilled_replicas_refuse_one_after_the_other"),
+    in_scenario!(SnapshotEndsBackup, "a_backup_outlasts_a_snapshot_from_the_leader"),
+    in_scenario!(OldLifeHeardAgain, "a_message_of_an_earlier_life_comes_again"),
 ];

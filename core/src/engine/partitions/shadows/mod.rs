@@ -19,7 +19,6 @@ use crate::message::{
     BackupAnswer, BackupFailure, BackupOutcome, BackupQuestion, BackupStep, Finding, Query,
     Question,
 };
-use crate::replica::Replica;
 use crate::store::Store;
 use crate::time::{Instant, Span};
 
@@ -39,7 +38,7 @@ pub(in crate::engine) struct Shadows {
     /// When the next hold ends by itself. A shadow that waits for its leader needs a look at least
     /// in each turn, so then this is set too.
     due: Option<Instant>,
-    /// The stores of partitions that a resharding has replaced, while backups still read them.
+    /// The stores that a resharding or a snapshot has replaced, while backups still read them.
     remains: Vec<Store>,
 }
 
@@ -94,11 +93,9 @@ impl Shadows {
         self.due
     }
 
-    /// Takes over the store of a replica whose partition has ended, if it has shadows.
-    pub(in crate::engine) fn inherit(&mut self, replica: &mut Replica) {
-        if replica.store.has_shadows() && !replica.is_corrupt() {
-            self.remains.push(core::mem::replace(&mut replica.store, Store::new(0)));
-        }
+    /// Takes over a store with shadows that its replica no longer needs.
+    pub(in crate::engine) fn inherit(&mut self, store: Option<Store>) {
+        self.remains.extend(store);
     }
 
     /// Frees the remains that no backup reads any more.

@@ -140,8 +140,8 @@ impl Shadow {
         }
     }
 
-    /// The page with this number, if it is the last one or the next. `remains`: its store, if its
-    /// partition has ended.
+    /// The page with this number, if it is the last one or the next. `remains`: its store, if that
+    /// was replaced.
     pub(super) fn read(
         &mut self,
         number: u64,
