@@ -118,11 +118,13 @@ pub enum Situation {
     ThirdSilent,
     /// Messages arrive again after a change of term, process, voters or partitions.
     MessagesEchoed,
+    /// A drill has come to its end.
+    Drilled,
 }
 
 impl Situation {
     /// All situations, in the order of their declaration.
-    pub const ALL: [Self; 56] = [
+    pub const ALL: [Self; 57] = [
         Self::LeaseNearlyOver,
         Self::ReadBeforeFirstCommit,
         Self::TransferOrdered,
@@ -179,6 +181,7 @@ impl Situation {
         Self::FollowerTroubled,
         Self::ThirdSilent,
         Self::MessagesEchoed,
+        Self::Drilled,
     ];
 }
 

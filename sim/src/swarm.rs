@@ -1,7 +1,7 @@
 //! Plays many seeds on several threads. The result does not depend on the number of threads.
 
 use std::fs;
-use std::ops::Range;
+use std::ops::{ControlFlow, Range};
 use std::sync::Mutex;
 use std::sync::atomic::{AtomicU64, Ordering};
 
@@ -88,6 +88,17 @@ pub fn swarm_some(
     world: &(dyn Fn(u64) -> Option<Options> + Sync),
     on_done: &(dyn Fn(u64) + Sync),
 ) -> Summary {
+    swarm_until(seeds, jobs, world, on_done, &|_, _| ControlFlow::Break(()))
+}
+
+/// The same, but `on_failure` decides whether it goes on after a seed has failed.
+pub fn swarm_until(
+    seeds: Range<u64>,
+    jobs: usize,
+    world: &(dyn Fn(u64) -> Option<Options> + Sync),
+    on_done: &(dyn Fn(u64) + Sync),
+    on_failure: &(dyn Fn(u64, &Finding) -> ControlFlow<()> + Sync),
+) -> Summary {
     let next = AtomicU64::new(seeds.start);
     let end = AtomicU64::new(seeds.end);
     let sum = Mutex::new(Summary::default());
@@ -108,7 +119,9 @@ pub fn swarm_some(
                     // The sum of scrambled hashes does not depend on the order.
                     own.hash = own.hash.wrapping_add(scramble(seed, outcome.hash));
                     if let Some(finding) = outcome.failed {
-                        end.fetch_min(seed, Ordering::Relaxed);
+                        if on_failure(seed, &finding).is_break() {
+                            end.fetch_min(seed, Ordering::Relaxed);
+                        }
                         if own.failed.as_ref().is_none_or(|(first, _)| seed < *first) {
                             own.failed = Some((seed, finding));
                         }

@@ -1,7 +1,7 @@
 //! `driftless-sim swarm`: which seeds it plays, when it fails, and its summary.
 
 use std::io::{self, Write as _};
-use std::ops::Range;
+use std::ops::{ControlFlow, Range};
 use std::process::ExitCode;
 use std::str::FromStr;
 
@@ -10,7 +10,8 @@ use driftless_sim::meetings::{ENOUGH_SEEDS, Feature};
 use driftless_sim::options::Options;
 use driftless_sim::queue::SECOND;
 use driftless_sim::rows;
-use driftless_sim::swarm::{Summary, swarm_some, usage};
+use driftless_sim::run::Finding;
+use driftless_sim::swarm::{Summary, swarm_until, usage};
 use serde_json::{Map, Value, json};
 
 use crate::{Changes, progress, say, threads};
@@ -30,6 +31,9 @@ pub(crate) struct Swarm {
     /// Prints the summary as one line of JSON.
     #[arg(long)]
     json: bool,
+    /// Goes on after a violation, and prints each one to standard error.
+    #[arg(long)]
+    keep_going: bool,
     /// Threads; by default one for each processor.
     #[arg(long)]
     jobs: Option<usize>,
@@ -84,10 +88,15 @@ impl Swarm {
     pub(crate) fn run(&self) -> ExitCode {
         let bar = progress(self.seeds.end - self.seeds.start, "seeds");
         let before = usage().0;
-        let sum =
-            swarm_some(self.seeds.clone(), threads(self.jobs), &|seed| self.draw(seed), &|_| {
-                bar.inc(1);
-            });
+        let on_failure = |seed, Finding { what, .. }: &Finding| {
+            if !self.keep_going {
+                return ControlFlow::Break(());
+            }
+            bar.suspend(|| eprintln!("seed {seed}: {what}"));
+            ControlFlow::Continue(())
+        };
+        let (seeds, jobs) = (self.seeds.clone(), threads(self.jobs));
+        let sum = swarm_until(seeds, jobs, &|seed| self.draw(seed), &|_| bar.inc(1), &on_failure);
         bar.finish_and_clear();
         let (after, peak) = usage();
         let failure = self.verdict(&sum).err();

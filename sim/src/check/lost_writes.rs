@@ -83,6 +83,16 @@ impl Checkers {
             && (replica.state.role != Role::Leader || replica.state.term != state.term);
         let commits = state.term > newest && term_at(state.commit) == Some(state.term);
         if !begins && !commits {
+            // A deposed leader may still count the acknowledgements of entries that are lost since.
+            let is_other = |index: &Index| {
+                let known = partition.committed(*index).map(|entry| entry.term);
+                term_at(*index).zip(known).is_some_and(|(own, known)| own < known)
+            };
+            let first = (replica.state.commit.0 + 1..=state.commit.0).map(Index).find(is_other);
+            let is_late = state.term < newest && !partition.forgotten.is_astray(new);
+            if let Some(first) = first.filter(|it| is_late && partition.forgotten.covers(*it)) {
+                self.leave_astray(id, first);
+            }
             return false;
         }
         let lacks = |index: &Index| {
@@ -130,6 +140,14 @@ impl Checkers {
                 self.history.void(id);
             }
         }
+    }
+
+    /// A replica commits entries from an index on, but others have taken their places.
+    fn leave_astray(&mut self, id: PartitionId, from: Index) {
+        let partition = self.cluster.partition_mut(id).expect("it has a replica");
+        let term = partition.committed(from).expect("another entry is there").term;
+        partition.forgotten.given_up.push((from, term));
+        self.void_answers(id, from, term);
     }
 
     /// Drops the committed entries from an index on. Those of a leader of `term` replace them.

@@ -57,9 +57,9 @@ use watch_guarantees::WatchedChanges;
 
 pub use crate::compat::check::*;
 pub use answers::{
-    acl_enforced, appended_once, as_modelled, bounded, cache_is_fresh, delivered, error_fits,
-    evicts_by_policy, exactly_once, heard, linearizable, one_holder, one_moment, popped,
-    reply_matches_commit, search, ttl_bounds, unix_time_kept, users_known, wait_is_true,
+    acl_enforced, appended_once, as_documented, as_modelled, bounded, cache_is_fresh, delivered,
+    error_fits, evicts_by_policy, exactly_once, heard, linearizable, one_holder, one_moment,
+    popped, reply_matches_commit, search, ttl_bounds, unix_time_kept, users_known, wait_is_true,
     waiter_first, watch_guarantees, whole_answer, whole_transaction,
 };
 pub use cluster::{

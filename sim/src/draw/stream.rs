@@ -74,6 +74,8 @@ pub const TOGETHER: u64 = 80;
 pub const RESTRAINT: u64 = 81;
 /// Whether there are echoes, few peers, or an older node.
 pub const UNKIND: u64 = 82;
+/// Which drill ends a run, and its choices.
+pub const DRILLS: u64 = 83;
 /// Which old messages arrive again at each node, from this number on.
 pub const ECHOES: u64 = 8_300;
 /// Whether nodes accept the loss of writes.

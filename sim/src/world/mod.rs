@@ -3,6 +3,7 @@
 mod chances;
 mod clients;
 mod disks;
+mod drills;
 mod durable_state;
 mod eventual;
 mod excuses;

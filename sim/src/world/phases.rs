@@ -40,6 +40,7 @@ impl World {
         self.check_restraint();
         self.accept_loss();
         self.lose_majority();
+        self.drill();
     }
 
     /// Lets planned and triggered faults happen from now on.

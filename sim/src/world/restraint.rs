@@ -36,14 +36,19 @@ impl World {
         }
     }
 
+    /// Frees the leaders that have ordered another replica to take over. That replica may be the
+    /// troubled one, and obey much later.
+    pub(super) fn note_handovers(&mut self) {
+        let has_ordered = |&(id, node): &(PartitionId, NodeId)| {
+            self.view(node.0 as usize - 1, id).is_some_and(|view| view.has_ordered())
+        };
+        for (id, _) in self.leader_stays.leaders().filter(has_ordered).collect::<Vec<_>>() {
+            self.leader_stays.hands_over(id);
+        }
+    }
+
     /// Checks an event of a node.
     pub(super) fn check_leader_stays(&mut self, node: usize, event: &Event) {
-        if let Event::Campaigning { partition, .. } = *event
-            && let Some(leader) = self.leader(partition).and_then(|it| self.view(it, partition))
-            && leader.has_ordered()
-        {
-            self.leader_stays.hands_over(partition);
-        }
         if let Some(what) = self.leader_stays.judge(NodeId(node as u32 + 1), event) {
             self.report_violation(restraint::LEADER_STAYS, what);
         }
@@ -66,6 +71,7 @@ impl World {
             Some((id, NodeId(leader as u32 + 1)))
         };
         self.leader_stays = LeaderStays::new(self.all_partitions().filter_map(stays).collect());
+        self.note_handovers();
         self.counts.coverage.reach(Situation::FollowerTroubled);
         self.trace.note(self.now, format_args!("the follower n{} is troubled", node + 1));
         match chance.up_to(4) {

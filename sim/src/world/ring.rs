@@ -160,7 +160,11 @@ impl World {
     pub(super) fn check_unnoticed(&mut self, client: usize, error: &[u8]) {
         let calm = self.options.is_calm();
         let named = self.clients[client].name().is_some();
-        if calm && !named && NOT_SERVED.iter().any(|start| error.starts_with(start)) {
+        // Partitions may apply the commands of two clients on one library in different orders.
+        let is_of_library = error.starts_with(b"-PARTIAL")
+            && String::from_utf8_lossy(error).contains(": ERR Library ");
+        let is_unserved = NOT_SERVED.iter().any(|start| error.starts_with(start));
+        if calm && !named && is_unserved && !is_of_library {
             let what = format!("client {client}: {}", String::from_utf8_lossy(error).trim_end());
             self.report_violation(rings::UNNOTICED, what);
         }

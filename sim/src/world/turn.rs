@@ -236,6 +236,7 @@ impl World {
             self.count_pages(node, thread);
         }
         self.note_losses();
+        self.note_handovers();
         self.answer_probes();
     }
 

@@ -2,6 +2,7 @@
 
 pub mod acl_enforced;
 pub mod appended_once;
+pub mod as_documented;
 pub mod as_modelled;
 pub mod bounded;
 pub mod cache_is_fresh;

@@ -30,6 +30,11 @@ impl LeaderStays {
         Self { leaders }
     }
 
+    /// The leaders that still have to stay.
+    pub fn leaders(&self) -> impl Iterator<Item = (PartitionId, NodeId)> {
+        self.leaders.iter().copied()
+    }
+
     /// The leader of a partition has ordered another replica to take over, to balance the load.
     pub fn hands_over(&mut self, partition: PartitionId) {
         self.leaders.retain(|(id, _)| *id != partition);

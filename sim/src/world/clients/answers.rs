@@ -18,6 +18,9 @@ use crate::world::clients::reply::{self, Answer};
 impl World {
     /// Bytes leave a node for a client.
     pub(in crate::world) fn answer(&mut self, client: usize, bytes: &[u8]) {
+        if let Some(inbox) = &mut self.clients[client].inbox {
+            return inbox.extend_from_slice(bytes);
+        }
         self.act_as(Actor::Answer(self.client_key(client)), |world| world.receive(client, bytes));
     }
 

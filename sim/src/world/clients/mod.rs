@@ -5,6 +5,7 @@ mod backups;
 mod caches;
 mod collections;
 mod contention;
+mod drilling;
 pub(super) mod eventual;
 mod eventual_commands;
 mod handover;
@@ -94,6 +95,8 @@ pub(super) struct Client {
     pub(super) last_answer: Option<String>,
     /// The partitions that have served it since the heal: they gave an answer that was no error.
     pub(super) served: BTreeSet<PartitionId>,
+    /// The bytes that have arrived, if it takes part in a drill.
+    pub(super) inbox: Option<Vec<u8>>,
     /// Whether it has stopped sending commands.
     pub(super) done: bool,
 }
@@ -198,6 +201,7 @@ impl World {
             user: None,
             last_answer: None,
             served: BTreeSet::new(),
+            inbox: None,
             done: false,
         });
         self.clients.len() - 1
@@ -436,11 +440,7 @@ impl World {
         self.counts.commands += 1;
         self.note_generated(client, parts);
         let sent = self.tell_model(client, parts);
-        let mut bytes = self.pool.take();
-        put_u32(&mut bytes, parts.len() as u32);
-        for part in parts {
-            put_bytes(&mut bytes, part);
-        }
+        let bytes = self.encode(parts);
         let mut text = text;
         if self.trace.enabled() && text.is_empty() {
             text = trace::show_words(parts.iter().copied());
@@ -472,6 +472,15 @@ impl World {
         } else {
             self.pool.give(bytes);
         }
+    }
+
+    fn encode(&mut self, parts: &[&[u8]]) -> Vec<u8> {
+        let mut bytes = self.pool.take();
+        put_u32(&mut bytes, parts.len() as u32);
+        for part in parts {
+            put_bytes(&mut bytes, part);
+        }
+        bytes
     }
 
     /// Ends a client's connection, whichever side closes it. Pending commands get no answer.

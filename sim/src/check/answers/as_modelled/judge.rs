@@ -102,7 +102,8 @@ impl Judge<'_> {
             let answer = state.run(work, log.site(self.partitioning));
             // A leader refuses wrong arguments without an entry, and a script may run as a read.
             let needs_no_entry = !spec.has(flag::WRITE) || matches!(answer, Answer::Error(_));
-            if before.is_unsure || needs_no_entry && before.database == state.database {
+            let has_no_effect = state.is_unsure || before.database == state.database;
+            if before.is_unsure || needs_no_entry && has_no_effect {
                 answers.push((step, answer));
             }
         }

@@ -44,6 +44,7 @@ use request::{Request, Work};
 use scans::{Progress, Scans};
 use session::{Due, Session};
 use state::State;
+pub use stored::database as keys_in;
 use texts::Texts;
 use writes::Writes;
 

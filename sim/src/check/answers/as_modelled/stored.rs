@@ -12,7 +12,7 @@ use crate::check::model::database::{
 use crate::generate::KEYSPACES;
 
 /// The keys in the keyspaces of the model that have not ended by `now`.
-pub(super) fn database(store: &Store, now: i64) -> Database {
+pub fn database(store: &Store, now: i64) -> Database {
     let mut database = Database::default();
     for keyspace in KEYSPACES {
         store.scan(Keyspace(keyspace), 0, usize::MAX, &mut |name, stored| {

@@ -64,6 +64,8 @@ impl Clock {
         match unit {
             _ if self.is_exact => Answer::Integer(number),
             "EX" | "PX" => Answer::Between(0, number),
+            // A script goes by the skew in the log, and other reads by the clocks of the nodes.
+            "PXAT" if self.shift != 0 => Answer::Integer(number),
             "PXAT" => Answer::Shifted(deadline),
             _ => Answer::Between(1, i64::MAX),
         }

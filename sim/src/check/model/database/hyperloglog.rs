@@ -34,6 +34,10 @@ impl Sketch {
             let Some(sketch) = Self::decode(&bytes).filter(|it| it.encode() == bytes) else {
                 return Ok(None);
             };
+            if union.registers.is_empty() && !union.is_dense {
+                union = sketch;
+                continue;
+            }
             union.is_dense |= sketch.is_dense;
             sketch.registers.into_iter().for_each(|(at, value)| _ = union.raise(at, value));
         }
@@ -48,30 +52,26 @@ impl Sketch {
     }
 
     fn decode(bytes: &[u8]) -> Option<Self> {
-        let mut sketch = Self { is_dense: bytes[4] == 0, ..Self::default() };
-        let (mut at, mut body) = (0, &bytes[HEADER..]);
+        let is_dense = bytes[4] == 0;
+        let (mut at, mut body, mut registers) = (0, &bytes[HEADER..], Vec::new());
         while !body.is_empty() {
-            let (values, skipped, used) = match *body {
-                [a, b, c, ..] if sketch.is_dense => {
+            let (values, count, used) = match *body {
+                [a, b, c, ..] if is_dense => {
                     let bits = u32::from_le_bytes([a, b, c, 0]);
-                    ([0, 6, 12, 18].map(|shift| (bits >> shift & 63) as u8).to_vec(), 0, 3)
+                    ([0, 6, 12, 18].map(|shift| (bits >> shift & 63) as u8), 4, 3)
                 }
-                [code @ 0..64, ..] => (Vec::new(), usize::from(code) + 1, 1),
+                [code @ 0..64, ..] => ([0; 4], usize::from(code) + 1, 1),
                 [code @ 64..128, low, ..] => {
-                    (Vec::new(), usize::from(code - 64) * 256 + usize::from(low) + 1, 2)
+                    ([0; 4], usize::from(code - 64) * 256 + usize::from(low) + 1, 2)
                 }
-                [code @ 128..=255, ..] => {
-                    (vec![(code >> 2 & 31) + 1; usize::from(code & 3) + 1], 0, 1)
-                }
+                [code @ 128..=255, ..] => ([(code >> 2 & 31) + 1; 4], usize::from(code & 3) + 1, 1),
                 _ => return None,
             };
-            for value in values {
-                sketch.raise(at, value);
-                at += 1;
-            }
-            (at, body) = (at + skipped, &body[used..]);
+            registers.extend((at..at + count).zip(values).filter(|(_, value)| *value > 0));
+            (at, body) = (at + count, &body[used..]);
         }
-        (at == REGISTERS && sketch.registers.values().all(|value| *value <= 51)).then_some(sketch)
+        let is_valid = at == REGISTERS && registers.iter().all(|(_, value)| *value <= 51);
+        is_valid.then(|| Self { registers: registers.into_iter().collect(), is_dense })
     }
 
     /// The header has no valid count, because PFCOUNT stores none.

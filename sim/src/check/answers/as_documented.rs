@@ -1,0 +1,11 @@
+//! The checkers of the drills in `src/world/drills/`, which run on a settled cluster.
+//!
+//! **`AsDocumented`**: each answer and each message is the one that the manual or Redis specifies.
+//!
+//! **`Prompt`**: a command takes a few round trips and syncs. It waits for no timer, which would
+//! hide a forgotten message or wake-up.
+
+/// The name in violations.
+pub const AS_DOCUMENTED: &str = "AsDocumented";
+/// The name in violations.
+pub const PROMPT: &str = "Prompt";

@@ -1,0 +1,81 @@
+//! Drills: at the end of a run, a few clients try one feature on the settled cluster.
+//!
+//! Amid faults, many answers are right. Here each command has one right answer, and each message
+//! must arrive. A drill also meets what the faults have left behind, such as a count that is off.
+
+mod channels;
+mod cluster_mode;
+mod conversation;
+mod events;
+mod hang_ups;
+mod prompt;
+mod said;
+mod statistics;
+mod tracking;
+mod transcript;
+mod users;
+
+use driftless_core::rng::{Chance, Seed};
+
+use super::World;
+use crate::check::as_documented::{AS_DOCUMENTED, PROMPT};
+use crate::coverage::Situation;
+use crate::draw::stream;
+use conversation::Conversation;
+
+/// `Err` says what is wrong.
+type Outcome<T = ()> = Result<T, String>;
+
+/// A drill makes up its commands and has a model of their answers, or it follows a text.
+#[derive(Clone, Copy, Debug)]
+enum Drill {
+    Generated(fn(&mut Conversation<'_>) -> Outcome),
+    Written(&'static str),
+}
+
+const DRILLS: [(&str, Drill); 12] = [
+    ("channels", Drill::Generated(channels::drill)),
+    ("cluster mode", Drill::Generated(cluster_mode::drill)),
+    ("connections", Drill::Written(include_str!("connections.txt"))),
+    ("events", Drill::Generated(events::drill)),
+    ("hang-ups", Drill::Generated(hang_ups::drill)),
+    ("logins", Drill::Written(include_str!("logins.txt"))),
+    ("operators", Drill::Written(include_str!("operators.txt"))),
+    ("prompt", Drill::Generated(prompt::drill)),
+    ("scripts", Drill::Written(include_str!("scripts.txt"))),
+    ("statistics", Drill::Generated(statistics::drill)),
+    ("tracking", Drill::Generated(tracking::drill)),
+    ("users", Drill::Generated(users::drill)),
+];
+
+impl World {
+    /// Plays one drill, if the cluster is whole.
+    pub(super) fn drill(&mut self) {
+        let has_links = self.network.cut.is_empty() && self.network.without_datagrams.is_empty();
+        let is_whole = self.core().count() == self.nodes.len() && has_links;
+        // Large values have slow links and disks.
+        let is_usual = self.options.workload.large_bytes == 0 && !self.options.phases.accepts_loss;
+        if !is_whole || !is_usual || self.violation().is_some() || self.unsettled().is_some() {
+            return;
+        }
+        let mut chance = Chance::new(Seed::from_number(self.options.seed), stream::DRILLS);
+        let (name, drill) = DRILLS[chance.up_to(DRILLS.len() as u64 - 1) as usize];
+        self.trace.note(self.now, format_args!("the drill of {name} begins"));
+        (0..self.clients.len()).for_each(|client| self.disconnect_client(client));
+        let elections = self.counts.elections;
+        let talk = &mut Conversation::begin(self, chance);
+        let outcome = match drill {
+            Drill::Generated(play) => play(talk),
+            Drill::Written(text) => transcript::play(text, talk),
+        };
+        match outcome {
+            Ok(()) => self.counts.coverage.reach(Situation::Drilled),
+            // A leader has handed a partition back. That delays commands, and empties caches.
+            Err(_) if self.counts.elections > elections => {}
+            Err(what) => {
+                let checker = if name == "prompt" { PROMPT } else { AS_DOCUMENTED };
+                self.report_violation(checker, format!("drill of {name}: {what}"));
+            }
+        }
+    }
+}
