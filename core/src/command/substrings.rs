@@ -149,11 +149,11 @@ fn range(len: usize, start: i64, end: i64) -> (usize, usize) {
 fn setrange<'a>(args: &Args<'a>, apply: Apply<'_>, reply: &mut Reply<'_>) -> Done<'a> {
     let (name, part) = (args.at(1), args.at(3));
     let offset = usize::try_from(integer(args.at(2))?).map_err(|_| texts::OFFSET)?;
+    let mut keys = apply.keys()?;
+    let old = length_and_deadline(&keys, name)?;
     if !part.is_empty() && offset.saturating_add(part.len()) > LONGEST {
         return Err(texts::TOO_LONG.into());
     }
-    let mut keys = apply.keys()?;
-    let old = length_and_deadline(&keys, name)?;
     let (len, deadline) = old.unwrap_or((0, None));
     if part.is_empty() {
         reply.integer(length(len));
