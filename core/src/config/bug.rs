@@ -454,6 +454,14 @@ pub enum Bug {
     SilentThirdReplaced,
     /// An eventual replica that has refused a command is asked again before all others have.
     RefusersRotate,
+    /// A read that has waited judges deadlines by the present clock, and waits for later entries.
+    ReadByLateClock,
+    /// A read that meets an overdue key waits for the end of the log, and sees later writes.
+    OverdueReadSkipsWrites,
+    /// Commands wait until a replica that has moved away, and stays for a backup, knows a leader.
+    LeftoverAsked,
+    /// A node that cannot reach a leader in time never tells it that a subscriber has left.
+    LeavingUnreported,
     /// A snapshot from the leader ends the backups that read its receiver.
     SnapshotEndsBackup,
     /// Only the numbers of a node tell a repeated message in a channel, also across its restart.

@@ -48,7 +48,7 @@ impl Replica {
         context: &mut Context<'_>,
     ) -> bool {
         // The leader answers long commands.
-        let Found::Answer(found, lookups) = self.look(request, context) else { return false };
+        let Found::Answer(found, lookups) = self.look(request, None, context) else { return false };
         context.answer_read(self.id, request.origin, &found, lookups);
         *context.scratch = found;
         true

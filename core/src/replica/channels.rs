@@ -18,15 +18,15 @@ use alloc::vec::Vec;
 use core::hint::cold_path;
 
 use crate::bytes::Malformed;
-use crate::command::{ChannelKind, SEALED, Scope, Subscribers, glob, is_of_events};
+use crate::command::{ChannelKind, SEALED, Scope, Spec, Subscribers, glob, is_of_events};
 use crate::config::{Reads, planted};
-use crate::context::{Context, Origin};
-use crate::ids::{Index, Life, NodeId, Term};
+use crate::context::{Context, Origin, Request};
+use crate::ids::{Index, Keyspace, Life, NodeId, PartitionId, Term};
 use crate::message::{self, EventPlace, Message, Published, SubscriberList};
 use crate::replica::Replica;
 use crate::replica::forwarding::Outbox;
 use crate::replica::reads::WaitingRead;
-use crate::resp::{Args, ArgsBuffer, Reply};
+use crate::resp::{Args, ArgsBuffer, Proto, Reply};
 use crate::store::KeyEvent;
 use crate::time::{Instant, Span};
 
@@ -349,6 +349,26 @@ impl Replica {
 
 /// The subscribers of each node, by channel.
 type Counts = BTreeMap<Vec<u8>, Vec<(NodeId, u32)>>;
+
+/// A node gives up a change of its subscribers. The leader notices that by the number of the next
+/// one. So the latest one is sent again, until it arrives.
+pub(super) fn repeat_latest_change(
+    id: PartitionId,
+    spec: &'static Spec,
+    change: &[u8],
+    outbox: &mut Outbox,
+    context: &mut Context<'_>,
+) {
+    let mut buffer = ArgsBuffer::default();
+    let args = buffer.decode(change).expect("it was encoded here");
+    let is_latest = args.at(1) == context.sessions.channels.listeners(id).number.to_le_bytes();
+    if planted!(is_latest, context.config.bug, LeavingUnreported => false) {
+        let (origin, keyspace, proto) = (Origin::None, Keyspace(0), Proto::Resp2);
+        let request =
+            Request { origin, spec, keyspace, proto, args, forwarded: None, local: false };
+        outbox.push(&request, context);
+    }
+}
 
 /// PUBSUB CHANNELS [pattern].
 fn put_channels(

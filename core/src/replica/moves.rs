@@ -56,9 +56,12 @@ impl Replica {
     }
 
     /// Whether this replica knows the leader, or will hear of the next one. A replica that comes or
-    /// goes may not.
+    /// goes may not, nor one that stays only for a backup.
     pub(crate) fn learns_leader(&self, context: &Context<'_>) -> bool {
-        self.raft.leader().is_some() || !context.ring.row(self.id).is_moving()
+        let Context { ring, config, .. } = context;
+        let is_held =
+            || planted!(ring.holds(config.node, self.id), config.bug, LeftoverAsked => true);
+        self.raft.leader().is_some() || !ring.row(self.id).is_moving() && is_held()
     }
 
     /// Whether the ring leaves this replica out, and is not older than its configuration.

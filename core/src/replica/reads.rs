@@ -17,7 +17,7 @@ use crate::replica::changes::anyone_tells;
 use crate::replica::forwarding::{OVERTAKEN, Outbox};
 use crate::resp::{Args, ArgsBuffer, Proto};
 use crate::ring::Level;
-use crate::time::Span;
+use crate::time::{Span, WallTime};
 
 /// The expected size of the first reads, in bytes.
 const FIRST_FIND: usize = 4 << 10;
@@ -47,6 +47,9 @@ pub(crate) struct WaitingRead {
     pub(super) args: Vec<u8>,
     /// The position at which it reads the store. It never falls from one waiting read to the next.
     position: Position,
+    /// The clock of the log when it arrived. Writes that its client has sent since are no earlier, so
+    /// the read never has to wait for the time to pass them.
+    arrived: WallTime,
     state: State,
     /// The round to confirm before it is answered; 0 if the lease held, or once it is confirmed.
     pub(super) round: u64,
@@ -83,11 +86,12 @@ impl WaitingRead {
         self.round > 0 || matches!(self.state, State::Waits)
     }
 
-    fn new(request: &Request<'_>, position: Position, state: State, round: u64) -> Self {
+    fn new(request: &Request<'_>, at: (Position, WallTime), state: State, round: u64) -> Self {
         let mut args = Vec::new();
         request.args.put(&mut args);
         let Request { origin, spec, keyspace, proto, .. } = *request;
-        Self { origin, spec, keyspace, proto, args, position, state, round }
+        let (position, arrived) = at;
+        Self { origin, spec, keyspace, proto, args, position, arrived, state, round }
     }
 }
 
@@ -214,8 +218,8 @@ impl Replica {
         }
         let lease = self.use_lease(context);
         if request.spec.has(flag::PUBSUB) {
-            let position = Position::after(self.applied);
-            let command = WaitingRead::new(request, position, State::Waits, 0);
+            let at = (Position::after(self.applied), self.applied_at());
+            let command = WaitingRead::new(request, at, State::Waits, 0);
             return self.accept_channel_command(command);
         }
         if request.spec.keys.is_empty() && self.kills_scripts(request, context) {
@@ -223,7 +227,7 @@ impl Replica {
         }
         let needed = self.needed_by(request.spec, &request.args, context);
         let now = needed <= Position::after(self.applied);
-        match now.then(|| self.look(request, context)) {
+        match now.then(|| self.look(request, None, context)) {
             Some(Found::Answer(bytes, lookups)) if lease => {
                 context.answer_read(self.id, request.origin, &bytes, lookups);
                 *context.scratch = bytes;
@@ -262,7 +266,8 @@ impl Replica {
             self.reads.waiting.iter().rev().find(|read| matches!(read.state, State::Waits));
         position = waiting.map_or(position, |read| position.max(read.position));
         self.batch.awaited |= position == Position::after(self.batch_index());
-        self.reads.waiting.push(WaitingRead::new(request, position, state, round));
+        let at = (position, self.clock(context));
+        self.reads.waiting.push(WaitingRead::new(request, at, state, round));
     }
 
     /// Whether the lease holds. If it does not, or not for long, an entry will renew it: more reads
@@ -342,8 +347,13 @@ impl Replica {
         Position::after(entry)
     }
 
-    /// Lets a read look at the store now.
-    pub(super) fn look(&mut self, request: &Request<'_>, context: &mut Context<'_>) -> Found {
+    /// Lets a read look at the store now. If it has waited, it goes by the time when it `arrived`.
+    pub(super) fn look(
+        &mut self,
+        request: &Request<'_>,
+        arrived: Option<WallTime>,
+        context: &mut Context<'_>,
+    ) -> Found {
         let Request { spec, keyspace, proto, args, .. } = request;
         // The history of changes hides a script that is half done, but the keys do not.
         if self.store.has_open_journal()
@@ -358,7 +368,8 @@ impl Replica {
             log,
             // Without deadlines, the time matters only for idle times in streams, and for scripts.
             clock: if self.store.may_expire() || spec.level >= Level::STREAMS {
-                self.clock(context)
+                planted!(arrived, context.config.bug, ReadByLateClock => None)
+                    .map_or_else(|| self.clock(context), |arrived| arrived.max(log))
             } else {
                 log
             },
@@ -420,10 +431,10 @@ impl Replica {
         let mut waiting = reads.iter_mut().filter(|read| matches!(read.state, State::Waits));
         while let Some(read) = waiting.next().filter(|read| read.position <= position) {
             let args = buffer.decode(&read.args).expect("it was encoded here");
-            let WaitingRead { origin, spec, keyspace, proto, .. } = *read;
+            let WaitingRead { origin, spec, keyspace, proto, arrived, .. } = *read;
             let request =
                 Request { origin, spec, keyspace, proto, args, forwarded: None, local: false };
-            read.state = match self.look(&request, context) {
+            read.state = match self.look(&request, Some(arrived), context) {
                 Found::Answer(bytes, lookups) => {
                     self.reads.found_bytes += bytes.len();
                     State::Found(bytes, lookups)
@@ -448,6 +459,10 @@ impl Replica {
         }
         let waiting = core::mem::take(&mut self.reads.waiting);
         let confirmed = self.raft.confirmed_round();
+        // A read that has met an overdue key looks again before each later write, which may be its
+        // client's. Only after the last one does it need an entry of its own.
+        let is_last = self.applied == self.raft.log.last() && self.batch.is_empty();
+        let is_last = planted!(is_last, context.config.bug, OverdueReadSkipsWrites => true);
         let mut late = Vec::new();
         for mut read in waiting {
             if read.round <= confirmed {
@@ -462,16 +477,17 @@ impl Replica {
                     self.reads.found_bytes -= found.len();
                     context.answer_long(read.origin, core::mem::take(found));
                 }
-                State::Waits if read.position <= Position::after(self.applied) => late.push(read),
+                State::Waits if is_last && read.position <= Position::after(self.applied) => {
+                    late.push(read);
+                }
                 State::Found(..) | State::Ran(_) | State::Runs(_) | State::Waits => {
                     self.reads.waiting.push(read);
                 }
             }
         }
-        // These reads met a key that has expired by the clock but not by the log. The others do not
-        // wait for the log's time, since writes of their clients may come before it.
         for mut read in late {
             read.position = self.catch_up(context);
+            self.batch.awaited |= read.position == Position::after(self.batch_index());
             self.reads.waiting.push(read);
         }
         // Reads may have asked for another entry in this turn.

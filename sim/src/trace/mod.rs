@@ -216,7 +216,8 @@ impl Trace {
 
     /// Whether some line contains this text. Lines that echo the scenario do not count.
     pub fn has_line_with(&self, text: &str) -> bool {
-        self.text.lines().any(|line| !line.contains("> ") && line.contains(text))
+        let is_own = |line: &str| line.split_whitespace().nth(1) == Some(">");
+        self.text.lines().any(|line| !is_own(line) && line.contains(text))
     }
 
     /// All records, in order of time.

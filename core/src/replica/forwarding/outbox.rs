@@ -12,6 +12,7 @@ use crate::message::{Answer, Fate, Forward, Sequence};
 use crate::peers::Peers;
 use crate::raft::Raft;
 use crate::replica::Replica;
+use crate::replica::channels::repeat_latest_change;
 use crate::replica::forwarding::queue::Queue;
 use crate::resp::{ArgsBuffer, Proto};
 use crate::time::{Instant, Span};
@@ -555,6 +556,9 @@ impl Outbox {
         let mut unanswered = false;
         while let Some((overdue, proto)) = self.queue.next_overdue(context.now.mono) {
             unanswered |= self.queue.is_flying(overdue);
+            if let Some((spec, change)) = self.queue.subscription(overdue) {
+                repeat_latest_change(id, spec, &change, self, context);
+            }
             let origin = self.queue.finish(overdue).expect("only what is not done is overdue");
             let why = replica.map_or(NO_LEADER, |it| why_no_leader(&it.raft, context.peers));
             context.answer(id, origin, proto, |reply| reply.error(why));

@@ -392,6 +392,12 @@ impl Queue {
         None
     }
 
+    /// The row and the arguments of a command, if it reports a change of subscribers.
+    pub(super) fn subscription(&self, id: u64) -> Option<(&'static Spec, Vec<u8>)> {
+        let item = self.item(id).filter(|item| matches!(item.spec.scope, Scope::Subscribe(_)))?;
+        Some((item.spec, item.args.clone()))
+    }
+
     /// Gives a command more time.
     pub(super) fn postpone(&mut self, id: u64, deadline: Instant) {
         let at = id.checked_sub(self.first).map(|at| at as usize);
