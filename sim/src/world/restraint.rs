@@ -93,11 +93,16 @@ impl World {
     /// Kills one node for half of the grace period, or more than a third of the nodes for much
     /// longer. Returns whether it did.
     fn silence_nodes(&mut self, chance: &mut Chance) -> bool {
+        if self.rings.newest().is_fixed() || self.rings.newest().settings().grace_s > SHORT_GRACE {
+            return false;
+        }
+        // The silence of an earlier fault must be over for all nodes.
+        self.run_until(self.now + SECOND);
         let ring = Arc::clone(self.rings.newest());
         let members = ring.members().iter().filter(|(_, state)| *state == State::In);
         let mut silent: Vec<usize> = members.map(|(it, _)| it.node.0 as usize - 1).collect();
         let (count, may_replace) = (silent.len(), silent.len() > ring.factor());
-        if ring.is_fixed() || ring.settings().grace_s > SHORT_GRACE || !may_replace {
+        if !may_replace {
             return false;
         }
         // A larger cluster learns of distant nodes by gossip, which outlasts such a grace period.
@@ -106,9 +111,6 @@ impl World {
         while silent.len() > if is_third { count / 3 + 1 } else { 1 } {
             silent.swap_remove(chance.up_to(silent.len() as u64 - 1) as usize);
         }
-        // The silence of an earlier fault must be over for all nodes.
-        self.run_until(self.now + SECOND);
-        let ring = Arc::clone(self.rings.newest());
         for node in &silent {
             self.stop(*node, Stop::Killed);
         }
@@ -117,7 +119,10 @@ impl World {
         if is_third {
             self.counts.coverage.reach(Situation::ThirdSilent);
         }
-        if let Some(node) = restraint::replaced(&ring, self.rings.newest()) {
+        // A late fault of the plan may have started one of them.
+        let were_silent = silent.iter().all(|node| !self.nodes[*node].up);
+        if let Some(node) = restraint::replaced(&ring, self.rings.newest()).filter(|_| were_silent)
+        {
             let (node, silent, ms) = (node.0, silent.len(), span / 1_000_000);
             let what =
                 format!("node {node} is replaced, with {silent} of {count} silent for {ms} ms");

@@ -189,8 +189,13 @@ impl World {
         if *chain > Chain::MOST {
             *chain = Chain::default();
             // A learner reads a whole log, and refuses many appends if they overtake each other.
+            // So does a replica that has lost its disk.
             let moves = self.rings.newest().rows().any(|(_, row)| row.is_moving());
-            if self.receiver_of_snapshot().is_none() && !(moves && self.options.network.reordering)
+            let is_damaged = |node, id| self.view(node, id).is_some_and(|view| view.damaged);
+            let heals = |node| self.partitions().any(|id| is_damaged(node, id));
+            let reads_log = moves || (0..self.nodes.len()).any(heals);
+            if self.receiver_of_snapshot().is_none()
+                && !(reads_log && self.options.network.reordering)
             {
                 let what = format!("node {} and others answer each other without end", node + 1);
                 self.report_violation(message_loop::NAME, what);

@@ -25,8 +25,9 @@ pub struct UsersKnown {
     digests: BTreeMap<Place, u128>,
     /// By node and engine, the earliest index whose users it may apply.
     least: [[Option<Place>; MOST_ENGINES]; MOST_NODES],
-    /// The first place that a power cut has taken. It and the later ones name several sets.
-    lost: Option<Place>,
+    /// The first index of each partition that a power cut has taken. It and the later ones name
+    /// several sets.
+    lost: BTreeMap<PartitionId, Index>,
 }
 
 impl UsersKnown {
@@ -37,14 +38,14 @@ impl UsersKnown {
 
     /// A power cut has taken the entries of a partition from an index on.
     pub fn forget(&mut self, partition: PartitionId, from: Index) {
-        self.lost = self.lost.into_iter().chain([(partition, from)]).min();
+        self.lost.entry(partition).and_modify(|first| *first = from.min(*first)).or_insert(from);
         for least in self.least.iter_mut().flatten().flatten() {
             least.1 = if least.0 == partition { least.1.min(from.previous()) } else { least.1 };
         }
     }
 
     fn is_lost(&self, place: Place) -> bool {
-        self.lost.is_some_and(|lost| lost.0 == place.0 && lost.1 <= place.1)
+        self.lost.get(&place.0).is_some_and(|first| *first <= place.1)
     }
 
     /// A replica has applied the log up to an index, and holds the users with this digest.

@@ -60,7 +60,8 @@ pub fn check(change: &Change<'_>, partition: &mut Partition, found: &mut Violati
 /// Checks a replica that its node has just deleted.
 pub fn deleted(partition: &Partition, replica: &Replica, found: &mut Violations) {
     let NodeId(node) = replica.node;
-    if partition.voters.has(replica.node) && !replica.state.damaged {
+    // An old copy of a disk has an old ring, which may leave the node out.
+    if partition.voters.has(replica.node) && !replica.state.damaged && !replica.disk_damaged {
         found.report(NAME, || format!("partition {}: voter {node} is deleted", partition.id.0));
     }
 }

@@ -178,6 +178,7 @@ impl World {
     /// Keeps an answer for scenarios, and adds it to the trace.
     fn show_answer(&mut self, client: usize, pending: &Pending, bytes: &[u8]) {
         let is_named = self.clients[client].name.is_some();
+        self.clients[client].met_no_leader = bytes.starts_with(b"-CLUSTERDOWN");
         if is_named {
             self.clients[client].last_answer = Some(reply::show(bytes));
         }

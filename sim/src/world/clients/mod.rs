@@ -93,6 +93,8 @@ pub(super) struct Client {
     pub(super) user: Option<u8>,
     /// The last answer, for scenarios.
     pub(super) last_answer: Option<String>,
+    /// Whether its last answer was `CLUSTERDOWN`.
+    pub(super) met_no_leader: bool,
     /// The partitions that have served it since the heal: they gave an answer that was no error.
     pub(super) served: BTreeSet<PartitionId>,
     /// The bytes that have arrived, if it takes part in a drill.
@@ -200,6 +202,7 @@ impl World {
             keyspace: Keyspace(0),
             user: None,
             last_answer: None,
+            met_no_leader: false,
             served: BTreeSet::new(),
             inbox: None,
             done: false,

@@ -8,7 +8,7 @@ use crate::check::eventual::CommandId;
 use crate::check::watch_guarantees::ChangesRequest;
 use crate::check::{Moment, OperationId};
 use crate::coverage::Situation;
-use crate::queue::Time;
+use crate::queue::{SECOND, Time};
 use crate::world::World;
 
 /// How to handle the answer to a command that the history does not record.
@@ -215,5 +215,19 @@ impl World {
         };
         let parts: Vec<_> = words.iter().map(|word| word.as_bytes()).collect();
         self.send_command(client, &parts, (OperationId(0), 0), words[..2].join(" "));
+    }
+}
+
+impl World {
+    /// Sends a command, and sends it again if it meets no leader. Over broken links, a node may need
+    /// longer than its patience to find one.
+    pub(super) fn insist(&mut self, client: usize, send: impl Fn(&mut Self)) {
+        for _ in 0..3 {
+            send(self);
+            self.run_while(self.now + 2 * SECOND, |world| !world.waits(client));
+            if !self.clients[client].met_no_leader || self.connection(client).is_none() {
+                return;
+            }
+        }
     }
 }

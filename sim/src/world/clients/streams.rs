@@ -91,8 +91,10 @@ impl World {
         }
         self.send_to_stream(reader, &read(">"));
         self.run_until(self.now + SECOND / 10);
-        self.send_to_stream(writer, &format!("XADD {STREAM} * n last"));
-        self.send_to_stream(writer, &format!("XADD {LAST} * n last"));
+        for stream in [STREAM, LAST] {
+            let add = format!("XADD {stream} * n last");
+            self.insist(writer, |world| world.send_to_stream(writer, &add));
+        }
         let forgotten = |world: &Self| {
             let mut clients = 0..world.clients.len();
             clients.find(|it| world.waits_until_end(*it) || *it == reader && world.waits(reader))

@@ -127,12 +127,14 @@ impl World {
         let (list, last) = (if renames { OTHER } else { LAST }.as_bytes(), LAST.as_bytes());
         let mut parts: Vec<&[u8]> = vec![b"RPUSH", list];
         parts.extend(waiting.iter().map(|_| b"x".as_slice()));
-        if self.has_scripts() {
-            self.send_in_script(pusher, &parts, (OperationId(0), 0));
-        } else {
-            self.send_unrecorded(pusher, &parts, OnAnswer::Nothing);
-        }
-        if renames {
+        self.insist(pusher, |world| {
+            if world.has_scripts() {
+                world.send_in_script(pusher, &parts, (OperationId(0), 0));
+            } else {
+                world.send_unrecorded(pusher, &parts, OnAnswer::Nothing);
+            }
+        });
+        if renames && self.connection(pusher).is_some() {
             self.send_unrecorded(pusher, &[b"RENAME", list, last], OnAnswer::Nothing);
         }
         let forgotten =

@@ -15,6 +15,8 @@ use crate::world::World;
 const PATIENCE: Time = 4 * SECOND;
 /// The most turns that a message may cause at its receiver before the next message leaves.
 const TURNS: u64 = 4;
+/// With segments of this size, the few commands of a drill cause snapshots.
+const SHORT_SEGMENT: u64 = 8 << 10;
 
 /// A connection.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -37,15 +39,14 @@ impl<'w> Conversation<'w> {
     /// order, because a message that is overtaken counts as lost. Long commands take no time.
     pub(super) fn begin(world: &'w mut World, chance: Chance) -> Self {
         (world.network.settings.reordering, world.options.work_takes) = (false, 0);
+        world.run_until(world.now + SECOND);
         let ring = world.rings.newest();
         let is_in = |node: &usize| {
             let member = ring.member(NodeId(*node as u32 + 1));
             ring.is_fixed() || member.is_some_and(|(_, state)| *state == State::In)
         };
         let nodes = (0..world.nodes.len()).filter(is_in).collect();
-        let mut talk = Self { world, chance, nodes };
-        talk.rest();
-        talk
+        Self { world, chance, nodes }
     }
 
     pub(super) fn pick<T: Copy>(&mut self, from: &[T]) -> T {
@@ -139,9 +140,11 @@ impl<'w> Conversation<'w> {
         way + (1 << options.network.quantum_bits) + TURNS * options.turn_cost + MS / 5
     }
 
-    /// The longest time until bytes are on a disk: a sync may just have begun.
+    /// The longest time until bytes are on a disk: a sync may just have begun, and that of a snapshot
+    /// may come next.
     pub(super) fn sync(&self) -> Time {
-        2 * (self.world.options.disk.latency + self.world.options.disk.spread) + MS / 2
+        let syncs = if self.world.options.limits.segment_bytes <= SHORT_SEGMENT { 4 } else { 2 };
+        syncs * (self.world.options.disk.latency + self.world.options.disk.spread) + MS / 2
     }
 
     /// Lets all messages arrive that the last commands may cause.

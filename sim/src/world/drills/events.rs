@@ -66,8 +66,7 @@ pub(super) fn drill(talk: &mut Conversation<'_>) -> Outcome {
         talk.send_words(writer, &command.iter().map(Vec::as_slice).collect::<Vec<_>>());
         let answer = talk.answer(writer)?;
         generator.hear(&command, format!("${}\r\n{answer}\r\n", answer.text().len()).as_bytes());
-        talk.rest();
-        let (after, events) = (keys(talk), events(talk, listener)?);
+        let (events, after) = (events(talk, listener)?, keys(talk));
         let ends_soon = |at: i64| at < now.cast_signed() + SOON;
         if after.iter().any(|(_, item)| item.deadlines().any(ends_soon))
             || events.iter().any(|(_, event)| event.ends_with("expired"))
@@ -114,14 +113,19 @@ fn judge(
     } else if has("del rename_from move_from") != after.is_none() {
         Some("but `del` must show that it is gone")
     } else {
-        (after.is_some() && !has(names)).then_some("but has changed it")
+        // An overflow that fails leaves the string longer, as in Redis.
+        (after.is_some() && !has(names) && command != "bitfield").then_some("but has changed it")
     }
 }
 
 /// The events that have arrived. Each must come in both of its channels.
 fn events(talk: &mut Conversation<'_>, listener: Line) -> Outcome<Vec<(Place, String)>> {
     let (mut by_key, mut by_name) = (Vec::new(), Vec::new());
-    for message in talk.arrived(listener) {
+    let arriving = std::iter::from_fn(|| {
+        talk.rest();
+        Some(talk.arrived(listener)).filter(|messages| !messages.is_empty())
+    });
+    for message in arriving.flatten() {
         let [_, _, channel, text] = &message.parts[..] else { return Err(message.to_string()) };
         let (kind, name) = channel.text().split_once("__:").ok_or_else(|| message.to_string())?;
         let keyspace = KEYSPACES[usize::from(kind.ends_with('6'))];

@@ -16,6 +16,7 @@ mod transcript;
 mod users;
 
 use driftless_core::rng::{Chance, Seed};
+use driftless_core::{Engine, Life};
 
 use super::World;
 use crate::check::as_documented::{AS_DOCUMENTED, PROMPT};
@@ -62,20 +63,24 @@ impl World {
         let (name, drill) = DRILLS[chance.up_to(DRILLS.len() as u64 - 1) as usize];
         self.trace.note(self.now, format_args!("the drill of {name} begins"));
         (0..self.clients.len()).for_each(|client| self.disconnect_client(client));
-        let elections = self.counts.elections;
         let talk = &mut Conversation::begin(self, chance);
+        let before = talk.world.upheavals();
         let outcome = match drill {
             Drill::Generated(play) => play(talk),
             Drill::Written(text) => transcript::play(text, talk),
         };
-        match outcome {
-            Ok(()) => self.counts.coverage.reach(Situation::Drilled),
-            // A leader has handed a partition back. That delays commands, and empties caches.
-            Err(_) if self.counts.elections > elections => {}
-            Err(what) => {
-                let checker = if name == "prompt" { PROMPT } else { AS_DOCUMENTED };
-                self.report_violation(checker, format!("drill of {name}: {what}"));
-            }
+        let Err(what) = outcome else { return self.counts.coverage.reach(Situation::Drilled) };
+        let has_leaders = self.partitions().all(|id| self.leader(id).is_some());
+        if has_leaders && self.upheavals() == before {
+            let checker = if name == "prompt" { PROMPT } else { AS_DOCUMENTED };
+            self.report_violation(checker, format!("drill of {name}: {what}"));
         }
+    }
+
+    /// What spoils a drill. A leader may hand a partition back, which delays commands and empties
+    /// caches. A node with an old disk may meet writes of a later life, and close its connections.
+    fn upheavals(&self) -> (u64, Vec<Life>) {
+        let engines = self.nodes.iter().flat_map(|node| &node.threads).flat_map(|it| &it.engine);
+        (self.counts.elections, engines.map(Engine::life).collect())
     }
 }

@@ -5,9 +5,11 @@ use driftless_core::config::Reads;
 
 use super::Outcome;
 use super::conversation::Conversation;
-use crate::queue::Time;
+use crate::queue::{MS, Time};
 
 const TRIES: usize = 5;
+/// The size of the message that forwards a short script.
+const SCRIPT_BYTES: usize = 220;
 
 /// What one client waits for; the commands of another; the hops and syncs until the last answer. A
 /// read of any key waits for the entry that renews the lease.
@@ -38,7 +40,10 @@ pub(super) fn drill(talk: &mut Conversation<'_>) -> Outcome {
         }
         let mut times = try_often(talk, wait, commands)?;
         times.sort_unstable();
-        let (took, most) = (times[TRIES / 2], hops * talk.hop() + syncs * talk.sync());
+        // A long command goes in pieces, one each millisecond.
+        let pieces = (SCRIPT_BYTES / talk.world.options.limits.chunk_bytes) as Time;
+        let most = hops * talk.hop() + syncs * talk.sync() + pieces * MS;
+        let took = times[TRIES / 2];
         if took > most {
             let (took, most) = (took / 1_000, most / 1_000);
             return Err(format!("`{commands}` takes {took} us, and {most} would do"));
