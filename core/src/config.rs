@@ -164,7 +164,7 @@ pub struct Limits {
     pub segment_bytes: u64,
     /// Bytes of all log segments. If they exceed it, the partition that needs the oldest segment
     /// makes a snapshot. If all snapshots together are larger than this limit, the log may grow to
-    /// their size.
+    /// their size. With large writes, it may grow to three times the size of the keys.
     pub wal_bytes: u64,
     /// Bytes of the volume for all files. The log gets at most a third of it.
     pub volume_bytes: u64,
@@ -231,6 +231,9 @@ pub struct Limits {
     pub unsettled_bytes: u64,
     /// Tombstones in the eventual replicas of an engine. Beyond, the oldest are swept early.
     pub tombstones: u64,
+    /// Whether the driver knows [`crate::DiskBatch::shared`]. Then an entry of a quarter of
+    /// `entry_bytes` or more reaches the disk without a copy.
+    pub shares_entries: bool,
 }
 
 impl Default for Limits {
@@ -268,6 +271,7 @@ impl Default for Limits {
             mesh_nodes: 16,
             unsettled_bytes: 64 << 20,
             tombstones: 1_000_000,
+            shares_entries: false,
         }
     }
 }

@@ -3,6 +3,7 @@
 
 use alloc::boxed::Box;
 use alloc::string::String;
+use alloc::sync::Arc;
 use alloc::vec::Vec;
 use core::any::Any;
 use core::fmt;
@@ -243,11 +244,17 @@ pub enum SecretOutcome {
     Match(Option<usize>),
 }
 
+/// The number of spare [`Buffers`], and the capacity of each, at most.
+const SPARE: usize = 64;
+const SPARE_BYTES: usize = 160 << 10;
+
 /// Byte buffers by small dense number.
 #[derive(Debug, Default)]
 pub struct Buffers {
-    buffers: Vec<Vec<u8>>,
+    numbered: Vec<Vec<u8>>,
     filled: Vec<u32>,
+    /// Large empty buffers, for any number that has none.
+    spare: Vec<Vec<u8>>,
 }
 
 impl Buffers {
@@ -255,25 +262,28 @@ impl Buffers {
     #[inline(always)]
     pub fn buffer(&mut self, id: u32) -> &mut Vec<u8> {
         let at = id as usize;
-        if at >= self.buffers.len() {
+        if at >= self.numbered.len() {
             core::hint::cold_path();
-            self.buffers.resize_with(at + 1, Vec::new);
+            self.numbered.resize_with(at + 1, Vec::new);
         }
-        if self.buffers[at].is_empty() {
+        if self.numbered[at].is_empty() {
             self.filled.push(id);
+            if self.numbered[at].capacity() == 0 {
+                self.numbered[at] = self.spare.pop().unwrap_or_default();
+            }
         }
-        &mut self.buffers[at]
+        &mut self.numbered[at]
     }
 
     /// Bytes in one buffer.
     pub(crate) fn len(&self, id: u32) -> usize {
-        self.buffers.get(id as usize).map_or(0, Vec::len)
+        self.numbered.get(id as usize).map_or(0, Vec::len)
     }
 
     /// Takes the bytes of one buffer out. An empty buffer keeps its memory.
     pub(crate) fn take(&mut self, id: u32) -> Vec<u8> {
         self.filled.retain(|&filled| filled != id);
-        let filled = self.buffers.get_mut(id as usize).filter(|buffer| !buffer.is_empty());
+        let filled = self.numbered.get_mut(id as usize).filter(|buffer| !buffer.is_empty());
         filled.map(core::mem::take).unwrap_or_default()
     }
 
@@ -281,7 +291,7 @@ impl Buffers {
     /// swap in an empty buffer, and so take the bytes without a copy.
     pub fn drain(&mut self, mut visit: impl FnMut(u32, &mut Vec<u8>)) {
         for &id in &self.filled {
-            let buffer = &mut self.buffers[id as usize];
+            let buffer = &mut self.numbered[id as usize];
             if !buffer.is_empty() {
                 visit(id, buffer);
             }
@@ -290,14 +300,29 @@ impl Buffers {
         self.filled.clear();
     }
 
+    /// Like [`Buffers::drain`], but no number keeps a buffer of more than `most` bytes. A few such
+    /// buffers serve all numbers.
+    pub fn drain_sharing(&mut self, most: usize, mut visit: impl FnMut(u32, &mut Vec<u8>)) {
+        let mut spare = core::mem::take(&mut self.spare);
+        self.drain(|id, buffer| {
+            visit(id, buffer);
+            if buffer.capacity() > most {
+                buffer.clear();
+                let fits = spare.len() < SPARE && buffer.capacity() <= SPARE_BYTES;
+                spare.extend(Some(core::mem::take(buffer)).filter(|_| fits));
+            }
+        });
+        self.spare = spare;
+    }
+
     /// The buffers that have bytes, in the order they were first written to.
     pub fn filled(&self) -> impl Iterator<Item = (u32, &[u8])> {
-        self.filled.iter().map(|&id| (id, self.buffers[id as usize].as_slice()))
+        self.filled.iter().map(|&id| (id, self.numbered[id as usize].as_slice()))
     }
 
     /// Forgets the bytes of one buffer.
     pub(crate) fn drop_buffer(&mut self, id: u32) {
-        if let Some(buffer) = self.buffers.get_mut(id as usize) {
+        if let Some(buffer) = self.numbered.get_mut(id as usize) {
             buffer.clear();
             self.filled.retain(|&filled| filled != id);
         }
@@ -315,9 +340,39 @@ pub struct DiskBatch {
     pub ops: Vec<DiskOp>,
     /// The bytes that the ranges in [`DiskOp::Write`] refer to.
     pub bytes: Vec<u8>,
+    /// The bytes of the writes whose ranges are empty, in order. There are none without
+    /// [`crate::config::Limits::shares_entries`].
+    pub shared: Vec<Arc<Vec<u8>>>,
 }
 
 impl DiskBatch {
+    /// The operations, each with the bytes that it writes.
+    pub fn steps(&self) -> impl Iterator<Item = (&DiskOp, &[u8])> {
+        let mut shared = self.shared.iter();
+        self.ops.iter().map(move |op| match op {
+            DiskOp::Write { bytes, .. } if bytes.is_empty() => {
+                (op, shared.next().map_or(&[][..], |it| it))
+            }
+            DiskOp::Write { bytes, .. } => {
+                (op, &self.bytes[bytes.start as usize..bytes.end as usize])
+            }
+            DiskOp::Sync { .. } | DiskOp::Report { .. } | DiskOp::Remove { .. } => (op, &[][..]),
+        })
+    }
+
+    /// The number of bytes that it writes.
+    pub fn written(&self) -> usize {
+        self.bytes.len() + self.shared.iter().map(|bytes| bytes.len()).sum::<usize>()
+    }
+
+    /// Adds a write without a copy. Returns its length.
+    pub(crate) fn write_shared(&mut self, file: FileId, offset: u64, bytes: Arc<Vec<u8>>) -> u64 {
+        let length = bytes.len() as u64;
+        self.write_taken(file, offset, 0..0);
+        self.shared.push(bytes);
+        length
+    }
+
     /// Adds a write.
     pub fn write(&mut self, file: FileId, offset: u64, bytes: &[u8]) {
         let start = self.bytes.len();
@@ -347,6 +402,7 @@ impl DiskBatch {
     pub fn clear(&mut self) {
         self.ops.clear();
         self.bytes.clear();
+        self.shared.clear();
     }
 }
 

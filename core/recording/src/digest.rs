@@ -30,9 +30,8 @@ impl Digest {
             let bytes = done.encode_passed().unwrap_or_default();
             handoffs = handoffs.number(engine.0.into()).bytes(&bytes);
         }
-        let disk = out.disk.ops.iter().fold(Hash::default(), |hash, op| match *op {
-            DiskOp::Write { file, offset, ref bytes } => {
-                let bytes = &out.disk.bytes[bytes.start as usize..bytes.end as usize];
+        let disk = out.disk.steps().fold(Hash::default(), |hash, (op, bytes)| match *op {
+            DiskOp::Write { file, offset, .. } => {
                 hash.number(1).file(file).number(offset).bytes(bytes)
             }
             DiskOp::Sync { file, token } => hash.number(2).file(file).number(token.0),

@@ -81,12 +81,12 @@ pub use merge::merge;
 pub(crate) use moments::{may_name_moment, shift_moments, shows_moment};
 pub(crate) use notes::{Note, Notes};
 pub(crate) use numbers::{decimal, parse_integer};
-pub(crate) use operation::is_transaction;
 pub use operation::{
     Applied, SEALED, apply, check, encode, encode_bounded, encode_close, encode_expire,
     encode_seal, is_import, items_for, verify, writes_users, written,
 };
 pub(crate) use operation::{encode_offset, offset_in};
+pub(crate) use operation::{first_key, is_transaction};
 pub use planted::{half_of, spoil};
 pub use ring::{RING_APPLY, named_node, needs_its_level, stored_ring};
 pub(crate) use run::read_with_skew;

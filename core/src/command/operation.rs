@@ -30,7 +30,7 @@ use crate::command::spec::access::RO;
 use crate::command::table;
 use crate::command::transaction::Transaction;
 use crate::config::planted;
-use crate::ids::{Epoch, KEYSPACES, Keyspace};
+use crate::ids::{Epoch, KEYSPACES, Key, Keyspace};
 use crate::placement::KeyspaceSet;
 use crate::resp::{Args, ArgsBuffer, Reply};
 use crate::store::{Offset, Store};
@@ -199,6 +199,13 @@ pub fn writes_users(op: &[u8]) -> bool {
 /// Whether an operation copies keys from another partition.
 pub fn is_import(op: &[u8]) -> bool {
     command_of(op).is_some_and(|command| command.spec.id == RING_IMPORT)
+}
+
+/// The first argument of a command, which is a key for nearly all of them.
+#[inline]
+pub(crate) fn first_key(op: &[u8]) -> Option<Key<'_>> {
+    let Command { keyspace, bytes, start, .. } = command_of(op)?;
+    Some(Key { keyspace, name: Reader::new(&bytes[start..]).short().ok()? })
 }
 
 /// Whether an operation is a transaction.

@@ -123,6 +123,13 @@ impl Counts {
     }
 }
 
+/// Nodes delete replicas because of some entries, so no loss of power may take those.
+fn sync_if_needed(wal: &mut Wal, partition: PartitionId, entry: &[u8]) {
+    if partition == PartitionId::RING || crate::entry::needs_sync(entry) {
+        wal.sync_last_entry();
+    }
+}
+
 impl Journal for Wal {
     fn entry(
         &mut self,
@@ -132,11 +139,21 @@ impl Journal for Wal {
         commit: crate::ids::Index,
         bytes: &[u8],
     ) -> u64 {
-        let record = self.entry_after(commit, partition, term, index, bytes);
-        // Nodes delete replicas because of these entries, so no loss of power may take them.
-        if partition == PartitionId::RING || crate::entry::needs_sync(bytes) {
-            self.sync_last_entry();
-        }
+        let record = self.entry_after(commit, (partition, term, index), bytes, None);
+        sync_if_needed(self, partition, bytes);
+        record
+    }
+
+    fn shared_entry(
+        &mut self,
+        partition: PartitionId,
+        term: Term,
+        index: crate::ids::Index,
+        commit: crate::ids::Index,
+        bytes: &Arc<Vec<u8>>,
+    ) -> u64 {
+        let record = self.entry_after(commit, (partition, term, index), &[], Some(bytes));
+        sync_if_needed(self, partition, bytes);
         record
     }
 

@@ -84,8 +84,8 @@ impl Turn<'_> {
         let limits = |it: Capacity| (it.memory, it.policy);
         let before = meter.capacity.replace(capacity);
         if before.is_some_and(|before| before.memory > capacity.memory) {
-            let beats = Span(3 * shared.config.timing.heartbeat_every.0);
-            meter.trims_until = shared.now.mono.plus(beats);
+            let heartbeats = Span(3 * shared.config.timing.heartbeat_every.0);
+            meter.trims_until = shared.now.mono.plus(heartbeats);
         }
         if before.map(limits) != Some(limits(capacity)) {
             // The commands of this turn meet the new limits.

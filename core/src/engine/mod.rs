@@ -11,6 +11,7 @@ mod loading;
 mod meter;
 mod partitions;
 mod peers;
+mod prefetch;
 mod recovery;
 mod ring;
 mod turn;
@@ -67,6 +68,8 @@ pub struct Engine {
     disk: disk::Disk,
     meter: meter::Meter,
     clients: clients::Clients,
+    /// Reused memory for [`Turn::prefetch`].
+    ahead: crate::resp::ArgsBuffer,
     clock_ahead: bool,
     /// Whether a turn was ever taken.
     started: bool,

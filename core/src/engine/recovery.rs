@@ -263,6 +263,7 @@ fn assemble(
         verifying: Verifying::default(),
         disk: Disk::default(),
         meter: Meter::default(),
+        ahead: crate::resp::ArgsBuffer::default(),
         clients: Clients::new(&config, settings, users, now.mono),
         clock_ahead: false,
         started: false,

@@ -209,8 +209,7 @@ impl Raft {
                 Some(_) => self.cut(index, context),
                 None => {}
             }
-            let record = context.journal.entry(self.partition, term, index, self.commit, bytes);
-            let appended = self.log.append(term, record, bytes);
+            let appended = self.append(term, bytes, context);
             debug_assert_eq!(appended, index, "entries are taken in order");
             self.note_config(index, bytes);
             self.foreign_at = context.now;

@@ -122,13 +122,25 @@ impl Raft {
         bytes: &[u8],
         context: &mut Context<'_, J>,
     ) -> Index {
-        assert_eq!(self.role, Role::Leader, "only a leader proposes");
-        let index = self.log.last().next();
-        let record = context.journal.entry(self.partition, self.term, index, self.commit, bytes);
-        self.log.append(self.term, record, bytes);
+        let index = self.append(self.term, bytes, context);
         if self.note_config(index, bytes) {
             self.update_followers(context);
         }
+        self.note_proposed(index, context)
+    }
+
+    /// The same for an entry that is no configuration. The log may take the memory of a long one.
+    pub(crate) fn propose_buffer<J: Journal>(
+        &mut self,
+        buffer: &mut Vec<u8>,
+        context: &mut Context<'_, J>,
+    ) -> Index {
+        let index = self.append_buffer(self.term, buffer, context);
+        self.note_proposed(index, context)
+    }
+
+    fn note_proposed<J>(&mut self, index: Index, context: &Context<'_, J>) -> Index {
+        assert_eq!(self.role, Role::Leader, "only a leader proposes");
         let leading = self.leading.as_mut().expect("a leader knows its followers");
         leading.opening = false;
         leading.created.push_back((index, context.now));

@@ -1,6 +1,8 @@
-//! The in-memory part of one partition's log: encoded entries in chunks that are reused.
+//! The in-memory part of one partition's log: encoded entries in chunks that are reused. A long
+//! entry has a buffer of its own, which it may share with the disk.
 
 use alloc::collections::VecDeque;
+use alloc::sync::Arc;
 use alloc::vec::Vec;
 
 use crate::ids::{Index, Term};
@@ -25,7 +27,7 @@ pub(crate) struct Log {
     dropped: u64,
 }
 
-#[derive(Clone, Copy, Debug)]
+#[derive(Clone, Debug)]
 struct Entry {
     term: Term,
     /// The record of the write-ahead log that holds it. An earlier entry at this index had another.
@@ -33,6 +35,8 @@ struct Entry {
     chunk: u64,
     start: u32,
     length: u32,
+    /// Its own buffer. Then it takes no bytes of its chunk.
+    shared: Option<Arc<Vec<u8>>>,
     /// Bytes of all entries up to and including this one.
     end: u64,
 }
@@ -99,7 +103,15 @@ impl Log {
         self.slot(index).map(|entry| (entry.term, self.bytes_of(entry)))
     }
 
-    fn bytes_of(&self, entry: &Entry) -> &[u8] {
+    /// The buffer of the entry at `index`, if it has one of its own.
+    pub(crate) fn shared(&self, index: Index) -> Option<&Arc<Vec<u8>>> {
+        self.slot(index)?.shared.as_ref()
+    }
+
+    fn bytes_of<'a>(&'a self, entry: &'a Entry) -> &'a [u8] {
+        if let Some(bytes) = &entry.shared {
+            return bytes;
+        }
         // The last chunk may be empty, after a truncation.
         let chunk = &self.chunks[(entry.chunk - self.first_chunk) as usize];
         let start = entry.start as usize;
@@ -121,8 +133,25 @@ impl Log {
         chunk.extend_from_slice(bytes);
         let end = self.entries.back().map_or(self.dropped, |entry| entry.end) + bytes.len() as u64;
         let length = bytes.len() as u32;
-        self.entries.push_back(Entry { term, record, chunk: number, start, length, end });
+        self.entries.push_back(Entry {
+            term,
+            record,
+            chunk: number,
+            start,
+            length,
+            shared: None,
+            end,
+        });
         self.last()
+    }
+
+    /// Appends an entry that keeps its buffer.
+    pub(crate) fn append_shared(&mut self, term: Term, record: u64, bytes: Arc<Vec<u8>>) -> Index {
+        let index = self.append(term, record, &[]);
+        let entry = self.entries.back_mut().expect("it was just added");
+        entry.end += bytes.len() as u64;
+        (entry.length, entry.shared) = (bytes.len() as u32, Some(bytes));
+        index
     }
 
     /// Drops every entry after `index`.

@@ -5,6 +5,7 @@
 //! Writes go to a [`Journal`]. [`Raft::entries_durable`] and [`Raft::hard_state_durable`] report
 //! that they are on disk. Only then do the votes and acknowledgements leave that rest on them.
 
+mod append;
 mod bootstrap;
 mod election;
 mod follow;
@@ -20,6 +21,7 @@ mod tests;
 mod unclean;
 
 use alloc::boxed::Box;
+use alloc::sync::Arc;
 use alloc::vec::Vec;
 
 use crate::config::{EngineConfig, planted};
@@ -59,6 +61,17 @@ pub(crate) trait Journal {
         commit: Index,
         bytes: &[u8],
     ) -> u64;
+    /// The same for bytes that it may keep instead of a copy.
+    fn shared_entry(
+        &mut self,
+        partition: PartitionId,
+        term: Term,
+        index: Index,
+        commit: Index,
+        bytes: &Arc<Vec<u8>>,
+    ) -> u64 {
+        self.entry(partition, term, index, commit, bytes)
+    }
     /// Writes `currentTerm` and `votedFor`.
     fn hard_state(&mut self, partition: PartitionId, term: Term, vote: Option<NodeId>);
     /// Writes that the replica has been repaired after damage.

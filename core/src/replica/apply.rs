@@ -6,7 +6,7 @@ use core::cell::Cell;
 
 use crate::bytes::{BufferPool, Reader};
 use crate::command::{self, Applied, LongCommand};
-use crate::config::{EngineConfig, planted};
+use crate::config::{Bug, EngineConfig, planted};
 use crate::context::{Context, Origin};
 use crate::entry::{self, Entry, Forwarded, Kind, Operation};
 use crate::ids::{Index, Term};
@@ -16,6 +16,7 @@ use crate::replica::forwarding::{Outbox, Verdict};
 use crate::replica::reads::Position;
 use crate::replica::{Replica, Waiter, verify_batch};
 use crate::resp::{ArgsBuffer, Proto, Reply};
+use crate::store::{Prefetch, Store, TOGETHER};
 use crate::time::{Stamp, WallTime};
 
 /// A place in an entry: the number of an operation, and where it begins.
@@ -35,6 +36,8 @@ pub(super) struct Applying {
     parts: Vec<u8>,
     /// The entry before the one that is applied now, or before its first part, and its stamp.
     before: (Index, Stamp),
+    /// The usual bytes of the latest operations.
+    operation_bytes: usize,
     /// Reused memory for the places of a command's arguments.
     pub(super) arguments: ArgsBuffer,
 }
@@ -43,6 +46,12 @@ impl Applying {
     /// A write has run outside of turns. Its batch goes on at `next`.
     pub(super) fn resume(&mut self, batch: Vec<u8>, next: Place) {
         (self.parts, self.place) = (batch, Some(next));
+    }
+
+    /// The operations of a batch are applied up to a place.
+    fn note_sizes(&mut self, Place { number, start }: Place) {
+        let mean = start.checked_div(number as usize).unwrap_or(self.operation_bytes);
+        self.operation_bytes = (15 * self.operation_bytes + mean) / 16;
     }
 
     /// Forgets the parts of a batch that a snapshot has replaced.
@@ -69,7 +78,8 @@ impl Replica {
                 if self.applying.parts.is_empty() {
                     self.applying.before = (self.applied, self.applied_stamp);
                 }
-                if matches!(kind, Kind::Batch | Kind::Part | Kind::Rest) {
+                let is_copied = kind == Kind::Batch && self.raft.log.shared(index).is_none();
+                if is_copied || matches!(kind, Kind::Part | Kind::Rest) {
                     add_operations(&mut self.applying.parts, kind, body, context.pool);
                 }
                 if matches!(kind, Kind::Part | Kind::Rest) {
@@ -88,8 +98,15 @@ impl Replica {
             let whole = kind == Kind::Rest
                 && (place.is_some() || verify_batch(&self.applying.parts).is_ok());
             if kind == Kind::Batch || whole {
+                let shared = self.raft.log.shared(index).filter(|_| !whole).cloned();
                 let at = (index, term, stamp);
-                self.apply_batch(at, place.unwrap_or_default(), outbox, context);
+                self.apply_batch(
+                    at,
+                    shared.as_deref().map(|it| &it[entry::HEADER..]),
+                    place.unwrap_or_default(),
+                    outbox,
+                    context,
+                );
                 if self.is_within_entry() {
                     return;
                 }
@@ -120,6 +137,11 @@ impl Replica {
         if whole { (self.applied, self.applied_stamp) } else { self.applying.before }
     }
 
+    /// The usual bytes of the latest operations.
+    pub(crate) fn operation_bytes(&self) -> usize {
+        self.applying.operation_bytes
+    }
+
     /// Whether committed entries wait for the next turn.
     pub(crate) fn is_behind(&self) -> bool {
         self.applied < self.raft.commit()
@@ -133,15 +155,16 @@ impl Replica {
     }
 
     /// Applies the operations of an entry from `place` on, up to one that takes too long for the
-    /// rest of this turn.
+    /// rest of this turn. They are in [`Applying::parts`], unless the entry is `shared`.
     fn apply_batch(
         &mut self,
         (index, term, stamp): (Index, Term, Stamp),
+        shared: Option<&[u8]>,
         mut place: Place,
         outbox: &mut Outbox,
         context: &mut Context<'_>,
     ) {
-        let mut body = core::mem::take(&mut self.applying.parts);
+        let mut parts = core::mem::take(&mut self.applying.parts);
         let (bug, steps) = (context.config.bug, context.config.limits.write_steps);
         let now = planted!(stamp.wall(), bug, ExpireByOwnClock => context.now.wall);
         // Only the leader counts the keys that go.
@@ -150,12 +173,13 @@ impl Replica {
         let weight = if self.store.snapshot_in_progress() { 2 } else { 1 };
         let mut answer = core::mem::take(context.scratch);
         while !self.long_commands.has_write() {
+            let body = shared.unwrap_or(&parts);
             let position = Position { index, place: place.number };
+            prefetch(place.number, &body[place.start..], &self.store);
             self.look_up_beside(&mut answer, position, context);
             if planted!(TransactionSeenHalfDone, bug) {
                 self.show_half(position, &body[place.start..], now, context);
             }
-            let Self { answers, waiters, .. } = self;
             let mut reader = Reader::new(&body[place.start..]);
             let operation = entry::take_operation(&mut reader).expect(READABLE);
             let Some(Operation { forwarded, bytes }) = operation else { break };
@@ -163,18 +187,15 @@ impl Replica {
             let next = Place { number: place.number + 1, start: body.len() - reader.len() };
             let mine =
                 |waiter: &mut Waiter| waiter.index == index && (waiter.term == term || by_index);
-            let known = waiters.pop_front_if(mine);
+            let known = self.waiters.pop_front_if(mine);
             let waiter = known.unwrap_or(Waiter { index, term, ..NOBODY });
-            if let Some(forwarded) = forwarded {
-                let verdict = answers.judge(forwarded.node, forwarded.sequence);
-                let forgets = planted!(RetryNotDeduplicated, bug)
-                    || planted!(TransactionRepeated, bug) && command::is_transaction(bytes);
-                let repeats = forgets && verdict == Verdict::Repeated;
-                if verdict != Verdict::Fresh && !repeats {
-                    self.answer_unapplied(verdict, waiter, forwarded, outbox, context);
-                    place = next;
-                    continue;
-                }
+            if let Some(forwarded) = forwarded
+                && let verdict = self.answers.judge(forwarded.node, forwarded.sequence)
+                && !is_applied(verdict, bytes, bug)
+            {
+                self.answer_unapplied(verdict, waiter, forwarded, outbox, context);
+                place = next;
+                continue;
             }
             let mut reply = reply_for(&waiter, forwarded, &mut answer, context.config);
             let applying = command::Applying { now, version, steps, visited: context.visited, bug };
@@ -194,15 +215,16 @@ impl Replica {
                 }
                 Applied::Long => {
                     let (operation, proto) = (next.start - bytes.len()..next.start, reply.proto());
-                    let (batch, store) = (core::mem::take(&mut body), &self.store);
-                    let command = LongCommand::write(batch, operation, proto, applying, store);
+                    let batch = shared.map_or_else(|| core::mem::take(&mut parts), <[u8]>::to_vec);
+                    let command =
+                        LongCommand::write(batch, operation, proto, applying, &self.store);
                     self.write_apart(command, waiter, forwarded, next, context);
                 }
             }
             place = next;
         }
-        *context.scratch = answer;
-        self.applying.parts = body;
+        (*context.scratch, self.applying.parts) = (answer, parts);
+        self.applying.note_sizes(place);
     }
 
     /// Applies one operation. `proposed`: this replica has put it into the log.
@@ -377,6 +399,26 @@ fn add_operations(parts: &mut Vec<u8>, kind: Kind, body: &[u8], pool: &mut Buffe
         pool.offer(&mut smaller);
     }
     parts.extend_from_slice(body);
+}
+
+/// Whether a forwarded operation is applied: only the first time.
+#[inline]
+fn is_applied(verdict: Verdict, operation: &[u8], bug: Bug) -> bool {
+    let forgets = planted!(RetryNotDeduplicated, bug)
+        || planted!(TransactionRepeated, bug) && command::is_transaction(operation);
+    verdict == Verdict::Fresh || forgets && verdict == Verdict::Repeated
+}
+
+/// At every few operations of a batch, begins to load the keys of the next ones.
+#[inline]
+pub(super) fn prefetch(number: u32, operations: &[u8], store: &Store) {
+    if (number as usize).is_multiple_of(TOGETHER) {
+        let mut reader = Reader::new(operations);
+        Prefetch::records(|| {
+            let operation = entry::take_operation(&mut reader).ok()??;
+            store.prefetch(command::first_key(operation.bytes)?)
+        });
+    }
 }
 
 /// Stands for a write that nobody here waits for.

@@ -22,6 +22,9 @@ use crate::time::Stamp;
 /// Operations in one entry, at most. A version has 16 bits for their place.
 const MOST: usize = 60_000;
 
+/// The most bytes that a usual operation has beside its arguments.
+const BESIDE_ARGUMENTS: usize = 48;
+
 /// Memory for entries that is kept from turn to turn.
 const KEPT: usize = 1 << 20;
 
@@ -89,10 +92,13 @@ impl Replica {
         assert!(self.raft.leads(), "only a leader takes writes");
         assert!(!self.batch.is_cut(), "no write joins a batch that is being proposed");
         debug_assert!(!self.is_held(), "no write passes the hold of a backup");
-        if self.batch.waiters.len() >= MOST || self.batch.awaited {
+        let Request { spec, keyspace, args, .. } = request;
+        if self.batch.waiters.len() >= MOST
+            || self.batch.awaited
+            || self.fills_entry(args, context.config)
+        {
             self.propose_whole(context);
         }
-        let Request { spec, keyspace, args, .. } = request;
         // The node that forwarded a write has checked it.
         if request.forwarded.is_none()
             && let Err(refusal) = command::check(spec, args)
@@ -125,6 +131,16 @@ impl Replica {
             && self.is_surely_unsealed(context.config.bug)
             && !command::meets_closed(spec, *keyspace, args, &self.store);
         self.batch.waiters.push((request.origin, request.proto, local));
+    }
+
+    /// Whether the batch becomes an entry now, because a write would make it too long for one.
+    /// Parts cost several copies.
+    #[inline]
+    fn fills_entry(&self, args: &Args<'_>, config: &EngineConfig) -> bool {
+        let (bytes, most) = (self.batch.bytes(), config.limits.entry_bytes);
+        (most / 2..=most).contains(&bytes)
+            && bytes + args.encoded_len() + BESIDE_ARGUMENTS > most
+            && self.may_propose_part(config)
     }
 
     /// Remembers that the next entry may change the keys of a write.
@@ -407,7 +423,7 @@ impl Replica {
         if self.batch.synced {
             entry::demand_sync(&mut self.batch.entry);
         }
-        let index = self.raft.propose(&self.batch.entry, &mut context.raft());
+        let index = self.raft.propose_buffer(&mut self.batch.entry, &mut context.raft());
         let term = self.raft.term();
         for (origin, proto, local) in self.batch.waiters.drain(..) {
             let mut origin = origin;

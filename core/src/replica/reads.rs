@@ -47,8 +47,8 @@ pub(crate) struct WaitingRead {
     pub(super) args: Vec<u8>,
     /// The position at which it reads the store. It never falls from one waiting read to the next.
     position: Position,
-    /// The clock of the log when it arrived. Writes that its client has sent since are no earlier, so
-    /// the read never has to wait for the time to pass them.
+    /// The clock of the log when it arrived. Writes that its client has sent since are no earlier,
+    /// so the read never has to wait for the time to pass them.
     arrived: WallTime,
     state: State,
     /// The round to confirm before it is answered; 0 if the lease held, or once it is confirmed.
@@ -362,8 +362,7 @@ impl Replica {
             return Found::Overdue;
         }
         let chance = if spec.is_random { context.chance.bits() } else { 0 };
-        let found = Cell::new(command::Found::default());
-        let log = self.applied_at();
+        let (found, log) = (Cell::new(command::Found::default()), self.applied_at());
         let reading = Reading {
             log,
             // Without deadlines, the time matters only for idle times in streams, and for scripts.

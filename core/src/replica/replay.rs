@@ -11,6 +11,7 @@ use crate::config::EngineConfig;
 use crate::entry::{self, Entry, Kind, Operation};
 use crate::ids::Index;
 use crate::raft::Log;
+use crate::replica::apply::prefetch;
 use crate::replica::changes::version_of;
 use crate::replica::forwarding::Verdict;
 use crate::replica::state::Snapshot;
@@ -56,9 +57,11 @@ fn apply_batch(
 ) {
     let Snapshot { store, answers, stamp, .. } = state;
     let (mut reader, mut buffer) = (Reader::new(batch), ArgsBuffer::default());
-    let operations = core::iter::from_fn(|| entry::take_operation(&mut reader).expect(READABLE));
     let mut answer = Vec::new();
-    for (place, Operation { forwarded, bytes }) in (0..).zip(operations) {
+    for place in 0..u32::MAX {
+        prefetch(place, &batch[batch.len() - reader.len()..], store);
+        let operation = entry::take_operation(&mut reader).expect(READABLE);
+        let Some(Operation { forwarded, bytes }) = operation else { break };
         if forwarded.is_some_and(|it| answers.judge(it.node, it.sequence) != Verdict::Fresh) {
             continue;
         }

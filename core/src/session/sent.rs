@@ -14,7 +14,7 @@ use crate::resp::{Args, ArgsBuffer, Parsed, Proto, Reply, parse};
 use crate::session::{Client, Sessions};
 
 /// Commands that are larger on average are shortened at once, instead of copied.
-const COPIED_BYTES: usize = 16 << 10;
+const COPIED_BYTES: usize = 2 << 10;
 /// A larger batch is freed soon after its answers. A smaller one stays until the next comes.
 const IDLE_BYTES: usize = 1 << 10;
 

@@ -14,14 +14,18 @@
 //! | 4 | length of the key |
 //! | 4 | length of the value; all ones if it is not kept |
 //!
-//! and then the key and the value. Numbers are little-endian. Records stay in memory.
+//! and then the key and the value. Numbers are little-endian. Records stay in memory. A value that
+//! is one block of the store is shared with it: its length field has the top bit, and its number
+//! among the blocks of the chunk.
 
 use alloc::collections::VecDeque;
+use alloc::sync::Arc;
 use alloc::vec::Vec;
 
 use crate::bytes::{Malformed, Reader};
 use crate::ids::{Key, Keyspace};
 use crate::placement::KeyspaceSet;
+use crate::store::text::Block;
 use crate::store::{Content, KeySet, Kind, Text, Version};
 use crate::time::WallTime;
 
@@ -33,6 +37,8 @@ const VALUE_PART: usize = 4;
 const VALUE_MOST: usize = 256 << 10;
 /// The length field of a value that is not kept.
 const NO_VALUE: u32 = u32::MAX;
+/// Marks the length field of a shared value.
+const SHARED: u32 = 1 << 31;
 /// The deadline field of a key without expiry.
 const NEVER: u64 = u64::MAX;
 const HEADER: usize = 26;
@@ -101,6 +107,10 @@ pub struct Changes {
 #[derive(Debug)]
 struct Chunk {
     records: Vec<u8>,
+    blocks: Vec<Arc<Block>>,
+    /// The bytes that it may hold, and those of its blocks.
+    room: usize,
+    shared: usize,
     /// The version of the last record.
     last: Version,
     /// Places between records, each with the version of the record before it.
@@ -111,7 +121,8 @@ impl Chunk {
     /// Its records, without some of those up to a version.
     fn records_after(&self, after: Version) -> Records<'_> {
         let passed = &self.marks[..self.marks.partition_point(|(version, _)| *version <= after)];
-        Records(Reader::new(&self.records[passed.last().map_or(0, |(_, place)| *place)..]))
+        let place = passed.last().map_or(0, |(_, place)| *place);
+        Records(Reader::new(&self.records[place..]), &self.blocks)
     }
 }
 
@@ -154,7 +165,7 @@ impl Changes {
 
     /// Bytes of memory.
     pub fn memory(&self) -> usize {
-        self.chunks.iter().map(|chunk| chunk.records.capacity()).sum()
+        self.chunks.iter().map(|chunk| chunk.room).sum()
     }
 
     /// The changes later than `after`, oldest first; `None` if some of them are forgotten.
@@ -169,7 +180,7 @@ impl Changes {
 
     /// Marks the present end, so that [`Self::since`] finds it without reading its whole chunk.
     pub(super) fn mark(&mut self) {
-        if let Some(Chunk { records, last, marks }) = self.chunks.back_mut()
+        if let Some(Chunk { records, last, marks, .. }) = self.chunks.back_mut()
             && records.len() >= marks.last().map_or(0, |(_, place)| *place) + MARK_EVERY
         {
             marks.push((*last, records.len()));
@@ -217,32 +228,67 @@ impl Changes {
         self.put(Change { version, kind, key, value: None, expires_at }, Some(value));
     }
 
+    /// Adds a string that consists of one block.
+    pub(super) fn note_block(
+        &mut self,
+        key: Key<'_>,
+        block: &Arc<Block>,
+        expires_at: Option<WallTime>,
+        version: Version,
+    ) {
+        let change = Change { version, kind: ChangeKind::Set, key, value: None, expires_at };
+        let length = block.stored().1.len();
+        if !self.keeps(length) {
+            return self.note(change);
+        }
+        let Some(chunk) = self.chunk_for(&change, length) else { return };
+        chunk.records.extend_from_slice(&header(&change, SHARED | chunk.blocks.len() as u32));
+        chunk.records.extend_from_slice(key.name);
+        chunk.blocks.push(Arc::clone(block));
+        chunk.shared += length;
+    }
+
     #[inline(always)]
     fn put(&mut self, change: Change<'_>, value: Option<Text<'_>>) {
-        debug_assert!(change.version >= self.last, "changes come in the order of the log");
-        if self.dirty.is_some() {
-            self.note_dirty(change.key);
-        }
-        let room = self.most / CHUNKS;
-        let value = value.filter(|value| value.len() <= (room / VALUE_PART).min(VALUE_MOST));
-        let size = HEADER + change.key.name.len() + value.map_or(0, Text::len);
-        if size > room {
-            return self.forget_all(change.version);
-        }
-        self.last = change.version;
-        let room = self.limit / CHUNKS;
-        if self.chunks.back().is_none_or(|chunk| chunk.records.len() + size > room) {
-            self.begin_chunk(room.max(size));
-        }
-        let chunk = self.chunks.back_mut().expect("a chunk was just added");
-        chunk.last = change.version;
-        chunk.records.extend_from_slice(&header(&change, value.map(Text::len)));
+        let value = value.filter(|value| self.keeps(value.len()));
+        let Some(chunk) = self.chunk_for(&change, value.map_or(0, Text::len)) else { return };
+        chunk
+            .records
+            .extend_from_slice(&header(&change, value.map_or(NO_VALUE, |it| it.len() as u32)));
         chunk.records.extend_from_slice(change.key.name);
         match value {
             None => {}
             Some(Text::Whole(bytes)) => chunk.records.extend_from_slice(bytes),
             Some(text) => text.pieces().for_each(|piece| chunk.records.extend_from_slice(piece)),
         }
+    }
+
+    /// Whether a value of this length is kept.
+    #[inline(always)]
+    fn keeps(&self, length: usize) -> bool {
+        length <= (self.most / CHUNKS / VALUE_PART).min(VALUE_MOST)
+    }
+
+    /// The chunk for the next change, whose value has this length. `None` if it fits into none.
+    #[inline(always)]
+    fn chunk_for(&mut self, change: &Change<'_>, length: usize) -> Option<&mut Chunk> {
+        debug_assert!(change.version >= self.last, "changes come in the order of the log");
+        if self.dirty.is_some() {
+            self.note_dirty(change.key);
+        }
+        let size = HEADER + change.key.name.len() + length;
+        if size > self.most / CHUNKS {
+            self.forget_all(change.version);
+            return None;
+        }
+        self.last = change.version;
+        let room = self.limit / CHUNKS;
+        if self.chunks.back().is_none_or(|it| it.records.len() + it.shared + size > room) {
+            self.begin_chunk(room.max(size));
+        }
+        let chunk = self.chunks.back_mut()?;
+        chunk.last = change.version;
+        Some(chunk)
     }
 
     #[cold]
@@ -261,12 +307,16 @@ impl Changes {
     }
 
     fn begin_chunk(&mut self, room: usize) {
+        if let Some(full) = self.chunks.back_mut().filter(|it| it.shared > it.room / CHUNKS) {
+            full.records.shrink_to_fit();
+        }
         let mut records = self.shrink_to(self.limit.saturating_sub(room));
         records.clear();
         records.shrink_to(room);
         // Full size at once: growing step by step would allocate and copy repeatedly.
         records.reserve_exact(room);
-        self.chunks.push_back(Chunk { records, last: self.last, marks: Vec::new() });
+        let (blocks, shared, marks) = Default::default();
+        self.chunks.push_back(Chunk { records, blocks, room, shared, last: self.last, marks });
     }
 
     /// Drops the oldest chunks until the others fit. Returns the buffer of the last one dropped.
@@ -282,7 +332,7 @@ impl Changes {
 }
 
 /// The fields before the key and the value.
-fn header(change: &Change<'_>, value: Option<usize>) -> [u8; HEADER] {
+fn header(change: &Change<'_>, length: u32) -> [u8; HEADER] {
     let mut header = [0; HEADER];
     header[..8].copy_from_slice(&change.version.0.to_le_bytes());
     header[8] = change.kind as u8;
@@ -290,23 +340,22 @@ fn header(change: &Change<'_>, value: Option<usize>) -> [u8; HEADER] {
     let deadline = change.expires_at.map_or(NEVER, |at| at.0);
     header[10..18].copy_from_slice(&deadline.to_le_bytes());
     header[18..22].copy_from_slice(&(change.key.name.len() as u32).to_le_bytes());
-    let length = value.map_or(NO_VALUE, |length| length as u32);
     header[22..].copy_from_slice(&length.to_le_bytes());
     header
 }
 
 /// Reads the records of a chunk.
-struct Records<'a>(Reader<'a>);
+struct Records<'a>(Reader<'a>, &'a [Arc<Block>]);
 
 impl<'a> Iterator for Records<'a> {
     type Item = Change<'a>;
 
     fn next(&mut self) -> Option<Change<'a>> {
-        (!self.0.is_empty()).then(|| take(&mut self.0).expect("records are well formed"))
+        (!self.0.is_empty()).then(|| take(&mut self.0, self.1).expect("records are well formed"))
     }
 }
 
-fn take<'a>(reader: &mut Reader<'a>) -> Result<Change<'a>, Malformed> {
+fn take<'a>(reader: &mut Reader<'a>, blocks: &'a [Arc<Block>]) -> Result<Change<'a>, Malformed> {
     let version = Version(reader.u64()?);
     let kind = *KINDS.get(usize::from(reader.u8()?)).ok_or(Malformed)?;
     let keyspace = Keyspace(reader.u8()?);
@@ -315,6 +364,7 @@ fn take<'a>(reader: &mut Reader<'a>) -> Result<Change<'a>, Malformed> {
     let key = Key { keyspace, name: reader.take(key_len as usize)? };
     let value = match value_len {
         NO_VALUE => None,
+        SHARED.. => Some(blocks[(value_len - SHARED) as usize].stored().1),
         len => Some(reader.take(len as usize)?),
     };
     let expires_at = (deadline != NEVER).then_some(WallTime(deadline));

@@ -2,7 +2,9 @@
 
 use crate::store::collection::{Collection, Items};
 use crate::store::deadline::Deadline;
+use crate::store::text::Block;
 use crate::store::text::{Blocks, Text};
+use alloc::sync::Arc;
 
 /// The type of a value.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -121,6 +123,11 @@ impl Default for Body {
 }
 
 impl Body {
+    /// The block of a string that has exactly one.
+    pub(super) fn only_block(&self) -> Option<&Arc<Block>> {
+        if let Self::Text(blocks) = self { blocks.only_block() } else { None }
+    }
+
     /// Bytes of memory beyond the struct itself. Shared blocks and pages count in full.
     pub(super) fn memory(&self) -> usize {
         match self {

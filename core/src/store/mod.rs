@@ -21,6 +21,7 @@ mod order;
 mod part;
 mod patch;
 mod pieces;
+mod prefetch;
 mod record;
 mod scan;
 mod segment;
@@ -44,12 +45,15 @@ use alloc::vec::Vec;
 pub use changes::{Change, ChangeKind, Changes};
 pub use closed::CLOSED;
 pub use collection::{Collection, Edit, Field, Items, Layout, Score, score_of};
+use content::Body;
 pub use content::{Content, Kind, WrongType};
 pub use events::{EVENTS, EVENTS_SETTING, EventClass, EventClasses, KeyEvent};
 pub(crate) use eviction::Candidate;
 pub(crate) use offset::Offset;
 pub(crate) use order::Due;
 pub(crate) use patch::{Baseline, Patch};
+pub(crate) use prefetch::{Prefetch, TOGETHER};
+use record::INLINE_MOST;
 pub(crate) use shadow::ChunkEnd;
 pub use stream::{
     Consumer, ConsumerGroup, Pending, Stream, StreamEdit, StreamEntry, StreamHead, StreamId, Word,
@@ -228,7 +232,25 @@ impl Store {
     ) {
         let deadline = Deadline::new(expires_at);
         self.table_mut(key.keyspace).set(Entry { key: key.name, content, deadline, version });
+        if matches!(content, Content::Text(text) if key.name.len() + text.len() > INLINE_MOST) {
+            return self.note_long_string(key, content, deadline.time(), version);
+        }
         self.changes.note_content(key, content, deadline.time(), version);
+    }
+
+    /// The history of changes shares a string of one block with its key.
+    fn note_long_string(
+        &mut self,
+        key: Key<'_>,
+        content: Content<'_>,
+        expires_at: Option<WallTime>,
+        version: Version,
+    ) {
+        let body = self.tables[usize::from(key.keyspace.0)].large_body(key.name);
+        match body.and_then(Body::only_block) {
+            Some(block) => self.changes.note_block(key, block, expires_at, version),
+            None => self.changes.note_content(key, content, expires_at, version),
+        }
     }
 
     /// Overwrites part of a value, as SETRANGE does: pads with zeros up to `at` if the value is

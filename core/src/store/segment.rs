@@ -2,6 +2,8 @@
 
 use alloc::vec::Vec;
 
+use prefetch_index::prefetch_index;
+
 use crate::store::collection::{Collection, Edit, Layout};
 use crate::store::content::{Body, Content};
 use crate::store::deadline::Deadline;
@@ -103,6 +105,16 @@ impl Segment {
             #[inline(always)]
             |offset| self.key_at(offset) == key,
         )
+    }
+
+    /// Begins to load the first cache lines of the record that has this hash.
+    #[inline]
+    pub(super) fn prefetch_record(&self, hash: u64) {
+        if let Some(Slot { offset, .. }) = self.slots.find(hash, |_| true) {
+            for at in [0, 64, 112] {
+                prefetch_index(&self.arena, offset + at);
+            }
+        }
     }
 
     pub(super) fn slots(&self) -> &Slots {
@@ -346,6 +358,12 @@ impl Segment {
         } else if self.wasted * 2 > self.arena.len() && self.wasted > KEPT_WHEN_EMPTY {
             self.compact(0);
         }
+    }
+
+    /// Makes room for `len` entries in all, whose records have about this many bytes.
+    pub(super) fn expect(&mut self, len: usize, bytes: usize) {
+        self.slots.reserve(len);
+        self.arena.reserve_exact(arena_size(bytes).saturating_sub(self.arena.len()));
     }
 
     /// Hands over all large values.

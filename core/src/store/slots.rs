@@ -10,6 +10,8 @@
 use alloc::vec;
 use alloc::vec::Vec;
 
+use prefetch_index::prefetch_index;
+
 /// Bits of a cell that hold the offset of the record.
 const OFFSET_BITS: u32 = 24;
 const OFFSET_MASK: u64 = (1 << OFFSET_BITS) - 1;
@@ -69,6 +71,13 @@ impl Slots {
         Self { cells: vec![0; buckets], buckets, len: 0, depth }
     }
 
+    /// Makes room for `len` entries in all.
+    pub(super) fn reserve(&mut self, len: usize) {
+        if len * 8 > self.buckets * 7 {
+            self.rebuild(buckets_for(len));
+        }
+    }
+
     pub(super) fn len(&self) -> usize {
         self.len
     }
@@ -91,6 +100,12 @@ impl Slots {
         None
     }
 
+    /// Begins to load the first cell that [`Slots::find`] reads.
+    #[inline]
+    pub(super) fn prefetch(&self, hash: u64) {
+        prefetch_index(&self.cells, self.home(prefix(hash)));
+    }
+
     /// The first cell from the home of a prefix on that has no smaller one.
     #[inline(always)]
     fn place_of(&self, wanted: u64) -> usize {
@@ -111,9 +126,7 @@ impl Slots {
     /// Adds an entry, which must not exist yet.
     pub(super) fn insert(&mut self, hash: u64, offset: usize) {
         assert!(offset < OFFSET_LIMIT, "the offset does not fit into a cell");
-        if (self.len + 1) * 8 > self.buckets * 7 {
-            self.rebuild(buckets_for(self.len + 1));
-        }
+        self.reserve(self.len + 1);
         let mut carried = prefix(hash) | (offset as u64 + 1);
         let mut index = self.place_of(prefix(hash));
         while self.cells.get(index).is_some_and(|&cell| cell != 0 && prefix(cell) <= prefix(hash)) {
@@ -234,11 +247,19 @@ impl Slots {
 
     fn rebuild(&mut self, buckets: usize) {
         let mut rebuilt = Self { cells: vec![0; buckets], buckets, len: 0, depth: self.depth };
-        let mut last = None;
-        for slot in self.iter() {
-            rebuilt.push(slot.hash, slot.offset, &mut last);
+        let mut next = 0;
+        // An empty cell is copied to the next free one, which saves a branch that cannot be
+        // predicted.
+        for &cell in &self.cells {
+            let index = rebuilt.home(prefix(cell)).max(next);
+            match rebuilt.cells.get_mut(index) {
+                Some(place) => *place = cell,
+                None if cell != 0 => rebuilt.extend(cell),
+                None => {}
+            }
+            next = index + usize::from(cell != 0);
         }
-        *self = rebuilt;
+        *self = Self { len: self.len, ..rebuilt };
     }
 }
 

@@ -156,12 +156,7 @@ impl Store {
     }
 
     fn load(&mut self, keyspace: Keyspace, entry: Entry<'_>) -> Result<(), Malformed> {
-        let table = self.table_mut(keyspace);
-        if table.get(entry.key).is_some() {
-            return Err(Malformed);
-        }
-        table.insert(table.hasher.hash_key(entry.key), entry);
-        Ok(())
+        self.table_mut(keyspace).load(entry).then_some(()).ok_or(Malformed)
     }
 }
 

@@ -478,12 +478,43 @@ impl Table {
             if has_room || !self.directory.may_split(at) {
                 return at;
             }
-            let before = self.directory.segments[at].memory();
-            self.directory.split(at);
-            let right = self.directory.segments.last().expect("the split has added it").memory();
-            self.segment_bytes.replace(before, self.directory.segments[at].memory());
-            self.segment_bytes.replace(Footprint::default(), right);
+            self.split(at);
         }
+    }
+
+    fn split(&mut self, at: usize) {
+        let before = self.directory.segments[at].memory();
+        self.directory.split(at);
+        let right = self.directory.segments.last().expect("the split has added it").memory();
+        self.segment_bytes.replace(before, self.directory.segments[at].memory());
+        self.segment_bytes.replace(Footprint::default(), right);
+    }
+
+    /// Adds an entry of a snapshot. Returns false if its key exists.
+    pub(super) fn load(&mut self, entry: Entry<'_>) -> bool {
+        let Err(hash) = self.find(entry.key) else { return false };
+        self.expect_like_previous(hash);
+        self.insert(hash, entry);
+        true
+    }
+
+    /// A snapshot has most entries in the order of their hashes, which are spread evenly. So an
+    /// empty segment will become as deep and as large as the one before it, and need not grow step
+    /// by step.
+    fn expect_like_previous(&mut self, hash: u64) -> Option<()> {
+        let mut at = self.directory.position(hash)?;
+        let empty = Some(&self.directory.segments[at]).filter(|it| it.len() == 0)?;
+        let previous = self.directory.segment(empty.first.checked_sub(1)?)?;
+        let (depth, len, bytes) = (previous.depth, previous.len(), previous.live_bytes());
+        while self.directory.segments[at].depth < depth && self.directory.may_split(at) {
+            self.split(at);
+            at = self.directory.position(hash)?;
+        }
+        let segment = &mut self.directory.segments[at];
+        let before = segment.memory();
+        segment.expect(len, bytes);
+        self.segment_bytes.replace(before, segment.memory());
+        Some(())
     }
 
     /// Ends the snapshots of some owners.

@@ -477,7 +477,14 @@ fn memory_overhead_of_an_entry_is_at_most_36_bytes() {
         let name = alloc::format!("key:{number:012}");
         store.set(key(Keyspace(0), name.as_bytes()), &[b'v'; 64], None, Version(number));
     }
-    let overhead = store.memory() as u64 / count - 80;
+    store.begin_snapshot(Version(count));
+    let mut copy = Store::new(SECRET);
+    for chunk in snapshot(&mut store, 64 << 10) {
+        copy.load_chunk(&chunk).expect("the chunks are well formed");
+    }
+    assert_eq!(copy.digest(), store.digest());
+    // The copy has sized its segments in advance.
+    let overhead = store.memory().max(copy.memory()) as u64 / count - 80;
     assert!(overhead <= 36, "{overhead} bytes besides key and value");
     let memory = store.memory();
     for number in 0..count {

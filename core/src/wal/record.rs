@@ -194,13 +194,7 @@ pub(super) fn put(
 ) -> u32 {
     assert!(position.offset.is_multiple_of(ALIGN as u64), "records are aligned");
     let start = buffer.len();
-    put_u32(buffer, 0);
-    put_u32(buffer, 0);
-    put_u32(buffer, chain);
-    put_u8(buffer, kind_of(record));
-    put_u8(buffer, lag_of(record));
-    put_u16(buffer, 0);
-    put_body(buffer, record);
+    put_unsealed(buffer, chain, record);
     let written = buffer.len() - start;
     buffer.resize(start + padded(written), 0);
     let body = match *record {
@@ -208,6 +202,38 @@ pub(super) fn put(
         _ => written - HEAD,
     };
     seal(&mut buffer[start..], body, position, chained)
+}
+
+/// Like [`put`], for an entry whose bytes stay in `shared`; those of `record` are empty. Also
+/// returns the place in the buffer where they belong.
+pub(super) fn put_around(
+    buffer: &mut Vec<u8>,
+    (position, chain, chained): (Position, u32, bool),
+    record: &Record<'_>,
+    shared: &[u8],
+) -> (u32, usize) {
+    let start = buffer.len();
+    put_unsealed(buffer, chain, record);
+    let place = buffer.len();
+    let length = place - start + shared.len();
+    patch_u32(buffer, place - 4, shared.len() as u32);
+    buffer.resize(place + padded(length) - length, 0);
+    let (before, padding) = buffer[start..].split_at_mut(place - start);
+    let crc = seal(before, length - HEAD, position, chained);
+    let crc = checksum(checksum(crc, shared), padding);
+    patch_u32(before, 4, crc);
+    (crc, place)
+}
+
+#[inline(always)]
+fn put_unsealed(buffer: &mut Vec<u8>, chain: u32, record: &Record<'_>) {
+    put_u32(buffer, 0);
+    put_u32(buffer, 0);
+    put_u32(buffer, chain);
+    put_u8(buffer, kind_of(record));
+    put_u8(buffer, lag_of(record));
+    put_u16(buffer, 0);
+    put_body(buffer, record);
 }
 
 /// Fills in length and checksums of a record with a body of `body` bytes. Returns its checksum.

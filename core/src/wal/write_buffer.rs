@@ -1,9 +1,10 @@
 //! The records of a segment that are not written yet.
 
 use alloc::collections::VecDeque;
+use alloc::sync::Arc;
 use alloc::vec::Vec;
 
-use super::record::{Position, Record, put};
+use super::record::{Position, Record, put, put_around};
 use crate::outputs::{DiskBatch, FileId};
 
 /// The least bytes of a part.
@@ -27,8 +28,18 @@ pub(super) struct WriteBuffer {
 #[derive(Debug, Default)]
 struct Part {
     bytes: Vec<u8>,
-    /// For each gap, the offset in `bytes` that it follows, and its length.
-    gaps: Vec<(usize, u64)>,
+    /// What lies between the bytes, each with the offset in `bytes` that it follows.
+    inserts: Vec<(usize, Insert)>,
+    /// Bytes of the shared entries among these.
+    shared: usize,
+}
+
+#[derive(Debug)]
+enum Insert {
+    /// A gap of this length.
+    Gap(u64),
+    /// The bytes of an entry.
+    Shared(Arc<Vec<u8>>),
 }
 
 impl WriteBuffer {
@@ -54,26 +65,34 @@ impl WriteBuffer {
     }
 
     /// Appends a record that will be written at `position`. Returns its checksum, as [`put`] does.
+    /// The bytes of an entry may be `shared` instead of being in the record.
     pub(super) fn put(
         &mut self,
-        position: Position,
-        chain: u32,
+        link @ (position, chain, chained): (Position, u32, bool),
         record: &Record<'_>,
-        chained: bool,
+        shared: Option<&Arc<Vec<u8>>>,
     ) -> u32 {
-        if self.last.bytes.len() > self.part_bytes {
+        if self.last.bytes.len() + self.last.shared > self.part_bytes {
             self.closed.push_back(core::mem::take(&mut self.last));
         }
-        let Part { bytes, gaps } = &mut self.last;
+        let Part { bytes, inserts, shared: shared_bytes } = &mut self.last;
         let before = bytes.len();
         if before > self.part_bytes / 8 {
             // The part is likely to be filled, and is copied now while it is short.
             bytes.reserve_exact(2 * self.part_bytes - before);
         }
-        let crc = put(bytes, position, chain, record, chained);
+        let crc = if let Some(entry) = shared {
+            let (crc, place) = put_around(bytes, link, record, entry);
+            inserts.push((place, Insert::Shared(Arc::clone(entry))));
+            *shared_bytes += entry.len();
+            self.length += entry.len() as u64;
+            crc
+        } else {
+            put(bytes, position, chain, record, chained)
+        };
         self.length += (bytes.len() - before) as u64;
         if let Record::Gap(length) = *record {
-            gaps.push((bytes.len(), u64::from(length)));
+            inserts.push((bytes.len(), Insert::Gap(length.into())));
             self.length += u64::from(length);
         }
         crc
@@ -83,16 +102,21 @@ impl WriteBuffer {
     /// segment.
     pub(super) fn write(&mut self, file: FileId, offset: u64, disk: &mut DiskBatch) -> u64 {
         let mut closed = self.closed.pop_front();
-        let Part { bytes, gaps } = closed.as_mut().unwrap_or(&mut self.last);
+        let Part { bytes, inserts, shared } = closed.as_mut().unwrap_or(&mut self.last);
         let start = disk.take_bytes(bytes);
         let (end, mut from, mut to_offset) = (disk.bytes.len() - start, 0, offset);
-        for (to, gap) in gaps.drain(..).chain([(end, 0)]) {
+        for (to, insert) in inserts.drain(..).chain([(end, Insert::Gap(0))]) {
             if from < to {
                 disk.write_taken(file, to_offset, start + from..start + to);
             }
-            to_offset += (to - from) as u64 + gap;
+            to_offset += (to - from) as u64;
+            to_offset += match insert {
+                Insert::Gap(length) => length,
+                Insert::Shared(entry) => disk.write_shared(file, to_offset, entry),
+            };
             from = to;
         }
+        *shared = 0;
         self.length -= to_offset - offset;
         to_offset - offset
     }

@@ -2,6 +2,7 @@
 //! after a sync.
 
 use alloc::collections::{BTreeMap, VecDeque};
+use alloc::sync::Arc;
 use alloc::vec::Vec;
 
 use super::partition::PartitionLog;
@@ -159,25 +160,27 @@ impl Wal {
     /// Writes an entry, which replaces those from its index on. Its index is at most one above the
     /// last. Returns the number of the record, as in [`Durable::Entry`].
     pub fn entry(&mut self, partition: PartitionId, term: Term, index: Index, entry: &[u8]) -> u64 {
-        self.entry_after(Index(0), partition, term, index, entry)
+        self.entry_after(Index(0), (partition, term, index), entry, None)
     }
 
     /// Like [`Wal::entry`], and notes that the entries up to `committed` are committed. Recovery
-    /// may apply those at once.
+    /// may apply those at once. If the entry is `shared`, then `entry` is empty.
     pub(crate) fn entry_after(
         &mut self,
         committed: Index,
-        partition: PartitionId,
-        term: Term,
-        index: Index,
+        (partition, term, index): (PartitionId, Term, Index),
         entry: &[u8],
+        shared: Option<&Arc<Vec<u8>>>,
     ) -> u64 {
         self.records += 1;
         let record = self.records;
         self.prepare_segment();
         let number = self.number;
         let previous = self.partition(partition).append(number, term, index);
-        self.put(&Record::Entry { partition, term, index, previous, committed, bytes: entry });
+        self.put_with(
+            &Record::Entry { partition, term, index, previous, committed, bytes: entry },
+            shared,
+        );
         // The first commit of a term makes everything before it durable on a majority. So a power
         // cut takes nothing that survived an earlier one and was read in between.
         let synced = planted!(term > previous, self.bug, TermBeginsUnsynced => false);
@@ -420,9 +423,13 @@ impl Wal {
     }
 
     fn put(&mut self, record: &Record<'_>) {
+        self.put_with(record, None);
+    }
+
+    fn put_with(&mut self, record: &Record<'_>, shared: Option<&Arc<Vec<u8>>>) {
         let position = self.end();
         let chained = planted!(true, self.bug, ChecksumNotChained => false);
-        self.chain = self.buffer.put(position, self.chain, record, chained);
+        self.chain = self.buffer.put((position, self.chain, chained), record, shared);
     }
 
     fn notify_at(&mut self, end: Position, durable: Durable) {

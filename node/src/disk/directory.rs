@@ -2,23 +2,28 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs::{self, File};
-use std::io;
+use std::io::{self, IoSlice};
 use std::num::NonZeroU64;
 use std::ops::Range;
 use std::os::unix::fs::FileExt as _;
 use std::path::{Path, PathBuf};
+use std::sync::Arc;
 
 use driftless_core::ring::Level;
 use driftless_core::{FileContent, FileId};
 use rustix::fs::statvfs;
+use rustix::io::{Errno, pwritev, retry_on_intr};
 
 use super::Disk;
 use super::claim::raise_format;
 use super::names::{file_name, parse_name};
 use super::private::{create_directory, private_file};
+use super::sweeper::{Job, Sweeper};
 
 /// Files that are open at a time.
 const OPEN_FILES: usize = 16;
+/// To free a file of this size takes milliseconds.
+const LARGE_FILE: u64 = 4 << 20;
 /// A file with an error is read in blocks of this many bytes.
 const BLOCK: usize = 4 << 10;
 
@@ -26,12 +31,13 @@ const BLOCK: usize = 4 << 10;
 #[derive(Debug)]
 pub struct Directory {
     path: PathBuf,
-    open: BTreeMap<FileId, File>,
+    open: BTreeMap<FileId, Arc<File>>,
     /// New files whose directory entry is not durable yet.
     new_files: BTreeSet<FileId>,
     /// Files with unsynced writes, and the lowest offset of those. The files stay open, because
     /// closing a file can lose a write error.
     dirty: BTreeMap<FileId, u64>,
+    sweeper: Sweeper,
 }
 
 impl Directory {
@@ -46,6 +52,7 @@ impl Directory {
             open: BTreeMap::new(),
             new_files: BTreeSet::new(),
             dirty: BTreeMap::new(),
+            sweeper: Sweeper::start()?,
         })
     }
 
@@ -61,7 +68,15 @@ impl Directory {
         Ok(all.filter(|path| is_engine(path) && path.is_dir() && *path != self.path).collect())
     }
 
-    fn file(&mut self, id: FileId) -> io::Result<&File> {
+    /// Closes a file that is about to be removed. Returns its path.
+    fn forget(&mut self, file: FileId) -> PathBuf {
+        self.open.remove(&file);
+        self.new_files.remove(&file);
+        self.dirty.remove(&file);
+        self.path.join(file_name(file))
+    }
+
+    fn file(&mut self, id: FileId) -> io::Result<&Arc<File>> {
         if !self.open.contains_key(&id) {
             if self.open.len() >= OPEN_FILES {
                 let dirty = &self.dirty;
@@ -72,7 +87,7 @@ impl Directory {
                 self.new_files.insert(id);
             }
             let file = private_file().open(path)?;
-            self.open.insert(id, file);
+            self.open.insert(id, Arc::new(file));
         }
         Ok(&self.open[&id])
     }
@@ -115,9 +130,36 @@ impl Disk for Directory {
     }
 
     fn write(&mut self, file: FileId, offset: u64, bytes: &[u8]) -> io::Result<()> {
+        self.write_pieces(file, offset, &mut [IoSlice::new(bytes)])
+    }
+
+    fn write_pieces(
+        &mut self,
+        file: FileId,
+        mut offset: u64,
+        mut pieces: &mut [IoSlice<'_>],
+    ) -> io::Result<()> {
         let from = self.dirty.entry(file).or_insert(offset);
         *from = offset.min(*from);
-        self.file(file)?.write_all_at(bytes, offset)
+        let open = Arc::clone(self.file(file)?);
+        IoSlice::advance_slices(&mut pieces, 0);
+        while !pieces.is_empty() {
+            let write = || retry_on_intr(|| pwritev(&open, pieces, offset));
+            let count = match write() {
+                // The engine counts on the room of the files that it has removed.
+                Err(Errno::NOSPC | Errno::DQUOT) => {
+                    self.sweeper.finish();
+                    write()?
+                }
+                outcome => outcome?,
+            };
+            if count == 0 {
+                return Err(io::ErrorKind::WriteZero.into());
+            }
+            IoSlice::advance_slices(&mut pieces, count);
+            offset += count as u64;
+        }
+        Ok(())
     }
 
     fn raise_level(&mut self, level: Level) -> io::Result<()> {
@@ -125,10 +167,8 @@ impl Disk for Directory {
     }
 
     fn start_writeback(&mut self, file: FileId, range: Range<u64>) {
-        if let (Ok(open), Some(length)) =
-            (self.file(file), NonZeroU64::new(range.end - range.start))
-        {
-            _ = drop_cache(open, range.start, Some(length));
+        if let Some((open, length)) = self.open.get(&file).zip(NonZeroU64::new(range.end)) {
+            self.sweeper.give(Job::WriteBack(Arc::downgrade(open), length));
         }
     }
 
@@ -175,13 +215,27 @@ impl Disk for Directory {
     }
 
     fn remove(&mut self, file: FileId) -> io::Result<()> {
-        self.open.remove(&file);
-        self.new_files.remove(&file);
-        self.dirty.remove(&file);
-        match fs::remove_file(self.path.join(file_name(file))) {
+        match fs::remove_file(self.forget(file)) {
             Err(error) if error.kind() != io::ErrorKind::NotFound => Err(error),
             _ => Ok(()),
         }
+    }
+
+    fn remove_soon(&mut self, file: FileId) -> io::Result<()> {
+        let path = self.forget(file);
+        if let FileId::Segment(_) = file {
+            self.sweeper.give(Job::Remove(path));
+            return Ok(());
+        }
+        // The name of a snapshot may be used again at once. The system frees its bytes only when
+        // it is closed.
+        let is_large = |open: &File| open.metadata().is_ok_and(|it| it.len() >= LARGE_FILE);
+        let large = File::open(path).ok().filter(is_large);
+        self.remove(file)?;
+        if let Some(open) = large {
+            self.sweeper.give(Job::Close(open));
+        }
+        Ok(())
     }
 }
 
@@ -225,13 +279,13 @@ fn read_blocks(
 /// Drops the clean pages of a range from the page cache, and starts to write the others. Without a
 /// length, the range goes to the end of the file.
 #[cfg(target_os = "linux")]
-fn drop_cache(file: &File, from: u64, length: Option<NonZeroU64>) -> io::Result<()> {
+pub(super) fn drop_cache(file: &File, from: u64, length: Option<NonZeroU64>) -> io::Result<()> {
     Ok(rustix::fs::fadvise(file, from, length, rustix::fs::Advice::DontNeed)?)
 }
 
 /// Other systems have no such call.
 #[cfg(not(target_os = "linux"))]
-fn drop_cache(_file: &File, _from: u64, _length: Option<NonZeroU64>) -> io::Result<()> {
+pub(super) fn drop_cache(_file: &File, _from: u64, _length: Option<NonZeroU64>) -> io::Result<()> {
     Ok(())
 }
 
@@ -275,6 +329,28 @@ mod tests {
         let left = [log, new].map(|file| fs::read(path.join(file_name(file))).unwrap());
         fs::remove_dir_all(&path).unwrap();
         assert_eq!(left, [b"synced".to_vec(), Vec::new()]);
+    }
+
+    #[test]
+    fn pieces_are_written_in_order_and_removed_files_go() {
+        let path = std::env::temp_dir().join(format!("driftless-sweep-{}", std::process::id()));
+        let mut directory = Directory::open(&path).unwrap();
+        let (partition, index) = (driftless_core::PartitionId(1), driftless_core::Index(1));
+        let snapshot = FileId::Snapshot { partition, index, second: false };
+        directory.write(FileId::Segment(1), 0, b"old").unwrap();
+        directory.write(snapshot, LARGE_FILE, b"old").unwrap();
+        directory.remove_soon(FileId::Segment(1)).unwrap();
+        directory.remove_soon(snapshot).unwrap();
+        // More pieces than one system call takes.
+        let bytes: Vec<u8> = (0..=u8::MAX).cycle().take(6_000).collect();
+        let mut pieces: Vec<_> = bytes.chunks(2).map(IoSlice::new).collect();
+        directory.write_pieces(snapshot, 0, &mut pieces).unwrap();
+        drop(directory);
+        let files =
+            fs::read_dir(&path).unwrap().map(|file| fs::read(file.unwrap().path()).unwrap());
+        let left: Vec<_> = files.collect();
+        fs::remove_dir_all(&path).unwrap();
+        assert_eq!(left, [bytes]);
     }
 
     #[test]

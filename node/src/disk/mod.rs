@@ -5,10 +5,11 @@ mod directory;
 mod names;
 mod private;
 mod stopped;
+mod sweeper;
 mod worker;
 
 use std::collections::BTreeMap;
-use std::io;
+use std::io::{self, IoSlice};
 use std::net::SocketAddr;
 use std::ops::Range;
 use std::time::Duration;
@@ -49,6 +50,16 @@ pub trait Disk: Send {
     }
     /// Writes at an offset. The first write creates the file.
     fn write(&mut self, file: FileId, offset: u64, bytes: &[u8]) -> io::Result<()>;
+    /// The same for bytes in several pieces.
+    fn write_pieces(
+        &mut self,
+        file: FileId,
+        offset: u64,
+        pieces: &mut [IoSlice<'_>],
+    ) -> io::Result<()> {
+        let bytes: Vec<&[u8]> = pieces.iter().map(|piece| &**piece).collect();
+        self.write(file, offset, &bytes.concat())
+    }
     /// Begins to move written bytes to the disk, so that a later sync is short. This is only a
     /// hint: that sync reports errors.
     fn start_writeback(&mut self, _file: FileId, _range: Range<u64>) {}
@@ -60,6 +71,11 @@ pub trait Disk: Send {
     fn cut_unsynced(&mut self);
     /// Deletes a file, if it exists.
     fn remove(&mut self, file: FileId) -> io::Result<()>;
+    /// The same, but its bytes may be freed later. A segment may also keep its name for a while:
+    /// that name is never used again.
+    fn remove_soon(&mut self, file: FileId) -> io::Result<()> {
+        self.remove(file)
+    }
     /// Notes durably that the files may hold data of a level. A simulated disk need not.
     fn raise_level(&mut self, _level: Level) -> io::Result<()> {
         Ok(())

@@ -2,7 +2,8 @@
 //! busy become one batch.
 
 use std::collections::VecDeque;
-use std::io;
+use std::io::{self, IoSlice};
+use std::ops::Range;
 use std::pin::pin;
 use std::sync::atomic::{AtomicBool, AtomicU8, AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
@@ -15,12 +16,13 @@ use tokio::sync::Notify;
 
 use super::Disk;
 
-/// The most bytes that the thread of an engine writes by itself: about a tenth of a millisecond.
-const QUICK_BYTES: usize = 128 << 10;
+/// The most bytes that the thread of an engine writes by itself, while they are in its caches: all
+/// that a turn reads from its connections, in about half a millisecond.
+const QUICK_BYTES: usize = 576 << 10;
 /// Waiting batches are merged up to this size: that is less work than to pass one more on.
 const MERGE_BYTES: usize = 256 << 10;
-/// The writeback of a snapshot starts in blocks of this size.
-const WRITEBACK_BYTES: u64 = 256 << 10;
+/// The writeback of a file starts in blocks of this size.
+const WRITEBACK_BYTES: u64 = 1 << 20;
 /// Empty batches kept for reuse.
 const SPARE: usize = 4;
 /// A larger buffer is freed after use.
@@ -94,7 +96,7 @@ impl DiskQueue {
             return Ok(());
         }
         match state.waiting.back_mut() {
-            Some(last) if last.bytes.len() + batch.bytes.len() <= MERGE_BYTES => merge(last, batch),
+            Some(last) if last.written() + batch.written() <= MERGE_BYTES => merge(last, batch),
             _ => {
                 let empty = state.spare.pop().unwrap_or_default();
                 state.waiting.push_back(std::mem::replace(batch, empty));
@@ -138,15 +140,20 @@ impl DiskQueue {
         batch: &DiskBatch,
         report: &mut dyn FnMut(SyncToken),
     ) -> io::Result<()> {
-        let mut at = 0;
-        while at < batch.ops.len() {
-            match &batch.ops[at] {
-                DiskOp::Write { file, offset, bytes } => {
-                    let (end, ops) = run_of_writes(&batch.ops[at..], *offset, bytes.end);
-                    disk.write(*file, *offset, &batch.bytes[bytes.start as usize..end as usize])?;
-                    self.write_back(disk, *file, *offset, end - bytes.start);
-                    at += ops;
-                    continue;
+        let mut steps = batch.steps().peekable();
+        while let Some((op, bytes)) = steps.next() {
+            match op {
+                DiskOp::Write { file, offset, .. } => {
+                    // One system call is enough for contiguous writes.
+                    let (mut pieces, mut end) =
+                        (vec![IoSlice::new(bytes)], offset + bytes.len() as u64);
+                    while let Some((_, bytes)) = steps.next_if(|(op, _)| writes_at(op, *file, end))
+                    {
+                        pieces.push(IoSlice::new(bytes));
+                        end += bytes.len() as u64;
+                    }
+                    disk.write_pieces(*file, *offset, &mut pieces)?;
+                    write_back(disk, *file, *offset..end);
                 }
                 DiskOp::Sync { file, token } => {
                     self.sync(disk, *file)?;
@@ -156,21 +163,10 @@ impl DiskQueue {
                     self.reports_unsynced.store(true, Ordering::Relaxed);
                     report(*token);
                 }
-                DiskOp::Remove { file } => disk.remove(*file)?,
+                DiskOp::Remove { file } => disk.remove_soon(*file)?,
             }
-            at += 1;
         }
         Ok(())
-    }
-
-    /// Starts to write back the complete blocks of a snapshot, because the log waits for its sync.
-    /// Does nothing if the log is not synced: early writeback would make turns longer.
-    fn write_back(&self, disk: &mut dyn Disk, file: FileId, offset: u64, length: u32) {
-        let [from, to] = [offset, offset + u64::from(length)].map(|at| at - at % WRITEBACK_BYTES);
-        let syncs_log = !self.reports_unsynced.load(Ordering::Relaxed);
-        if matches!(file, FileId::Snapshot { .. }) && syncs_log && from < to {
-            disk.start_writeback(file, from..to);
-        }
     }
 
     /// Ends the worker once all requests are carried out and durable.
@@ -243,7 +239,7 @@ impl DiskQueue {
 fn is_quick(batch: &DiskBatch) -> bool {
     let ops = &batch.ops;
     let reports = ops.iter().any(|op| matches!(op, DiskOp::Report { .. }));
-    let few = batch.bytes.len() <= QUICK_BYTES;
+    let few = batch.written() <= QUICK_BYTES;
     reports
         && few
         && ops.iter().all(|op| matches!(op, DiskOp::Write { .. } | DiskOp::Report { .. }))
@@ -253,6 +249,7 @@ fn is_quick(batch: &DiskBatch) -> bool {
 fn merge(into: &mut DiskBatch, from: &mut DiskBatch) {
     let shift = into.bytes.len() as u32;
     into.bytes.extend_from_slice(&from.bytes);
+    into.shared.append(&mut from.shared);
     into.ops.extend(from.ops.drain(..).map(|op| match op {
         DiskOp::Write { file, offset, bytes } => {
             DiskOp::Write { file, offset, bytes: bytes.start + shift..bytes.end + shift }
@@ -262,28 +259,17 @@ fn merge(into: &mut DiskBatch, from: &mut DiskBatch) {
     from.clear();
 }
 
-/// Finds the run of contiguous writes at the start of `ops`. Returns the end of their bytes and
-/// their number. One system call is enough for all of them.
-fn run_of_writes(ops: &[DiskOp], start: u64, first_end: u32) -> (u32, usize) {
-    let DiskOp::Write { file: first, bytes: first_bytes, .. } = &ops[0] else {
-        unreachable!("a run begins with a write");
-    };
-    let mut end = first_end;
-    let mut count = 1;
-    for op in &ops[1..] {
-        match op {
-            DiskOp::Write { file, offset, bytes }
-                if file == first
-                    && bytes.start == end
-                    && *offset == start + u64::from(end - first_bytes.start) =>
-            {
-                end = bytes.end;
-                count += 1;
-            }
-            _ => break,
-        }
+fn writes_at(op: &DiskOp, of: FileId, at: u64) -> bool {
+    matches!(op, DiskOp::Write { file, offset, .. } if (*file, *offset) == (of, at))
+}
+
+/// Starts to write back the blocks that a write has completed. The log waits for the sync of each
+/// segment and snapshot, with every setting of `--fsync`.
+fn write_back(disk: &mut dyn Disk, file: FileId, written: Range<u64>) {
+    let [from, to] = [written.start, written.end].map(|at| at - at % WRITEBACK_BYTES);
+    if from < to {
+        disk.start_writeback(file, from..to);
     }
-    (end, count)
 }
 
 #[cfg(test)]
@@ -317,7 +303,7 @@ mod tests {
             self.note(format!("sync {file:?}"));
             if file == BROKEN { Err(io::ErrorKind::StorageFull.into()) } else { Ok(()) }
         }
-        fn start_writeback(&mut self, _file: FileId, range: std::ops::Range<u64>) {
+        fn start_writeback(&mut self, _file: FileId, range: Range<u64>) {
             self.note(format!("write back {range:?}"));
         }
         fn sync_all(&mut self) -> io::Result<()> {
@@ -396,17 +382,15 @@ mod tests {
     }
 
     #[test]
-    fn whole_blocks_of_snapshots_are_written_back_if_the_log_is_synced() {
+    fn whole_blocks_are_written_back() {
         let file = FileId::Snapshot { partition: PartitionId(1), index: Index(1), second: false };
         let mut batch = DiskBatch::default();
         batch.write(file, 0, b"ab");
         batch.write(LOG, WRITEBACK_BYTES - 1, b"ab");
         batch.write(file, 2 * WRITEBACK_BYTES - 1, b"ab");
-        batch.ops.push(DiskOp::Report { token: SyncToken(1) });
-        batch.write(file, 3 * WRITEBACK_BYTES - 1, b"ab");
         let (mut asked, _) = submit(vec![batch]);
         asked.retain(|call| call.starts_with("write back"));
-        assert_eq!(asked, ["write back 262144..524288"]);
+        assert_eq!(asked, ["write back 0..1048576", "write back 1048576..2097152"]);
     }
 
     #[test]

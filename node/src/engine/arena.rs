@@ -1,7 +1,8 @@
 //! The buffer for all bytes that an engine reads in one turn.
 
-/// Size of the buffer, and the most bytes that an engine reads in one turn.
-const BYTES: usize = 1 << 20;
+/// Size of the buffer, and the most bytes that an engine reads in one turn. They and their copies
+/// stay in the caches of a core.
+const BYTES: usize = 512 << 10;
 
 /// One buffer for all connections, empty again after each turn.
 #[derive(Debug)]
@@ -26,6 +27,11 @@ impl Arena {
     /// Whether two more reads of `count` bytes fit.
     pub(super) fn has_room(&self, count: usize) -> bool {
         self.used + self.elsewhere + 2 * count <= self.bytes.len()
+    }
+
+    /// Bytes that this turn may still read.
+    pub(super) fn free(&self) -> usize {
+        self.bytes.len() - self.used - self.elsewhere
     }
 
     /// Counts bytes that were read into another buffer.

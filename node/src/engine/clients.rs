@@ -21,8 +21,10 @@ use crate::runtime_settings::ClientLimits;
 const HALTED_BYTES: usize = 64 << 10;
 /// For a larger command the parser's progress is kept, so that no byte is parsed twice.
 const PARTIAL_BYTES: usize = 64 << 10;
-/// A larger buffer for answers is freed after use.
-const KEEP_REPLY_BYTES: usize = 16 << 10;
+/// A client whose commands have this many bytes is read in larger pieces.
+const LARGE_COMMAND: usize = 1 << 10;
+/// A client keeps no larger buffer for answers.
+pub(super) const KEEP_REPLY_BYTES: usize = 16 << 10;
 /// Time between two searches for clients that have stalled.
 const STALLS_EVERY: Span = Span::millis(1_000);
 
@@ -247,7 +249,7 @@ impl Clients {
         match arrived {
             ReadOutcome::Nothing => (),
             ReadOutcome::InArena(start) => {
-                self.received += (arena.len() - start) as u64;
+                self.received += (arena.len() - start - kept) as u64;
                 self.arrived.push((id, Source::Arena(start, arena.len())));
             }
             ReadOutcome::InUnused => {
@@ -428,6 +430,7 @@ impl Clients {
         client.needs = 0;
         if client.halted {
             self.halted.push(id);
+            connection.has_large_commands = false;
             let before = std::mem::replace(&mut client.standing, turn.ask().standing(client_id));
             if client.standing == Standing::Waiting && before != Standing::Waiting {
                 connection.ready().notify();
@@ -436,6 +439,7 @@ impl Clients {
         match *halt {
             Halt::Incomplete(at_least) => {
                 client.needs = at_least;
+                connection.has_large_commands |= at_least >= LARGE_COMMAND;
                 if at_least > PARTIAL_BYTES {
                     connection.expect(at_least);
                 }
@@ -463,9 +467,6 @@ impl Clients {
         }
         self.sent += bytes.len() as u64;
         let sent = connection.send_buffer(bytes);
-        if bytes.capacity() > KEEP_REPLY_BYTES {
-            *bytes = Vec::new();
-        }
         if sent.is_err() {
             return self.lose(id);
         }

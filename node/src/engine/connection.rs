@@ -17,8 +17,8 @@ use crate::net;
 
 /// Bytes to read from one connection in one turn, while commands are small.
 pub(super) const READ_BYTES: usize = 16 << 10;
-/// Bytes to read from one connection in one turn, while a large command arrives.
-const LARGE_READ_BYTES: usize = 64 << 10;
+/// The same while commands are large.
+const LARGE_READ_BYTES: usize = 256 << 10;
 /// Bytes that a connection sends at once, so that others are served too.
 const SENT_AT_ONCE: usize = 1 << 20;
 /// Bytes that may move or be freed within a turn: about a millisecond.
@@ -62,6 +62,8 @@ pub(super) struct Connection {
     received_behind: usize,
     /// Larger buffers are freed once they are empty.
     pub(super) keeps: usize,
+    /// Whether its commands or messages are large, and the unused bytes are only the start of one.
+    pub(super) has_large_commands: bool,
 }
 
 /// Received bytes behind the unused ones. They lie in pieces, so that many of them never move.
@@ -93,8 +95,20 @@ impl Connection {
     pub(super) fn new(stream: Stream, ready: Arc<ReadyWaker>) -> Self {
         let waker = Waker::from(ready.clone());
         let (ahead, unused, unsent, sent, drained, received_behind) = Default::default();
-        let keeps = KEEP_BYTES;
-        Self { stream, ahead, ready, waker, unused, unsent, sent, drained, received_behind, keeps }
+        let (keeps, has_large_commands) = (KEEP_BYTES, false);
+        Self {
+            stream,
+            ahead,
+            ready,
+            waker,
+            unused,
+            unsent,
+            sent,
+            drained,
+            received_behind,
+            keeps,
+            has_large_commands,
+        }
     }
 
     /// Remote and local address, as text.
@@ -192,21 +206,27 @@ impl Connection {
 
     fn read_stream(&mut self, arena: &mut Arena) -> (ReadOutcome, bool) {
         let mut context = Context::from_waker(&self.waker);
-        if !self.unused.is_empty() {
+        let carried = self.unused.len();
+        if carried > if self.has_large_commands { READ_BYTES / 2 } else { 0 } {
             let before = self.unused.len();
             let read = read_behind(&mut self.stream, &mut context, &mut self.unused);
             arena.read_elsewhere(self.unused.len() - before);
             return read;
         }
         let start = arena.len();
-        let room = arena.room(READ_BYTES);
+        let wanted = if self.has_large_commands { LARGE_READ_BYTES } else { READ_BYTES };
+        let (before, room) =
+            arena.room(wanted.min(arena.free() - READ_BYTES)).split_at_mut(carried);
         let asked = room.len();
         match self.stream.poll_read(&mut context, room) {
             Poll::Pending => (ReadOutcome::Nothing, false),
             Poll::Ready(Ok(0)) => (ReadOutcome::Ended, false),
             Poll::Ready(Err(_)) => (ReadOutcome::Lost, false),
             Poll::Ready(Ok(count)) => {
-                arena.advance(count);
+                // The start of a command joins its rest, which is cheaper than the other way round.
+                before.copy_from_slice(&self.unused);
+                self.unused.clear();
+                arena.advance(carried + count);
                 if count == asked {
                     return (ReadOutcome::InArena(start), true);
                 }
@@ -248,7 +268,7 @@ impl Connection {
 
     /// The same for a whole buffer. Many bytes are kept without a copy.
     pub(super) fn send_buffer(&mut self, bytes: &mut Vec<u8>) -> io::Result<()> {
-        if bytes.len() < LARGE_READ_BYTES || !self.unsent.is_empty() {
+        if bytes.len() < SENT_AT_ONCE || !self.unsent.is_empty() {
             return self.send(bytes);
         }
         std::mem::swap(&mut self.unsent, bytes);
@@ -378,7 +398,7 @@ fn read_behind(
     unused: &mut Vec<u8>,
 ) -> (ReadOutcome, bool) {
     let start = unused.len();
-    let asked = start.clamp(READ_BYTES, LARGE_READ_BYTES);
+    let asked = start.clamp(READ_BYTES, LARGE_READ_BYTES / 2);
     unused.resize(start + asked, 0);
     let (arrived, filled) = match stream.poll_read(context, &mut unused[start..]) {
         Poll::Pending => (ReadOutcome::Nothing, 0),

@@ -48,7 +48,7 @@ use crate::status::{self, NodeStatus};
 use crate::usage::thread_time;
 use acceptor::Acceptor;
 use arena::Arena;
-use clients::{Clients, NewClient};
+use clients::{Clients, KEEP_REPLY_BYTES, NewClient};
 use connection::{READ_BYTES, Stream};
 use inputs::Inputs;
 use peers::Peers;
@@ -461,7 +461,7 @@ impl Driver {
                 inbox.push(Note::Handoff(self.id, std::mem::take(bytes)));
             }
         });
-        self.out.replies.drain(|client, bytes| {
+        self.out.replies.drain_sharing(KEEP_REPLY_BYTES, |client, bytes| {
             self.clients.reply(client, bytes, || self.engine.standing(ClientId(client)));
         });
         for work in self.out.secrets.drain(..) {

@@ -57,7 +57,7 @@ impl Peers {
     ) {
         let waker = ready_queue.waker(Token::Peer(node.0));
         let mut connection = Connection::new(Stream::Socket(stream), waker.clone());
-        connection.keeps = KEEP_BYTES;
+        (connection.keeps, connection.has_large_commands) = (KEEP_BYTES, true);
         self.by_node.insert(node.0, Peer { connection, heard: true, _held: held });
         self.arrived.retain(|&(from, _)| from != node.0);
         self.resets.push(node);
@@ -100,6 +100,12 @@ impl Peers {
         for (node, source) in self.arrived.drain(..) {
             let Some(peer) = self.by_node.get_mut(&node) else { continue };
             match source {
+                // The connection was read twice in this turn.
+                Source::Arena(start, end) if !peer.connection.unused.is_empty() => {
+                    peer.connection.unused.extend_from_slice(&arena.bytes()[start..end]);
+                    let used = turn.receive(NodeId(node), &peer.connection.unused);
+                    peer.connection.used(used);
+                }
                 Source::Arena(start, end) => {
                     let bytes = &arena.bytes()[start..end];
                     let used = turn.receive(NodeId(node), bytes);

@@ -75,7 +75,7 @@ fn request_each(
     args: &mut ArgsBuffer,
     most: usize,
 ) -> (usize, Halt) {
-    let mut used = 0;
+    let (mut used, mut prefetched) = (0, 0);
     for _ in 0..MOST_COMMANDS {
         let parsed = parse(&bytes[used..], args, most);
         let is_short = matches!(parsed, Ok(Parsed::Command { used }) if used <= STRANGER_BULK)
@@ -91,6 +91,9 @@ fn request_each(
             Ok(Parsed::Incomplete { at_least }) => return (used, Halt::Incomplete(at_least)),
             Err(error) => return (used, Halt::Broken(error)),
             Ok(Parsed::Command { used: count }) => {
+                if prefetched <= used && used + count < bytes.len() {
+                    prefetched = used + turn.prefetch(client, &bytes[used..]);
+                }
                 let command = args.args(&bytes[used..]);
                 if !command.is_empty() && turn.request(client, &command) == Admission::Busy {
                     return (used, Halt::Busy(count));

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::io;
 
 use driftless_core::cluster::ClusterConfig;
-use driftless_core::config::{Bug, EngineConfig, Reads, Server};
+use driftless_core::config::{Bug, EngineConfig, Limits, Reads, Server};
 use driftless_core::placement::{Placement, Site};
 use driftless_core::ring::{self, Member, Ring};
 use driftless_core::rng::Seed;
@@ -24,7 +24,7 @@ pub(crate) fn engine(settings: &Settings, server: &Server, engine: EngineId) -> 
         engine,
         engines: settings.shared.engines,
         secret: settings.hash_secret(),
-        limits: Bounds::of(settings).limits(),
+        limits: Limits { shares_entries: true, ..Bounds::of(settings).limits() },
         timing: settings.timing.clone(),
         reads: Reads::default(),
         fsync: settings.own.fsync,

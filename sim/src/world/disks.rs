@@ -65,11 +65,10 @@ impl World {
             return;
         }
         self.trigger_on_append(node);
-        for op in &batch.ops {
+        for (op, bytes) in batch.steps() {
             let place = &mut self.nodes[node].threads[thread];
             let work = match op {
-                DiskOp::Write { file, offset, bytes } => {
-                    let bytes = &batch.bytes[bytes.start as usize..bytes.end as usize];
+                DiskOp::Write { file, offset, .. } => {
                     let (file, offset) = (*file, *offset);
                     self.hash.bytes(tag::WRITE, (file_number(file), offset as u32), bytes);
                     let (bytes, known_synced) =

@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use driftless_core::config::{Bug, EngineConfig, Fsync, Server};
+use driftless_core::config::{Bug, EngineConfig, Fsync, Limits, Server};
 use driftless_core::rng::{Chance, Seed};
 use driftless_core::wal::WalError;
 use driftless_core::{EngineId, FileContent, Now, Recovery};
@@ -39,7 +39,7 @@ impl World {
             engine: EngineId(thread as u8),
             engines: self.options.engines,
             secret: 0x0DD5_EC2E,
-            limits: self.options.limits.clone(),
+            limits: Limits { shares_entries: true, ..self.options.limits.clone() },
             timing: self.options.timing.clone(),
             reads: self.options.reads,
             fsync: self.options.fsync,

@@ -205,7 +205,7 @@ impl World {
 
     /// Number of bytes that a turn has written and sent.
     fn weigh(&mut self, node: usize, out: &Outputs) -> usize {
-        let mut bytes = out.disk.bytes.len();
+        let mut bytes = out.disk.written();
         bytes += out.replies.filled().map(|(_, bytes)| bytes.len()).sum::<usize>();
         let limits = &self.options.limits;
         let most = limits.chunk_bytes + limits.append_bytes + limits.entry_bytes + MOST_BESIDE;

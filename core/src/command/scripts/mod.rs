@@ -68,8 +68,8 @@ const BY_NAME: &[Argument] = &arguments("function");
 const CHANGED: &[KeySpec] = &[KeySpec::new(Places::Counted(2), RW | ACCESS | UPDATE)];
 const READ: &[KeySpec] = &[KeySpec::new(Places::Counted(2), RO | ACCESS)];
 
-/// A command on scripts or functions. A mere look at them raises no level: while a member is too old
-/// for scripts, there are none, and the engine answers by itself.
+/// A command on scripts or functions. A mere look at them raises no level: while a member is too
+/// old for scripts, there are none, and the engine answers by itself.
 const fn row(name: &'static str, arity: i8, run: Run, flags: u32) -> Spec {
     let only_looks = matches!(run, Run::Read(_)) && flags & READONLY == 0;
     let level = if only_looks { Level::FIRST } else { Level::SCRIPTS };

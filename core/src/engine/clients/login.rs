@@ -267,8 +267,8 @@ impl Logins {
     /// ACL SETUSER: the driver hashes its passwords before anything is written. Returns whether
     /// there are none, so that it can be written at once.
     ///
-    /// It compares them with the hashes of the user, which must be fresh. Otherwise a password could
-    /// get a second hash, and outlive its removal.
+    /// It compares them with the hashes of the user, which must be fresh. Otherwise a password
+    /// could get a second hash, and outlive its removal.
     pub(super) fn on_set_user(
         &mut self,
         asked: &Asked<'_>,

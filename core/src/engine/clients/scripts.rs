@@ -296,8 +296,8 @@ impl Clients {
     }
 }
 
-/// Whether the cluster has a member that is too old for scripts, and could not parse a question about
-/// them. A low level alone proves nothing, because the ring here may be old.
+/// Whether the cluster has a member that is too old for scripts, and could not parse a question
+/// about them. A low level alone proves nothing, because the ring here may be old.
 fn has_no_scripts(Context { ring, peers, .. }: &Context<'_>) -> bool {
     let may_be_old = |node| peers.level(node).map_or(peers.alive(node), |it| it < Level::SCRIPTS);
     ring.level() < Level::SCRIPTS && !ring.is_fixed() && ring.nodes().any(may_be_old)

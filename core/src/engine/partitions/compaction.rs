@@ -1,4 +1,4 @@
-//! Snapshots on a disk with little room.
+//! When snapshots begin: early on a disk with little room, and late with large writes.
 
 use crate::context::Context;
 use crate::engine::partitions::{Partition, Partitions};
@@ -9,11 +9,20 @@ use crate::room::Occupancy;
 const SMALL_PART: u64 = 4;
 /// A snapshot has a header, and the answers to forwarded writes, beside its keys.
 const BESIDE_KEYS: u64 = 64 << 10;
+/// A restart applies a log of writes this large about as fast as it loads a snapshot.
+const LARGE_WRITE: usize = 1 << 10;
+/// Such a log may be this many times as large as the keys. Snapshots then add a third to the bytes
+/// that are written, and there are none while the keys only grow.
+const LOG_TO_KEYS: u64 = 3;
 
 impl Partitions {
     /// Keeps the files within the room on the disk.
     pub(in crate::engine) fn fit_on_disk(&mut self, room: &Occupancy, context: &mut Context<'_>) {
         self.log_limit = room.log_limit() / u64::from(context.config.engines);
+        let with_large_writes = self.iter().filter(|partition| {
+            partition.replica.as_ref().is_some_and(|it| it.operation_bytes() >= LARGE_WRITE)
+        });
+        self.cheap_log = LOG_TO_KEYS * with_large_writes.map(Partition::data).sum::<u64>();
         self.replace_outdated_snapshot(room, context);
     }
 

@@ -42,6 +42,8 @@ pub(super) struct Partitions {
     timers: BTreeSet<(Instant, PartitionId)>,
     /// Bytes of log that the room on the disk allows.
     log_limit: u64,
+    /// Bytes of log that are cheaper to keep than to replace by snapshots.
+    cheap_log: u64,
     pub(super) shadows: shadows::Shadows,
 }
 
@@ -368,7 +370,7 @@ impl Partitions {
     /// Begins a snapshot of the partition that needs the oldest log, if the log is too long.
     pub(super) fn shorten_log(&mut self, context: &mut Context<'_>) {
         let limits = &context.config.limits;
-        let usual = limits.wal_bytes.max(context.wal.snapshot_bytes());
+        let usual = limits.wal_bytes.max(context.wal.snapshot_bytes()).max(self.cheap_log);
         let most = usual.min(limits.volume_bytes / 3).min(self.log_limit);
         if let Some(id) = context.wal.wants_snapshot(most) {
             self.begin_snapshot(id, context);

@@ -26,7 +26,7 @@ type PlacedWord = [u8; 2 + WORD];
 
 /// Up to [`BLOCK`] bytes of a string.
 #[derive(Clone, Debug)]
-pub(super) struct Block {
+pub(in crate::store) struct Block {
     /// The bytes. A sparse block has its words here, in order, and stands for a full block.
     bytes: Vec<u8>,
     is_sparse: bool,
@@ -59,7 +59,7 @@ impl Block {
     }
 
     /// Whether the block is sparse, and the bytes of its form.
-    pub(super) fn stored(&self) -> (bool, &[u8]) {
+    pub(in crate::store) fn stored(&self) -> (bool, &[u8]) {
         (self.is_sparse, &self.bytes)
     }
 

@@ -12,7 +12,8 @@ use core::ops::Range;
 use xxhash_rust::xxh3::xxh3_128;
 
 use crate::store::content::Parts;
-use crate::store::text::block::{BLOCK, Block, OVERHEAD, ZEROS};
+pub(super) use crate::store::text::block::Block;
+use crate::store::text::block::{BLOCK, OVERHEAD, ZEROS};
 
 /// The bytes of a string.
 #[derive(Clone, Copy, Debug)]
@@ -194,6 +195,11 @@ impl Blocks {
             [Some(block)] => Text::Whole(block.stored().1),
             _ => Text::Blocks(self),
         }
+    }
+
+    /// The block, if there is exactly one.
+    pub(super) fn only_block(&self) -> Option<&Arc<Block>> {
+        if let [block] = &self.list[..] { block.as_ref() } else { None }
     }
 
     /// The hashes of the blocks, in order: the stored ones, or computed from the bytes if

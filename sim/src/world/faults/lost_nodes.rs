@@ -74,8 +74,11 @@ impl World {
                 let snapshots =
                     files.iter().filter(|(file, _)| !matches!(file, FileId::Segment(_)));
                 let snapshots: u64 = snapshots.map(|(_, bytes)| bytes).sum();
-                let most =
-                    2 * limits.wal_bytes.max(snapshots) + 2 * (limits.segment_bytes + CHECKPOINTS);
+                let views = engine.partitions().filter_map(|partition| engine.view(partition));
+                let keys: usize = views.map(|view| view.store().live_memory()).sum();
+                // The last term is the limit after large writes.
+                let log = (2 * limits.wal_bytes.max(snapshots)).max(3 * keys as u64);
+                let most = log + 2 * (limits.segment_bytes + CHECKPOINTS);
                 if engine.log_bytes() > most {
                     let (name, bytes) = (node + 1, engine.log_bytes());
                     return Some(format!(
