@@ -342,12 +342,11 @@ impl Replica {
         let entries = Awaited::of(spec, &args);
         let since = Instant(now.0.saturating_sub(waited.0));
         let kind = awaited_kind(spec);
-        // The command refuses a key of another type only when it begins.
-        let refused = waited == Span(0)
-            && entries.is_none()
+        // The command refuses a key of another type when it begins. A question that is asked again
+        // may be the first one that reaches a leader.
+        let refused = entries.is_none()
             && names.iter().any(|name| {
-                let value = self.store.get(Key { keyspace, name });
-                value.is_some_and(|value| value.content.kind() != kind)
+                self.content(Key { keyspace, name }, context).is_some_and(|it| it.kind() != kind)
             });
         if refused {
             return self.blocked.tell(self.id, waiter, context);

@@ -82,6 +82,18 @@ fn the_time_ends_with_nil_and_without_an_entry() {
 }
 
 #[test]
+fn a_key_of_another_type_is_refused_although_the_first_question_is_lost() {
+    let mut three = started(1);
+    let old = leader(&three);
+    let at = (old + 1) % 3;
+    assert_eq!(three.ask(at, &["SET", "s", "v"]), "+OK\r\n");
+    three.stop(old);
+    three.command(at, &["BLPOP", "s", "0"]);
+    three.run(5_000 * MS);
+    assert_eq!(three.answers(at).get(..10), Some("-WRONGTYPE"));
+}
+
+#[test]
 fn a_new_leader_knows_who_waits() {
     let mut three = started(1);
     let old = leader(&three);
