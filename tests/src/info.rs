@@ -19,6 +19,11 @@ impl Info {
         Ok(Self(fields.map(|(name, value)| (name.to_owned(), value.trim().to_owned())).collect()))
     }
 
+    /// The value of a field, if there is one.
+    pub fn text(&self, name: &str) -> Option<&str> {
+        self.0.get(name).map(String::as_str)
+    }
+
     /// The value of a numeric field.
     pub fn number(&self, name: &str) -> u64 {
         let value = self.0.get(name).unwrap_or_else(|| panic!("INFO has no field `{name}`"));

@@ -1,16 +1,43 @@
 //! Processor time and memory of a process.
 
+use std::collections::BTreeMap;
 use std::fs;
+use std::path::PathBuf;
 use std::time::Duration;
 
 /// Processor time that the present threads of a process have used, in user and system mode. The
 /// sum for the whole process has steps of 10 ms, too coarse for short measurements.
 pub fn processor_time(process: u32) -> Duration {
+    thread_times(process).into_values().sum()
+}
+
+/// The same for each thread, by its folder.
+pub fn thread_times(process: u32) -> BTreeMap<PathBuf, Duration> {
     let path = format!("/proc/{process}/task");
     let threads = fs::read_dir(&path).unwrap_or_else(|error| panic!("{path}: {error}"));
-    let texts = threads.flatten().flat_map(|it| fs::read_to_string(it.path().join("schedstat")));
-    let first = |text: String| text.split(' ').next()?.parse::<u64>().ok();
-    Duration::from_nanos(texts.map(|text| first(text).expect("it begins with the time")).sum())
+    let time_of = |thread: PathBuf| {
+        let text = fs::read_to_string(thread.join("schedstat")).ok()?;
+        let nanos = text.split(' ').next().and_then(|first| first.parse().ok());
+        Some((thread, Duration::from_nanos(nanos.expect("it begins with the time"))))
+    };
+    threads.flatten().filter_map(|thread| time_of(thread.path())).collect()
+}
+
+/// Processor time of the children of a process that have ended.
+pub fn time_of_children(process: u32) -> Duration {
+    let path = format!("/proc/{process}/stat");
+    let text = fs::read_to_string(&path).unwrap_or_else(|error| panic!("{path}: {error}"));
+    // `cutime` and `cstime` come 13 fields after the name, and count hundredths of a second.
+    let fields = text.rsplit(')').next().unwrap_or_default().split_whitespace().skip(13).take(2);
+    Duration::from_millis(10 * fields.filter_map(|it| it.parse::<u64>().ok()).sum::<u64>())
+}
+
+/// Bytes that a process has caused to be written to disks.
+pub fn written_bytes(process: u32) -> u64 {
+    let path = format!("/proc/{process}/io");
+    let text = fs::read_to_string(&path).unwrap_or_else(|error| panic!("{path}: {error}"));
+    let count = text.lines().find_map(|line| line.strip_prefix("write_bytes: "));
+    count.and_then(|count| count.parse().ok()).expect("Linux counts them")
 }
 
 /// Resident memory of a process, in bytes.

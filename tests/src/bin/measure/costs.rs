@@ -5,7 +5,7 @@ use std::process::{Child, Command, Stdio};
 use std::time::Duration;
 
 use driftless_tests::cluster::Cluster;
-use driftless_tests::process::processor_time;
+use driftless_tests::process::{processor_time, time_of_children};
 use rustix::process::{Pid, Signal, kill_process};
 
 use crate::Failure;
@@ -32,27 +32,76 @@ impl Server {
     }
 }
 
+/// Processes that serve together, and the port that clients use.
+#[derive(Clone, Debug)]
+pub(crate) struct Service {
+    pub(crate) port: u16,
+    pub(crate) processes: Vec<u32>,
+}
+
+impl Service {
+    /// Redis rewrites its log in a child.
+    fn processor_time(&self) -> Duration {
+        self.processes.iter().map(|it| processor_time(*it) + time_of_children(*it)).sum()
+    }
+}
+
+/// What the clients see.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct Speed {
+    pub(crate) per_second: f64,
+    pub(crate) p99_ms: f64,
+}
+
+/// Runs one load without a pause.
+pub(crate) fn speed_of(port: u16, requests: u64, arguments: &[&str]) -> Result<Speed, Failure> {
+    let output = benchmark(port, requests, arguments).arg("--csv").output()?;
+    let said = String::from_utf8_lossy(&output.stdout) + String::from_utf8_lossy(&output.stderr);
+    // A row has the test, the rate, and the mean, least, p50, p95, p99 and greatest latency.
+    let numbers: Vec<f64> = said.split(['"', ',']).filter_map(|it| it.parse().ok()).collect();
+    match numbers[..] {
+        [per_second, .., p99_ms, _] if !said.contains("rror") => Ok(Speed { per_second, p99_ms }),
+        _ => Err(format!("redis-benchmark at port {port}: {said}").into()),
+    }
+}
+
+/// Microseconds of processor time for a command, in each service. All loads begin at once, but only
+/// one runs at a time, in short slices, so a slow phase of the machine affects all. In each
+/// `round`, another one goes first.
+pub(crate) fn costs_of(
+    services: &[Service],
+    round: usize,
+    requests: u64,
+    arguments: &[&str],
+) -> Result<Vec<f64>, Failure> {
+    let loads = services.iter().map(|service| Load::start(service, requests, arguments));
+    let (mut loads, mut next) = (loads.collect::<Result<Vec<_>, _>>()?, round);
+    while loads.iter().any(|load| !load.has_ended) {
+        loads[next % services.len()].run_a_slice()?;
+        next += 1;
+    }
+    loads.into_iter().map(|load| load.cost(requests)).collect()
+}
+
+fn benchmark(port: u16, requests: u64, arguments: &[&str]) -> Command {
+    let mut command = Command::new("redis-benchmark");
+    command.args(["-p", &port.to_string(), "-n", &requests.to_string(), "-c", "50", "-q"]);
+    command.args(arguments);
+    command
+}
+
 impl Costs {
-    /// Measures one round at both servers, Redis and Driftless. Both loads begin at once, but only
-    /// one runs at a time, in short slices, so a slow phase of the machine affects both.
+    /// Measures one round at both servers, Redis and Driftless.
     pub(crate) fn measure(
         &mut self,
-        [redis, own]: [Server; 2],
+        servers: [Server; 2],
         requests: u64,
         arguments: &[&str],
     ) -> Result<[f64; 2], Failure> {
-        let start = |server| Load::start(server, requests, arguments);
-        let mut loads = [start(redis)?, start(own)?];
-        // The other server goes first in the next round.
-        let mut next = self.0.len();
-        while loads.iter().any(|load| !load.has_ended) {
-            loads[next % 2].run_a_slice()?;
-            next += 1;
-        }
-        let [redis, own] = loads;
-        let costs = [redis.cost(requests)?, own.cost(requests)?];
-        self.0.push(costs);
-        Ok(costs)
+        let services = servers.map(|it| Service { port: it.port, processes: vec![it.process] });
+        let costs = costs_of(&services, self.0.len(), requests, arguments)?;
+        self.0.push([costs[0], costs[1]]);
+        Ok([costs[0], costs[1]])
     }
 
     /// The round with the median ratio. Other work on the machine slows both servers of a round
@@ -65,24 +114,20 @@ impl Costs {
 }
 
 /// `redis-benchmark` with 50 clients. It is stopped between its slices; its connections stay open.
-struct Load {
-    server: Server,
+struct Load<'a> {
+    service: &'a Service,
     benchmark: Child,
-    /// The server's processor time at the start.
+    /// The processor time of the service at the start.
     before: Duration,
     has_ended: bool,
 }
 
-impl Load {
-    fn start(server: Server, requests: u64, arguments: &[&str]) -> Result<Self, Failure> {
-        let before = processor_time(server.process);
-        let benchmark = Command::new("redis-benchmark")
-            .args(["-p", &server.port.to_string(), "-n", &requests.to_string(), "-c", "50", "-q"])
-            .args(arguments)
-            .stdout(Stdio::piped())
-            .stderr(Stdio::piped())
-            .spawn()?;
-        let load = Self { server, benchmark, before, has_ended: false };
+impl<'a> Load<'a> {
+    fn start(service: &'a Service, requests: u64, arguments: &[&str]) -> Result<Self, Failure> {
+        let before = service.processor_time();
+        let mut benchmark = benchmark(service.port, requests, arguments);
+        let benchmark = benchmark.stdout(Stdio::piped()).stderr(Stdio::piped()).spawn()?;
+        let load = Self { service, benchmark, before, has_ended: false };
         load.signal(Signal::STOP)?;
         Ok(load)
     }
@@ -103,8 +148,9 @@ impl Load {
 
     /// The server's processor time for a command, in microseconds.
     fn cost(mut self, requests: u64) -> Result<f64, Failure> {
-        let Server { process, port } = self.server;
-        let used = processor_time(process).checked_sub(self.before).ok_or("a thread has ended")?;
+        let port = self.service.port;
+        let used =
+            self.service.processor_time().checked_sub(self.before).ok_or("a thread has ended")?;
         let output = read_to_string(self.benchmark.stdout.take().expect("it is piped"))?;
         let said = output + &read_to_string(self.benchmark.stderr.take().expect("it is piped"))?;
         if !self.benchmark.wait()?.success() || said.contains("rror") {
@@ -114,7 +160,7 @@ impl Load {
     }
 }
 
-impl Drop for Load {
+impl Drop for Load<'_> {
     /// After an error, a stopped process would stay for ever.
     fn drop(&mut self) {
         let _ = self.benchmark.kill();

@@ -4,6 +4,7 @@
 mod beside_redis;
 mod big_key;
 mod channels;
+mod copies;
 mod costs;
 mod counters;
 mod crashes;
@@ -11,6 +12,7 @@ mod crashes;
 mod doors;
 mod dump_restore;
 mod elastic;
+mod engines;
 mod eviction;
 #[cfg(not(madsim))]
 mod hollow;
@@ -21,6 +23,7 @@ mod queue;
 mod rdb_files;
 mod recording;
 mod redis_server;
+mod restart;
 mod same_as_redis;
 mod same_lua;
 mod table;
@@ -62,8 +65,14 @@ enum Command {
     Certificates,
     /// Compares the processor time of a node that records with that of one that does not.
     Recording(recording::Recording),
-    /// Compares the processor time of a command with that of redis-server.
+    /// Compares processor time, throughput and latency with those of redis-server and its like.
     BesideRedis(beside_redis::BesideRedis),
+    /// Counts how often a value of 4 KB is copied, and written to disk. It needs `valgrind`.
+    Copies(copies::Copies),
+    /// Compares the processor time of a restart with that of redis-server.
+    Restart(restart::Restart),
+    /// Measures the threads of a node with one engine, and with two.
+    Engines(engines::Engines),
     /// Uses three nodes as a cache: measures their memory, and compares the hit rate with Redis.
     Eviction(eviction::Eviction),
     /// Carries values of each type to redis-server and back, by DUMP and RESTORE.
@@ -112,6 +121,9 @@ fn main() -> ExitCode {
         Command::Channels(arguments) => channels::run(&arguments),
         Command::PowerCuts(arguments) => power_cuts::run(&arguments),
         Command::BesideRedis(arguments) => beside_redis::run(&arguments),
+        Command::Copies(arguments) => copies::run(&arguments),
+        Command::Restart(arguments) => restart::run(&arguments),
+        Command::Engines(arguments) => engines::run(&arguments),
         Command::Eviction(arguments) => eviction::run(&arguments),
         Command::DumpRestore(arguments) => dump_restore::run(&arguments),
         Command::RdbFiles(arguments) => rdb_files::run(&arguments),

@@ -22,7 +22,7 @@ pub(crate) fn version_of(program: &str) -> Result<String, Failure> {
     }
 }
 
-/// A redis-server that writes nothing to disk.
+/// A redis-server. It writes nothing to disk, unless its options say so.
 pub(crate) struct RedisServer {
     process: Child,
     port: u16,
@@ -35,13 +35,23 @@ impl RedisServer {
 
     /// Starts a server that reads this RDB file if it exists, and writes it at a SAVE.
     pub(crate) fn start_with(file: &Path) -> Result<Self, Failure> {
+        Self::start_program(Path::new("redis-server"), file, &[])
+    }
+
+    /// The same for any program that takes the options of Redis, with some more of these.
+    pub(crate) fn start_program(
+        program: &Path,
+        file: &Path,
+        options: &[&str],
+    ) -> Result<Self, Failure> {
         let port = free_port();
-        let process = Command::new("redis-server")
+        let process = Command::new(program)
             .args(["--port", &port.to_string(), "--bind", "127.0.0.1"])
             .args(["--save", "", "--appendonly", "no", "--dir"])
             .arg(file.parent().ok_or("the RDB file has no folder")?)
             .arg("--dbfilename")
             .arg(file.file_name().unwrap_or_default())
+            .args(options)
             .stdin(Stdio::null())
             .stdout(Stdio::null())
             .spawn()?;
