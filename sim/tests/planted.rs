@@ -9,13 +9,8 @@ use driftless_sim::planted::select;
 
 /// No run is known that shows these bugs, so nothing guards their checkers. `refresh-planted` hunts
 /// them. One that has an entry must leave this list.
-const UNGUARDED: &[Bug] = &[
-    Bug::SnapshotDropsNewer,
-    Bug::FreshWhenTold,
-    Bug::LateBatchTaken,
-    Bug::ReceiptBySeen,
-    Bug::LateCommandTaken,
-];
+const UNGUARDED: &[Bug] =
+    &[Bug::SnapshotDropsNewer, Bug::FreshWhenTold, Bug::LateBatchTaken, Bug::LateCommandTaken];
 
 #[test]
 fn a_checker_finds_each_planted_bug() {

@@ -219,8 +219,8 @@ impl World {
 }
 
 impl World {
-    /// Sends a command, and sends it again if it meets no leader. Over broken links, a node may need
-    /// longer than its patience to find one.
+    /// Sends a command, and sends it again if it meets no leader. Over broken links, a node may
+    /// need longer than its patience to find one.
     pub(super) fn insist(&mut self, client: usize, send: impl Fn(&mut Self)) {
         for _ in 0..3 {
             send(self);

@@ -35,14 +35,33 @@ pub(super) fn drill(talk: &mut Conversation<'_>) -> Outcome {
         talk.expect(line, &format!("SET {key} 1"), here_or_moved("+OK"))?;
         talk.expect(line, &format!("SPUBLISH {key} 1"), here_or_moved(":0"))?;
         talk.expect(line, "MULTI", "+OK")?;
-        talk.expect(line, &format!("GET {key}"), here_or_moved("+QUEUED"))?;
-        talk.expect(line, "EXEC", if leader == place.0 { "[1]" } else { "-EXECABORT..." })?;
+        let queued = talk.ask(line, &format!("GET {key}"))?;
+        // Another engine may have no link to the leader. Then only EXEC finds it.
+        let may_queue = leader == place.0 || talk.world.engine_of(partition) != place.1;
+        if may_queue && queued.fits("+QUEUED") {
+            talk.expect(line, "EXEC", here_or_moved("[1]"))?;
+        } else if leader != place.0 && queued.fits(&moved) {
+            talk.expect(line, "EXEC", "-EXECABORT...")?;
+        } else {
+            return Err(format!("in a transaction, `GET {key}` gets {queued}"));
+        }
     }
     talk.expect(line, "SSUBSCRIBE a b", "-CROSSSLOT...")?;
     talk.expect(line, "CONFIG GET cluster-enabled", "[cluster-enabled, yes]")?;
     talk.expect(line, "HELLO", "[...mode, cluster...]")?;
     talk.expect(line, "INFO", "...redis_mode:cluster...cluster_enabled:1...")?;
+    lists_the_other_sentinels(talk)?;
     counts_all_keys_once(talk)
+}
+
+/// A node that stands in for Sentinel names all other nodes.
+fn lists_the_other_sentinels(talk: &mut Conversation<'_>) -> Outcome {
+    let place = talk.any_place();
+    let line = talk.open(place);
+    let answer = talk.ask(line, "SENTINEL SENTINELS mymaster")?;
+    let is_named = |node: usize| answer.fits(&format!("...ip, n{}, ...", node + 1));
+    let is_right = talk.nodes.iter().all(|node| is_named(*node) == (*node != place.0));
+    is_right.then_some(()).ok_or_else(|| format!("node {} names {answer}", place.0 + 1))
 }
 
 /// The answer to CLUSTER SLOTS. It has each slot once, in as few ranges as possible.

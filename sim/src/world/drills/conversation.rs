@@ -35,8 +35,8 @@ pub(super) struct Conversation<'w> {
 }
 
 impl<'w> Conversation<'w> {
-    /// Waits until the cluster knows that all earlier clients are gone. From now on links keep their
-    /// order, because a message that is overtaken counts as lost. Long commands take no time.
+    /// Waits until the cluster knows that all earlier clients are gone. From now on links keep
+    /// their order, because a message that is overtaken counts as lost. Long commands take no time.
     pub(super) fn begin(world: &'w mut World, chance: Chance) -> Self {
         (world.network.settings.reordering, world.options.work_takes) = (false, 0);
         world.run_until(world.now + SECOND);
@@ -129,8 +129,12 @@ impl<'w> Conversation<'w> {
 
     /// Whether the node closes a connection soon.
     pub(super) fn is_closed(&mut self, line: Line) -> bool {
-        let most = self.world.now + PATIENCE;
-        self.world.run_while(most, |world| world.connection(line.0).is_none())
+        self.await_that(|world| world.connection(line.0).is_none())
+    }
+
+    /// Whether something holds soon.
+    pub(super) fn await_that(&mut self, holds: impl FnMut(&World) -> bool) -> bool {
+        self.world.run_while(self.world.now + PATIENCE, holds)
     }
 
     /// The longest time from one node to the next, with the turns of the receiver.
@@ -140,11 +144,16 @@ impl<'w> Conversation<'w> {
         way + (1 << options.network.quantum_bits) + TURNS * options.turn_cost + MS / 5
     }
 
-    /// The longest time until bytes are on a disk: a sync may just have begun, and that of a snapshot
-    /// may come next.
+    /// The longest time until bytes are on a disk: a sync may just have begun, and that of a
+    /// snapshot may come next.
     pub(super) fn sync(&self) -> Time {
         let syncs = if self.world.options.limits.segment_bytes <= SHORT_SEGMENT { 4 } else { 2 };
         syncs * (self.world.options.disk.latency + self.world.options.disk.spread) + MS / 2
+    }
+
+    /// Whether nodes give up on a command that only waits behind a few others.
+    pub(super) fn has_little_patience(&self) -> bool {
+        self.world.options.timing.patience.0 < 10 * (2 * self.hop() + self.sync())
     }
 
     /// Lets all messages arrive that the last commands may cause.

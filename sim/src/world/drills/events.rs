@@ -48,6 +48,10 @@ const EXACT: &str = "del unlink getdel delex setnx msetnx persist move renamenx 
     zpopmin zpopmax zmpop zremrangebyrank zremrangebyscore zremrangebylex pfadd setbit xdel xtrim \
     xgroup|create xgroup|createconsumer xgroup|delconsumer xgroup|destroy xack";
 
+/// These commands have their own event too if they remove the last element.
+const EMPTYING: &str = "ltrim lrem lpop rpop srem spop hdel hgetdel zrem zpopmin zpopmax \
+    zremrangebyrank zremrangebyscore zremrangebylex";
+
 /// A key that ends within this number of milliseconds could have events at any time.
 const SOON: i64 = 600_000;
 
@@ -114,7 +118,8 @@ fn judge(
         Some("but `del` must show that it is gone")
     } else {
         // An overflow that fails leaves the string longer, as in Redis.
-        (after.is_some() && !has(names) && command != "bitfield").then_some("but has changed it")
+        let has_own = after.is_some() && command != "bitfield" || is_in(EMPTYING, command);
+        (has_own && !has(names)).then_some("but has changed it")
     }
 }
 

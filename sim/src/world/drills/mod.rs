@@ -3,11 +3,14 @@
 //! Amid faults, many answers are right. Here each command has one right answer, and each message
 //! must arrive. A drill also meets what the faults have left behind, such as a count that is off.
 
+mod chances;
 mod channels;
 mod cluster_mode;
 mod conversation;
 mod events;
+mod full_nodes;
 mod hang_ups;
+mod keyspaces;
 mod prompt;
 mod said;
 mod statistics;
@@ -16,7 +19,7 @@ mod transcript;
 mod users;
 
 use driftless_core::rng::{Chance, Seed};
-use driftless_core::{Engine, Life};
+use driftless_core::{Engine, Life, Role};
 
 use super::World;
 use crate::check::as_documented::{AS_DOCUMENTED, PROMPT};
@@ -34,12 +37,15 @@ enum Drill {
     Written(&'static str),
 }
 
-const DRILLS: [(&str, Drill); 12] = [
+const DRILLS: [(&str, Drill); 16] = [
+    ("chances", Drill::Generated(chances::drill)),
     ("channels", Drill::Generated(channels::drill)),
     ("cluster mode", Drill::Generated(cluster_mode::drill)),
     ("connections", Drill::Written(include_str!("connections.txt"))),
     ("events", Drill::Generated(events::drill)),
+    ("full nodes", Drill::Generated(full_nodes::drill)),
     ("hang-ups", Drill::Generated(hang_ups::drill)),
+    ("keyspaces", Drill::Generated(keyspaces::drill)),
     ("logins", Drill::Written(include_str!("logins.txt"))),
     ("operators", Drill::Written(include_str!("operators.txt"))),
     ("prompt", Drill::Generated(prompt::drill)),
@@ -47,6 +53,7 @@ const DRILLS: [(&str, Drill); 12] = [
     ("statistics", Drill::Generated(statistics::drill)),
     ("tracking", Drill::Generated(tracking::drill)),
     ("users", Drill::Generated(users::drill)),
+    ("waiting", Drill::Written(include_str!("waiting.txt"))),
 ];
 
 impl World {
@@ -70,11 +77,20 @@ impl World {
             Drill::Written(text) => transcript::play(text, talk),
         };
         let Err(what) = outcome else { return self.counts.coverage.reach(Situation::Drilled) };
+        if talk.has_little_patience() && what.contains("CLUSTERDOWN") {
+            return;
+        }
         let has_leaders = self.partitions().all(|id| self.leader(id).is_some());
-        if has_leaders && self.upheavals() == before {
+        if has_leaders && !self.has_candidate() && self.upheavals() == before {
             let checker = if name == "prompt" { PROMPT } else { AS_DOCUMENTED };
             self.report_violation(checker, format!("drill of {name}: {what}"));
         }
+    }
+
+    /// Whether a transfer of leadership has just begun.
+    fn has_candidate(&self) -> bool {
+        let views = |id| self.core().filter_map(move |node| self.view(node, id));
+        self.partitions().flat_map(views).any(|view| view.role == Role::Candidate)
     }
 
     /// What spoils a drill. A leader may hand a partition back, which delays commands and empties

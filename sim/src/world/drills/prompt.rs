@@ -1,10 +1,11 @@
 //! Each kind of command is tried a few times. Most tries must take no longer than their messages
 //! and syncs do.
 
+use driftless_core::Role;
 use driftless_core::config::Reads;
 
 use super::Outcome;
-use super::conversation::Conversation;
+use super::conversation::{Conversation, Line};
 use crate::queue::{MS, Time};
 
 const TRIES: usize = 5;
@@ -49,7 +50,34 @@ pub(super) fn drill(talk: &mut Conversation<'_>) -> Outcome {
             return Err(format!("`{commands}` takes {took} us, and {most} would do"));
         }
     }
-    reads_need_no_message(talk)
+    reads_need_no_message(talk)?;
+    followers_answer_stale_reads(talk)
+}
+
+/// While READONLY clients read at a follower, it keeps itself fresh and answers most of them.
+fn followers_answer_stale_reads(talk: &mut Conversation<'_>) -> Outcome {
+    let (world, partition) = (&*talk.world, talk.world.partitioning().partition_of(b"drilled"));
+    let stale = world.options.timing.max_staleness.0;
+    let is_possible = stale > 8 * talk.hop() && world.options.limits.changes_bytes > 0;
+    let follows =
+        |node: &usize| world.view(*node, partition).is_some_and(|it| it.role == Role::Follower);
+    let follower = talk.nodes.iter().copied().find(follows);
+    let Some(node) = follower.filter(|_| is_possible && !world.options.settings_differ) else {
+        return Ok(());
+    };
+    let line = talk.open((node, talk.world.engine_of(partition)));
+    talk.expect(line, "READONLY", "+OK")?;
+    let before = stale_reads(talk, line);
+    for _ in 0..12 {
+        talk.ask(line, "GET drilled")?;
+        talk.pass(stale / 8);
+    }
+    (stale_reads(talk, line) > before).then_some(()).ok_or("a follower answers no read".into())
+}
+
+fn stale_reads(talk: &Conversation<'_>, line: Line) -> Option<u64> {
+    let (node, thread) = talk.place_of(line);
+    Some(talk.world.nodes[node].threads[thread].engine.as_ref()?.counts().stale_reads)
 }
 
 fn try_often(talk: &mut Conversation<'_>, wait: &str, commands: &str) -> Outcome<Vec<Time>> {

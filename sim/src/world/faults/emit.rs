@@ -22,6 +22,8 @@ pub(in crate::world) struct Nemesis {
     pub(super) forgets_next_vote: bool,
     /// The next leader retires at once.
     pub(super) next_leader_retires: bool,
+    /// The limit of memory that a drill has set.
+    pub(super) limit: Option<super::pressure::Limit>,
     /// After this number of messages, the kind of the next one is lost for this long.
     loses_kind: Option<(u64, Time)>,
     /// The fault that it draws at the moment.

@@ -11,19 +11,34 @@ const MEMORY: [u64; 8] = [1, 8 << 10, 10 << 10, 12 << 10, 16 << 10, 24 << 10, 40
 /// Limits of the disk. The first ones make a node full, and the last ones shorten its log.
 const DISK: [u64; 4] = [1, 16 << 10, 128 << 10, 1 << 20];
 
+/// The memory of one node, and the policy of all.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct Limit {
+    node: usize,
+    memory: u64,
+    policy: Policy,
+}
+
 impl World {
+    /// For a drill: all nodes get a policy, and one gets a limit.
+    pub(in crate::world) fn limit_memory(&mut self, node: usize, memory: u64, policy: Policy) {
+        self.nemesis.limit = Some(Limit { node, memory, policy });
+        self.checkers.evicts_by(policy);
+    }
+
     /// The capacity that a driver gives an engine now, in a seed with limits. Each node gets other
     /// limits in each period.
     pub(in crate::world) fn capacity(&self, node: usize, thread: usize) -> Option<Capacity> {
-        let pressure = self.options.pressure?;
+        let drilled = self.nemesis.limit;
+        let policy = drilled.map(|it| it.policy).or(self.options.pressure.map(|it| it.policy))?;
         let others = self.nodes[node].threads.iter().enumerate().filter(|(at, _)| *at != thread);
         let usages = others.filter_map(|(_, other)| Some(other.engine.as_ref()?.usage()));
         let elsewhere = usages.fold(Usage::default(), Usage::plus);
-        let (memory, disk, policy) = (u64::MAX, u64::MAX, pressure.policy);
-        let ample = Capacity { memory, policy, disk, elsewhere };
-        if !self.faulty {
+        let memory = drilled.filter(|it| it.node == node).map_or(u64::MAX, |it| it.memory);
+        let ample = Capacity { memory, policy, disk: u64::MAX, elsewhere };
+        let Some(pressure) = self.options.pressure.filter(|_| self.faulty) else {
             return Some(ample);
-        }
+        };
         let period = (self.now / pressure.period) << 8 | node as u64;
         let chance =
             &mut Chance::new(Seed::from_number(self.options.seed), stream::LIMITS + period);
