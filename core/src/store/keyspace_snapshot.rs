@@ -132,7 +132,7 @@ impl KeyspaceSnapshot {
     pub(super) fn capture(&mut self, hash: u64, segment: &Segment, offset: usize) {
         let passed = self.next.is_none_or(|next| prefix(hash) < next);
         if !passed && self.frozen.is_none() && segment.version(offset) <= self.saved.moment {
-            self.saved.save(segment.entry(offset));
+            self.saved.save(segment, offset);
         }
     }
 
@@ -211,7 +211,7 @@ impl Saved {
             if self.is_empty() && !is_large(&entry) && chunk.fits(size_of_entry(&entry)) {
                 put_entry(chunk.out, self.keyspace, &entry);
             } else {
-                self.save(entry);
+                self.save(segment, slot.offset);
             }
         }
         segment.last().checked_add(1)
@@ -221,12 +221,16 @@ impl Saved {
         self.written == self.small.len() && self.large.is_empty()
     }
 
-    fn save(&mut self, entry: Entry<'_>) {
+    fn save(&mut self, segment: &Segment, offset: usize) {
+        let entry = segment.entry(offset);
         if !is_large(&entry) {
             return put_entry(&mut self.small, self.keyspace, &entry);
         }
         let Entry { key, content, deadline, version } = entry;
-        let value = content.to_body();
+        // The content of a single block is only its bytes, which would be copied.
+        let is_plain_block = |body: &&Body| body.only_block().is_some() && !body.has_trees();
+        let block = segment.large_body(offset).filter(is_plain_block);
+        let value = block.map_or_else(|| content.to_body(), Body::clone);
         let (len, place) = (key.len() + value.stream_len(), Place::default());
         let key = key.into();
         let large = LargeEntry { deadline, version, key, value, len, written: None, place };
