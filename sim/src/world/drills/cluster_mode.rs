@@ -36,10 +36,10 @@ pub(super) fn drill(talk: &mut Conversation<'_>) -> Outcome {
         talk.expect(line, &format!("SPUBLISH {key} 1"), here_or_moved(":0"))?;
         talk.expect(line, "MULTI", "+OK")?;
         let queued = talk.ask(line, &format!("GET {key}"))?;
-        // Another engine may have no link to the leader. Then only EXEC finds it.
+        // Another engine may have no link to the leader. Then it forwards the transaction.
         let may_queue = leader == place.0 || talk.world.engine_of(partition) != place.1;
         if may_queue && queued.fits("+QUEUED") {
-            talk.expect(line, "EXEC", here_or_moved("[1]"))?;
+            talk.expect(line, "EXEC", if leader == place.0 { "[1]" } else { "[nil]" })?;
         } else if leader != place.0 && queued.fits(&moved) {
             talk.expect(line, "EXEC", "-EXECABORT...")?;
         } else {
