@@ -126,11 +126,32 @@ def mutants_of(path: Path, node: Node) -> Iterator[Mutant]:
         yield from mutants_of(path, child)
 
 
-def sample(count: int, seed: int) -> list[Mutant]:
+def possible() -> list[Mutant]:
     parser, found = Parser(Language(tree_sitter_rust.language())), list[Mutant]()
     for path in sorted(it for part in PARTS for it in (ROOT / "core/src" / part).rglob("*.rs")):
         if "test" not in str(path.relative_to(ROOT)) and "fixture" not in path.name:
             found += mutants_of(path.relative_to(ROOT), parser.parse(path.read_bytes()).root_node)
+    return found
+
+
+def again(report: str) -> list[Mutant]:
+    """The mutants of an earlier report. Each is the nearest one with its description."""
+    found, chosen = possible(), list[Mutant]()
+    listed = re.findall(r"^(?:caught|SURVIVES) \d+ (\S+):(\d+): (.*) \(.*\)$", report, re.MULTILINE)
+    for path, line, what in listed:
+        alike = (it for it in found if (str(it.path), it.what) == (path, what))
+        nearest = min(alike, key=lambda it: abs(it.line - int(line)), default=None)
+        if nearest and not any(map(nearest.overlaps, chosen)):
+            chosen.append(nearest)
+        else:
+            print(f"gone {path}:{line}: {what}")
+    if not chosen:
+        sys.exit("the report names no mutant of this core")
+    return chosen
+
+
+def sample(count: int, seed: int) -> list[Mutant]:
+    found = possible()
     random.Random(seed).shuffle(found)
     chosen: list[Mutant] = []
     for mutant in found:
@@ -216,10 +237,14 @@ def main() -> None:
     parser = argparse.ArgumentParser(description=__doc__)
     parser.add_argument("--mutants", type=int, default=100, help="mutants to play")
     parser.add_argument("--sample", type=int, default=1, help="the seed that chooses them")
+    parser.add_argument("--again", type=Path, help="play those of this earlier output instead")
     parser.add_argument("--seeds", type=int, default=400, help="seeds of the swarm")
     parser.add_argument("--jobs", type=int, default=os.cpu_count(), help="processes at once")
     arguments = parser.parse_args()
-    viable = build(sample(arguments.mutants * 3 // 2, arguments.sample))
+    if arguments.again:
+        viable = build(again(arguments.again.read_text()))
+    else:
+        viable = build(sample(arguments.mutants * 3 // 2, arguments.sample))
     mutants, caught = dict(list(viable.items())[: arguments.mutants]), 0
     with ThreadPoolExecutor(arguments.jobs) as pool:
         plain = list(pool.map(play, range(arguments.seeds)))

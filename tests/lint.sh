@@ -36,7 +36,7 @@ fi
 
 lint ruff check --no-cache sim/mutants.py
 PYTHONPATH=$tools/typing python3 -m mypy --strict --cache-dir /dev/null sim/mutants.py
-lint shellcheck tests/lint.sh tests/ordinary_clients.sh
+lint shellcheck sim/coverage.sh tests/lint.sh tests/ordinary_clients.sh
 cd tests/ordinary_clients
 lint ruff check --no-cache {applications,celery_jobs,nodes,queues}.py
 lint "$tools/node_modules/.bin/eslint" {bullmq,eslint.config,locks,sentinel}.cjs

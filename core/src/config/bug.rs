@@ -466,6 +466,8 @@ pub enum Bug {
     SnapshotEndsBackup,
     /// Only the numbers of a node tell a repeated message in a channel, also across its restart.
     OldLifeHeardAgain,
+    /// Only the first question of a waiting client is refused for a key of another type.
+    LateQuestionUnchecked,
 }
 
 impl Bug {

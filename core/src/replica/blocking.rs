@@ -345,6 +345,7 @@ impl Replica {
         // The command refuses a key of another type when it begins. A question that is asked again
         // may be the first one that reaches a leader.
         let refused = entries.is_none()
+            && planted!(true, context.config.bug, LateQuestionUnchecked => waited == Span(0))
             && names.iter().any(|name| {
                 self.content(Key { keyspace, name }, context).is_some_and(|it| it.kind() != kind)
             });

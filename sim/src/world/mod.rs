@@ -15,6 +15,7 @@ mod node;
 mod passwords;
 mod phases;
 mod process;
+mod reports;
 mod restraint;
 mod ring;
 mod scenario_api;
@@ -161,6 +162,8 @@ pub struct Counts {
     pub messages: u64,
     /// Commands sent by clients.
     pub commands: u64,
+    /// Bytes of the longest of them.
+    pub longest_command: usize,
     /// Answers that were no errors.
     pub answers: u64,
     /// Faults injected.

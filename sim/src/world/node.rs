@@ -9,6 +9,7 @@ use driftless_core::{
 };
 
 use super::disks::Worker;
+use super::reports::Report;
 use crate::check::message_loop::Chain;
 use crate::clock::Clock;
 use crate::disk::Disk;
@@ -143,6 +144,7 @@ pub(super) enum Input {
     Request(ClientId, Vec<u8>),
     Gone(ClientId),
     Retire,
+    Report(Box<Report>),
 }
 
 impl Input {

@@ -61,4 +61,5 @@ pub(super) const IN_SCENARIOS: &[Planted] = &[
     in_scenario!(RefusersRotate, "unfilled_replicas_refuse_one_after_the_other"),
     in_scenario!(SnapshotEndsBackup, "a_backup_outlasts_a_snapshot_from_the_leader"),
     in_scenario!(OldLifeHeardAgain, "a_message_of_an_earlier_life_comes_again"),
+    in_scenario!(LateQuestionUnchecked, "a_wait_on_a_string_begins_without_a_leader"),
 ];

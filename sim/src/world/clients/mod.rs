@@ -483,6 +483,7 @@ impl World {
         for part in parts {
             put_bytes(&mut bytes, part);
         }
+        self.counts.longest_command = self.counts.longest_command.max(bytes.len());
         bytes
     }
 

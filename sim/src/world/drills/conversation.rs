@@ -1,15 +1,17 @@
 //! The connections of a drill. They send a command, and let time pass until its answer is there.
 
-use driftless_core::NodeId;
 use driftless_core::resp::decode;
 use driftless_core::ring::State;
 use driftless_core::rng::Chance;
+use driftless_core::{ClientId, NodeId};
 
 use super::Outcome;
 use super::said::Said;
 use crate::queue::{MS, SECOND, Time};
 use crate::trace::{Kind, Party};
 use crate::world::World;
+use crate::world::node::Input;
+use crate::world::reports::Report;
 
 /// The longest wait for an answer or a message.
 const PATIENCE: Time = 4 * SECOND;
@@ -100,6 +102,16 @@ impl<'w> Conversation<'w> {
         self.world.send_unchecked(line.0, words);
     }
 
+    /// The driver of an engine reports something.
+    pub(super) fn report(&mut self, (node, thread): Place, report: Report) {
+        self.world.input(node, thread, Input::Report(Box::new(report)));
+    }
+
+    /// The same, about a connection.
+    pub(super) fn report_on(&mut self, line: Line, report: impl FnOnce(ClientId) -> Report) {
+        self.report(self.place_of(line), report(ClientId(line.0 as u32)));
+    }
+
     /// Waits for the next answer. Messages stay where they are.
     pub(super) fn answer(&mut self, line: Line) -> Outcome<Said> {
         self.wait_for(line, |sign| sign != b'>').ok_or("no answer comes".into())
@@ -125,6 +137,12 @@ impl<'w> Conversation<'w> {
         let got = self.ask(line, command)?;
         let wrong = || format!("`{command}` gets {got}, but should get {pattern}");
         got.fits(pattern).then_some(()).ok_or_else(wrong)
+    }
+
+    /// Waits for an answer, which must fit a pattern.
+    pub(super) fn gets(&mut self, line: Line, pattern: &str) -> Outcome {
+        let got = self.answer(line)?;
+        got.fits(pattern).then_some(()).ok_or_else(|| format!("{got} comes, not {pattern}"))
     }
 
     /// Whether the node closes a connection soon.

@@ -2,8 +2,8 @@
 
 use driftless_core::Keyspace;
 
-use super::Outcome;
 use super::conversation::{Conversation, Line};
+use super::{Outcome, transcript};
 
 pub(super) fn drill(talk: &mut Conversation<'_>) -> Outcome {
     let place = talk.any_place();
@@ -14,6 +14,13 @@ pub(super) fn drill(talk: &mut Conversation<'_>) -> Outcome {
     }
     swaps_within_one_partition(talk, line)?;
     changes_its_kind_once_empty(talk, line)
+}
+
+pub(super) fn refuses_what_it_cannot_merge(talk: &mut Conversation<'_>) -> Outcome {
+    if !talk.world.rings.newest().eventual_keyspaces().has(Keyspace(8)) {
+        return Ok(());
+    }
+    transcript::play(include_str!("unmergeable.txt"), talk)
 }
 
 fn swaps_within_one_partition(talk: &mut Conversation<'_>, line: Line) -> Outcome {

@@ -10,8 +10,10 @@ mod conversation;
 mod events;
 mod full_nodes;
 mod hang_ups;
+mod held_links;
 mod keyspaces;
 mod prompt;
+mod reported;
 mod said;
 mod statistics;
 mod tracking;
@@ -37,7 +39,7 @@ enum Drill {
     Written(&'static str),
 }
 
-const DRILLS: [(&str, Drill); 16] = [
+const DRILLS: [(&str, Drill); 21] = [
     ("chances", Drill::Generated(chances::drill)),
     ("channels", Drill::Generated(channels::drill)),
     ("cluster mode", Drill::Generated(cluster_mode::drill)),
@@ -45,16 +47,38 @@ const DRILLS: [(&str, Drill); 16] = [
     ("events", Drill::Generated(events::drill)),
     ("full nodes", Drill::Generated(full_nodes::drill)),
     ("hang-ups", Drill::Generated(hang_ups::drill)),
+    ("held links", Drill::Generated(held_links::drill)),
     ("keyspaces", Drill::Generated(keyspaces::drill)),
     ("logins", Drill::Written(include_str!("logins.txt"))),
+    ("mistakes", Drill::Written(include_str!("mistakes.txt"))),
     ("operators", Drill::Written(include_str!("operators.txt"))),
     ("prompt", Drill::Generated(prompt::drill)),
+    ("redirects", Drill::Written(include_str!("redirects.txt"))),
+    ("reports", Drill::Generated(reported::drill)),
     ("scripts", Drill::Written(include_str!("scripts.txt"))),
     ("statistics", Drill::Generated(statistics::drill)),
     ("tracking", Drill::Generated(tracking::drill)),
+    ("unmergeable", Drill::Generated(keyspaces::refuses_what_it_cannot_merge)),
     ("users", Drill::Generated(users::drill)),
     ("waiting", Drill::Written(include_str!("waiting.txt"))),
 ];
+
+/// Plays a drill, and returns its name too. One that opens no connection does not suit the cluster,
+/// and another takes its place.
+fn play_any(talk: &mut Conversation<'_>) -> (&'static str, Outcome) {
+    let clients = talk.world.clients.len();
+    loop {
+        let (name, drill) = talk.pick(&DRILLS);
+        talk.world.trace.note(talk.world.now, format_args!("the drill of {name} begins"));
+        let outcome = match drill {
+            Drill::Generated(play) => play(talk),
+            Drill::Written(text) => transcript::play(text, talk),
+        };
+        if outcome.is_err() || talk.world.clients.len() > clients {
+            return (name, outcome);
+        }
+    }
+}
 
 impl World {
     /// Plays one drill, if the cluster is whole.
@@ -66,16 +90,11 @@ impl World {
         if !is_whole || !is_usual || self.violation().is_some() || self.unsettled().is_some() {
             return;
         }
-        let mut chance = Chance::new(Seed::from_number(self.options.seed), stream::DRILLS);
-        let (name, drill) = DRILLS[chance.up_to(DRILLS.len() as u64 - 1) as usize];
-        self.trace.note(self.now, format_args!("the drill of {name} begins"));
+        let chance = Chance::new(Seed::from_number(self.options.seed), stream::DRILLS);
         (0..self.clients.len()).for_each(|client| self.disconnect_client(client));
         let talk = &mut Conversation::begin(self, chance);
         let before = talk.world.upheavals();
-        let outcome = match drill {
-            Drill::Generated(play) => play(talk),
-            Drill::Written(text) => transcript::play(text, talk),
-        };
+        let (name, outcome) = play_any(talk);
         let Err(what) = outcome else { return self.counts.coverage.reach(Situation::Drilled) };
         if talk.has_little_patience() && what.contains("CLUSTERDOWN") {
             return;

@@ -12,6 +12,8 @@ use crate::world::World;
 const TRY_AGAIN: Time = 100 * MS;
 /// How long a log may exceed its limit after the last write.
 const CUT_WITHIN: Time = 10 * SECOND;
+/// After writes of this size, the manual allows a log of three times the keys.
+const LARGE_WRITE: usize = 1 << 10;
 
 impl World {
     /// Schedules the permanent loss of nodes, if the options ask for it.
@@ -76,8 +78,8 @@ impl World {
                 let snapshots: u64 = snapshots.map(|(_, bytes)| bytes).sum();
                 let views = engine.partitions().filter_map(|partition| engine.view(partition));
                 let keys: usize = views.map(|view| view.store().live_memory()).sum();
-                // The last term is the limit after large writes.
-                let log = (2 * limits.wal_bytes.max(snapshots)).max(3 * keys as u64);
+                let cheap = if self.counts.longest_command < LARGE_WRITE { 0 } else { 3 * keys };
+                let log = (2 * limits.wal_bytes.max(snapshots)).max(cheap as u64);
                 let most = log + 2 * (limits.segment_bytes + CHECKPOINTS);
                 if engine.log_bytes() > most {
                     let (name, bytes) = (node + 1, engine.log_bytes());
