@@ -15,6 +15,8 @@ use crate::session::{Client, Sessions};
 
 /// Commands that are larger on average are shortened at once, instead of copied.
 const COPIED_BYTES: usize = 2 << 10;
+/// The usual length of such a command afterwards.
+const SHORT_BYTES: usize = 256;
 /// A larger batch is freed soon after its answers. A smaller one stays until the next comes.
 const IDLE_BYTES: usize = 1 << 10;
 
@@ -61,8 +63,10 @@ impl Sessions {
             return;
         }
         client.drop_answered();
-        let is_shortened = bytes.len() > COPIED_BYTES * (last + 1 - first) as usize;
-        let bytes: Box<[u8]> = if is_shortened { shortened(bytes).into() } else { bytes.into() };
+        let count = (last + 1 - first) as usize;
+        let is_shortened = bytes.len() > COPIED_BYTES * count;
+        let bytes: Box<[u8]> =
+            if is_shortened { shortened(bytes, count).into() } else { bytes.into() };
         let is_large = bytes.len() > IDLE_BYTES;
         client.sent.batches.push_back(Batch {
             first,
@@ -141,8 +145,8 @@ fn next_command<'a>(bytes: &'a [u8], buffer: &'a mut ArgsBuffer) -> Option<(Args
 
 /// Some commands as the slow log shows them.
 #[cold]
-fn shortened(mut bytes: &[u8]) -> Vec<u8> {
-    let (mut buffer, mut short) = (ArgsBuffer::default(), Vec::new());
+fn shortened(mut bytes: &[u8], count: usize) -> Vec<u8> {
+    let (mut buffer, mut short) = (ArgsBuffer::default(), Vec::with_capacity(count * SHORT_BYTES));
     while let Some((args, used)) = next_command(bytes, &mut buffer) {
         put_shortened(&args, &mut Reply::new(&mut short, Proto::Resp2));
         bytes = &bytes[used..];

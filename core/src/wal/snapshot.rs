@@ -3,12 +3,14 @@
 use alloc::vec::Vec;
 
 use super::record::SnapshotFile;
-use crate::bytes::{Malformed, Reader, checksum, put_u32};
+use crate::bytes::{Malformed, Reader, checksum};
 use crate::ids::{Index, PartitionId, Term};
-use crate::outputs::{DiskBatch, DiskOp, FileId};
+use crate::outputs::{DiskBatch, FileId};
 
 /// Replaces the length of a chunk in the footer.
 const FOOTER: u32 = u32::MAX;
+/// The length and the checksum before a chunk.
+const FRAME_HEAD: usize = 8;
 
 /// A snapshot file that is being written.
 #[derive(Clone, Copy, Debug)]
@@ -48,38 +50,43 @@ impl SnapshotWriter {
         self.synced = self.synced.max(bytes.min(self.description.bytes));
     }
 
-    /// Writes the next chunk.
-    pub(super) fn chunk(&mut self, chunk: &[u8], disk: &mut DiskBatch) {
+    /// Writes the next chunk, which `put` appends to a buffer.
+    pub(super) fn chunk(&mut self, disk: &mut DiskBatch, put: impl FnOnce(&mut Vec<u8>)) {
+        let start = begin_frame(disk);
+        put(&mut disk.bytes);
+        let chunk = &disk.bytes[start + FRAME_HEAD..];
         let length = u32::try_from(chunk.len()).expect("chunks are shorter than 4 GiB");
         assert!(length < FOOTER, "the length of a chunk differs from the footer's");
         let crc = checksum(seed(self.partition, &self.description, length), chunk);
         self.description.check = checksum(self.description.check, &crc.to_le_bytes());
         self.description.chunks += 1;
-        self.write(length, crc, chunk, disk);
+        self.end_frame(start, length, crc, disk);
     }
 
     /// Writes the footer. Returns the description of the file for the log.
     pub(super) fn end(mut self, disk: &mut DiskBatch) -> SnapshotFile {
         let check = self.description.check.to_le_bytes();
         let crc = checksum(seed(self.partition, &self.description, FOOTER), &check);
-        self.write(FOOTER, crc, &check, disk);
+        let start = begin_frame(disk);
+        disk.bytes.extend_from_slice(&check);
+        self.end_frame(start, FOOTER, crc, disk);
         self.description
     }
 
-    /// Appends a chunk or the footer to the file.
-    fn write(&mut self, length: u32, crc: u32, body: &[u8], disk: &mut DiskBatch) {
-        let start = disk.bytes.len() as u32;
-        put_u32(&mut disk.bytes, length);
-        put_u32(&mut disk.bytes, crc);
-        disk.bytes.extend_from_slice(body);
-        let end = u32::try_from(disk.bytes.len()).expect("a turn writes less than 4 GiB");
-        disk.ops.push(DiskOp::Write {
-            file: self.file_id(),
-            offset: self.description.bytes,
-            bytes: start..end,
-        });
-        self.description.bytes += u64::from(end - start);
+    /// Fills in the head of the chunk or footer that begins at `start`, and appends it to the file.
+    fn end_frame(&mut self, start: usize, length: u32, crc: u32, disk: &mut DiskBatch) {
+        let head = [length, crc].map(u32::to_le_bytes);
+        disk.bytes[start..start + FRAME_HEAD].copy_from_slice(head.as_flattened());
+        let frame = start..disk.bytes.len();
+        disk.write_taken(self.file_id(), self.description.bytes, frame.clone());
+        self.description.bytes += frame.len() as u64;
     }
+}
+
+/// Leaves room for the head of a chunk or footer. Returns its place.
+fn begin_frame(disk: &mut DiskBatch) -> usize {
+    disk.bytes.extend_from_slice(&[0; FRAME_HEAD]);
+    disk.bytes.len() - FRAME_HEAD
 }
 
 /// Reads the chunks of a snapshot file, which arrives in pieces of any size.
@@ -136,7 +143,7 @@ impl SnapshotReader {
         let mut reader = Reader::new(bytes);
         let (length, crc) = (reader.u32()?, reader.u32()?);
         let body = if length == FOOTER { 4 } else { length as usize };
-        let end = self.seen.bytes + 8 + body as u64;
+        let end = self.seen.bytes + (FRAME_HEAD + body) as u64;
         // A damaged length must not make it wait for gigabytes.
         let body = (end <= self.description.bytes).then(|| reader.take(body)).transpose()?;
         match body.filter(|body| checksum(seed(self.partition, &self.seen, length), body) == crc) {
@@ -175,7 +182,7 @@ pub(super) fn salvage(
         if let Some((number, chunk)) = found {
             chunks.resize(number as usize, Vec::new());
             chunks.push(chunk.to_vec());
-            from += 8 + chunk.len();
+            from += FRAME_HEAD + chunk.len();
         } else {
             // The length may be damaged too, so the next chunk is searched at each offset.
             from += 1;

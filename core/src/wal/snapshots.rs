@@ -1,6 +1,8 @@
 //! Snapshots in the log. First the file is written and synced, then a record names it. Once that
 //! record is durable, the previous snapshot is removed.
 
+use alloc::vec::Vec;
+
 use super::Durable;
 use super::partition::PartitionLog;
 use super::record::{Position, Record, SnapshotFile};
@@ -54,10 +56,20 @@ impl Wal {
 
     /// Adds a chunk to the snapshot in progress.
     pub fn snapshot_chunk(&mut self, partition: PartitionId, chunk: &[u8], disk: &mut DiskBatch) {
+        self.snapshot_chunk_with(partition, disk, |out| out.extend_from_slice(chunk));
+    }
+
+    /// The same without a copy: `put` appends the chunk to a buffer.
+    pub(crate) fn snapshot_chunk_with(
+        &mut self,
+        partition: PartitionId,
+        disk: &mut DiskBatch,
+        put: impl FnOnce(&mut Vec<u8>),
+    ) {
         let disk = if self.begun { disk } else { &mut self.deferred };
         match self.open.get_mut(&partition).expect("a snapshot is in progress") {
-            OpenSnapshot::Writing(writer) => writer.chunk(chunk, disk),
-            OpenSnapshot::OnDisk(_) => {}
+            OpenSnapshot::Writing(writer) => writer.chunk(disk, put),
+            OpenSnapshot::OnDisk(_) => put(&mut Vec::new()),
         }
     }
 

@@ -22,8 +22,8 @@ pub(crate) fn put_shortened(args: &Args<'_>, reply: &mut Reply<'_>) {
         match word.split_at_checked(LOGGED_BYTES) {
             None | Some((_, [])) => reply.bulk(word),
             Some((start, rest)) => {
-                reply
-                    .bulk(&[start, format!("... ({} more bytes)", rest.len()).as_bytes()].concat());
+                let more = format!("... ({} more bytes)", rest.len());
+                reply.bulk_pieces(start.len() + more.len(), [start, more.as_bytes()].into_iter());
             }
         }
     }

@@ -5,7 +5,7 @@ use alloc::vec::Vec;
 
 use super::{Making, Snapshots, stuck_after, unheard_after};
 use crate::bytes::{put_u64, put_u128};
-use crate::config::planted;
+use crate::config::{EngineConfig, planted};
 use crate::context::Context;
 use crate::event::Event;
 use crate::ids::{Index, NodeId};
@@ -49,11 +49,9 @@ impl Replica {
             None => {
                 making.waits = !context.wal.snapshot_has_room(self.id);
                 if !making.waits && context.may_copy() {
-                    let mut chunk = core::mem::take(context.scratch);
-                    chunk.clear();
-                    self.make_chunk(&mut making, context, &mut chunk);
-                    context.wal.snapshot_chunk(self.id, &chunk, &mut context.out.disk);
-                    *context.scratch = chunk;
+                    context.wal.snapshot_chunk_with(self.id, &mut context.out.disk, |out| {
+                        *context.copied += self.make_chunk(&mut making, context.config, out);
+                    });
                 }
                 if making.done {
                     context.wal.end_snapshot(self.id, false, &mut context.out.disk);
@@ -126,7 +124,7 @@ impl Replica {
         let mut making = Making::new(to, (term, run), (index, index_term), force, context.now.mono);
         // The header must describe the same moment as the snapshot of the store.
         let mut chunk = Vec::new();
-        self.make_chunk(&mut making, context, &mut chunk);
+        *context.copied += self.make_chunk(&mut making, context.config, &mut chunk);
         if to.is_none() {
             context.wal.snapshot_chunk(self.id, &chunk, &mut context.out.disk);
         } else {
@@ -135,20 +133,28 @@ impl Replica {
         self.snapshot.making = Some(Box::new(making));
     }
 
-    fn make_chunk(&mut self, making: &mut Making, context: &mut Context<'_>, chunk: &mut Vec<u8>) {
+    /// Appends the next chunk to `out`. Returns its length.
+    fn make_chunk(
+        &mut self,
+        making: &mut Making,
+        config: &EngineConfig,
+        out: &mut Vec<u8>,
+    ) -> usize {
+        let start = out.len();
         if making.next == 0 {
-            put_u64(chunk, self.settled().1.0);
-            put_u128(chunk, self.store.digest());
-            self.raft.config_at(making.index).put(chunk);
-            self.answers.put(chunk);
+            put_u64(out, self.settled().1.0);
+            put_u128(out, self.store.digest());
+            self.raft.config_at(making.index).put(out);
+            self.answers.put(out);
         } else {
-            let most = context.config.limits.chunk_bytes;
-            let most = planted!(most, context.config.bug, SnapshotUncut => usize::MAX / 2);
-            making.done = self.store.snapshot_chunk(chunk, most);
+            let most = config.limits.chunk_bytes;
+            let most = planted!(most, config.bug, SnapshotUncut => usize::MAX / 2);
+            making.done = self.store.snapshot_chunk(out, most);
         }
+        let length = out.len() - start;
         making.next += 1;
-        making.made += chunk.len() as u64;
-        *context.copied += chunk.len();
+        making.made += length as u64;
+        length
     }
 
     fn send_chunk(&self, making: &mut Making, chunk: Vec<u8>, context: &mut Context<'_>) {
@@ -167,7 +173,7 @@ impl Replica {
                 (making.moved_at, making.taken_at) = (context.now.mono, context.now.mono);
             }
             let mut chunk = Vec::new();
-            self.make_chunk(making, context, &mut chunk);
+            *context.copied += self.make_chunk(making, context.config, &mut chunk);
             // The snapshot must outrun the writes, or the log behind it would be dropped.
             if making.unpaced < 2 * self.raft.log.bytes_after(making.index) {
                 making.unpaced += chunk.len() as u64;
