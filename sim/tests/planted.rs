@@ -7,10 +7,9 @@ use driftless_core::config::Bug;
 use driftless_sim::planted::record::{REFRESH, Record};
 use driftless_sim::planted::select;
 
-/// No run is known that shows these bugs, so nothing guards their checkers. `refresh-planted` hunts
-/// them. One that has an entry must leave this list.
-const UNGUARDED: &[Bug] =
-    &[Bug::SnapshotDropsNewer, Bug::FreshWhenTold, Bug::LateBatchTaken, Bug::LateCommandTaken];
+/// No run of the simulator is known that shows these bugs, only a story among the tests of `raft`.
+/// `refresh-planted` hunts them. One that has an entry must leave this list.
+const UNGUARDED: &[Bug] = &[Bug::SnapshotDropsNewer];
 
 #[test]
 fn a_checker_finds_each_planted_bug() {

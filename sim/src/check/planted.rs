@@ -325,11 +325,6 @@ const ANSWERS: &[Planted] = &[
         "READONLY clients of a replica that lags or is cut off, and writes elsewhere",
     ),
     planted(
-        Bug::FreshWhenTold,
-        &[LINEARIZABLE],
-        "READONLY clients, a small bound of staleness, and delayed answers of a leader",
-    ),
-    planted(
         Bug::MovedThoughTaken,
         &[REPLY, LINEARIZABLE, ONCE],
         "clients in cluster mode that write at the wrong node, and others that read",

@@ -57,9 +57,7 @@ fn has_clients_for(bug: Bug, options: &Options) -> bool {
         Bug::WaitCountsConnected => workload.waits > 0,
         Bug::AllIsMajority => workload.ack == Ack::All,
         Bug::RightsOfLogin => workload.users > 0,
-        Bug::StaleUnbounded | Bug::FreshWhenTold => {
-            workload.read_only > 0 && options.timing.max_staleness.0 <= 10 * MS
-        }
+        Bug::StaleUnbounded => workload.read_only > 0 && options.timing.max_staleness.0 <= 10 * MS,
         Bug::MovedThoughTaken | Bug::MovedToLearner => workload.in_cluster_mode > 0,
         Bug::MovedWithoutNotice => workload.notices,
         Bug::EntryUncut | Bug::SnapshotUncut => workload.large_bytes > 0,

@@ -9,7 +9,6 @@ use crate::check::eventual::handed_over::NAME as HANDED;
 use crate::check::eventual::last_write_wins::NAME as LAST;
 use crate::check::eventual::merge_is_complete::NAME as MERGE;
 use crate::check::eventual::no_false_miss::NAME as MISS;
-use crate::check::eventual::no_late_write::NAME as LATE;
 use crate::check::eventual::no_resurrection::NAME as BACK;
 use crate::check::eventual::nothing_lost::NAME as LOST;
 use crate::check::eventual::one_type::NAME as TYPE;
@@ -47,5 +46,4 @@ pub(super) const EVENTUAL: &[Planted] = &[
     planted(Bug::TakenWriteRepeated, &[SUMS], "a lost answer to a forwarded increment"),
     planted(Bug::FillingReplicaAnswers, &[MISS], "reads at a new or wiped replica"),
     planted(Bug::KindBeforeClosed, &[LINEARIZABLE], "a write while the kind changes"),
-    planted(Bug::LateCommandTaken, &[LATE], "a forwarded SET that a link holds for a second"),
 ];

@@ -62,4 +62,6 @@ pub(super) const IN_SCENARIOS: &[Planted] = &[
     in_scenario!(SnapshotEndsBackup, "a_backup_outlasts_a_snapshot_from_the_leader"),
     in_scenario!(OldLifeHeardAgain, "a_message_of_an_earlier_life_comes_again"),
     in_scenario!(LateQuestionUnchecked, "a_wait_on_a_string_begins_without_a_leader"),
+    in_scenario!(FreshWhenTold, "a_late_answer_about_freshness"),
+    in_scenario!(LateCommandTaken, "eventual_late_command_is_refused"),
 ];
