@@ -116,6 +116,10 @@ fn three_nodes_replay_to_the_same_hash_across_a_kill_and_a_restart() {
         send(&mut connect(&cluster.url(1)).ok()?, "AUTH alice swordfish").ok()
     });
     (0..3).for_each(|at| many_commands(&cluster, at));
+    // Connections go to the engines in turn, so one of these gets a long answer from the other one.
+    for mut connection in [0, 0, 1, 1, 2, 2].map(|at| open(&cluster, at)) {
+        until("a large set is read", || send(&mut connection, "SMEMBERS {k}big").ok());
+    }
     let mut broken = TcpStream::connect(cluster.address(1)).unwrap();
     broken.write_all(b"PING\r\n*1\r\nno bulk\r\n").unwrap();
     broken.read_to_end(&mut Vec::new()).unwrap();
