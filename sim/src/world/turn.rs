@@ -488,7 +488,6 @@ impl Player<'_, '_> {
     /// Tries a command, unless an earlier one of the same client waits.
     fn try_request(&mut self, client: ClientId, bytes: Vec<u8>, waits: bool) {
         if !waits {
-            self.turn.prefetch(client, &bytes);
             let args = self.args.decode(&bytes).expect("simulated clients encode correctly");
             if self.turn.request(client, &args) == Admission::Taken {
                 self.pool.give(bytes);

@@ -70,27 +70,38 @@ pub(super) fn drill(talk: &mut Conversation<'_>) -> Outcome {
         talk.send_words(writer, &command.iter().map(Vec::as_slice).collect::<Vec<_>>());
         let answer = talk.answer(writer)?;
         generator.hear(&command, format!("${}\r\n{answer}\r\n", answer.text().len()).as_bytes());
-        let (events, after) = (events(talk, listener)?, keys(talk));
+        let (events, after) = (arrived_events(talk, listener)?, keys(talk));
         let ends_soon = |at: i64| at < now.cast_signed() + SOON;
-        if after.iter().any(|(_, item)| item.deadlines().any(ends_soon))
-            || events.iter().any(|(_, event)| event.ends_with("expired"))
-        {
-            before = clear(talk, writer, listener)?;
-            continue;
-        }
-        let named = events.iter().map(|(place, _)| place);
-        let places = before.iter().chain(after.iter()).map(|(place, _)| place).chain(named);
-        for place in places.collect::<BTreeSet<_>>() {
-            let own = events.iter().filter(|it| it.0 == *place).map(|it| it.1.as_str());
-            let own: Vec<_> = own.collect();
-            if let Some(what) = judge(spec.name, &own, place, [&before, &after]) {
-                let key = place.1.escape_ascii();
-                return Err(format!("{} leaves the events {own:?} of {key}, {what}", spec.name));
+        let is_spoilt = after.iter().any(|(_, item)| item.deadlines().any(ends_soon));
+        if !is_spoilt && !has_expiry(&events) {
+            let Some(what) = judge_all(spec.name, &events, [&before, &after]) else {
+                before = after;
+                continue;
+            };
+            // A key may just have ended, with its event still on the way.
+            if !has_expiry(&arrived_events(talk, listener)?) {
+                return Err(what);
             }
         }
-        before = after;
+        before = clear(talk, writer, listener)?;
     }
     Ok(())
+}
+
+fn has_expiry(events: &[(Place, String)]) -> bool {
+    events.iter().any(|(_, event)| event.ends_with("expired"))
+}
+
+/// What is wrong with the events of a command.
+fn judge_all(command: &str, events: &[(Place, String)], states: [&Database; 2]) -> Option<String> {
+    let stored = states.iter().flat_map(|state| state.iter()).map(|(place, _)| place);
+    let places: BTreeSet<_> = stored.chain(events.iter().map(|(place, _)| place)).collect();
+    places.into_iter().find_map(|place| {
+        let own = events.iter().filter(|it| it.0 == *place).map(|it| it.1.as_str());
+        let (own, key) = (own.collect::<Vec<_>>(), place.1.escape_ascii());
+        let what = judge(command, &own, place, states)?;
+        Some(format!("{command} leaves the events {own:?} of {key}, {what}"))
+    })
 }
 
 /// What is wrong with the events of a key.
@@ -124,7 +135,7 @@ fn judge(
 }
 
 /// The events that have arrived. Each must come in both of its channels.
-fn events(talk: &mut Conversation<'_>, listener: Line) -> Outcome<Vec<(Place, String)>> {
+fn arrived_events(talk: &mut Conversation<'_>, listener: Line) -> Outcome<Vec<(Place, String)>> {
     let (mut by_key, mut by_name) = (Vec::new(), Vec::new());
     let arriving = std::iter::from_fn(|| {
         talk.rest();
