@@ -468,6 +468,10 @@ pub enum Bug {
     OldLifeHeardAgain,
     /// Only the first question of a waiting client is refused for a key of another type.
     LateQuestionUnchecked,
+    /// The entry that repairs a replica also counts after the next damage.
+    RepairOutlivesLife,
+    /// In a large cluster, only an engine in contact with a node knows that it is full.
+    RoomKeptByOneEngine,
 }
 
 impl Bug {

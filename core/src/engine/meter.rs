@@ -4,12 +4,13 @@
 
 use alloc::collections::BTreeMap;
 
+use crate::config::planted;
 use crate::context::Context;
 use crate::engine::partitions::{Partition, Partitions};
 use crate::engine::{Engine, Turn};
 use crate::event::Event;
-use crate::ids::{Life, NodeId};
-use crate::message::{self, Message};
+use crate::ids::{EngineId, Life, NodeId};
+use crate::message::{self, Memo, Message};
 use crate::outputs::Outputs;
 use crate::ring::Level;
 use crate::room::{Capacity, Lack, Occupancy, Policy, Resource, Usage};
@@ -100,6 +101,18 @@ impl Turn<'_> {
             shared.peers.rooms.note(from, room, shared.now.mono);
             meter.is_stale = true;
             meter.is_urgent |= room.excess() > 0;
+            pass_on(from, room, &mut shared.context(self.out));
+        }
+    }
+}
+
+/// Tells the other engines of this node about a report. In a large cluster they may have no contact
+/// with its sender, though their clients write to it through this engine.
+fn pass_on(node: NodeId, room: Occupancy, context: &mut Context<'_>) {
+    let config = context.config;
+    if planted!(context.peers.large, config.bug, RoomKeptByOneEngine => false) {
+        for engine in (0..config.engines).map(EngineId).filter(|other| *other != config.engine) {
+            context.send_memo(engine, Memo::Room(node, room));
         }
     }
 }

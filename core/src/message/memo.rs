@@ -2,12 +2,14 @@
 
 use alloc::vec::Vec;
 
-use super::MEMO;
 use super::decode::flag;
 use super::encode::begin;
+use super::{MEMO, room};
 use crate::bytes::{Malformed, Reader, put_bytes, put_u8, put_u64};
+use crate::ids::NodeId;
+use crate::room::Occupancy;
 
-/// What one engine tells another about its clients.
+/// What one engine tells another.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Memo<'a> {
     /// An entry for the slow log.
@@ -24,6 +26,8 @@ pub(crate) enum Memo<'a> {
     Connection { id: u64, is_open: bool },
     /// An invalidation for a connection: an encoded array of keys, or nothing for all keys.
     Invalidation { id: u64, keys: &'a [u8] },
+    /// The room that another node has reported.
+    Room(NodeId, Occupancy),
 }
 
 pub(super) fn put(buffer: &mut Vec<u8>, memo: &Memo<'_>) -> usize {
@@ -35,12 +39,16 @@ pub(super) fn put(buffer: &mut Vec<u8>, memo: &Memo<'_>) -> usize {
         Memo::AskConnection(id) => (4, 0, id, &[]),
         Memo::Connection { id, is_open } => (5, is_open.into(), id, &[]),
         Memo::Invalidation { id, keys } => (6, 0, id, keys),
+        Memo::Room(node, _) => (7, 0, node.0.into(), &[]),
     };
     let start = begin(buffer, MEMO);
     put_u8(buffer, kind);
     put_u8(buffer, small);
     put_u64(buffer, number);
     put_bytes(buffer, bytes);
+    if let Memo::Room(_, report) = memo {
+        room::put(buffer, report);
+    }
     start
 }
 
@@ -53,6 +61,9 @@ pub(super) fn take<'a>(reader: &mut Reader<'a>) -> Result<Memo<'a>, Malformed> {
         (4, 0, id, []) => Memo::AskConnection(id),
         (5, is_open, id, []) => Memo::Connection { id, is_open: flag(is_open)? },
         (6, 0, id, keys) => Memo::Invalidation { id, keys },
+        (7, 0, node, []) => {
+            Memo::Room(NodeId(node.try_into().map_err(|_| Malformed)?), room::take(reader)?)
+        }
         _ => return Err(Malformed),
     })
 }

@@ -162,7 +162,7 @@ pub(crate) struct Heartbeat<'a> {
     pub(crate) unlinked: &'a [u8],
 }
 
-/// A frame on its way through a third node.
+/// A frame for one life of a node. Most are on their way through a third node.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct Relay<'a> {
     pub(crate) from: NodeId,
@@ -187,7 +187,7 @@ pub(crate) struct AppendEntries<'a> {
     /// Whether to answer even without new entries.
     pub(crate) reply: bool,
     /// For a damaged replica: it is repaired once it holds all entries up to here. 0: it has to
-    /// wait.
+    /// wait. Any other index travels in a [`Relay`], which names the life that it is for.
     pub(crate) heal: Index,
     /// How long ago the leader appended its last entry.
     pub(crate) age: Span,

@@ -379,10 +379,7 @@ fn commands_and_their_answers_come_back() {
 fn a_report_of_room_comes_back_as_it_was() {
     let used =
         Usage { memory: 1, data: 2, largest: 3, evictable: 4, pending: 5, snapshots: 6, log: 7 };
-    check(&Message::Room(Occupancy {
-        memory: u64::MAX,
-        policy: Policy::AllKeysLfu,
-        disk: 8,
-        used,
-    }));
+    let room = Occupancy { memory: u64::MAX, policy: Policy::AllKeysLfu, disk: 8, used };
+    check(&Message::Room(room));
+    check(&Message::Memo(Memo::Room(NodeId(3), room)));
 }

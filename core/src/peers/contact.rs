@@ -4,6 +4,7 @@
 
 use super::{Peer, Peers};
 use crate::ids::NodeId;
+use crate::room::Occupancy;
 use crate::time::{Instant, Span};
 
 /// How long a contact lasts after it was last needed.
@@ -57,6 +58,13 @@ impl Peers {
     /// Stays in contact with a node until [`Peers::set_neighbour`] is called again.
     pub(crate) fn need_for_ever(&mut self, node: NodeId, now: Instant) {
         self.edit_contact(node, now, |contact| contact.needed_until = Instant(u64::MAX));
+    }
+
+    /// Takes a report of room that another engine has got, unless the node reports here too.
+    pub(crate) fn hear_of_room(&mut self, node: NodeId, room: Occupancy, now: Instant) {
+        if self.peer(node).is_none_or(|peer| !peer.contact.is_open()) {
+            self.rooms.note(node, room, now);
+        }
     }
 
     /// Takes the verdict of a new ring.

@@ -183,8 +183,11 @@ impl Peers {
     pub(crate) fn lose(&mut self, node: NodeId, now: Instant) {
         let peer = self.peer_mut(node).expect("a node is met before it is heard");
         (peer.alive, peer.changed_at) = (false, now);
+        // After the end of a contact, silence says nothing about the node.
+        if peer.contact.is_open() {
+            self.rooms.forget(node);
+        }
         self.set_asked(node, false, now);
-        self.rooms.forget(node);
     }
 
     /// Takes the time of another node's wall clock.

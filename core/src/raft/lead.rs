@@ -389,7 +389,7 @@ impl Raft {
             commit: self.commit,
             round,
             reply: asks,
-            heal: if follower.heals { follower.heal } else { Index(0) },
+            heal: Index(0),
             age: self.leading.as_ref().map_or(Span(0), |leading| now.since(leading.proposed_at)),
             entries: &[],
         }
@@ -416,6 +416,7 @@ impl Raft {
             next = next.next();
         }
         message::finish(buffer, start);
+        self.send_repair(follower, append, context);
         if follower.state == State::Pipeline {
             follower.next = next;
         }
@@ -437,6 +438,7 @@ impl Raft {
         let previous = if held { previous } else { Index(0) };
         let append = self.header(follower, previous, round, context.now);
         message::send(context.sends, follower.node.0, &Message::AppendEntries(append));
+        self.send_repair(follower, append, context);
     }
 
     /// The partition no longer sends a snapshot to a node: it gets entries again.

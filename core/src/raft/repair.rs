@@ -23,18 +23,22 @@
 //!   repaired it. Either the leader lacks that entry too, and it would be the first. Or the replica
 //!   held the chosen entry again when it voted, and refused.
 //!
-//! Connections end with their process, so a message to one run of a process never reaches a later
-//! one. A vote counts for the run that asked for it. Literature: Michael and others,
-//! *Recovering Shared Objects Without Stable Storage* (DISC 2017), where quorums of this kind are
-//! called crash-consistent.
+//! **A repair counts for one life.** The replica may lose its disk again before the leader knows,
+//! and then the entry is older than the loss. So the message that names the entry also names the
+//! life that has reported the damage. Literature: Michael and others, *Recovering Shared Objects
+//! Without Stable Storage* (DISC 2017), where quorums of this kind are called crash-consistent.
 //!
 //! **In a partition of two** each quorum has both voters. So the voter with an intact disk knows of
 //! every promise. The other one votes for it at once, whatever its own log holds. Its repair needs
 //! no third replica. The candidate says whether they are two: a damaged log may be outdated.
 
-use crate::config::{Bug, EngineConfig};
+use alloc::vec::Vec;
+
+use crate::config::{Bug, EngineConfig, planted};
 use crate::event::{Event, StepDown};
 use crate::ids::Index;
+use crate::message::{self, AppendEntries, Message, Relay};
+use crate::raft::progress::Progress;
 use crate::raft::{Context, Journal, Raft, Role};
 use crate::time::Instant;
 
@@ -59,6 +63,26 @@ impl Raft {
                 self.leading.as_mut().expect("it has followers").progress[at].heals = heals;
             }
         }
+    }
+
+    /// After an append with this header, names the entry that repairs the follower, if there is
+    /// one. The envelope of relays carries the life, and every release opens it.
+    pub(super) fn send_repair<J: Journal>(
+        &self,
+        follower: &Progress,
+        header: AppendEntries<'_>,
+        context: &mut Context<'_, J>,
+    ) {
+        if !follower.heals {
+            return;
+        }
+        let repair = AppendEntries { heal: follower.heal, reply: false, ..header };
+        let (repair, mut frame) = (Message::AppendEntries(repair), Vec::new());
+        message::put(&mut frame, &repair);
+        let (from, to, life) = (self.me, follower.node, follower.life);
+        let sealed = Message::Relay(Relay { from, to, life, frame: &frame });
+        let sent = planted!(sealed, context.config.bug, RepairOutlivesLife => repair);
+        message::send(context.sends, to.0, &sent);
     }
 
     /// When a damaged replica reports its damage again. An idle leader may not know of it.

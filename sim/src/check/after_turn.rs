@@ -11,8 +11,8 @@ use super::reply_matches_commit::ReplyMatchesCommit;
 use super::{
     Checkers, applied_monotonic, best_copy_leads, commit_is_final, committed_immutable,
     config_overlap, damage_remembered, durable_quorum, leader_completeness, learner_not_ahead,
-    match_index, promise_is_durable, state_equal, state_machine_safety, term_monotonic,
-    term_start_kept,
+    match_index, promise_is_durable, repair_is_new, state_equal, state_machine_safety,
+    term_monotonic, term_start_kept,
 };
 
 /// The checkers that read the bytes of entries.
@@ -73,6 +73,7 @@ impl Checkers {
             state_equal::check(&change, partition, found);
         }
         damage_remembered::check(&change, partition, found);
+        repair_is_new::check(&change, partition, found);
         match_index::check(&change, partition, found);
         if new.state.durable > old.durable && !fresh {
             self.promises.synced(node, engine, partition.id);

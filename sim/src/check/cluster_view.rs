@@ -6,6 +6,7 @@ use driftless_core::{Index, Life, NodeId, PartitionId, Term};
 
 use super::lost_writes::Forgotten;
 use super::observe::{Moment, NodeSet, Observed, ReplicaState, Voters};
+use super::repair_is_new::LogTimes;
 use super::term_start_kept::TermStart;
 use super::terms::Terms;
 use super::{Setup, Violation, hash};
@@ -103,6 +104,8 @@ pub struct Replica {
     pub disk_damaged: bool,
     /// The commit index of the partition when its disk was last damaged.
     pub damaged_at: Index,
+    /// When its log last grew, and when it was last damaged.
+    pub log_times: LogTimes,
     /// The term of the leader that has learned of its damage, while the damage lasts.
     pub damage_known_in: Option<Term>,
     /// Whether its disk was restored from an old copy since its last start.
@@ -137,6 +140,7 @@ impl Replica {
             up: false,
             disk_damaged: false,
             damaged_at: Index(0),
+            log_times: LogTimes::default(),
             damage_known_in: None,
             put_back: false,
             life: Life(0),

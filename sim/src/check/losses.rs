@@ -3,6 +3,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use driftless_core::engine::part_of_batch;
 use driftless_core::room::Policy;
 use driftless_core::store::{Store, Version};
 use driftless_core::{Index, Key, Keyspace, NodeId, PartitionId, Term};
@@ -161,9 +162,15 @@ impl Losses {
     ) -> Moment {
         let end = self.entries.range((id, from, Term(0))..(id, Index(u64::MAX), Term(0)));
         let mut lost = LostEnd { span: (at, at), bytes: Vec::new() };
+        // The first parts of a large batch take effect only with its rest.
+        let before = self.entries.range((id, Index(0), Term(0))..(id, from, Term(0))).rev();
+        let parts = before.map_while(|(_, (_, bytes))| part_of_batch(bytes).filter(|it| !it.1));
+        for (part, _) in parts.collect::<Vec<_>>().into_iter().rev() {
+            lost.bytes.extend_from_slice(part);
+        }
         for (_, (written, bytes)) in end.filter(|((.., of), _)| *of < term) {
             lost.span.0 = lost.span.0.min(*written);
-            lost.bytes.extend_from_slice(bytes);
+            lost.bytes.extend_from_slice(part_of_batch(bytes).map_or(bytes, |(part, _)| part));
         }
         let since = lost.span.0;
         self.lost.push(lost);

@@ -69,8 +69,8 @@ pub use cluster::{
 pub use consensus::{
     applied_monotonic, best_copy_leads, commit_is_final, committed_immutable, config_overlap,
     damage_remembered, durable_quorum, election_safety, leader_completeness, learner_not_ahead,
-    log_matching, match_index, promise_is_durable, state_equal, state_machine_safety,
-    term_monotonic, term_start_kept,
+    log_matching, match_index, promise_is_durable, repair_is_new, state_equal,
+    state_machine_safety, term_monotonic, term_start_kept,
 };
 pub use history::{Call, History, Kind, Operation, OperationId, Reply, token};
 pub use model::{batch, register_model, wall_clocks};
@@ -386,6 +386,7 @@ impl Checkers {
             if let Some(place) = partition.place(node) {
                 let replica = &mut partition.replicas[place];
                 (replica.disk_damaged, replica.damaged_at) = (true, commit);
+                replica.log_times.damaged = self.found.at;
             }
         }
         self.lives.disk_damaged(node);

@@ -35,6 +35,7 @@ const MACHINE: &str = state_machine_safety::NAME;
 const FINAL: &str = commit_is_final::NAME;
 const QUORUM: &str = durable_quorum::NAME;
 const SHADOW: &str = match_index::NAME;
+const REPAIR: &str = super::repair_is_new::NAME;
 const PROMISE: &str = promise_is_durable::NAME;
 const REPLY: &str = reply_matches_commit::NAME;
 const REPLAY: &str = super::as_modelled::NAME;
@@ -183,9 +184,10 @@ const ELECTIONS: &[Planted] = &[
     ),
     planted(
         Bug::OldEntryHeals,
-        &[PROMISE, ELECTION, COMPLETE, IMMUTABLE],
+        &[REPAIR, PROMISE, ELECTION, COMPLETE, IMMUTABLE],
         "five nodes, and a voter whose disk is replaced just after its vote",
     ),
+    planted(Bug::RepairOutlivesLife, &[REPAIR], "a disk that is damaged twice, and echoes"),
     planted(
         Bug::MajorityBySettings,
         &[PROMISE, ELECTION, COMPLETE, IMMUTABLE, QUORUM, config_overlap::NAME],

@@ -193,8 +193,9 @@ fn let_reshard(options: &mut Options) {
     elastic.reshards = true;
     // A copy does not notice corrupted memory, as the manual says.
     options.faults.weights[Fault::MemoryCorruption as usize] = 0;
-    // Large values are copied one chunk at a time, and a round trip may take 200 ms.
-    options.phases.settle *= if options.workload.large_bytes > 0 { 4 } else { 1 };
+    // Keys are copied one chunk at a time, and a round trip may take 200 ms.
+    let has_many_chunks = options.workload.large_bytes > 0 || options.limits.chunk_bytes <= 64;
+    options.phases.settle *= if has_many_chunks { 4 } else { 1 };
 }
 
 /// Whether clients send FLUSHALL. It would take the keys that other checkers follow.

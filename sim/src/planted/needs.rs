@@ -110,6 +110,7 @@ fn has_cluster_for(bug: Bug, options: &Options) -> bool {
         Bug::FirstKeyDecides | Bug::MissingPartIsEmpty => options.partitions > 1,
         Bug::UnreachableLeaderFollowed => options.factor < options.nodes,
         Bug::OldEntryHeals | Bug::StaleAckCounted | Bug::UnsortedQuorum => options.factor >= 5,
+        Bug::RepairOutlivesLife => options.echoes && options.elastic.is_none(),
         Bug::LeaseForgetsDrift => has_leases && options.timing.drift_ppm >= 200_000,
         Bug::LeaseBySettings => has_leases && options.settings_differ,
         Bug::LeaseFromAnswer

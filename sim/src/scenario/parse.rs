@@ -130,6 +130,7 @@ impl Parser<'_> {
             "graceful-restart" => Action::OnNodes(vec![self.target()?], NodeFault::GracefulRestart),
             "foreign-datagram" => Action::OnNodes(self.targets()?, NodeFault::ForeignDatagram),
             "corrupt-memory" => Action::CorruptMemory(self.target()?),
+            "limit-memory" => Action::LimitMemory(self.target()?, number(&self.word()?)?),
             "clock" => self.clock()?,
             "drift" => Action::Drift { target: self.target()?, ppm: drift(&self.word()?)? },
             "disk" => self.disk()?,

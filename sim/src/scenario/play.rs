@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 
 use driftless_core::PartitionId;
+use driftless_core::room::Policy;
 
 use super::Error;
 use super::syntax::{Action, Arrow, Expectation, Line, Side, Target};
@@ -141,6 +142,7 @@ impl Runner<'_> {
             | Action::AcceptLoss(_)
             | Action::Pause(_)
             | Action::Resume(_)
+            | Action::LimitMemory(..)
             | Action::CorruptMemory(_) => self.processes(action)?,
             Action::Step { .. } | Action::Freeze(_) | Action::Thaw(_) | Action::Drift { .. } => {
                 self.clocks(action)?;
@@ -210,6 +212,11 @@ impl Runner<'_> {
             Action::CorruptMemory(target) => {
                 self.each(std::slice::from_ref(target), |world, node| {
                     world.apply(&world::Action::Node(node, NodeFault::CorruptMemory));
+                })
+            }
+            Action::LimitMemory(target, bytes) => {
+                self.each(std::slice::from_ref(target), |world, node| {
+                    world.limit_memory(node, *bytes, Policy::NoEviction);
                 })
             }
             _ => unreachable!("only actions on processes come here"),

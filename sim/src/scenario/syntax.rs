@@ -149,6 +149,7 @@ pub(super) enum Action {
     Pause(Target),
     Resume(Target),
     CorruptMemory(Target),
+    LimitMemory(Target, u64),
     Step {
         target: Target,
         milliseconds: i64,

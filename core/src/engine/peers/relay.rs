@@ -38,6 +38,11 @@ pub(in crate::engine) fn send_to_relays(context: &mut Context<'_>) {
             let frame = &rest[..length];
             rest = &rest[length..];
             match message {
+                // It names a life already.
+                Message::Relay(own) if (own.from, own.to) == (from, to) => {
+                    sends.buffer(relay.0).extend_from_slice(frame);
+                    continue;
+                }
                 // This node is a relay itself, and its link broke in this turn.
                 Message::Relay(_) => continue,
                 Message::Heartbeat(_) => sends.buffer(to.0).extend_from_slice(frame),

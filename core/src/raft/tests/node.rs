@@ -116,6 +116,10 @@ impl Node {
     /// A message arrives.
     pub(super) fn receive(&mut self, from: NodeId, frame: &[u8]) -> Sent {
         let (message, _) = message::decode(frame).ok().flatten().expect("a node has sent it");
+        if let Message::Relay(relay) = message {
+            let is_meant = relay.life == self.life;
+            return if is_meant { self.receive(from, relay.frame) } else { Sent::new() };
+        }
         self.turn(|raft, context| match message {
             Message::AppendEntries(append) => {
                 if !raft.installing {

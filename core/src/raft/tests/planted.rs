@@ -2,7 +2,7 @@
 
 use super::*;
 
-const CAUGHT_BY: [(Bug, &str); 40] = [
+const CAUGHT_BY: [(Bug, &str); 41] = [
     (Bug::VoteBeforeDurable, "a_vote_is_on_disk_before_it_is_given"),
     (Bug::VotesTwice, "one_vote_a_term"),
     (Bug::StepDownClearsVote, "stepping_down_keeps_the_vote"),
@@ -24,6 +24,7 @@ const CAUGHT_BY: [(Bug, &str); 40] = [
     (Bug::OverruledVotes, "an_overruled_replica_keeps_its_promise"),
     (Bug::DamagedVotes, "a_wiped_disk_does_not_vote"),
     (Bug::OldEntryHeals, "an_older_entry_repairs_no_replica"),
+    (Bug::RepairOutlivesLife, "a_repair_counts_for_one_life"),
     (Bug::RepairedCountsWhole, "a_repaired_replica_counts_for_what_it_holds"),
     (Bug::NoCommitWait, "a_new_leader_waits_for_the_old_lease"),
     (Bug::LeaseForgetsDrift, "a_new_leader_allows_for_slow_clocks"),

@@ -61,6 +61,9 @@ pub(super) fn message(frame: &[u8]) -> String {
         }
         Message::Resigned { term, .. } => format!("Resigned term={}", term.0),
         Message::Blank { ask, .. } => format!("Blank{}", flag(ask, " ask")),
+        Message::Relay(relay) => {
+            format!("{} for life {}", self::message(relay.frame), relay.life.number())
+        }
         other => unreachable!("consensus sends no {other:?}"),
     }
 }

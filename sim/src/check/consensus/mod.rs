@@ -13,6 +13,7 @@ pub mod learner_not_ahead;
 pub mod log_matching;
 pub mod match_index;
 pub mod promise_is_durable;
+pub mod repair_is_new;
 pub mod state_equal;
 pub mod state_machine_safety;
 pub mod term_monotonic;

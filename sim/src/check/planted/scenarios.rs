@@ -16,6 +16,7 @@ macro_rules! in_scenario {
 pub(super) const IN_SCENARIOS: &[Planted] = &[
     in_scenario!(TimeoutsIgnoreBytes, "large_entries_on_a_slow_link"),
     in_scenario!(ViewsComparedAtRandom, "a_restart_behind_a_single_node"),
+    in_scenario!(RoomKeptByOneEngine, "all_engines_know_of_a_full_node"),
     in_scenario!(CommandsClog, "two_leaders_send_each_other_long_commands"),
     in_scenario!(HeldUpEventsLost, "events_held_up_by_a_long_write"),
     in_scenario!(HelperForgotten, "all_links_but_those_of_one_node"),

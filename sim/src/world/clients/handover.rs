@@ -12,8 +12,15 @@ use crate::world::World;
 const PATIENCE: Time = 100 * MS;
 
 impl World {
-    /// Plays one handover at random nodes of the settled cluster.
+    /// Plays one handover at random nodes of the settled cluster. Links keep their order meanwhile:
+    /// a message that is overtaken counts as lost, and the promise ends with a lost message.
     pub(super) fn check_handover(&mut self) {
+        let reordering = std::mem::take(&mut self.network.settings.reordering);
+        self.play_handover();
+        self.network.settings.reordering = reordering;
+    }
+
+    fn play_handover(&mut self) {
         let chosen = self.chances.queues.up_to(HANDOVERS.len() as u64 - 1) as usize;
         let Handover { waiters, pipeline } = HANDOVERS[chosen];
         let partition = self.partitioning().partition_of(b"{h}");

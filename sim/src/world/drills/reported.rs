@@ -22,7 +22,8 @@ pub(super) fn drill(talk: &mut Conversation<'_>) -> Outcome {
 }
 
 fn the_slow_log_has_arguments(talk: &mut Conversation<'_>, admin: Line, node: usize) -> Outcome {
-    talk.expect(admin, "CONFIG SET slowlog-log-slower-than 0", "+OK")?;
+    // Generated clients may have changed the length.
+    talk.expect(admin, "CONFIG SET slowlog-log-slower-than 0 slowlog-max-len 128", "+OK")?;
     let place = talk.place_at(node);
     let line = talk.open(place);
     talk.report_on(line, |client| Report::Address(client, ADDRESS));

@@ -34,15 +34,21 @@ impl World {
         }
         self.run_until(self.now + CALM);
         let mut probed: Vec<usize> = self.core().filter(|node| self.knows_users(*node)).collect();
+        // A node stores the users only once it has an eventual keyspace, and that takes a sync.
+        let stores_users: Vec<bool> =
+            (0..self.nodes.len()).map(|it| self.may_stand_in(it)).collect();
         self.run_until(self.now + CALM / 4);
         self.trace.tell(self.now, Party::Cluster, Kind::Harm, format_args!("a long split begins"));
         for _ in 0..2 {
             let links = Links::between(self.chances.eventual.bits() as u8, self.nodes.len());
             self.begin(Effect::Cut(links), Time::MAX / 4);
         }
-        for node in 0..self.nodes.len() {
+        for (node, stores_users) in stores_users.into_iter().enumerate() {
             match self.chances.eventual.up_to(7) {
-                0 => self.stop_for(node, Stop::Killed, 100 * MS),
+                0 => {
+                    self.stop_for(node, Stop::Killed, 100 * MS);
+                    probed.retain(|other| *other != node || stores_users);
+                }
                 1 => self.stop(node, Stop::Killed),
                 _ => {}
             }

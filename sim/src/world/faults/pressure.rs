@@ -20,8 +20,8 @@ pub(super) struct Limit {
 }
 
 impl World {
-    /// For a drill: all nodes get a policy, and one gets a limit.
-    pub(in crate::world) fn limit_memory(&mut self, node: usize, memory: u64, policy: Policy) {
+    /// All nodes get a policy, and one gets a limit.
+    pub(crate) fn limit_memory(&mut self, node: usize, memory: u64, policy: Policy) {
         self.nemesis.limit = Some(Limit { node, memory, policy });
         self.checkers.evicts_by(policy);
     }

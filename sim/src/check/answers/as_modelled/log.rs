@@ -71,7 +71,9 @@ pub(super) struct Log {
 impl Log {
     pub(super) fn new(id: PartitionId, partitioning: Option<Partitioning>) -> Self {
         let is_unsure = partitioning.is_none();
-        let state = State { texts: Texts::EMPTY, is_unsure, ..State::default() };
+        // A resharding copies scripts and functions, which the model does not see.
+        let texts = if is_unsure { Texts::default() } else { Texts::EMPTY };
+        let state = State { texts, is_unsure, ..State::default() };
         Self {
             id,
             partitioning,
@@ -121,7 +123,8 @@ impl Log {
     pub(super) fn take_over(&mut self, at: Moment, partitioning: Partitioning, share: State) {
         let State { now, skew, is_sealed, .. } = *self.state();
         let is_unsure = share.is_unsure || self.has_evicted_early || self.has_lost_writes;
-        let mut state = State { now, skew, is_sealed, is_unsure, ..share };
+        let texts = if self.has_lost_writes { Texts::default() } else { share.texts };
+        let mut state = State { now, skew, is_sealed, is_unsure, texts, ..share };
         state.database.expire(now);
         self.partitioning = Some(partitioning);
         self.replace_state(at, state);

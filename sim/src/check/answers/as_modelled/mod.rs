@@ -254,7 +254,10 @@ impl AsModelled {
         let (session, no_floors) =
             (self.sessions.get_mut(&client).expect("it has asked"), Floors::default());
         let alone = work.requests.first().filter(|_| !work.is_transaction);
-        let reads = |it: &Request| it.spec.has(flag::READONLY) || Texts::concern(it);
+        // As in Redis, DEBUG OBJECT reads a key without having the flag.
+        let reads = |it: &Request| {
+            it.spec.has(flag::READONLY) || it.spec.name == "debug|object" || Texts::concern(it)
+        };
         let is_stale = reader.stale > Span(0) && alone.is_some_and(reads);
         let since = Moment(sent.0.saturating_sub(if is_stale { reader.stale.0 } else { 0 }));
         let (logs, way, in_cluster_mode) =
