@@ -85,7 +85,7 @@ pub use operation::{
     Applied, SEALED, apply, check, encode, encode_bounded, encode_close, encode_expire,
     encode_seal, is_import, items_for, verify, writes_users, written,
 };
-pub(crate) use operation::{encode_offset, offset_in};
+pub(crate) use operation::{consulted, encode_offset, offset_in};
 pub(crate) use operation::{first_key, is_transaction};
 pub use planted::{half_of, spoil};
 pub use ring::{RING_APPLY, named_node, needs_its_level, stored_ring};

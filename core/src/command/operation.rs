@@ -25,8 +25,8 @@ use crate::command::run::{Apply, Applying, Keys, Refusal, Run, Stop};
 use crate::command::scope::Scope;
 use crate::command::scripts::has_script;
 use crate::command::sort::patterns;
-use crate::command::spec::Spec;
 use crate::command::spec::access::RO;
+use crate::command::spec::{Spec, flag};
 use crate::command::table;
 use crate::command::transaction::Transaction;
 use crate::config::planted;
@@ -171,6 +171,27 @@ fn written_by_one(spec: &Spec, args: &Args<'_>, mut visit: impl FnMut(Option<&[u
         return visit(None);
     }
     for (at, _) in spec.keys_in(args).filter(|(_, keys)| keys.access & RO == 0) {
+        visit(Some(args.at(at)));
+    }
+}
+
+/// Visits the names of the keys that a write only reads. `None` stands for every key.
+pub(crate) fn consulted(spec: &Spec, args: &Args<'_>, visit: &mut impl FnMut(Option<&[u8]>)) {
+    if spec.scope == Scope::Exec {
+        let Ok(Transaction { watched, commands }) = Transaction::parse(args) else { return };
+        for (key, _) in watched {
+            visit(Some(key.name));
+        }
+        for command in commands {
+            consulted(command.spec, &command.args, visit);
+        }
+        return;
+    }
+    let names_no_key = spec.keys.is_empty() && spec.has(flag::READONLY);
+    if names_no_key || spec.runs_script() || !patterns(spec, args).is_empty() {
+        return visit(None);
+    }
+    for (at, _) in spec.keys_in(args).filter(|(_, keys)| keys.access & RO != 0) {
         visit(Some(args.at(at)));
     }
 }

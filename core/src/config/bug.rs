@@ -472,6 +472,14 @@ pub enum Bug {
     RepairOutlivesLife,
     /// In a large cluster, only an engine in contact with a node knows that it is full.
     RoomKeptByOneEngine,
+    /// A node forgets which forwarded commands it took when it deletes its replica.
+    AttemptsEndWithReplica,
+    /// A refusal frees the number of a write that an earlier life of the receiver may have taken.
+    RefusalOutlivesLife,
+    /// Each comparison pauses after a piece that has filled the window of the disk.
+    RepairPausesForDisk,
+    /// A read passes a large batch that reads its key at a later time of the log.
+    ReadPassesLongBatch,
 }
 
 impl Bug {

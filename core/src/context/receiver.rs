@@ -52,6 +52,11 @@ impl Receiver {
         Arrival::Next
     }
 
+    /// Whether a command at this place of an attempt may have been taken before.
+    pub(crate) fn has_passed(&self, attempt: (Life, u64), place: u64) -> bool {
+        (attempt, place) < ((self.life, self.attempt), self.next)
+    }
+
     pub(crate) fn take(&mut self, id: u64) {
         self.next += 1;
         self.taken = id + 1;

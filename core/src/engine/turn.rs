@@ -253,6 +253,7 @@ impl Turn<'_> {
             Message::Query(query) => partitions.on_query(from, &query, context),
             Message::QueryReply(reply) => partitions.on_query_reply(from, &reply, context),
             Message::Piece(piece) => return self.on_piece(from, &piece),
+            Message::Forward(forward) if ring.former.has_passed(from, &forward) => {}
             Message::Forward(forward) => partitions.on_forward(from, &forward, context)?,
             Message::Answer(answer) => partitions.on_answer(&answer, context),
             Message::AskSubscribers { partition, term } => {

@@ -111,6 +111,11 @@ impl<'e> ReplicaView<'e> {
         self.replica.raft().config_at(index)
     }
 
+    /// The bytes of the answers that it keeps for forwarded writes.
+    pub fn answer_bytes(&self) -> usize {
+        self.replica.answers.bytes()
+    }
+
     /// The number of clients that wait here for an element.
     pub fn waiting_clients(&self) -> usize {
         self.replica.waiting_clients()

@@ -27,6 +27,8 @@ pub(super) struct Comparison {
     /// `None` after the last piece.
     position: Option<Position>,
     ask_at: Instant,
+    /// It asks before that time, once the disk has room.
+    awaits_disk: bool,
     /// It ends then, unless the source answers first.
     until: Instant,
     /// Records that it has added and removed, and bytes of all requests and pieces.
@@ -44,6 +46,7 @@ impl Comparison {
             offer,
             position: Some(Position::default()),
             ask_at: now,
+            awaits_disk: false,
             until: now.plus(context.config.timing.patience),
             added: 0,
             removed: 0,
@@ -69,7 +72,8 @@ impl Comparison {
         self.ask_at.min(self.until)
     }
 
-    /// Asks for the next piece if that is due, or asks again. It waits for a slow disk.
+    /// Asks for the next piece if that is due, or asks again. A routine comparison gives a slow
+    /// disk a pause. Others go on once it has room, since writes of level `majority` may wait.
     pub(super) fn ask(
         &mut self,
         id: PartitionId,
@@ -78,9 +82,13 @@ impl Comparison {
         context: &mut Context<'_>,
     ) {
         let (now, config) = (context.now.mono, context.config);
-        let Some(position) = self.position.as_ref().filter(|_| self.ask_at <= now) else { return };
+        let has_room = log.has_room(config.limits.snapshot_bytes);
+        let is_due = self.ask_at <= now || (self.awaits_disk && has_room);
+        let Some(position) = self.position.as_ref().filter(|_| is_due) else { return };
         self.ask_at = now.plus(config.timing.resend_every);
-        if !log.has_room(config.limits.snapshot_bytes) {
+        let pauses = planted!(self.offer.is_routine, config.bug, RepairPausesForDisk => true);
+        self.awaits_disk = !has_room && !pauses;
+        if !has_room {
             return self.wait_longer(context);
         }
         let mut ask = Vec::new();

@@ -75,7 +75,7 @@ pub(crate) struct Replica {
     /// Bytes that this history may take at most, and so may the log of a follower.
     spare_bytes: usize,
     eviction: eviction::Eviction,
-    answers: Answers,
+    pub(crate) answers: Answers,
     /// By node that forwards commands here.
     pub(crate) receivers: BTreeMap<NodeId, Receiver>,
     applied: Index,

@@ -146,6 +146,9 @@ impl Replica {
     /// Remembers that the next entry may change the keys of a write.
     fn note_touched(&mut self, spec: &Spec, args: &Args<'_>, bug: Bug) {
         let index = self.raft.log.last().next();
+        if !spec.is_plain && !planted!(ReadPassesLongBatch, bug) {
+            self.note_consulted(spec, args, index);
+        }
         let takes = spec.waits_for_element();
         command::written(spec, args, |name| {
             let Some(name) = name else {
@@ -160,6 +163,22 @@ impl Replica {
             if planted!(true, bug, RenameWakesNobody => spec.name != "rename") {
                 self.blocked.note(index, name, takes);
             }
+        });
+    }
+
+    /// Lets reads wait for a write that only reads their keys, if those may have deadlines. A large
+    /// batch is stamped in a later turn, so a read that passed it could find a key alive that the
+    /// write has seen ended.
+    fn note_consulted(&mut self, spec: &Spec, args: &Args<'_>, index: Index) {
+        let inherited = self.raft.leading().map_or(self.applied, |leading| leading.inherited);
+        let any_may_end = self.store.may_expire()
+            || self.touched.last_write_of_all().max(inherited) > self.applied;
+        command::consulted(spec, args, &mut |name| match name {
+            None => self.touched.note_all(index),
+            Some(name) if any_may_end || self.touched.last_write(name) > self.applied => {
+                self.touched.note(name, index);
+            }
+            Some(_) => {}
         });
     }
 

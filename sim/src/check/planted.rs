@@ -551,7 +551,7 @@ const SEVERAL_KEYS: &[Planted] = &[
         &[WHOLE, LINEARIZABLE],
         "clients that write one key and read several, without waiting in between",
     ),
-    planted(Bug::MissingPartIsEmpty, &[WHOLE, LINEARIZABLE, REPLY], "a partition without a leader"),
+    planted(Bug::MissingPartIsEmpty, &[WHOLE, LINEARIZABLE, REPLY, REPLAY], "a leaderless part"),
 ];
 
 const COMMANDS: &[Planted] = &[

@@ -131,6 +131,11 @@ impl World {
     pub(super) fn deliver_again(&mut self, at: Time, message: Message) {
         let (from, to) = (usize::from(message.from), usize::from(message.to));
         let (boot, epoch) = (self.nodes[to].boot, self.epochs[from * self.nodes.len() + to]);
+        // Drivers pass no bytes to a later run. The founding of a partition relies on that.
+        let is_blank = |frame| kind_of_frame(frame) == "Blank";
+        if boot != message.boot && frames(&message.bytes).any(is_blank) {
+            return self.pool.give(message.bytes);
+        }
         self.plan_delivery(at, Message { boot, epoch, ..message });
     }
 

@@ -212,6 +212,8 @@ pub struct World {
     late_replies: LateReplies,
     late_messages: LateMessages,
     echoes: faults::echoes::Echoes,
+    /// The most bytes of answers that a snapshot has carried. They travel in one message.
+    answers_in_snapshots: usize,
     /// Number of connections made between each pair of nodes. Bytes of earlier connections are
     /// void.
     epochs: Vec<u32>,
@@ -304,6 +306,7 @@ impl World {
             late_replies: LateReplies::default(),
             late_messages: LateMessages::default(),
             echoes: <_>::default(),
+            answers_in_snapshots: 0,
             epochs: vec![0; options.nodes * options.nodes],
             drop_kind: links::DropKind::Off,
             checkers: setup::checkers(&options, &placement),

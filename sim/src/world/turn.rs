@@ -45,7 +45,7 @@ pub(super) const CHECK_EVERY: u64 = 16;
 /// After this number of turns, its keys are compared with the model, and the pages of collections
 /// are counted, if there are any.
 const COMPARE_EVERY: u64 = 128;
-/// Allowance for parts of a message that no limit covers, such as remembered answers in a snapshot.
+/// Allowance for parts of a message that no limit covers, such as headers and the list of voters.
 const MOST_BESIDE: usize = 16 << 10;
 /// The shortest delay of a wake-up: a thread needs about as long to wake.
 pub(super) const SOONEST: Time = 20_000;
@@ -207,8 +207,15 @@ impl World {
     fn weigh(&mut self, node: usize, out: &Outputs) -> usize {
         let mut bytes = out.disk.written();
         bytes += out.replies.filled().map(|(_, bytes)| bytes.len()).sum::<usize>();
+        for event in &out.events {
+            if let Event::SnapshotSending { partition, .. } = *event {
+                let answers = self.view(node, partition).map_or(0, |view| view.answer_bytes());
+                self.answers_in_snapshots = self.answers_in_snapshots.max(answers);
+            }
+        }
         let limits = &self.options.limits;
         let most = limits.chunk_bytes + limits.append_bytes + limits.entry_bytes + MOST_BESIDE;
+        let most = most + self.answers_in_snapshots;
         for (_, frames) in out.sends.filled() {
             bytes += frames.len();
             if self.options.workload.large_bytes > 0 && longest_frame(frames) > most {

@@ -26,6 +26,7 @@ use crate::ids::{EngineId, Epoch, Index, NodeId, PartitionId, Term};
 use crate::message::{self, Message};
 use crate::outputs::Outputs;
 use crate::replica::Replica;
+use crate::replica::forwarding::FormerReceivers;
 use crate::ring::{Change, Level, Member, Ring, Silent, Space};
 use crate::time::{Instant, Span};
 use crate::wal::RecoveredPartition;
@@ -52,14 +53,15 @@ pub(super) struct RingFollower {
     /// Partitions that the log has, and the ring lacks. Either the ring has dropped them, or damage
     /// has left an older ring.
     leftovers: BTreeMap<PartitionId, RecoveredPartition>,
+    pub(super) former: FormerReceivers,
     /// Changes to ask for at the end of the turn.
     pub(super) reports: Vec<Change>,
 }
 
 impl RingFollower {
     pub(super) fn new(me: Member, leftovers: BTreeMap<PartitionId, RecoveredPartition>) -> Self {
-        let (saving, next, ask_at, askers, unsettled, reports) = <_>::default();
-        Self { me, saving, next, ask_at, askers, unsettled, leftovers, reports }
+        let (saving, next, ask_at, askers, unsettled, former, reports) = <_>::default();
+        Self { me, saving, next, ask_at, askers, unsettled, leftovers, former, reports }
     }
 
     /// Writes a recovered ring again. Its file may be damaged, and an ordinary start needs it.
@@ -181,10 +183,11 @@ impl RingFollower {
             None if context.ring.holds(context.config.node, id) => {
                 if context.begun && context.wal.is_idle(id) {
                     let alone = context.ring.holds_alone(context.config.node, id);
-                    partition.replica = Some(match self.leftovers.remove(&id).filter(|_| alone) {
+                    let replica = match self.leftovers.remove(&id).filter(|_| alone) {
                         Some(only_copy) => Replica::revive(id, &only_copy, context),
                         None => Replica::create(id, partition.deleted_at, context),
-                    });
+                    };
+                    self.former.hand_to(partition.replica.insert(replica));
                     context.out.events.push(Event::ReplicaCreated { partition: id });
                 }
             }
@@ -192,7 +195,8 @@ impl RingFollower {
                 partition.condemned = planted!(DeletionNotReconsidered, context.config.bug);
                 if replica.raft().leads() {
                     replica.resign(context);
-                } else if let Some(idle) = partition.replica.take_if(|it| it.is_idle(context)) {
+                } else if let Some(mut idle) = partition.replica.take_if(|it| it.is_idle(context)) {
+                    self.former.keep(&mut idle, context.config.bug);
                     idle.delete(context);
                     context.wal.clear(id, &mut context.out.disk);
                     (partition.deleted_at, partition.condemned) =
@@ -313,6 +317,7 @@ impl Engine {
             if let Some(mut replica) = partition.replica.take() {
                 replica.abandon(&mut partition.outbox, context);
                 self.partitions.shadows.inherit(replica.take_shadowed());
+                self.ring.former.keep(&mut replica, context.config.bug);
                 replica.delete(context);
                 self.ring.leftovers.insert(id, RecoveredPartition::default());
             }

@@ -83,6 +83,11 @@ impl Answers {
         Some(stream.bytes.range(start..start + length).copied().collect())
     }
 
+    /// The length of all answers that are kept.
+    pub(crate) fn bytes(&self) -> usize {
+        self.streams.values().map(|stream| stream.bytes.len()).sum()
+    }
+
     pub(crate) fn put(&self, buffer: &mut Vec<u8>) {
         put_u32(buffer, self.streams.len() as u32);
         for (node, stream) in &self.streams {

@@ -11,13 +11,15 @@
 //!
 //! A write that a leader may have taken keeps its number in later attempts. All replicas keep the
 //! [`Answers`] to numbered writes, as in RIFL (SOSP 2015). So a repeated write is applied once, and
-//! its answer is the same.
+//! its answer is the same. A refused write gives its number back, so a refusal must be true: a node
+//! keeps its [`FormerReceivers`], and a refusal frees no number that was sent before a restart.
 //!
 //! A connection that stands loses nothing. So the outbox sends a command again only if the leader
 //! changes, refuses it, or is silent for too long. It also does after the connection was reset. An
 //! answer to a later command says nothing about earlier ones.
 
 mod answers;
+mod former;
 mod outbox;
 mod queue;
 
@@ -33,6 +35,7 @@ use crate::resp::{Args, ArgsBuffer};
 use crate::ring::Level;
 
 pub(crate) use answers::{Answers, Verdict};
+pub(crate) use former::FormerReceivers;
 pub(crate) use outbox::Outbox;
 pub(crate) use queue::OVERTAKEN;
 

@@ -4,7 +4,7 @@ use alloc::vec::Vec;
 
 use crate::answer_budget::AnswerBudget;
 use crate::command;
-use crate::config::{EngineConfig, Timing, planted};
+use crate::config::{Bug, EngineConfig, Timing, planted};
 use crate::context::{Context, Origin, Request, Written, writes};
 use crate::entry::Forwarded;
 use crate::ids::{Life, NodeId, PartitionId, Term};
@@ -532,8 +532,11 @@ impl Outbox {
     }
 
     /// Sends the commands to a node again, because they may be lost.
-    pub(crate) fn peer_reset(&mut self, node: NodeId) {
-        self.sent_to.take_if(|sent_to| *sent_to == node);
+    pub(crate) fn peer_reset(&mut self, node: NodeId, bug: Bug) {
+        let was_receiver = self.sent_to.take_if(|sent_to| *sent_to == node).is_some();
+        if was_receiver && !planted!(RefusalOutlivesLife, bug) {
+            self.queue.doubt_sent();
+        }
         if self.target.is_some_and(|(target, _)| target == node) {
             self.quiet_rounds = 0;
             self.queue.rewind();

@@ -263,6 +263,12 @@ impl Queue {
         (self.next, self.flying) = (self.first, 0);
     }
 
+    /// A receiver may have forgotten what it took, so its refusals prove nothing of sent commands.
+    pub(super) fn doubt_sent(&mut self) {
+        let reached = self.items.range_mut(..(self.reached - self.first) as usize);
+        reached.for_each(|item| item.in_doubt |= item.attempt != 0);
+    }
+
     /// Marks all commands from `id` on to be sent again, if `attempt` has sent that one. No leader
     /// has done it.
     pub(super) fn rewind_to(&mut self, id: u64, attempt: u64) -> bool {
@@ -494,6 +500,16 @@ mod tests {
         send(&mut queue, 1, 9);
         assert!(queue.take_back(0, 1));
         assert_eq!(overtaken(&mut queue), [], "the write was surely not taken");
+    }
+
+    #[test]
+    fn a_write_keeps_its_number_if_its_receiver_may_have_forgotten_it() {
+        let mut queue = queue("ww");
+        send(&mut queue, 1, 1);
+        queue.doubt_sent();
+        assert!(queue.take_back(0, 1));
+        assert!(queue.finish(0).is_some(), "the answer of the earlier life");
+        assert_eq!(send(&mut queue, 2, 9), [(1, Some(2))]);
     }
 
     #[test]

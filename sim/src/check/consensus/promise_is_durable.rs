@@ -227,7 +227,12 @@ pub fn power_would_leave(
         return;
     }
     hard_state(replica, recovered.hard_state, found);
-    if recovered.damaged && !replica.state.damaged {
+    // A damaged replica that wins an unclean election is sound from its first entry on.
+    let term = replica.state.term;
+    let is_beginning = term.is_unclean()
+        && replica.state.vote == Some(replica.node)
+        && !recovered.terms.contains(&term);
+    if recovered.damaged && !replica.state.damaged && !is_beginning {
         found.report(NAME, || format!("{}: a power cut would look like damage", who(replica)));
     }
 }

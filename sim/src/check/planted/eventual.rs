@@ -13,6 +13,7 @@ use crate::check::eventual::no_resurrection::NAME as BACK;
 use crate::check::eventual::nothing_lost::NAME as LOST;
 use crate::check::eventual::one_type::NAME as TYPE;
 use crate::check::eventual::sums::NAME as SUMS;
+use crate::check::rings::UNNOTICED;
 
 pub(super) const EVENTUAL: &[Planted] = &[
     planted(Bug::ActorIsNodeNumber, &[LOST], "a writer that loses the end of its log"),
@@ -36,6 +37,7 @@ pub(super) const EVENTUAL: &[Planted] = &[
     planted(Bug::OldPieceTaken, &[LOST, MERGE], "a piece that is held until the next comparison"),
     planted(Bug::SourceRestartIgnored, &[LOST, MERGE], "a source that loses records in a restart"),
     planted(Bug::LateBatchTaken, &[MERGE], "a batch that is held until a comparison runs"),
+    planted(Bug::RepairPausesForDisk, &[UNNOTICED], "a replica that a move calls back"),
     planted(Bug::SweptUnsettled, &[INFORMED], "a key that ends while a replica is cut off"),
     planted(Bug::SweptUnseen, &[LAST], "a key that ends after more than the grace period"),
     planted(Bug::LeavesAtOnce, &[HANDED], "a move during writes"),

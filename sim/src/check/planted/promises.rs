@@ -3,10 +3,18 @@
 use driftless_core::config::Bug;
 
 use super::{LINEARIZABLE, LIVENESS, Planted, REPLY, planted};
-use crate::check::{appended_once, error_fits, evicts_by_policy, restraint, waiter_first};
+use crate::check::{
+    appended_once, error_fits, evicts_by_policy, one_moment, restraint, waiter_first,
+};
 
 pub(super) const PROMISES: &[Planted] = &[
     planted(Bug::TransactionRepeated, &[appended_once::NAME], "journals, and a lost answer"),
+    planted(
+        Bug::AttemptsEndWithReplica,
+        &[LINEARIZABLE, one_moment::NAME],
+        "an echo of a command, at a node that has deleted its replica",
+    ),
+    planted(Bug::RefusalOutlivesLife, &[LINEARIZABLE], "an echo of a write, after a restart"),
     planted(Bug::PartialLooksRefused, &[REPLY, LINEARIZABLE], "MSET, and a partition that fails"),
     planted(Bug::GivesUpEarly, &[error_fits::NAME], "any election while clients write"),
     planted(Bug::PermanentKeyEvicted, &[evicts_by_policy::NAME], "a `volatile` policy"),

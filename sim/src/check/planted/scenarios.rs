@@ -57,6 +57,7 @@ pub(super) const IN_SCENARIOS: &[Planted] = &[
     in_scenario!(LeadsBeyondRepair, "a_leader_beyond_repair_steps_down"),
     in_scenario!(ReadByLateClock, "a_read_stays_before_the_next_write_of_its_client"),
     in_scenario!(OverdueReadSkipsWrites, "a_read_stays_before_the_next_write_of_its_client"),
+    in_scenario!(ReadPassesLongBatch, "a_read_stays_behind_a_large_batch"),
     in_scenario!(LeftoverAsked, "a_replica_that_stays_for_a_backup_holds_up_no_command"),
     in_scenario!(LeavingUnreported, "a_subscriber_leaves_while_its_node_is_cut_off"),
     in_scenario!(RefusersRotate, "unfilled_replicas_refuse_one_after_the_other"),

@@ -22,4 +22,5 @@ sync 3
 sync 3
 expect 3 damaged
 settle
-expect 3 not damaged synced=2
+expect 3 not damaged
+expect 3 synced=3

@@ -39,7 +39,9 @@ impl Clock {
         if unit.ends_with("AT") {
             return Ok(if millis > 0 { millis.saturating_add(self.shift) } else { millis });
         }
-        millis.checked_add(self.now).ok_or(INVALID)
+        // Before the first entry, the log has no time, but clocks have.
+        let now = if self.is_exact { self.now } else { self.now.max(1) };
+        millis.checked_add(now).ok_or(INVALID)
     }
 
     /// The same for a command that stores a string.

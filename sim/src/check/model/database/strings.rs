@@ -236,6 +236,10 @@ pub(super) fn sum_of_floats(one: &[u8], other: &[u8]) -> Parsed<Option<Bytes>> {
     let sum = float(one).ok_or(NOT_FLOAT)? + float(other).ok_or(NOT_FLOAT)?;
     require(sum.is_finite(), "ERR increment would produce NaN or Infinity")?;
     let is_short = one.len().max(other.len()) <= 7 && sum.abs() < 1e7;
+    if [one, other].iter().any(|text| text.to_ascii_lowercase().contains(&b'e')) {
+        // Only plain decimals are added exactly.
+        return Ok(is_short.then(|| (sum + 0.0).to_string().into()));
+    }
     let digits = format!("{:.6}", sum + 0.0);
     Ok(is_short.then(|| digits.trim_end_matches('0').trim_end_matches('.').into()))
 }

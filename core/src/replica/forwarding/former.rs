@@ -1,0 +1,36 @@
+//! What deleted replicas have taken of the attempts of other nodes.
+//!
+//! **Invariant: within a life, a node never refuses a command that it has taken.** The sender would
+//! give the number of that write to another one, which would then count as applied.
+
+use alloc::collections::BTreeMap;
+
+use crate::config::{Bug, planted};
+use crate::context::Receiver;
+use crate::ids::{NodeId, PartitionId};
+use crate::message::Forward;
+use crate::replica::Replica;
+
+/// The receivers of the partitions whose replicas this life has deleted.
+#[derive(Debug, Default)]
+pub(crate) struct FormerReceivers(BTreeMap<PartitionId, BTreeMap<NodeId, Receiver>>);
+
+impl FormerReceivers {
+    /// Keeps those of a replica that is about to be deleted.
+    pub(crate) fn keep(&mut self, replica: &mut Replica, bug: Bug) {
+        if !replica.receivers.is_empty() && !planted!(AttemptsEndWithReplica, bug) {
+            self.0.insert(replica.id, core::mem::take(&mut replica.receivers));
+        }
+    }
+
+    /// Gives them to the next replica of their partition.
+    pub(crate) fn hand_to(&mut self, replica: &mut Replica) {
+        replica.receivers = self.0.remove(&replica.id).unwrap_or_default();
+    }
+
+    /// Whether a deleted replica may have taken this command.
+    pub(crate) fn has_passed(&self, from: NodeId, forward: &Forward<'_>) -> bool {
+        let receiver = self.0.get(&forward.partition).and_then(|all| all.get(&from));
+        receiver.is_some_and(|it| it.has_passed((forward.life, forward.attempt), forward.place))
+    }
+}
