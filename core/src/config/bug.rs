@@ -480,6 +480,8 @@ pub enum Bug {
     RepairPausesForDisk,
     /// A read passes a large batch that reads its key at a later time of the log.
     ReadPassesLongBatch,
+    /// The term of an unclean election goes to the disk before the vote in it.
+    TermBeforeUncleanVote,
 }
 
 impl Bug {

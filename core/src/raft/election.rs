@@ -187,7 +187,9 @@ impl Raft {
             return;
         }
         if request.term > self.term {
-            self.follow(request.term, StepDown::HigherTerm, context);
+            // On disk, an unclean term without a vote means damage.
+            let vote = is_unclean.then_some(from);
+            self.follow_with_vote((request.term, vote), StepDown::HigherTerm, context);
         }
         let free = planted!(self.vote.is_none_or(|vote| vote == from), bug, VotesTwice => true);
         if !(free && up_to_date) {

@@ -292,6 +292,16 @@ impl Raft {
 
     /// Becomes a follower, in a later term or in the current one.
     fn follow<J: Journal>(&mut self, term: Term, why: StepDown, context: &mut Context<'_, J>) {
+        self.follow_with_vote((term, None), why, context);
+    }
+
+    /// The same, with a vote in a later term. One record holds both, so no power cut parts them.
+    fn follow_with_vote<J: Journal>(
+        &mut self,
+        (term, vote): (Term, Option<NodeId>),
+        why: StepDown,
+        context: &mut Context<'_, J>,
+    ) {
         assert!(term >= self.term, "terms never go back");
         let led = self.role == Role::Leader;
         if led {
@@ -301,8 +311,10 @@ impl Raft {
         self.doubt_if_passed_over(term);
         let (later, bug) = (term > self.term, context.config.bug);
         if planted!(later, bug, StepDownClearsVote => later || self.role != Role::Follower) {
-            self.term = term;
-            self.vote = None;
+            (self.term, self.vote) = (term, vote);
+            if vote.is_some() && planted!(TermBeforeUncleanVote, bug) {
+                context.journal.hard_state(self.partition, term, None);
+            }
             self.write_hard_state(context);
         }
         self.role = Role::Follower;

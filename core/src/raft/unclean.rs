@@ -262,9 +262,7 @@ impl Raft {
     /// Votes for itself. The replica stays a follower meanwhile, as a damaged one must.
     fn stand_unclean<J: Journal>(&mut self, context: &mut Context<'_, J>) {
         self.unclean.joined = self.unclean.term;
-        self.follow(self.unclean.term, StepDown::HigherTerm, context);
-        self.vote = Some(self.me);
-        self.write_hard_state(context);
+        self.follow_with_vote((self.unclean.term, Some(self.me)), StepDown::HigherTerm, context);
         self.unclean.stage = Stage::OwnVote;
         self.electing.lost += 1;
         self.put_off_unclean(context);

@@ -2,7 +2,7 @@
 
 use driftless_core::config::Bug;
 
-use super::{LINEARIZABLE, LIVENESS, Planted, REPLY, planted};
+use super::{LINEARIZABLE, LIVENESS, PROMISE, Planted, REPLY, planted};
 use crate::check::{
     appended_once, error_fits, evicts_by_policy, one_moment, restraint, waiter_first,
 };
@@ -15,6 +15,7 @@ pub(super) const PROMISES: &[Planted] = &[
         "an echo of a command, at a node that has deleted its replica",
     ),
     planted(Bug::RefusalOutlivesLife, &[LINEARIZABLE], "an echo of a write, after a restart"),
+    planted(Bug::TermBeforeUncleanVote, &[PROMISE], "a power cut in an unclean election"),
     planted(Bug::PartialLooksRefused, &[REPLY, LINEARIZABLE], "MSET, and a partition that fails"),
     planted(Bug::GivesUpEarly, &[error_fits::NAME], "any election while clients write"),
     planted(Bug::PermanentKeyEvicted, &[evicts_by_policy::NAME], "a `volatile` policy"),
