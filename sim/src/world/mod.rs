@@ -290,7 +290,6 @@ impl World {
         let root = Seed::from_number(options.seed);
         let mut streams = streams(root);
         let node = |at| new_node(at, &options, streams.of(Concern::Clock(at)));
-        let nodes = (0..options.nodes).map(node).collect();
         let placement = Arc::new(placement(&options));
         let mut world = Self {
             now: 0,
@@ -298,7 +297,7 @@ impl World {
             leaves_at: 0,
             queue: Queue::new(),
             pool: Pool::default(),
-            nodes,
+            nodes: (0..options.nodes).map(node).collect(),
             network: Network::new(options.nodes, options.network.clone()),
             messages: Vec::new(),
             free: Vec::new(),

@@ -48,7 +48,8 @@ const CAUGHT_BY: [(Bug, &str); 41] = [
 
 /// These bugs need a ring or clients, which the stories lack. So scenarios of the simulator catch
 /// them, and a test of the simulator plays those.
-const CAUGHT_BY_SCENARIOS: [Bug; 5] = [
+const CAUGHT_BY_SCENARIOS: [Bug; 6] = [
+    Bug::TermBeforeUncleanVote,
     Bug::UncleanByMajority,
     Bug::UncleanElectsAnyCopy,
     Bug::UncleanWithoutNeed,
