@@ -154,12 +154,13 @@ fn arrived_events(talk: &mut Conversation<'_>, listener: Line) -> Outcome<Vec<(P
     if by_key == by_name { Ok(by_key) } else { Err(format!("{by_key:?} is not {by_name:?}")) }
 }
 
-/// The keys that the leaders hold.
+/// The keys that the leaders hold. Their names are text, like those in the events.
 fn keys(talk: &Conversation<'_>) -> Database {
     let (world, mut all) = (&*talk.world, Database::default());
     for view in world.partitions().filter_map(|id| world.view(world.leader(id)?, id)) {
-        for (place, item) in as_modelled::keys_in(view.store(), 0).iter() {
-            all.put(place.clone(), Some(item.clone()));
+        for ((keyspace, name), item) in as_modelled::keys_in(view.store(), 0).iter() {
+            let name = String::from_utf8_lossy(name).into_owned();
+            all.put((*keyspace, name.into()), Some(item.clone()));
         }
     }
     all
