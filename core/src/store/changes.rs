@@ -273,7 +273,8 @@ impl Changes {
     #[inline(always)]
     fn chunk_for(&mut self, change: &Change<'_>, length: usize) -> Option<&mut Chunk> {
         debug_assert!(change.version >= self.last, "changes come in the order of the log");
-        if self.dirty.is_some() {
+        // The empty name of a flush is no key. Another partition may hold a key of that name.
+        if self.dirty.is_some() && change.kind != ChangeKind::Cleared {
             self.note_dirty(change.key);
         }
         let size = HEADER + change.key.name.len() + length;
