@@ -20,6 +20,7 @@ const FEATURES: &[&str] = &[
     "scripts",
     "tracked keys",
     "backups of one moment",
+    "the features of 0.3",
 ];
 
 /// A level of the protocol. A node that announces none speaks level 0.
@@ -53,6 +54,8 @@ impl Level {
     pub const TRACKING: Self = Self::of("tracked keys");
     /// A node that speaks this level answers the queries of backups. The ring need not have it.
     pub const BACKUPS: Self = Self::of("backups of one moment");
+    /// The level of all operations, messages and parts of the ring that release 0.3 adds.
+    pub const RELEASE_0_3: Self = Self::of("the features of 0.3");
 
     /// The level that adds a feature. A wrong name in a constant does not compile.
     pub const fn of(feature: &str) -> Self {
