@@ -1,6 +1,7 @@
 //! The configuration of an engine: identity, limits, timeouts and planted bugs.
 
 mod bug;
+mod flaw;
 
 use alloc::string::String;
 use alloc::vec::Vec;
@@ -10,6 +11,7 @@ use crate::time::Span;
 
 pub use bug::Bug;
 pub(crate) use bug::planted;
+pub use flaw::Flaw;
 
 /// The version of Driftless.
 pub const VERSION: &str = env!("CARGO_PKG_VERSION");

@@ -31,7 +31,7 @@ use crate::net::{self, BoundPort, Datagrams};
 use crate::recording::Recording;
 use crate::runtime_settings::RuntimeSettings;
 use crate::saves::Saver;
-use crate::settings::Settings;
+use crate::settings::{ExtraFlags, Extras, Settings};
 use crate::status::NodeStatus;
 use crate::tls::Tls;
 use ports::Ports;
@@ -62,7 +62,18 @@ pub async fn run(
 
 /// Like [`run`], but reports each stage of the start.
 pub async fn run_reporting(
+    settings: Settings,
+    disks: impl Disks,
+    stop: impl Future<Output = io::Result<()>>,
+    report: impl FnMut(Stage, &Settings, &Recovered),
+) -> Result<(), NodeError> {
+    run_with(settings, Extras::check(&ExtraFlags::default())?, disks, stop, report).await
+}
+
+/// Like [`run_reporting`], with further settings.
+pub async fn run_with(
     mut settings: Settings,
+    extras: Extras,
     mut disks: impl Disks,
     stop: impl Future<Output = io::Result<()>>,
     mut report: impl FnMut(Stage, &Settings, &Recovered),
@@ -78,7 +89,7 @@ pub async fn run_reporting(
     let ports = Ports::bind(&settings).await?;
     let (publish, addresses) = watch::channel(Addresses::default());
     let (fatal, mut failed) = mpsc::channel(4);
-    let node = Node::new(settings, found, tls, addresses.clone(), fatal);
+    let node = Node::new(settings, extras, found, tls, addresses.clone(), fatal);
 
     // Nodes compare their settings before they serve. A node that does not fit into the cluster
     // ends here and leaves the data directory as it was.
@@ -160,6 +171,7 @@ fn check(failed: &mut mpsc::Receiver<NodeError>) -> Result<(), NodeError> {
 #[derive(Clone)]
 struct Node {
     settings: Settings,
+    extras: Extras,
     inboxes: Vec<Arc<Inbox>>,
     links: Arc<Links>,
     tls: Arc<Tls>,
@@ -172,6 +184,7 @@ struct Node {
 impl Node {
     fn new(
         settings: Settings,
+        extras: Extras,
         found: Found,
         tls: Arc<Tls>,
         addresses: watch::Receiver<Addresses>,
@@ -192,7 +205,7 @@ impl Node {
             status.clone(),
         );
         let runtime_settings = Arc::new(RuntimeSettings::new(&settings));
-        Self { settings, inboxes, links, tls, status, runtime_settings, fatal }
+        Self { settings, extras, inboxes, links, tls, status, runtime_settings, fatal }
     }
 
     fn accept_nodes(&self, port: BoundPort) -> Result<(), NodeError> {

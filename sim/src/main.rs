@@ -21,6 +21,7 @@ use driftless_core::config::Bug;
 use driftless_sim::check::planted::Planted;
 use driftless_sim::fault::Fault;
 use driftless_sim::options::Options;
+use driftless_sim::planted::flaws;
 use driftless_sim::queue::SECOND;
 use driftless_sim::recording::is_recording;
 use driftless_sim::run::{Outcome, run_traced};
@@ -228,8 +229,13 @@ fn one(
     Ok(ExitCode::FAILURE)
 }
 
+/// The bug for the options of a run. A [`flaws::Witness`] is planted in this thread instead.
 fn bug_named(name: &str) -> Result<Bug, String> {
-    Ok(planted::select(Some(name)).first().ok_or("unknown bug")?.bug)
+    if let Some(witness) = flaws::select(Some(name)).pop() {
+        flaws::plant(witness.flaw);
+        return Ok(Bug::None);
+    }
+    Ok(planted::select(Some(name)).first().ok_or_else(|| format!("unknown bug `{name}`"))?.bug)
 }
 
 /// Prints settings as the first line of a scenario would have them, in lines of 100 columns.
@@ -342,12 +348,17 @@ fn replay(file: &PathBuf, bug: Option<&str>, view: &View) -> Result<ExitCode, St
 }
 
 fn bugs(only: Option<&str>, seeds: u64, jobs: Option<usize>) -> Result<ExitCode, String> {
-    let bugs = planted::select(only);
-    if bugs.is_empty() {
+    let (bugs, witnesses) = (planted::select(only), flaws::select(only));
+    if bugs.is_empty() && witnesses.is_empty() {
         return Err("unknown bug".into());
     }
     say!("{:<26} {:>8}  checker", "bug", "seed");
     let mut missed = 0;
+    for witness in witnesses {
+        let (name, problem) = (format!("{:?}", witness.flaw), witness.check().err());
+        say!("{name:<26} {:>8}  {}", "-", problem.as_deref().unwrap_or(witness.finder));
+        missed += u32::from(problem.is_some());
+    }
     for Planted { bug, finders, scenario, .. } in bugs {
         let name = format!("{bug:?}");
         if let Some(scenario) = scenario {

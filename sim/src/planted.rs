@@ -1,5 +1,6 @@
 //! Hunts planted bugs: finds the first seed that shows each.
 
+pub mod flaws;
 mod needs;
 pub mod record;
 pub mod refresh;
@@ -16,12 +17,11 @@ use crate::swarm::{Summary, swarm_some};
 
 /// The bugs that a name selects, in any spelling; all of them without a name.
 pub fn select(name: Option<&str>) -> Vec<Planted> {
-    let wanted = |planted: &Planted| {
-        name.is_none_or(|name| {
-            format!("{:?}", planted.bug).eq_ignore_ascii_case(&name.replace(['-', '_'], ""))
-        })
-    };
-    all().into_iter().filter(wanted).collect()
+    all().into_iter().filter(|planted| is_named(planted.bug, name)).collect()
+}
+
+fn is_named(bug: impl std::fmt::Debug, name: Option<&str>) -> bool {
+    name.is_none_or(|name| format!("{bug:?}").eq_ignore_ascii_case(&name.replace(['-', '_'], "")))
 }
 
 /// Looks for a bug in a range of seeds.

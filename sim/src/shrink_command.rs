@@ -12,7 +12,7 @@ use driftless_sim::planted::refresh::{Effort, refresh};
 use driftless_sim::planted::select;
 use driftless_sim::shrink::{EVENTS, Shrunk, shrink};
 
-use crate::{Changes, say, threads};
+use crate::{Changes, bug_named, say, threads};
 
 /// The arguments of `shrink`.
 #[derive(clap::Args, Debug)]
@@ -37,7 +37,7 @@ impl Shrink {
     pub(crate) fn run(&self) -> Result<ExitCode, String> {
         let (seed, mut options) = (self.seed, self.changes.world(self.seed));
         if let Some(name) = &self.bug {
-            options.bug = one_bug(name)?.bug;
+            options.bug = bug_named(name)?;
         }
         let Shrunk { text, finding, runs } =
             shrink(&options, self.events).map_err(|what| format!("seed {seed}: {what}"))?;

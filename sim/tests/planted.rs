@@ -5,7 +5,7 @@ use std::path::Path;
 
 use driftless_core::config::Bug;
 use driftless_sim::planted::record::{REFRESH, Record};
-use driftless_sim::planted::select;
+use driftless_sim::planted::{flaws, select};
 
 /// No run of the simulator is known that shows these bugs, only a story among the tests of `raft`.
 /// `refresh-planted` hunts them. One that has an entry must leave this list.
@@ -34,4 +34,12 @@ fn a_checker_finds_each_planted_bug() {
          finds new ones, and fails if a checker has gone blind:\n\n    {REFRESH}\n",
         missed.join("\n")
     );
+}
+
+#[test]
+fn a_scenario_shows_each_flaw() {
+    for (place, witness) in flaws::select(None).into_iter().enumerate() {
+        assert_eq!(witness.flaw as usize, place + 1, "a flaw before {:?} has no row", witness.flaw);
+        assert_eq!(witness.check(), Ok(()), "driftless-sim planted --only {:?}", witness.flaw);
+    }
 }

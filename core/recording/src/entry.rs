@@ -116,8 +116,9 @@ pub struct EngineStart {
     settings: Vec<(String, String)>,
     placement: Placement,
     ring: Vec<u8>,
-    /// The encoding of a ring leaves this out.
+    /// The encoding of a ring leaves these two out.
     is_newcomer: bool,
+    wants_third_replica: bool,
     me: Member,
     seed: Seed,
     listing: Vec<(FileId, u64)>,
@@ -141,6 +142,8 @@ impl EngineStart {
             placement: placement.clone(),
             ring: first.encode(),
             is_newcomer: first.clone().for_newcomer() == *first,
+            wants_third_replica: first.epoch().0 == 0
+                && first.clone().with_third_replica() == *first,
             me: me.clone(),
             seed,
             listing: listing.to_vec(),
@@ -153,6 +156,8 @@ impl EngineStart {
             self;
         let ring = Ring::decode(&ring)?;
         let ring = if is_newcomer { ring.for_newcomer() } else { ring };
+        let is_wanted = self.wants_third_replica && ring.epoch().0 == 0;
+        let ring = if is_wanted { ring.with_third_replica() } else { ring };
         config.server.settings =
             settings.into_iter().map(|(name, value)| (&*name.leak(), value)).collect();
         Ok(Recovery::new(config, &Arc::new(placement), seed, &listing).with_ring(ring, me))

@@ -91,6 +91,15 @@ pub(super) const ROWS: &[Spec] = &[
         "Gives a drained node its share of replicas again.",
     )
     .arguments(NODE),
+    // The level of its row does the work.
+    Spec::new("ring|upgrade", 2, Run::Answer(|_, _, reply| reply.ok()), OPERATOR | NO_MULTI)
+        .level(Level::SPOKEN)
+        .docs(
+            "cluster",
+            "0.3.0",
+            "Finishes an upgrade: turns on all features of this release.",
+            "O(1)",
+        ),
 ];
 
 /// The ring in a replica of partition 0.
@@ -106,14 +115,14 @@ pub fn named_node(args: &Args<'_>) -> Option<NodeId> {
 /// Whether a command with these arguments needs the level of its row. RING SET does only if it
 /// closes a keyspace.
 pub fn needs_its_level(spec: &Spec, args: &Args<'_>, ring: &Ring) -> bool {
-    let closes = |setting| match setting {
-        Setting::Kind(keyspace, Kind::Eventual) => ring.would_close(keyspace) == Ok(true),
+    let closes = |[name, value]: [String; 2]| match Setting::parse(&name, &value) {
+        Ok(Setting::Kind(keyspace, Kind::Eventual)) => ring.would_close(keyspace) == Ok(true),
         _ => false,
     };
     if spec.id == tracking::CLIENT_TRACKING {
         return tracking::turns_on(args);
     }
-    spec.level > Level::FIRST && (spec.id != SET || setting(args).is_ok_and(closes))
+    spec.level > Level::FIRST && (spec.id != SET || closes(setting(args)))
 }
 
 /// RING APPLY ring changes. A ring is given if none is stored, or if damage has left an older one.
@@ -141,12 +150,13 @@ fn set_state<'a>(
 
 /// RING SET name value.
 fn set<'a>(args: &Args<'a>, apply: Apply<'_>, reply: &mut Reply<'_>) -> Done<'a> {
-    change(apply, reply, |ring| ring.set(setting(args)?))
+    let [name, value] = setting(args);
+    change(apply, reply, |ring| ring.set_by_name(&name, &value))
 }
 
-fn setting(args: &Args<'_>) -> Result<Setting, String> {
+fn setting(args: &Args<'_>) -> [String; 2] {
     let [name, value] = [2, 3].map(|at| String::from_utf8_lossy(args.at(at)));
-    Setting::parse(&name.to_ascii_lowercase(), &value)
+    [name.to_ascii_lowercase(), value.into()]
 }
 
 fn change(

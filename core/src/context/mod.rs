@@ -14,7 +14,7 @@ use core::cell::Cell;
 use crate::bytes::BufferPool;
 use crate::command::connection::EventualCounts;
 use crate::command::{Found, Interpreter, Publication};
-use crate::config::{EngineConfig, planted};
+use crate::config::{EngineConfig, Flaw, planted};
 use crate::ids::{EngineId, Life, NodeId, PartitionId, Term};
 use crate::message::{
     self, Answer, BackupAnswer, BackupOutcome, Eventual, Fate, Finding, Forward, Handback, Lines,
@@ -49,6 +49,7 @@ pub(crate) struct Context<'a> {
     /// Whether the number of this life is on disk. Before that, no message may bear it.
     pub(crate) begun: bool,
     pub(crate) config: &'a EngineConfig,
+    pub(crate) flaw: Flaw,
     pub(crate) partitioning: &'a Partitioning,
     pub(crate) ring: &'a Arc<Ring>,
     pub(crate) peers: &'a mut Peers,
@@ -213,13 +214,10 @@ impl Context<'_> {
         self.peers.seems_fit(node, self.now.mono)
     }
 
-    /// Whether the ring is below a level that all its members are ready for.
+    /// Whether the ring is below a level that all its members have announced.
     pub(crate) fn may_rise_to(&self, level: Level) -> bool {
-        let is_ready = |node| {
-            node == self.config.node
-                || self.peers.level(node) >= Some(level) && self.seems_fit(node)
-        };
-        self.ring.level() < level && !self.ring.is_fixed() && self.ring.nodes().all(is_ready)
+        let is_ready = |node| node == self.config.node || self.peers.level(node) >= Some(level);
+        self.ring.level() < level && self.ring.nodes().all(is_ready)
     }
 
     /// Lets another thread free something large.

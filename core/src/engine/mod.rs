@@ -23,7 +23,7 @@ use core::cell::Cell;
 
 use crate::bytes::BufferPool;
 use crate::command::{Interpreter, Publication};
-use crate::config::EngineConfig;
+use crate::config::{EngineConfig, Flaw};
 use crate::context::Context;
 use crate::event::Event;
 use crate::ids::{ClientId, Index, Life, PartitionId};
@@ -83,6 +83,7 @@ pub struct Engine {
 #[derive(Debug)]
 struct Shared {
     config: EngineConfig,
+    flaw: Flaw,
     ring: Arc<Ring>,
     life: Life,
     /// Whether the number of this life is on disk. Before that, no message may bear it.
@@ -120,6 +121,7 @@ impl Shared {
             life: self.life,
             begun: self.begun,
             config: &self.config,
+            flaw: self.flaw,
             partitioning: self.ring.partitioning(),
             ring: &self.ring,
             peers: &mut self.peers,
@@ -160,6 +162,11 @@ impl Engine {
         heartbeats.begin_turn(self.wake, now.mono, now.wall, timing.heartbeat_every);
         let first = !core::mem::replace(&mut self.started, true);
         Turn::begin(self, out, first)
+    }
+
+    /// Switches a planted bug on. Has no effect without the feature `planted`.
+    pub fn plant(&mut self, flaw: Flaw) {
+        self.shared.flaw = flaw;
     }
 
     /// The number of this run of the process.

@@ -289,6 +289,7 @@ fn assemble(
             inbox: Vec::new(),
             interpreter: Interpreter::default(),
             published: Vec::new(),
+            flaw: <_>::default(),
             config,
         },
     }

@@ -139,7 +139,7 @@ impl Replica {
         {
             return;
         }
-        if context.ring.level() < OFFSETS && !context.ring.is_fixed() {
+        if context.ring.level() < OFFSETS {
             self.noting.lacks_level = true;
             return;
         }

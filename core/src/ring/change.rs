@@ -10,6 +10,9 @@ use crate::ids::{EngineId, Epoch, KEYSPACES, Keyspace, NodeId, PartitionId};
 use crate::placement::SLOTS;
 use crate::quorum::same_nodes;
 
+/// The name of the setting of [`Ring::consensus_factor`].
+const THIRD_REPLICA: &str = "third-replica";
+
 /// A change that a node asks for. It has no effect if it comes late or twice.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Change {
@@ -101,7 +104,7 @@ impl Setting {
             "partitions" => Self::Partitions(Some(number(SLOTS.into())?)),
             _ => {
                 let known = "ack.0 to ack.15, factor, grace-s, kind.0 to kind.15, leaders-zone, \
-                             move-mb or partitions";
+                             move-mb, partitions or third-replica";
                 return Err(format!("unknown setting {name:?}: use {known}"));
             }
         })
@@ -133,6 +136,23 @@ impl Ring {
         }
         self.members[place].1 = state;
         self.give_up_absent_leavers();
+        self.epoch.0 += 1;
+        Ok(())
+    }
+
+    /// Changes a setting as operators write it.
+    pub(crate) fn set_by_name(&mut self, name: &str, value: &str) -> Result<(), String> {
+        if name != THIRD_REPLICA {
+            return self.set(Setting::parse(name, value)?);
+        }
+        self.third_replica = match value {
+            _ if self.level < Level::RELEASE_0_3 => {
+                return Err(format!("{name} needs `driftless ring upgrade` first"));
+            }
+            "on" => true,
+            "off" => false,
+            _ => return Err(format!("{name} must be on or off")),
+        };
         self.epoch.0 += 1;
         Ok(())
     }

@@ -4,6 +4,7 @@
 //! * ring: `id u64 | epoch u64 | settled u64 | moved u64 | users u128 | settings | partitions |
 //!   members | rows`. Above level 0, `level u8 | eventual | list of at most one closing` follows.
 //!   From [`Level::PATCHES`] on, so does a list of at most one `partitions u32 | source u32`.
+//!   [`Level::RELEASE_0_3`] adds `third replica u8`.
 //! * eventual: `keyspaces u16`, and unless there are none, `partitioning | rows`
 //! * closing: `keyspace u8 | since u64 | failure u8`, with 0 for no failure
 //! * partitions: `partitioning | unused u32 | paused nodes | list of at most one resharding`
@@ -89,6 +90,9 @@ impl Ring {
                 put_u32(bytes, given_up.source.0);
             });
         }
+        if self.level >= Level::RELEASE_0_3 {
+            put_u8(&mut bytes, self.third_replica.into());
+        }
         bytes
     }
 
@@ -109,6 +113,7 @@ impl Ring {
             members: take_list(reader, |it| Ok((take_member(it)?, take_one_of(it, &State::ALL)?)))?,
             rows: Rows::take(reader)?,
             level: Level::FIRST,
+            third_replica: false,
             eventual: Eventual::default(),
             closing: None,
             given_up: None,
@@ -123,6 +128,9 @@ impl Ring {
             ring.given_up = take_option(reader, |it| {
                 Ok(GivenUp { partitions: it.u32()?, source: PartitionId(it.u32()?) })
             })?;
+        }
+        if ring.level >= Level::RELEASE_0_3 {
+            ring.third_replica = take_one_of(reader, &[false, true])?;
         }
         let last = ring.members.iter().map(|(member, _)| member.node.0 as usize).max();
         let mut is_member = alloc::vec![false; last.map_or(0, |last| last + 1)];

@@ -10,6 +10,7 @@ mod change;
 mod chosen;
 mod codec;
 mod eventual;
+mod founding;
 mod kind;
 mod level;
 mod plan;
@@ -62,6 +63,8 @@ pub struct Ring {
     /// Of partition 0, the partitions that serve, and the new ones of a resharding.
     rows: Rows,
     level: Level,
+    /// See [`Ring::consensus_factor`].
+    third_replica: bool,
     eventual: Eventual,
     closing: Option<Closing>,
     given_up: Option<reshard::GivenUp>,
@@ -151,13 +154,13 @@ impl Ring {
         founders.sort_by_key(|member| member.node);
         let members = founders.into_iter().map(|member| (member, State::In)).collect();
         let settings = Settings { partitions: Some(placement.partitions()), ..settings };
-        let mut ring = Self { settings, members, ..Self::fixed(placement) };
+        let mut ring = Self { settings, members, level: Level::FIRST, ..Self::fixed(placement) };
         let voters = ring.choose_voters(&Silent::default());
         ring.rows.replace(0, Row::new(&voters));
         ring
     }
 
-    /// A ring that never changes, because partition 0 has no replicas.
+    /// A ring that never changes, because partition 0 has no replicas. It has the highest level.
     pub fn fixed(placement: &Placement) -> Self {
         let mut rows = Rows::default();
         rows.push(Row::new(&[]));
@@ -172,7 +175,8 @@ impl Ring {
             },
             members: placement.nodes().iter().map(|&node| (Member::new(node), State::In)).collect(),
             rows,
-            level: Level::FIRST,
+            level: Level::SPOKEN,
+            third_replica: false,
             eventual: Eventual::default(),
             closing: None,
             given_up: None,
@@ -295,9 +299,24 @@ impl Ring {
         self.is_sure_of(partition) && self.row(partition).nodes().eq([node])
     }
 
-    /// The number of replicas that each partition should have now.
+    /// The replication factor that the nodes allow now. Eventual partitions have exactly this number
+    /// of replicas.
     pub fn factor(&self) -> usize {
         self.settings.factor.unwrap_or(USUAL_COPIES).min(self.stores().count())
+    }
+
+    /// The number of replicas that each consensus partition should have now. Two replicas survive
+    /// no failure, so the setting `third-replica` adds one to factor 2 if a node can hold it.
+    pub fn consensus_factor(&self) -> usize {
+        match self.factor() {
+            2 if self.has_third_replica() => self.stores().count().min(3),
+            factor => factor,
+        }
+    }
+
+    /// The setting `third-replica`.
+    pub fn has_third_replica(&self) -> bool {
+        self.third_replica && self.level >= Level::RELEASE_0_3
     }
 
     /// Whether nodes may act on a row. Founders with empty disks have the first ring again, and

@@ -68,7 +68,10 @@ impl Ring {
         let (consensus, eventual) = rows.split_at(self.rows.len());
         let (old, new) = consensus[1..].split_at(self.partitioning.partitions() as usize);
         let mut table = alloc::vec![self.choose_voters(silent)];
-        table.extend([old, new, eventual].into_iter().flat_map(|rows| self.fair_table(rows, bug)));
+        let voters = self.consensus_factor();
+        for (rows, factor) in [(old, voters), (new, voters), (eventual, self.factor())] {
+            table.extend(self.fair_table(rows, factor, bug));
+        }
         let done = rows.iter().zip(&table).all(|(row, it)| row.reached && row.target == *it)
             && !self.wants_reshard()
             && self.closing().is_none();
@@ -100,7 +103,8 @@ impl Ring {
             self.factor() > 0 && self.stores().all(|it| !silent.nodes.contains(&it.node));
         let empty = || alloc::vec![Row::new(&[]); wanted as usize];
         let begins = self.wants_reshard() && all_heard && self.closing().is_none();
-        (begins && space.allows_reshard()).then(|| Step::Begin(self.fair_table(&empty(), bug)))
+        let table = || self.fair_table(&empty(), self.consensus_factor(), bug);
+        (begins && space.allows_reshard()).then(|| Step::Begin(table()))
     }
 
     /// What an operator should know, one sentence each.
@@ -116,16 +120,7 @@ impl Ring {
         if silent.heard(voters) <= voters.len() / 2 {
             notes.push("the ring cannot change without a majority of its voters".into());
         }
-        match factor {
-            0 => notes.push("all nodes are gateways: keys stay where they are".into()),
-            2 if self.eventual_keyspaces().is_empty() => {
-                notes.push("with two copies, writes need both nodes".into());
-            }
-            2 => {
-                notes.push("with two copies, writes to consensus keyspaces need both nodes".into());
-            }
-            _ => {}
-        }
+        notes.extend(self.note_on_replicas());
         let leaves = |node: &&NodeId| {
             self.eventual.rows.iter().any(|row| row.leavers().any(|it| it == **node))
         };
@@ -135,7 +130,7 @@ impl Ring {
         notes.extend(self.closing.and_then(Closing::note));
         notes.extend(self.given_up.map(super::reshard::GivenUp::note));
         let wanted = self.wanted_partitions();
-        let spare = stores.saturating_sub(factor * wanted as usize);
+        let spare = stores.saturating_sub(self.consensus_factor() * wanted as usize);
         if spare > 0 {
             notes.push(format!("{spare} of the nodes hold no keys: see `ring set partitions`"));
         }
@@ -149,6 +144,29 @@ impl Ring {
             notes.push(format!("{wanted} new partitions begin once all nodes are heard"));
         }
         notes
+    }
+
+    /// What an operator should know about the number of replicas, if it may come as a surprise.
+    pub fn note_on_replicas(&self) -> Option<String> {
+        let writes = if self.eventual_keyspaces().is_empty() {
+            "writes"
+        } else {
+            "writes to consensus keyspaces"
+        };
+        Some(match (self.factor(), self.consensus_factor()) {
+            (0, _) => "all nodes are gateways: keys stay where they are".into(),
+            (2, 3) => {
+                "consensus partitions have a third replica, so that they survive one failure: \
+                       `driftless ring set third-replica off` keeps exactly two"
+                    .into()
+            }
+            (2, _) if self.stores().count() > 2 => format!(
+                "with two copies, {writes} need both nodes: `driftless ring set third-replica on` \
+                 lets them survive one failure"
+            ),
+            (2, _) => format!("with two copies, {writes} need both nodes"),
+            _ => return None,
+        })
     }
 
     /// So many deaths at once are more likely a broken network.
@@ -218,7 +236,7 @@ impl Ring {
     }
 
     /// The targets that the partitions of one partitioning should have.
-    fn fair_table(&self, rows: &[Row<'_>], bug: Bug) -> Vec<Vec<NodeId>> {
+    pub(super) fn fair_table(&self, rows: &[Row<'_>], factor: usize, bug: Bug) -> Vec<Vec<NodeId>> {
         let mut zones: BTreeMap<&str, u32> = BTreeMap::new();
         let mut sites = Vec::new();
         for Member { node, zone, weight, .. } in self.stores() {
@@ -233,7 +251,7 @@ impl Ring {
             return table;
         }
         let leaders = zones.get(self.settings.leaders_zone.as_deref().unwrap_or(PRIMARY_ZONE));
-        placement::next(&table, &sites, self.factor(), leaders.copied())
+        placement::next(&table, &sites, factor, leaders.copied())
     }
 
     /// The voters that partition 0 should have: by role, spread over zones, else the present ones.

@@ -4,22 +4,28 @@ use std::ops::RangeInclusive;
 use std::path::Path;
 
 use driftless::NodeError;
-use driftless::settings::{Flags, ROWS, Row, Settings};
+use driftless::settings::{ExtraFlags, Extras, Flags, Row, Settings, all_rows};
 use driftless::tls::Tls;
 
 /// Checks the settings of a file as a node would, and prints every setting with its value.
 pub(crate) fn check(file: &Path) -> Result<(), NodeError> {
     let flags = Flags { config: Some(file.to_owned()), ..Flags::default() };
-    let settings = Settings::check(&flags.with_file()?.with_recipe()?)?;
+    let (flags, extra) = flags.with_file_and(ExtraFlags::default())?;
+    print(&flags.with_recipe()?, &Extras::check(&extra)?)
+}
+
+/// Checks settings as a node would, and prints each with its value.
+pub(super) fn print(flags: &Flags, extras: &Extras) -> Result<(), NodeError> {
+    let settings = Settings::check(flags)?;
     Tls::new(&settings)?;
-    say!("{}", settings.describe());
+    say!("{}\n{}", settings.describe(), extras.describe());
     Ok(())
 }
 
 /// Prints the table of all settings. The key in a file is the name of the flag without dashes.
 pub(crate) fn list() {
     say!("| flag | variable | default | range | meaning |\n|-|-|-|-|-|");
-    for row in ROWS.iter() {
+    for row in all_rows() {
         say!("{}", line(row));
     }
 }

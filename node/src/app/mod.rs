@@ -41,8 +41,7 @@ use clap::{Parser, Subcommand};
 use driftless::disk::{self, Claim};
 use driftless::link::Newcomer;
 use driftless::node::{Recovered, Stage};
-use driftless::settings::{Flags, Recipe, RingSummary, Settings, find};
-use driftless::tls::Tls;
+use driftless::settings::{ExtraFlags, Extras, Flags, Recipe, RingSummary, Settings, find};
 use driftless::{NodeError, log, node};
 use driftless_core::Keyspace;
 use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
@@ -61,6 +60,8 @@ enum Command {
     Serve {
         #[command(flatten)]
         flags: Box<Flags>,
+        #[command(flatten)]
+        extra: ExtraFlags,
         /// The same as --recipe sharded --node-num NODE
         #[arg(value_name = "NODE", conflicts_with = "node-num")]
         shard: Option<u32>,
@@ -149,11 +150,11 @@ pub(crate) fn main() -> ExitCode {
         }
     }
     let outcome = match command {
-        Command::Serve { flags, shard, shard_port, check, interactive, accept_loss } => {
+        Command::Serve { flags, extra, shard, shard_port, check, interactive, accept_loss } => {
             let recipe = shard.map(|_| Recipe::Sharded);
             let short =
                 Flags { recipe, node_num: shard, lines_port: shard_port, ..Flags::default() };
-            serve(flags.or(short), check, interactive, accept_loss).map_err(Failure::from)
+            serve(flags.or(short), extra, check, interactive, accept_loss).map_err(Failure::from)
         }
         Command::Config { command: ConfigCommand::Check { file } } => {
             config::check(&file).map_err(Failure::from)
@@ -180,8 +181,15 @@ pub(crate) fn main() -> ExitCode {
     if last_words.is_none() { ExitCode::SUCCESS } else { ExitCode::FAILURE }
 }
 
-fn serve(flags: Flags, check: bool, interactive: bool, accept_loss: bool) -> Result<(), NodeError> {
-    let mut flags = flags.with_file()?.with_recipe()?;
+fn serve(
+    flags: Flags,
+    extra: ExtraFlags,
+    check: bool,
+    interactive: bool,
+    accept_loss: bool,
+) -> Result<(), NodeError> {
+    let (flags, extra) = flags.with_file_and(extra)?;
+    let (mut flags, extras) = (flags.with_recipe()?, Extras::check(&extra)?);
     if interactive {
         flags = interactive::ask(flags, &mut stdin().lock(), &mut stdout())
             .map_err(NodeError::system("asking"))?;
@@ -192,10 +200,7 @@ fn serve(flags: Flags, check: bool, interactive: bool, accept_loss: bool) -> Res
     flags.node_num = flags.node_num.or(number);
     let kept = if unnamed && number.is_none() { None } else { older::recall(&flags, check)? };
     if check {
-        let settings = Settings::check(kept.as_ref().map_or(&flags, |(flags, _)| flags))?;
-        Tls::new(&settings)?;
-        say!("{}", settings.describe());
-        return Ok(());
+        return config::print(kept.as_ref().map_or(&flags, |(flags, _)| flags), &extras);
     }
     let runtime = tokio::runtime::Builder::new_current_thread()
         .enable_all()
@@ -232,7 +237,7 @@ fn serve(flags: Flags, check: bool, interactive: bool, accept_loss: bool) -> Res
         }
         Stage::Serving => announce(settings, recovered),
     };
-    match runtime.block_on(node::run_reporting(settings, claim, stop, report)) {
+    match runtime.block_on(node::run_with(settings, extras, claim, stop, report)) {
         Err(NodeError::FoundedApart { peer, .. }) if !interactive => {
             tracing::info!(%peer, "starts again, to follow a founder that began apart");
             Err(start_again())

@@ -55,9 +55,11 @@ enum Action {
     Undrain { node: u32 },
     /// Remove a node that has stopped for good
     Remove { node: u32 },
+    /// Finish an upgrade: turn on all features of this release, which rules out a downgrade
+    Upgrade,
     /// Change factor (1 to 15, or auto), partitions (1 to 16384, or auto), grace-s, leaders-zone (a
-    /// zone, or any), move-mb, ack.KEYSPACE (local, majority or all), or kind.KEYSPACE (eventual,
-    /// while it is empty)
+    /// zone, or any), move-mb, third-replica (on or off), ack.KEYSPACE (local, majority or all), or
+    /// kind.KEYSPACE (eventual, while it is empty)
     Set { name: String, value: String },
 }
 
@@ -71,6 +73,10 @@ pub(crate) fn run(wanted: &Ring) -> Result<(), Failure> {
     let to = &mut open().map_err(|error: io::Error| format!("{host}:{port}: {error}"))?;
     let epoch = match action {
         Action::Status | Action::Nodes => Value::Null,
+        Action::Upgrade => {
+            ask(to, &["upgrade"])?;
+            ask(to, &["status"])?["epoch"].take()
+        }
         Action::Drain { node } => ask(to, &["drain", &node.to_string()])?,
         Action::Undrain { node } => ask(to, &["undrain", &node.to_string()])?,
         Action::Remove { node } => ask(to, &["remove", &node.to_string()])?,

@@ -13,9 +13,9 @@ use driftless_core::{EngineId, NodeId};
 use crate::bounds::Bounds;
 use crate::error::NodeError;
 use crate::link::resolve;
-use crate::settings::{Settings, Shared};
+use crate::settings::{Extras, Settings, Shared};
 use crate::status::DoorPorts;
-use crate::{clock, gossip, net};
+use crate::{clock, gossip, net, offline};
 
 pub(crate) fn engine(settings: &Settings, server: &Server, engine: EngineId) -> EngineConfig {
     EngineConfig {
@@ -35,10 +35,11 @@ pub(crate) fn engine(settings: &Settings, server: &Server, engine: EngineId) -> 
 }
 
 /// The facts about this process that clients can ask for.
-pub(super) fn server(settings: &Settings, seed: Seed) -> Server {
+pub(super) fn server(settings: &Settings, extras: &Extras, seed: Seed) -> Server {
     let run_id = seed.0[..20].iter().map(|byte| format!("{byte:02x}")).collect::<Vec<_>>().concat();
     let directory = std::path::absolute(&settings.own.data_dir).unwrap_or_default();
     let mut shown = settings.in_redis_words();
+    shown.extend(extras.listed());
     shown.push(("dir", directory.display().to_string()));
     Server {
         port: settings.clients_at.port(),
@@ -128,6 +129,12 @@ pub(crate) fn first_ring(settings: &Settings, placement: &Placement) -> Ring {
     let kept = ring::Settings { factor, grace_s, ..ring::Settings::default() };
     let first = Ring::found(placement, (1..=total_nodes).map(founder).collect(), kept);
     let first = first.with_eventual(settings.shared.eventual.0);
+    // Migrated nodes found their ring around the replicas that they have.
+    let first = if offline::is_migrated(&settings.own.data_dir) {
+        first
+    } else {
+        first.with_third_replica()
+    };
     if settings.membership.joined { first.for_newcomer() } else { first }
 }
 

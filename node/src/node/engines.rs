@@ -55,7 +55,7 @@ impl Node {
         let long_commands =
             LongCommands::start().map_err(NodeError::system("starting a thread"))?;
         let placement = Arc::new(config::placement(&self.settings.shared));
-        let server = config::server(&self.settings, seed);
+        let server = config::server(&self.settings, &self.extras, seed);
         let mut starting = Vec::new();
         for (id, port) in (0..).map(EngineId).zip(ports) {
             let engine = StartingEngine {

@@ -77,3 +77,8 @@ fn rename(from: &Path, to: &Path, after: &Path) -> io::Result<()> {
 fn sync(path: &Path) -> io::Result<()> {
     File::open(path)?.sync_all()
 }
+
+/// Whether a data directory still has the files from which it was migrated.
+pub(crate) fn is_migrated(path: &Path) -> bool {
+    path.join(KEPT).exists()
+}

@@ -6,22 +6,40 @@ use std::path::Path;
 use toml::{Spanned, Value};
 
 use super::hints::{nearest, other_format};
-use super::table::{Flags, find};
+use super::table::{ExtraFlags, Flags, find};
 use crate::error::NodeError;
 use crate::unicode;
 
 impl Flags {
     /// Takes from the file that `config` names all settings that are not given otherwise.
     pub fn with_file(self) -> Result<Self, NodeError> {
-        let Some(path) = self.config.clone() else { return Ok(self) };
+        self.with_file_and(ExtraFlags::default()).map(|(flags, _)| flags)
+    }
+
+    /// The same for both tables of settings.
+    pub fn with_file_and(self, extra: ExtraFlags) -> Result<(Self, ExtraFlags), NodeError> {
+        let Some(path) = self.config.clone() else { return Ok((self, extra)) };
         let text = unicode::read_file(&path)
             .map_err(|error| NodeError::File { path: path.clone(), problem: error.to_string() })?;
-        let file = Self::from_toml(&path, &text)?;
-        Ok(self.or(file))
+        let file = File::parse(&path, &text)?;
+        Ok((self.or(file.flags), extra.or(file.extra)))
     }
 
     /// Reads the text of the file at `path`.
     pub fn from_toml(path: &Path, text: &str) -> Result<Self, NodeError> {
+        File::parse(path, text).map(|file| file.flags)
+    }
+}
+
+/// The settings of a file.
+#[derive(Default)]
+struct File {
+    flags: Flags,
+    extra: ExtraFlags,
+}
+
+impl File {
+    fn parse(path: &Path, text: &str) -> Result<Self, NodeError> {
         let problem = |at: usize, problem: &str| {
             let line = 1 + text[..at].matches('\n').count();
             let problem = format!("line {line}: {}", problem.replace('\n', " "));
@@ -36,12 +54,12 @@ impl Flags {
                 let hint = line.parse::<toml::Table>().err().and_then(|_| other_format(line));
                 problem(at, hint.as_deref().unwrap_or(error.message()))
             })?;
-        let mut flags = Self::default();
+        let mut file = Self::default();
         for (name, value) in values {
             let (at, name) = (name.span().start, name.into_inner());
-            flags.take(&name, value.get_ref()).map_err(|error| problem(at, &error))?;
+            file.take(&name, value.get_ref()).map_err(|error| problem(at, &error))?;
         }
-        Ok(flags)
+        Ok(file)
     }
 
     fn take(&mut self, name: &str, value: &Value) -> Result<(), String> {
@@ -54,7 +72,8 @@ impl Flags {
             ));
         }
         let text = text_of(value).ok_or_else(|| format!("{name}: no setting has such a value"))?;
-        match self.put(name, &text) {
+        let is_known = self.flags.put(name, &text);
+        match is_known.and_then(|is_known| Ok(is_known || self.extra.put(name, &text)?)) {
             Ok(true) => Ok(()),
             Ok(false) => Err(match nearest(name) {
                 Some(known) => format!("unknown setting {name}: did you mean {known}?"),

@@ -25,7 +25,9 @@ pub use hints::nearest;
 pub use membership::{Membership, RingSummary};
 pub use recipe::Recipe;
 pub use row::Row;
-pub use table::{Flags, MOST_NODES, Own, ROWS, Shared, find};
+pub use table::{
+    EXTRA_ROWS, ExtraFlags, Extras, Flags, MOST_NODES, Own, ROWS, Shared, all_rows, find,
+};
 pub use tls::{TlsFiles, TlsSettings};
 pub use value::{Bytes, EventualKeyspaces, Keyspaces, Value};
 
@@ -205,11 +207,7 @@ impl Settings {
 
     /// Every setting as `config check` prints it, one a line.
     pub fn describe(&self) -> String {
-        let line = |(name, value): (&str, String)| {
-            let value = if value.is_empty() { "(none)" } else { &value };
-            format!("{name} = {value}")
-        };
-        self.listed().into_iter().map(line).collect::<Vec<_>>().join("\n")
+        describe(self.listed())
     }
 
     /// Every setting as CONFIG GET shows it: by Redis's name where Redis has the same setting.
@@ -220,6 +218,26 @@ impl Settings {
         };
         self.listed().into_iter().map(entry).collect()
     }
+}
+
+impl Extras {
+    /// Fills in defaults and checks the ranges.
+    pub fn check(flags: &ExtraFlags) -> Result<Self, NodeError> {
+        flags.resolve().map(|(extras,)| extras)
+    }
+
+    /// Every setting as `config check` prints it, one a line.
+    pub fn describe(&self) -> String {
+        describe(self.listed())
+    }
+}
+
+fn describe(settings: Vec<(&str, String)>) -> String {
+    let line = |(name, value): (&str, String)| {
+        let value = if value.is_empty() { "(none)" } else { &value };
+        format!("{name} = {value}")
+    };
+    settings.into_iter().map(line).collect::<Vec<_>>().join("\n")
 }
 
 /// The default directory of a node.

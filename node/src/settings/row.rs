@@ -157,7 +157,7 @@ pub(super) use with_default;
 /// the rows above. It may also use the given settings, by the name in front of the table. An
 /// attribute of `serde` may follow the help text.
 macro_rules! settings {
-    ($flags:ident => $(
+    ($(#[$given:meta])* $flags:ident: $Flags:ident in $ROWS:ident => $(
         $(#[$about:meta])*
         $Section:ident {$(
             $(#[doc = $help:literal])+
@@ -167,8 +167,8 @@ macro_rules! settings {
             $(, in $range:expr)? $(, redis $redis:literal)? $(, secret $secret:literal)?;
         )*}
     )*) => {
-        /// All settings.
-        pub static ROWS: LazyLock<Vec<Row>> = LazyLock::new(|| vec![$($(Row {
+        #[doc = concat!("The settings of [`", stringify!($Flags), "`].")]
+        pub static $ROWS: LazyLock<Vec<Row>> = LazyLock::new(|| vec![$($(Row {
             name: name_of!($field),
             variable: $variable,
             value: $value,
@@ -181,7 +181,8 @@ macro_rules! settings {
 
         /// Settings as they were given: by flags, variables or a file.
         #[derive(Clone, Debug, Default, PartialEq, Eq)]
-        pub struct Flags {
+        $(#[$given])*
+        pub struct $Flags {
             $($($(#[doc = $help])+ pub $field: Option<$type>,)*)*
         }
 
@@ -202,7 +203,8 @@ macro_rules! settings {
                 }
             }
 
-            impl From<$Section> for Flags {
+            impl From<$Section> for $Flags {
+                #[allow(clippy::needless_update, reason = "a table may have one section")]
                 fn from(values: $Section) -> Self {
                     Self {
                         $($field: with_default!(give values.$field $(, $default)?),)*
@@ -212,7 +214,7 @@ macro_rules! settings {
             }
         )*
 
-        impl Flags {
+        impl $Flags {
             /// Fills in the defaults and checks the ranges.
             pub(super) fn resolve(&self) -> Result<($($Section,)*), NodeError> {
                 let $flags = self;
@@ -247,7 +249,7 @@ macro_rules! settings {
             }
         }
 
-        impl FromArgMatches for Flags {
+        impl FromArgMatches for $Flags {
             fn from_arg_matches(matches: &ArgMatches) -> Result<Self, clap::Error> {
                 Ok(Self { $($($field: row::take(matches, name_of!($field)),)*)* })
             }
@@ -258,7 +260,7 @@ macro_rules! settings {
             }
         }
 
-        impl Args for Flags {
+        impl Args for $Flags {
             fn augment_args(command: Command) -> Command {
                 command$($(.arg(find(name_of!($field)).argument::<$type>()))*)*
             }

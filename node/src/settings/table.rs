@@ -36,12 +36,17 @@ const MS: RangeInclusive<u64> = 1..=86_400_000;
 /// Whole numbers as Redis has them.
 const MOST_NUMBER: u64 = i32::MAX as u64;
 
-/// The setting of this name, which is one of the table.
-pub fn find(name: &str) -> &'static Row {
-    ROWS.iter().find(|row| row.name == name).expect("the table has a row for each name")
+/// The settings of both tables.
+pub fn all_rows() -> impl Iterator<Item = &'static Row> + Clone {
+    ROWS.iter().chain(EXTRA_ROWS.iter())
 }
 
-settings! { flags =>
+/// The setting of this name, which is one of the table.
+pub fn find(name: &str) -> &'static Row {
+    all_rows().find(|row| row.name == name).expect("the table has a row for each name")
+}
+
+settings! { flags: Flags in ROWS =>
 
 /// The settings with which a cluster was founded. They never change, and each node computes the
 /// same first ring from them. Nodes compare them when they connect.
@@ -313,5 +318,18 @@ Own {
     /// Milliseconds that a gossip probe waits for an answer; less than probe-ms
     probe_timeout_ms: u64 = (probe_ms * 2 / 5).max(1) => "2/5 of probe-ms",
         env "DRIFTLESS_PROBE_TIMEOUT_MS", value "MS", in MS;
+}
+}
+
+// Programs may build the structs above field by field, so new settings belong here.
+settings! { #[non_exhaustive] _flags: ExtraFlags in EXTRA_ROWS =>
+
+/// Further settings of one node.
+#[derive(Clone, Debug)]
+#[non_exhaustive]
+Extras {
+    /// Port at which this node presents itself as a Sentinel; 0: none
+    sentinel_port: u16 = 0,
+        env "DRIFTLESS_SENTINEL_PORT", value "PORT", in PORT_OR_NONE;
 }
 }

@@ -124,7 +124,8 @@ impl World {
         };
         state.disk.readable_again();
         match recovered {
-            Ok(engine) => {
+            Ok(mut engine) => {
+                engine.plant(crate::planted::flaws::planted());
                 let (at, id) = (Moment(self.now), NodeId(node as u32 + 1));
                 self.checkers.recovered(at, id, EngineId(thread as u8), &engine);
                 self.eventual.recovered(at, id, &engine);

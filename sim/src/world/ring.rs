@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use driftless_core::placement::Placement;
-use driftless_core::ring::{Member, NodeRole, Ring, Row, Settings, Silent, State};
+use driftless_core::ring::{Level, Member, NodeRole, Ring, Row, Settings, Silent, State};
 use driftless_core::{Engine, NodeId, PartitionId, ReplicaView};
 
 use super::World;
@@ -95,6 +95,11 @@ impl World {
         }
         if ring.epoch() <= before.epoch() {
             return;
+        }
+        let has_last = ring.nodes().any(|it| it.0 as usize == self.nodes.len());
+        if self.options.older_node && has_last && ring.level() > Level::FIRST {
+            let what = format!("level {} is too high for the last node", ring.level().0);
+            self.report_violation(rings::AGREEMENT, what);
         }
         for (member, state) in ring.members() {
             if before.member(member.node).is_none_or(|(_, known)| known != state) {

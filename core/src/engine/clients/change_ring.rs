@@ -1,11 +1,13 @@
 //! The commands with which an operator changes the ring.
 
+use alloc::string::String;
+
 use crate::command::{self, named_node};
 use crate::context::Context;
 use crate::engine::clients::removal::REMOVE;
-use crate::engine::clients::{Asked, Clients, raising};
+use crate::engine::clients::{Asked, Clients};
 use crate::engine::partitions::Partitions;
-use crate::ids::PartitionId;
+use crate::ids::{NodeId, PartitionId};
 
 impl Clients {
     /// Passes an operator's change of the ring to partition 0.
@@ -17,9 +19,8 @@ impl Clients {
     ) {
         let Asked { spec, ref args, ticket, proto, .. } = *asked;
         let runs = |node: &_| *node == context.config.node || context.seems_alive(*node);
-        // A partition with a silent replica might keep the keyspace closed until the ring gives up.
         let closes = command::needs_its_level(spec, args, context.ring);
-        let obstacle = closes.then(|| raising::obstacle(spec.level, context)).flatten();
+        let obstacle = closes.then(|| against_closing(context)).flatten();
         let refusal = match named_node(args).filter(runs) {
             _ if context.ring.is_fixed() => "ERR the nodes of this cluster are fixed".into(),
             _ if spec.id == command::RING_APPLY => "ERR only nodes use RING APPLY".into(),
@@ -32,4 +33,20 @@ impl Clients {
         };
         context.reply(ticket, proto, |reply| reply.error(&refusal));
     }
+}
+
+/// The error that names a silent node without which no keyspace can become eventual. Each partition
+/// closes the keyspace with its majority. The first such keyspace also brings new partitions, which
+/// begin once all their replicas have met.
+fn against_closing(context: &Context<'_>) -> Option<String> {
+    let ring = context.ring;
+    let is_silent = |node: &&NodeId| **node != context.config.node && !context.seems_fit(**node);
+    let NodeId(node) = ring.partitioning().each_partition().find_map(|id| {
+        let voters = ring.row(id).voters();
+        let spare = ring.eventual_partitioning().map_or(0, |_| (voters.len() - 1) / 2);
+        voters.iter().filter(is_silent).nth(spare)
+    })?;
+    Some(alloc::format!(
+        "ERR node {node} is silent, and this change needs it: start it, or remove it"
+    ))
 }

@@ -1,7 +1,8 @@
 //! Commands that need a higher [`Level`] than the cluster has.
 //!
-//! If all members speak that level, the command waits while the ring rises to it. Otherwise its
-//! error names a member that does not. So no log gets an entry that a replica cannot read.
+//! If all members have announced that level, the command waits while the ring rises to it. Otherwise
+//! its error names a member that has not. So no log gets an entry that a replica cannot read. A
+//! member that is down counts with its last announcement: an older program could not connect.
 
 use alloc::format;
 use alloc::string::String;
@@ -37,13 +38,14 @@ impl Raising {
         args: &Args<'_>,
         context: &mut Context<'_>,
     ) -> Option<Admission> {
-        if !command::needs_its_level(spec, args, context.ring) || context.ring.is_fixed() {
+        if !command::needs_its_level(spec, args, context.ring) {
             return None;
         }
         let waited = self.since.map(|since| context.now.mono.since(since));
         let stuck = waited >= Some(context.config.timing.patience);
-        let Some(refusal) = obstacle(spec.level, context).or(stuck.then(|| RING_STUCK.into()))
-        else {
+        // The founding brings its level in a moment.
+        let obstacle = obstacle(spec.level, context).filter(|_| context.ring.epoch().0 > 0);
+        let Some(refusal) = obstacle.or(stuck.then(|| RING_STUCK.into())) else {
             self.wanted = self.wanted.max(spec.level);
             return Some(Admission::Busy);
         };
@@ -63,7 +65,7 @@ impl Raising {
 
     /// The same, if all members speak the level. Returns whether they do.
     pub(in crate::engine) fn ask(&mut self, level: Level, context: &Context<'_>) -> bool {
-        let is_possible = !context.ring.is_fixed() && obstacle(level, context).is_none();
+        let is_possible = obstacle(level, context).is_none();
         if is_possible {
             self.want(level);
         }
@@ -110,12 +112,12 @@ impl Raising {
     }
 }
 
-/// The error that names a member which is silent, or too old for a level.
-pub(super) fn obstacle(level: Level, context: &Context<'_>) -> Option<String> {
+/// The error that names a member whose level is unknown, or too low.
+fn obstacle(level: Level, context: &Context<'_>) -> Option<String> {
     let mut others = context.ring.nodes().filter(|node| *node != context.config.node);
     others.find_map(|node| {
         let (NodeId(number), feature) = (node, level.feature());
-        match context.peers.level(node).filter(|_| context.seems_fit(node)) {
+        match context.peers.level(node) {
             None => Some(format!(
                 "ERR node {number} is silent, and {feature} need all members: start it, or remove it"
             )),

@@ -8,7 +8,7 @@ use alloc::vec::Vec;
 use core::hint::cold_path;
 
 use crate::command::{self, stored_ring};
-use crate::config::{Bug, planted};
+use crate::config::{Bug, Flaw, planted};
 use crate::context::{Context, Done, Origin, Request};
 use crate::engine::partitions::Partitions;
 use crate::engine::ring::closing::ClosingTally;
@@ -18,7 +18,7 @@ use crate::ids::{Epoch, Index, Keyspace, PartitionId};
 use crate::outputs::Work;
 use crate::replica::Replica;
 use crate::resp::{ArgsBuffer, Proto};
-use crate::ring::{Change, Member, Ring, Silent, Space};
+use crate::ring::{Change, Level, Member, Ring, Silent, Space};
 
 /// Changes that wait to be proposed, at most. Senders repeat the others.
 const MOST_CHANGES: usize = 65_536;
@@ -107,7 +107,12 @@ impl Planner {
             return;
         }
         let stored = self.stored.clone().filter(|ring| ring.epoch() >= context.ring.epoch());
-        let ring = stored.as_ref().unwrap_or(context.ring);
+        let mut founded = None;
+        if stored.is_none() && context.ring.epoch() == Epoch(0) {
+            let Some(level) = founding_level(context) else { return };
+            founded = Some(Arc::new(context.ring.founded_at(level)));
+        }
+        let ring = stored.as_ref().or(founded.as_ref()).unwrap_or(context.ring);
         let mut changes = core::mem::take(&mut self.changes);
         let bug = context.config.bug;
         self.closing.follow(ring, context.now.mono);
@@ -141,7 +146,12 @@ impl Planner {
                 propose(&first, &changes, replica, context);
             });
         }
-        let ring = Arc::clone(ring);
+        self.plan(Arc::clone(ring), context);
+    }
+
+    /// Begins a plan, unless the last one had the same inputs.
+    fn plan(&mut self, ring: Arc<Ring>, context: &mut Context<'_>) {
+        let bug = context.config.bug;
         let silent = silent(&ring, context);
         let needs_rooms =
             !ring.is_settled() && context.peers.rooms.of(context.config.node).is_some();
@@ -159,6 +169,20 @@ impl Planner {
             context.out.work.push(Work::new(plan));
         }
     }
+}
+
+/// The highest level that all founders speak. `None`: a founder runs, and will announce its level.
+///
+/// A founder that has not started yet holds up no other. If it turns out to be older, it is refused
+/// before it has any keys. A driver that announces no levels gets the first.
+fn founding_level(context: &Context<'_>) -> Option<Level> {
+    let mut others = context.ring.nodes().filter(|node| *node != context.config.node);
+    others.try_fold(Level::SPOKEN, |lowest, node| match context.peers.level(node) {
+        _ if Flaw::FoundedAboveAFounder.active(context.flaw) => Some(lowest),
+        Some(level) => Some(lowest.min(level)),
+        None if context.peers.level(context.config.node).is_none() => Some(Level::FIRST),
+        None => (!context.peers.alive(node)).then_some(lowest),
+    })
 }
 
 fn propose(ring: &[u8], changes: &[Change], replica: &mut Replica, context: &mut Context<'_>) {

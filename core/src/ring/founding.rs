@@ -1,0 +1,40 @@
+//! The founding: how the ring that founders compute from their settings becomes the first one that
+//! partition 0 stores.
+//!
+//! Founders of several releases must compute the same ring, so it has the lowest level possible.
+//! The first leader of partition 0 knows what they speak, and adds the rest.
+//!
+//! **Invariant: the founding changes only rows on which no node has acted.**
+
+use alloc::vec::Vec;
+
+use super::{Level, Ring, Row};
+use crate::config::Bug;
+use crate::ids::Epoch;
+
+impl Ring {
+    /// The first ring of a cluster that begins without keys. With factor 2, its consensus
+    /// partitions get a third replica, if all founders know that setting.
+    #[must_use]
+    pub fn with_third_replica(self) -> Self {
+        assert_eq!(self.epoch, Epoch(0), "an existing cluster changes only by command");
+        Self { third_replica: true, ..self }
+    }
+
+    /// This first ring, at the level that all founders speak.
+    pub(crate) fn founded_at(&self, level: Level) -> Self {
+        assert_eq!(self.epoch, Epoch(0), "a cluster is founded once");
+        let level = level.max(self.level);
+        let third_replica = self.third_replica && level >= Level::RELEASE_0_3;
+        let mut ring = Self { level, third_replica, ..self.clone() };
+        if ring.consensus_factor() > ring.factor() {
+            let ids = || self.partitioning.each_partition();
+            let rows: Vec<_> = ids().map(|id| self.row(id)).collect();
+            let table = ring.fair_table(&rows, ring.consensus_factor(), Bug::None);
+            for (id, target) in ids().zip(&table).filter(|(id, _)| !self.is_sure_of(*id)) {
+                ring.replace_row(id, Row::new(target));
+            }
+        }
+        ring
+    }
+}

@@ -1,0 +1,69 @@
+//! The planted bugs of [`Flaw`]. Each has a scenario that passes without it, and fails with it.
+
+use std::cell::Cell;
+
+use driftless_core::config::Flaw;
+
+use crate::scenario::replay;
+
+/// A planted bug and how to find it.
+#[derive(Clone, Copy, Debug)]
+#[non_exhaustive]
+pub struct Witness {
+    /// The bug.
+    pub flaw: Flaw,
+    /// The checker that finds it, or `expect` for an expectation of the scenario.
+    pub finder: &'static str,
+    scenario: &'static str,
+}
+
+macro_rules! witness {
+    ($flaw:ident, $finder:literal, $name:literal) => {
+        Witness {
+            flaw: Flaw::$flaw,
+            finder: $finder,
+            scenario: include_str!(concat!("../../scenarios/", $name, ".scn")),
+        }
+    };
+}
+
+const WITNESSES: &[Witness] = &[
+    // In the order of their declaration.
+    witness!(FoundedAboveAFounder, "RingAgreement", "an_older_founder_keeps_the_level_low"),
+];
+
+thread_local! {
+    static PLANTED: Cell<Flaw> = const { Cell::new(Flaw::None) };
+}
+
+/// The bugs that a name selects, in any spelling; all of them without a name.
+pub fn select(name: Option<&str>) -> Vec<Witness> {
+    WITNESSES.iter().copied().filter(|it| super::is_named(it.flaw, name)).collect()
+}
+
+/// Plants a bug in all engines that this thread starts from now on.
+pub fn plant(flaw: Flaw) {
+    PLANTED.set(flaw);
+}
+
+pub(crate) fn planted() -> Flaw {
+    PLANTED.get()
+}
+
+impl Witness {
+    /// Plays the scenario with the bug and without. `Err` says which run went wrong.
+    pub fn check(&self) -> Result<(), String> {
+        let failure = |flaw| {
+            let before = PLANTED.replace(flaw);
+            let report = replay(self.scenario);
+            plant(before);
+            report.map(|report| report.failed).map_err(|error| error.to_string())
+        };
+        match (failure(Flaw::None)?, failure(self.flaw)?) {
+            (Some(what), _) => Err(format!("its scenario fails without it: {what}")),
+            (_, None) => Err("its scenario does not fail".into()),
+            (_, Some(what)) if what.contains(self.finder) => Ok(()),
+            (_, Some(what)) => Err(format!("an unexpected checker finds it: {what}")),
+        }
+    }
+}
