@@ -12,6 +12,7 @@ use driftless_core::resp::ArgsBuffer;
 use driftless_tests::cargo::root;
 use driftless_tests::cluster::{Cluster, binary, until};
 use driftless_tests::http::get;
+use driftless_tests::info::connect;
 
 /// The line of a page after which its tables begin.
 const MARK: &str =
@@ -27,15 +28,19 @@ const FAMILIES: [(&str, &str); 16] = [
     ("set", "Sets"),
     ("sorted-set", "Sorted sets"),
     ("stream", "Streams"),
-    ("geo", "Places"),
+    ("geo", "Geo"),
     ("generic", "Keys of any type"),
     ("transactions", "Transactions"),
     ("scripting", "Scripts and functions"),
-    ("pubsub", "Channels"),
+    ("pubsub", "Pub/Sub"),
     ("connection", "Connections"),
     ("server", "Server"),
     ("cluster", "Cluster"),
 ];
+
+/// The parameters of `CONFIG` whose flags have other names.
+const FLAGS: [(&str, &str); 3] =
+    [("loglevel", "log-level"), ("maxclients", "max-clients"), ("timeout", "client-timeout")];
 
 #[test]
 fn the_manual_lists_all_commands() {
@@ -131,7 +136,47 @@ fn is_supported(name: &str) -> bool {
 fn the_manual_lists_all_settings() {
     let output = Command::new(binary()).args(["config", "list"]).output().expect("it starts");
     assert!(output.status.success(), "{output:?}");
-    compare("settings.md", &String::from_utf8(output.stdout).expect("the table is text"));
+    let table = String::from_utf8(output.stdout).expect("the table is text");
+    let mut parameters = runtime_parameters();
+    assert!(parameters.contains_key("maxmemory"), "CONFIG SET changes only {parameters:?}");
+    let with_column = |line: &str| {
+        let (first, rest) = line[1..].split_once('|').expect("a row has several cells");
+        let cell = match first.trim() {
+            "flag" => " `CONFIG SET` ".to_owned(),
+            "-" => "-".to_owned(),
+            flag => {
+                let name = parameters.remove(flag.trim_matches(['`', '-']));
+                name.map_or_else(|| " ".to_owned(), |name| format!(" `{name}` "))
+            }
+        };
+        format!("|{first}|{cell}|{rest}\n")
+    };
+    let rows: Vec<String> = table.lines().map(with_column).collect();
+    assert!(parameters.is_empty(), "FLAGS lacks {:?}", parameters.values());
+    compare("settings.md", &rows.concat());
+}
+
+/// The parameters that `CONFIG SET` changes on one node, by their flags. Given an invalid value,
+/// a node complains about the argument only for these.
+fn runtime_parameters() -> BTreeMap<String, String> {
+    let cluster = Cluster::start(1, &[]);
+    let (mut client, all) = until("the node lists its parameters", || {
+        let mut client = connect(&cluster.url(0)).ok()?;
+        let all: BTreeMap<String, String> =
+            redis::cmd("CONFIG").arg("GET").arg("*").query(&mut client).ok()?;
+        Some((client, all))
+    });
+    let mut parameters = BTreeMap::new();
+    for name in all.into_keys() {
+        let reply = redis::cmd("CONFIG").arg("SET").arg(&name).arg("?").query::<()>(&mut client);
+        let error = reply.expect_err("no parameter takes this value");
+        if error.to_string().contains(" - argument") {
+            let renamed = FLAGS.into_iter().find(|(parameter, _)| *parameter == name);
+            let flag = renamed.map_or_else(|| name.clone(), |(_, flag)| flag.to_owned());
+            parameters.insert(flag, name);
+        }
+    }
+    parameters
 }
 
 #[test]
