@@ -85,7 +85,7 @@ pub use operation::{
     Applied, SEALED, apply, check, encode, encode_bounded, encode_close, encode_expire,
     encode_seal, is_import, items_for, verify, writes_users, written,
 };
-pub(crate) use operation::{consulted, encode_offset, offset_in};
+pub(crate) use operation::{consulted, encode_offset, encode_trace_removals, offset_in};
 pub(crate) use operation::{first_key, is_transaction};
 pub use planted::{half_of, spoil};
 pub use ring::{RING_APPLY, named_node, needs_its_level, stored_ring};
@@ -95,8 +95,8 @@ pub(crate) use scan::put_step;
 pub use scan::{PLACE_BITS, ScanOptions, Scanned, scan, scan_cursor};
 pub use scope::{Merge, Scope};
 pub(crate) use scripts::{
-    Effects, Envelope, Interpreter, KILLED, MOST_TEXT, NOT_BUSY, Publication, Retry, ScriptRead,
-    ScriptWrite, Sha, UNKILLABLE, keeps_script, read_without_scripts,
+    Effects, Envelope, Interpreter, KILLED, MOST_TEXT, Micros, NOT_BUSY, Publication, Retry,
+    ScriptRead, ScriptWrite, Sha, UNKILLABLE, keeps_script, read_without_scripts,
 };
 pub use sort::{patterns, strays};
 pub use spec::Spec;

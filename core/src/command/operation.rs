@@ -8,6 +8,7 @@
 //! | `4`, epoch u64, keyspaces u16 | [`Store::close`], from level 1 on |
 //! | `5`, then keys with their versions | evict them: see [`evict`] |
 //! | `32`, node u32, milliseconds i64 | the offset of the log's clock, from its level on |
+//! | `33` | let removed keys leave traces for WATCH, from the level of 0.3 on |
 //! | `64 + n`, then as after `1` | a command with a [`Budget`] of 2^n bytes; needs its level |
 //!
 //! The log holds the arguments as the client sent them, without the name: the code stands for it
@@ -44,6 +45,7 @@ const SEAL: u8 = 3;
 const CLOSE: u8 = 4;
 pub(super) const EVICT: u8 = 5;
 const OFFSET: u8 = 32;
+const TRACE_REMOVALS: u8 = 33;
 const BOUNDED: u8 = 64;
 const BOUNDED_LAST: u8 = BOUNDED + 31;
 
@@ -57,6 +59,7 @@ const PLACES_KEPT: usize = 4096;
 enum Operation<'a> {
     Command(Command<'a>),
     Offset(Offset),
+    TraceRemovals,
     Expire { most: u32 },
     Seal { epoch: Epoch, sealed: bool },
     Close { epoch: Epoch, keyspaces: KeyspaceSet },
@@ -144,6 +147,11 @@ pub(crate) fn encode_offset(offset: Offset, op: &mut Vec<u8>) {
     offset.put(op);
 }
 
+/// Appends the operation after which removed keys leave traces to `op`.
+pub(crate) fn encode_trace_removals(op: &mut Vec<u8>) {
+    put_u8(op, TRACE_REMOVALS);
+}
+
 /// The offset that an operation notes, if it is of that kind.
 pub(crate) fn offset_in(op: &[u8]) -> Option<Offset> {
     if let Ok(Operation::Offset(offset)) = Operation::take(op) { Some(offset) } else { None }
@@ -206,6 +214,7 @@ pub fn verify(op: &[u8]) -> Result<(), Malformed> {
         Operation::Command(command) => command.walk(|_, _| ()),
         Operation::Evict(keys) => evict::each_key(keys, |_, _| ()),
         Operation::Offset(_)
+        | Operation::TraceRemovals
         | Operation::Expire { .. }
         | Operation::Seal { .. }
         | Operation::Close { .. } => Ok(()),
@@ -283,6 +292,10 @@ pub fn apply(
             store.set_offset(offset, applying.version);
             return Ok(Applied::Whole(0));
         }
+        Operation::TraceRemovals => {
+            store.begin_tracing_removals(applying.version);
+            return Ok(Applied::Whole(0));
+        }
         Operation::Seal { epoch, sealed } => {
             store.set_seal(epoch, sealed, applying.version);
             return Ok(Applied::Whole(0));
@@ -346,6 +359,7 @@ impl<'a> Operation<'a> {
                 reader.end()?;
                 Ok(Self::Offset(offset))
             }
+            TRACE_REMOVALS => reader.end().map(|()| Self::TraceRemovals),
             SEAL => {
                 let (epoch, sealed) = (Epoch(reader.u64()?), reader.u8()? != 0);
                 reader.end()?;

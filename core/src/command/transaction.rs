@@ -7,7 +7,7 @@
 //! | arguments | content |
 //! |---|---|
 //! | 1 | the number of watched keys, u32 |
-//! | 2 for each of them | its state: keyspace u8, version u64; its name |
+//! | 2 for each of them | its state: keyspace u8, then [`Watched`]; its name |
 //! | 1 for each command | keyspace u8, the number of its arguments u32; `1` u8 before SET with a comparison |
 //! | ... | these arguments, the name first |
 
@@ -159,11 +159,37 @@ impl Collected {
     }
 }
 
+/// What WATCH has seen of a key.
+#[derive(Clone, Copy, Debug)]
+pub(super) enum Watched {
+    /// `version u64`. It is 0 for a missing key in a store that does not trace removals.
+    Version(Version),
+    /// `0 u64 | version u64`: the key was missing after this write to its partition.
+    MissingAfter(Version),
+}
+
+impl Watched {
+    fn put(self, bytes: &mut Vec<u8>) {
+        let (Self::Version(version) | Self::MissingAfter(version)) = self;
+        if matches!(self, Self::MissingAfter(_)) {
+            put_u64(bytes, 0);
+        }
+        put_u64(bytes, version.0);
+    }
+
+    fn take(reader: &mut Reader<'_>) -> Result<Self, Malformed> {
+        Ok(match reader.u64()? {
+            0 if !reader.is_empty() => Self::MissingAfter(Version(reader.u64()?)),
+            version => Self::Version(Version(version)),
+        })
+    }
+}
+
 /// A transaction, read from the arguments of EXEC.
 #[derive(Debug)]
 pub(super) struct Transaction<'a> {
-    /// Keys that must not have changed, with their versions.
-    pub(super) watched: Vec<(Key<'a>, Version)>,
+    /// Keys that must not have changed.
+    pub(super) watched: Vec<(Key<'a>, Watched)>,
     pub(super) commands: Vec<Queued<'a>>,
 }
 
@@ -183,7 +209,7 @@ impl<'a> Transaction<'a> {
             let mut state = Reader::new(args.get(at).ok_or(Malformed)?);
             let keyspace = Keyspace(state.u8()?);
             let name = args.get(at + 1).ok_or(Malformed)?;
-            watched.push((Key { keyspace, name }, Version(state.u64()?)));
+            watched.push((Key { keyspace, name }, Watched::take(&mut state)?));
             state.end()?;
             at += 2;
         }
@@ -216,12 +242,17 @@ impl<'a> Transaction<'a> {
         self.commands.iter().any(|command| command.spec.runs_script())
     }
 
-    /// Whether no watched key has changed. The version of a key that is missing or has ended is 0.
+    /// Whether no watched key has changed. A key that has ended counts as missing.
     pub(super) fn is_current(&self, store: &Store, now: WallTime) -> bool {
-        self.watched.iter().all(|&(key, version)| {
+        self.watched.iter().all(|&(key, watched)| {
             let value = store.get(key);
             let value = value.filter(|value| value.ends_at().is_none_or(|at| at > now));
-            version == value.map_or(Version(0), |value| value.version)
+            match watched {
+                Watched::Version(version) => version == value.map_or(Version(0), |it| it.version),
+                Watched::MissingAfter(since) => {
+                    value.is_none() && !store.is_written_after(key, since)
+                }
+            }
         })
     }
 
@@ -410,15 +441,21 @@ impl Queued<'_> {
 
 /// WATCH key [key ...]. The session gets the keys with their versions, and the client gets OK.
 fn watch<'a>(args: &Args<'a>, view: &View<'_>, reply: &mut Reply<'_>) -> Done<'a> {
-    let mut states = Vec::new();
+    let missing = if view.store.traces_removals() {
+        Watched::MissingAfter(view.store.changes().last())
+    } else {
+        Watched::Version(Version(0))
+    };
+    let (mut seen, mut state) = (Vec::new(), Vec::new());
     for name in args.iter().skip(1) {
-        let version = view.peek(name)?.map_or(Version(0), |value| value.version);
-        put_u8(&mut states, view.keyspace.0);
-        put_u64(&mut states, version.0);
+        seen.push(view.peek(name)?.map_or(missing, |value| Watched::Version(value.version)));
     }
     reply.array(2 * (args.len() - 1));
-    for (state, name) in states.chunks(9).zip(args.iter().skip(1)) {
-        reply.bulk(state);
+    for (watched, name) in seen.into_iter().zip(args.iter().skip(1)) {
+        state.clear();
+        put_u8(&mut state, view.keyspace.0);
+        watched.put(&mut state);
+        reply.bulk(&state);
         reply.bulk(name);
     }
     Ok(())

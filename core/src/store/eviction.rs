@@ -20,9 +20,11 @@ pub(crate) struct Candidate<'a> {
 }
 
 impl Store {
-    /// Bytes of keys, values and tables. Unlike [`Store::memory`], it falls with each removal.
+    /// Bytes of keys, values and tables. Unlike [`Store::memory`], it falls with each removal. So
+    /// it leaves out the partition's own notes, which are bounded, and grow with removals.
     pub fn live_memory(&self) -> usize {
-        self.tables.iter().map(Table::live_memory).sum()
+        let notes = self.table(Keyspace::IMPORTS).map_or(0, Table::live_memory);
+        self.tables.iter().map(Table::live_memory).sum::<usize>() - notes
     }
 
     /// All keys of a keyspace in the order of their hashes, which is a random one. It begins at a

@@ -23,6 +23,7 @@ mod patch;
 mod pieces;
 mod prefetch;
 mod record;
+mod removals;
 mod scan;
 mod segment;
 mod shadow;
@@ -221,6 +222,12 @@ impl Store {
         self.set_content(key, Content::Text(Text::Whole(value)), expires_at, version);
     }
 
+    /// Sets a key that only the partition itself reads. The history of changes leaves it out.
+    pub(crate) fn set_hidden(&mut self, key: Key<'_>, value: &[u8], version: Version) {
+        debug_assert_eq!(key.keyspace, Keyspace::IMPORTS, "watchers see all other keys");
+        self.load_text(key, value, None, version);
+    }
+
     /// Like [`Store::set`], for any value. Blocks and pages are shared, not copied.
     #[inline(always)]
     fn set_content(
@@ -287,7 +294,10 @@ impl Store {
         let edited = self.table_mut(key.keyspace).edit_items(key.name, kind, now, version, edit);
         match edited {
             Edited::WrongType | Edited::Ended | Edited::Unchanged => {}
-            Edited::Removed => self.changes.note(removal(key, ChangeKind::Removed, version)),
+            Edited::Removed => {
+                self.trace_emptied(key, version);
+                self.changes.note(removal(key, ChangeKind::Removed, version));
+            }
             Edited::Changed { expires_at, .. } => {
                 self.changes.note_edit(key, kind, expires_at, version);
             }
@@ -369,6 +379,7 @@ impl Store {
 
     /// Removes a key. Returns whether it existed.
     pub fn remove(&mut self, key: Key<'_>, version: Version) -> bool {
+        self.trace_removal(key, version);
         let exists = self.table_mut(key.keyspace).remove(key.name);
         if exists {
             self.changes.note(removal(key, ChangeKind::Removed, version));
@@ -400,6 +411,7 @@ impl Store {
                 continue;
             }
             if self.len(cleared) > 0 {
+                self.trace_flush(cleared, version);
                 let all = Key { keyspace: cleared, name: b"" };
                 self.changes.note(removal(all, ChangeKind::Cleared, version));
                 self.changes.cleared = self.changes.cleared.with(cleared);
@@ -469,6 +481,7 @@ impl Store {
             let key = Key { keyspace: Keyspace(at as u8), name: &name };
             if entry.deadline == first.0 {
                 self.note_event(EventClass::Expired, "expired", key, version);
+                self.trace_removal(key, version);
                 self.table_mut(key.keyspace).remove(&name);
                 self.changes.note(removal(key, ChangeKind::Expired, version));
                 (left, removed) = (left - 1, removed + 1);

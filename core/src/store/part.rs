@@ -5,6 +5,7 @@ use crate::store::changes::Changes;
 use crate::store::content::{Body, Content};
 use crate::store::events::EVENTS_SETTING;
 use crate::store::offset::OFFSET;
+use crate::store::removals::{TRACING, hidden, witnesses};
 use crate::store::segment::Entry;
 use crate::store::{SEGMENT_ENTRIES, Store, Text, Version};
 use crate::time::WallTime;
@@ -15,10 +16,14 @@ impl Store {
     pub fn part<'k>(&self, keys: impl Iterator<Item = Key<'k>>) -> Self {
         let mut part = Self::sized(SEGMENT_ENTRIES, self.tables[0].layout);
         part.changes = Changes::begin(self.changes.most(), self.changes.last());
+        let traces = self.traces_removals();
         // The setting decides which writes leave events, and the offset translates Unix times.
-        for key in keys.chain([EVENTS_SETTING, OFFSET]) {
+        for key in keys.chain([EVENTS_SETTING, OFFSET, TRACING]) {
             if let Some(entry) = self.entry(key) {
                 part.put_entry(key, entry);
+            }
+            if traces {
+                part.take_traces(key, self);
             }
         }
         part
@@ -32,7 +37,11 @@ impl Store {
         version: Version,
         keys: impl Iterator<Item = Key<'k>>,
     ) {
+        let traces = self.traces_removals();
         for key in keys {
+            if traces {
+                self.take_traces(key, part);
+            }
             match part.entry(key) {
                 Some(entry) if entry.version == version => self.put_entry(key, entry),
                 Some(_) => continue,
@@ -59,6 +68,18 @@ impl Store {
             _ => from.get(key).expect("the other store has the key").content,
         };
         self.set_content(key, content, expires_at, version);
+    }
+
+    /// Takes over what another store knows of the removal of a key.
+    fn take_traces(&mut self, key: Key<'_>, from: &Self) {
+        for name in &witnesses(key) {
+            let witness = hidden(name);
+            if let Some(entry) = from.entry(witness)
+                && self.get(witness) != from.get(witness)
+            {
+                self.put_entry(witness, entry);
+            }
+        }
     }
 
     fn entry(&self, key: Key<'_>) -> Option<Entry<'_>> {
