@@ -5,6 +5,7 @@
 
 mod account;
 mod commands;
+mod internal;
 mod permissions;
 #[cfg(test)]
 mod tests;

@@ -154,7 +154,7 @@ impl Permissions {
         if spec.has(flag::NO_AUTH) {
             return Ok(());
         }
-        if !self.commands.has(spec) || spec.id == BACKUP_BEGIN && !self.sees_everything() {
+        if !self.has_command(spec) {
             return Err(Denied::Command);
         }
         if let Some(at) = self.denied_channel(spec, args) {
@@ -185,6 +185,11 @@ impl Permissions {
             }
         }
         Ok(())
+    }
+
+    /// Whether they allow a command, if its keys and channels are allowed too.
+    pub(super) fn has_command(&self, spec: &Spec) -> bool {
+        self.commands.has(spec) && (spec.id != BACKUP_BEGIN || self.sees_everything())
     }
 
     /// The position of the first channel that a command may not use.

@@ -3,6 +3,7 @@
 use alloc::string::String;
 use alloc::vec::Vec;
 
+use crate::command::access::internal::served_by;
 use crate::command::access::permissions::put_words;
 use crate::command::access::{Denied, Permissions};
 use crate::command::channels::{ByChannel, ChannelKind};
@@ -145,6 +146,16 @@ impl User {
 
     /// Whether it may run a command. The number of arguments has been checked.
     pub fn check(&self, spec: &Spec, args: &Args<'_>) -> Result<(), Denied> {
+        let mut all = core::iter::once(&self.root).chain(&self.selectors);
+        if served_by(spec).is_some_and(|served| !all.any(|it| it.has_command(served))) {
+            return Err(Denied::Command);
+        }
+        self.check_row(spec, args)
+    }
+
+    /// The same without regard to the command that it may serve. Scripts can call no internal
+    /// command, and old entries of the log depend on these answers.
+    pub(crate) fn check_row(&self, spec: &Spec, args: &Args<'_>) -> Result<(), Denied> {
         let mut denied = Denied::Command;
         for permissions in core::iter::once(&self.root).chain(&self.selectors) {
             match permissions.check(spec, args) {

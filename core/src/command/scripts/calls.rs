@@ -19,6 +19,7 @@ use crate::command::moments::{may_name_moment, shift_moments};
 use crate::command::run::{self, Apply, Applying, Found, Keys, Outcome, Reading, Refusal, Stop};
 use crate::command::scan::work_of_scan;
 use crate::command::scope::Scope;
+use crate::command::scripts::clock::Clock;
 use crate::command::scripts::envelope::{Envelope, Retry};
 use crate::command::scripts::redis_table::raise;
 use crate::command::scripts::script::MOST_MEMORY;
@@ -130,6 +131,7 @@ pub(super) struct Caller {
     lacks_room: bool,
     /// Changes with each call.
     chance: u64,
+    pub(super) clock: Clock,
     /// Reused memory for a command, and for its answer.
     places: ArgsBuffer,
     words: Vec<u8>,
@@ -143,7 +145,7 @@ impl Caller {
         user: Option<Arc<User>>,
         keyspace: Keyspace,
         (flags, only_reads): (Option<Flags>, bool),
-        chance: u64,
+        (chance, clock): (u64, Clock),
     ) -> Self {
         Self {
             envelope: envelope.without_strings(),
@@ -153,6 +155,7 @@ impl Caller {
             may_write: !only_reads && !flags.is_some_and(Flags::forbid_writes),
             lacks_room: envelope.is_full && flags.is_none(),
             chance,
+            clock,
             places: ArgsBuffer::default(),
             words: Vec::new(),
             answer: Vec::new(),
@@ -210,7 +213,7 @@ impl Caller {
                 ARITY => "ERR Wrong number of args for redis.acl_check_cmd()",
                 _ => "ERR Invalid command passed to redis.acl_check_cmd()",
             })?;
-            Ok(self.user.as_ref().is_none_or(|(_, user)| user.check(spec, &args).is_ok()))
+            Ok(self.user.as_ref().is_none_or(|(_, user)| user.check_row(spec, &args).is_ok()))
         });
         run.charge(CALL_STEPS + (words.len() / STEP_BYTES) as u64);
         match allowed {
@@ -316,9 +319,9 @@ impl Caller {
                 reply.ok();
             }
             ("time", _) => {
-                let millis = access.now().shifted(-access.store().skew()).0;
+                let micros = self.clock.read(self.envelope.level, access);
                 reply.array(2);
-                for part in [millis / 1_000, millis % 1_000 * 1_000] {
+                for part in [micros / 1_000_000, micros % 1_000_000] {
                     reply.bulk(part.to_string().as_bytes());
                 }
             }
@@ -411,7 +414,7 @@ impl Access<'_> {
     }
 
     /// The time of the log, which stands still during a script.
-    fn now(&self) -> WallTime {
+    pub(super) fn now(&self) -> WallTime {
         match self {
             Self::Read { reading, .. } => reading.clock,
             Self::Write { applying, .. } => applying.now,
