@@ -13,14 +13,15 @@ use core::cell::Cell;
 use core::hint::cold_path;
 
 use crate::command::{
-    self, Applied, Applying, CommandId, Effects, NOT_BUSY, Outcome, Queued, Reading, ScriptRead,
-    ScriptWrite, UNKILLABLE,
+    self, Applied, Applying, CommandId, Effects, Micros, NOT_BUSY, Outcome, Queued, Reading,
+    ScriptRead, ScriptWrite, UNKILLABLE,
 };
 use crate::config::planted;
 use crate::context::{Context, Request};
 use crate::replica::Replica;
 use crate::replica::changes::index_of;
 use crate::resp::{ArgsBuffer, Reply};
+use crate::time::{Instant, LogClock};
 
 const KILLS: [CommandId; 2] = [CommandId::named("script|kill"), CommandId::named("function|kill")];
 
@@ -31,6 +32,8 @@ pub(super) struct Scripts {
     /// The numbers of the reads, oldest first, and the run of the first one.
     reads: VecDeque<u64>,
     running: Option<ScriptRead>,
+    /// The earliest time that the next read may get from TIME.
+    earliest: Micros,
 }
 
 impl Scripts {
@@ -44,6 +47,14 @@ impl Scripts {
     #[inline]
     pub(super) fn has_reads(&self) -> bool {
         !self.reads.is_empty()
+    }
+
+    /// Lets later scripts see a later time than a read has seen, whether they read or write.
+    fn pass_time(&mut self, read: &ScriptRead, log_clock: &mut LogClock, now: Instant) {
+        if let Some(seen) = read.time_seen() {
+            self.earliest = self.earliest.max(seen.next());
+            log_clock.catch_up(seen.next().stamp(), now);
+        }
     }
 
     /// A snapshot replaces the store. A read begins anew, and a write is part of the snapshot.
@@ -66,7 +77,8 @@ impl Replica {
     ) -> Applied {
         let (state, buffer) =
             ((&mut self.store, &mut *context.interpreter), &mut self.applying.arguments);
-        let effects = self.scripts.write.resume(op, applying, state, buffer, reply);
+        let effects =
+            self.scripts.write.resume(op, (applying, self.applied_stamp), state, buffer, reply);
         let Some(Effects { changed, mut published }) = effects else { return Applied::Later };
         let index = index_of(applying.version);
         if !planted!(ScriptWakesNobody, context.config.bug) {
@@ -83,15 +95,17 @@ impl Replica {
 
     /// Lets the script of a read take the steps of one turn. Most need no more.
     pub(super) fn try_script(
-        &self,
+        &mut self,
         &Request { spec, keyspace, args, .. }: &Request<'_>,
         reading: Reading<'_>,
         reply: &mut Reply<'_>,
         context: &mut Context<'_>,
     ) -> Outcome {
-        let (mut run, command) = (ScriptRead::new(reading), &Queued { spec, keyspace, args });
+        let (mut run, command) =
+            (ScriptRead::new(reading, self.scripts.earliest), &Queued { spec, keyspace, args });
         let items = context.config.limits.write_steps;
         let outcome = run.resume(command, items, &self.store, context.interpreter, reply);
+        self.scripts.pass_time(&run, &mut self.log_clock, context.now.mono);
         reading.found.set(run.found.get());
         outcome
     }
@@ -114,7 +128,10 @@ impl Replica {
         let mut run = self.scripts.running.take().unwrap_or_else(|| {
             let (log, clock, found) = (self.applied_at(), self.clock(context), &Cell::default());
             let (chance, bug) = (context.chance.bits(), context.config.bug);
-            ScriptRead::new(Reading { log, clock, chance, found, steps: 0, bug })
+            ScriptRead::new(
+                Reading { log, clock, chance, found, steps: 0, bug },
+                self.scripts.earliest,
+            )
         });
         // The replica may have lost its leadership since, and returned its reads.
         if let Some(read) = self.reads.numbered(number) {
@@ -123,8 +140,10 @@ impl Replica {
             let (command, limits) =
                 (Queued { spec: read.spec, keyspace: read.keyspace, args }, &context.config.limits);
             let reply = &mut Reply::new(&mut bytes, read.proto).within(limits.result_bytes);
-            match run.resume(&command, limits.write_steps, &self.store, context.interpreter, reply)
-            {
+            let outcome =
+                run.resume(&command, limits.write_steps, &self.store, context.interpreter, reply);
+            self.scripts.pass_time(&run, &mut self.log_clock, context.now.mono);
+            match outcome {
                 Outcome::Long => return self.scripts.running = Some(run),
                 Outcome::Done => self.reads.end_script(number, Some(bytes), run.found.get()),
                 Outcome::Overdue => self.reads.end_script(number, None, run.found.get()),

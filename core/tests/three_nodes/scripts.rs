@@ -185,3 +185,30 @@ fn functions_are_registered_by_libraries() {
            1 FCALL get 1 b -> -ERR Function not found"##,
     );
 }
+
+#[test]
+fn time_stands_still_within_a_script_and_rises_from_each_to_the_next() {
+    let time = "local t = redis.call('time') assert(t[2] == redis.call('time')[2]) \
+                return t[1] * 1000000 + t[2]";
+    let writer = format!("redis.call('incr', KEYS[1]) {time}");
+    let mut three = Three::new(1);
+    three.run(3_000 * MS);
+    let mut times: Vec<u64> = Vec::new();
+    for at in 0..3 {
+        for kind in "wwwwrrwoowr(wwro)ww".repeat(10).chars() {
+            let words = match kind {
+                'w' => vec!["EVAL", &writer, "1", "a"],
+                'r' => vec!["EVAL", time, "1", "a"],
+                'o' => vec!["EVAL_RO", time, "1", "a"],
+                '(' => vec!["MULTI"],
+                _ => vec!["EXEC"],
+            };
+            three.nodes[at].pipeline.push_back(words.into_iter().map(String::from).collect());
+        }
+        let answers = three.ask(at, &["PING"]);
+        times.extend(answers.lines().filter_map(|it| it.strip_prefix(':')?.parse::<u64>().ok()));
+    }
+    assert_eq!(times.len(), 510);
+    assert!(times.is_sorted_by(|one, next| one < next), "{times:?}");
+    assert!(times.iter().all(|time| (1_700_000_003..1_700_000_008).contains(&(time / 1_000_000))));
+}

@@ -4,12 +4,14 @@
 //! * `texts`, `functions`: the scripts and libraries that each partition keeps.
 //! * `interpreter`: the compiled texts of an engine.
 //! * `script`: one run of a script. `calls` and `redis_table` answer it, and `values` translates.
+//! * `clock`: the time that a run sees.
 //! * `read`, `write`: a run as a read, or as an operation of the log. Both may span turns.
 //!
 //! **Invariant: a run depends on the store, the arguments, the stamp and the version alone.** Even
 //! its count of steps does, so a script that passes a limit does so on all replicas.
 
 mod calls;
+mod clock;
 mod envelope;
 pub(super) mod functions;
 mod interpreter;
@@ -25,6 +27,7 @@ mod write;
 use core::cell::Cell;
 
 pub(crate) use calls::Publication;
+pub(crate) use clock::Micros;
 pub(crate) use envelope::{Envelope, Retry};
 pub(crate) use interpreter::Interpreter;
 pub(crate) use read::ScriptRead;

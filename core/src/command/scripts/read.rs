@@ -4,6 +4,7 @@ use core::cell::Cell;
 
 use crate::command::run::{Found, Outcome, Reading};
 use crate::command::scripts::calls::Access;
+use crate::command::scripts::clock::{Clock, Micros};
 use crate::command::scripts::interpreter::Interpreter;
 use crate::command::scripts::script::{Progress, Script};
 use crate::command::scripts::steps_of_turn;
@@ -23,13 +24,18 @@ pub(crate) struct ScriptRead {
     clock: WallTime,
     chance: u64,
     bug: Bug,
+    /// The earliest time that it may get from TIME.
+    earliest: Micros,
     /// The keys that it has looked up.
     pub(crate) found: Cell<Found>,
 }
 
 impl ScriptRead {
-    pub(crate) fn new(Reading { log, clock, chance, bug, .. }: Reading<'_>) -> Self {
-        Self { script: None, log, clock, chance, bug, found: Cell::default() }
+    pub(crate) fn new(
+        Reading { log, clock, chance, bug, .. }: Reading<'_>,
+        earliest: Micros,
+    ) -> Self {
+        Self { script: None, log, clock, chance, bug, earliest, found: Cell::default() }
     }
 
     /// Goes on for as long as it takes writes to visit `items`. [`Outcome::Long`]: it needs another
@@ -42,10 +48,15 @@ impl ScriptRead {
         interpreter: &mut Interpreter,
         reply: &mut Reply<'_>,
     ) -> Outcome {
-        let Self { log, clock, chance, bug, .. } = *self;
+        let Self { log, clock, chance, bug, earliest, .. } = *self;
         let script = match &mut self.script {
             Some(script) => script,
-            none => match Script::begin(command, (chance, bug), store, interpreter) {
+            none => match Script::begin(
+                command,
+                (chance, Clock::new(earliest), bug),
+                store,
+                interpreter,
+            ) {
                 Ok(script) => none.insert(script),
                 Err(complaint) => {
                     reply.error_bytes(&[&complaint]);
@@ -60,6 +71,11 @@ impl ScriptRead {
             Progress::Overdue => Outcome::Overdue,
             Progress::Ended | Progress::Aborted => Outcome::Done,
         })
+    }
+
+    /// The time that it has got from TIME, if any.
+    pub(crate) fn time_seen(&self) -> Option<Micros> {
+        self.script.as_ref()?.time_seen()
     }
 
     /// Replies with the error for SCRIPT KILL.

@@ -8,6 +8,7 @@ use driftless_lua::{Inputs, Limit, Limits, Position, Run, Stop, Value};
 
 use crate::command::numbers::parse_integer;
 use crate::command::scripts::calls::{Access, Caller, Halt, OOM};
+use crate::command::scripts::clock::{Clock, Micros};
 use crate::command::scripts::envelope::{Envelope, Retry};
 use crate::command::scripts::functions::Described;
 use crate::command::scripts::interpreter::{Compiled, Interpreter, Source};
@@ -69,7 +70,7 @@ impl Script {
     /// Finds and compiles the script of a command. `seed` begins its random numbers.
     pub(super) fn begin(
         Queued { spec, keyspace, args }: &Queued<'_>,
-        (seed, bug): (u64, Bug),
+        (seed, clock, bug): (u64, Clock, Bug),
         store: &Store,
         interpreter: &mut Interpreter,
     ) -> Result<Self, Complaint> {
@@ -116,7 +117,7 @@ impl Script {
             run.set_global("ARGV", arguments[1]);
         }
         let loading = Loading { callback: None, arguments, redis: globals.running };
-        let caller = Caller::new(envelope, user, *keyspace, (flags, only_reads), seed);
+        let caller = Caller::new(envelope, user, *keyspace, (flags, only_reads), (seed, clock));
         Ok(Self { run, name, loading: is_function.then_some(loading), caller })
     }
 
@@ -136,6 +137,11 @@ impl Script {
             }
         }
         Progress::Paused
+    }
+
+    /// The time that it has got from TIME, if any.
+    pub(super) fn time_seen(&self) -> Option<Micros> {
+        self.caller.clock.seen()
     }
 
     /// Replies with the error for a script that is ended from outside.

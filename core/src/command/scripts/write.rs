@@ -14,6 +14,7 @@ use crate::command::operation::command_of;
 use crate::command::run::{Applying, Run};
 use crate::command::scope::Scope;
 use crate::command::scripts::calls::{Access, Publication};
+use crate::command::scripts::clock::{Clock, Micros};
 use crate::command::scripts::interpreter::Interpreter;
 use crate::command::scripts::script::{Progress, Script};
 use crate::command::scripts::{STEPS_AN_ITEM, steps_of_turn};
@@ -21,6 +22,7 @@ use crate::command::transaction::{Queued, Transaction, answers_most, answers_too
 use crate::config::planted;
 use crate::resp::{ArgsBuffer, Reply};
 use crate::store::Store;
+use crate::time::Stamp;
 
 /// A leader that has not heard of the level of the cluster yet gives an operation no bound.
 const MOST_BUDGET: usize = 512 << 20;
@@ -51,6 +53,8 @@ pub(crate) struct ScriptWrite {
 /// All that an operation uses in one turn.
 struct Turn<'a> {
     applying: Applying<'a>,
+    /// The stamp of its entry.
+    stamp: Stamp,
     /// The steps that are left.
     steps: u64,
     store: &'a mut Store,
@@ -68,7 +72,7 @@ impl ScriptWrite {
     pub(crate) fn resume(
         &mut self,
         op: &[u8],
-        applying: Applying<'_>,
+        (applying, stamp): (Applying<'_>, Stamp),
         (store, interpreter): (&mut Store, &mut Interpreter),
         buffer: &mut ArgsBuffer,
         reply: &mut Reply<'_>,
@@ -80,7 +84,7 @@ impl ScriptWrite {
         let (spec, keyspace, args) = (command.spec, command.keyspace, command.args(buffer));
         let (args, most) = (args.expect(APPLIED), steps_of_turn(applying.steps));
         self.budget.get_or_insert_with(|| Budget::new(command.budget.min(MOST_BUDGET)));
-        let turn = &mut Turn { applying, steps: most, store, interpreter };
+        let turn = &mut Turn { applying, stamp, steps: most, store, interpreter };
         if spec.scope == Scope::Exec {
             self.run_transaction(&Transaction::parse(&args).expect(APPLIED), turn, reply);
         } else {
@@ -129,14 +133,15 @@ impl ScriptWrite {
     }
 
     fn run_script(&mut self, command: &Queued<'_>, turn: &mut Turn<'_>, reply: &mut Reply<'_>) {
-        let Turn { applying, ref mut steps, ref mut store, ref mut interpreter } = *turn;
+        let Turn { applying, stamp, ref mut steps, ref mut store, ref mut interpreter } = *turn;
         let begun = self.paused.take().map_or_else(
             || {
                 let seed = store.chance(applying.version).wrapping_add(self.place as u64);
                 // The memory of a store differs from replica to replica.
                 let seed =
                     planted!(seed, applying.bug, ScriptDrawsOwnChance => store.memory() as u64);
-                Script::begin(command, (seed, applying.bug), store, interpreter)
+                let clock = Clock::new(Micros::of(stamp));
+                Script::begin(command, (seed, clock, applying.bug), store, interpreter)
                     .map(|script| (script, Vec::new()))
             },
             Ok,

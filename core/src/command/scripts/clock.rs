@@ -1,0 +1,75 @@
+//! TIME in scripts. It stands still during a script, and rises from each script to the next.
+//!
+//! Many scripts share the stamp of one entry. So a hidden key holds the last time that a script of
+//! the log has seen, and the next one sees at least a microsecond more. Scripts that only read
+//! cannot change that key, so their leader remembers their time.
+
+use crate::command::scripts::calls::Access;
+use crate::ids::{Key, Keyspace};
+use crate::ring::Level;
+use crate::store::Store;
+use crate::time::Stamp;
+
+const LAST_SEEN: Key<'_> = Key { keyspace: Keyspace::IMPORTS, name: b"script time" };
+
+/// The time of a log, in microseconds.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) struct Micros(u64);
+
+impl Micros {
+    /// The microsecond of a stamp.
+    pub(super) fn of(stamp: Stamp) -> Self {
+        Self(stamp.wall().0 * 1_000 + (((stamp.0 & 0xFFFF) * 1_000) >> 16))
+    }
+
+    /// The first stamp in this microsecond.
+    pub(crate) fn stamp(self) -> Stamp {
+        Stamp(((self.0 / 1_000) << 16) + ((self.0 % 1_000) << 16).div_ceil(1_000))
+    }
+
+    pub(crate) fn next(self) -> Self {
+        Self(self.0.saturating_add(1))
+    }
+}
+
+/// The clock of one run.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct Clock {
+    earliest: Micros,
+    seen: Option<Micros>,
+}
+
+impl Clock {
+    /// A clock that shows this time or a later one.
+    pub(super) fn new(earliest: Micros) -> Self {
+        Self { earliest, seen: None }
+    }
+
+    /// The time that the script has seen, if it has asked.
+    pub(super) fn seen(self) -> Option<Micros> {
+        self.seen
+    }
+
+    /// Microseconds since the Unix epoch. Scripts of earlier levels see whole milliseconds.
+    pub(super) fn read(&mut self, level: Level, access: &mut Access<'_>) -> u64 {
+        let mut time = Micros(access.now().0.saturating_mul(1_000));
+        if level >= Level::RELEASE_0_3 {
+            time = *self.seen.get_or_insert_with(|| advance(time.max(self.earliest), access));
+        }
+        time.0.saturating_add_signed(-access.store().skew() * 1_000)
+    }
+}
+
+/// The first time from `earliest` on that follows all which scripts of the log have seen.
+fn advance(earliest: Micros, access: &mut Access<'_>) -> Micros {
+    let time = last_seen(access.store()).map_or(earliest, |last| earliest.max(last.next()));
+    if let Access::Write { store, applying, .. } = access {
+        store.set_hidden(LAST_SEEN, &time.0.to_le_bytes(), applying.version);
+    }
+    time
+}
+
+fn last_seen(store: &Store) -> Option<Micros> {
+    let bytes = store.get(LAST_SEEN)?.text().ok()?.whole()?;
+    Some(Micros(u64::from_le_bytes(bytes.try_into().ok()?)))
+}
