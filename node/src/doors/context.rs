@@ -74,7 +74,9 @@ pub(super) struct Connection {
 
 impl Connection {
     pub(super) fn new(stream: Stream, place: OwnedSemaphorePermit) -> io::Result<Self> {
-        let (peer, local) = (stream.peer_addr()?, stream.local_addr()?);
+        // A connection that was reset has no peer any more, but its requests are still there.
+        let peer = stream.peer_addr().unwrap_or_else(|_| SocketAddr::from(([0; 4], 0)));
+        let local = stream.local_addr()?;
         Ok(Self { stream, peer, local, place })
     }
 }

@@ -31,6 +31,7 @@ use hyper_util::rt::TokioIo;
 use hyper_util::service::TowerToHyperService;
 
 use super::context::{Connection, Context};
+use super::hang_up::Draining;
 use super::session::Sessions;
 use problem::Problem;
 
@@ -95,9 +96,12 @@ impl<S: Sync> FromRequestParts<S> for Authenticated {
 pub(super) async fn serve(context: Arc<Context>, router: Router, connection: Connection) {
     let Connection { stream, peer, local, place: _place } = connection;
     let sessions = Arc::new(Sessions::new(context, peer, local));
-    let service = TowerToHyperService::new(router.layer(Extension(sessions)));
+    let stream = Draining::new(stream);
+    let router = router.layer((Extension(sessions), Extension(stream.hang_up())));
+    let service = TowerToHyperService::new(router);
     let mut builder = http1::Builder::new();
-    builder.max_buf_size(HEAD_BYTES);
+    // Without `half_close`, the end of the connection would cancel a request that has arrived.
+    builder.max_buf_size(HEAD_BYTES).half_close(true);
     // A simulated network has no such timer.
     #[cfg(not(madsim))]
     builder.timer(hyper_util::rt::TokioTimer::new()).header_read_timeout(HEAD_TIMEOUT);

@@ -16,6 +16,7 @@ use tokio::io::{
 use tokio::time::timeout;
 
 use super::context::{Connection, Context};
+use super::hang_up::Draining;
 use crate::local_client::{CommandError, Session};
 use crate::settings::Followers;
 use crate::unicode;
@@ -53,7 +54,7 @@ pub(super) async fn serve(context: Arc<Context>, connection: Connection) {
     let Connection { stream, peer, local, place: _place } = connection;
     let session = context.local_clients.open(peer.to_string(), local.to_string());
     let mut client = Client { context, session, peer };
-    let mut stream = BufReader::new(stream);
+    let mut stream = BufReader::new(Draining::new(stream));
     let mut line = Vec::new();
     while client.has_line(&mut stream).await {
         line.clear();

@@ -6,6 +6,7 @@
 
 mod context;
 mod grpc;
+mod hang_up;
 mod http;
 mod lines;
 mod mixed;

@@ -11,7 +11,7 @@ use tokio::sync::OwnedSemaphorePermit;
 
 use super::arena::Arena;
 use super::backlog::{Backlog, Stall};
-use super::connection::{Connection, READ_BYTES, ReadOutcome, Stream};
+use super::connection::{Connection, READ_BYTES, ReadOutcome, State, Stream};
 use super::requests::{Halt, request_all, resume};
 use crate::inbox::{ReadyQueue, Token};
 use crate::net::{self, Claimant};
@@ -131,6 +131,11 @@ impl Client {
         })
     }
 
+    /// Whether it gets no more replies.
+    fn is_broken(&self) -> bool {
+        self.connection.as_ref().is_some_and(Connection::is_broken)
+    }
+
     /// Whether all its commands are taken, and no more will come.
     fn is_through(&self) -> bool {
         self.ended && !self.halted
@@ -221,8 +226,11 @@ impl Clients {
         let Some(connection) = &mut client.connection else { return false };
         connection.ready().reset();
         if connection.unsent_len() > 0 {
-            let flushed = connection.flush();
-            if flushed.is_err() || (client.closing && connection.unsent_len() == 0) {
+            if connection.flush().is_err() {
+                self.hang_up(id, State::Unwritable);
+                return false;
+            }
+            if client.closing && connection.unsent_len() == 0 {
                 self.lose(id);
                 return false;
             }
@@ -267,7 +275,7 @@ impl Clients {
                     self.ended.push(id);
                 }
             }
-            ReadOutcome::Lost => self.lose(id),
+            ReadOutcome::Lost => self.hang_up(id, State::Unreadable),
         }
         more
     }
@@ -352,8 +360,20 @@ impl Clients {
             self.note_buffers(id);
         }
         self.arrived = arrived;
+        self.submit_ends(turn);
+    }
+
+    /// Tells the engine of the clients that send no more, and of those that are gone.
+    fn submit_ends(&mut self, turn: &mut RecordedTurn<'_>) {
         for id in std::mem::take(&mut self.ended) {
             match self.open.get(id as usize) {
+                // The engine puts back an element that it is taking for a client that is gone.
+                Some(client)
+                    if client.is_broken()
+                        && turn.ask().standing(ClientId(id)) == Standing::Waiting =>
+                {
+                    self.lose(id)
+                }
                 Some(client) if !client.is_through() => {
                     turn.give(&Input::ClientWaitsNoLonger(ClientId(id)));
                     self.ended.push(id);
@@ -468,7 +488,7 @@ impl Clients {
         self.sent += bytes.len() as u64;
         let sent = connection.send_buffer(bytes);
         if sent.is_err() {
-            return self.lose(id);
+            return self.hang_up(id, State::Unwritable);
         }
         if connection.unsent_len() == 0 {
             self.resume |= client.halted;
@@ -490,6 +510,21 @@ impl Clients {
         let is_served = client.connection.as_ref().is_some_and(|it| it.unsent_len() == 0);
         if is_served || standing == Standing::Killed {
             self.lose(id);
+        }
+    }
+
+    /// The connection of a client has failed. The commands that have arrived still run, up to one
+    /// that blocks, and their replies are dropped.
+    fn hang_up(&mut self, id: u32, state: State) {
+        let client = &mut self.open[id as usize];
+        let Some(connection) = client.connection.as_mut().filter(|_| !client.closing) else {
+            return self.lose(id);
+        };
+        connection.degrade(state);
+        connection.ready().notify();
+        self.resume = true;
+        if !self.ended.contains(&id) {
+            self.ended.push(id);
         }
     }
 

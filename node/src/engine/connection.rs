@@ -48,6 +48,7 @@ pub(super) enum Stream {
 pub(super) struct Connection {
     stream: Stream,
     ahead: Ahead,
+    state: State,
     ready: Arc<ReadyWaker>,
     /// The same as a waker of the standard library.
     waker: Waker,
@@ -64,6 +65,16 @@ pub(super) struct Connection {
     pub(super) keeps: usize,
     /// Whether its commands or messages are large, and the unused bytes are only the start of one.
     pub(super) has_large_commands: bool,
+}
+
+/// How much of a connection still works.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) enum State {
+    Open,
+    /// Bytes to send are dropped. The socket may still hold received ones.
+    Unwritable,
+    /// Only the bytes that were read ahead are left.
+    Unreadable,
 }
 
 /// Received bytes behind the unused ones. They lie in pieces, so that many of them never move.
@@ -99,6 +110,7 @@ impl Connection {
         Self {
             stream,
             ahead,
+            state: State::Open,
             ready,
             waker,
             unused,
@@ -139,7 +151,19 @@ impl Connection {
 
     /// Bytes that wait to be sent. The transport's own buffer counts as one byte.
     pub(super) fn unsent_len(&self) -> usize {
-        self.unsent.len() - self.sent + usize::from(self.stream.wants_flush())
+        self.unsent.len() - self.sent + usize::from(self.stream.wants_flush() && !self.is_broken())
+    }
+
+    /// Whether the other side gets no more bytes.
+    pub(super) fn is_broken(&self) -> bool {
+        self.state != State::Open
+    }
+
+    /// Goes on after a failed write or read, for the sake of the bytes that have arrived.
+    pub(super) fn degrade(&mut self, state: State) {
+        self.state = self.state.max(state);
+        (self.sent, self.received_behind) = (0, 0);
+        free(std::mem::take(&mut self.unsent));
     }
 
     /// Bytes that [`Self::read_ahead`] has kept.
@@ -180,6 +204,9 @@ impl Connection {
             self.unused.extend_from_slice(&piece);
             return (ReadOutcome::InUnused, true);
         }
+        if self.state == State::Unreadable {
+            return (ReadOutcome::Ended, false);
+        }
         let before = arena.len() + self.unused.len();
         let read = self.read_stream(arena);
         if !self.unsent.is_empty() {
@@ -190,6 +217,9 @@ impl Connection {
 
     /// Reads once, and keeps the bytes for later calls of [`Self::read`].
     pub(super) fn read_ahead(&mut self, arena: &mut Arena) -> (ReadOutcome, bool) {
+        if self.state == State::Unreadable {
+            return (ReadOutcome::Ended, false);
+        }
         let room = arena.room(READ_BYTES);
         match self.stream.poll_read(&mut Context::from_waker(&self.waker), room) {
             Poll::Pending => (ReadOutcome::Nothing, false),
@@ -268,6 +298,9 @@ impl Connection {
 
     /// The same for a whole buffer. Many bytes are kept without a copy.
     pub(super) fn send_buffer(&mut self, bytes: &mut Vec<u8>) -> io::Result<()> {
+        if self.is_broken() {
+            return Ok(());
+        }
         if bytes.len() < SENT_AT_ONCE || !self.unsent.is_empty() {
             return self.send(bytes);
         }

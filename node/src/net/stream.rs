@@ -206,10 +206,9 @@ impl TlsStream {
                 read => return Poll::Ready(read),
             }
             ready!(self.poll_fill(context))?;
-            // TLS may have an answer of its own. It is sent now, or with the next write.
-            if let Poll::Ready(Err(error)) = self.poll_drain(context) {
-                return Poll::Ready(Err(error));
-            }
+            // TLS may have an answer of its own. It is sent now, or with the next write. That write
+            // also reports a failure, which must not hide the bytes that have arrived.
+            let _ = self.poll_drain(context);
         }
     }
 

@@ -3,6 +3,7 @@
 
 mod buffers;
 mod client;
+mod hang_ups;
 mod observers;
 mod process;
 mod transcripts;

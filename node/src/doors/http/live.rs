@@ -16,6 +16,7 @@ use serde_json::{Value, json};
 use super::problem::Problem;
 use super::{Authenticated, status};
 use crate::doors::context::Context;
+use crate::doors::hang_up::HangUp;
 use crate::doors::session::Sessions;
 use crate::{clock, history};
 
@@ -50,12 +51,17 @@ pub(super) async fn live(
     State(context): State<Arc<Context>>,
     _: Authenticated,
     Extension(sessions): Extension<Arc<Sessions>>,
+    Extension(hang_up): Extension<HangUp>,
     headers: HeaderMap,
 ) -> Response {
-    let subscriber = Subscriber { context, sessions, headers, last_event: 0, last_sample: 0 };
+    let subscriber =
+        Subscriber { context, sessions, hang_up, headers, last_event: 0, last_sample: 0 };
     let messages = stream::unfold((subscriber, true), |(mut subscriber, first)| async move {
         if !first {
             tokio::time::sleep(EVERY).await;
+        }
+        if subscriber.hang_up.has_happened() {
+            return None;
         }
         // The stream ends when the client loses its permission.
         subscriber.sessions.allow(&subscriber.headers).await.ok()?;
@@ -68,6 +74,7 @@ pub(super) async fn live(
 
 /// A client of `GET /live`.
 struct Subscriber {
+    hang_up: HangUp,
     context: Arc<Context>,
     sessions: Arc<Sessions>,
     /// The client's headers, with its login.

@@ -1,0 +1,97 @@
+//! Lets the requests that have arrived run, even if their client no longer takes replies.
+
+use std::io::{self, IoSlice};
+use std::pin::Pin;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::task::{Context, Poll, ready};
+
+use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
+
+use crate::net::Stream;
+
+/// Whether a client has hung up. An endless reply has to ask, because its writes never fail.
+#[derive(Clone, Debug, Default)]
+pub(super) struct HangUp(Arc<AtomicBool>);
+
+impl HangUp {
+    pub(super) fn has_happened(&self) -> bool {
+        self.0.load(Ordering::Relaxed)
+    }
+}
+
+/// A stream that drops all writes once one has failed. It fails behind the last received byte.
+pub(super) struct Draining {
+    stream: Stream,
+    hang_up: HangUp,
+}
+
+impl Draining {
+    pub(super) fn new(stream: Stream) -> Self {
+        Self { stream, hang_up: HangUp::default() }
+    }
+
+    pub(super) fn hang_up(&self) -> HangUp {
+        self.hang_up.clone()
+    }
+
+    /// The result of a write, or `dropped` if the client has hung up.
+    fn write_or<T>(
+        &mut self,
+        dropped: T,
+        write: impl FnOnce(Pin<&mut Stream>) -> Poll<io::Result<T>>,
+    ) -> Poll<io::Result<T>> {
+        if !self.hang_up.has_happened()
+            && let Ok(written) = ready!(write(Pin::new(&mut self.stream)))
+        {
+            return Poll::Ready(Ok(written));
+        }
+        self.hang_up.0.store(true, Ordering::Relaxed);
+        Poll::Ready(Ok(dropped))
+    }
+}
+
+impl AsyncRead for Draining {
+    fn poll_read(
+        mut self: Pin<&mut Self>,
+        context: &mut Context<'_>,
+        buffer: &mut ReadBuf<'_>,
+    ) -> Poll<io::Result<()>> {
+        let room = buffer.remaining();
+        ready!(Pin::new(&mut self.stream).poll_read(context, buffer))?;
+        // A reset may have cut the last line. After an orderly end, that line would run.
+        let is_cut = room > 0 && buffer.remaining() == room && self.hang_up.has_happened();
+        Poll::Ready(if is_cut { Err(io::ErrorKind::ConnectionReset.into()) } else { Ok(()) })
+    }
+}
+
+impl AsyncWrite for Draining {
+    fn poll_write(
+        self: Pin<&mut Self>,
+        context: &mut Context<'_>,
+        bytes: &[u8],
+    ) -> Poll<io::Result<usize>> {
+        self.get_mut().write_or(bytes.len(), |stream| stream.poll_write(context, bytes))
+    }
+
+    fn poll_write_vectored(
+        self: Pin<&mut Self>,
+        context: &mut Context<'_>,
+        slices: &[IoSlice<'_>],
+    ) -> Poll<io::Result<usize>> {
+        let all = slices.iter().map(|slice| slice.len()).sum();
+        self.get_mut().write_or(all, |stream| stream.poll_write_vectored(context, slices))
+    }
+
+    fn is_write_vectored(&self) -> bool {
+        self.stream.is_write_vectored()
+    }
+
+    fn poll_flush(self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<io::Result<()>> {
+        self.get_mut().write_or((), |stream| stream.poll_flush(context))
+    }
+
+    fn poll_shutdown(self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<io::Result<()>> {
+        self.get_mut().write_or((), |stream| stream.poll_shutdown(context))
+    }
+}
