@@ -5,6 +5,7 @@
 //!
 //! **Invariant: a backup with a cut or a changed bit is refused.** A checksum covers every byte
 //! before it, also in a compressed file. A beginning that is nearly a header counts as damaged.
+//! Only an empty file loads with a warning, because it is a valid backup of 0.1.0.
 //! This module knows no server.
 
 mod draft;

@@ -20,6 +20,9 @@ use crate::backup::marks::{HEADER, Note};
 use crate::backup::{gzip, invalid, resembles};
 use crate::unicode;
 
+const EMPTY: &str = "the file is empty: 0.1.0 saved a cluster without keys that way, but a later \
+                     backup is never empty";
+
 /// Takes the commands of a file. An error ends the reading.
 pub trait Target {
     /// Takes the next command, which has at least one word.
@@ -140,7 +143,8 @@ impl<'t> Reading<'t> {
     fn expanded(&mut self, file: Box<dyn Read + '_>) -> io::Result<()> {
         let (head, mut file) = peek(file)?;
         if head.is_empty() && !self.is_aof {
-            return Err(io::Error::new(io::ErrorKind::UnexpectedEof, "the file is empty"));
+            self.contents.warnings.push(EMPTY.to_owned());
+            return Ok(());
         }
         if rdb::begins(&head) {
             return rdb::read(self, &mut file);

@@ -69,7 +69,7 @@ fn a_damaged_backup_changes_no_key() {
     for step in 0..100 {
         let (at, mut changed) = (step * backup.len() / 100, backup.clone());
         changed[at] ^= 1 << (step % 8);
-        for damaged in [&backup[..at], &changed] {
+        for damaged in [&backup[..at.max(1)], &changed] {
             target.load(&target.write("damaged", damaged), false, "no key was changed");
         }
     }
@@ -78,6 +78,13 @@ fn a_damaged_backup_changes_no_key() {
     assert_eq!(target.ask("--user ann -a secret get text"), "hello");
     let setting = "config get notify-keyspace-events";
     assert_eq!(target.ask(setting), source.ask(setting));
+}
+
+#[test]
+fn the_empty_backup_of_the_first_release_loads_with_a_warning() {
+    let node = Node::start();
+    node.load(&node.write("backup", b""), true, "Warning: the file is empty");
+    node.load(Path::new("-"), true, "0 commands");
 }
 
 #[test]

@@ -35,7 +35,7 @@ const ONCE: &str = "the input can be read only once, so it was not checked befor
 /// Loads a file; `-` is the standard input. Fails if the file is damaged or a command fails.
 pub(super) fn run(cli: &Cli, connection: Connection, path: &Path) -> ExitCode {
     let begun = Instant::now();
-    let input = match open_and_check(cli, path) {
+    let input = match open_and_check(path) {
         Ok(input) => input,
         Err(error) => {
             eprintln!("Error: {}: {error}; no key was changed", path.display());
@@ -67,25 +67,15 @@ pub(super) fn run(cli: &Cli, connection: Connection, path: &Path) -> ExitCode {
     if outcome.is_ok() && failed == 0 { ExitCode::SUCCESS } else { ExitCode::FAILURE }
 }
 
-fn open_and_check(cli: &Cli, path: &Path) -> io::Result<Input> {
+fn open_and_check(path: &Path) -> io::Result<Input> {
     let progress = Progress::new("opening", Unit::Bytes(None), "the file");
     let mut input = Input::open(path)?;
     drop(progress);
     if input.bytes().is_some() {
         let progress = Progress::new("checking", Unit::Bytes(input.bytes()), "the file");
-        allow_empty(cli.pipe, input.check(&|bytes| progress.advance(bytes)))?;
+        input.check(&|bytes| progress.advance(bytes))?;
     }
     Ok(input)
-}
-
-/// An empty file may be a backup that was cut. Only `--pipe` takes it, as `redis-cli` does.
-fn allow_empty(is_pipe: bool, outcome: io::Result<Contents>) -> io::Result<Contents> {
-    match outcome {
-        Err(error) if is_pipe && error.kind() == io::ErrorKind::UnexpectedEof => {
-            Ok(Contents::default())
-        }
-        outcome => outcome,
-    }
 }
 
 fn load(
@@ -97,11 +87,11 @@ fn load(
 ) -> io::Result<Contents> {
     let (link, mut answers) = connection.split()?;
     let (tell, told) = sync_channel(WINDOWS);
-    let (shown, is_pipe) = (Arc::clone(progress), cli.pipe);
+    let shown = Arc::clone(progress);
     let mut sender = Sender::new(link, tell, cli.clone(), Arc::clone(progress));
     let reader = std::thread::spawn(move || {
         let outcome = input.load(&mut sender, &|bytes| shown.advance(bytes));
-        (allow_empty(is_pipe, outcome), sender.finish())
+        (outcome, sender.finish())
     });
     for window in told {
         progress.wait_for("the server");
