@@ -126,6 +126,9 @@ pub(crate) struct Cli {
     /// With --save: compress the file with gzip, whatever its name
     #[arg(long, requires = "save")]
     compress: bool,
+    /// With --save: only the eventual keyspaces and the users, which needs no majority
+    #[arg(long, requires = "save")]
+    eventual_only: bool,
     /// With --load: leave the users and settings as they are
     #[arg(long, conflicts_with_all = ["servers", "command", "save"])]
     keys_only: bool,

@@ -8,32 +8,47 @@ use driftless_core::store::Store;
 use crate::answer::{Answer, is_for_now};
 use crate::backup::{Writer, invalid};
 
+const EVENTUAL_ONLY: &str = "the backup has only the eventual keyspaces and the users: it lacks \
+                             consensus keyspaces, functions and notify-keyspace-events";
+
 /// A backup between its first answer and its last.
 #[derive(Debug)]
 pub struct Moment {
     /// The pages since the last whole key. So memory holds one page, or one large value.
     pages: Store,
+    is_eventual_only: bool,
 }
 
 impl Moment {
     /// The command that takes the moment.
     pub const BEGIN: [&str; 2] = ["BACKUP", "BEGIN"];
+    /// The same for the eventual keyspaces alone, which need no majority.
+    pub const BEGIN_EVENTUAL: [&str; 3] = ["BACKUP", "BEGIN", "EVENTUAL"];
     /// The command that asks for a page.
     pub const NEXT: [&str; 2] = ["BACKUP", "NEXT"];
 
     /// Takes the answer to [`Moment::BEGIN`]. Here and for pages, an error of the kind
     /// [`io::ErrorKind::ResourceBusy`] means that another backup may succeed.
     pub fn begin(answer: Answer, writer: &mut Writer) -> io::Result<Self> {
-        let [Answer::Integer(_), Answer::Array(settings)] = &parts(answer)?[..] else {
-            return Err(unexpected());
+        let parts = parts(answer)?;
+        let (settings, users) = match &parts[..] {
+            [Answer::Integer(_), settings] => (settings, None),
+            [Answer::Integer(_), settings, users] => (settings, Some(users)),
+            _ => return Err(unexpected()),
         };
-        for setting in settings.chunks(2) {
-            let [Answer::Bulk(name), Answer::Bulk(value)] = setting else {
-                return Err(unexpected());
-            };
-            writer.ring_setting(&String::from_utf8_lossy(name), &String::from_utf8_lossy(value))?;
+        each_pair(settings, |name, value| {
+            writer.ring_setting(&String::from_utf8_lossy(name), &String::from_utf8_lossy(value))
+        })?;
+        if let Some(users) = users {
+            each_pair(users, |name, rules| writer.user(name, rules))?;
+            writer.remark(EVENTUAL_ONLY)?;
         }
-        Ok(Self { pages: Store::new(0) })
+        Ok(Self { pages: Store::new(0), is_eventual_only: users.is_some() })
+    }
+
+    /// A sentence on what the backup lacks, unless it is of the whole cluster.
+    pub fn remark(&self) -> Option<&'static str> {
+        self.is_eventual_only.then_some(EVENTUAL_ONLY)
     }
 
     /// Takes an answer to [`Moment::NEXT`]. Returns whether the backup goes on.
@@ -54,6 +69,18 @@ impl Moment {
         }
         Ok(true)
     }
+}
+
+/// Visits an array of names and values.
+fn each_pair(
+    list: &Answer,
+    mut visit: impl FnMut(&[u8], &[u8]) -> io::Result<()>,
+) -> io::Result<()> {
+    let Answer::Array(words) = list else { return Err(unexpected()) };
+    words.chunks(2).try_for_each(|pair| match pair {
+        [Answer::Bulk(name), Answer::Bulk(value)] => visit(name, value),
+        _ => Err(unexpected()),
+    })
 }
 
 fn parts(answer: Answer) -> io::Result<Vec<Answer>> {

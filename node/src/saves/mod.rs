@@ -156,6 +156,9 @@ impl Saver {
         let path = self.path.join(&name);
         let mut writer = Writer::create(&path, Format::of_name(&path), now.0)?;
         let mut moment = Moment::begin(answer, &mut writer)?;
+        if let Some(remark) = moment.remark() {
+            tracing::warn!(file = name, "{remark}");
+        }
         let reserve = shares_volume.then(|| self.reserve());
         while moment.take(session.call(&Moment::NEXT).await?, &mut writer)? {
             reserve.map_or(Ok(()), |bytes| check_room(&self.path, bytes))?;

@@ -18,8 +18,8 @@ pub(super) const NOTHING_TO_SAVE: &str = "ERR there is nothing to save: the log 
                                           `driftless cli --save FILE` makes a backup";
 const IN_PROGRESS: &str = "ERR Background save already in progress";
 
-const fn step(name: &'static str, run: Run, summary: &'static str) -> Spec {
-    let row = Spec::new(name, 2, run, ADMIN | NOSCRIPT | NO_MULTI);
+const fn step(name: &'static str, arity: i8, run: Run, summary: &'static str) -> Spec {
+    let row = Spec::new(name, arity, run, ADMIN | NOSCRIPT | NO_MULTI);
     row.tips(&["nondeterministic_output"]).docs(
         "server",
         "0.2.0",
@@ -38,12 +38,15 @@ pub(in crate::command) const ROWS: &[Spec] = &[
     ),
     step(
         "backup|begin",
-        Run::Session(|_, _, _| Effect::Backup(BackupCommand::Begin)),
+        -2,
+        Run::Session(begin),
         "Takes one moment of all partitions, for `cli --save`.",
-    ),
+    )
+    .arguments(&[Argument::word("eventual", "EVENTUAL").optional()]),
     help("backup|help", "server", "0.2.0"),
     step(
         "backup|next",
+        2,
         Run::Session(|_, _, _| Effect::Backup(BackupCommand::Next)),
         "Returns the next keys of that moment, in an internal format.",
     ),
@@ -65,6 +68,7 @@ pub(in crate::command) const ROWS: &[Spec] = &[
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum BackupCommand {
     /// Answers with the number of keys, and the settings of the ring as names and values.
+    /// A backup of the eventual keyspaces alone adds the users, as names and rules.
     Begin,
     /// Answers with the time of a log, its skew, and a chunk for
     /// [`Store::load_chunk`](crate::store::Store::load_chunk). After the last one, it answers null.
@@ -101,6 +105,15 @@ impl Saves {
     pub(super) fn last_s(&self) -> u64 {
         self.last_at.map_or(0, |at| at.0 / 1_000)
     }
+}
+
+/// BACKUP BEGIN [EVENTUAL].
+fn begin(args: &Args<'_>, _: &mut Caller<'_, '_>, reply: &mut Reply<'_>) -> Effect {
+    if args.len() == 2 || args.len() == 3 && args.at(2).eq_ignore_ascii_case(b"eventual") {
+        return Effect::Backup(BackupCommand::Begin);
+    }
+    reply.error(texts::SYNTAX);
+    Effect::None
 }
 
 /// BGSAVE [SCHEDULE]. Nothing else competes with a backup, so the option changes nothing.

@@ -87,7 +87,9 @@ impl Clients {
                 self.tracking.join(asked.ticket, options, context);
                 self.count_observers();
             }
-            Effect::Backup(command) => self.backups.request(command, asked, context),
+            Effect::Backup(command) => {
+                self.backups.request(command, asked, &self.users.accounts, context);
+            }
             Effect::Save { .. } => self.savers.wait(asked, context),
             other => unreachable!("{other:?} has its answer"),
         }

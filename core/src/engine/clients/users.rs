@@ -17,6 +17,7 @@ use crate::command::connection::put_denied;
 use crate::command::{self, Scope, Spec, Unmergeable, kept_users};
 use crate::config::{EngineConfig, planted};
 use crate::context::Context;
+use crate::engine::clients::backup::needs_no_leader;
 use crate::engine::clients::channels;
 use crate::engine::clients::full::FullNode;
 use crate::engine::clients::router::Router;
@@ -200,7 +201,10 @@ impl Users {
             return self.admits_eventual(ring, config);
         }
         let has_eventual = || !ring.eventual_keyspaces().is_empty() && self.has_copy();
-        self.ready() || is_harmless(spec, args) || (is_login(spec, args) && has_eventual())
+        self.ready()
+            || is_harmless(spec, args)
+            || (is_login(spec, args) && has_eventual())
+            || (needs_no_leader(spec, args, ring) && self.admits_eventual(ring, config))
     }
 
     /// Whether commands should wait for the users instead of failing.

@@ -55,7 +55,7 @@ struct Entry {
 /// Saves all keyspaces to a file; `-` is the standard output.
 pub(super) fn run(cli: &Cli, mut connection: Connection, path: &Path) -> ExitCode {
     let (to_stdout, as_json) = (path.as_os_str() == "-", cli.json);
-    let outcome = save(&mut connection, path, format(cli, path));
+    let outcome = save(cli, &mut connection, path);
     match outcome {
         Ok(keys) => {
             if as_json && !to_stdout {
@@ -84,11 +84,11 @@ fn format(cli: &Cli, path: &Path) -> Format {
 }
 
 /// Returns the number of keys.
-fn save(connection: &mut Connection, path: &Path, format: Format) -> io::Result<u64> {
+fn save(cli: &Cli, connection: &mut Connection, path: &Path) -> io::Result<u64> {
     let progress = Progress::new("saving", Unit::Keys, "the file");
-    let mut writer = Writer::create(path, format, driftless::clock::wall().0)?;
+    let mut writer = Writer::create(path, format(cli, path), driftless::clock::wall().0)?;
     progress.wait_for("the server or the file");
-    if !moment::save(connection, &mut writer, &progress)? {
+    if !moment::save(connection, cli.eventual_only, &mut writer, &progress)? {
         scan(connection, &mut writer, &progress)?;
         shared::save_functions(connection, &mut writer, &progress)?;
         shared::save_users_and_settings(connection, &mut writer, &progress)?;

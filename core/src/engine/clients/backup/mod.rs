@@ -12,17 +12,19 @@ use alloc::format;
 use alloc::string::String;
 use core::hint::cold_path;
 
+use crate::command::Spec;
+use crate::command::access::Users;
 use crate::command::connection::BackupCommand;
 use crate::context::Context;
 use crate::engine::clients::Asked;
 use crate::engine::partitions::Partitions;
-use crate::ids::{ClientId, NodeId, PartitionId};
+use crate::ids::{ClientId, KEYSPACES, NodeId, PartitionId};
 use crate::message::{BackupAnswer, Ticket};
-use crate::resp::{Proto, Reply};
+use crate::resp::{Args, Proto, Reply};
 use crate::ring::{Level, Ring};
 use crate::time::{Instant, Span};
 
-use run::Run;
+use run::{Extent, Run};
 
 /// How long a client may wait between two pages, in multiples of the patience.
 const STALL: u64 = 12;
@@ -30,6 +32,7 @@ const STALL: u64 = 12;
 const CHECK_EVERY: Span = Span::millis(5);
 
 const RUNS: &str = "ERR this connection has a backup already: read it to its end";
+const NOT_EVENTUAL: &str = "ERR the cluster has no eventual keyspace";
 const NONE: &str = "ERR this connection has no backup: send BACKUP BEGIN first";
 
 /// The backups of the clients of one engine.
@@ -48,6 +51,10 @@ struct Reader {
     command: Option<(BackupCommand, Ticket, Proto)>,
     /// When it last waited for an answer.
     heard_at: Instant,
+    /// What it has asked for.
+    extent: Extent,
+    /// This engine's copy of the users, for a backup without the partition that keeps them.
+    users: Users,
 }
 
 #[derive(Debug)]
@@ -70,10 +77,12 @@ impl Backups {
         &mut self,
         command: BackupCommand,
         asked: &Asked<'_>,
+        users: &Users,
         context: &mut Context<'_>,
     ) {
         let (Asked { ticket, proto, .. }, now) = (*asked, context.now.mono);
         let state = self.readers.get(&ticket.client).map(|reader| &reader.state);
+        let extent = extent_of(&asked.args);
         match (command, state) {
             (BackupCommand::Begin, Some(State::Running(_))) => {
                 return context.reply(ticket, proto, |reply| reply.error(RUNS));
@@ -81,8 +90,14 @@ impl Backups {
             (BackupCommand::Begin, _) if let Some(refusal) = older_node(context) => {
                 return context.reply(ticket, proto, |reply| reply.error(&refusal));
             }
+            (BackupCommand::Begin, _)
+                if extent == Extent::Eventual && context.ring.eventual_keyspaces().is_empty() =>
+            {
+                return context.reply(ticket, proto, |reply| reply.error(NOT_EVENTUAL));
+            }
             (BackupCommand::Begin, _) => {
-                let reader = Reader { state: State::Idle, command: None, heard_at: now };
+                let (state, users) = (State::Idle, users.clone());
+                let reader = Reader { state, command: None, heard_at: now, extent, users };
                 self.readers.insert(ticket.client, reader);
             }
             (BackupCommand::Next, _) => {}
@@ -150,7 +165,7 @@ impl Reader {
             if !context.sessions.is_first(ticket) {
                 return Some(context.now.mono.plus(CHECK_EVERY));
             }
-            self.state = State::Running(Run::begin(context));
+            self.state = State::Running(Run::begin(self.extent, context));
         }
         let due = self.run(partitions, context).unwrap_or_else(|cause| {
             self.change_to(State::Failed(cause), partitions, context);
@@ -171,12 +186,14 @@ impl Reader {
         context: &mut Context<'_>,
     ) -> Result<Option<Instant>, String> {
         let State::Running(run) = &mut self.state else { return Ok(None) };
+        run.narrow_if_leaderless(partitions, context);
         run.retry_if_disturbed(partitions, context);
         run.advance(context)?;
         let (now, ring) = (context.now.mono, context.ring);
         match self.command.map(|(command, ..)| command) {
             Some(BackupCommand::Begin) if let Some(keys) = run.keys() => {
-                answer(&mut self.command, context, |reply| put_moment(keys, ring, reply));
+                let users = (run.extent == Extent::Eventual).then_some(&self.users);
+                answer(&mut self.command, context, |reply| put_moment(keys, ring, users, reply));
             }
             Some(BackupCommand::Next) if run.has_page() => {
                 answer(&mut self.command, context, |reply| run.put_page(reply));
@@ -206,6 +223,25 @@ impl Reader {
         if let State::Running(run) = core::mem::replace(&mut self.state, state) {
             run.end(partitions, context);
         }
+    }
+}
+
+/// What BACKUP BEGIN asks for. It has only one option.
+fn extent_of(args: &Args<'_>) -> Extent {
+    if args.len() > 2 { Extent::Eventual } else { Extent::All }
+}
+
+/// Whether the consensus partitions can have no keys of clients.
+fn is_all_eventual(ring: &Ring) -> bool {
+    ring.eventual_keyspaces().iter().count() == usize::from(KEYSPACES)
+}
+
+/// Whether a command is a step of a backup that reads only eventual keys, or has begun already.
+pub(super) fn needs_no_leader(spec: &Spec, args: &Args<'_>, ring: &Ring) -> bool {
+    match spec.name {
+        "backup|begin" => extent_of(args) == Extent::Eventual || is_all_eventual(ring),
+        "bgsave" | "save" => is_all_eventual(ring),
+        name => name == "backup|next",
     }
 }
 
@@ -240,14 +276,22 @@ fn put_end(reply: &mut Reply<'_>) {
     reply.null();
 }
 
-/// The answer to BACKUP BEGIN: the number of keys, and the settings of the ring.
-fn put_moment(keys: u64, ring: &Ring, reply: &mut Reply<'_>) {
+/// The answer to BACKUP BEGIN: the number of keys, the settings of the ring, and the users if no
+/// page has them.
+fn put_moment(keys: u64, ring: &Ring, users: Option<&Users>, reply: &mut Reply<'_>) {
     let settings = ring.chosen_settings();
-    reply.array(2);
+    reply.array(2 + usize::from(users.is_some()));
     reply.count(keys);
     reply.array(2 * settings.len());
     for (name, value) in settings {
         reply.bulk(name.as_bytes());
         reply.bulk(value.as_bytes());
+    }
+    let Some(users) = users else { return };
+    let stored = || users.iter().filter(|_| users.restricted());
+    reply.array(2 * stored().count());
+    for account in stored() {
+        reply.bulk(&account.name);
+        reply.bulk(&account.user.text());
     }
 }

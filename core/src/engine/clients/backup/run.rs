@@ -7,6 +7,7 @@ use alloc::collections::VecDeque;
 use alloc::format;
 use alloc::string::String;
 
+use super::is_all_eventual;
 use super::part::{Part, Stage};
 use crate::config::planted;
 use crate::context::Context;
@@ -20,10 +21,19 @@ use crate::time::Instant;
 /// Partitions that have a page on its way or waiting. More hide more of the latency.
 const WINDOW: usize = 8;
 
+/// The partitions that a backup reads.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Extent {
+    All,
+    /// One replica of each is enough.
+    Eventual,
+}
+
 /// A backup.
 #[derive(Debug)]
 pub(super) struct Run {
     pub(super) id: u64,
+    pub(super) extent: Extent,
     /// The partitions with pages left. They take turns, so that each shadow soon gets rid of the
     /// old values that it keeps.
     parts: VecDeque<Part>,
@@ -37,19 +47,46 @@ pub(super) struct Run {
 }
 
 impl Run {
-    pub(super) fn begin(context: &mut Context<'_>) -> Self {
-        Self::attempt(context.now.mono.plus(context.config.timing.patience), context)
+    pub(super) fn begin(extent: Extent, context: &mut Context<'_>) -> Self {
+        Self::attempt(extent, context.now.mono.plus(context.config.timing.patience), context)
     }
 
-    fn attempt(tries_until: Instant, context: &mut Context<'_>) -> Self {
+    fn attempt(extent: Extent, tries_until: Instant, context: &mut Context<'_>) -> Self {
         let eventual = context.ring.eventual_partitioning();
-        let ids = [context.partitioning]
+        let ids = (extent == Extent::All)
+            .then_some(context.partitioning)
             .into_iter()
             .chain(eventual)
             .flat_map(Partitioning::each_partition);
         let parts = ids.map(|id| Part::new(id, context)).collect();
         let id = context.chance.bits();
-        Self { id, parts, has_moment: false, failure: None, is_disturbed: false, tries_until }
+        Self {
+            id,
+            extent,
+            parts,
+            has_moment: false,
+            failure: None,
+            is_disturbed: false,
+            tries_until,
+        }
+    }
+
+    /// Begins anew without the consensus partitions, if one is silent and they can have no keys.
+    pub(super) fn narrow_if_leaderless(
+        &mut self,
+        partitions: &mut Partitions,
+        context: &mut Context<'_>,
+    ) {
+        let is_silent = |part: &Part| {
+            !context.ring.is_eventual(part.partition)
+                && part.stage() == Stage::Probing
+                && part.gives_up_at(context).is_some_and(|at| at <= context.now.mono)
+        };
+        if is_all_eventual(context.ring) && self.parts.iter().any(is_silent) {
+            assert!(!self.has_moment, "the client has no part of the backup yet");
+            let next = Self::begin(Extent::Eventual, context);
+            core::mem::replace(self, next).end(partitions, context);
+        }
     }
 
     /// Begins anew if a handover, a move or a resharding has spoilt the moment. The client has no
@@ -63,7 +100,7 @@ impl Run {
             return;
         }
         if self.is_disturbed || self.parts.iter().any(|part| !context.ring.has(part.partition)) {
-            let next = Self::attempt(self.tries_until, context);
+            let next = Self::attempt(self.extent, self.tries_until, context);
             core::mem::replace(self, next).end(partitions, context);
         }
     }

@@ -17,25 +17,35 @@ const PAUSE: Duration = Duration::from_secs(1);
 /// Returns whether the server has done that. Otherwise the file and the user learn why not.
 pub(super) fn save(
     connection: &mut Connection,
+    eventual_only: bool,
     writer: &mut Writer,
     progress: &Progress,
 ) -> io::Result<bool> {
-    let mut answer = connection.call(&Moment::BEGIN)?;
+    let begin: &[&str] = if eventual_only { &Moment::BEGIN_EVENTUAL } else { &Moment::BEGIN };
+    let mut answer = connection.call(begin)?;
     for _ in 1..ATTEMPTS {
         let Answer::Error(text) = &answer else { break };
         if is_for_now(text) {
             progress.say(&format!("Note: trying again after: {text}"));
             sleep(PAUSE);
-            answer = connection.call(&Moment::BEGIN)?;
+            answer = connection.call(begin)?;
         }
     }
     if let Answer::Error(text) = &answer
-        && let Some(cause) = why_not(text)
+        && !eventual_only
     {
-        progress.say(&format!("Note: each key is saved at a moment of its own, because {cause}"));
-        return writer.remark("each key was saved at a moment of its own").map(|()| false);
+        if is_for_now(text) {
+            progress.say("Note: --eventual-only saves eventual keyspaces without a majority");
+        } else if let Some(cause) = why_not(text) {
+            progress
+                .say(&format!("Note: each key is saved at a moment of its own, because {cause}"));
+            return writer.remark("each key was saved at a moment of its own").map(|()| false);
+        }
     }
     let (mut moment, mut keys) = (Moment::begin(answer, writer)?, 0);
+    if let Some(remark) = moment.remark() {
+        progress.say(&format!("Note: {remark}"));
+    }
     while moment.take(connection.call(&Moment::NEXT)?, writer)? {
         progress.advance(writer.keys() - std::mem::replace(&mut keys, writer.keys()));
     }
