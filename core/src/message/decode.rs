@@ -276,6 +276,8 @@ fn take_heartbeat<'a>(reader: &mut Reader<'a>) -> Result<Heartbeat<'a>, Malforme
         wall: WallTime(reader.u64()?),
         published: reader.u64()?,
         unlinked: reader.bytes()?,
+        // The flag is left out unless it is set, since release 0.2 knows none.
+        skips_syncs: !reader.is_empty() && (reader.u8()? == 1).then_some(true).ok_or(Malformed)?,
     })
 }
 

@@ -195,6 +195,9 @@ fn put_heartbeat(buffer: &mut Vec<u8>, heartbeat: &Heartbeat<'_>) -> usize {
     put_u64(buffer, heartbeat.wall.0);
     put_u64(buffer, heartbeat.published);
     put_bytes(buffer, heartbeat.unlinked);
+    if heartbeat.skips_syncs {
+        put_u8(buffer, 1);
+    }
     start
 }
 

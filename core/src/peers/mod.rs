@@ -93,6 +93,9 @@ pub(crate) struct Peers {
     pub(crate) stalled: bool,
     /// This node knows of users of the cluster.
     pub(crate) has_users: bool,
+    /// Some node acknowledges entries before they are synced, or has done so. Then a leader may
+    /// lack committed entries, whatever this node does.
+    pub(crate) some_skip_syncs: bool,
     /// A link broke or works again, here or elsewhere, so the relays have to be chosen again.
     links_changed: bool,
     /// Whether any node has a relay.

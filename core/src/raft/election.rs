@@ -225,7 +225,8 @@ impl Raft {
         granted: bool,
         context: &mut Context<'_, J>,
     ) {
-        let damaged = planted!(self.damaged, context.config.bug, DamagedVotes => false);
+        let damaged = self.damaged || (term.is_unclean() && self.unclean.misses_entries);
+        let damaged = planted!(damaged, context.config.bug, DamagedVotes => false);
         let vote = RequestVoteReply { partition: self.partition, term, pre, granted, damaged };
         message::send(context.sends, to.0, &Message::RequestVoteReply(vote));
     }

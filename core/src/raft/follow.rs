@@ -98,7 +98,8 @@ impl Raft {
         context: &Context<'_, J>,
     ) -> Result<bool, Malformed> {
         let bug = context.config.bug;
-        let lossy = planted!(context.config.fsync != Fsync::Always, bug, OverruledStays => false);
+        let lossy = context.config.fsync != Fsync::Always || context.peers.some_skip_syncs;
+        let lossy = planted!(lossy, bug, OverruledStays => false);
         if !(lossy || self.has_missed_a_generation()) || append.previous > self.commit {
             return Ok(false);
         }
@@ -147,14 +148,13 @@ impl Raft {
     }
 
     /// The term that candidates need for a vote once a snapshot from a leader has replaced the log:
-    /// that of the last entry committed here. The first entry of this term is on the disks of a
-    /// majority. This disk may be one of them, and an overruled replica drops the entry.
-    /// If the snapshot has other members, it may also drop a committed configuration. Then
-    /// candidates need an entry of the present leader, which has that configuration.
-    pub(crate) fn next_vote_floor(&self, members: &Config, bug: Bug) -> Term {
-        let others = Config { lease: members.lease, ..self.config().clone() } != *members;
+    /// that of the last entry committed here, or that of the leader that has overruled it.
+    ///
+    /// An overruled replica drops all entries behind the snapshot, even those that a majority has
+    /// synced long ago. Its leader has these, and so has every log with an entry of that leader.
+    pub(crate) fn next_vote_floor(&self, bug: Bug) -> Term {
         let committed = self.log.term(self.commit).unwrap_or_default();
-        let committed = self.overruled_in.filter(|_| others).unwrap_or(committed).max(committed);
+        let committed = self.overruled_in.unwrap_or_default().max(committed);
         planted!(self.vote_floor.max(committed), bug, OverruledVotes => Term(0))
     }
 
@@ -306,7 +306,7 @@ impl Raft {
         context: &Context<'_, J>,
     ) {
         let bug = context.config.bug;
-        self.vote_floor = self.next_vote_floor(&config, bug);
+        self.vote_floor = self.next_vote_floor(bug);
         let overruled = self.overruled_in.take().is_some();
         let may_lose = planted!(overruled, bug, SnapshotDropsNewer => true);
         assert!(index > self.commit || may_lose, "a snapshot may not take committed entries back");

@@ -453,7 +453,8 @@ impl Raft {
     /// A follower that needs a snapshot. Several take turns: the next one after `last`, in the
     /// order of nodes.
     pub(crate) fn wants_snapshot(&self, last: Option<NodeId>, peers: &Peers) -> Option<NodeId> {
-        let leading = self.leading.as_ref()?;
+        // An overruled follower will vote only for logs with an entry of this term: one must last.
+        let leading = self.leading.as_ref().filter(|it| self.durable > it.inherited)?;
         let waits = |follower: &&Progress| {
             follower.state == State::Snapshot && peers.connected(follower.node)
         };

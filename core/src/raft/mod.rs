@@ -16,6 +16,7 @@ mod membership;
 mod progress;
 mod repair;
 mod resend;
+mod sole;
 #[cfg(test)]
 mod tests;
 mod unclean;

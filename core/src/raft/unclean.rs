@@ -16,6 +16,9 @@
 //! * **The winner repairs its voters without a majority.** An ordinary repair guards against
 //!   promises to unknown leaders. Each such leader has voted since, or has lost its disk.
 //!
+//! The best copy may have missed a move, so its log may name voters that have no replica any more.
+//! The ring knows all replicas. So these vote, and the winner goes on with the ring's voters.
+//!
 //! The lost disks may have seen terms that no survivor knows. So the winner leads in the first term
 //! of the next [generation](Term::generation), which is far above those. If a lost disk turns up
 //! again, it counts as damaged once it meets such a term. The term also marks the requests, so
@@ -25,12 +28,13 @@ use alloc::vec::Vec;
 
 use crate::config::{Bug, EngineConfig, planted};
 use crate::event::{Event, StepDown};
-use crate::ids::{Index, Life, NodeId, Term};
+use crate::ids::{Epoch, Index, Life, NodeId, Term};
 use crate::message::{self, Message, RequestVote, RequestVoteReply};
 use crate::peers::Peers;
 use crate::quorum::{Config, Configs};
 use crate::raft::progress::Progress;
 use crate::raft::{Context, Journal, Raft, Role};
+use crate::ring::{Ring, Row};
 use crate::time::{Instant, Span};
 
 /// The last unclean election in which this replica was the candidate.
@@ -45,6 +49,13 @@ pub(crate) struct Unclean {
     /// All nodes that may have a replica, without this one.
     electorate: Vec<NodeId>,
     votes: Vec<Grant>,
+    /// The members to go on with, if those in the log are outdated.
+    members: Option<Config>,
+    /// Whether the log lacks a committed configuration. Then it wins no ordinary election.
+    missed_move: bool,
+    /// Whether the last candidate lacked entries that this replica has given up for a leader. Then
+    /// it gets no ordinary vote from here.
+    pub(super) misses_entries: bool,
 }
 
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -84,7 +95,23 @@ pub(super) fn was_passed_over((term, vote): (Term, Option<NodeId>), last_term: T
     term.generation() > last_term.generation() && !(term.is_unclean() && vote.is_some())
 }
 
+/// The configuration that a row describes, with the winner of an election among its voters.
+fn members_of(row: Row<'_>, winner: NodeId) -> Config {
+    assert!(row.has(winner), "only a replica that the ring names campaigns");
+    let mut voters = row.voters().to_vec();
+    if !voters.contains(&winner) {
+        voters.push(winner);
+    }
+    let learners = row.target.iter().copied().filter(|node| !voters.contains(node)).collect();
+    Config { learners, epoch: row.epoch, ..Config::of(&voters) }
+}
+
 impl Raft {
+    /// The members that this leader has to name in its first entry, in place of those in its log.
+    pub(crate) fn members_after_loss(&self) -> Option<&Config> {
+        self.unclean.members.as_ref().filter(|_| self.unclean.term == self.term)
+    }
+
     /// This replica is about to enter a term. If that has a generation which began without it, its
     /// disk was given up as lost, and another one has made promises in its name.
     pub(super) fn doubt_if_passed_over(&mut self, term: Term) {
@@ -108,12 +135,11 @@ impl Raft {
         self.role == Role::PreCandidate && self.config().members().iter().all(reaches)
     }
 
-    /// Asks for the pre-votes of an unclean election. `voters` and `holders` are the last known
-    /// voters and all nodes that may have a replica, by the ring. `is_ring_sure`: no node can know
-    /// of others.
+    /// Asks for the pre-votes of an unclean election. `is_ring_sure`: no node can know of replicas
+    /// that this ring lacks.
     pub(crate) fn campaign_unclean<J: Journal>(
         &mut self,
-        (voters, holders): (&[NodeId], impl Iterator<Item = NodeId>),
+        ring: &Ring,
         is_ring_sure: bool,
         context: &mut Context<'_, J>,
     ) {
@@ -126,16 +152,23 @@ impl Raft {
         if !is_ring_sure || waits || self.installing || context.peers.stalled {
             return;
         }
-        if self.log.last() == Index(0) && !self.config().is_of(voters) {
+        let (row, is_empty) = (ring.row(self.partition), self.log.last() == Index(0));
+        if is_empty && !self.config().is_of(row.voters()) {
             // An empty replica may be older than the ring.
-            self.configs = Configs::new(Index(0), Config::of(voters));
+            self.configs = Configs::new(Index(0), Config::of(row.voters()));
         }
         let config = self.config();
-        if !config.members().contains(&self.me) {
+        let is_member = config.members().contains(&self.me);
+        let knows_more = !is_empty && row.epoch > Epoch(0) && row.epoch >= config.epoch;
+        if !is_member && !knows_more {
             return;
         }
-        let mut electorate: Vec<_> =
-            config.voters.iter().chain(&config.outgoing).copied().chain(holders).collect();
+        // A row drops a node only after a committed configuration has done so.
+        let voters = config.voters.iter().chain(&config.outgoing).copied();
+        let missed_move = knows_more && voters.clone().any(|node| !row.has(node));
+        let mut electorate: Vec<_> = voters.filter(|_| !missed_move).chain(row.nodes()).collect();
+        self.unclean.members = (missed_move || !is_member).then(|| members_of(row, self.me));
+        self.unclean.missed_move = missed_move;
         electorate.retain(|node| *node != self.me);
         electorate.sort_unstable();
         electorate.dedup();
@@ -206,6 +239,7 @@ impl Raft {
             && !(self.has_only_remains() && request.last == Index(0));
         let is_best = planted!(is_best, context.config.bug, UncleanElectsAnyCopy => true);
         let backs = context.config.accept_loss && is_best && !self.installing;
+        self.unclean.misses_entries = request.last_term < self.vote_floor;
         if backs && !request.pre {
             self.unclean.joined = self.unclean.joined.max(request.term);
             self.put_off_unclean(context);
@@ -252,8 +286,9 @@ impl Raft {
         let Unclean { electorate, votes, .. } = &self.unclean;
         let is_intact = |node: &NodeId| votes.iter().any(|it| it.node == *node && !it.damaged);
         let others = electorate.iter().copied().filter(|node| !is_intact(node));
-        let damaged: Vec<_> = others.chain(self.damaged.then_some(self.me)).collect();
-        let is_needed = self.lacks_intact_quorum(&damaged);
+        let own = (self.damaged || self.lacks_entries()).then_some(self.me);
+        let damaged: Vec<_> = others.chain(own).collect();
+        let is_needed = self.unclean.missed_move || self.lacks_intact_quorum(&damaged);
         if term > self.term && planted!(is_needed, context.config.bug, UncleanWithoutNeed => true) {
             self.stand_unclean(context);
         }

@@ -258,9 +258,10 @@ impl Replica {
         // the settings. It also holds the length of leases.
         let first = self.raft.log.last() == Index(0);
         let known = self.raft.config().lease == Raft::lease_bound(context.config);
-        if first || !known {
+        let members = self.raft.members_after_loss();
+        if first || !known || members.is_some() {
             let lease = Raft::lease_bound(context.config);
-            let config = Config { lease, ..self.raft.config().clone() };
+            let config = Config { lease, ..members.unwrap_or(self.raft.config()).clone() };
             self.propose_entry(Kind::Config, |entry| config.put(entry), context);
         } else {
             self.propose_plain(Kind::Open, context);

@@ -146,7 +146,11 @@ impl Replica {
     }
 
     /// The ring has another row for this partition.
-    pub(crate) fn row_changed(&mut self, context: &Context<'_>) {
-        self.raft.may_be_new = context.ring.row(self.id).is_new();
+    pub(crate) fn row_changed(&mut self, context: &mut Context<'_>) {
+        let row = context.ring.row(self.id);
+        self.raft.may_be_new = row.is_new();
+        if self.raft.is_outdated_by(row) {
+            self.disk_forgot(context);
+        }
     }
 }

@@ -11,9 +11,10 @@ impl Replica {
     /// Looks whether the partition needs an unclean election.
     #[cold]
     pub(super) fn campaign_unclean(&mut self, context: &mut Context<'_>) {
-        let row = context.ring.row(self.id);
+        let ring = context.ring;
+        let row = ring.row(self.id);
         let is_sure = context.begun && row.has(context.config.node) && is_ring_sure(context);
-        self.raft.campaign_unclean((row.voters(), row.nodes()), is_sure, &mut context.raft());
+        self.raft.campaign_unclean(ring, is_sure, &mut context.raft());
     }
 
     /// This replica has won an unclean election, and has added no entry yet.

@@ -9,7 +9,7 @@ use super::record::{Position, Record, SnapshotFile};
 use super::snapshot::SnapshotWriter;
 use super::sync::InFlight;
 use super::writer::{Completion, FinishedSnapshot, OpenSnapshot, Wal};
-use crate::config::{Fsync, planted};
+use crate::config::planted;
 use crate::ids::{Index, PartitionId, Term};
 use crate::outputs::{DiskBatch, DiskOp, FileId};
 
@@ -33,11 +33,6 @@ impl Wal {
         );
         let known = self.known_snapshots(partition).rfind(|snapshot| snapshot.index == index);
         let same = |snapshot: &SnapshotFile| snapshot.term == term;
-        let may_differ = self.fsync != Fsync::Always;
-        assert!(
-            may_differ || known.as_ref().is_none_or(same),
-            "snapshots for the same index have the same term"
-        );
         let open = match known {
             Some(snapshot) if !repairs && same(&snapshot) => OpenSnapshot::OnDisk(snapshot),
             _ => {

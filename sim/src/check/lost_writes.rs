@@ -1,9 +1,9 @@
 //! Follows the loss of committed entries where they are acknowledged before they are synced.
 //!
-//! A leader may lack an entry only if some replica has really lost it: in a power cut, or with the
-//! log that it gave up for a leader. From its election on, the answers that depend on such entries
-//! promise nothing. Once it commits, the checkers drop those entries and follow its log. All other
-//! answers, entries and replicas are checked as in any run.
+//! A leader may lack an entry only if some replica has really lost it in a power cut. A log that a
+//! replica gives up for a leader is no excuse. From such an election on, the answers that depend on
+//! the lost entries promise nothing. Once the leader commits, the checkers drop those entries and
+//! follow its log. All other answers, entries and replicas are checked as in any run.
 
 use driftless_core::{Index, NodeId, PartitionId, Role, Term};
 
@@ -55,11 +55,10 @@ impl Forgotten {
         }
     }
 
-    /// A snapshot up to an index replaces the log of a replica.
-    pub(super) fn replaces(&mut self, replica: &mut Replica, index: Index) {
+    /// A snapshot replaces the log of a replica.
+    pub(super) fn replaces(&mut self, replica: &mut Replica) {
         if self.is_overruled(replica.node) {
             self.overruled.retain(|node| *node != replica.node);
-            self.keeps(replica, index);
             let state = &mut replica.state;
             (state.before, state.applied, state.commit) = (Index(0), Index(0), Index(0));
             // Its digest belongs to no index any more.

@@ -106,7 +106,7 @@ impl Checkers {
         let Some(partition) = self.cluster.partition_mut(partition) else { return };
         if let Some(place) = partition.place(node) {
             let replica = &mut partition.replicas[place];
-            partition.forgotten.replaces(replica, index);
+            partition.forgotten.replaces(replica);
             replica.terms.restart(index);
             // The snapshot that repairs a replica may be older than its last entry. While a long
             // write runs, the replica stays behind.

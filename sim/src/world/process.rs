@@ -3,6 +3,7 @@
 use std::sync::Arc;
 
 use driftless_core::config::{Bug, EngineConfig, Fsync, Limits, Server};
+use driftless_core::ring::Level;
 use driftless_core::rng::{Chance, Seed};
 use driftless_core::wal::WalError;
 use driftless_core::{EngineId, FileContent, Now, Recovery};
@@ -53,8 +54,12 @@ impl World {
         let run = u64::from(self.nodes[node].boot) << 8 | node as u64;
         let root = Seed::from_number(self.options.seed);
         let varied = vary_settings(config, &mut Chance::new(root, stream::SETTINGS + run));
-        // A node that syncs gives up no committed entry, so it could not follow such a loss.
-        let fsync = if self.options.may_lose_writes() { self.options.fsync } else { varied.fsync };
+        if !self.options.may_lose_writes() {
+            return varied;
+        }
+        // One node syncs, so most can still lose a write. It follows them only from this level on.
+        let syncs = node == 0 && self.rings.newest().level() >= Level::RELEASE_0_3;
+        let fsync = if syncs { Fsync::Always } else { self.options.fsync };
         EngineConfig { fsync, ..varied }
     }
 

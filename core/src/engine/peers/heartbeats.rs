@@ -3,6 +3,7 @@
 
 use core::hint::cold_path;
 
+use crate::config::Fsync;
 use crate::context::Context;
 use crate::engine::partitions::Partitions;
 use crate::engine::partitions::leads::LeadSums;
@@ -10,6 +11,7 @@ use crate::event::Event;
 use crate::ids::{Life, NodeId};
 use crate::message::{self, Heartbeat, Message};
 use crate::peers::Peer;
+use crate::ring::Level;
 use crate::time::{Instant, Span, WallTime};
 
 /// The heartbeats of one engine.
@@ -127,6 +129,8 @@ impl Heartbeats {
             direct: peer.near,
             needs: peer.contact.is_needed(context.now.mono),
             users: peers.has_users,
+            skips_syncs: (context.config.fsync != Fsync::Always || peers.some_skip_syncs)
+                && context.ring.level() >= Level::RELEASE_0_3,
             leads: self.leads.ours(peer.node),
             epoch: context.ring.epoch(),
             wall: self.wall,
@@ -234,6 +238,7 @@ impl Heartbeats {
         if lost && (known != Life(0) || context.sessions.channels.has_subscribers()) {
             context.on_lost_messages(from);
         }
+        context.peers.some_skip_syncs |= heartbeat.skips_syncs;
         context.peers.note_links(from, heartbeat.direct, heartbeat.unlinked);
         context.peers.clock(from, heartbeat.wall, now);
         if restarted && known != Life(0) {

@@ -14,11 +14,11 @@ use crate::engine::partitions::Partitions;
 use crate::engine::ring::closing::ClosingTally;
 use crate::engine::ring::coordinator::Coordinator;
 use crate::engine::ring::{silent, space};
-use crate::ids::{Epoch, Index, Keyspace, PartitionId};
+use crate::ids::{Epoch, Index, Keyspace, NodeId, PartitionId};
 use crate::outputs::Work;
 use crate::replica::Replica;
 use crate::resp::{ArgsBuffer, Proto};
-use crate::ring::{Change, Level, Member, Ring, Silent, Space};
+use crate::ring::{Change, Level, Member, Ring, Silent, Space, State};
 
 /// Changes that wait to be proposed, at most. Senders repeat the others.
 const MOST_CHANGES: usize = 65_536;
@@ -128,6 +128,7 @@ impl Planner {
             {
                 false
             }
+            Change::Join(Member { node, .. }) if has_missed_removal(node, ring, context) => false,
             Change::Plan { .. } if planted!(OldPlanApplied, bug) => true,
             _ => {
                 let counts = ring.is_changed_by(change);
@@ -183,6 +184,12 @@ fn founding_level(context: &Context<'_>) -> Option<Level> {
         None if context.peers.level(context.config.node).is_none() => Some(Level::FIRST),
         None => (!context.peers.alive(node)).then_some(lowest),
     })
+}
+
+/// Whether a node was removed, and may not know it. It asks again if it is to return all the same.
+fn has_missed_removal(node: NodeId, ring: &Ring, context: &Context<'_>) -> bool {
+    let is_behind = context.peers.peer(node).is_some_and(|peer| peer.epoch < ring.epoch());
+    is_behind && matches!(ring.member(node), Some((_, State::Out)))
 }
 
 fn propose(ring: &[u8], changes: &[Change], replica: &mut Replica, context: &mut Context<'_>) {

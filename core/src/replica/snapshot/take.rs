@@ -89,7 +89,7 @@ impl Replica {
                 return Ok(());
             }
             if !force {
-                let floor = self.raft.next_vote_floor(&taking.snapshot.config, context.config.bug);
+                let floor = self.raft.next_vote_floor(context.config.bug);
                 context.wal.raise_vote_floor(self.id, floor);
             }
             self.raft.installing = !force;
