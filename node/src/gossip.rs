@@ -69,7 +69,7 @@ impl Gossip {
             out.clear();
             let datagram = received.take().and_then(|(length, from)| {
                 self.engines.iter().for_each(|engine| engine.count_datagram());
-                let datagram = self.links.guard().check_datagram(from, &buffer[..length])?;
+                let datagram = self.links.unwrap_gossip(from, &buffer[..length])?;
                 Some(MembershipInput::Receive(from, datagram))
             });
             let inputs = datagram
@@ -147,7 +147,9 @@ impl Gossip {
     async fn carry_out(&mut self, out: &ClusterOutputs) {
         for (to, range) in &out.datagrams {
             let datagram = &out.bytes[range.start as usize..range.end as usize];
-            self.socket.send(*to, &self.links.guard().sign_datagram(*to, datagram)).await;
+            for packet in self.links.wrap_gossip(*to, datagram) {
+                self.socket.send(*to, &packet).await;
+            }
         }
         for &(node, liveness) in &out.liveness {
             for engine in &self.engines {

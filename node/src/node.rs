@@ -80,7 +80,7 @@ pub async fn run_with(
 ) -> Result<(), NodeError> {
     let mut stop = pin!(stop);
     reserve_files(&settings);
-    let tls = Tls::new(&settings)?;
+    let tls = Tls::with(&settings, &extras)?;
     net::spawn(tls.clone().reload_on_change());
     let found = disks.peek()?;
     // A founder of a cluster that has grown must not found it again, even if its log is lost.
@@ -223,6 +223,7 @@ impl Node {
         let mut cluster = config::cluster(&self.settings).await;
         cluster.seeds.extend(kept);
         let (silent, found) = self.links.discover(&cluster.seeds).await;
+        self.links.listen_for_members().await;
         // A peer may be given by the address of any of its doors. Its answer names the right one.
         cluster.seeds = silent.iter().copied().chain(found).collect();
         (cluster, silent)
@@ -273,6 +274,7 @@ impl Node {
             "driftless starts"
         );
         self.runtime_settings.capacities.log();
+        self.tls.warn_of_shared_authority(settings);
     }
 
     /// Starts gossip and the connections to other nodes.

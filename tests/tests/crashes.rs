@@ -197,7 +197,7 @@ fn new_partitions_keep_all_keys_through_kills() {
 }
 
 #[test]
-fn a_removed_node_returns_as_a_new_one() {
+fn a_removed_node_returns_only_with_an_empty_directory() {
     let mut cluster = Cluster::start(4, &[]);
     fill(&cluster.url(0), 500);
     let before = ring::settled(&cluster, 0);
@@ -208,9 +208,11 @@ fn a_removed_node_returns_as_a_new_one() {
     let mut connection = connect(&cluster.url(0)).expect("the node takes connections");
     connection.del::<_, ()>((0..100).collect::<Vec<u32>>()).expect("three nodes serve");
 
+    let said = cluster.refusal(1);
+    assert!(said.contains("node 2 was removed from its cluster"), "{said}");
+    cluster.wipe(1);
     cluster.restart(1);
     assert_eq!(ring::settled(&cluster, without.epoch() + 1).held(1).len(), 12);
-    assert!(cluster.log(1).contains("deleted"), "{}", cluster.log(1));
     assert_eq!(missing(&cluster.url(1), 500), 100, "its old keys are gone");
 }
 

@@ -83,8 +83,12 @@ impl Authority {
 
     /// A certificate for `purposes`, valid until the end of a year.
     fn sign(&self, purposes: &[ExtendedKeyUsagePurpose], until: i32) -> Pair {
+        self.sign_for("localhost", purposes, until)
+    }
+
+    fn sign_for(&self, name: &str, purposes: &[ExtendedKeyUsagePurpose], until: i32) -> Pair {
         let key = KeyPair::generate().expect("a key can be made");
-        let names = ["localhost".to_owned(), "127.0.0.1".to_owned()];
+        let names = [name.to_owned(), "127.0.0.1".to_owned()];
         let mut params = CertificateParams::new(names).expect("these are names");
         params.extended_key_usages = purposes.to_vec();
         params.not_after = date_time_ymd(until, 12, 31);
@@ -304,6 +308,35 @@ fn a_node_joins_over_tls() {
         redis(&mut stream, &["SET", "a", "1"]);
         (redis(&mut stream, &["WAIT", "1", "100"]) == Answer::Integer(1)).then_some(())
     });
+}
+
+#[test]
+fn only_a_certificate_with_the_name_of_a_node_makes_a_node() {
+    let (place, elsewhere, authority) = (Place::new(), Place::new(), Authority::new("ours"));
+    let mut ours = arguments(&place, &authority, &authority.node());
+    ours.extend(["--tls-clients=require", "--tls-node-names=localhost"].map(str::to_owned));
+    let cluster = start(2, &ours, &[]);
+    let client = authority.sign_for("app.example", &BOTH, 4_000);
+    let mut stream = connect(cluster.address(0), &config(&authority, Some(&client), "")).unwrap();
+    let done = Answer::Simple("OK".to_owned());
+    until("it is written", || (redis(&mut stream, &["SET", "a", "1"]) == done).then_some(()));
+
+    let theirs = arguments(&elsewhere, &authority, &client);
+    let peer = cluster.nodes_address(0).to_string();
+    let mut other = start(1, &theirs, &["--tls-clients=require", "--peers", &peer]);
+    until("it is refused", || cluster.log(0).contains("NotValidForName").then_some(()));
+    until("it stays alone", || other.log(0).contains("node 1 of 1 is ready").then_some(()));
+    let warns = |cluster: &Cluster| cluster.log(0).contains("set tls-node-names");
+    assert!(warns(&other) && !warns(&cluster));
+
+    other.kill(0);
+    for (names, problem) in [("localhost", "none of tls-node-names"), ("a/b", "neither a DNS name")]
+    {
+        let flags = theirs.iter().map(String::as_str).chain(["--tls-node-names", names]);
+        other.set_arguments(0, &flags.collect::<Vec<_>>());
+        let said = other.refusal(0);
+        assert!(said.contains(problem), "{said}");
+    }
 }
 
 #[test]

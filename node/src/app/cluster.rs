@@ -5,6 +5,7 @@ use std::process::Child;
 use std::time::{Duration, Instant};
 
 use driftless::disk::create_directory;
+use driftless::link::REMOVED;
 use driftless::settings::{EventualKeyspaces, Flags, Settings, Value as _, find};
 use driftless_core::config::Fsync;
 use indicatif::ProgressFinish;
@@ -14,7 +15,7 @@ use super::local::{LocalCluster, LocalNode};
 use super::login::Login;
 use super::output::Output;
 use super::secure::{LocalFiles, Secure};
-use super::{DataDir, Failure, older, status};
+use super::{DataDir, Failure, older, removed, status};
 
 /// Time limit for the start of a node, recovery included.
 const START: Duration = Duration::from_mins(1);
@@ -82,11 +83,17 @@ pub(crate) fn start(wanted: &Start) -> Result<(), Failure> {
                 bar.inc(1);
                 continue;
             }
+            Ok(false) if cluster.nodes[node as usize - 1].removed => Err(REMOVED.into()),
             Ok(false) => cluster.start(node, dir, START),
             Err(error) => Err(error),
         };
         match started {
             Ok(child) => children.push((node, child)),
+            Err(error) if error.to_string().contains(REMOVED) => {
+                cluster.nodes[node as usize - 1].removed = true;
+                say("2", &format!("node {node} {REMOVED}"));
+                continue;
+            }
             Err(error) => {
                 stop_all(&cluster, &children);
                 let text = error.to_string();
@@ -100,14 +107,9 @@ pub(crate) fn start(wanted: &Start) -> Result<(), Failure> {
         bar.inc(1);
     }
     bar.finish_and_clear();
-    let ports: Vec<_> = cluster.nodes.iter().map(|node| node.port.to_string()).collect();
     await_leaders(&cluster, &secure);
-    let text =
-        format!("cluster of {} nodes: redis-cli -p {}", cluster.nodes.len(), ports.join(", -p "));
-    say!("{}", output.paint("1", &text));
-    if let Some(node) = cluster.nodes.iter().find(|node| node.http_port > 0) {
-        say!("page: {}://127.0.0.1:{}", cluster.tls.scheme(), node.http_port);
-    }
+    note_removals(&mut cluster, dir);
+    announce(&cluster);
     // Nodes that ran before belong to another terminal.
     if wanted.detach || children.is_empty() {
         say!("stop it with: driftless cluster stop --data-dir {}", dir.display());
@@ -123,6 +125,25 @@ pub(crate) fn start(wanted: &Start) -> Result<(), Failure> {
     Ok(())
 }
 
+/// Prints where clients reach the cluster.
+fn announce(cluster: &LocalCluster) {
+    let ports: Vec<_> = cluster.members().map(|node| node.port.to_string()).collect();
+    let text = format!("cluster of {} nodes: redis-cli -p {}", ports.len(), ports.join(", -p "));
+    say!("{}", Output::new().paint("1", &text));
+    if let Some(node) = cluster.members().find(|node| node.http_port > 0) {
+        say!("page: {}://127.0.0.1:{}", cluster.tls.scheme(), node.http_port);
+    }
+}
+
+/// Stores which nodes were removed, so that later starts leave them out.
+fn note_removals(cluster: &mut LocalCluster, dir: &Path) {
+    if removed::refresh(cluster, &Login::default())
+        && let Err(error) = cluster.write(dir)
+    {
+        eprintln!("cannot note the removed nodes: {error}");
+    }
+}
+
 /// Waits until every partition has a leader, so that the first command finds one.
 fn await_leaders(cluster: &LocalCluster, secure: &Secure) {
     let led = || -> u32 { cluster.nodes.iter().filter_map(|node| status::led(secure, node)).sum() };
@@ -135,7 +156,8 @@ fn await_leaders(cluster: &LocalCluster, secure: &Secure) {
 
 /// Stops all nodes.
 pub(crate) fn stop(dir: &Path) -> Result<(), Failure> {
-    let cluster = LocalCluster::expect(dir)?;
+    let mut cluster = LocalCluster::expect(dir)?;
+    note_removals(&mut cluster, dir);
     for node in &cluster.nodes {
         node.ask_to_stop()?;
     }
@@ -153,7 +175,8 @@ fn find_or_plan(wanted: &Start, dir: &Path) -> Result<LocalCluster, Failure> {
     let before = LocalCluster::read(dir)?;
     older::mention_others(dir, before.is_none());
     let cluster = match before {
-        Some(before) => {
+        Some(mut before) => {
+            note_removals(&mut before, dir);
             before.check_ports()?;
             agree(before, wanted, dir)?
         }
@@ -213,6 +236,7 @@ fn plan_nodes(nodes: u32, first_port: u16, dir: &Path) -> Result<Vec<LocalNode>,
             http_port: port + 1_622,
             grpc_port: port.checked_add(43_672).unwrap_or(0),
             data_dir,
+            removed: false,
         }
     });
     Ok(nodes.collect())

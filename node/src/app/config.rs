@@ -17,7 +17,7 @@ pub(crate) fn check(file: &Path) -> Result<(), NodeError> {
 /// Checks settings as a node would, and prints each with its value.
 pub(super) fn print(flags: &Flags, extras: &Extras) -> Result<(), NodeError> {
     let settings = Settings::check(flags)?;
-    Tls::new(&settings)?;
+    Tls::with(&settings, extras)?;
     say!("{}\n{}", settings.describe(), extras.describe());
     Ok(())
 }

@@ -87,6 +87,9 @@ pub(crate) struct LocalNode {
     pub(crate) grpc_port: u16,
     /// Its files. The folder in which the file of the cluster is found overrides this path.
     pub(crate) data_dir: PathBuf,
+    /// Whether it was removed from the ring, as far as is known.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub(crate) removed: bool,
 }
 
 /// The directory of a whole cluster beside that of a node which has never run.
@@ -128,13 +131,18 @@ impl LocalCluster {
         self
     }
 
+    /// The nodes that were not removed.
+    pub(crate) fn members(&self) -> impl Iterator<Item = &LocalNode> {
+        self.nodes.iter().filter(|node| !node.removed)
+    }
+
     /// Fails if another process has the port of a stopped node. It may be a node of a copy of this
     /// folder, which the other nodes would take for their own.
     pub(crate) fn check_ports(&self) -> Result<(), Failure> {
         let is_taken = |node: &&LocalNode| {
             !node.is_running() && TcpStream::connect(("127.0.0.1", node.gossip_port)).is_ok()
         };
-        let Some(LocalNode { node, gossip_port, .. }) = self.nodes.iter().find(is_taken) else {
+        let Some(LocalNode { node, gossip_port, .. }) = self.members().find(is_taken) else {
             return Ok(());
         };
         let advice = "stop the process that uses it, such as another copy of this cluster";

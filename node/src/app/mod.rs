@@ -23,6 +23,7 @@ mod older;
 mod output;
 mod overview;
 mod prompt;
+mod removed;
 mod resp;
 mod ring;
 mod secure;
@@ -213,7 +214,7 @@ fn serve(
         set_up(&settings)?;
         (settings, None)
     } else {
-        let newcomer = Newcomer::new(&flags)?;
+        let newcomer = Newcomer::with(&flags, &extras)?;
         set_up(&newcomer.settings)?;
         let joining = node::unless_stopped(&mut stop, newcomer.settle_with_ring());
         let Some(joined) = runtime.block_on(joining)? else { return Ok(()) };

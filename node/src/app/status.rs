@@ -19,9 +19,10 @@ pub(crate) type Info = BTreeMap<String, String>;
 
 /// Prints the table.
 pub(crate) fn print(dir: &Path, login: &Login) -> Result<(), Failure> {
-    let cluster = LocalCluster::expect(dir)?;
+    let mut cluster = LocalCluster::expect(dir)?;
+    super::removed::refresh(&mut cluster, login);
     let secure = cluster.tls.secure();
-    let said: Vec<_> = cluster.nodes.iter().map(|node| (node, ask(&secure, node, login))).collect();
+    let said: Vec<_> = cluster.members().map(|node| (node, ask(&secure, node, login))).collect();
     // The numbers of committed entries are comparable only if every node holds all partitions.
     let all = partitions(&cluster, &secure, login).to_string();
     let mut infos = said.iter().filter_map(|(_, said)| said.info());

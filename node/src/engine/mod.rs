@@ -120,6 +120,9 @@ pub(crate) async fn drive_recorded(
         if driver.has_input() || driver.due.is_some_and(|due| due <= now.mono) {
             let before = driver.measure_turn(None);
             driver.take_turn(now);
+            if driver.out.events.iter().any(|event| matches!(event, Event::RingChanged { .. })) {
+                driver.links.check_member(driver.id, driver.engine.ring())?;
+            }
             driver.carry_out();
             driver.measure_turn(before);
             driver.log_events(now.mono);

@@ -3,6 +3,7 @@
 use std::net::SocketAddr;
 use std::time::{Duration, Instant};
 
+use driftless_core::ring::Ring;
 use driftless_core::{Liveness, NodeId};
 use ring::hmac;
 
@@ -27,7 +28,7 @@ pub(super) fn proof(settings: &Settings) -> u64 {
 }
 
 /// Whether two ids of clusters are known, and differ.
-fn differ(ours: u64, theirs: u64) -> bool {
+pub(super) fn differ(ours: u64, theirs: u64) -> bool {
     ours != theirs && ours > 0 && theirs > 0
 }
 
@@ -58,7 +59,7 @@ impl Links {
     /// password.
     pub(super) fn admits(&self, theirs: &Greeting) -> bool {
         let knows = theirs.trust != Trust::Unproven || theirs.hello.admission.proof == self.proof;
-        knows || self.proof == 0 || !self.is_alone()
+        knows || self.proof == 0 || !self.is_alone(&self.status.ring())
     }
 
     /// Whether the other node is known to belong to another cluster.
@@ -67,7 +68,7 @@ impl Links {
     }
 
     /// Fails if a peer has the ring of another cluster. Call it once the ring here is read, and
-    /// before the gossip starts. The gossip cannot tell the two clusters apart.
+    /// before the gossip starts. Gossip without labels cannot tell the two clusters apart.
     pub fn check_rings(&self) -> Result<(), NodeError> {
         let (own, peers) = (self.status.ring().id(), lock(&self.known_peers));
         let Some(other) = peers.values().find(|peer| differ(own, peer.ring)) else { return Ok(()) };
@@ -79,16 +80,6 @@ impl Links {
         Err(NodeError::setting("peers", problem))
     }
 
-    /// Ends this node if it is the stranger's founder, which has lost its disk.
-    pub(super) fn refuse_stranger(&self, theirs: &Hello) {
-        let missed = theirs.serving && theirs.ring.has_first && theirs.node != self.node;
-        let older = theirs.origin < self.origin && theirs.shared.cluster == self.shared.cluster;
-        if missed && older && self.is_alone() && (self.is_serving() || !self.used) {
-            self.fail(NodeError::FoundedAgain { peer: theirs.address });
-        }
-        self.log_stranger(theirs.address);
-    }
-
     pub(super) fn log_stranger(&self, address: SocketAddr) {
         let mut logged = lock(&self.strangers);
         if logged.len() < MOST_STRANGERS && logged.insert(address) {
@@ -97,7 +88,7 @@ impl Links {
     }
 
     /// Whether no other node has ever joined this one.
-    fn is_alone(&self) -> bool {
-        !self.joined && RingSummary::of(&self.status.ring()).last_node == 1
+    pub(super) fn is_alone(&self, ring: &Ring) -> bool {
+        !self.joined && RingSummary::of(ring).last_node == 1
     }
 }

@@ -67,6 +67,14 @@ impl Links {
                         next.extend(theirs.heard_at);
                         found.push(theirs.address);
                     }
+                    Ok((address, Err(HelloError::Unproven))) if !self.is_serving() => {
+                        tracing::error!(
+                            %address,
+                            "a peer has another password or cluster-secret: to change it node by \
+                             node, also set accepted-secret to the old one"
+                        );
+                        silent.push(address);
+                    }
                     Ok((address, Err(_))) => silent.push(address),
                     Err(_) => (),
                 }
@@ -131,8 +139,12 @@ impl Links {
     pub(super) fn check_peer(&self, greeting: &Greeting) -> bool {
         let theirs = &greeting.hello;
         let peer = theirs.node.0;
+        if let Err(error) = self.check_caller(theirs) {
+            self.fail(error);
+            return false;
+        }
         if self.is_stranger(theirs) {
-            self.refuse_stranger(theirs);
+            self.log_stranger(theirs.address);
             return false;
         }
         let was_first = self.is_newcomer(theirs);
@@ -164,6 +176,7 @@ impl Links {
         let fits = !duplicate && self.check_hashes(theirs);
         if fits {
             self.switch.note(greeting);
+            self.labels.note(&theirs.ring);
         }
         fits
     }

@@ -3,9 +3,11 @@
 //! A node with a secret always proves it if the other side can. Until it *demands* proofs, it also
 //! talks to nodes that cannot: those of release 0.1, and those that have no secret yet.
 //!
+//! While the secret changes, a node has two, and uses the one that the other side knows.
+//!
 //! **Invariant: a node that demands proofs never stops, and uses nothing that lacks one.**
 
-use std::collections::BTreeSet;
+use std::collections::BTreeMap;
 use std::io;
 use std::net::{IpAddr, SocketAddr};
 use std::sync::Mutex;
@@ -19,7 +21,7 @@ use tokio::time::timeout;
 use super::discovery::lock;
 use super::hello::HEAD_BYTES;
 use super::proof::{self, Sealed};
-use super::secret::{Key, Purpose, SIGNATURE_BYTES, Secrets};
+use super::secret::{Choice, Key, Purpose, SIGNATURE_BYTES, Secrets};
 use super::{Hello, HelloError, reach, versions};
 use crate::net::Stream;
 use crate::settings::{MOST_NODES, Settings};
@@ -32,8 +34,10 @@ pub struct Guard {
     /// Signs requests for reports in a cluster without a secret.
     without_secret: Key,
     demands: AtomicBool,
-    /// Until proofs are demanded: the addresses at which nodes are known to read signed gossip.
-    signers: Mutex<BTreeSet<SocketAddr>>,
+    /// The secret that the node at each address has proven last.
+    signers: Mutex<BTreeMap<SocketAddr, Choice>>,
+    /// The address of each node in its last handshake with a proof.
+    addresses: Mutex<BTreeMap<NodeId, SocketAddr>>,
     refusals: Throttle,
 }
 
@@ -64,6 +68,7 @@ impl Guard {
             secrets,
             without_secret: Key::from_bytes(&settings.hash_secret().to_le_bytes()),
             signers: Mutex::default(),
+            addresses: Mutex::default(),
             refusals: Throttle::default(),
         }
     }
@@ -98,12 +103,18 @@ impl Guard {
         let exchanged = timeout(limit, async {
             let ours = Sealed { to, demands: self.demands(), hello: ours };
             if let Some(secrets) = &self.secrets {
-                let mut stream = connect().await?;
-                match proof::ask(&mut stream, &secrets.own, &ours).await {
-                    Ok(theirs) => return Ok((stream, self.proven(theirs))),
-                    Err(error) if self.demands() || !cannot_prove(&error) => return Err(error),
-                    Err(_) => (),
+                for &choice in secrets.choices() {
+                    let mut stream = connect().await?;
+                    match proof::ask(&mut stream, secrets.key(choice), &ours).await {
+                        Ok(theirs) => return Ok((stream, self.proven(theirs, choice))),
+                        Err(HelloError::Unproven) => (),
+                        Err(error) if self.demands() || !has_hung_up(&error) => return Err(error),
+                        Err(_) => break,
+                    }
                 }
+            }
+            if self.demands() {
+                return Err(HelloError::Unproven);
             }
             let mut stream = connect().await?;
             ours.hello.send(&mut stream).await?;
@@ -159,20 +170,24 @@ impl Guard {
         if sealed.to.is_some_and(|to| to != node) {
             return Err(HelloError::Foreign);
         }
-        let theirs = self.proven(sealed);
+        let theirs = self.proven(sealed, proven.choice);
         let ours = Sealed { to: None, demands: self.demands(), hello: answer(&theirs) };
         proven.answer(stream, &ours).await?;
         Ok(theirs)
     }
 
-    fn proven(&self, theirs: Sealed) -> Greeting {
-        self.note_signer(theirs.hello.address, true);
+    fn proven(&self, theirs: Sealed, choice: Choice) -> Greeting {
+        let Hello { node, address, .. } = theirs.hello;
+        self.note_signer(address, Some(choice));
+        if node.is_possible() {
+            lock(&self.addresses).insert(node, address);
+        }
         let trust = if theirs.demands { Trust::Demanding } else { Trust::Proven };
         Greeting { hello: theirs.hello, trust }
     }
 
     fn unproven(&self, hello: Hello) -> Greeting {
-        self.note_signer(hello.address, false);
+        self.note_signer(hello.address, None);
         Greeting { hello, trust: Trust::Unproven }
     }
 
@@ -185,38 +200,54 @@ impl Guard {
 
     /// The bytes to send for a datagram of gossip.
     pub fn sign_datagram(&self, to: SocketAddr, datagram: &[u8]) -> Vec<u8> {
-        let reads_it = self.demands() || lock(&self.signers).contains(&to);
-        let secrets = self.secrets.as_ref().filter(|_| reads_it);
-        let signature = secrets.map(|secrets| secrets.own.sign(Purpose::Gossip, datagram));
+        let known = lock(&self.signers).get(&to).copied();
+        self.sign_with(known.or(self.demands().then_some(Choice::Own)), datagram)
+    }
+
+    /// A second copy of a datagram, if it is not known which of two secrets its receiver has.
+    pub(super) fn sign_second_copy(&self, to: SocketAddr, datagram: &[u8]) -> Option<Vec<u8>> {
+        let second = *self.secrets.as_ref()?.choices().get(1)?;
+        let is_unknown = self.demands() && !lock(&self.signers).contains_key(&to);
+        is_unknown.then(|| self.sign_with(Some(second), datagram))
+    }
+
+    fn sign_with(&self, choice: Option<Choice>, datagram: &[u8]) -> Vec<u8> {
+        let key = self.secrets.as_ref().zip(choice).map(|(secrets, choice)| secrets.key(choice));
+        let signature = key.map(|key| key.sign(Purpose::Gossip, datagram));
         [datagram, signature.as_ref().map_or(&[], AsRef::as_ref)].concat()
     }
 
     /// The datagram of gossip in received bytes. `None` if it lacks a signature that it needs.
     pub fn check_datagram<'b>(&self, from: SocketAddr, bytes: &'b [u8]) -> Option<&'b [u8]> {
         let Some(secrets) = &self.secrets else { return Some(bytes) };
-        let signed = bytes.split_last_chunk::<SIGNATURE_BYTES>().filter(|(datagram, signature)| {
-            secrets.accepted().any(|key| key.has_signed(Purpose::Gossip, datagram, *signature))
-        });
-        self.note_signer(from, signed.is_some());
+        let signed =
+            bytes.split_last_chunk::<SIGNATURE_BYTES>().and_then(|(datagram, signature)| {
+                let fits =
+                    |it: &Choice| secrets.key(*it).has_signed(Purpose::Gossip, datagram, signature);
+                Some((datagram, secrets.choices().iter().copied().find(fits)?))
+            });
         if signed.is_none() && self.demands() {
             self.log_refusal(from);
             return None;
         }
+        self.note_signer(from, signed.map(|(_, choice)| choice));
         Some(signed.map_or(bytes, |(datagram, _)| datagram))
     }
 
-    fn note_signer(&self, address: SocketAddr, signs: bool) {
+    fn note_signer(&self, address: SocketAddr, choice: Option<Choice>) {
         let mut signers = lock(&self.signers);
-        if !signs {
-            signers.remove(&address);
-        } else if !self.demands() && signers.len() < MOST_NODES as usize {
-            signers.insert(address);
+        signers.remove(&address);
+        if let Some(choice) = choice.filter(|_| signers.len() < MOST_NODES as usize) {
+            signers.insert(address, choice);
         }
     }
 
     /// The signature that lets its bearer read one path of one node without a login.
     pub fn sign_report(&self, node: NodeId, path: &str) -> Vec<u8> {
-        let key = self.secrets.as_ref().map_or(&self.without_secret, |secrets| &secrets.own);
+        let address = lock(&self.addresses).get(&node).copied();
+        let known = address.and_then(|address| lock(&self.signers).get(&address).copied());
+        let choice = known.unwrap_or(Choice::Own);
+        let key = self.secrets.as_ref().map_or(&self.without_secret, |it| it.key(choice));
         key.sign(Purpose::Report, &report(node, path)).as_ref().to_vec()
     }
 
@@ -234,11 +265,10 @@ fn report(node: NodeId, path: &str) -> Vec<u8> {
     [&node.0.to_le_bytes(), path.as_bytes()].concat()
 }
 
-/// Whether the other side has refused the handshake, or has hung up as release 0.1 does.
-fn cannot_prove(error: &HelloError) -> bool {
+/// Whether the other side has hung up, as release 0.1 does.
+fn has_hung_up(error: &HelloError) -> bool {
     use io::ErrorKind::{ConnectionReset, UnexpectedEof};
-    matches!(error, HelloError::Unproven)
-        || matches!(error, HelloError::Io(it) if matches!(it.kind(), ConnectionReset | UnexpectedEof))
+    matches!(error, HelloError::Io(it) if matches!(it.kind(), ConnectionReset | UnexpectedEof))
 }
 
 #[cfg(test)]
@@ -291,8 +321,11 @@ mod tests {
     fn gossip_needs_the_signature_of_an_accepted_secret() {
         let (old, new) = (guard("old", None, true), guard("new", Some("old"), true));
         let mut signed = old.sign_datagram(AT, b"ping");
-        assert_eq!(new.check_datagram(AT, &signed), Some(&b"ping"[..]));
         assert_eq!(old.check_datagram(AT, &new.sign_datagram(AT, b"ping")), None);
+        assert_eq!(new.sign_second_copy(AT, b"ping").as_ref(), Some(&signed));
+        assert_eq!(new.check_datagram(AT, &signed), Some(&b"ping"[..]));
+        assert_eq!(new.sign_datagram(AT, b"ping"), signed, "it replies with the same secret");
+        assert_eq!(new.sign_second_copy(AT, b"ping"), None);
         assert_eq!(old.check_datagram(AT, b"ping"), None);
         signed[0] ^= 1;
         assert_eq!(old.check_datagram(AT, &signed), None);

@@ -14,7 +14,9 @@ use super::admit::{self, NO_NUMBER};
 use super::guard::Greeting;
 use super::{Admission, Guard, Hello, HelloError, founding};
 use crate::error::NodeError;
-use crate::settings::{EventualKeyspaces, Flags, RingSummary, Settings, Shared};
+use crate::settings::{
+    EventualKeyspaces, ExtraFlags, Extras, Flags, RingSummary, Settings, Shared,
+};
 use crate::tls::Tls;
 
 /// Pause before the peers are asked again.
@@ -37,6 +39,11 @@ pub struct Newcomer {
 impl Newcomer {
     /// Checks the flags, as far as they do not depend on the cluster.
     pub fn new(flags: &Flags) -> Result<Self, NodeError> {
+        Self::with(flags, &Extras::check(&ExtraFlags::default())?)
+    }
+
+    /// Like [`Newcomer::new`], with further settings.
+    pub fn with(flags: &Flags, extras: &Extras) -> Result<Self, NodeError> {
         let settings = match Settings::check(flags) {
             Err(_) if flags.peers.as_ref().is_some_and(|peers| !peers.is_empty()) => {
                 let alone = Settings::check(&Flags::default())?.shared;
@@ -46,7 +53,7 @@ impl Newcomer {
         }?;
         // Clusters of release 0.1 have a password too, but prove nothing.
         let guard = Guard::new(&settings, settings.own.cluster_secret.is_some());
-        let (flags, tls) = (flags.clone(), Tls::new(&settings)?);
+        let (flags, tls) = (flags.clone(), Tls::with(&settings, extras)?);
         Ok(Self { flags, settings, tls, guard, refused_by: OnceLock::new() })
     }
 

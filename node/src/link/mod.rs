@@ -7,8 +7,10 @@ mod founding;
 mod guard;
 mod hello;
 mod join;
+mod label;
 mod lookup;
 mod proof;
+mod returning;
 mod secret;
 mod switch;
 mod versions;
@@ -34,6 +36,7 @@ pub use guard::Guard;
 pub use hello::{Admission, Hello, HelloError, VERSION};
 pub use join::Newcomer;
 pub use lookup::resolve;
+pub use returning::REMOVED;
 
 pub use crate::compat::link::*;
 use crate::disk::Found;
@@ -75,6 +78,8 @@ pub struct Links {
     hash_secret: Option<u64>,
     guard: Guard,
     switch: switch::Switch,
+    labels: label::Labels,
+    returning: returning::Returning,
     /// See [`Admission::proof`].
     proof: u64,
     /// The last number that was reserved for a new node, and when.
@@ -120,6 +125,8 @@ impl Links {
             hash_secret: settings.membership.hash_secret,
             guard: Guard::new(settings, settings.membership.demands_proofs),
             switch: switch::Switch::default(),
+            labels: label::Labels::new(settings),
+            returning: returning::Returning::new(settings, found),
             proof: admit::proof(settings),
             reserved: Mutex::default(),
             status,

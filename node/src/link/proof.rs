@@ -23,7 +23,7 @@ use driftless_core::bytes::{Reader, put_u8, put_u16, put_u32};
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 
 use super::hello::{HEAD_BYTES, PROVING, body_length, take_bool};
-use super::secret::{Key, Purpose, Secrets};
+use super::secret::{Choice, Key, Purpose, Secrets};
 use super::{Hello, HelloError};
 use crate::net::{MAGIC, Stream};
 
@@ -42,6 +42,8 @@ pub(super) struct Sealed {
 /// The permission to answer a dialer that has proven a secret.
 #[derive(Debug)]
 pub(super) struct Proven {
+    /// The secret that the dialer has used.
+    pub(super) choice: Choice,
     key: Key,
     challenges: Vec<u8>,
 }
@@ -76,11 +78,15 @@ pub(super) async fn hear(
     let Some(secrets) = secrets else { return Err(refuse(stream).await) };
     send(stream, &own).await?;
     let sealed = receive(stream).await?;
-    let open = |key: &Key| Some((key.open(Purpose::Question, &challenges, &sealed)?, key.clone()));
-    let Some((question, key)) = secrets.accepted().find_map(open) else {
+    let open =
+        |it: &Choice| Some((secrets.key(*it).open(Purpose::Question, &challenges, &sealed)?, *it));
+    let Some((question, choice)) = secrets.choices().iter().find_map(open) else {
         return Err(refuse(stream).await);
     };
-    Ok((Sealed::decode(&question)?, Proven { key, challenges }))
+    Ok((
+        Sealed::decode(&question)?,
+        Proven { choice, key: secrets.key(choice).clone(), challenges },
+    ))
 }
 
 /// Tells the other side that the two share no secret. Returns the same error for this side.

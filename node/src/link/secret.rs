@@ -26,12 +26,21 @@ pub(super) enum Purpose {
     Gossip = 3,
     /// A request for the statistics of a node.
     Report = 4,
+    /// The label of a cluster on its gossip.
+    Label = 5,
 }
 
-/// The secret that a node proves, and another one that it accepts during a change.
+/// One of the [`Secrets`].
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Choice {
+    Own,
+    Accepted,
+}
+
+/// The secret of a node, and the one that other nodes may have during a change.
 #[derive(Debug)]
 pub(super) struct Secrets {
-    pub(super) own: Key,
+    own: Key,
     other: Option<Key>,
 }
 
@@ -40,6 +49,16 @@ impl Secrets {
     pub(super) fn of(own: &Own) -> Option<Self> {
         let secret = own.cluster_secret.as_ref().or(own.password.as_ref())?;
         Some(Self { own: Key::of(secret), other: own.accepted_secret.as_deref().map(Key::of) })
+    }
+
+    /// The key of one of the secrets.
+    pub(super) fn key(&self, choice: Choice) -> &Key {
+        self.other.as_ref().filter(|_| choice == Choice::Accepted).unwrap_or(&self.own)
+    }
+
+    /// The secrets that this node has, its own first.
+    pub(super) fn choices(&self) -> &'static [Choice] {
+        if self.other.is_some() { &[Choice::Own, Choice::Accepted] } else { &[Choice::Own] }
     }
 
     /// All keys that another node may use.

@@ -145,6 +145,8 @@ impl StartingEngine {
                 problem,
             })?;
         status.update_ring(engine.ring());
+        links.check_alone(engine.ring())?;
+        links.check_member(id, engine.ring())?;
         let disk = DiskQueue::new(self.disk);
         let worker = run_disk(disk.clone(), inbox.clone());
         let running = net::run_on_thread(format!("disk-{}", id.0), worker)

@@ -331,5 +331,9 @@ Extras {
     /// Port at which this node presents itself as a Sentinel; 0: none
     sentinel_port: u16 = 0,
         env "DRIFTLESS_SENTINEL_PORT", value "PORT", in PORT_OR_NONE;
+    /// DNS names or IP addresses, comma separated; a certificate counts as a node's only if it is
+    /// valid for one of them
+    tls_node_names: Vec<String> = Vec::new() => "any name",
+        env "DRIFTLESS_TLS_NODE_NAMES", value "NAME,..";
 }
 }

@@ -8,7 +8,7 @@ use std::time::Duration;
 use rustls::client::Resumption;
 use rustls::crypto::{CryptoProvider, ring};
 use rustls::pki_types::pem::{self, PemObject};
-use rustls::pki_types::{CertificateDer, PrivateKeyDer, UnixTime};
+use rustls::pki_types::{CertificateDer, PrivateKeyDer, ServerName, UnixTime};
 use rustls::server::danger::ClientCertVerifier;
 use rustls::server::{NoClientAuth, NoServerSessionStorage, WebPkiClientVerifier};
 use rustls::sign::{CertifiedKey, SingleCertAndKey};
@@ -38,12 +38,16 @@ pub(super) struct Configs {
 }
 
 /// Loads the files, and checks that they are valid now and fit together.
-pub(super) fn load(settings: &TlsSettings) -> Result<Configs, NodeError> {
+pub(super) fn load(
+    settings: &TlsSettings,
+    node_names: &[ServerName<'static>],
+) -> Result<Configs, NodeError> {
     let Some(files) = &settings.files else { return Ok(Configs::default()) };
     let provider = Arc::new(ring::default_provider());
     let own = own(("tls-cert", &files.cert), ("tls-key", &files.key), &provider)?;
     let roots = files.ca.as_deref().map(|path| authorities("tls-ca", path)).transpose()?;
-    check_own(files, &own, settings.nodes.then_some(roots.as_ref()).flatten())?;
+    let node = roots.clone().map(|roots| NodeVerifier::new(roots).named(node_names));
+    check_own(files, &own, node.as_ref().filter(|_| settings.nodes))?;
     let own = Arc::new(SingleCertAndKey::from(own));
     let builder = Builder { provider, own };
     let mut configs = Configs::default();
@@ -53,13 +57,12 @@ pub(super) fn load(settings: &TlsSettings) -> Result<Configs, NodeError> {
         let server = |names| Some(Arc::new(builder.server(shown.clone(), names)));
         (configs.plain, configs.http, configs.grpc) =
             (server(&[]), server(&[HTTP]), server(&[GRPC]));
-        configs.to_http = roots.as_ref().map(|roots| Arc::new(builder.client(roots, HTTP)));
+        configs.to_http = node.clone().map(|node| Arc::new(builder.client(node, HTTP)));
     }
-    if let Some(roots) = roots.as_ref().filter(|_| settings.nodes) {
-        let verifier =
-            PeerVerifier::new(builder.shown(files, roots)?, NodeVerifier::new(roots.clone()));
+    if let Some((roots, node)) = roots.as_ref().zip(node).filter(|_| settings.nodes) {
+        let verifier = PeerVerifier::new(builder.shown(files, roots)?, node.clone());
         configs.nodes = Some(Arc::new(builder.server(Some(Arc::new(verifier)), &[NODE])));
-        configs.to_nodes = Some(Arc::new(builder.client(roots, NODE)));
+        configs.to_nodes = Some(Arc::new(builder.client(node, NODE)));
     }
     Ok(configs)
 }
@@ -95,12 +98,12 @@ pub(super) fn own(
 fn check_own(
     files: &TlsFiles,
     own: &CertifiedKey,
-    nodes: Option<&Arc<RootCertStore>>,
+    nodes: Option<&NodeVerifier>,
 ) -> Result<(), NodeError> {
-    let roots = nodes.cloned().unwrap_or_else(|| Arc::new(RootCertStore::empty()));
+    let without_roots = NodeVerifier::new(Arc::new(RootCertStore::empty()));
     let (certificate, between) = own.cert.split_first().expect("a file has one at least");
     let now = UnixTime::since_unix_epoch(Duration::from_millis(clock::wall().0));
-    match NodeVerifier::new(roots).check(certificate, between, now) {
+    match nodes.unwrap_or(&without_roots).check(certificate, between, now) {
         Err(error) if nodes.is_some() || is_out_of_date(&error) => {
             Err(wrong("tls-cert", &files.cert, &explain(&error)))
         }
@@ -125,6 +128,7 @@ fn explain(error: &Error) -> String {
         Expired | ExpiredContext { .. } => "it has expired".to_owned(),
         NotValidYet | NotValidYetContext { .. } => "it is not valid yet".to_owned(),
         BadSignature | UnknownIssuer => "it is not signed by an authority in tls-ca".to_owned(),
+        CertificateError::NotValidForName => "it is valid for none of tls-node-names".to_owned(),
         why => format!("other nodes would refuse it: {why}"),
     }
 }
@@ -209,12 +213,12 @@ impl Builder {
         config
     }
 
-    fn client(&self, roots: &Arc<RootCertStore>, name: &[u8]) -> ClientConfig {
+    fn client(&self, verifier: NodeVerifier, name: &[u8]) -> ClientConfig {
         let mut config = ClientConfig::builder_with_provider(self.provider.clone())
             .with_safe_default_protocol_versions()
             .expect(VERSIONS)
             .dangerous()
-            .with_custom_certificate_verifier(Arc::new(NodeVerifier::new(roots.clone())))
+            .with_custom_certificate_verifier(Arc::new(verifier))
             .with_client_cert_resolver(self.own.clone());
         config.alpn_protocols = vec![name.to_vec()];
         config.resumption = Resumption::disabled();

@@ -23,7 +23,7 @@ pub use client::{Trust, to_server};
 pub use crate::compat::tls::*;
 use crate::error::NodeError;
 use crate::net::{self, Hangups, MAGIC, Stream, TcpStream};
-use crate::settings::{Settings, TlsSettings};
+use crate::settings::{ExtraFlags, Extras, Settings, TlsSettings};
 use files::Configs;
 pub(crate) use throttle::Throttle;
 
@@ -77,6 +77,7 @@ pub enum Incoming {
 #[derive(Debug)]
 pub struct Tls {
     settings: TlsSettings,
+    node_names: Vec<ServerName<'static>>,
     configs: Mutex<Configs>,
     /// The state of the files at the start.
     read: Stamps,
@@ -96,11 +97,28 @@ enum Protocol {
 impl Tls {
     /// Loads the files that the settings name.
     pub fn new(settings: &Settings) -> Result<Arc<Self>, NodeError> {
+        Self::with(settings, &Extras::check(&ExtraFlags::default())?)
+    }
+
+    /// Like [`Tls::new`], with further settings.
+    pub fn with(settings: &Settings, extras: &Extras) -> Result<Arc<Self>, NodeError> {
         let settings = settings.tls.clone();
+        let node_names = node_names(&settings, extras)?;
         let read = Stamps::of(&settings);
-        let configs = Mutex::new(files::load(&settings)?);
+        let configs = Mutex::new(files::load(&settings, &node_names)?);
         let (plain, failed) = Default::default();
-        Ok(Arc::new(Self { settings, configs, read, plain, failed }))
+        Ok(Arc::new(Self { settings, node_names, configs, read, plain, failed }))
+    }
+
+    /// Warns if clients hold certificates of the nodes' authority, and nothing sets nodes apart.
+    pub(crate) fn warn_of_shared_authority(&self, settings: &Settings) {
+        let is_shared = self.settings.nodes && self.settings.clients;
+        if is_shared && self.node_names.is_empty() && settings.own.cluster_secret.is_none() {
+            tracing::warn!(
+                "a client certificate that is also valid for servers passes as a node's: set \
+                 tls-node-names or cluster-secret"
+            );
+        }
     }
 
     /// Whether the doors for clients require TLS.
@@ -241,7 +259,7 @@ impl Tls {
     }
 
     fn reload_files(&self) {
-        match files::load(&self.settings) {
+        match files::load(&self.settings, &self.node_names) {
             Ok(configs) => {
                 *self.configs.lock().unwrap_or_else(PoisonError::into_inner) = configs;
                 tracing::info!("reloaded the certificates");
@@ -251,6 +269,22 @@ impl Tls {
             }
         }
     }
+}
+
+/// The names that mark the certificate of a node.
+fn node_names(
+    settings: &TlsSettings,
+    extras: &Extras,
+) -> Result<Vec<ServerName<'static>>, NodeError> {
+    let wrong = |problem: String| NodeError::setting("tls-node-names", problem);
+    if !settings.nodes && !extras.tls_node_names.is_empty() {
+        return Err(wrong("it needs tls-nodes".to_owned()));
+    }
+    let parse = |name: &String| {
+        ServerName::try_from(name.clone())
+            .map_err(|_| wrong(format!("{name:?} is neither a DNS name nor an IP address")))
+    };
+    extras.tls_node_names.iter().map(parse).collect()
 }
 
 /// Finds the protocol of the first bytes, if they arrived in time.

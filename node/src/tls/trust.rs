@@ -1,18 +1,21 @@
-//! The verification of certificates between nodes. Any certificate of a trusted authority is valid,
-//! whatever its names. Nodes find each other by addresses from gossip, so a name would add no
-//! security.
+//! The verification of certificates between nodes. Nodes find each other by addresses from gossip,
+//! so the address of a peer proves nothing. The names in the settings tell a node's certificate
+//! from the others that its authority has signed.
 
 use std::sync::Arc;
 
 use rustls::client::danger::{HandshakeSignatureValid, ServerCertVerified, ServerCertVerifier};
-use rustls::client::verify_server_cert_signed_by_trust_anchor;
+use rustls::client::{verify_server_cert_signed_by_trust_anchor, verify_server_name};
 use rustls::crypto::{
     WebPkiSupportedAlgorithms, ring, verify_tls12_signature, verify_tls13_signature,
 };
 use rustls::pki_types::{CertificateDer, ServerName, UnixTime};
 use rustls::server::ParsedCertificate;
 use rustls::server::danger::{ClientCertVerified, ClientCertVerifier};
-use rustls::{DigitallySignedStruct, DistinguishedName, Error, RootCertStore, SignatureScheme};
+use rustls::{
+    CertificateError, DigitallySignedStruct, DistinguishedName, Error, RootCertStore,
+    SignatureScheme,
+};
 
 /// Accepts any server. The connection is encrypted, but the server may be an impostor.
 #[derive(Debug)]
@@ -54,8 +57,10 @@ impl ServerCertVerifier for AnyVerifier {
 }
 
 /// Accepts servers with a certificate of a trusted authority.
-#[derive(Debug)]
+#[derive(Clone, Debug)]
 pub(super) struct NodeVerifier {
+    /// A certificate needs one of these names, unless there are none.
+    names: Vec<ServerName<'static>>,
     roots: Arc<RootCertStore>,
     algorithms: WebPkiSupportedAlgorithms,
 }
@@ -64,7 +69,12 @@ impl NodeVerifier {
     /// Accepts the servers of these authorities.
     pub(super) fn new(roots: Arc<RootCertStore>) -> Self {
         let algorithms = ring::default_provider().signature_verification_algorithms;
-        Self { roots, algorithms }
+        Self { names: Vec::new(), roots, algorithms }
+    }
+
+    /// Accepts only those with one of these names, unless there are none.
+    pub(super) fn named(self, names: &[ServerName<'static>]) -> Self {
+        Self { names: names.to_vec(), ..self }
     }
 
     /// Checks the certificate of a node.
@@ -82,7 +92,12 @@ impl NodeVerifier {
             between,
             now,
             algorithms,
-        )
+        )?;
+        let has = |name| verify_server_name(&certificate, name).is_ok();
+        if self.names.is_empty() || self.names.iter().any(has) {
+            return Ok(());
+        }
+        Err(CertificateError::NotValidForName.into())
     }
 }
 

@@ -5,7 +5,9 @@ mod folders;
 mod lost_disks;
 mod outages;
 mod pages;
+mod returning;
 mod secrets;
+mod strangers;
 mod versions;
 
 use driftless_tests::cluster::{Cluster, until};

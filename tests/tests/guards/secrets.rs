@@ -94,6 +94,39 @@ fn a_cluster_gets_a_secret_and_changes_it_node_by_node() {
 }
 
 #[test]
+fn one_round_of_restarts_changes_the_password() {
+    // The node with the higher number dials, so the order matters.
+    for order in [[0, 1], [1, 0]] {
+        let mut cluster = Cluster::start(2, &["--password", "old"]);
+        write(&cluster, 0, Some("old"));
+        restart(&mut cluster, order[0], &[order[1]], &["--password", "new"]);
+        await_log(&cluster, order[0], "set accepted-secret to the old one");
+        let flags = ["--password", "new", "--accepted-secret", "old"];
+        for (flags, at) in
+            [&flags[..], &flags[..2]].into_iter().flat_map(|it| order.map(|at| (it, at)))
+        {
+            restart(&mut cluster, at, &[1 - at], flags);
+            write(&cluster, at, Some("new"));
+            let status = |login| {
+                request(
+                    cluster.http_address(at),
+                    "GET",
+                    "/status",
+                    &[("authorization", login)],
+                    b"",
+                )
+            };
+            until("the other node reports", || {
+                status("Bearer new").json()["nodes"][1 - at]["version"].is_string().then_some(())
+            });
+            assert_eq!(status("Bearer old").status, 401);
+        }
+        let said = refusal_of_stranger(&cluster, &["--password", "old"]);
+        assert!(said.contains("use that of the node"), "{said}");
+    }
+}
+
+#[test]
 fn founders_that_began_apart_agree_on_a_random_secret_of_their_hashes() {
     let mut cluster = Cluster::start(2, &[]);
     let first = hash_secret(&cluster, 0);

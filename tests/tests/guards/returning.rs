@@ -1,0 +1,108 @@
+//! Nodes that return with a data directory that is empty, outdated, or that of a removed node.
+
+use std::fs;
+use std::process::Command;
+use std::sync::atomic::{AtomicBool, Ordering};
+
+use driftless_tests::cluster::{Cluster, binary, until};
+use driftless_tests::info::connect;
+use driftless_tests::launched::Launched;
+use driftless_tests::ring;
+use redis::Commands as _;
+
+/// With this pause, a lone node listens for long enough even on a busy machine.
+const PATIENT: &[&str] = &["--reconnect-ms", "2s"];
+
+fn write(cluster: &Cluster, at: usize, value: &str) {
+    until("it is written", || connect(&cluster.url(at)).ok()?.set::<_, _, ()>("key", value).ok());
+}
+
+/// The error of the first node. A client tries to write to it from the start, and must fail.
+fn refusal_under_writes(cluster: &mut Cluster) -> String {
+    let (url, ended) = (cluster.url(0), AtomicBool::new(false));
+    std::thread::scope(|scope| {
+        scope.spawn(|| {
+            until("the node ends", || {
+                let written =
+                    connect(&url).is_ok_and(|mut it| it.set::<_, _, ()>("key", 0).is_ok());
+                assert!(!written, "the node has acknowledged a write");
+                ended.load(Ordering::Relaxed).then_some(())
+            });
+        });
+        let said = cluster.refusal(0);
+        ended.store(true, Ordering::Relaxed);
+        said
+    })
+}
+
+#[test]
+fn a_lone_founder_serves_neither_an_empty_nor_an_outdated_directory() {
+    let mut cluster = Cluster::start(1, &[]);
+    write(&cluster, 0, "old");
+    ring::settled(&cluster, 1);
+    cluster.kill(0);
+    let (directory, copy) = (cluster.data_dir(0), cluster.data_dir(0).with_extension("copy"));
+    assert!(Command::new("cp").arg("-r").args([&directory, &copy]).status().unwrap().success());
+    cluster.restart(0);
+    cluster.join(&[]);
+    cluster.join(&[]);
+    ring::settled(&cluster, 1);
+    cluster.kill(0);
+    write(&cluster, 1, "new");
+
+    cluster.wipe(0);
+    cluster.set_arguments(0, PATIENT);
+    let said = refusal_under_writes(&mut cluster);
+    assert!(said.contains("it is node 1 of an older one"), "{said}");
+    assert!(!directory.exists(), "a refused node leaves no files");
+
+    // After a restart, the others no longer remember the later runs of the founder.
+    (1..3).for_each(|at| cluster.kill(at));
+    (1..3).for_each(|at| cluster.restart(at));
+    write(&cluster, 1, "new");
+    fs::rename(&copy, &directory).unwrap();
+    let said = refusal_under_writes(&mut cluster);
+    assert!(said.contains("a copy from before other nodes joined"), "{said}");
+
+    cluster.wipe(0);
+    let advice: Vec<_> = said[said.find("--node-num").unwrap()..].split(' ').collect();
+    cluster.set_arguments(0, &advice);
+    cluster.restart(0);
+    let read = || connect(&cluster.url(0)).ok()?.get::<_, String>("key").ok();
+    assert_eq!(until("it is read", read), "new");
+}
+
+#[test]
+fn a_removed_node_stays_out_even_with_other_settings() {
+    let mut cluster = Cluster::start(3, &[]);
+    let removed = cluster.join(&[]);
+    let epoch = ring::settled(&cluster, 1).epoch();
+    cluster.kill(removed);
+    until("it is removed", || ring::command(&cluster, &["remove", "4"]).ok());
+    let epoch = ring::settled(&cluster, epoch + 1).epoch();
+    // A node reports a new weight at once, before it has the present ring.
+    cluster.set_arguments(removed, &["--node-num", "4", "--weight", "50"]);
+    let said = cluster.refusal(removed);
+    assert!(said.contains("node 4 was removed from its cluster"), "{said}");
+    assert_eq!(ring::settled(&cluster, epoch).member(removed, "state"), "out");
+
+    (0..3).for_each(|at| cluster.kill(at));
+    assert_eq!(cluster.refusal(removed), said, "its directory remembers the removal");
+}
+
+#[test]
+fn a_local_cluster_starts_without_its_removed_node() {
+    let mut cluster = Launched::start(4);
+    cluster.kill(0);
+    let mut client = connect(&cluster.url(1)).unwrap();
+    until("it is removed", || redis::cmd("RING").arg("REMOVE").arg(1).exec(&mut client).ok());
+    until("the status leaves it out", || cluster.status_for(&[]).1.then_some(()));
+    cluster.stop();
+    let mut start = Command::new(binary());
+    start.args(["cluster", "start", "--detach", "--data-dir"]).arg(cluster.directory());
+    let said = String::from_utf8(start.output().unwrap().stdout).unwrap();
+    let (status, is_whole) = cluster.status_for(&[]);
+    cluster.stop();
+    assert!(said.contains("node 1 was removed") && said.contains("cluster of 3 nodes"), "{said}");
+    assert!(is_whole, "{status}");
+}
