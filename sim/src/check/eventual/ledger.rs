@@ -143,6 +143,8 @@ pub(super) struct Ledger {
     places: BTreeMap<Place, Vec<Dot>>,
     /// The records for which no reason to be gone is known.
     living: BTreeSet<Dot>,
+    /// The tombstones that neither a command nor an eviction has asked for.
+    unasked: BTreeSet<Dot>,
 }
 
 impl Ledger {
@@ -160,6 +162,11 @@ impl Ledger {
     /// A batch has removed a record by its dot, or the rules have a reason to remove it.
     pub(super) fn release(&mut self, dot: Dot) {
         self.living.remove(&dot);
+    }
+
+    /// From now on, this tombstone is no reason to remove a record.
+    pub(super) fn note_unasked(&mut self, dot: Dot) {
+        self.unasked.insert(dot);
     }
 
     pub(super) fn get(&self, dot: Dot) -> Option<&Written> {
@@ -205,6 +212,7 @@ impl Ledger {
 
     /// Whether some record removes this one by R5 to R7.
     pub(super) fn is_outranked(&self, it: &Written) -> bool {
-        self.rivals(it).any(|rival| rival.buries(it) || rival.continues(it) || rival.displaces(it))
+        let mut rivals = self.rivals(it).filter(|rival| !self.unasked.contains(&rival.dot()));
+        rivals.any(|rival| rival.buries(it) || rival.continues(it) || rival.displaces(it))
     }
 }

@@ -22,6 +22,7 @@ mod converged;
 mod copies;
 #[cfg(test)]
 mod fixture;
+mod implicit_ends;
 mod kind_change;
 mod ledger;
 mod observe;
@@ -84,10 +85,15 @@ impl EventualCheckers {
         if !self.begin(at, node, engine) {
             return;
         }
-        let mut removed = Vec::new();
+        let (mut added, mut removed) = (Vec::new(), Vec::new());
         for (id, batch) in &out.batches {
             let batch = BatchView::decode(batch).expect("a replica encodes its batches correctly");
             removed.extend_from_slice(&batch.removed);
+            // A long write has the time of the turn in which it began.
+            let replica = self.partitions[id].replica(node);
+            if replica.unsure_at < Some(replica.now().since) {
+                added.extend(batch.added.iter().map(|record| (*id, record.dot)));
+            }
             self.wrote(*id, node, batch);
         }
         for event in &out.events {
@@ -98,6 +104,11 @@ impl EventualCheckers {
         for view in engine.eventual_views() {
             let before = self.partitions[&view.partition].replica(node).now();
             self.look(view.partition, node, Observed::of(&view, engine.ring(), before, at));
+        }
+        for (id, dot) in added {
+            if self.partitions[&id].sure_state(node, at).is_some() {
+                implicit_ends::note(&mut self.partition(id).ledger, dot, engine.wall());
+            }
         }
         for event in &out.events {
             self.on_event(event, node, &removed);
