@@ -30,13 +30,14 @@ impl Choice {
         let row = ring.row(id);
         row.nodes().for_each(|node| context.need(node));
         let known_at = *self.known_at.get_or_insert(ring.epoch());
+        // A doubted node may have restarted. Until its next heartbeat, commands would name the
+        // former life, and the news of the restart would put their outcome in doubt.
         let may_serve = |node: &NodeId| {
             row.has(*node)
                 && context.peers.connected(*node)
-                && context
-                    .peers
-                    .peer(*node)
-                    .is_some_and(|peer| !peer.stalled && peer.life.0 != 0 && peer.epoch >= known_at)
+                && context.peers.peer(*node).is_some_and(|peer| {
+                    !peer.stalled && !peer.doubted && peer.life.0 != 0 && peer.epoch >= known_at
+                })
         };
         let is_left = |node| may_serve(&node) && !self.refused.contains(&node);
         let is_due =

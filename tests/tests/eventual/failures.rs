@@ -140,12 +140,8 @@ fn a_replica_that_is_stopped_costs_no_forwarded_write() {
             await_writes();
             assert_eq!(cluster.stop(at), Some(0));
             await_writes();
-            let line = format!("a node restarted engine=0 node={}", at + 1);
-            let before = cluster.log(others[0]).matches(&line).count();
             cluster.restart(at);
             await_healthy(&cluster);
-            // The news of a restart puts the writes in doubt that are on their way to that node.
-            until(&line, || (cluster.log(others[0]).matches(&line).count() > before).then_some(()));
         }
         ends.store(true, Ordering::Relaxed);
     });
