@@ -228,9 +228,13 @@ impl Occupancy {
 
     /// Bytes that leaders should evict.
     pub(crate) fn excess(&self) -> u64 {
-        let Usage { memory, evictable, pending, .. } = self.used;
+        self.shortage().min(self.used.evictable)
+    }
+
+    /// Bytes that it uses of the memory that should stay free.
+    pub(crate) fn shortage(&self) -> u64 {
         let wanted = self.memory - self.memory / HEADROOM_PART;
-        (memory + pending).saturating_sub(wanted).min(evictable)
+        (self.used.memory + self.used.pending).saturating_sub(wanted)
     }
 
     /// Whether the next snapshots would reach into the reserve of the disk.

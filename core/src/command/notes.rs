@@ -50,9 +50,10 @@ impl Notes {
         self.bytes.is_empty()
     }
 
-    /// Passes the next notes on, at most `most`. Returns how many.
+    /// Passes the next notes on, at most `most`. Returns how many. If `visit` returns false, it has
+    /// not finished with the note of a key, and gets it again in the next call.
     #[inline]
-    pub(crate) fn drain(&mut self, most: usize, mut visit: impl FnMut(Note<'_>)) -> usize {
+    pub(crate) fn drain(&mut self, most: usize, mut visit: impl FnMut(Note<'_>) -> bool) -> usize {
         let (mut reader, mut count) = (Reader::new(&self.bytes[self.done..]), 0);
         while let (Ok(&[tag, keyspace]), Ok(name)) = (reader.take(2), reader.short()) {
             let key = Key { keyspace: Keyspace(keyspace), name };
@@ -62,7 +63,7 @@ impl Notes {
                 while count < most
                     && let Ok(element) = names.short()
                 {
-                    visit(Note::Element(key, element));
+                    assert!(visit(Note::Element(key, element)), "an element takes one step");
                     count += 1;
                 }
                 self.names_done = all.len() - names.len();
@@ -70,11 +71,14 @@ impl Notes {
                     return count;
                 }
             } else if count < most {
-                visit(match tag {
+                let is_done = visit(match tag {
                     KEY => Note::Key(key),
                     CREATION => Note::Creation(key),
                     _ => Note::Flush((tag == FLUSH).then_some(key.keyspace)),
                 });
+                if !is_done {
+                    return most;
+                }
                 count += 1;
             } else {
                 return count;

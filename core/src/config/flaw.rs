@@ -11,6 +11,14 @@ pub enum Flaw {
     None,
     /// A cluster is founded at the level of the first leader of its ring, whatever the others speak.
     FoundedAboveAFounder,
+    /// An expired or empty eventual key ends by a tombstone, which also removes unseen increments.
+    EndBuriesUnseen,
+    /// An eventual replica begins an expired key anew before it has caught up with its peers.
+    LaggingReplicaEndsKeys,
+    /// The sweep of expired keys does not wait for a node that was replaced.
+    SweptWithoutAbsentee,
+    /// A `volatile` policy evicts eventual keys without a deadline.
+    PermanentEventualKeyEvicted,
 }
 
 impl Flaw {

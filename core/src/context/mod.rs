@@ -1,9 +1,11 @@
 //! The surroundings of a partition during a turn: clocks, log, other nodes, and clients.
 
+mod accesses;
 mod channels;
 mod receiver;
 mod request;
 mod scan;
+pub(crate) mod victims;
 mod work;
 mod written;
 

@@ -125,6 +125,11 @@ impl OpenBatch {
         self.first.actor
     }
 
+    /// The dot of the next record, or one before it.
+    pub(super) fn next_dot(&self) -> Dot {
+        Dot { sequence: self.next, ..self.first }
+    }
+
     pub(super) fn is_empty(&self) -> bool {
         self.bytes.len() == HEADER
     }

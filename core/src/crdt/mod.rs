@@ -25,11 +25,12 @@
 //! | R6 | An increment replaces the slot of its actor, and keeps the time of that slot. | `write` |
 //! | R7 | A key has one type. Another type wins if it is above the *top* of the key. | `rules` |
 //! | R8 | A cell shows its highest value, plus the slots and the deadline above it. | `view` |
-//! | R9 | A write removes what it replaces. A key that shows nothing gets a tombstone first. | `write` |
+//! | R9 | A write removes what it replaces. A key that shows nothing loses its records first. | `write` |
 //! | R11 | A comparison lists the ranges whose sums differ, piece by piece. | `compare` |
 //! | R12 | After the last piece, the `seen` of the summary is added. | here |
 //! | R14 | A sweep removes what has ended, and old tombstones that all peers have. | `sweep` |
 //! | R17 | A snapshot has the records and `seen` of one moment. | `snapshot` |
+//! | R18 | An eviction leaves a tombstone no later than just above the key. | `write` |
 //!
 //! An increment that no slot can express is written as a value. That happens to a counter that has
 //! saturated, and to a score that is infinite or would lose the increment to rounding.
@@ -66,17 +67,19 @@ mod write;
 
 use alloc::vec::Vec;
 use core::cell::Cell;
+use core::ops::Range;
 
 pub use compare::Taken;
 pub use entry::actor_of_batch;
 pub use inspect::{BatchView, RecordContent, RecordView};
 pub use position::Position;
 pub(crate) use snapshot::Loading;
+pub(crate) use sweep::Keeps;
 pub use sweep::{Sweep, Swept};
 
 use crate::bytes::Malformed;
 use crate::command::{Applying, Budget, Merging, Notes, Queued, Spec, items_for};
-use crate::config::{EngineConfig, planted};
+use crate::config::{EngineConfig, Flaw, planted};
 use crate::crdt::compare::Piece;
 use crate::crdt::entry::{Batch, Entry, OpenBatch};
 use crate::crdt::history::History;
@@ -137,6 +140,7 @@ pub struct Crdt {
     verifying: usize,
     /// The steps of freeing memory in a turn.
     freed_pages: usize,
+    last_eviction: Range<Dot>,
 }
 
 impl Crdt {
@@ -173,7 +177,13 @@ impl Crdt {
         let batch = OpenBatch::new(actor, state.history.seen().last_of(actor), cut_every);
         let (notes, removed, freed_pages) = (Notes::default(), Vec::new(), limits.freed_pages);
         let noted = Noted { merging: Merging::Nothing, now: WallTime(0), keyspaces: 0 };
-        Self { state, batch, notes, noted, removed, verifying: 0, freed_pages }
+        let last_eviction = Range::default();
+        Self { state, batch, notes, noted, removed, verifying: 0, freed_pages, last_eviction }
+    }
+
+    /// Takes the planted bug of its engine.
+    pub(crate) fn plant(&mut self, flaw: Flaw) {
+        self.state.flaw = flaw;
     }
 
     /// The actor of its writes.
@@ -293,15 +303,45 @@ impl Crdt {
             return 0;
         }
         let Self { state, batch, removed, notes, noted, .. } = self;
-        let mut writer = Writer { state, batch, removed, now: noted.now };
+        let mut writer = Writer { state, batch, removed, now: noted.now, steps: most };
         notes.drain(most, |note| writer.record(note, noted.merging, noted.keyspaces))
     }
 
     /// Removes what is due, into the open batch (R14).
     pub fn sweep(&mut self, sweep: Sweep<'_>) -> Swept {
+        self.sweep_except(sweep, Keeps::default())
+    }
+
+    /// The same, with exceptions.
+    pub(crate) fn sweep_except(&mut self, sweep: Sweep<'_>, keeps: Keeps) -> Swept {
         self.finish_change();
         let Self { state, batch, removed, .. } = self;
-        Sweeper::run(Writer { state, batch, removed, now: sweep.now }, sweep)
+        Sweeper::run(
+            Writer { state, batch, removed, now: sweep.now, steps: usize::MAX },
+            sweep,
+            keeps,
+        )
+    }
+
+    /// Removes keys of the view, into the open batch (R18).
+    pub(crate) fn evict<'k>(&mut self, keys: impl Iterator<Item = Key<'k>>, now: WallTime) {
+        self.finish_change();
+        let Self { state, batch, removed, .. } = self;
+        let first = batch.next_dot();
+        let mut writer = Writer { state, batch, removed, now, steps: 0 };
+        keys.for_each(|key| writer.evict(key));
+        self.last_eviction = first..self.batch.next_dot();
+    }
+
+    /// Whether its last eviction has written the record with this dot. For simulations.
+    pub fn is_of_last_eviction(&self, dot: Dot) -> bool {
+        self.last_eviction.contains(&dot)
+    }
+
+    /// Whether it keeps a tombstone of a key, or something that has expired, from before a time.
+    pub(crate) fn has_garbage(&self, before: WallTime) -> bool {
+        let stores = self.state.shelf.stores().into_iter().chain([self.view()]);
+        stores.filter_map(Store::next_deadline).any(|at| at < before)
     }
 
     /// Whether a sweep will have something to do, now or later.

@@ -5,7 +5,7 @@
 
 use alloc::vec::Vec;
 
-use crate::config::{Bug, EngineConfig, planted};
+use crate::config::{Bug, EngineConfig, Flaw, planted};
 use crate::crdt::delta::{Delta, Dots};
 use crate::crdt::draft::{Draft, Part};
 use crate::crdt::history::History;
@@ -51,6 +51,7 @@ pub(super) struct State {
     /// The cells that a purge visits before it waits for later turns.
     pub(super) steps: usize,
     pub(super) bug: Bug,
+    pub(super) flaw: Flaw,
 }
 
 /// The cell in a draft that a change is about.
@@ -68,6 +69,7 @@ impl State {
             draft: Draft::default(),
             steps: config.limits.write_steps.max(1),
             bug: config.bug,
+            flaw: Flaw::None,
         }
     }
 

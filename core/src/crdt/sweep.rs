@@ -32,6 +32,15 @@ pub struct Sweep<'a> {
     pub steps: usize,
 }
 
+/// What a sweep keeps, although it is due.
+#[derive(Clone, Copy, Debug, Default)]
+pub(crate) struct Keeps {
+    /// Keys and fields that have ended.
+    pub(crate) expired: bool,
+    /// The tombstones of keyspaces.
+    pub(crate) flushes: bool,
+}
+
 /// What a sweep has done.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Swept {
@@ -55,15 +64,18 @@ pub(super) struct Sweeper<'a> {
 }
 
 impl<'a> Sweeper<'a> {
-    pub(super) fn run(writer: Writer<'a>, sweep: Sweep<'a>) -> Swept {
+    pub(super) fn run(writer: Writer<'a>, sweep: Sweep<'a>, keeps: Keeps) -> Swept {
         let sweep = Sweep { settled: sweep.settled.min(sweep.now), ..sweep };
         let old = WallTime(sweep.settled.0.saturating_sub(sweep.grace.as_millis()));
         let mut sweeper = Self { writer, sweep, old, swept: Swept::default() };
-        sweeper.remove_flushes();
+        if !keeps.flushes {
+            sweeper.remove_flushes();
+        }
         let mut steps = sweep.steps.max(1);
         while steps > 0 && sweeper.writer.state.purges.is_empty() {
             // Both kinds of work take turns, so that neither starves the other.
-            let done = usize::from(sweeper.remove_leftover()) + usize::from(sweeper.end_next());
+            let done = usize::from(sweeper.remove_leftover())
+                + usize::from(!keeps.expired && sweeper.end_next());
             if done == 0 {
                 return sweeper.swept;
             }
@@ -85,11 +97,24 @@ impl<'a> Sweeper<'a> {
             self.swept.keys += u64::from(view.store.get(key).is_none());
             self.writer.remove(Cell::Element(key, field), |_| true);
         } else {
-            view.store.remove(key, view.version);
-            self.swept.keys += 1;
-            self.writer.end_key(key);
+            self.end_part_of(key);
         }
         true
+    }
+
+    /// Removes one element of a key that has ended, and the key with its last one.
+    fn end_part_of(&mut self, key: Key<'_>) {
+        if let Some(element) = self.writer.first_element(key) {
+            self.writer.state.view.hide_element(key, &element);
+            self.writer.remove(Cell::Element(key, &element), |_| true);
+            if self.writer.state.view.store.get(key).is_some() {
+                return;
+            }
+        }
+        let view = &mut self.writer.state.view;
+        view.store.remove(key, view.version);
+        self.swept.keys += 1;
+        assert!(self.writer.end_key(key), "the writer of a sweep has no limit");
     }
 
     /// Looks at the cell with the oldest tombstone, or deadline record without a value. Returns

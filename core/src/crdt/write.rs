@@ -6,7 +6,7 @@
 use alloc::vec::Vec;
 
 use crate::command::{Merging, Note, parse_integer};
-use crate::config::planted;
+use crate::config::{Flaw, planted};
 use crate::crdt::delta::Dots;
 use crate::crdt::entry::OpenBatch;
 use crate::crdt::record::{Cell, Content, Form, Record};
@@ -28,6 +28,8 @@ pub(super) struct Writer<'a> {
     /// The dots that the next delta removes.
     pub(super) removed: &'a mut Vec<u8>,
     pub(super) now: WallTime,
+    /// The elements of ended keys that it may still remove.
+    pub(super) steps: usize,
 }
 
 /// The new record of a delta.
@@ -41,27 +43,86 @@ enum New {
 
 impl Writer<'_> {
     /// Records what a command has done. FLUSHALL clears the `keyspaces` whose bits are set.
+    /// Returns false if it has run out of steps, and needs the same note again.
     #[inline]
-    pub(super) fn record(&mut self, note: Note<'_>, merging: Merging, keyspaces: u16) {
+    pub(super) fn record(&mut self, note: Note<'_>, merging: Merging, keyspaces: u16) -> bool {
         match note {
-            Note::Key(key) => self.record_cell(key, None, merging),
+            Note::Key(key) => {
+                if matches!(merging, Merging::Add) && !self.has_string(key) && !self.end_key(key) {
+                    return false;
+                }
+                self.record_cell(key, None, merging);
+            }
             Note::Element(key, name) => self.record_cell(key, Some(name), merging),
-            Note::Creation(key) => self.end_key(key),
+            Note::Creation(key) => return self.end_key(key),
             Note::Flush(Some(keyspace)) => self.flush(keyspace),
             Note::Flush(None) => {
                 let all = (0..KEYSPACES).filter(|number| keyspaces >> number & 1 == 1);
                 all.for_each(|number| self.flush(Keyspace(number)));
             }
         }
+        true
     }
 
-    /// Removes the records of a key that shows nothing, by a tombstone just above them (R9). A
-    /// later write of another replica survives it.
-    pub(super) fn end_key(&mut self, key: Key<'_>) {
+    /// Removes the records of a key that shows nothing, by their dots (R9). So all writes survive
+    /// that this replica has not seen. Returns false if it has run out of steps before the end.
+    pub(super) fn end_key(&mut self, key: Key<'_>) -> bool {
         self.state.finish_purges_of(key);
-        if self.state.shelf.head(key).has_content() {
-            self.write(Cell::Key(key), New::Other(self.time_above(key), Content::Tombstone));
+        if !self.state.shelf.head(key).has_content() {
+            return true;
         }
+        if Flaw::EndBuriesUnseen.active(self.state.flaw) {
+            self.bury(key);
+            return true;
+        }
+        // The deadline goes last, so that the rest of the key stays hidden after a crash.
+        while let Some(name) = self.first_element(key) {
+            let Some(steps) = self.steps.checked_sub(1) else { return false };
+            self.steps = steps;
+            self.remove(Cell::Element(key, &name), |_| true);
+        }
+        // A tombstone takes the place of a string, so that older writes still lose (R5).
+        let (cell, shelf) = (Cell::Key(key), &self.state.shelf);
+        let string = shelf.cell(cell).find(|it| it.is_string()).map(|it| it.rank().time);
+        let flushed = shelf.floor(key.keyspace).map(|floor| floor.time);
+        let time = string.filter(|_| string > flushed);
+        if self.mark(cell, |record| record.form() != Form::Tombstone) > 0 {
+            self.write(
+                cell,
+                time.map_or(New::Nothing, |time| New::Other(time, Content::Tombstone)),
+            );
+        }
+        true
+    }
+
+    /// Removes a live key, to free its memory (R18).
+    pub(super) fn evict(&mut self, key: Key<'_>) {
+        self.state.finish_purges_of(key);
+        let State { view, shelf, .. } = self.state;
+        view.store.remove(key, view.version);
+        let mut head = shelf.head(key);
+        if head.elements.tally.records > 0 || head.own.any(|it| it.form() == Form::Slot) {
+            // One record removes all, so no part of the key lives on without its deadline.
+            self.bury(key);
+        } else {
+            assert!(self.end_key(key), "a key without elements takes no steps");
+        }
+    }
+
+    /// Writes a tombstone just above the records of a key.
+    fn bury(&mut self, key: Key<'_>) {
+        self.write(Cell::Key(key), New::Other(self.time_above(key), Content::Tombstone));
+    }
+
+    /// The name of an element of a key that has records.
+    pub(super) fn first_element(&self, key: Key<'_>) -> Option<Vec<u8>> {
+        self.state.shelf.elements_from(key, 0).next().map(|(_, name, _)| name.to_vec())
+    }
+
+    /// Whether the records of a key show a string that has not expired.
+    fn has_string(&mut self, key: Key<'_>) -> bool {
+        self.state.finish_purges_of(key);
+        Shown::of(self.state.shelf.cell(Cell::Key(key))).is_live(self.now)
     }
 
     /// Removes the records of a cell for which `goes` returns true. Returns how many.
@@ -124,8 +185,8 @@ impl Writer<'_> {
     /// Records an increment in the slot of this actor (R6).
     fn add(&mut self, key: Key<'_>, element: Option<&[u8]>) {
         let cell = Cell::of(key, element);
-        if !Shown::of(self.state.shelf.cell(cell)).is_live(self.now) {
-            if element.is_some() { _ = self.remove(cell, |_| true) } else { self.end_key(key) }
+        if element.is_some() && !Shown::of(self.state.shelf.cell(cell)).is_live(self.now) {
+            self.remove(cell, |_| true);
         }
         let records = self.state.shelf.cell(cell);
         let shown = Shown::of(records);

@@ -1,4 +1,4 @@
-//! Measures what an engine uses, tells the other nodes, and lets leaders evict.
+//! Measures what an engine uses, tells the other nodes, and lets replicas free memory.
 //!
 //! An engine does none of that until its driver gives it a [`Capacity`].
 
@@ -9,6 +9,7 @@ use crate::context::Context;
 use crate::engine::partitions::{Partition, Partitions};
 use crate::engine::{Engine, Turn};
 use crate::event::Event;
+use crate::eventual::{EventualReplica, Relief};
 use crate::ids::{EngineId, Life, NodeId};
 use crate::message::{self, Memo, Message};
 use crate::outputs::Outputs;
@@ -146,17 +147,25 @@ impl Engine {
         let context = &mut shared.context(out);
         let was_tight = context.peers.rooms.is_tight();
         meter.next = context.now.mono.plus(MEASURE_EVERY);
-        let room = meter.report(partitions, context);
+        let mut room = meter.report(partitions, context);
+        // No live key goes while this engine has expired keys or tombstones to give.
+        let mut relief = Relief::new(room.shortage());
+        if room.shortage() > 0 && relieve(partitions, &mut relief, context) {
+            room = meter.report(partitions, context);
+        }
         let held = partitions.with_keys(context.partitioning).count().max(1) as u64;
         let spare = room.memory / SPARE_PART / (held * u64::from(context.config.engines));
         let mut evicts = false;
         partitions.each(context, |partition, context| {
+            if let Some(replica) = eventual_replica(partition) {
+                return replica.evict((!relief.is_cut_short()).then_some(&room), context);
+            }
             let Some(replica) = &mut partition.replica else { return false };
             replica.limit_spare_memory(usize::try_from(spare).unwrap_or(usize::MAX));
             let Some(demand) = replica.eviction_demand(context) else { return false };
             evicts = true;
             let allowed = context.ring.level() >= Level::EVICTION || context.ring.is_fixed();
-            allowed && replica.evict(demand, context)
+            allowed && !relief.is_cut_short() && replica.evict(demand, context)
         });
         if evicts && !context.ring.is_fixed() {
             clients.raising.want(Level::EVICTION);
@@ -166,6 +175,21 @@ impl Engine {
         // Writes that have waited for room need another turn.
         meter.is_stale = was_tight && !context.peers.rooms.is_tight();
     }
+}
+
+/// Lets eventual replicas sweep early. Returns whether any did.
+fn relieve(partitions: &mut Partitions, relief: &mut Relief, context: &mut Context<'_>) -> bool {
+    let mut any = false;
+    partitions.each(context, |partition, context| {
+        let has_swept = eventual_replica(partition).is_some_and(|it| it.relieve(relief, context));
+        any |= has_swept;
+        has_swept
+    });
+    any
+}
+
+fn eventual_replica(partition: &mut Partition) -> Option<&mut EventualReplica> {
+    partition.eventual.as_mut()?.replica_mut()
 }
 
 /// Notes the peak of the memory that INFO shows as used.
@@ -259,10 +283,7 @@ fn is_news(room: &Occupancy, known: &Occupancy) -> bool {
 
 fn usage_of(partitions: &Partitions, policy: Policy, context: &Context<'_>) -> Usage {
     let of_partition = |partition: &Partition| {
-        let eventual = || {
-            let data = partition.eventual.as_ref()?.replica()?.crdt().live_memory() as u64;
-            Some(Usage { memory: data, data, largest: data, ..Usage::default() })
-        };
+        let eventual = || Some(partition.eventual.as_ref()?.replica()?.usage(policy, context));
         let consensus = partition.replica.as_ref().map(|replica| replica.usage(policy, context));
         let snapshots = context.wal.snapshot_bytes_of(partition.id);
         Usage { snapshots, ..consensus.or_else(eventual).unwrap_or_default() }

@@ -3,7 +3,9 @@
 mod backlog;
 mod choice;
 mod comparison;
+mod eviction;
 mod inbox;
+mod lag;
 mod log;
 mod outbox;
 mod partition;
@@ -30,6 +32,7 @@ use crate::time::Instant;
 pub(crate) use partition::EventualPartition;
 pub(crate) use recover::Restore;
 pub(crate) use replica::EventualReplica;
+pub(crate) use sweep::Relief;
 
 /// Whether nodes may act on the eventual rows of a ring. Before partition 0 has stored it, the ring
 /// is only what the settings of one node say.

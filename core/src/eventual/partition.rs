@@ -72,6 +72,7 @@ impl EventualPartition {
         if self.outbox.is_empty()
             && !context.peers.stalled
             && self.replica.as_ref().is_some_and(runs)
+            && !self.replica.as_mut().is_some_and(|it| it.holds(request, context))
         {
             self.run_own(request, level, context);
         } else {
@@ -123,7 +124,7 @@ impl EventualPartition {
         }
     }
 
-    /// Runs or sends the commands that wait. Returns whether the rest waits for the replica here.
+    /// Runs or sends the commands that wait. Returns whether the rest waits for time or room here.
     fn serve_outbox(&mut self, context: &mut Context<'_>) -> bool {
         if !self.outbox.watch(self.id, context) {
             return false;
@@ -132,8 +133,13 @@ impl EventualPartition {
         match way {
             Way::Here => {
                 while self.has_time(context.config)
-                    && let Some(item) = self.outbox.pop()
+                    && let Some(item) = self.outbox.front()
                 {
+                    let request = item.request(&mut buffer);
+                    if self.replica.as_mut().is_some_and(|it| it.holds(&request, context)) {
+                        return false;
+                    }
+                    let item = self.outbox.pop().expect("it was just looked at");
                     self.run_own(&item.request(&mut buffer), item.level, context);
                 }
             }
@@ -196,10 +202,12 @@ impl EventualPartition {
     ) -> Result<(), Malformed> {
         let (config, mut buffer) = (context.config, ArgsBuffer::default());
         let request = inbox::open(from, command, &mut buffer)?;
-        let takes = |replica: &&EventualReplica| replica.serves(config) && !self.is_retiring;
-        let fate = match self.replica.as_ref().filter(takes) {
+        let takes = |replica: &&mut EventualReplica| replica.serves(config) && !self.is_retiring;
+        let fate = match self.replica.as_mut().filter(takes) {
             None => Fate::NotLeader,
-            Some(replica) if replica.has_room(config) && !context.clogged(from) => Fate::Done,
+            Some(replica) if replica.has_room(config) && !context.clogged(from) => {
+                if replica.holds(&request, context) { Fate::Busy } else { Fate::Done }
+            }
             Some(_) => Fate::Busy,
         };
         if self.inbox.admits((from, self.id), command, fate, context)
@@ -337,6 +345,10 @@ impl EventualPartition {
 
     pub(crate) fn replica(&self) -> Option<&EventualReplica> {
         self.replica.as_ref()
+    }
+
+    pub(crate) fn replica_mut(&mut self) -> Option<&mut EventualReplica> {
+        self.replica.as_mut()
     }
 
     fn is_in_ring(&self, context: &Context<'_>) -> bool {

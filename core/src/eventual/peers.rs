@@ -8,7 +8,7 @@ use alloc::vec::Vec;
 use crate::context::{Context, Request};
 use crate::dots::Seen;
 use crate::ids::{Epoch, NodeId, PartitionId};
-use crate::message::SummaryHead;
+use crate::message::{Eventual, SummaryHead};
 use crate::ring::{Ack, Row, State};
 use crate::time::{Instant, Span, WallTime};
 
@@ -36,6 +36,8 @@ pub(super) struct RowPeer {
     said: Option<SummaryHead>,
     summaries: u32,
     merged: Option<Merged>,
+    /// A summary of it was merged since its messages were last in doubt.
+    is_current: bool,
     /// It has all dots of the actor here on disk, up to this one.
     has: u64,
     /// It gets a summary as soon as it is reached.
@@ -57,7 +59,17 @@ pub(super) struct Merged {
 impl RowPeer {
     fn new(node: NodeId) -> Self {
         let (said, merged, repeat_at) = (None, None, None);
-        Self { node, said, summaries: 0, merged, has: 0, is_owed: true, repeat_at, repeats: 0 }
+        Self {
+            node,
+            said,
+            summaries: 0,
+            merged,
+            is_current: false,
+            has: 0,
+            is_owed: true,
+            repeat_at,
+            repeats: 0,
+        }
     }
 
     pub(super) fn node(&self) -> NodeId {
@@ -66,6 +78,10 @@ impl RowPeer {
 
     pub(super) fn merged(&self) -> Option<&Merged> {
         self.merged.as_ref()
+    }
+
+    pub(super) fn is_current(&self) -> bool {
+        self.is_current
     }
 
     pub(super) fn is_filled(&self) -> bool {
@@ -101,6 +117,19 @@ impl RowPeers {
         self.list.iter()
     }
 
+    pub(super) fn nodes(&self) -> impl Iterator<Item = NodeId> {
+        self.list.iter().map(RowPeer::node)
+    }
+
+    /// Sends a batch to all peers that can take it. Anti-entropy brings its records to the others.
+    pub(super) fn send_batch(&self, id: PartitionId, batch: &[u8], context: &mut Context<'_>) {
+        for node in self.nodes() {
+            if context.begun && context.peers.connected(node) && !context.clogged(node) {
+                context.send_eventual(node, id, Eventual::Batch(batch));
+            }
+        }
+    }
+
     pub(super) fn len(&self) -> usize {
         self.list.len()
     }
@@ -130,7 +159,7 @@ impl RowPeers {
     /// Messages to or from a node may be lost. Returns whether the node is in the row.
     pub(super) fn doubt(&mut self, node: NodeId) -> bool {
         let Some(peer) = self.get_mut(node) else { return false };
-        peer.said = None;
+        (peer.said, peer.is_current) = (None, false);
         peer.hasten();
         true
     }
@@ -161,7 +190,7 @@ impl RowPeers {
 
     pub(super) fn note_merged(&mut self, from: NodeId, merged: Merged) {
         if let Some(peer) = self.get_mut(from) {
-            peer.merged = Some(merged);
+            (peer.merged, peer.is_current) = (Some(merged), peer.said.is_some());
         }
     }
 

@@ -1,6 +1,8 @@
 //! One replica of an eventual partition. It joins the records with the log, the peers, and the
 //! commands that wait for them.
 
+mod memory;
+
 use alloc::boxed::Box;
 use alloc::vec::Vec;
 use core::cell::Cell;
@@ -14,8 +16,10 @@ use crate::crdt::{Crdt, Verified, Writing, actor_of_batch};
 use crate::dots::{Actor, Seen};
 use crate::event::Event;
 use crate::eventual::backlog::Backlog;
+use crate::eventual::eviction::{ACCESSES, Eviction};
+use crate::eventual::lag::{Hold, lags};
 use crate::eventual::log::Log;
-use crate::eventual::peers::{Merged, RowPeer, RowPeers};
+use crate::eventual::peers::{Merged, RowPeers};
 use crate::eventual::reads;
 use crate::eventual::recover::{Recovered, new_actor};
 use crate::eventual::rounds::{Outcome, Rounds};
@@ -49,6 +53,8 @@ pub(crate) struct EventualReplica {
     /// Cells that the writes of this turn have changed.
     visited: Cell<usize>,
     sweeper: Sweeper,
+    eviction: Eviction,
+    hold: Hold,
     standing: Standing,
 }
 
@@ -70,6 +76,8 @@ impl EventualReplica {
             waiters: Waiters::default(),
             visited: Cell::new(0),
             sweeper: Sweeper::default(),
+            eviction: Eviction::default(),
+            hold: Hold::default(),
             standing: Standing::new(id, is_filled),
         }
     }
@@ -137,6 +145,17 @@ impl EventualReplica {
 
 /// Commands.
 impl EventualReplica {
+    /// Whether a command has to wait until this replica has caught up with its peers.
+    #[inline]
+    pub(super) fn holds(&mut self, request: &Request<'_>, context: &Context<'_>) -> bool {
+        let holds = lags(&self.peers, &self.rounds, context)
+            && self.hold.applies(request, self.crdt.view(), context);
+        if holds {
+            self.rounds.hurry(context.now.mono);
+        }
+        holds
+    }
+
     /// Runs a command whose arguments are checked. Returns a read that is too long for a turn.
     pub(super) fn run(
         &mut self,
@@ -146,6 +165,7 @@ impl EventualReplica {
     ) -> Option<Box<LongCommand>> {
         assert!(self.has_room(context.config), "commands wait behind a large change");
         if !writes(request.spec) {
+            self.eviction.note(request, &self.crdt, context);
             return reads::read(self.id, self.crdt.view(), request, context);
         }
         if level == Ack::Local
@@ -170,6 +190,7 @@ impl EventualReplica {
             &mut Reply::new(self.waiters.answers(), proto)
                 .within(context.config.limits.result_bytes),
         );
+        self.eviction.note(request, &self.crdt, context);
         self.waiters.add(origin, level);
     }
 
@@ -195,9 +216,12 @@ impl EventualReplica {
 
     /// Publishes the writes since the last call.
     fn close_batch(&mut self, context: &mut Context<'_>) {
-        let Self { id, crdt, log, peers, .. } = self;
+        let Self { id, crdt, log, peers, eviction, .. } = self;
         crdt.close_batch(context.config.limits.chunk_bytes, &mut |batch| {
-            publish(*id, batch, (log, peers), context);
+            log.append_own(batch, context);
+            // Without its access, a new key would be the coldest one at the peers.
+            eviction.tell(*id, peers, context);
+            peers.send_batch(*id, batch, context);
         });
         if self.waiters.has_open() && !self.crdt.is_writing() {
             self.waiters.close(self.log.last(), self.sequence());
@@ -215,6 +239,9 @@ impl EventualReplica {
     ) -> Result<(), Malformed> {
         if self.standing.is_leaving() {
             return Ok(());
+        }
+        if let [ACCESSES, hashes @ ..] = batch {
+            return self.eviction.on_accesses(hashes, context);
         }
         if self.backlog.is_empty() && self.has_room(context.config) {
             return self.take_batch(from, batch, context);
@@ -351,7 +378,9 @@ impl EventualReplica {
 impl EventualReplica {
     /// Follows the row in the ring.
     pub(super) fn follow_row(&mut self, context: &mut Context<'_>) {
+        self.crdt.plant(context.flaw);
         self.peers.follow(context.ring.row(self.id), context.config.node);
+        self.sweeper.follow_ring(&self.rounds, self.log.bytes(), context);
         if self.standing.keeps_corrupt(&self.peers, context) {
             self.crdt.accept_records();
         }
@@ -478,6 +507,9 @@ impl EventualReplica {
     pub(super) fn finish(&mut self, context: &mut Context<'_>) {
         let (id, config) = (self.id, context.config);
         self.visited.set(0);
+        if !lags(&self.peers, &self.rounds, context) {
+            self.hold = Hold::default();
+        }
         self.crdt.work(config.limits.write_steps);
         self.close_batch(context);
         if !self.serves(config) {
@@ -548,22 +580,6 @@ impl EventualReplica {
         let rounds = self.rounds.deadline().filter(|_| !self.snapshots.is_salvage());
         let others = [leaving, rounds, self.peers.deadline(), self.waiters.deadline()];
         others.into_iter().flatten().fold(self.round_at, Instant::min)
-    }
-}
-
-/// Logs a batch of this replica, and sends it to all peers that can take it. Anti-entropy brings it
-/// to the others.
-fn publish(
-    id: PartitionId,
-    batch: &[u8],
-    (log, peers): (&mut Log, &RowPeers),
-    context: &mut Context<'_>,
-) {
-    log.append_own(batch, context);
-    for node in peers.iter().map(RowPeer::node) {
-        if context.begun && context.peers.connected(node) && !context.clogged(node) {
-            context.send_eventual(node, id, Eventual::Batch(batch));
-        }
     }
 }
 

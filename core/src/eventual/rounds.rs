@@ -79,6 +79,18 @@ impl Rounds {
         self.offers.is_empty() && self.comparison.is_none()
     }
 
+    /// Whether a summary of a node waits, or is being compared.
+    pub(super) fn has_summary_of(&self, node: NodeId) -> bool {
+        self.offers.iter().chain(self.compared()).any(|offer| offer.from == node)
+    }
+
+    /// A client waits for the summaries, so they wait for no batches.
+    pub(super) fn hurry(&mut self, now: Instant) {
+        for offer in &mut self.offers {
+            offer.compare_at = offer.compare_at.min(Instant(now.0 + 1));
+        }
+    }
+
     /// Drops all summaries, and ends the comparison.
     pub(super) fn clear(&mut self) {
         *self = Self::default();

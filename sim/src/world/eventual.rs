@@ -84,7 +84,8 @@ impl World {
         };
         let Some(view) = engine.eventual_view(partition) else { return };
         let batches = out.batches.iter().filter(|(id, _)| *id == partition).count() as u64;
-        let sweeps = out.events.iter().any(|event| matches!(event, Event::Swept { .. }));
+        let sweeps = self.eventual.has_evicted()
+            || out.events.iter().any(|event| matches!(event, Event::Swept { .. }));
         // Nothing but the write has changed the replica, and all of it is done.
         if batches > 0 && view.last.0 == last.0 + batches && !sweeps && !view.crdt.is_busy() {
             let now = engine.wall();

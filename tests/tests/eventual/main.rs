@@ -1,6 +1,7 @@
 //! Eventual keyspaces on real processes.
 #![cfg(not(madsim))]
 
+mod cache;
 mod clients;
 mod failures;
 mod gossip_store;

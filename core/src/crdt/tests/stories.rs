@@ -91,6 +91,27 @@ fn an_extension_revives_a_key_that_has_ended_elsewhere() {
 }
 
 #[test]
+fn the_end_of_a_key_removes_only_what_its_replica_has_seen() {
+    // What both have; what one adds; how the other ends the key; a read and its reply.
+    for [before, unseen, end, read, reply] in [
+        ["INCR k; PEXPIRE k 50", "PERSIST k; INCRBY k 99", "INCR k", "GET k", "$3 101"],
+        ["INCR k; PEXPIRE k 50", "PERSIST k; INCRBY k 99", "", "GET k", "$3 100"],
+        ["HINCRBY k f 1; EXPIRE k 9", "HINCRBY k f 9", "HDEL k f; HSET k g 1", "HLEN k", ":2"],
+        ["SADD k a b c d e; PEXPIRE k 50", "PERSIST k; SADD k f", "SADD k g", "SCARD k", ":2"],
+    ] {
+        let [mut a, mut b] = pair(&tight());
+        a.play(before);
+        a.send_to(&mut b);
+        a.play(unseen);
+        (b.now, b.steps) = (START + 100, 2);
+        b.play(end);
+        b.sweep(b.now, &[], u64::MAX);
+        exchange(&mut a, &mut b);
+        assert_eq!(b.run(read), reply, "{before}; {end}");
+    }
+}
+
+#[test]
 fn a_sweep_leaves_nothing_in_the_end() {
     let [mut a, mut b] = pair(&tight());
     a.play("FLUSHDB; SET s v PX 50; HSET h f 1 g 2; HPEXPIRE h 50 FIELDS 2 f g; DEL d");

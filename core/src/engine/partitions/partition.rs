@@ -95,7 +95,9 @@ impl Partition {
     /// Bytes by which the keys of its consensus replica have grown since the last call.
     #[inline]
     pub(in crate::engine) fn take_growth(&mut self) -> u64 {
-        let now = self.replica.as_ref().map_or(0, |replica| replica.store.live_memory());
+        let eventual = || Some(self.eventual.as_ref()?.replica()?.crdt().live_memory());
+        let consensus = self.replica.as_ref().map(|replica| replica.store.live_memory());
+        let now = consensus.or_else(eventual).unwrap_or(0);
         now.saturating_sub(core::mem::replace(&mut self.memory, now)) as u64
     }
 

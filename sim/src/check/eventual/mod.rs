@@ -20,6 +20,7 @@ mod clock;
 mod commands;
 mod converged;
 mod copies;
+mod evictions;
 #[cfg(test)]
 mod fixture;
 mod implicit_ends;
@@ -32,7 +33,7 @@ mod shown;
 
 use std::collections::BTreeMap;
 
-use driftless_core::crdt::BatchView;
+use driftless_core::crdt::{BatchView, RecordContent};
 use driftless_core::dots::Dot;
 use driftless_core::placement::{KeyspaceSet, Partitioning};
 use driftless_core::store::Store;
@@ -63,12 +64,19 @@ pub struct EventualCheckers {
     clocks: [Clock; MOST_NODES],
     commands: Commands,
     sums: Sums,
+    /// Whether the last turn has evicted a key.
+    has_evicted: bool,
 }
 
 impl EventualCheckers {
     /// All violations so far, in order.
     pub fn violations(&self) -> &[Violation] {
         self.found.list()
+    }
+
+    /// Whether the last turn has evicted a key.
+    pub(crate) fn has_evicted(&self) -> bool {
+        self.has_evicted
     }
 
     /// An engine has been recovered, and has not taken a turn yet.
@@ -85,16 +93,28 @@ impl EventualCheckers {
         if !self.begin(at, node, engine) {
             return;
         }
-        let (mut added, mut removed) = (Vec::new(), Vec::new());
+        let (mut added, mut evicted, mut removed) = (Vec::new(), Vec::new(), Vec::new());
+        let limit = engine.room().filter(|room| room.memory < u64::MAX);
         for (id, batch) in &out.batches {
             let batch = BatchView::decode(batch).expect("a replica encodes its batches correctly");
             removed.extend_from_slice(&batch.removed);
             // A long write has the time of the turn in which it began.
             let replica = self.partitions[id].replica(node);
-            if replica.unsure_at < Some(replica.now().since) {
-                added.extend(batch.added.iter().map(|record| (*id, record.dot)));
+            let is_timely = replica.unsure_at < Some(replica.now().since);
+            let view = engine.eventual_view(*id);
+            for dot in batch.added.iter().map(|record| record.dot) {
+                if view.as_ref().is_some_and(|view| view.crdt.is_of_last_eviction(dot)) {
+                    evicted.push((*id, dot));
+                } else if is_timely {
+                    added.push((*id, dot));
+                }
             }
             self.wrote(*id, node, batch);
+            // A node that is short of memory sweeps tombstones early, perhaps without an event.
+            let Partition { ledger, is_calm, .. } = self.partition(*id);
+            let mut gone = removed.iter().filter_map(|dot| ledger.get(*dot));
+            *is_calm &=
+                limit.is_none() || gone.all(|it| it.record.content != RecordContent::Tombstone);
         }
         for event in &out.events {
             if let Event::HandedOver { partition } = *event {
@@ -104,6 +124,11 @@ impl EventualCheckers {
         for view in engine.eventual_views() {
             let before = self.partitions[&view.partition].replica(node).now();
             self.look(view.partition, node, Observed::of(&view, engine.ring(), before, at));
+        }
+        self.has_evicted = !evicted.is_empty();
+        for (id, dot) in evicted {
+            let partition = self.partitions.get_mut(&id).expect("a ring has had it");
+            evictions::check(partition, (node, limit), dot, &mut self.found);
         }
         for (id, dot) in added {
             if self.partitions[&id].sure_state(node, at).is_some() {
@@ -158,8 +183,9 @@ impl EventualCheckers {
         let counters: Vec<String> = self.sums.counters().collect();
         let is_counter = |key: &Key<'_>| counters.iter().any(|name| name.as_bytes() == key.name);
         for key in partition.ledger.keys().filter(is_counter) {
-            let is_whole =
-                partition.ledger.at(&Place::of_key(key)).all(|it| it.itself != Kept::Excused);
+            let place = Place::of_key(key);
+            let is_whole = !partition.evicted.contains(&place)
+                && partition.ledger.at(&place).all(|it| it.itself != Kept::Excused);
             let shown = Shown::in_view(view, key, WallTime(0));
             self.sums.check((key.name, shown.as_ref()), is_whole, found);
         }

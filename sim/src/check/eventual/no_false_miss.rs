@@ -23,7 +23,7 @@ pub(super) fn check(partition: &Partition, place: &Place, sent: Moment, found: &
             || replica.unsure_at >= Some(sent)
             || turns.any(|turn| turn.iter().any(|it| it.filled) && lacks(&turn[0]))
     });
-    if !may_miss {
+    if !may_miss && !partition.evicted.contains(place) {
         let (id, name) = (partition.id.0, place.name.as_deref().unwrap_or_default().escape_ascii());
         found.report(NAME, || format!("partition {id}: no filled replica has lacked \"{name}\""));
     }

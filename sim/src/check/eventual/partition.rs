@@ -28,6 +28,8 @@ pub(super) struct Partition {
     /// Whether it has been without moves, stand-ins, lost disks, early sweeps, and clocks that went
     /// far back.
     pub(super) is_calm: bool,
+    /// The keys that some replica has evicted.
+    pub(super) evicted: BTreeSet<Place>,
     first_row: Option<RowState>,
 }
 
@@ -35,7 +37,15 @@ impl Partition {
     pub(super) fn new(id: PartitionId) -> Self {
         let replicas = (1..=MOST_NODES as u32).map(NodeId).map(Replica::new).collect();
         let (ledger, writes) = (Ledger::default(), Vec::new());
-        Self { id, ledger, replicas, writes, is_calm: true, first_row: None }
+        Self {
+            id,
+            ledger,
+            replicas,
+            writes,
+            is_calm: true,
+            evicted: BTreeSet::new(),
+            first_row: None,
+        }
     }
 
     pub(super) fn replica(&self, node: NodeId) -> &Replica {

@@ -1,0 +1,201 @@
+//! When and how often keys were used, as far as this replica has seen. Only the choice of keys to
+//! evict depends on it, so it is neither replicated nor stored.
+//!
+//! The table is a set-associative cache with about a cell for each key. A new key replaces the
+//! coldest cell of its bucket. So a key without a cell is colder than all keys in its bucket.
+
+use alloc::vec;
+use alloc::vec::Vec;
+
+use xxhash_rust::xxh3::xxh3_64_with_seed;
+
+use crate::ids::Key;
+use crate::rng::Chance;
+use crate::time::{Instant, Span};
+
+/// Cells of a bucket: one cache line.
+const WAYS: usize = 8;
+/// The least number of buckets is 2 to this power. A cell keeps the next 24 bits of its hash.
+const LEAST_BITS: u32 = 4;
+const TAG_BITS: u32 = 24;
+/// Enough bits of the tag must be left to tell the keys of a bucket apart.
+const MOST_BUCKETS: usize = 1 << (LEAST_BITS + TAG_BITS - 6);
+/// The resolution of times. They wrap around after 497 days.
+const TICK: Span = Span::millis(10);
+
+// The logarithmic counter has the defaults of Redis: `lfu-log-factor` 10, `lfu-decay-time` 1.
+const FIRST_COUNT: u8 = 5;
+const LOG_FACTOR: u64 = 10;
+const DECAY_EVERY: Span = Span::millis(60_000);
+
+/// The accesses to the keys of one partition.
+#[derive(Debug)]
+pub(crate) struct Accesses {
+    buckets: Vec<[Cell; WAYS]>,
+    secret: u64,
+    began: Instant,
+    /// Whether rare use makes a key cold, rather than old use.
+    pub(crate) by_frequency: bool,
+}
+
+/// One key. An empty cell has the count 0.
+#[derive(Clone, Copy, Debug, Default)]
+struct Cell {
+    /// The tag, and in the lowest byte the count.
+    word: u32,
+    tick: u32,
+}
+
+/// What is known of a key.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) struct Heat {
+    /// The time since its last use.
+    pub(crate) idle: Span,
+    /// The logarithm of its uses, less the minutes without one.
+    pub(crate) frequency: u8,
+}
+
+impl Accesses {
+    pub(crate) fn new(secret: u64, now: Instant) -> Self {
+        let buckets = vec![[Cell::default(); WAYS]; 1 << LEAST_BITS];
+        Self { buckets, secret, began: now, by_frequency: false }
+    }
+
+    pub(crate) fn memory(&self) -> usize {
+        size_of_val(self.buckets.as_slice())
+    }
+
+    /// Grows until it has a cell for each of these keys.
+    pub(crate) fn reserve(&mut self, keys: u64) {
+        while ((self.buckets.len() * WAYS) as u64) < keys && self.buckets.len() < MOST_BUCKETS {
+            let half = self.buckets.len();
+            self.buckets.reserve_exact(half);
+            self.buckets.extend_from_within(..);
+            let bit = (half >> LEAST_BITS) as u32;
+            for (at, bucket) in self.buckets.iter_mut().enumerate() {
+                let is_foreign = |cell: &&mut Cell| (cell.tag() & bit != 0) != (at >= half);
+                bucket.iter_mut().filter(is_foreign).for_each(|cell| *cell = Cell::default());
+            }
+        }
+    }
+
+    /// A key is used now.
+    pub(crate) fn note(&mut self, key: Key<'_>, now: Instant, chance: &mut Chance) {
+        self.note_hash(self.hash_of(key), now, chance);
+    }
+
+    /// The same for the key with this [`Self::hash_of`].
+    pub(crate) fn note_hash(&mut self, hash: u32, now: Instant, chance: &mut Chance) {
+        let ((at, tag), tick) = (self.place_of(hash), self.tick(now));
+        let (bucket, by_frequency) = (&mut self.buckets[at], self.by_frequency);
+        let (cell, count) = if let Some(cell) = bucket.iter_mut().find(|cell| cell.holds(tag)) {
+            let count = cell.heat(tick).frequency;
+            let odds = u64::from(count.saturating_sub(FIRST_COUNT)) * LOG_FACTOR + 1;
+            let rises = count == 0 || (by_frequency && chance.chance(1, odds));
+            (cell, count.saturating_add(rises.into()))
+        } else {
+            let rank = |cell: &&mut Cell| (!cell.is_empty(), cell.heat(tick).rank(by_frequency));
+            (bucket.iter_mut().min_by_key(rank).expect("a bucket has cells"), FIRST_COUNT)
+        };
+        *cell = Cell { word: tag << 8 | u32::from(count), tick };
+    }
+
+    /// A key without a cell counts as unused since the table began.
+    pub(crate) fn heat(&self, key: Key<'_>, now: Instant) -> Heat {
+        let (at, tag) = self.place_of(self.hash_of(key));
+        let cell = self.buckets[at].iter().find(|cell| cell.holds(tag));
+        cell.copied().unwrap_or_default().heat(self.tick(now))
+    }
+
+    /// Frees the cell of a key that is evicted.
+    pub(crate) fn forget(&mut self, key: Key<'_>) {
+        let (at, tag) = self.place_of(self.hash_of(key));
+        if let Some(cell) = self.buckets[at].iter_mut().find(|cell| cell.holds(tag)) {
+            *cell = Cell::default();
+        }
+    }
+
+    /// All that the table needs of a key. It is the same on each node.
+    pub(crate) fn hash_of(&self, key: Key<'_>) -> u32 {
+        xxh3_64_with_seed(key.name, !self.secret ^ u64::from(key.keyspace.0)) as u32
+    }
+
+    /// The bucket and the tag of a key.
+    fn place_of(&self, hash: u32) -> (usize, u32) {
+        let tag = (hash >> LEAST_BITS) & ((1 << TAG_BITS) - 1);
+        (hash as usize & (self.buckets.len() - 1), tag)
+    }
+
+    fn tick(&self, now: Instant) -> u32 {
+        (now.since(self.began).0 / TICK.0) as u32
+    }
+}
+
+impl Cell {
+    fn tag(self) -> u32 {
+        self.word >> 8
+    }
+
+    fn is_empty(self) -> bool {
+        self.word as u8 == 0
+    }
+
+    fn holds(self, tag: u32) -> bool {
+        self.tag() == tag && !self.is_empty()
+    }
+
+    fn heat(self, tick: u32) -> Heat {
+        let idle = Span(u64::from(tick.wrapping_sub(self.tick)) * TICK.0);
+        let decay = u8::try_from(idle.0 / DECAY_EVERY.0).unwrap_or(u8::MAX);
+        Heat { idle, frequency: (self.word as u8).saturating_sub(decay) }
+    }
+}
+
+impl Heat {
+    /// Colder keys have lower ranks.
+    pub(crate) fn rank(self, by_frequency: bool) -> u64 {
+        let frequency = if by_frequency { self.frequency } else { 0 };
+        u64::from(frequency) << 32 | u64::from(u32::MAX - (self.idle.0 / TICK.0) as u32)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::ids::Keyspace;
+    use crate::rng::Seed;
+
+    fn key(name: &[u8]) -> Key<'_> {
+        Key { keyspace: Keyspace(0), name }
+    }
+
+    fn second(number: u64) -> Instant {
+        Instant(number * 1_000_000_000)
+    }
+
+    #[test]
+    fn a_table_that_grows_keeps_its_keys() {
+        let mut accesses = Accesses::new(7, second(0));
+        let chance = &mut Chance::new(Seed::from_number(1), 0);
+        for number in 1..=1_000_u64 {
+            accesses.reserve(8 * number);
+            accesses.note(key(&number.to_le_bytes()), second(number), chance);
+        }
+        for number in 1..=1_000_u64 {
+            let idle = accesses.heat(key(&number.to_le_bytes()), second(1_000)).idle;
+            assert_eq!(idle, second(1_000).since(second(number)), "key {number}");
+        }
+        assert_eq!(accesses.heat(key(b"never"), second(1_000)).idle, Span::millis(1_000_000));
+    }
+
+    #[test]
+    fn the_counter_rises_by_the_logarithm_and_falls_by_the_minute() {
+        let mut accesses = Accesses { by_frequency: true, ..Accesses::new(7, second(0)) };
+        let chance = &mut Chance::new(Seed::from_number(1), 0);
+        accesses.note(key(b"rare"), second(0), chance);
+        (0..1_000).for_each(|_| accesses.note(key(b"hot"), second(0), chance));
+        let frequency = |name, at| accesses.heat(key(name), second(at)).frequency;
+        assert!((14..=24).contains(&frequency(b"hot", 0)), "Redis has about 18");
+        assert_eq!([0, 120, 600].map(|at| frequency(b"rare", at)), [5, 3, 0]);
+    }
+}

@@ -1,0 +1,200 @@
+//! Chooses the keys that a partition evicts. Consensus and eventual partitions use the same rules.
+//!
+//! Each partition of a full node is asked for a share of the excess, by its size. That alone would
+//! drain a partition of hot keys as fast as one of cold keys. So a partition spares the keys that
+//! were used lately, and the excess remains for the others. *Lately* is measured in demands, which
+//! all partitions of a node get at the same rate, on whichever thread or node they are led.
+
+use alloc::boxed::Box;
+use alloc::vec::Vec;
+
+use crate::command::{self, Scope, Spec};
+use crate::config::planted;
+use crate::context::accesses::Accesses;
+use crate::context::{Context, Request};
+use crate::ids::{KEYSPACES, Key, Keyspace};
+use crate::resp::Args;
+use crate::room::{Occupancy, Policy};
+use crate::store::{Candidate, Store};
+use crate::time::Instant;
+
+/// The most keys in one operation, and the most bytes of their names: about a millisecond.
+const MOST_KEYS: u64 = 512;
+const MOST_NAME_BYTES: usize = 32 << 10;
+/// Candidates for each key that goes, and the least number of them.
+const CANDIDATES_PER_KEY: u64 = 8;
+const LEAST_CANDIDATES: u64 = 64;
+/// A lap ends when a partition has been asked for this part of its keys.
+const LAP_PART: u64 = 4;
+
+/// What a partition keeps to choose keys.
+#[derive(Debug, Default)]
+pub(crate) struct Victims {
+    /// Only while the policy of some replica needs them.
+    pub(crate) accesses: Option<Box<Accesses>>,
+    /// By keyspace: the hash at which the search for candidates goes on, like the hand of a clock.
+    hands: [u64; KEYSPACES as usize],
+    /// When the previous and the present lap began. A key that was used in either is spared.
+    laps: Option<[Instant; 2]>,
+    /// Bytes that the present lap has asked for.
+    asked: u64,
+}
+
+impl Victims {
+    pub(crate) fn memory(&self) -> usize {
+        self.accesses.as_deref().map_or(0, Accesses::memory)
+    }
+
+    /// Keeps a table of accesses for the keys of a store, if one of these policies needs it.
+    pub(crate) fn follow(
+        &mut self,
+        policies: impl Iterator<Item = Policy>,
+        store: &Store,
+        context: &Context<'_>,
+    ) {
+        let Some(policy) = policies.filter(|it| it.needs_accesses()).max_by_key(|it| it.is_lfu())
+        else {
+            (self.accesses, self.laps) = (None, None);
+            return;
+        };
+        let new = || Box::new(Accesses::new(context.config.secret, context.now.mono));
+        let accesses = self.accesses.get_or_insert_with(new);
+        accesses.by_frequency = policy.is_lfu();
+        accesses.reserve(count(store, Policy::AllKeysRandom));
+    }
+
+    /// The keys of a store that go for the excess of a node. There may be none this time.
+    pub(crate) fn choose<'s>(
+        &mut self,
+        store: &'s Store,
+        room: &Occupancy,
+        context: &mut Context<'_>,
+    ) -> Vec<Candidate<'s>> {
+        let (own, bytes) = (evictable(store, room.policy), demanded(store, room));
+        if bytes == 0 {
+            return Vec::new();
+        }
+        // At the limit, writes wait for the eviction, so no key is spared.
+        let spares = room.used.memory + room.used.pending < room.memory;
+        // Chance rounds a demand for a part of a key. Otherwise a small partition would lose as
+        // many keys as a large one. All partitions together still give about one key, or more.
+        let (key_bytes, all) = (own.div_ceil(count(store, room.policy)), room.used.evictable);
+        let least = share(key_bytes, own, all);
+        if spares && context.chance.up_to(key_bytes - 1) >= bytes.max(least) {
+            return Vec::new();
+        }
+        let policy =
+            planted!(room.policy, context.config.bug, PermanentKeyEvicted => Policy::AllKeysRandom);
+        let mut victims = self.coldest(store, (bytes, policy), context);
+        let Some(accesses) = &mut self.accesses else { return victims };
+        let now = context.now.mono;
+        let [previous, present] = *self.laps.get_or_insert([now; 2]);
+        self.asked += victims.iter().map(|victim| victim.bytes as u64).sum::<u64>();
+        if self.asked >= own / LAP_PART {
+            (self.laps, self.asked) = (Some([present, now]), 0);
+        }
+        if spares && policy.needs_accesses() {
+            victims.retain(|victim| accesses.heat(victim.key, now).idle >= now.since(previous));
+        }
+        for victim in &victims {
+            accesses.forget(victim.key);
+        }
+        victims
+    }
+
+    /// The coldest of some candidates, as many as the demand needs.
+    fn coldest<'s>(
+        &mut self,
+        store: &'s Store,
+        (bytes, policy): (u64, Policy),
+        context: &mut Context<'_>,
+    ) -> Vec<Candidate<'s>> {
+        let (keys, all) = (count(store, policy), count(store, Policy::AllKeysRandom));
+        let wanted = share(all, bytes, store.live_memory() as u64).clamp(1, MOST_KEYS);
+        let sample = (wanted * CANDIDATES_PER_KEY).max(LEAST_CANDIDATES);
+        let mut candidates = Vec::new();
+        for (keyspace, hand) in (0..).map(Keyspace).zip(&mut self.hands) {
+            // A keyspace gets its share of the sample. Chance rounds it, so that a keyspace with
+            // few keys loses no more than others.
+            let own = sample * count_in(store, keyspace, policy);
+            let own = ((own + context.chance.up_to(keys.max(1) - 1)) / keys.max(1)) as usize;
+            let is_sparse = store.len_expiring(keyspace) * CANDIDATES_PER_KEY < store.len(keyspace);
+            if policy == Policy::VolatileTtl || (policy.is_volatile() && is_sparse) {
+                candidates.extend(store.candidates_by_deadline(keyspace).take(own));
+            } else {
+                let fits = |it: &Candidate<'_>| !policy.is_volatile() || it.expires_at.is_some();
+                let found = store.candidates_from(keyspace, *hand).filter(fits).take(own);
+                candidates.extend(found.inspect(|candidate| *hand = candidate.next_hash));
+            }
+        }
+        candidates.sort_by_cached_key(|candidate| {
+            let rank = match (policy, &self.accesses) {
+                (Policy::VolatileTtl, _) => candidate.expires_at.map_or(u64::MAX, |at| at.0),
+                (_, Some(accesses)) if policy.needs_accesses() => {
+                    accesses.heat(candidate.key, context.now.mono).rank(policy.is_lfu())
+                }
+                _ => context.chance.bits(),
+            };
+            // Of two keys that this replica has not seen in use, the older write goes first.
+            (rank, candidate.version)
+        });
+        let (mut freed, mut names) = (0, 0);
+        let is_needed = |candidate: &Candidate<'_>| {
+            let is_needed = freed < bytes && names < MOST_NAME_BYTES;
+            (freed, names) = (freed + candidate.bytes as u64, names + candidate.key.name.len());
+            is_needed
+        };
+        candidates.into_iter().take(wanted as usize).take_while(is_needed).collect()
+    }
+}
+
+/// Bytes of the keys of a store that a policy may evict.
+pub(crate) fn evictable(store: &Store, policy: Policy) -> u64 {
+    if policy == Policy::NoEviction {
+        return 0;
+    }
+    share(store.live_memory() as u64, count(store, policy), count(store, Policy::AllKeysRandom))
+}
+
+/// Bytes that a node asks of a store. Its report may not show the last eviction yet, so each one
+/// goes half the way.
+pub(crate) fn demanded(store: &Store, room: &Occupancy) -> u64 {
+    share(room.excess().div_ceil(2), evictable(store, room.policy), room.used.evictable)
+}
+
+/// Visits the keys that a command or a transaction makes warmer.
+pub(crate) fn each_access(request: &Request<'_>, mut visit: impl FnMut(Key<'_>)) {
+    let mut note = |spec: &Spec, keyspace, args: &Args<'_>| {
+        if counts_as_access(spec) {
+            command::keys_of(spec, args, keyspace).for_each(&mut visit);
+        }
+    };
+    if request.spec.scope != Scope::Exec {
+        return note(request.spec, request.keyspace, &request.args);
+    }
+    for queued in command::queued_in(&request.args).unwrap_or_default() {
+        note(queued.spec, queued.keyspace, &queued.args);
+    }
+}
+
+/// Whether a command makes its keys warmer. As in Redis, questions about a key do not.
+fn counts_as_access(spec: &Spec) -> bool {
+    const QUESTIONS: [&str; 8] =
+        ["del", "exists", "expiretime", "pexpiretime", "pttl", "ttl", "type", "unlink"];
+    !spec.name.contains('|') && spec.name != "watch" && !QUESTIONS.contains(&spec.name)
+}
+
+/// The keys that a policy may evict.
+fn count(store: &Store, policy: Policy) -> u64 {
+    (0..KEYSPACES).map(|keyspace| count_in(store, Keyspace(keyspace), policy)).sum()
+}
+
+fn count_in(store: &Store, keyspace: Keyspace, policy: Policy) -> u64 {
+    if policy.is_volatile() { store.len_expiring(keyspace) } else { store.len(keyspace) }
+}
+
+/// `amount` times `part` of `whole`, rounded up, and at most `amount`.
+pub(crate) fn share(amount: u64, part: u64, whole: u64) -> u64 {
+    let product = u128::from(amount) * u128::from(part.min(whole));
+    product.div_ceil(whole.max(1).into()) as u64
+}

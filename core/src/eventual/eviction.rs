@@ -1,0 +1,109 @@
+//! Eviction (R18): each replica evicts for its own node, and its batches remove the same keys
+//! everywhere.
+//!
+//! Clients may read a key at one replica only. So under an LRU or LFU policy, replicas tell each
+//! other which keys are used. Such a list travels as a batch does, but enters no log. It has the
+//! byte [`ACCESSES`], and the hash of a key (4 bytes) for each use.
+
+use alloc::vec::Vec;
+
+use crate::bytes::{Malformed, put_u32};
+use crate::config::Flaw;
+use crate::context::victims::{self, Victims};
+use crate::context::{Context, Request};
+use crate::crdt::Crdt;
+use crate::eventual::peers::RowPeers;
+use crate::ids::{Key, PartitionId};
+use crate::ring::Level;
+use crate::room::{Occupancy, Policy, Usage};
+use crate::time::WallTime;
+
+/// The first byte of a list of accesses. That of a batch is its version, which is never 0.
+pub(super) const ACCESSES: u8 = 0;
+/// The most bytes of hashes in one list.
+const MOST_LISTED: usize = 4 << 10;
+
+/// What one replica keeps for eviction.
+#[derive(Debug, Default)]
+pub(super) struct Eviction {
+    victims: Victims,
+    /// The hashes of the accesses since the last list.
+    untold: Vec<u8>,
+}
+
+impl Eviction {
+    /// What a replica uses in memory.
+    pub(super) fn usage(&self, crdt: &Crdt, policy: Policy, now: WallTime) -> Usage {
+        let (data, view) = (crdt.live_memory() as u64, crdt.view());
+        let keys =
+            victims::share(data, victims::evictable(view, policy), view.live_memory() as u64);
+        // The size of the garbage is unknown. One byte lets writes wait for its sweep.
+        let evictable = keys.max(crdt.has_garbage(now).into());
+        let memory = data + self.victims.memory() as u64;
+        Usage { memory, data, largest: data, evictable, ..Usage::default() }
+    }
+
+    /// Follows the policies of the nodes with a replica.
+    pub(super) fn follow(&mut self, crdt: &Crdt, peers: &RowPeers, context: &Context<'_>) {
+        let nodes = peers.nodes().chain([context.config.node]);
+        let policies = nodes.filter_map(|node| Some(context.peers.rooms.of(node)?.policy));
+        self.victims.follow(policies, crdt.view(), context);
+    }
+
+    /// Evicts its share of the excess of this node, into the open batch.
+    pub(super) fn evict(&mut self, crdt: &mut Crdt, room: &Occupancy, context: &mut Context<'_>) {
+        let any = Occupancy { policy: Policy::AllKeysRandom, ..*room };
+        let room = if Flaw::PermanentEventualKeyEvicted.active(context.flaw) { &any } else { room };
+        let chosen = self.victims.choose(crdt.view(), room, context);
+        let names: Vec<_> =
+            chosen.iter().map(|it| (it.key.keyspace, it.key.name.to_vec())).collect();
+        if !names.is_empty() {
+            context.counts.evicted += names.len() as u64;
+            let keys = names.iter().map(|(keyspace, name)| Key { keyspace: *keyspace, name });
+            crdt.evict(keys, context.now.wall);
+        }
+    }
+
+    /// A command has run here. Its keys count as used if they exist.
+    #[inline]
+    pub(super) fn note(&mut self, request: &Request<'_>, crdt: &Crdt, context: &mut Context<'_>) {
+        let Some(accesses) = &mut self.victims.accesses else { return };
+        victims::each_access(request, |key| {
+            if crdt.view().get(key).is_some() {
+                let hash = accesses.hash_of(key);
+                accesses.note_hash(hash, context.now.mono, context.chance);
+                put_u32(&mut self.untold, hash);
+            }
+        });
+    }
+
+    /// Tells the peers of the accesses since the last call.
+    #[inline]
+    pub(super) fn tell(&mut self, id: PartitionId, peers: &RowPeers, context: &mut Context<'_>) {
+        if self.untold.is_empty() {
+            return;
+        }
+        if context.ring.level() >= Level::RELEASE_0_3 {
+            for hashes in self.untold.chunks(MOST_LISTED) {
+                peers.send_batch(id, &[&[ACCESSES], hashes].concat(), context);
+            }
+        }
+        self.untold.clear();
+        self.untold.shrink_to(MOST_LISTED);
+    }
+
+    /// Takes the hashes in the list of a peer.
+    pub(super) fn on_accesses(
+        &mut self,
+        hashes: &[u8],
+        context: &mut Context<'_>,
+    ) -> Result<(), Malformed> {
+        let (hashes, []) = hashes.as_chunks() else { return Err(Malformed) };
+        if let Some(accesses) = &mut self.victims.accesses {
+            for hash in hashes {
+                accesses.note_hash(u32::from_le_bytes(*hash), context.now.mono, context.chance);
+            }
+        }
+        Ok(())
+    }
+}

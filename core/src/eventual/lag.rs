@@ -1,0 +1,56 @@
+//! A replica *lags* from its start, or the return of a peer, until it has merged a summary of that
+//! peer. Meanwhile a key that has expired here may be alive there.
+//!
+//! A write that begins such a key anew would remove its records everywhere (R9). So it waits for
+//! the merge, for a limited time. No write waits for a peer that is known to be silent.
+
+use crate::config::Flaw;
+use crate::context::{Context, Request, always_answers_ok, victims, writes};
+use crate::eventual::peers::RowPeers;
+use crate::eventual::rounds::Rounds;
+use crate::store::{Kind, Store};
+use crate::time::{Instant, Span};
+
+/// Whether a replica is about to learn of writes that it has missed.
+#[inline]
+pub(super) fn lags(peers: &RowPeers, rounds: &Rounds, context: &Context<'_>) -> bool {
+    peers.iter().filter(|peer| !peer.is_current()).any(|peer| {
+        let (node, moment) = (peer.node(), Span(2 * context.config.timing.election_timeout.0));
+        let may_send = context.peers.peer(node).is_some_and(|it| it.alive || it.heard.is_none());
+        rounds.has_summary_of(node)
+            || (may_send && !context.peers.steady(node, context.now.mono, moment))
+    })
+}
+
+/// The wait of writes during one lag.
+#[derive(Debug, Default)]
+pub(super) struct Hold {
+    since: Option<Instant>,
+}
+
+impl Hold {
+    /// Whether a command has to wait, at a replica that lags and has this view.
+    #[cold]
+    pub(super) fn applies(
+        &mut self,
+        request: &Request<'_>,
+        view: &Store,
+        context: &Context<'_>,
+    ) -> bool {
+        let (now, mut meets_expired) = (context.now, false);
+        if !writes(request.spec) || always_answers_ok(request.spec, &request.args) {
+            return false;
+        }
+        victims::each_access(request, |key| {
+            meets_expired |= view.get(key).is_some_and(|value| {
+                value.expires_at.is_some_and(|at| at <= now.wall)
+                    || value.items(Kind::Hash).is_ok_and(|fields| fields.len_ended(now.wall) > 0)
+            });
+        });
+        // A node that has forwarded the write must not lose its patience.
+        let most = Span(context.config.timing.patience.0 / 2);
+        meets_expired
+            && !Flaw::LaggingReplicaEndsKeys.active(context.flaw)
+            && now.mono.since(*self.since.get_or_insert(now.mono)) < most
+    }
+}

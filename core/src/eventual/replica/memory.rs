@@ -1,0 +1,37 @@
+//! What a replica does when its engine has measured the memory of the node.
+
+use crate::context::Context;
+use crate::eventual::{EventualReplica, Relief};
+use crate::room::{Occupancy, Policy, Usage};
+
+impl EventualReplica {
+    /// What it uses in memory, at a node with this policy.
+    pub(crate) fn usage(&self, policy: Policy, context: &Context<'_>) -> Usage {
+        self.eviction.usage(&self.crdt, policy, context.now.wall)
+    }
+
+    /// Sweeps expired keys and tombstones early. Returns whether there were any.
+    pub(crate) fn relieve(&mut self, relief: &mut Relief, context: &mut Context<'_>) -> bool {
+        let peers = (&self.peers, &self.rounds);
+        self.may_free(context)
+            && self.sweeper.relieve((self.id, &mut self.crdt), peers, relief, context)
+    }
+
+    /// Follows the policies, and evicts for the excess of a room. Returns whether the partition has
+    /// to finish in this turn.
+    pub(crate) fn evict(&mut self, room: Option<&Occupancy>, context: &mut Context<'_>) -> bool {
+        self.eviction.follow(&self.crdt, &self.peers, context);
+        self.eviction.tell(self.id, &self.peers, context);
+        if let Some(room) = room.filter(|room| room.excess() > 0 && self.may_free(context)) {
+            self.eviction.evict(&mut self.crdt, room, context);
+        }
+        self.crdt.has_open_batch()
+    }
+
+    /// A handover frees all memory of a replica, and each removal would void its receipts (R16).
+    fn may_free(&self, context: &Context<'_>) -> bool {
+        let hands_over = self.standing.is_leaving()
+            && self.peers.nodes().any(|node| context.peers.connected(node));
+        context.begun && !hands_over && !self.standing.is_corrupt() && self.has_room(context.config)
+    }
+}

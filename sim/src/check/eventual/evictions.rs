@@ -1,0 +1,60 @@
+//! **`EvictsByPolicy`**, for eventual keys (R18): only a node with a memory limit evicts, never under
+//! `noeviction`, and under a `volatile` policy only keys that have a deadline at its replica.
+//!
+//! `Sums` and `NoFalseMiss` excuse an evicted key. All other checkers apply as before.
+//!
+//! Finds: `PermanentEventualKeyEvicted`.
+
+use driftless_core::crdt::RecordContent;
+use driftless_core::dots::Dot;
+use driftless_core::room::{Occupancy, Policy};
+use driftless_core::{NodeId, WallTime};
+
+use super::ledger::{Place, Written};
+use super::partition::Partition;
+use super::shown::Shown;
+use crate::check::cluster_view::Violations;
+use crate::check::evicts_by_policy::NAME;
+
+/// A replica has evicted a key by this tombstone, in the turn that has made its last state.
+pub(super) fn check(
+    partition: &mut Partition,
+    (node, room): (NodeId, Option<Occupancy>),
+    dot: Dot,
+    found: &mut Violations,
+) {
+    let tombstone = partition.ledger.get(dot).expect("its batch is in the ledger");
+    let policy = room.map_or(Policy::NoEviction, |room| room.policy);
+    if policy == Policy::NoEviction
+        || policy.is_volatile() && was_permanent(partition, node, tombstone)
+    {
+        let who = partition.who(node);
+        found.report(NAME, || {
+            format!("{who}: evicts against the policy {policy:?}, by {tombstone}")
+        });
+    }
+    partition.evicted.insert(Place::of(&tombstone.record));
+}
+
+/// Whether the key of a tombstone surely had no deadline.
+fn was_permanent(partition: &Partition, node: NodeId, tombstone: &Written) -> bool {
+    let replica = partition.replica(node);
+    let [.., before, after] = replica.states() else { return false };
+    let records = || partition.ledger.at(&Place::of(&tombstone.record));
+    let has_deadline = |it: &&Written| {
+        let content = &it.record.content;
+        matches!(
+            content,
+            RecordContent::Deadline(Some(_)) | RecordContent::Value { deadline: Some(_), .. }
+        )
+    };
+    // Commands and batches of the same turn may have changed the key first.
+    let is_new = |it: &Written| {
+        it.dot() != tombstone.dot() && after.knows(it.dot()) && !before.knows(it.dot())
+    };
+    if replica.unsure_at >= Some(before.since) || records().any(is_new) {
+        return records().filter(has_deadline).all(|it| before.has_removed(it.dot()));
+    }
+    let held = records().filter(|it| before.holds(it.dot())).collect();
+    Shown::of_records(held, WallTime(0)).is_some_and(|shown| shown.deadline.is_none())
+}
