@@ -21,6 +21,7 @@ pub(crate) mod offline;
 mod propose;
 mod queries;
 mod reactions;
+mod read_order;
 mod reads;
 mod recover;
 mod replay;

@@ -15,6 +15,7 @@ use crate::message::Fate;
 use crate::replica::Replica;
 use crate::replica::changes::anyone_tells;
 use crate::replica::forwarding::{OVERTAKEN, Outbox};
+use crate::replica::read_order::{LatestReads, PASSED};
 use crate::resp::{Args, ArgsBuffer, Proto};
 use crate::ring::Level;
 use crate::time::{Span, WallTime};
@@ -99,6 +100,8 @@ impl WaitingRead {
 #[derive(Debug)]
 pub(super) struct Reads {
     waiting: Vec<WaitingRead>,
+    /// The reads that have gone ahead of waiting ones.
+    ahead: LatestReads,
     /// Bytes in the answers of waiting reads.
     found_bytes: usize,
     /// The expected size of the next reads.
@@ -112,7 +115,8 @@ pub(super) struct Reads {
 impl Default for Reads {
     fn default() -> Self {
         let finds = AnswerBudget::new(FIRST_FIND, 1);
-        Self { waiting: Vec::new(), found_bytes: 0, finds, turn_round: 0, renew: false }
+        let ahead = LatestReads::default();
+        Self { waiting: Vec::new(), ahead, found_bytes: 0, finds, turn_round: 0, renew: false }
     }
 }
 
@@ -200,6 +204,9 @@ impl Reads {
         let all = planted!(corrupt, context.config.bug, LongReadDropped => true);
         let open = |read: &mut WaitingRead| all || read.needs_leader();
         let taken: Vec<WaitingRead> = self.waiting.extract_if(.., open).collect();
+        for read in &self.waiting {
+            self.ahead.add(read.origin, read.spec);
+        }
         for read in &taken {
             if let State::Found(bytes, _) | State::Ran(bytes) = &read.state {
                 self.found_bytes -= bytes.len();
@@ -229,6 +236,9 @@ impl Replica {
         let now = needed <= Position::after(self.applied);
         match now.then(|| self.look(request, None, context)) {
             Some(Found::Answer(bytes, lookups)) if lease => {
+                if !self.reads.is_empty() {
+                    self.reads.ahead.add(request.origin, request.spec);
+                }
                 context.answer_read(self.id, request.origin, &bytes, lookups);
                 *context.scratch = bytes;
             }
@@ -462,10 +472,12 @@ impl Replica {
         // client's. Only after the last one does it need an entry of its own.
         let is_last = self.applied == self.raft.log.last() && self.batch.is_empty();
         let is_last = planted!(is_last, context.config.bug, OverdueReadSkipsWrites => true);
-        let mut late = Vec::new();
         for mut read in waiting {
             if read.round <= confirmed {
                 read.round = 0;
+            }
+            if !self.reads.is_empty() && !read.needs_leader() {
+                self.reads.ahead.add(read.origin, read.spec);
             }
             match &mut read.state {
                 State::Found(found, lookups) if read.round <= confirmed => {
@@ -477,17 +489,17 @@ impl Replica {
                     context.answer_long(read.origin, core::mem::take(found));
                 }
                 State::Waits if is_last && read.position <= Position::after(self.applied) => {
-                    late.push(read);
+                    read.position = self.catch_up(context);
+                    self.batch.awaited |= read.position == Position::after(self.batch_index());
+                    self.reads.waiting.push(read);
                 }
                 State::Found(..) | State::Ran(_) | State::Runs(_) | State::Waits => {
                     self.reads.waiting.push(read);
                 }
             }
         }
-        for mut read in late {
-            read.position = self.catch_up(context);
-            self.batch.awaited |= read.position == Position::after(self.batch_index());
-            self.reads.waiting.push(read);
+        if self.reads.is_empty() {
+            self.reads.ahead.clear();
         }
         // Reads may have asked for another entry in this turn.
         self.propose_batch(context);
@@ -529,7 +541,8 @@ impl Replica {
         let (term, leader) = (self.raft.term(), self.raft.leader());
         let mut buffer = ArgsBuffer::default();
         // The commands in the outbox came after these reads.
-        let written = outbox.written();
+        let written = outbox.commands().written();
+        outbox.commands().add_reads_to(&mut self.reads.ahead);
         for read in waiting {
             match read.origin {
                 Origin::Peer { .. } => {
@@ -542,8 +555,10 @@ impl Replica {
                     let overtaken = self.is_overtaken(&read, &args, context)
                         || client.any(|client| written.by(client, read.spec, &args));
                     let WaitingRead { origin, spec, keyspace, proto, .. } = read;
-                    if overtaken {
-                        context.answer(self.id, origin, proto, |reply| reply.error(OVERTAKEN));
+                    let is_passed = self.reads.ahead.has_later(origin, spec);
+                    if overtaken || is_passed {
+                        let text = if overtaken { OVERTAKEN } else { PASSED };
+                        context.answer(self.id, origin, proto, |reply| reply.error(text));
                         continue;
                     }
                     outbox.push(

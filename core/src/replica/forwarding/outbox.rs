@@ -5,7 +5,7 @@ use alloc::vec::Vec;
 use crate::answer_budget::AnswerBudget;
 use crate::command;
 use crate::config::{Bug, EngineConfig, Timing, planted};
-use crate::context::{Context, Origin, Request, Written, writes};
+use crate::context::{Context, Origin, Request, writes};
 use crate::entry::Forwarded;
 use crate::ids::{Life, NodeId, PartitionId, Term};
 use crate::message::{Answer, Fate, Forward, Sequence};
@@ -123,9 +123,8 @@ impl Outbox {
         self.queue.push(request, deadline, context.pool);
     }
 
-    /// The keys that the commands here will write, by client.
-    pub(crate) fn written(&self) -> Written {
-        self.queue.written()
+    pub(in crate::replica) fn commands(&self) -> &Queue {
+        &self.queue
     }
 
     /// Gives all commands to the replica here, in order, if it leads.
@@ -264,8 +263,10 @@ impl Outbox {
             let connected = self.sent_to.is_some_and(|node| context.peers.connected(node));
             planted!(recent && connected, *bug, OldLeaderNotAwaited => false)
         };
-        let Some(unrepeatable) = self.queue.unrepeatable(may_answer) else { return false };
-        for (refused, proto, text) in unrepeatable {
+        let Some(refusals) = self.queue.unrepeatable(self.attempt, may_answer) else {
+            return false;
+        };
+        for (refused, proto, text) in refusals {
             if let Some(origin) = self.queue.finish(refused) {
                 context.answer(id, origin, proto, |reply| reply.error(text));
             }
@@ -390,6 +391,7 @@ impl Outbox {
             self.heard(context);
         }
         match fate {
+            Fate::Done if self.queue.is_outdated(id, attempt) => {}
             Fate::Done => {
                 if let Some(origin) = self.complete(id, answer.bytes.len(), context) {
                     context.counts.add_lookups(answer.lookups());
@@ -465,6 +467,7 @@ impl Outbox {
         context: &mut Context<'_>,
     ) {
         if answer.life == context.life
+            && !self.queue.is_outdated(answer.id, answer.attempt)
             && let Some(origin) = self.complete(answer.id, bytes.len(), context)
         {
             context.counts.add_lookups(answer.lookups());
@@ -475,7 +478,7 @@ impl Outbox {
     /// A command has an answer of `length` bytes. Returns its origin unless it was done before.
     fn complete(&mut self, id: u64, length: usize, context: &mut Context<'_>) -> Option<Origin> {
         let oldest = self.queue.first();
-        let origin = self.queue.finish(id)?;
+        let origin = self.queue.finish_answered(id)?;
         self.alone = false;
         if self.queue.first() != oldest {
             self.heard(context);

@@ -8,6 +8,7 @@ use crate::bytes::BufferPool;
 use crate::command::{Scope, Spec};
 use crate::context::{Origin, Request, Written, writes};
 use crate::ids::Keyspace;
+use crate::replica::read_order::{LatestReads, PASSED};
 use crate::resp::{ArgsBuffer, Proto};
 use crate::time::Instant;
 
@@ -40,7 +41,12 @@ pub(super) struct Item {
     attempt: u64,
     /// The leader of an earlier attempt may have taken it.
     in_doubt: bool,
+    /// Answers to earlier attempts than this one do not count. They might be older than the answer
+    /// to an earlier read of its client, which was sent again.
+    least_attempt: u64,
     done: bool,
+    /// It is done because a leader has answered it.
+    is_answered: bool,
     deadline: Instant,
 }
 
@@ -60,7 +66,7 @@ impl Item {
 
 /// Commands in the order of their arrival, with consecutive ids.
 #[derive(Debug, Default)]
-pub(super) struct Queue {
+pub(in crate::replica) struct Queue {
     items: VecDeque<Item>,
     /// The id of the first item, which is not done.
     first: u64,
@@ -135,7 +141,9 @@ impl Queue {
             writes: writes(request.spec),
             attempt: 0,
             in_doubt: false,
+            least_attempt: 0,
             done: false,
+            is_answered: false,
             deadline,
         });
     }
@@ -222,6 +230,18 @@ impl Queue {
     /// The origin of a command that is not done.
     pub(super) fn origin(&self, id: u64) -> Option<Origin> {
         self.item(id).filter(|item| !item.done).map(|item| item.origin)
+    }
+
+    /// Whether the answer of an attempt comes too late for a command.
+    pub(super) fn is_outdated(&self, id: u64, attempt: u64) -> bool {
+        self.item(id).is_some_and(|item| attempt < item.least_attempt)
+    }
+
+    /// Like [`Self::finish`], for a command that a leader has answered.
+    pub(super) fn finish_answered(&mut self, id: u64) -> Option<Origin> {
+        let item = self.items.get_mut(id.checked_sub(self.first)? as usize)?;
+        item.is_answered |= !item.done;
+        self.finish(id)
     }
 
     /// Finishes a command. Returns its origin unless it was done before.
@@ -335,18 +355,20 @@ impl Queue {
 
     /// Commands that cannot be sent again, each with the error to answer. These are messages that a
     /// leader may have published, and reads whose client has written the same key after them. That
-    /// write may be applied already, and the read must not find it.
+    /// write may be applied already, and the read must not find it. Nor may a read find a newer
+    /// state than a later one of its client. The other commands are sent again in `attempt`.
     ///
     /// `None` if one of them is unanswered, and its receiver `may_answer`.
     pub(super) fn unrepeatable(
         &mut self,
+        attempt: u64,
         may_answer: impl FnOnce() -> bool,
     ) -> Option<Vec<(u64, Proto, &'static str)>> {
         let (mut written, mut refused) = (Written::default(), Vec::new());
         if !self.rewound {
             return Some(refused);
         }
-        let mut buffer = ArgsBuffer::default();
+        let (mut buffer, mut answered) = (ArgsBuffer::default(), LatestReads::default());
         for id in (self.next..self.reached).rev() {
             let item = &self.items[(id - self.first) as usize];
             let Some(client) = item.origin.client() else { continue };
@@ -358,20 +380,41 @@ impl Queue {
                 );
             } else if item.may_be_published() {
                 refused.push((id, item.proto, PERHAPS_PUBLISHED));
+            } else if item.is_answered {
+                answered.add(item.origin, item.spec);
             } else if !item.writes && !item.done {
                 let args = buffer.decode(&item.args).expect("it was encoded here");
                 if written.by(client, item.spec, &args) {
                     refused.push((id, item.proto, OVERTAKEN));
+                } else if answered.has_later(item.origin, item.spec) {
+                    refused.push((id, item.proto, PASSED));
                 }
             }
         }
         let unanswered = |id| self.item(id).is_some_and(|item| item.attempt != 0);
         self.rewound = refused.iter().any(|(id, ..)| unanswered(*id)) && may_answer();
-        (!self.rewound).then_some(refused)
+        if self.rewound {
+            return None;
+        }
+        let mut repeated = LatestReads::default();
+        let again = (self.next - self.first) as usize..(self.reached - self.first) as usize;
+        for item in self.items.range_mut(again).filter(|item| !item.done) {
+            if repeated.add(item.origin, item.spec) {
+                item.least_attempt = attempt;
+            }
+        }
+        Some(refused)
+    }
+
+    /// Adds the reads that are here to some others.
+    pub(in crate::replica) fn add_reads_to(&self, reads: &mut LatestReads) {
+        for item in &self.items {
+            reads.add(item.origin, item.spec);
+        }
     }
 
     /// The keys that the commands here will write, by client.
-    pub(super) fn written(&self) -> Written {
+    pub(in crate::replica) fn written(&self) -> Written {
         let (mut written, mut buffer) = (Written::default(), ArgsBuffer::default());
         for item in self.items.iter().filter(|item| item.writes) {
             if let Some(client) = item.origin.client() {
@@ -423,140 +466,4 @@ impl Queue {
 }
 
 #[cfg(test)]
-mod tests {
-    use super::*;
-    use crate::ids::ClientId;
-    use crate::message::Ticket;
-
-    fn push(queue: &mut Queue, words: &[&[u8]]) {
-        let (mut buffer, mut bytes) = (ArgsBuffer::default(), Vec::new());
-        let args = buffer.compose(&mut bytes, words);
-        let Ok(spec) = crate::command::resolve(&args) else { panic!("it is a command") };
-        let ticket = Ticket { client: ClientId(1), generation: 1, sequence: 0, part: 0 };
-        let (origin, keyspace, proto) = (Origin::Client(ticket), Keyspace(0), Proto::Resp2);
-        let request =
-            Request { origin, spec, keyspace, proto, args, forwarded: None, local: false };
-        queue.push(&request, Instant(9), &mut BufferPool::default());
-    }
-
-    /// Reads, writes and the writes of woken clients as `r`, `w` and `b`.
-    fn queue(commands: &str) -> Queue {
-        let mut queue = Queue::default();
-        for command in commands.chars() {
-            match command {
-                'r' => push(&mut queue, &[b"GET", b"k"]),
-                'b' => push(&mut queue, &[b"BLPOP", b"k", b"0"]),
-                _ => push(&mut queue, &[b"SET", b"k", b"v"]),
-            }
-        }
-        queue
-    }
-
-    /// Sends `count` commands. Returns their ids, and the numbers of writes.
-    fn send(queue: &mut Queue, attempt: u64, count: usize) -> Vec<(u64, Option<u64>)> {
-        let next = |_| queue.send_next(attempt).map(|(id, item)| (id, item.number));
-        (0..count).map_while(next).collect()
-    }
-
-    #[test]
-    fn a_woken_client_passes_only_commands_that_no_leader_has() {
-        let mut queue = queue("wrwb");
-        send(&mut queue, 1, 4);
-        assert!(!queue.advance_woken());
-        assert!(queue.take_back(1, 1) && queue.advance_woken() && !queue.advance_woken());
-        let names: Vec<&str> = queue.items.iter().map(|item| item.spec.name).collect();
-        assert_eq!(names, ["set", "blpop", "get", "set"]);
-        assert_eq!(send(&mut queue, 2, 4), [(1, Some(2)), (2, None), (3, Some(3))]);
-    }
-
-    #[test]
-    fn writes_are_numbered_when_they_are_sent_and_keep_their_numbers_while_in_doubt() {
-        let mut queue = queue("wrww");
-        assert_eq!(send(&mut queue, 1, 3), [(0, Some(1)), (1, None), (2, Some(2))]);
-        assert_eq!((queue.flying(), queue.settled()), (3, 0));
-        // To the next leader, which refuses the third: the last was never sent before.
-        queue.rewind();
-        assert_eq!(send(&mut queue, 2, 9).len(), 4);
-        assert!(queue.take_back(2, 2));
-        assert_eq!((queue.flying(), queue.numbered), (2, 2), "the first leader may have taken 2");
-        assert_eq!(send(&mut queue, 3, 9), [(2, Some(2)), (3, Some(3))]);
-        assert!(!queue.take_back(2, 2), "that attempt is over");
-        assert!(queue.take_back(3, 3));
-        assert_eq!(queue.numbered, 2, "no leader has taken the last one");
-    }
-
-    #[test]
-    fn a_read_is_not_sent_again_behind_a_write_of_its_key() {
-        let mut queue = queue("rwr");
-        let overtaken = |queue: &mut Queue| -> Vec<u64> {
-            queue.unrepeatable(|| false).unwrap().into_iter().map(|(id, ..)| id).collect()
-        };
-        send(&mut queue, 1, 9);
-        assert_eq!(overtaken(&mut queue), [], "nothing is sent again");
-        queue.finish(1);
-        queue.rewind();
-        assert_eq!(overtaken(&mut queue), [0], "the last read is not overtaken");
-        let mut queue = self::queue("rw");
-        send(&mut queue, 1, 9);
-        assert!(queue.take_back(0, 1));
-        assert_eq!(overtaken(&mut queue), [], "the write was surely not taken");
-    }
-
-    #[test]
-    fn a_write_keeps_its_number_if_its_receiver_may_have_forgotten_it() {
-        let mut queue = queue("ww");
-        send(&mut queue, 1, 1);
-        queue.doubt_sent();
-        assert!(queue.take_back(0, 1));
-        assert!(queue.finish(0).is_some(), "the answer of the earlier life");
-        assert_eq!(send(&mut queue, 2, 9), [(1, Some(2))]);
-    }
-
-    #[test]
-    fn a_message_is_sent_again_only_if_no_leader_has_published_it() {
-        let mut queue = Queue::default();
-        (0..3).for_each(|_| push(&mut queue, &[b"PUBLISH", b"c", b"m"]));
-        assert_eq!(send(&mut queue, 1, 2).len(), 2);
-        // The leader gives the first one back, and is lost before it answers the second one.
-        assert!(queue.rewind_to(0, 1));
-        assert_eq!(queue.unrepeatable(|| true), None, "the answer may still come");
-        assert_eq!(queue.unrepeatable(|| false).unwrap(), [(1, Proto::Resp2, PERHAPS_PUBLISHED)]);
-        assert_eq!(queue.next_overdue(Instant(9)).map(|(id, _)| id), Some(0));
-    }
-
-    #[test]
-    fn finished_commands_leave_in_order_and_are_settled_once() {
-        let mut queue = queue("wwrw");
-        send(&mut queue, 1, 9);
-        assert_eq!(queue.find(2), Some(1));
-        assert!(queue.finish(1).is_some());
-        assert!(queue.finish(1).is_none(), "it is answered once");
-        assert_eq!((queue.len(), queue.settled(), queue.find(2)), (4, 0, None));
-        assert!(queue.finish(0).is_some());
-        assert_eq!((queue.len(), queue.settled(), queue.flying()), (2, 2, 2));
-        assert!(queue.rewind_to(2, 1));
-        assert_eq!(queue.flying(), 0);
-        assert!(queue.finish(2).is_some(), "an answer may be late");
-        assert_eq!(send(&mut queue, 2, 9), [(3, Some(3))]);
-        assert!(queue.finish(3).is_some());
-        assert_eq!((queue.is_empty(), queue.bytes(), queue.settled()), (true, 0, 3));
-    }
-
-    #[test]
-    fn overdue_commands_fail_unless_a_leader_may_have_taken_them() {
-        let mut queue = queue("wrww");
-        send(&mut queue, 1, 3);
-        let overdue = |queue: &mut Queue, now| queue.next_overdue(Instant(now)).map(|(id, _)| id);
-        assert_eq!(overdue(&mut queue, 8), None, "there is time left");
-        for id in [1, 3] {
-            assert_eq!(overdue(&mut queue, 9), Some(id), "behind a write in doubt");
-            assert!(queue.finish(id).is_some());
-        }
-        assert_eq!(overdue(&mut queue, 9), None);
-        assert!(queue.take_back(2, 1));
-        assert_eq!(overdue(&mut queue, 9), Some(2), "it was surely not taken");
-        assert!(queue.finish(2).is_some());
-        push(&mut queue, &[b"SET", b"k", b"v"]);
-        assert_eq!(send(&mut queue, 2, 9), [(4, Some(2))], "its number is free again");
-    }
-}
+mod tests;

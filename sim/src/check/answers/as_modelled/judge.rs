@@ -18,25 +18,34 @@ use super::texts::Texts;
 use crate::check::model::database::{Answer, Bytes, Place};
 use crate::check::observe::Moment;
 
-/// The earliest steps that explain a client's last read and last write of each key. In a pipeline,
-/// only two reads of a key may change places.
+/// The earliest steps that explain a client's last command on each key, and its last read in each
+/// partition.
 #[derive(Debug, Default)]
-pub(super) struct Floors(BTreeMap<(PartitionId, Place), [usize; 2]>);
+pub(super) struct Floors {
+    keys: BTreeMap<(PartitionId, Place), usize>,
+    reads: BTreeMap<PartitionId, usize>,
+}
 
 impl Floors {
-    /// The next commands on these keys take effect at this step or later.
+    /// The next commands on these keys take effect at this step or later. After a read, so do all
+    /// reads.
     pub(super) fn raise(&mut self, work: &Work, (home, step): (PartitionId, usize)) {
-        for place in work.places() {
-            self.0.entry((home, place)).or_default()[usize::from(work.writes())] = step;
+        self.keys.extend(work.places().into_iter().map(|place| ((home, place), step)));
+        if only_reads(work) {
+            self.reads.insert(home, step);
         }
     }
 
     fn of(&self, work: &Work, home: PartitionId) -> usize {
-        let known = work.places().into_iter().filter_map(|place| self.0.get(&(home, place)));
-        let floor =
-            |&[read, write]: &[usize; 2]| if work.writes() { read.max(write) } else { write };
-        known.map(floor).max().unwrap_or(0)
+        let keys = work.places().into_iter().filter_map(|place| self.keys.get(&(home, place)));
+        let read = self.reads.get(&home).filter(|_| only_reads(work));
+        keys.chain(read).copied().max().unwrap_or(0)
     }
+}
+
+/// Scripts have no flag that says whether they write.
+fn only_reads(work: &Work) -> bool {
+    !work.writes() && work.requests[0].spec.has(flag::READONLY)
 }
 
 /// The partition and the step that explain an answer, unless it is from several partitions.
