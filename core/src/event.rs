@@ -110,7 +110,7 @@ pub enum Event {
     /// Messages in channels from a node were lost. The subscribers here are closed, so that they
     /// notice.
     MessagesLost { from: NodeId },
-    /// A client was closed because the outcome of its write is lost.
+    /// A client gets `UNKNOWN`, because the outcome of its write is lost.
     AnswerLost { client: ClientId },
     /// An element may be lost: it was taken for a client that has disconnected, and the outcome is
     /// lost too.

@@ -148,7 +148,7 @@ events! {
 
     // Clients.
     Event::AnswerLost { client } =>
-        WARN "disconnected a client: the outcome of its write is unknown" client;
+        WARN "the outcome of a client's write is unknown" client;
     Event::ElementLost { partition } =>
         WARN "an element that was taken for a disconnected client may be lost" partition;
     Event::MessagesLost { from } =>

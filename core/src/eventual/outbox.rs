@@ -7,8 +7,8 @@
 //!
 //! **Invariant: a write that a replica may have taken is sent again only if it replaces whole keys
 //! and always answers OK, and only once that replica would refuse it as late.** So no copy of it
-//! runs behind later writes of its client. Replicas do not share their answers, so the client of
-//! any other such write is closed.
+//! runs behind later writes of its client. Replicas do not share their answers, so the outcome of
+//! any other such write is lost.
 
 use alloc::collections::{BTreeSet, VecDeque};
 use alloc::vec::Vec;
@@ -313,7 +313,7 @@ impl Outbox {
     pub(super) fn give_up_attempt(&mut self, id: PartitionId, context: &mut Context<'_>) {
         // The keys that later writes of the attempt may have changed, and surely have.
         let (mut perhaps, mut surely) = (Written::default(), Written::default());
-        let (mut closed, mut buffer) = (BTreeSet::new(), ArgsBuffer::default());
+        let (mut lost, mut buffer) = (BTreeSet::new(), ArgsBuffer::default());
         let until = context.now.mono.plus(context.config.timing.patience);
         // A repeated write holds all commands until `late_at`, which a backlog can put far ahead.
         let may_repeat = self.late_at <= until;
@@ -324,10 +324,8 @@ impl Outbox {
             if writes(spec) {
                 if item.is_done {
                     surely.add(client, spec, &args);
-                } else if (!(item.is_repeatable && may_repeat) || surely.by(client, spec, &args))
-                    && closed.insert(client)
-                {
-                    context.lose(id, origin);
+                } else if !(item.is_repeatable && may_repeat) || surely.by(client, spec, &args) {
+                    lost.insert(client);
                 }
                 perhaps.add(client, spec, &args);
                 item.is_in_doubt = true;
@@ -337,9 +335,12 @@ impl Outbox {
             }
             item.until = item.until.max(until);
         }
-        // Later commands of a closed client must not run without the earlier ones.
-        for item in &mut self.items {
-            item.is_done |= item.origin.client().is_some_and(|client| closed.contains(&client));
+        // Later commands of such a client must not run without the earlier ones.
+        for item in self.items.iter_mut().filter(|item| !item.is_done) {
+            if item.origin.client().is_some_and(|client| lost.contains(&client)) {
+                item.is_done = true;
+                context.lose(id, item.origin);
+            }
         }
         if self.items.range(..self.sent).any(|item| item.is_in_doubt && !item.is_done) {
             self.held_until = self.late_at;

@@ -179,7 +179,7 @@ impl Waiters {
     }
 }
 
-/// Gives up the answer to a write that was applied. The connection of its client is closed.
+/// Gives up the answer to a write that was applied. Its client gets `UNKNOWN`.
 fn lose(id: PartitionId, origin: Origin, context: &mut Context<'_>) {
     match origin {
         Origin::Peer { .. } => context.not_taken(id, origin, Fate::Overwritten, Term(0), None),

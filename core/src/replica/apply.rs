@@ -359,7 +359,7 @@ impl Replica {
     }
 
     /// A snapshot has replaced entries up to `index`, so the outcomes of their commands are lost.
-    /// Other nodes will ask again; clients are closed.
+    /// Other nodes will ask again; clients get `UNKNOWN`.
     pub(super) fn lose_waiters(&mut self, index: Index, context: &mut Context<'_>) {
         let running = self.long_commands.abandon_write();
         self.applying.place = None;

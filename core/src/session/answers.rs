@@ -37,45 +37,38 @@ impl Client {
         let number = self.number;
         let Slot { mute, command, kind, continues, .. } = self.slots[at];
         self.reads -= usize::from(kind == Kind::Read);
-        let joined = &mut self.joined;
-        let write = |out: &mut Vec<u8>| {
-            let start = out.len();
-            write(out);
-            if continues && command.is_some() {
-                joined.admit(kind, out, start);
-            }
+        let out = match (mute, at) {
+            (true, _) => lost,
+            (false, 0) => buffers.buffer(number),
+            (false, _) => &mut self.stash,
         };
-        if at == 0 && !mute && self.stashed == 0 && self.messages.is_empty() {
+        let (start, slot) = (out.len(), &mut self.slots[at]);
+        write(out);
+        if continues && command.is_some() {
+            self.joined.admit(kind, out, start);
+        }
+        let answer = &out[start..];
+        self.answer_budget.note(answer.len());
+        self.sent.has_slow |= tally.note(number, slot, answer);
+        let is_retried = self.pipeline.note(slot, answer, tally.now());
+        slot.state = if mute {
+            State::Ready(0, 0)
+        } else if is_retried {
+            let error = out.split_off(start);
+            if at == 0 && start == 0 {
+                buffers.drop_buffer(number);
+            }
+            State::Refused(error)
+        } else if at > 0 {
+            State::Ready(start, out.len())
+        } else if self.stashed == 0 && self.messages.is_empty() {
             // Most often no other answer waits.
-            let buffer = buffers.buffer(number);
-            let start = buffer.len();
-            write(buffer);
-            self.answer_budget.note(buffer.len() - start);
-            self.sent.has_slow |= tally.note(number, &self.slots[at], &buffer[start..]);
             self.slots.pop_front();
             self.first += 1;
             return;
-        }
-        let state = if mute {
-            write(lost);
-            self.answer_budget.note(lost.len());
-            self.sent.has_slow |= tally.note(number, &self.slots[at], lost);
-            State::Ready(0, 0)
-        } else if at == 0 {
-            let buffer = buffers.buffer(number);
-            let start = buffer.len();
-            write(buffer);
-            self.answer_budget.note(buffer.len() - start);
-            self.sent.has_slow |= tally.note(number, &self.slots[at], &buffer[start..]);
-            State::Ready(0, 0)
         } else {
-            let start = self.stash.len();
-            write(&mut self.stash);
-            self.answer_budget.note(self.stash.len() - start);
-            self.sent.has_slow |= tally.note(number, &self.slots[at], &self.stash[start..]);
-            State::Ready(start, self.stash.len())
+            State::Ready(0, 0)
         };
-        self.slots[at].state = state;
         self.stashed += 1;
         self.drain(buffers);
     }
@@ -91,7 +84,9 @@ impl Client {
         let kind = self.slots[at].kind;
         self.answer_budget.note(answer.len());
         self.sent.has_slow |= tally.note(self.number, &self.slots[at], &answer);
-        self.slots[at].state = State::Long(answer);
+        let is_retried = self.pipeline.note(&self.slots[at], &answer, tally.now());
+        self.slots[at].state =
+            if is_retried { State::Refused(answer) } else { State::Long(answer) };
         self.reads -= usize::from(kind == Kind::Read);
         self.stashed += 1;
         self.drain(buffers);
@@ -110,7 +105,11 @@ impl Client {
                 State::Long(answer) if buffers.len(number) == 0 => {
                     core::mem::swap(buffers.buffer(number), answer);
                 }
-                State::Long(_) | State::Waiting | State::Caught | State::Split(_) => break,
+                State::Long(_)
+                | State::Refused(_)
+                | State::Waiting
+                | State::Caught
+                | State::Split(_) => break,
             }
             self.slots.pop_front();
             self.stashed -= 1;

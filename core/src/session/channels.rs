@@ -64,6 +64,11 @@ impl Channels {
         self.clients.of(kind).get(name).map_or(0, |clients| clients.len() as u32)
     }
 
+    /// Whether any client of this engine has subscribed.
+    pub(crate) fn has_clients(&self) -> bool {
+        ChannelKind::ALL.into_iter().any(|kind| !self.clients.of(kind).is_empty())
+    }
+
     /// Whether this engine has counted subscribers of this node.
     pub(crate) fn has_subscribers(&self) -> bool {
         ChannelKind::ALL.into_iter().any(|kind| {
@@ -135,11 +140,6 @@ impl Sessions {
         }
     }
 
-    /// The bytes of the messages that this turn has delivered.
-    pub(crate) fn delivered(&self) -> usize {
-        self.channels.delivered
-    }
-
     /// Sends an encoded message to one client. Once a turn has delivered `most` bytes, the client
     /// is closed instead, so that it notices the loss.
     pub(crate) fn send_message(
@@ -155,7 +155,8 @@ impl Sessions {
             client.push(id, &mut out.replies, |_, reply| reply.raw(bytes));
             self.channels.delivered += bytes.len();
         } else {
-            client.kill(&mut out.closes);
+            client.killed = true;
+            client.hang_up(out);
         }
     }
 
@@ -178,8 +179,7 @@ impl Sessions {
                     continue;
                 }
                 if self.channels.delivered > most {
-                    client.closing = true;
-                    out.closes.push(*id);
+                    client.hang_up(out);
                     continue;
                 }
                 let proto = client.connection.proto;

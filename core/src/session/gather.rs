@@ -7,6 +7,7 @@ use core::ops::Range;
 use crate::command::{self, Merge};
 use crate::config::{Bug, planted};
 use crate::resp::{Proto, Reply, Value, decode};
+use crate::session::retries::LOST;
 
 /// The answers to the parts of one command.
 #[derive(Debug)]
@@ -98,6 +99,9 @@ impl Gather {
 
     fn merge_parts(&self, bug: Bug, out: &mut Vec<u8>) {
         let parts: Vec<&[u8]> = self.parts.iter().map(|part| &self.bytes[part.clone()]).collect();
+        if parts.contains(&LOST) {
+            return out.extend_from_slice(LOST);
+        }
         // The error of one part may claim that nothing was done, which is wrong for the others.
         let failed = parts.iter().find(|part| part.first() == Some(&b'-'));
         if self.merge == Merge::First {

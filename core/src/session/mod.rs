@@ -6,6 +6,7 @@ mod channels;
 mod gather;
 mod joined;
 mod pause;
+mod retries;
 mod sent;
 mod standing;
 mod tally;
@@ -18,7 +19,6 @@ use crate::answer_budget::AnswerBudget;
 use crate::command::connection::Connection;
 use crate::command::{CommandId, Merge};
 use crate::config::{Bug, Limits};
-use crate::event::Event;
 use crate::ids::ClientId;
 use crate::message::Ticket;
 use crate::outputs::{Buffers, Outputs};
@@ -32,6 +32,7 @@ pub(crate) use tally::Slow;
 use channels::Channels;
 use joined::Joined;
 use pause::Pause;
+use retries::Pipeline;
 use sent::Sent;
 use tally::Tally;
 use written::WrittenPartitions;
@@ -54,6 +55,8 @@ pub(crate) struct Sessions {
     caught: Vec<(Ticket, Vec<u8>)>,
     /// Clients whose next answer is long, and waits for the next turn.
     long: Vec<ClientId>,
+    /// Clients whose next answer is an error that libraries retry.
+    refused: BTreeSet<ClientId>,
     /// Clients that keep many bytes for the slow log.
     keepers: BTreeSet<ClientId>,
     /// Whether the next turn has work at once.
@@ -104,6 +107,7 @@ pub(crate) struct Client {
     gathered: usize,
     answer_budget: AnswerBudget,
     sent: Sent,
+    pipeline: Pipeline,
     pub(crate) joined: Joined,
     pub(crate) written: WrittenPartitions,
     /// The number of leaders lost before its first write of level `local`.
@@ -150,7 +154,16 @@ enum State {
     Ready(usize, usize),
     /// Answered with many bytes, which are not copied.
     Long(Vec<u8>),
+    /// Answered with an error that libraries retry: see [`retries`].
+    Refused(Vec<u8>),
     Split(alloc::boxed::Box<Gather>),
+}
+
+impl Slot {
+    /// Whether it has no answer yet.
+    fn is_open(&self) -> bool {
+        matches!(self.state, State::Waiting | State::Caught | State::Split(_))
+    }
 }
 
 impl Sessions {
@@ -179,6 +192,7 @@ impl Sessions {
             gathered: 0,
             answer_budget: AnswerBudget::new(budget, FIRST_OPEN),
             sent: Sent::default(),
+            pipeline: Pipeline::default(),
             joined: Joined::default(),
             written: WrittenPartitions::default(),
             unconfirmed_since: None,
@@ -252,7 +266,10 @@ impl Sessions {
     ) -> Ticket {
         let begun = self.tally.now();
         let state = self.client_mut(client).expect("only a client that is open asks");
-        let request = request.unwrap_or_else(|| state.sent.next_number());
+        let request = request.unwrap_or_else(|| {
+            state.pipeline.offer(state.slots.is_empty(), true, begun);
+            state.sent.next_number()
+        });
         let sequence = state.first + state.slots.len() as u64;
         let (continues, is_eventual, waiting) = (false, false, State::Waiting);
         let slot =
@@ -292,6 +309,7 @@ impl Sessions {
         match client.slots.get((ticket.sequence + 1 - client.first) as usize)?.state {
             State::Ready(start, end) => Some(!client.stash[start..end].starts_with(b"-")),
             State::Long(_) => Some(true),
+            State::Refused(_) => Some(false),
             State::Waiting | State::Caught | State::Split(_) => None,
         }
     }
@@ -415,21 +433,27 @@ impl Sessions {
         if self.long.is_empty() {
             return;
         }
+        let now = self.tally.now();
         for client in core::mem::take(&mut self.long) {
             if let Some(state) = self.client_mut(client) {
+                state.pipeline.extend(now);
                 state.drain(&mut out.replies);
                 self.after_answer(client, &mut out.closes);
             }
         }
     }
 
-    /// Closes a client that has all its answers, or notes that its next one is long.
+    /// Closes a client that has all its answers, or notes that its next one needs a turn.
     fn after_answer(&mut self, id: ClientId, closes: &mut Vec<ClientId>) {
         let Some(client) = self.client(id) else { return };
         match client.slots.front() {
             None if client.closing => closes.push(id),
             Some(Slot { state: State::Long(_), .. }) => {
                 self.long.push(id);
+                self.urgent = true;
+            }
+            Some(Slot { state: State::Refused(_), .. }) => {
+                self.refused.insert(id);
                 self.urgent = true;
             }
             Some(_) | None => {}
@@ -472,19 +496,6 @@ impl Sessions {
         })
     }
 
-    /// The outcome of a write is lost: its client is closed, if it is still connected.
-    pub(crate) fn lose(&mut self, ticket: Ticket, out: &mut Outputs) {
-        if ticket.client == ENGINE {
-            self.caught.push((ticket, Vec::new()));
-            self.urgent = true;
-        }
-        let client = self.client(ticket.client);
-        if client.is_some_and(|client| client.generation == ticket.generation) {
-            out.events.push(Event::AnswerLost { client: ticket.client });
-            out.closes.push(ticket.client);
-        }
-    }
-
     fn slot(&mut self, ticket: Ticket) -> Option<&mut Slot> {
         let client = self.client_mut(ticket.client)?;
         if client.generation != ticket.generation {
@@ -503,8 +514,7 @@ impl Client {
 
     /// The number of open commands without an answer, except those on eventual keys.
     pub(crate) fn unanswered(&self) -> usize {
-        let is_open = |slot: &&Slot| !matches!(slot.state, State::Ready(..) | State::Long(_));
-        self.slots.iter().filter(is_open).filter(|slot| !slot.is_eventual).count()
+        self.slots.iter().filter(|slot| slot.is_open() && !slot.is_eventual).count()
     }
 
     /// Whether its newest command is this one, and has no answer.

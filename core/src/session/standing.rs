@@ -52,6 +52,7 @@ impl Sessions {
     pub(crate) fn note_refused(&mut self, client: ClientId, now: Instant) {
         if let Some(client) = self.client_mut(client) {
             client.refused = true;
+            client.pipeline.offer(client.slots.is_empty(), false, now);
             client.active_until = client.active_until.max(now);
         }
     }

@@ -7,6 +7,7 @@ use driftless_core::{Event, NodeId, PartitionId};
 
 use crate::three::{MS, Three};
 
+const LOST: &str = "-UNKNOWN The outcome of the command is lost: it may be applied";
 const NO_REPLICA: &str = "-CLUSTERDOWN No replica of the partition is reachable; nothing was done";
 
 /// Three nodes on which the keyspaces 0 and 2 are eventual.
@@ -152,7 +153,7 @@ fn a_node_that_reaches_no_replica_stands_in_and_hands_over() {
 
 #[test]
 fn a_forwarded_increment_is_not_sent_twice_but_a_set_is() {
-    for (command, answer, lost) in [("SET a 1", "+OK", 0), ("INCR a", "", 1)] {
+    for (command, answer, lost) in [("SET a 1", "+OK", 0), ("INCR a", LOST, 1)] {
         let mut three = start(1, 2, Limits::default());
         let at = outsider(&three);
         three.nodes[at].misses = Some("Answer");

@@ -10,6 +10,7 @@ mod large;
 mod leaders;
 mod long;
 mod malformed;
+mod pipelines;
 mod rights;
 mod scripts;
 mod scrub;

@@ -37,6 +37,8 @@ pub(crate) struct Node {
     pub(crate) turns: u64,
     /// The bytes sent to other nodes.
     pub(crate) sent: Vec<(NodeId, Vec<u8>)>,
+    /// The clients that it has closed.
+    pub(crate) closed: Vec<ClientId>,
     /// The events so far.
     pub(crate) events: Vec<Event>,
     /// The commands of its client that are not accepted yet.
@@ -153,6 +155,7 @@ impl Three {
         turn.finish();
         node.engine.check();
         node.turns += 1;
+        node.closed.append(&mut node.out.closes);
         node.events.append(&mut node.out.events);
         node.write(self.now + self.sync_takes);
         let worked_at = self.now + self.work_takes;
@@ -305,6 +308,7 @@ impl Node {
             misses: None,
             turns: 0,
             sent: Vec::new(),
+            closed: Vec::new(),
             events: Vec::new(),
             pipeline: VecDeque::new(),
             eager: false,

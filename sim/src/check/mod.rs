@@ -56,6 +56,7 @@ use wait_is_true::WaitIsTrue;
 use watch_guarantees::WatchedChanges;
 
 pub use crate::compat::check::*;
+pub(crate) use answers::retry_is_safe;
 pub use answers::{
     acl_enforced, appended_once, as_documented, as_modelled, bounded, cache_is_fresh, delivered,
     error_fits, evicts_by_policy, exactly_once, heard, linearizable, one_holder, one_moment,

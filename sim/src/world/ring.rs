@@ -16,8 +16,8 @@ use crate::options::Options;
 use crate::trace::{Kind, Party};
 
 /// Errors that say that a partition has not served a command.
-const NOT_SERVED: [&[u8]; 5] =
-    [b"-TRYAGAIN", b"-CLUSTERDOWN", b"-UNKNOWN", b"-PARTIAL", b"-LOADING"];
+const NOT_SERVED: [&[u8]; 6] =
+    [b"-TRYAGAIN", b"-CLUSTERDOWN", b"-UNKNOWN", b"-PARTIAL", b"-LOADING", b"-NORETRY"];
 
 /// The rings of a cluster that has not started.
 pub(super) fn first_rings(options: &Options, placement: &Placement) -> Rings {

@@ -396,6 +396,9 @@ impl Clients {
                     context.out.events.push(Event::ElementLost { partition: wait.partition });
                 }
                 self.blocked.remove(number);
+                if let Some(client) = context.sessions.client_mut(ticket.client).filter(|_| !gone) {
+                    (client.held, client.connection.blocked) = (false, false);
+                }
                 context.sessions.lose(ticket, context.out);
             }
             Some(Value::Null) if !gone => self.blocked.ask_next(number, None, now),

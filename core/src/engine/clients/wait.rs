@@ -293,8 +293,8 @@ impl Wait {
 
     fn end_with_count(&self, context: &mut Context<'_>) {
         if self.is_for_all() && self.reached() < self.wanted {
-            // The write is applied, so neither its answer nor an error would be true.
-            return context.sessions.lose(self.ticket, context.out);
+            // The write is applied, so neither its answer nor a refusal would be true.
+            return context.sessions.lose_next(self.ticket, context.out);
         }
         self.end(self.reached(), context);
     }

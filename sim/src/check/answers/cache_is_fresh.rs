@@ -2,7 +2,7 @@
 //!
 //! The cached keys are counters, so a value is stale once a larger one was acknowledged. The client
 //! drops a value only when an invalidation comes behind its answer. Its node has a second for that,
-//! while its process runs.
+//! while its process runs. An invalidation names its keys, unless some client has asked for a flush.
 //!
 //! Finds: `NewsOvertakesAnswer`, `SilentFeedTrusted`.
 
@@ -23,9 +23,25 @@ pub struct CacheIsFresh {
     acknowledged: BTreeMap<u8, i64>,
     /// By client and counter: the value, and since when it is known to be stale.
     cached: BTreeMap<(usize, u8), (i64, Option<Moment>)>,
+    may_be_flushed: bool,
 }
 
 impl CacheIsFresh {
+    /// Any client sends a command. A script may have a flush in its text or its arguments.
+    pub(crate) fn sent(&mut self, words: &[&[u8]]) {
+        let is = |part: &[u8], start: &[u8]| part.eq_ignore_ascii_case(start);
+        let is_script = words[0].get(..4).is_some_and(|it| is(it, b"eval") || is(it, b"fcal"));
+        let mut parts =
+            words[..if is_script { words.len() } else { 1 }].iter().flat_map(|it| it.windows(5));
+        self.may_be_flushed =
+            self.may_be_flushed || parts.any(|it| is(it, b"flush") || is(it, b"swapd"));
+    }
+
+    /// Whether an invalidation without keys may have a reason.
+    pub(crate) fn may_be_flushed(&self) -> bool {
+        self.may_be_flushed
+    }
+
     /// An increment is acknowledged. Its client updates the value if it has cached one.
     pub fn incremented(&mut self, at: Moment, client: usize, counter: u8, value: i64) {
         let largest = self.acknowledged.entry(counter).or_default();

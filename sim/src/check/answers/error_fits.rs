@@ -34,6 +34,10 @@ pub fn judge(error: &[u8], causes: Causes) -> Option<String> {
     let error = String::from_utf8_lossy(error[1..].trim_ascii_end());
     let (fits, lack) = match error.split(' ').next().unwrap_or_default() {
         "TRYAGAIN" | "LOADING" | "EXECABORT" => return None,
+        "NORETRY" => match error.split_once(": ") {
+            Some((_, own)) => return judge(format!("-{own}").as_bytes(), causes),
+            None => (false, "it names no cause"),
+        },
         "CLUSTERDOWN" => (causes.has_waited, "it has not waited for a leader"),
         "NOREPLICAS" => (causes.wants_all, "its level is not `all`"),
         "OOM" => (causes.may_be_full, "no node has a limit"),
@@ -56,6 +60,7 @@ mod tests {
         assert_eq!(judge(b"-TRYAGAIN x\r\n", none), None);
         for (error, causes) in [
             ("-CLUSTERDOWN x", Causes { has_waited: true, ..none }),
+            ("-NORETRY x: CLUSTERDOWN x", Causes { has_waited: true, ..none }),
             ("-OOM x", Causes { may_be_full: true, ..none }),
             ("-UNKNOWN x", Causes { publishes: true, ..none }),
             ("-PARTIAL x", Causes { is_split: true, ..none }),

@@ -16,6 +16,7 @@ pub mod one_holder;
 pub mod one_moment;
 pub mod popped;
 pub mod reply_matches_commit;
+pub(crate) mod retry_is_safe;
 pub mod search;
 pub mod ttl_bounds;
 pub mod unix_time_kept;

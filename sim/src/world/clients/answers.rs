@@ -1,12 +1,13 @@
 //! Answers to clients, and how clients react.
 
+use driftless_core::ClientId;
 use driftless_core::command::connection::NodeAddress;
 use driftless_core::resp::decode;
 use driftless_core::ring::Ack;
 
 use super::Pending;
 use crate::check::error_fits::{self, Causes};
-use crate::check::{self, Moment, OperationId, Reply};
+use crate::check::{self, Moment, OperationId, Reply, retry_is_safe};
 use crate::coverage::Situation;
 use crate::queue::MS;
 use crate::trace::{Kind, Party, Record, on_one_line};
@@ -37,6 +38,12 @@ impl World {
                     rest = &rest[used..];
                 }
                 Ok((answer, failed, used)) => {
+                    self.check_retry(client, &rest[..used]);
+                    if self.clients[client].name.is_none() && reply::has_lost_outcome(&rest[..used])
+                    {
+                        // It no longer knows the state of its keys, and begins anew.
+                        return self.connection_closed(ClientId(client as u32));
+                    }
                     self.handle_unrecorded(client, &rest[..used]);
                     self.answered(client, answer, failed, &rest[..used]);
                     rest = &rest[used..];
@@ -52,6 +59,17 @@ impl World {
             if !self.clients[client].connected {
                 return;
             }
+        }
+    }
+
+    /// Checks that a library could not apply a write twice because of the next reply to a client.
+    fn check_retry(&mut self, client: usize, reply: &[u8]) {
+        let state = &mut self.clients[client];
+        let Some(Pending { since, sent, .. }) = state.pending.front() else { return };
+        let times = (Moment(*since), Moment(self.now));
+        if let Some(what) = state.retries.answered(times, sent.spec, reply) {
+            let what = format!("client {client} gets an error that libraries retry, but {what}");
+            self.report_violation(retry_is_safe::NAME, what);
         }
     }
 
@@ -178,7 +196,8 @@ impl World {
     /// Keeps an answer for scenarios, and adds it to the trace.
     fn show_answer(&mut self, client: usize, pending: &Pending, bytes: &[u8]) {
         let is_named = self.clients[client].name.is_some();
-        self.clients[client].met_no_leader = bytes.starts_with(b"-CLUSTERDOWN");
+        self.clients[client].met_no_leader = bytes.starts_with(b"-CLUSTERDOWN")
+            || bytes.starts_with(b"-NORETRY") && reply::show(bytes).contains(": CLUSTERDOWN");
         if is_named {
             self.clients[client].last_answer = Some(reply::show(bytes));
         }

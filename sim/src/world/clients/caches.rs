@@ -66,6 +66,10 @@ impl World {
         let Ok(Some((Value::Push(mut parts), _))) = decode(answer) else { return false };
         self.counts.coverage.reach(Situation::KeyInvalidated);
         let Some(Value::Array(names)) = parts.nth(1) else {
+            if !self.caches.may_be_flushed() {
+                let what = format!("client {client} gets an invalidation without keys or a flush");
+                self.report_violation(cache_is_fresh::NAME, what);
+            }
             self.caches.drop(client, None);
             return true;
         };

@@ -36,6 +36,7 @@ use super::features::Uses;
 use super::node::Input;
 use super::{SimEvent, World};
 use crate::check::as_modelled::Sent;
+use crate::check::retry_is_safe::RetryIsSafe;
 use crate::check::{Kind, OperationId};
 use crate::queue::{MS, Time};
 use crate::trace::{self, Party};
@@ -57,6 +58,7 @@ pub(super) struct Client {
     /// The run of the node's process that it is connected to.
     boot: u32,
     pending: VecDeque<Pending>,
+    retries: RetryIsSafe,
     /// The beginning of an answer whose rest has not come yet.
     partial: Vec<u8>,
     /// The name in a scenario, which then decides what this client sends.
@@ -184,6 +186,7 @@ impl World {
             connected: false,
             boot: 0,
             pending: VecDeque::new(),
+            retries: RetryIsSafe::default(),
             partial: Vec::new(),
             name: None,
             in_cluster_mode,
@@ -442,6 +445,7 @@ impl World {
     ) {
         self.counts.commands += 1;
         self.note_generated(client, parts);
+        self.caches.sent(parts);
         let sent = self.tell_model(client, parts);
         let bytes = self.encode(parts);
         let mut text = text;

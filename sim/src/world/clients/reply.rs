@@ -64,7 +64,8 @@ fn one(bytes: &[u8]) -> Result<(Reply, usize), String> {
 /// Classifies errors: most promise that nothing was written, `UNKNOWN` promises nothing, and others
 /// come from the command itself.
 fn error(line: &[u8]) -> Reply {
-    const REFUSALS: [&[u8]; 12] = [
+    const REFUSALS: [&[u8]; 13] = [
+        b"NORETRY",
         b"TRYAGAIN",
         b"CLUSTERDOWN",
         b"NOREPLICAS",
@@ -86,6 +87,12 @@ fn error(line: &[u8]) -> Reply {
     let refused =
         REFUSALS.iter().any(|word| line.starts_with(word)) || line.starts_with(b"ERR node ");
     if refused { Reply::Refused } else { Reply::Error }
+}
+
+/// Whether a reply says that the outcome of its command is lost, or that of one in its transaction.
+pub(super) fn has_lost_outcome(reply: &[u8]) -> bool {
+    let is_lost = |line: &[u8]| line.starts_with(b"-UNKNOWN The outcome of the command is lost");
+    matches!(reply[0], b'-' | b'*') && reply.split(|byte| *byte == b'\n').any(is_lost)
 }
 
 fn line(bytes: &[u8]) -> Result<(&[u8], usize), String> {

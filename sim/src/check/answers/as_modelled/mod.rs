@@ -55,7 +55,8 @@ pub const NAME: &str = "AsModelled";
 pub type Finding = (&'static str, String);
 
 /// The starts of errors which promise that nothing was done.
-const REFUSALS: [&str; 8] = [
+const REFUSALS: [&str; 9] = [
+    "NORETRY",
     "TRYAGAIN",
     "CLUSTERDOWN",
     "NOREPLICAS",
@@ -71,7 +72,7 @@ const DOUBTS: [&str; 2] = ["PARTIAL", "UNKNOWN"];
 /// A command that waits for its answer.
 #[derive(Debug)]
 pub struct Sent {
-    spec: Option<&'static Spec>,
+    pub(crate) spec: Option<&'static Spec>,
     /// Its words, if the checker judges its client.
     pub words: Option<Command>,
     at: Moment,
