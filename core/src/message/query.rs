@@ -130,6 +130,9 @@ pub(crate) enum Finding<'a> {
     Backup(BackupAnswer<'a>),
 }
 
+/// Takes the place of the missing keys in [`ChangedKeys`] after a flush.
+const FLUSH: &[u8] = &[1];
+
 /// The keys that have changed in a partition between two versions.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct ChangedKeys<'a> {
@@ -141,6 +144,8 @@ pub(crate) struct ChangedKeys<'a> {
     pub(crate) last: u64,
     /// The keys, by [`Self::put`]; `None` if any key may have changed.
     pub(crate) keys: Option<&'a [u8]>,
+    /// Whether the keys are missing because a keyspace was flushed.
+    pub(crate) is_flush: bool,
 }
 
 impl<'a> ChangedKeys<'a> {
@@ -312,13 +317,13 @@ pub(super) fn put_query_reply(buffer: &mut Vec<u8>, reply: &QueryReply<'_>) -> u
             put_u64(buffer, received);
             put_u64(buffer, answered);
         }
-        Finding::Changes(ChangedKeys { asked, after, term, last, keys }) => {
+        Finding::Changes(ChangedKeys { asked, after, term, last, keys, is_flush }) => {
             put_u8(buffer, 6);
             put_place(buffer, asked, after);
             put_u64(buffer, term.0);
             put_u64(buffer, last);
             put_u8(buffer, u8::from(keys.is_some()));
-            put_bytes(buffer, keys.unwrap_or_default());
+            put_bytes(buffer, keys.unwrap_or(if is_flush { FLUSH } else { &[] }));
         }
         Finding::Forwarded { attempt, id, term, version } => {
             put_u8(buffer, 7);
@@ -371,8 +376,9 @@ pub(super) fn take_query_reply<'a>(reader: &mut Reader<'a>) -> Result<QueryReply
         6 => {
             let (asked, after) = take_place(reader)?;
             let (term, last) = (Term(reader.u64()?), reader.u64()?);
-            let keys = flag(reader.u8()?)?.then_some(reader.bytes()?);
-            Finding::Changes(ChangedKeys { asked, after, term, last, keys })
+            let (has_keys, bytes) = (flag(reader.u8()?)?, reader.bytes()?);
+            let (keys, is_flush) = (has_keys.then_some(bytes), !has_keys && bytes == FLUSH);
+            Finding::Changes(ChangedKeys { asked, after, term, last, keys, is_flush })
         }
         7 => Finding::Forwarded {
             attempt: reader.u64()?,

@@ -152,7 +152,10 @@ fn memos_and_the_messages_of_tracking_are_decoded() {
     for (after, keys) in [(None, None), (Some(4), Some(b"keys".as_slice()))] {
         let question = Question::Changes { asked, after, wants_authors: true };
         check_reply(Finding::NotLeader { question, term, leader: None });
-        check_reply(Finding::Changes(ChangedKeys { asked, after, term, last: 5, keys }));
+        for is_flush in [false, keys.is_none()] {
+            let changed = ChangedKeys { asked, after, term, last: 5, keys, is_flush };
+            check_reply(Finding::Changes(changed));
+        }
     }
     check_reply(Finding::Forwarded { attempt: 1, id: 2, term, version: 6 });
     check_reply(Finding::Written { ticket: TICKET, term, version: 6 });

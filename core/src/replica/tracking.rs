@@ -8,6 +8,7 @@ use crate::context::{Context, Origin};
 use crate::ids::{KEYSPACES, NodeId};
 use crate::message::{ChangedKeys, Finding, Query, QueryReply};
 use crate::replica::Replica;
+use crate::ring::Level;
 use crate::store::{CLOSED, ChangeKind, Changes, Version};
 use crate::time::{Instant, Span};
 
@@ -42,9 +43,12 @@ impl Replica {
         if after == Some(last) && !over {
             return false;
         }
-        let keys = after.and_then(|after| keys_since(Version(after), self.store.changes()));
+        let since = |after| keys_since(Version(after), self.store.changes());
+        let keys = after.map_or(Err(Unlisted::Unknown), since);
+        let is_flush = keys == Err(Unlisted::Flushed) && context.ring.level() >= Level::RELEASE_0_3;
         self.store.mark_changes();
-        let changed = ChangedKeys { asked, after, term, last, keys: keys.as_deref() };
+        let changed =
+            ChangedKeys { asked, after, term, last, keys: keys.as_deref().ok(), is_flush };
         context.answer_query(from, &query.reply(Finding::Changes(changed)));
         true
     }
@@ -83,20 +87,27 @@ impl Replica {
     }
 }
 
-/// The encoded keys that have changed after a version; `None` if any key may have changed.
-fn keys_since(after: Version, changes: &Changes) -> Option<Vec<u8>> {
+/// Why any key may have changed.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum Unlisted {
+    Flushed,
+    Unknown,
+}
+
+/// The encoded keys that have changed after a version.
+fn keys_since(after: Version, changes: &Changes) -> Result<Vec<u8>, Unlisted> {
     let mut keys = Vec::new();
-    for change in changes.since(after)? {
+    for change in changes.since(after).ok_or(Unlisted::Unknown)? {
         // A keyspace that closes may get writes elsewhere.
         if change.key == CLOSED || keys.len() + change.key.name.len() > KEYS_BYTES {
-            return None;
+            return Err(Unlisted::Unknown);
         }
         if change.key.keyspace.0 < KEYSPACES {
             if change.kind == ChangeKind::Cleared {
-                return None;
+                return Err(Unlisted::Flushed);
             }
             ChangedKeys::put(&mut keys, change.version.0, change.key.name);
         }
     }
-    Some(keys)
+    Ok(keys)
 }

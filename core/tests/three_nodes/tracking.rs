@@ -1,5 +1,6 @@
 //! CLIENT TRACKING at one node, while keys change at others.
 
+use driftless_core::ClientId;
 use driftless_core::config::Limits;
 use driftless_core::placement::KeyspaceSet;
 
@@ -119,7 +120,7 @@ fn an_invalidation_is_repeated_behind_an_answer_that_it_overtakes() {
 }
 
 #[test]
-fn all_keys_are_invalid_after_the_loss_of_the_leader() {
+fn keys_are_invalidated_by_name_after_the_loss_of_the_leader() {
     for others_stop in [false, true] {
         let mut three = speaking(1);
         let leads = leader(&three);
@@ -132,7 +133,8 @@ fn all_keys_are_invalid_after_the_loss_of_the_leader() {
             three.stop((leads + 2) % 3);
         }
         three.run(1_000 * MS);
-        assert_eq!(three.answers(at), ALL);
+        assert_eq!(three.answers(at), invalidation(&["k"]));
+        assert_eq!(three.nodes[at].closed, []);
     }
 }
 
@@ -149,9 +151,9 @@ fn a_listener_hears_only_of_keys_that_it_may_read() {
 fn eventual_keys_are_never_cached() {
     let mut three = Three::with_eventual(1, Limits::default(), 3, KeyspaceSet(0b10));
     three.run(3_000 * MS);
-    let refusal = say(&mut three, 0, "HELLO 3; SELECT 1; CLIENT TRACKING ON");
+    let refusal = say(&mut three, 0, "HELLO 3; SELECT 1; CLIENT TRACKING ON BCAST");
     assert!(refusal.contains("does not work in an eventual keyspace"), "{refusal}");
-    say(&mut three, 0, "SELECT 0; CLIENT TRACKING ON; SELECT 1");
+    assert_eq!(say(&mut three, 0, "CLIENT TRACKING ON"), OK);
     assert_eq!(say(&mut three, 0, "GET k"), NIL.to_owned() + &invalidation(&["k"]));
 }
 
@@ -165,4 +167,43 @@ fn a_full_table_invalidates_keys() {
     assert!((0..33).all(|number| read(&mut three, number) == ":0\r\n"));
     assert!(read(&mut three, 33).contains("invalidate\r\n*1\r\n"));
     assert!(say(&mut three, 0, "INFO").contains("tracking_total_keys:33\r\n"));
+}
+
+#[test]
+fn a_listener_and_its_target_are_closed_after_the_loss_of_the_leader() {
+    let mut three = speaking(1);
+    let leads = leader(&three);
+    let (at, target) = ((leads + 1) % 3, ClientId(1));
+    three.turn(at, |turn| turn.client_opened(target));
+    three.request(at, target, &["CLIENT", "ID"]);
+    let id = three.answers(at);
+    let line = format!("CLIENT TRACKING ON BCAST REDIRECT {}", id[1..].trim_end());
+    assert_eq!(say(&mut three, at, &line), OK);
+    three.run(5_000 * MS);
+    assert_eq!(three.nodes[at].closed, []);
+    three.stop(leads);
+    three.run(1_000 * MS);
+    assert_eq!(three.nodes[at].closed, [target, ClientId(0)]);
+}
+
+#[test]
+fn more_changes_than_a_leader_lists_are_no_flush() {
+    let mut three = speaking(1);
+    say(&mut three, 0, "CLIENT TRACKING ON; GET k");
+    let long = "x".repeat(600_000);
+    assert_eq!(say(&mut three, 1, &format!("MSET a{long} 1 b{long} 1 k 1")), OK);
+    assert_eq!(three.answers(0), invalidation(&["k"]));
+}
+
+/// These are the commands of rueidis with its default options, and those of its `DoCache`.
+#[test]
+fn rueidis_connects_to_an_eventual_keyspace() {
+    let mut three = Three::with_eventual(1, Limits::default(), 3, KeyspaceSet(1));
+    three.run(3_000 * MS);
+    let greeting = "HELLO 3; CLIENT TRACKING ON OPTIN; CLIENT SETINFO LIB-NAME rueidis";
+    assert!(say(&mut three, 0, greeting).ends_with(&OK.repeat(2)));
+    let slots = say(&mut three, 0, "CLUSTER SLOTS");
+    assert!(slots.starts_with('-') && slots.contains("cluster"), "it then uses one node: {slots}");
+    let read = say(&mut three, 0, "CLIENT CACHING YES; MULTI; PTTL k; GET k; EXEC");
+    assert!(read.ends_with(&format!("*2\r\n:-2\r\n{NIL}{}", invalidation(&["k"]))), "{read}");
 }

@@ -16,8 +16,8 @@ const PREFIX_BYTES: usize = 1 << 10;
 
 const SYNTAX: &str = "ERR syntax error";
 const TOO_MANY: &str = "ERR a client has at most 256 prefixes of at most 1024 bytes";
-const EVENTUAL: &str = "ERR CLIENT TRACKING does not work in an eventual keyspace: no leader knows \
-                        all changes of a key";
+const EVENTUAL: &str = "ERR CLIENT TRACKING with BCAST does not work in an eventual keyspace: no \
+                        leader knows all changes of a key";
 
 /// The keys that a client hears of.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -154,10 +154,11 @@ pub(super) fn tracking(
         reply.ok();
         return Effect::None;
     }
+    let is_eventual = caller.facts.eventual_keyspaces.has(connection.keyspace);
     match TrackingOptions::parse(args) {
         Err(text) => reply.error(text),
         Ok(_) if !turns_on(args) => reply.error(SYNTAX),
-        Ok(_) if caller.facts.eventual_keyspaces.has(connection.keyspace) => reply.error(EVENTUAL),
+        Ok(it) if is_eventual && it.mode == TrackingMode::Broadcast => reply.error(EVENTUAL),
         Ok(mut options) => match options.extend(connection.tracking.as_deref()) {
             Ok(()) => return Effect::Track(Box::new(options)),
             Err(text) => reply.error_bytes(&[&text]),

@@ -5,7 +5,7 @@
 //! so the answer has every write that was acknowledged before the question. Questions and answers
 //! may be lost or come twice: only an answer that begins at the present place counts.
 
-use alloc::collections::{BTreeMap, BTreeSet};
+use alloc::collections::BTreeMap;
 use alloc::vec::Vec;
 use core::ops::Bound;
 
@@ -55,8 +55,8 @@ pub(super) enum News<'a> {
     Late,
     /// The feed has a new place, and may have missed changes.
     Gap,
-    /// The leader says that any key may have changed.
-    AllKeys,
+    /// A keyspace was flushed.
+    Flush,
     /// These keys have changed, some by a client that wants no invalidation.
     Keys(Vec<(&'a [u8], Option<Reader>)>),
 }
@@ -146,7 +146,8 @@ impl Feed {
         let with_author = |(version, name)| (name, self.authors.get(&version).copied());
         let news = match changed.each() {
             Some(keys) => News::Keys(keys.into_iter().map(with_author).collect()),
-            None => News::AllKeys,
+            None if changed.is_flush => News::Flush,
+            None => News::Gap,
         };
         self.authors.retain(|version, _| *version > changed.last);
         news
@@ -203,14 +204,12 @@ impl Feed {
         readers
     }
 
-    /// Takes out the readers of all keys, and reduces `bytes`.
-    pub(super) fn take_all_readers(&mut self, bytes: &mut usize) -> BTreeSet<Reader> {
-        let mut all = BTreeSet::new();
-        for (name, readers) in core::mem::take(&mut self.readers) {
-            *bytes -= bytes_of(&name, readers.len());
-            all.extend(readers);
+    /// Takes out all keys with their readers, and reduces `bytes`.
+    pub(super) fn take_all_readers(&mut self, bytes: &mut usize) -> BTreeMap<Vec<u8>, Vec<Reader>> {
+        for (name, readers) in &self.readers {
+            *bytes -= bytes_of(name, readers.len());
         }
-        all
+        core::mem::take(&mut self.readers)
     }
 
     /// The key that follows a name, or else the first one.

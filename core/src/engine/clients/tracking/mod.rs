@@ -7,7 +7,9 @@
 //!   read: see [`Feed`]. Leaders keep nothing that a failure could lose.
 //! * A read leaves only once the feed has a place in that history. The read is linearizable, so it
 //!   sees all changes up to that place, and the feed brings all later ones.
-//! * If a feed may have missed a change, the engine invalidates all keys of its clients.
+//! * If a feed may have missed a change, the engine invalidates each of its keys by name. It has no
+//!   names for clients in broadcast mode, and closes them. Only a flush is announced without
+//!   keys, because some libraries cannot read that.
 //! * A change may overtake the answer to a read. So the invalidation is repeated behind that
 //!   answer: see [`Trackers`].
 //! * A key that no feed covers is invalidated right behind its answer.
@@ -18,7 +20,7 @@ mod trackers;
 mod writes;
 
 use alloc::boxed::Box;
-use alloc::collections::{BTreeMap, BTreeSet};
+use alloc::collections::BTreeMap;
 use alloc::vec::Vec;
 
 use crate::command::access::Users;
@@ -305,8 +307,11 @@ impl Tracking {
         context.sessions.urgent |= !feed.has_place();
         let changes = match feed.take(changed, context.now.mono) {
             News::Late => return,
-            News::Gap => return self.lose_changes(id, false, context),
-            News::AllKeys => return self.lose_changes(id, true, context),
+            News::Gap => return self.lose_changes(id, context),
+            News::Flush => {
+                feed.take_all_readers(&mut self.bytes);
+                return self.trackers.announce_flush(context);
+            }
             News::Keys(changes) => changes,
         };
         let mut by_client: BTreeMap<ClientId, Vec<&[u8]>> = BTreeMap::new();
@@ -357,7 +362,7 @@ impl Tracking {
         let lost: Vec<PartitionId> = self.feeds.iter().filter(is_lost).map(|(id, _)| *id).collect();
         for id in lost {
             self.feeds.entry(id).and_modify(|feed| feed.give_up_place(now));
-            self.lose_changes(id, false, context);
+            self.lose_changes(id, context);
         }
         self.feeds
             .retain(|id, feed| context.partitioning.has(*id) && (is_wanted || feed.is_used(now)));
@@ -374,15 +379,20 @@ impl Tracking {
         }
     }
 
-    /// Any key of a partition may have changed. Tells the clients that may have one, or `all`.
-    fn lose_changes(&mut self, id: PartitionId, all: bool, context: &mut Context<'_>) {
+    /// Any key of a partition may have changed. Tells the clients that may have one.
+    fn lose_changes(&mut self, id: PartitionId, context: &mut Context<'_>) {
         let Some(feed) = self.feeds.get_mut(&id) else { return };
-        let readers = feed.take_all_readers(&mut self.bytes).into_iter();
-        let readers = readers.filter_map(|reader| self.trackers.client(reader));
-        let clients: BTreeSet<ClientId> = readers.chain(self.trackers.clients(all)).collect();
-        for client in clients {
-            self.trackers.invalidate(client, None, context);
+        let keys = feed.take_all_readers(&mut self.bytes);
+        let mut by_client: BTreeMap<ClientId, Vec<&[u8]>> = BTreeMap::new();
+        for (name, readers) in &keys {
+            for client in readers.iter().filter_map(|reader| self.trackers.client(*reader)) {
+                by_client.entry(client).or_default().push(name);
+            }
         }
+        for (client, names) in by_client {
+            self.trackers.invalidate(client, Some(&names), context);
+        }
+        self.trackers.close_listeners(context);
     }
 }
 

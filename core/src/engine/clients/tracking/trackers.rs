@@ -5,6 +5,7 @@
 //! behind that answer.
 
 use alloc::collections::{BTreeMap, BTreeSet, VecDeque};
+use alloc::sync::Arc;
 use alloc::vec::Vec;
 
 use crate::command::access::Users;
@@ -13,13 +14,10 @@ use crate::config::planted;
 use crate::context::Context;
 use crate::ids::{ClientId, EngineId};
 use crate::message::Memo;
-use crate::placement::slot_of;
 use crate::resp::{Proto, Reply};
 
-/// The open reads of a client that are searched for a key. With more, each may read it.
-const SEARCHED_READS: usize = 256;
-/// The bytes of the keys that wait for the answers of one client. With more, all its keys go.
-const REPEATED_BYTES: usize = 64 << 10;
+/// Stands in for the encoded keys of an invalidation, if their names are not known.
+const UNKNOWN_KEYS: &[u8] = b"?";
 
 /// A client from one CLIENT TRACKING ON until it turns that off. Tables may name it for longer.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -46,30 +44,39 @@ pub(super) struct Trackers {
 #[derive(Debug, Default)]
 struct Tracker {
     serial: u32,
-    /// The reads that may be open, oldest first: the number of the command and the slot of the key.
-    reads: VecDeque<(u64, u16)>,
-    /// Invalidations, each with the command whose answer comes first. `None` stands for all keys.
-    repeated: BTreeSet<(u64, Option<Vec<u8>>)>,
-    repeated_bytes: usize,
+    /// The reads that may be open, oldest first: the number of the command and the key.
+    reads: VecDeque<(u64, Arc<[u8]>)>,
+    /// Those of them that no invalidation follows yet, by key.
+    valid: BTreeSet<(Arc<[u8]>, u64)>,
+    /// Invalidations, each with the command whose answer comes first. Each belongs to one key of an
+    /// open command, which bounds their number.
+    repeated: BTreeSet<(u64, Arc<[u8]>)>,
 }
 
 impl Tracker {
-    /// The open commands that may read a key, or any key. The answer to one may come long before
-    /// that to the next.
-    fn commands_on(&self, name: Option<&[u8]>) -> Vec<u64> {
-        let reads = &self.reads;
-        if let Some(name) = name.filter(|_| (1..=SEARCHED_READS).contains(&reads.len())) {
-            let slot = slot_of(name);
-            return reads.iter().filter(|it| it.1 == slot).map(|it| it.0).collect();
-        }
-        let next = |last: &u64| Some(reads.get(reads.partition_point(|it| it.0 <= *last))?.0);
-        core::iter::successors(reads.front().map(|it| it.0), next).collect()
+    fn add_read(&mut self, command: u64, name: &[u8]) {
+        let name: Arc<[u8]> = name.into();
+        self.valid.insert((name.clone(), command));
+        self.reads.push_back((command, name));
     }
 
-    fn repeat_behind(&mut self, command: u64, name: Option<Vec<u8>>) {
-        self.repeated_bytes += size_of::<(u64, Vec<u8>)>() + name.as_ref().map_or(0, Vec::len);
-        let name = name.filter(|_| self.repeated_bytes <= REPEATED_BYTES);
-        self.repeated.insert((command, name));
+    /// Repeats an invalidation behind each open read of some keys, or of any key. The answer to one
+    /// may come long before that to the next.
+    fn repeat(&mut self, names: Option<&[&[u8]]>) {
+        let by_command = |(name, command)| (command, name);
+        match names {
+            _ if self.valid.is_empty() => {}
+            None => {
+                self.repeated.extend(core::mem::take(&mut self.valid).into_iter().map(by_command))
+            }
+            Some(names) => {
+                for name in names.iter().map(|name| Arc::<[u8]>::from(*name)) {
+                    let reads =
+                        self.valid.extract_if((name.clone(), 0)..=(name, u64::MAX), |_| true);
+                    self.repeated.extend(reads.map(by_command));
+                }
+            }
+        }
     }
 }
 
@@ -119,9 +126,19 @@ impl Trackers {
         self.no_loop.remove(&client);
     }
 
-    /// The clients in broadcast mode, or `all`.
-    pub(super) fn clients(&self, all: bool) -> impl Iterator<Item = ClientId> {
-        self.clients.keys().copied().filter(move |client| all || self.listeners.contains(client))
+    /// Tells all clients that a keyspace was flushed.
+    pub(super) fn announce_flush(&mut self, context: &mut Context<'_>) {
+        for id in self.clients.keys().copied().collect::<Vec<_>>() {
+            self.invalidate(id, None, context);
+        }
+    }
+
+    /// Closes the clients in broadcast mode, and the connections that get their invalidations.
+    pub(super) fn close_listeners(&mut self, context: &mut Context<'_>) {
+        for id in self.listeners.clone() {
+            self.send_encoded(id, UNKNOWN_KEYS, context);
+            deliver(id, UNKNOWN_KEYS, context);
+        }
     }
 
     /// The clients in broadcast mode that ask for a key, and may read it.
@@ -151,7 +168,7 @@ impl Trackers {
     pub(super) fn note_read(&mut self, id: ClientId, name: &[u8], context: &Context<'_>) {
         let client = context.sessions.client(id).filter(|client| client.pending() > 0);
         if let (Some(client), Some(tracker)) = (client, self.open_reads(id, context)) {
-            tracker.reads.push_back((client.last_command(), slot_of(name)));
+            tracker.add_read(client.last_command(), name);
         }
     }
 
@@ -164,12 +181,12 @@ impl Trackers {
     ) {
         if let Some((client, tracker)) = context.sessions.client(id).zip(self.clients.get_mut(&id))
         {
-            tracker.repeat_behind(client.last_command(), Some(name));
+            tracker.repeated.insert((client.last_command(), name.into()));
             self.repeating.insert(id);
         }
     }
 
-    /// Tells a client that some keys have changed, or any.
+    /// Tells a client that some keys have changed, or that a keyspace was flushed.
     pub(super) fn invalidate(
         &mut self,
         id: ClientId,
@@ -178,11 +195,8 @@ impl Trackers {
     ) {
         let overtakes = planted!(NewsOvertakesAnswer, context.config.bug);
         let Some(tracker) = self.open_reads(id, context) else { return };
-        let each = names.into_iter().flatten().map(|name| Some(*name));
-        for name in each.chain(names.is_none().then_some(None)).filter(|_| !overtakes) {
-            for command in tracker.commands_on(name) {
-                tracker.repeat_behind(command, name.map(<[u8]>::to_vec));
-            }
+        if !overtakes {
+            tracker.repeat(names);
         }
         if !tracker.repeated.is_empty() {
             self.repeating.insert(id);
@@ -204,14 +218,12 @@ impl Trackers {
             {
                 due.extend(tracker.repeated.pop_first().map(|(_, name)| name));
             }
-            if tracker.repeated.is_empty() {
-                tracker.repeated_bytes = 0;
-            } else {
+            if !tracker.repeated.is_empty() {
                 self.repeating.insert(id);
             }
             if !due.is_empty() {
-                let names: Option<Vec<&[u8]>> = due.iter().map(Option::as_deref).collect();
-                self.send(id, names.as_deref(), context);
+                let names: Vec<&[u8]> = due.iter().map(|name| &**name).collect();
+                self.send(id, Some(&names), context);
             }
         }
     }
@@ -255,41 +267,49 @@ impl Trackers {
     /// A tracker, without the reads that are answered.
     fn open_reads(&mut self, id: ClientId, context: &Context<'_>) -> Option<&mut Tracker> {
         let (client, tracker) = context.sessions.client(id).zip(self.clients.get_mut(&id))?;
-        while tracker.reads.pop_front_if(|(command, _)| client.has_answered(*command)).is_some() {}
+        while let Some((command, name)) = tracker.reads.pop_front_if(|it| client.has_answered(it.0))
+        {
+            tracker.valid.remove(&(name, command));
+        }
         Some(tracker)
     }
 
     fn send(&mut self, id: ClientId, names: Option<&[&[u8]]>, context: &mut Context<'_>) {
-        let Some(options) = options_of(id, context).filter(|it| !it.is_redirect_broken) else {
-            return;
-        };
-        let (redirect, mut keys) = (options.redirect, Vec::new());
-        // Many clients may listen to many keys. Then the later ones lose all their keys instead.
-        let has_room = context.sessions.delivered() < context.config.limits.result_bytes / 2;
-        if let Some(names) = names.filter(|_| has_room) {
+        let mut keys = Vec::new();
+        if let Some(names) = names {
             let mut reply = Reply::new(&mut keys, Proto::Resp2);
             reply.array(names.len());
             for name in names {
                 reply.bulk(name);
             }
         }
-        match redirect.map(|target| (target, engine_of(target, context))) {
-            None => deliver(id, &keys, context),
+        self.send_encoded(id, &keys, context);
+    }
+
+    fn send_encoded(&mut self, id: ClientId, keys: &[u8], context: &mut Context<'_>) {
+        let Some(options) = options_of(id, context).filter(|it| !it.is_redirect_broken) else {
+            return;
+        };
+        match options.redirect.map(|target| (target, engine_of(target, context))) {
+            None => deliver(id, keys, context),
             Some((id, Some(engine))) => {
-                context.send_memo(engine, Memo::Invalidation { id, keys: &keys });
+                context.send_memo(engine, Memo::Invalidation { id, keys });
             }
             Some((target, None)) => match self.find_target(target, context) {
-                Some(target) => deliver(target, &keys, context),
+                Some(target) => deliver(target, keys, context),
                 None => self.lose_target(target, context),
             },
         }
     }
 }
 
-/// Sends an invalidation to a connection: an encoded array of keys, or nothing for all keys. In
-/// RESP2, only subscribers can tell it from an answer.
+/// Sends an invalidation to a connection: an encoded array of keys, or nothing for a flush. In
+/// RESP2, only subscribers can tell it from an answer. [`UNKNOWN_KEYS`] closes the connection.
 pub(super) fn deliver(id: ClientId, keys: &[u8], context: &mut Context<'_>) {
-    let Some(client) = context.sessions.client(id) else { return };
+    let Some(client) = context.sessions.client_mut(id).filter(|it| !it.closing) else { return };
+    if keys == UNKNOWN_KEYS {
+        return client.hang_up(context.out);
+    }
     let (connection, mut bytes) = (&client.connection, Vec::new());
     let words: &[&[u8]] = match connection.proto {
         Proto::Resp3 => &[b"invalidate"],
@@ -326,12 +346,14 @@ mod tests {
     /// A write between two reads may hold up the second answer for longer than a second.
     #[test]
     fn an_invalidation_follows_each_open_read_of_its_key() {
-        let reads = [(1, "a"), (1, "b"), (3, "b"), (4, "a")];
-        let reads = reads.map(|(command, key)| (command, slot_of(key.as_bytes())));
-        let mut tracker = Tracker { reads: reads.into(), ..Tracker::default() };
-        assert_eq!(tracker.commands_on(Some(b"a")), [1, 4]);
-        assert_eq!(tracker.commands_on(None), [1, 3, 4]);
-        tracker.reads.extend([(5, slot_of(b"b")); SEARCHED_READS]);
-        assert_eq!(tracker.commands_on(Some(b"a")), [1, 3, 4, 5]);
+        let mut tracker = Tracker::default();
+        for (command, name) in [(1, b"a"), (1, b"b"), (3, b"b"), (4, b"a")] {
+            tracker.add_read(command, name);
+        }
+        let commands = |it: &Tracker| it.repeated.iter().map(|it| it.0).collect::<Vec<_>>();
+        tracker.repeat(Some(&[b"a"]));
+        assert_eq!(commands(&tracker), [1, 4]);
+        tracker.repeat(None);
+        assert_eq!(commands(&tracker), [1, 1, 3, 4]);
     }
 }
