@@ -3,6 +3,7 @@
 use alloc::collections::BTreeSet;
 use alloc::vec::Vec;
 
+use crate::command::connection::is_of_sentinel;
 use crate::config::planted;
 use crate::context::Context;
 use crate::event::Event;
@@ -64,10 +65,9 @@ impl Context<'_> {
 
     /// Closes all subscribers of this engine, because some may have missed a message.
     pub(crate) fn close_subscribers(&mut self) {
-        for (id, client) in self.sessions.iter_mut() {
+        for (_, client) in self.sessions.iter_mut() {
             if client.connection.is_subscriber() {
-                client.closing = true;
-                self.out.closes.push(id);
+                client.hang_up(self.out);
             }
         }
     }
@@ -106,7 +106,10 @@ impl Context<'_> {
         if published.partition < *newest {
             return self.close_subscribers();
         }
-        self.sessions.deliver(published, self.config.limits.result_bytes, self.out);
+        // A node of an earlier release lets its clients publish there.
+        if published.shard || !is_of_sentinel(published.channel) {
+            self.sessions.deliver(published, self.config.limits.result_bytes, self.out);
+        }
     }
 
     /// Tells a new leader which channels of a partition have subscribers on this node.

@@ -57,3 +57,35 @@ fn a_node_without_a_majority_names_no_master() {
     assert_eq!(three.ask(0, &MASTER), "_\r\n");
     assert!(three.ask(0, &["SENTINEL", "MASTERS"]).contains("s_down,master"));
 }
+
+#[test]
+fn subscribers_hear_of_a_master_that_fails_and_returns() {
+    let mut three = with_addresses();
+    let old = leader(&three);
+    let at = (old + 1) % 3;
+    three.ask(at, &["SUBSCRIBE", "+sdown", "-sdown", "+slave"]);
+    three.stop(old);
+    three.run(3_000 * MS);
+    let (host, new) = (format!("n{}", old + 1), leader(&three) + 1);
+    let down = push(&["message", "+sdown", &format!("master mymaster {host} 6379")]);
+    let replica = format!("slave {host}:6379 {host} 6379 @ mymaster n{new} 6379");
+    assert_eq!(three.answers(at), down + &push(&["message", "+slave", &replica]));
+    three.start(old);
+    three.run(1_000 * MS);
+    assert_eq!(three.answers(at), push(&["message", "-sdown", &replica]));
+}
+
+#[test]
+fn no_client_publishes_the_events_of_sentinel() {
+    let mut three = with_addresses();
+    three.ask(0, &["PSUBSCRIBE", "*"]);
+    for (channel, heard) in [("+switch-master", 0), ("-sdown", 0), ("+4930123", 3)] {
+        let reply = three.ask(1, &["PUBLISH", channel, "m"]);
+        assert_eq!(reply.starts_with("-ERR only the cluster"), heard == 0, "{reply}");
+        three.command(1, &["MULTI"]);
+        three.command(1, &["PUBLISH", channel, "m"]);
+        three.command(1, &["EXEC"]);
+        three.ask(1, &["EVAL", "redis.call('PUBLISH', ARGV[1], 'm')", "0", channel]);
+        assert_eq!(three.answers(0).matches("pmessage").count(), heard, "{channel}");
+    }
+}

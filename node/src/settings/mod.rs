@@ -169,7 +169,7 @@ impl Settings {
             shared,
             own,
         };
-        settings.check_ports()?;
+        settings.check_ports(None)?;
         Ok(settings)
     }
 
@@ -178,8 +178,15 @@ impl Settings {
         self.membership.hash_secret.unwrap_or_else(|| self.shared.secret())
     }
 
+    /// The address of the Sentinel port, if there is one. Fails if that port has another purpose.
+    pub fn sentinel_at(&self, extras: &Extras) -> Result<Option<SocketAddr>, NodeError> {
+        let at = SocketAddr::new(self.own.bind, extras.sentinel_port);
+        self.check_ports(Some(at))?;
+        Ok(Some(at).filter(|at| at.port() > 0))
+    }
+
     /// Refuses one port for two purposes.
-    fn check_ports(&self) -> Result<(), NodeError> {
+    fn check_ports(&self, sentinel_at: Option<SocketAddr>) -> Result<(), NodeError> {
         let port = |at: Option<SocketAddr>| at.map_or(0, |at| at.port());
         let ports = [
             ("port", self.clients_at.port()),
@@ -188,6 +195,7 @@ impl Settings {
             ("lines-port", port(self.lines_at)),
             ("http-port", port(self.http_at)),
             ("grpc-port", port(self.grpc_at)),
+            ("sentinel-port", port(sentinel_at)),
         ];
         for (at, (name, port)) in ports.iter().enumerate().filter(|(_, (_, port))| *port > 0) {
             if let Some((other, _)) = ports[..at].iter().find(|(_, taken)| taken == port) {

@@ -189,7 +189,7 @@ fn hello(args: &Args<'_>, caller: &mut Caller<'_, '_>, reply: &mut Reply<'_>) ->
     }
     connection.proto = proto;
     reply.set_proto(proto);
-    describe(connection, reply);
+    describe(caller, reply);
     Effect::None
 }
 
@@ -234,7 +234,8 @@ impl<'a> Greeting<'a> {
     }
 }
 
-fn describe(connection: &Connection, reply: &mut Reply<'_>) {
+fn describe(caller: &Caller<'_, '_>, reply: &mut Reply<'_>) {
+    let connection = &*caller.connection;
     reply.map(7);
     for (key, value) in [("server", "redis"), ("version", VERSION)] {
         reply.bulk(key.as_bytes());
@@ -244,8 +245,7 @@ fn describe(connection: &Connection, reply: &mut Reply<'_>) {
     reply.integer(if connection.proto == Proto::Resp3 { 3 } else { 2 });
     reply.bulk(b"id");
     reply.count(connection.id);
-    let mode = if connection.in_cluster_mode { "cluster" } else { "standalone" };
-    for (key, value) in [("mode", mode), ("role", "master")] {
+    for (key, value) in [("mode", caller.mode()), ("role", "master")] {
         reply.bulk(key.as_bytes());
         reply.bulk(value.as_bytes());
     }

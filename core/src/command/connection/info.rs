@@ -100,6 +100,9 @@ fn info(args: &Args<'_>, caller: &mut Caller<'_, '_>, reply: &mut Reply<'_>) {
             absent::put(name, &mut text);
         }
     }
+    if caller.is_at_sentinel_port() {
+        text = text.replacen("redis_mode:standalone", "redis_mode:sentinel", 1);
+    }
     reply.verbatim(&text);
 }
 

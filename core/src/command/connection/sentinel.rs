@@ -18,6 +18,58 @@ use crate::resp::{Args, Reply};
 /// The setting with the name under which clients ask for the cluster.
 pub(crate) const MASTER_NAME: &str = "sentinel-master-name";
 
+/// The setting with the port at which a node calls itself a Sentinel.
+const PORT: &str = "sentinel-port";
+
+/// Whether Sentinel clients take the messages of a channel for news of the cluster.
+pub(crate) fn is_of_sentinel(channel: &[u8]) -> bool {
+    match channel {
+        // node-redis subscribes without the sign.
+        b"switch-master" => true,
+        [b'+' | b'-', event @ ..] => EVENTS.iter().any(|it| it.as_bytes() == event),
+        _ => false,
+    }
+}
+
+/// The events of Sentinel that concern the roles and addresses of nodes, without their signs.
+const EVENTS: [&str; 16] = [
+    "convert-to-slave",
+    "elected-leader",
+    "failover-end",
+    "failover-end-for-timeout",
+    "fix-slave-config",
+    "odown",
+    "promoted-slave",
+    "reboot",
+    "replica-reconf-done",
+    "reset-master",
+    "role-change",
+    "sdown",
+    "sentinel",
+    "slave",
+    "slave-reconf-done",
+    "switch-master",
+];
+
+impl Caller<'_, '_> {
+    /// Whether the client has connected to the Sentinel port.
+    pub(super) fn is_at_sentinel_port(&self) -> bool {
+        let port = self.connection.local.rsplit_once(':').map(|(_, port)| port);
+        port.is_some_and(|port| port != "0" && self.facts.settings.value(PORT) == Some(port))
+    }
+
+    /// The mode of the server, as HELLO names it.
+    pub(super) fn mode(&self) -> &'static str {
+        if self.connection.in_cluster_mode {
+            "cluster"
+        } else if self.is_at_sentinel_port() {
+            "sentinel"
+        } else {
+            "standalone"
+        }
+    }
+}
+
 /// The facts that SENTINEL shows.
 #[derive(Clone, Debug)]
 pub struct SentinelFacts {

@@ -128,6 +128,12 @@ fn monitor(_: &Args<'_>, caller: &mut Caller<'_, '_>, reply: &mut Reply<'_>) -> 
 /// ROLE: this node as a master, and those that follow it.
 fn role(_: &Args<'_>, caller: &mut Caller<'_, '_>, reply: &mut Reply<'_>) {
     let facts = caller.facts;
+    if caller.is_at_sentinel_port() {
+        reply.array(2);
+        reply.bulk(b"sentinel");
+        reply.array(1);
+        return reply.bulk(facts.settings.value(super::MASTER_NAME).unwrap_or_default().as_bytes());
+    }
     let replicas = facts.replicas.iter().filter(|replica| replica.alive);
     reply.array(3);
     reply.bulk(b"master");

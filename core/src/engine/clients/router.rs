@@ -4,7 +4,7 @@ use alloc::collections::BTreeMap;
 use alloc::vec;
 use alloc::vec::Vec;
 
-use crate::command::connection::NodeAddress;
+use crate::command::connection::{NodeAddress, is_of_sentinel};
 use crate::command::spec::flag;
 use crate::command::{self, Merge, Scope, Spec, Unresolved};
 use crate::config::EngineConfig;
@@ -24,6 +24,7 @@ use crate::ring::{Ack, Ring};
 
 pub(super) const CROSS_SLOT: &str = "CROSSSLOT Keys in request don't hash to the same slot: give them one {hash tag}, \
                           or use a keyspace of --whole-keyspaces, such as SELECT 1";
+const RESERVED: &str = "ERR only the cluster publishes in the channels of Sentinel";
 const REPLACED: &str = "GONE other partitions have replaced this one";
 
 /// Bytes of a short command.
@@ -69,6 +70,10 @@ impl Router {
             }
             Scope::RandomKey => self.ask_every(asked, Merge::FirstFound, partitions, context),
             Scope::Scan => self.scan(asked, partitions, context),
+            // Shard channels have names of their own.
+            Scope::Publish if asked.spec.keys.is_empty() && is_of_sentinel(asked.args.at(1)) => {
+                context.reply(asked.ticket, asked.proto, |reply| reply.error(RESERVED));
+            }
             Scope::Publish => {
                 let id = context.partitioning.partition_of(asked.args.at(1));
                 self.ask(id, asked, 0, &asked.args, partitions, context);
