@@ -45,6 +45,7 @@ fn messages_between_engines_come_back() {
         knows: Life(4),
         stalled: true,
         users: true,
+        skips_syncs: true,
         hears: false,
         direct: true,
         needs: false,

@@ -273,6 +273,7 @@ impl Replica {
 
     /// The engine's timer for this partition has run out.
     pub(crate) fn tick(&mut self, context: &mut Context<'_>) {
+        self.raft.await_news(context.ring, &mut context.raft());
         self.raft.tick(&mut context.raft());
         if self.raft.unclean_due(context.config).is_some_and(|at| at <= context.now.mono) {
             self.campaign_unclean(context);
