@@ -2,6 +2,9 @@
 //! `tests/releases/`.
 #![cfg(not(madsim))]
 
+#[path = "releases/second.rs"]
+mod second;
+
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
 use std::path::{Path, PathBuf};

@@ -11,7 +11,7 @@ use driftless_tests::http::{get, request};
 use driftless_tests::info::{Info, connect};
 use redis::cmd;
 
-const RELEASES: [&str; 2] = ["0c079ce", "d6d92da3"];
+const RELEASES: [&str; 3] = ["0c079ce", "d6d92da3", "9b75d1cf"];
 
 /// Names by their topic, such as `flags serve` or `info memory`.
 type Names = BTreeMap<String, BTreeSet<String>>;
@@ -30,7 +30,7 @@ fn the_names_of_all_releases_exist() {
         missing.extend((!names.is_empty()).then_some((topic, names)));
     }
     assert_eq!(missing, list("gone"), "the missing names must be those of gone.txt");
-    for (topic, names) in list("d6d92da3") {
+    for (topic, names) in RELEASES.into_iter().skip(1).flat_map(list) {
         assert!(missing.get(&topic).is_none_or(|gone| gone.is_disjoint(&names)), "{topic}");
     }
 }
@@ -109,6 +109,7 @@ fn present(cluster: &Cluster, topic: &str, wanted: &BTreeSet<String>) -> BTreeSe
             types.filter_map(|line| Some(line.strip_suffix(kind)?.trim().to_owned())).collect()
         }
         ("info", section) => fields(&cmd("INFO").arg(section).query::<String>(&mut node).unwrap()),
+        ("commands", "") => cmd("COMMAND").arg("LIST").query(&mut node).unwrap(),
         ("config", "") => {
             let all = cmd("CONFIG").arg("GET").arg("*").query(&mut node);
             all.map(BTreeMap::<String, String>::into_keys).unwrap().collect()

@@ -1,5 +1,5 @@
 //! `measure upgrade`: three nodes of the last release are replaced one by one while clients write.
-//! The cluster has a password, so it switches to proofs at the end.
+//! The cluster has a password, so one of 0.1.0 switches to proofs at the end.
 
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -19,7 +19,7 @@ use crate::table::Table;
 
 const NODES: usize = 3;
 /// The commit of the last release.
-const RELEASE: &str = "d6d92da3";
+const RELEASE: &str = "9b75d1cf";
 /// Writes that are acknowledged before a node stops, while it is away, and after its return.
 const WRITES: u64 = 1_000;
 const PASSWORD: &str = "herring";
@@ -87,15 +87,27 @@ pub(crate) fn run(arguments: &Upgrade) -> Result<(), Failure> {
         cmd("AUTH").arg(&["alice", "swordfish"]).exec(&mut connect(&cluster.url(at))?)?;
     }
     println!("no error and nothing lost; the user of the old nodes logs in at each new one");
-    println!(
-        "all nodes have switched to proofs; a stranger ends with: {}",
-        refuse_stranger(&cluster)
-    );
-    let ring = |words: &[&str]| ring::command(&cluster, &[words, &["-a", PASSWORD]].concat()).ok();
+    println!("all nodes demand proofs; a stranger ends with: {}", refuse_stranger(&cluster));
+    finish(&cluster, kept)
+}
+
+/// Finishes the upgrade while clients write, and uses a feature that 0.1.0 lacks.
+fn finish(cluster: &Cluster, mut kept: Vec<Ledgers>) -> Result<(), Failure> {
+    let ring = |words: &[&str]| ring::command(cluster, &[words, &["-a", PASSWORD]].concat()).ok();
+    let suggests = || ring(&["status"]).map(|status| status.contains("ring upgrade"));
+    until("the status suggests the last step", || suggests().filter(|it| *it));
+    let load = Load::start(&[0, 1, 2].map(|at| url(cluster, at)), NODES, "finishing");
+    load.progress(WRITES);
+    ring(&["upgrade"]).ok_or("`ring upgrade` has failed")?;
+    load.progress(WRITES);
+    kept.push(load.stop());
+    if wrong_keys(cluster, &kept) > 0 || suggests() != Some(false) {
+        return Err("`ring upgrade` has lost writes, or has not finished the upgrade".into());
+    }
     until("the kind is accepted", || ring(&["set", "kind.3", "eventual"]));
     let is_eventual = |status: &String| status.contains("kind.3 eventual");
     until("the kind changes", || ring(&["status"]).filter(is_eventual));
-    println!("eventual keyspaces were refused while an old node ran, and are accepted now");
+    println!("`ring upgrade` was refused while an old node ran, and has finished the upgrade now");
     Ok(())
 }
 
@@ -112,15 +124,15 @@ fn refuse_stranger(cluster: &Cluster) -> String {
     stranger.refusal(0)
 }
 
-/// Asks a new node for an eventual keyspace. It must refuse, and name the next old node.
+/// Asks a new node to finish the upgrade. It must refuse, and name the next old node.
 fn expect_old_node(cluster: &Cluster, at: usize) -> Result<(), Failure> {
     let mut client = connect(&url(cluster, at))?;
     let answer = until("the new node hears all others", || {
-        let answer = cmd("RING").arg(&["SET", "kind.3", "eventual"]).exec(&mut client);
+        let answer = cmd("RING").arg("UPGRADE").exec(&mut client);
         Some(format!("{answer:?}")).filter(|answer| !answer.contains("is silent"))
     });
-    if !answer.contains(&format!("node {} speaks level 0", at + 2)) {
-        return Err(format!("with old nodes, `ring set kind.3 eventual` gave {answer}").into());
+    if !answer.contains(&format!("node {} speaks level", at + 2)) {
+        return Err(format!("with old nodes, `ring upgrade` gave {answer}").into());
     }
     Ok(())
 }
@@ -153,7 +165,11 @@ fn replace(
     }
     // The writers go on while the nodes switch.
     for node in (0..NODES).filter(|_| at + 1 == NODES) {
-        until("the node demands proofs", || cluster.log(node).contains("must prove").then_some(()));
+        until("the node demands proofs", || {
+            fs::read_to_string(cluster.data_dir(node).join("node.toml"))
+                .ok()?
+                .find("demands-proofs")
+        });
     }
     staying.progress(WRITES);
     leaving.progress(1);
