@@ -97,6 +97,11 @@ impl Generator {
         self.heard.add(command, answer);
     }
 
+    /// One command of a row that has arguments in the grammar.
+    pub fn of_row(&self, row: &'static Row, chance: &mut Chance, unix_millis: u64) -> Command {
+        Words::new(self, chance, unix_millis).command(row)
+    }
+
     /// One command on keys, without a transaction or a script around it.
     pub fn on_keys(&self, chance: &mut Chance, unix_millis: u64) -> Command {
         Words::new(self, chance, unix_millis).on_keys()

@@ -2,6 +2,7 @@
 #![cfg(not(madsim))]
 
 mod files;
+mod one_node_down;
 mod recipes;
 
 use std::fs;

@@ -17,27 +17,30 @@ use crate::{Folder, assert_has, run, say};
 
 /// The nodes of a recipe. They have a loopback address of their own, because they find each other
 /// at default ports. Free ports replace those of their command lines.
-struct Nodes {
+pub(crate) struct Nodes {
     host: Ipv4Addr,
     ports: BTreeMap<u16, u16>,
     lines: Vec<String>,
     processes: Vec<Child>,
-    folder: Folder,
+    pub(crate) folder: Folder,
+    variables: &'static [(&'static str, &'static str)],
 }
 
 impl Nodes {
-    /// Starts the first block of commands below a heading.
+    /// Starts a recipe, with a short grace period.
     fn start(heading: &str) -> Self {
+        Self::start_lines(lines_of(heading), &[("DRIFTLESS_GRACE_S", "2s")])
+    }
+
+    pub(crate) fn start_lines(lines: Vec<String>, variables: &'static [(&str, &str)]) -> Self {
         static NEXT: AtomicU8 = AtomicU8::new(1);
-        let page = fs::read_to_string(root().join("docs/recipes.md")).unwrap();
-        let (_, section) = page.split_once(&format!("## {heading}\n")).expect("it is a recipe");
-        let block = section.split("```").nth(1).expect("a recipe has commands").lines();
         let [.., high, low] = std::process::id().to_be_bytes();
         let number = NEXT.fetch_add(1, Ordering::Relaxed);
         let mut nodes = Self {
             host: Ipv4Addr::new(127, high, low, 100 + number),
             ports: BTreeMap::new(),
-            lines: block.filter_map(|it| Some(it.strip_prefix("driftless ")?.into())).collect(),
+            lines,
+            variables,
             processes: Vec::new(),
             folder: Folder::new(&format!("recipe{number}")),
         };
@@ -49,8 +52,8 @@ impl Nodes {
         let line = self.lines[at].clone();
         let words: Vec<_> = line.split(' ').map(|word| self.on_free_port(word)).collect();
         let mut command = self.folder.command(&words.join(" "));
-        command.env("DRIFTLESS_BIND", self.host.to_string()).env("DRIFTLESS_GRACE_S", "2s");
-        command.env("DRIFTLESS_PORT", free_port().to_string());
+        command.env("DRIFTLESS_BIND", self.host.to_string()).envs(self.variables.iter().copied());
+        command.env("DRIFTLESS_PORT", self.at(6_379 + at as u16).port().to_string());
         if !line.contains("--gateway") {
             command.env("DRIFTLESS_HTTP_PORT", self.at(8_001 + at as u16).port().to_string());
         }
@@ -67,11 +70,11 @@ impl Nodes {
     }
 
     /// The address that stands for a port of the manual.
-    fn at(&mut self, port: u16) -> SocketAddr {
+    pub(crate) fn at(&mut self, port: u16) -> SocketAddr {
         (self.host, *self.ports.entry(port).or_insert_with(free_port)).into()
     }
 
-    fn kill(&mut self, at: usize) {
+    pub(crate) fn kill(&mut self, at: usize) {
         self.processes[at].kill().unwrap();
         self.processes[at].wait().unwrap();
     }
@@ -81,7 +84,12 @@ impl Nodes {
     }
 
     /// Repeats a request until it succeeds, and its answer is as wanted.
-    fn until(&mut self, port: u16, request: &str, wanted: impl Fn(&Value) -> bool) -> Value {
+    pub(crate) fn until(
+        &mut self,
+        port: u16,
+        request: &str,
+        wanted: impl Fn(&Value) -> bool,
+    ) -> Value {
         let words: Vec<_> = request.splitn(3, ' ').chain([""]).collect();
         let (address, json) = (self.at(port), [("content-type", "application/json")]);
         until(request, || {
@@ -128,6 +136,14 @@ impl Drop for Nodes {
             let _ = process.wait();
         }
     }
+}
+
+/// The first block of commands below a heading.
+pub(crate) fn lines_of(heading: &str) -> Vec<String> {
+    let page = fs::read_to_string(root().join("docs/recipes.md")).unwrap();
+    let (_, section) = page.split_once(&format!("## {heading}\n")).expect("it is a recipe");
+    let block = section.split("```").nth(1).expect("a recipe has commands").lines();
+    block.filter_map(|it| Some(it.strip_prefix("driftless ")?.into())).collect()
 }
 
 const KEYS: u32 = 30;
