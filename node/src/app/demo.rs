@@ -278,10 +278,15 @@ impl Demo<'_> {
     /// Waits until the ring is settled with all nodes, and shows their replicas.
     fn await_moves(&self, what: &str, epoch: &Value) -> Result<(), Failure> {
         let (begun, mut connection) = (Instant::now(), self.cluster.connect(2)?);
-        await_true("the partitions do not come to rest", || {
-            let status = ring::ask(&mut connection, &["status"])?;
-            Ok(status["nodes"] == NEWCOMER && ring::is_done(&status, epoch))
-        })?;
+        // Each step of a move raises the epoch, and starts the time limit anew.
+        let mut status = Value::Null;
+        while !(status["nodes"] == NEWCOMER && ring::is_done(&status, epoch)) {
+            let before = status["epoch"].clone();
+            await_true("the moves make no progress", || {
+                status = ring::ask(&mut connection, &["status"])?;
+                Ok(status["epoch"] != before)
+            })?;
+        }
         let nodes = ring::ask(&mut connection, &["nodes"])?;
         let counts = nodes.as_array().into_iter().flatten().map(|it| it["replicas"].to_string());
         self.output.say(&format!(
