@@ -3,7 +3,8 @@
 use std::io::{self, BufRead, Write};
 
 use driftless::NodeError;
-use driftless::settings::{Flags, Settings};
+use driftless::settings::{EventualKeyspaces, Flags, Settings};
+use driftless_core::placement::KeyspaceSet;
 
 /// Asks until the answers fit together. An empty answer keeps the value in brackets.
 pub(crate) fn ask(
@@ -31,6 +32,33 @@ pub(crate) fn ask(
     }
 }
 
+/// Asks a person whether keyspace 0 is eventual, unless that is set or makes no difference.
+/// Scripts that pipe their answers expect three questions, so they do not get this one.
+pub(crate) fn ask_for_kind(
+    flags: Flags,
+    input: &mut impl BufRead,
+    output: &mut impl Write,
+) -> io::Result<Flags> {
+    if flags.eventual.is_some() || flags.replication_factor == Some(1) {
+        return Ok(flags);
+    }
+    writeln!(
+        output,
+        "By default, a write needs a majority of its copies. With a single copy, the last write \
+         wins,\nand lists, locks and scripts are refused. Give each node the same answer."
+    )?;
+    loop {
+        let question = "Keep keys writable with a single copy? [y/N]";
+        match answer(question, "single copy", input, output)?.to_lowercase().as_str() {
+            "" | "n" | "no" => return Ok(flags),
+            "y" | "yes" => {
+                return Ok(Flags { eventual: Some(EventualKeyspaces(KeyspaceSet(1))), ..flags });
+            }
+            text => writeln!(output, "{text:?} is neither yes nor no")?,
+        }
+    }
+}
+
 /// The settings that are asked for.
 const ASKED: [&str; 3] = ["node-num", "total-nodes", "replication-factor"];
 
@@ -41,15 +69,7 @@ fn number(
     output: &mut impl Write,
 ) -> io::Result<u32> {
     loop {
-        write!(output, "{what} [{usual}]: ")?;
-        output.flush()?;
-        let mut line = String::new();
-        if input.read_line(&mut line)? == 0 {
-            let problem =
-                format!("the input ended before the question for the {}", what.to_lowercase());
-            return Err(io::Error::new(io::ErrorKind::UnexpectedEof, problem));
-        }
-        match line.trim() {
+        match answer(&format!("{what} [{usual}]"), &what.to_lowercase(), input, output)?.as_str() {
             "" => return Ok(usual),
             text => match text.parse() {
                 Ok(number) => return Ok(number),
@@ -57,6 +77,22 @@ fn number(
             },
         }
     }
+}
+
+fn answer(
+    question: &str,
+    topic: &str,
+    input: &mut impl BufRead,
+    output: &mut impl Write,
+) -> io::Result<String> {
+    write!(output, "{question}: ")?;
+    output.flush()?;
+    let mut line = String::new();
+    if input.read_line(&mut line)? == 0 {
+        let problem = format!("the input ended before the question for the {topic}");
+        return Err(io::Error::new(io::ErrorKind::UnexpectedEof, problem));
+    }
+    Ok(line.trim().to_owned())
 }
 
 #[cfg(test)]
@@ -84,6 +120,14 @@ mod tests {
         assert_eq!(flags.unwrap().replication_factor, Some(2));
         assert!(said.contains("\"one\" is not a number"), "{said}");
         assert!(said.contains("replication-factor: 3 copies do not fit on 2 nodes"), "{said}");
+    }
+
+    #[test]
+    fn only_a_yes_makes_keyspace_0_eventual() {
+        for (lines, keyspaces) in [("\n", None), ("no\n", None), ("maybe\nY\n", Some(1))] {
+            let flags = ask_for_kind(Flags::default(), &mut lines.as_bytes(), &mut Vec::new());
+            assert_eq!(flags.unwrap().eventual.map(|it| it.0.0), keyspaces, "{lines:?}");
+        }
     }
 
     #[test]

@@ -32,7 +32,7 @@ mod show;
 mod signals;
 mod status;
 
-use std::io::{stdin, stdout};
+use std::io::{self, IsTerminal as _, stdin, stdout};
 use std::os::unix::process::CommandExt as _;
 use std::path::PathBuf;
 use std::pin::pin;
@@ -72,7 +72,7 @@ enum Command {
         /// Check the settings, print all of them, and end
         #[arg(long)]
         check: bool,
-        /// Ask for node-num, total-nodes and replication-factor
+        /// Ask for node-num, total-nodes and replication-factor; on a terminal, also for eventual
         #[arg(long)]
         interactive: bool,
         /// Go on with the best copy that is left if most copies are damaged or lost
@@ -192,8 +192,7 @@ fn serve(
     let (flags, extra) = flags.with_file_and(extra)?;
     let (mut flags, extras) = (flags.with_recipe()?, Extras::check(&extra)?);
     if interactive {
-        flags = interactive::ask(flags, &mut stdin().lock(), &mut stdout())
-            .map_err(NodeError::system("asking"))?;
+        flags = ask(flags).map_err(NodeError::system("asking"))?;
     }
     refuse_beside_cluster(&flags)?;
     let unnamed = flags.asks_for_number() && flags.data_dir.is_none();
@@ -245,6 +244,14 @@ fn serve(
         }
         ended => ended,
     }
+}
+
+/// Asks the questions of `--interactive`. An existing node has the kinds of its cluster.
+fn ask(flags: Flags) -> io::Result<Flags> {
+    let (input, output) = (&mut stdin().lock(), &mut stdout());
+    let flags = interactive::ask(flags, input, output)?;
+    let asks_more = input.is_terminal() && matches!(disk::recall(&flags), Ok(None));
+    if asks_more { interactive::ask_for_kind(flags, input, output) } else { Ok(flags) }
 }
 
 /// Replaces this process by a new one with the same arguments. Returns only if that fails.
