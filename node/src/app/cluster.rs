@@ -197,6 +197,7 @@ fn plan(wanted: &Start, dir: &Path) -> Result<LocalCluster, Failure> {
         partitions: older.as_ref().map(|it| it.partitions).or(wanted.partitions),
         engines: older.map(|it| it.engines).or(wanted.engines),
         fsync: wanted.fsync,
+        eventual: wanted.eventual,
         ..Flags::default()
     })?;
     Ok(LocalCluster {

@@ -18,7 +18,7 @@ use driftless_core::cluster::GossipTiming;
 use driftless_core::config::Timing;
 use driftless_core::ring::{NodeRole, PRIMARY_ZONE, ZONE_BYTES};
 use driftless_core::time::Span;
-use driftless_core::{ClusterId, NodeId};
+use driftless_core::{ClusterId, Keyspace, NodeId};
 use xxhash_rust::xxh3::xxh3_64;
 
 pub use hints::nearest;
@@ -128,6 +128,11 @@ impl Flags {
     pub fn asks_for_number(&self) -> bool {
         let has_peers = self.peers.as_ref().is_some_and(|peers| !peers.is_empty());
         has_peers && self.node_num.or(self.total_nodes).is_none()
+    }
+
+    /// Whether keyspace 0, whose keys spread over all partitions, is eventual.
+    fn is_eventual(&self) -> bool {
+        self.eventual.is_some_and(|eventual| eventual.0.has(Keyspace(0)))
     }
 
     /// The number of founders, if these flags were to found a cluster.

@@ -63,10 +63,10 @@ Shared {
     replication_factor: u32 = total_nodes.min(3) => "3, or the number of nodes if that is less",
         env "REPLICATION_FACTOR", value "R", in 1..=MOST_COPIES as u64;
     // Nodes that hold all keys gain little from several leaders, and commands on several keys need
-    // one partition.
+    // one partition. The number of eventual partitions cannot grow later.
     /// Number of partitions, each with a leader of its own; later, use `ring set partitions`
-    partitions: u32 = if replication_factor < total_nodes { 16 } else { 1 }
-        => "1, or 16 if not every node holds each key",
+    partitions: u32 = if replication_factor < total_nodes || flags.is_eventual() { 16 } else { 1 }
+        => "1, or 16 if not every node holds each key or keyspace 0 is eventual",
         env "DRIFTLESS_PARTITIONS", value "P", in 1..=u64::from(SLOTS);
     /// Keyspaces whose keys all lie in one partition, so that any of them can be used together
     whole_keyspaces: Keyspaces = Keyspaces::OTHERS,
