@@ -16,6 +16,13 @@ groups:
         annotations:
           summary: "{{ $value }} partitions have no leader"
           description: "Their keys can be neither read nor written. Eventual keyspaces need no leader. Start the nodes that are down."
+      - alert: DriftlessUnderReplicated
+        expr: max(driftless_partitions_under_replicated) > 0
+        for: 10m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $value }} partitions are under-replicated"
+          description: "They may not survive another failure. `driftless status` names the nodes to start."
       - alert: DriftlessBackupFailed
         expr: driftless_backup_failed > 0
         for: 10m

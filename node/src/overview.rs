@@ -2,6 +2,21 @@
 
 use serde::{Deserialize, Serialize};
 
+/// The reply of `GET /status`.
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+#[non_exhaustive]
+pub struct Report {
+    /// The nodes and their problems.
+    #[serde(flatten)]
+    pub overview: Overview,
+    /// Partitions with fewer replicas on running nodes than they should have.
+    #[serde(default)]
+    pub partitions_under_replicated: u64,
+    /// Facts that are no problems, but that an operator should know. One sentence each.
+    #[serde(default)]
+    pub notes: Vec<String>,
+}
+
 /// A cluster, as one of its nodes sees it. Unknown facts are `None`, never 0.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub struct Overview {

@@ -6,6 +6,7 @@ mod eventual;
 mod health;
 mod names;
 mod progress;
+mod replication;
 
 use std::collections::{BTreeMap, VecDeque};
 use std::net::SocketAddr;

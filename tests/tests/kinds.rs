@@ -10,7 +10,7 @@ use driftless_tests::launched::Launched;
 use driftless_tests::ring;
 use redis::Commands as _;
 
-const NOTICE: &str = "keyspace 0 uses consensus: a key needs 2 of its 2 copies. To go on with one \
+const NOTICE: &str = "keyspace 0 uses consensus: a key needs 2 of its copies. To go on with one \
                       copy and let the last write win, found the cluster with --eventual 0 \
                       (DRIFTLESS_EVENTUAL=0), or run `driftless ring set kind.0 eventual` while \
                       the keyspace is empty";
@@ -38,9 +38,9 @@ fn format_of(cluster: &Cluster, at: usize) -> String {
     identity.lines().find_map(|line| line.strip_prefix("format = ")).unwrap().to_owned()
 }
 
-/// The format of a new cluster, which has drawn the secret of its hashes.
+/// The format of a new cluster, which has the highest level.
 fn new_format() -> String {
-    (4 + Level::SECRETS.0).to_string()
+    (4 + Level::SPOKEN.0).to_string()
 }
 
 /// Asks for an eventual keyspace once all members are heard, and waits for the outcome.
@@ -59,6 +59,7 @@ fn each_node_with_two_copies_logs_the_notice_once_unless_keyspace_0_is_eventual(
         for at in 0..cluster.len() {
             let log = log_of_start(&cluster, at, 1);
             assert_eq!(log.matches(NOTICE).count(), notices, "{log}");
+            until("it names the third replica", || cluster.log(at).find("have a third replica"));
             assert_eq!(format_of(&cluster, at), new_format());
         }
         assert_eq!(status(&cluster).contains("kind.0 eventual"), eventual == "0");
@@ -192,5 +193,8 @@ fn an_impossible_change_of_kind_names_its_cause() {
     until("the node knows of it", || status(&cluster).contains("4 new partitions").then_some(()));
     let said = refusal(&cluster, "kind.3", "eventual").unwrap_err();
     assert!(said.contains("a resharding is under way"), "{said}");
-    assert_eq!((ring::number(&cluster, "level"), format_of(&cluster, 2)), (0, new_format()));
+    assert_eq!(
+        (ring::number(&cluster, "level"), format_of(&cluster, 2)),
+        (Level::SPOKEN.0.into(), new_format())
+    );
 }

@@ -6,6 +6,7 @@
 //! **Invariant: the row of a consensus partition names every node that this or an earlier ring has
 //! made a member, until a committed configuration has removed that node.**
 
+mod advice;
 mod change;
 mod chosen;
 mod codec;
@@ -302,21 +303,24 @@ impl Ring {
     /// The replication factor that the nodes allow now. Eventual partitions have exactly this number
     /// of replicas.
     pub fn factor(&self) -> usize {
-        self.settings.factor.unwrap_or(USUAL_COPIES).min(self.stores().count())
+        self.factor_among(self.stores().count())
     }
 
     /// The number of replicas that each consensus partition should have now. Two replicas survive
     /// no failure, so the setting `third-replica` adds one to factor 2 if a node can hold it.
     pub fn consensus_factor(&self) -> usize {
-        match self.factor() {
-            2 if self.has_third_replica() => self.stores().count().min(3),
-            factor => factor,
-        }
+        self.consensus_factor_among(self.stores().count())
     }
 
-    /// The setting `third-replica`.
-    pub fn has_third_replica(&self) -> bool {
-        self.third_replica && self.level >= Level::RELEASE_0_3
+    fn factor_among(&self, stores: usize) -> usize {
+        self.settings.factor.unwrap_or(USUAL_COPIES).min(stores)
+    }
+
+    fn consensus_factor_among(&self, stores: usize) -> usize {
+        match self.factor_among(stores) {
+            2 if self.third_replica && self.level >= Level::RELEASE_0_3 => stores.min(3),
+            factor => factor,
+        }
     }
 
     /// Whether nodes may act on a row. Founders with empty disks have the first ring again, and

@@ -120,7 +120,7 @@ impl Ring {
         if silent.heard(voters) <= voters.len() / 2 {
             notes.push("the ring cannot change without a majority of its voters".into());
         }
-        notes.extend(self.note_on_replicas());
+        notes.extend(self.advice());
         let leaves = |node: &&NodeId| {
             self.eventual.rows.iter().any(|row| row.leavers().any(|it| it == **node))
         };
@@ -144,29 +144,6 @@ impl Ring {
             notes.push(format!("{wanted} new partitions begin once all nodes are heard"));
         }
         notes
-    }
-
-    /// What an operator should know about the number of replicas, if it may come as a surprise.
-    pub fn note_on_replicas(&self) -> Option<String> {
-        let writes = if self.eventual_keyspaces().is_empty() {
-            "writes"
-        } else {
-            "writes to consensus keyspaces"
-        };
-        Some(match (self.factor(), self.consensus_factor()) {
-            (0, _) => "all nodes are gateways: keys stay where they are".into(),
-            (2, 3) => {
-                "consensus partitions have a third replica, so that they survive one failure: \
-                       `driftless ring set third-replica off` keeps exactly two"
-                    .into()
-            }
-            (2, _) if self.stores().count() > 2 => format!(
-                "with two copies, {writes} need both nodes: `driftless ring set third-replica on` \
-                 lets them survive one failure"
-            ),
-            (2, _) => format!("with two copies, {writes} need both nodes"),
-            _ => return None,
-        })
     }
 
     /// So many deaths at once are more likely a broken network.

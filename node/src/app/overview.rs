@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
-use driftless::overview::{EventualNodeFacts, EventualOverview, NodeOverview, Overview};
+use driftless::overview::{EventualNodeFacts, EventualOverview, NodeOverview, Overview, Report};
 
 use super::Failure;
 use super::login::Login;
@@ -41,11 +41,11 @@ pub(crate) struct Status {
 /// Prints the state of the cluster. Fails if there are problems, for scripts.
 pub(crate) fn print(wanted: &Status) -> Result<(), Failure> {
     let body = ask(wanted).map_err(|error| format!("{}:{}: {error}", wanted.host, wanted.port))?;
-    let overview: Overview = serde_json::from_str(&body)?;
+    let Report { overview, notes, .. } = serde_json::from_str(&body)?;
     if wanted.json {
         say!("{body}");
     } else {
-        show(&overview, &Output::new());
+        show(&overview, &notes, &Output::new());
     }
     match overview.problems.len() {
         0 => Ok(()),
@@ -105,7 +105,7 @@ fn backup_line(node: &NodeOverview) -> Option<String> {
     Some(format!("node {} wrote its last backup {age} ago ({file}){now}", node.node))
 }
 
-fn show(overview: &Overview, output: &Output) {
+fn show(overview: &Overview, notes: &[String], output: &Output) {
     let Overview { replication_factor, partitions, nodes, problems, .. } = overview;
     let several = |count: u64, one: &str, more: &str| {
         format!("{count} {}", if count == 1 { one } else { more })
@@ -120,6 +120,9 @@ fn show(overview: &Overview, output: &Output) {
         show_eventual(eventual, nodes);
     }
     nodes.iter().filter_map(backup_line).for_each(|line| say!("{line}"));
+    for note in notes {
+        say!("{}", output.paint("33", note));
+    }
     if problems.is_empty() {
         say!("{}", output.paint("32", "no problems"));
     }

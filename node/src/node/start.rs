@@ -58,6 +58,9 @@ pub(super) async fn follow(
         }
         sleep(if has_waited { 8 * LOOK_EVERY } else { LOOK_EVERY }).await;
     }
+    for advice in status.ring().advice() {
+        tracing::info!("{advice}");
+    }
     report(Stage::Serving);
     std::future::pending().await
 }

@@ -20,14 +20,16 @@ impl RingSummary {
         Some(format!("ignores eventual = {given}, because the cluster has {now}: {advice}"))
     }
 
-    /// A notice for an operator who may expect keys to survive with one copy. With two copies,
-    /// consensus survives no failure. `chosen`: the factor was given as to a gossip store.
+    /// A notice for an operator who may expect keys to survive with one copy. `chosen`: the factor
+    /// was given as to a gossip store.
     pub fn consensus_notice(&self, chosen: bool) -> Option<String> {
         let (factor, majority) = (self.factor, self.factor / 2 + 1);
         let surprises = factor == 2 || (factor > 2 && chosen);
+        // Factor 2 may mean a third replica.
+        let copies = if factor == 2 { "copies".to_owned() } else { format!("{factor} copies") };
         (surprises && !self.eventual.has(Keyspace(0))).then(|| {
             format!(
-                "keyspace 0 uses consensus: a key needs {majority} of its {factor} copies. To go on \
+                "keyspace 0 uses consensus: a key needs {majority} of its {copies}. To go on \
                  with one copy and let the last write win, found the cluster with --eventual 0 \
                  (DRIFTLESS_EVENTUAL=0), or run `driftless ring set kind.0 eventual` while the \
                  keyspace is empty"

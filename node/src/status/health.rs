@@ -7,9 +7,10 @@
 
 use std::collections::BTreeSet;
 
-use driftless_core::{Liveness, NodeId, PartitionId};
+use driftless_core::ring::Ring;
+use driftless_core::{NodeId, PartitionId};
 
-use super::{NodeStatus, PartitionFacts, eventual_partitions};
+use super::{EngineFacts, NodeStatus, PartitionFacts, eventual_partitions, eventual_replicas};
 
 /// The health of a node.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -49,11 +50,8 @@ enum Service {
 impl NodeStatus {
     /// The health of this node, by the last facts of its engines.
     pub fn health(&self) -> Health {
-        let (ring, engines, members) = (self.ring(), self.engines(), self.members());
-        let is_up = |node: &NodeId| {
-            let liveness = members.get(node).map(|member| member.liveness);
-            *node == self.node || matches!(liveness, Some(Liveness::Alive | Liveness::Suspect))
-        };
+        let (ring, engines, up) = (self.ring(), self.engines(), self.nodes_up());
+        let is_up = |node: &NodeId| up.contains(node);
         let service = |facts: &PartitionFacts| {
             let voters = ring.row(facts.partition).voters();
             let has_majority = 2 * voters.iter().filter(|node| is_up(node)).count() > voters.len();
@@ -82,6 +80,8 @@ impl NodeStatus {
         let is_cut_off = services.iter().all(|(_, it)| *it == Service::Impossible);
         let obstacle = if self.is_stopping() {
             Some(Obstacle::Stopping)
+        } else if missing.is_empty() && is_beginning(&ring, &engines) {
+            Some(Obstacle::Leader)
         } else if serves && loaded && (is_founded || services.iter().any(|it| it.1.is_seen())) {
             None
         } else if !missing.is_empty() && (!is_founded || is_cut_off || (serves && !loaded)) {
@@ -105,6 +105,21 @@ impl Service {
     }
 }
 
+/// Whether a partition has yet to begin. That takes all its replicas, so the cluster would not
+/// survive the loss of a node now.
+fn is_beginning(ring: &Ring, engines: &[EngineFacts]) -> bool {
+    ring.partitioning().each_partition().any(|id| ring.row(id).is_new())
+        || eventual_replicas(engines).any(|it| {
+            it.damaged && it.facts.records == 0 && ring.row(it.facts.partition).epoch.0 == 0
+        })
+}
+
+/// `node 2`, or `nodes 2, 3`.
+pub(super) fn named(nodes: &[NodeId]) -> String {
+    let numbers: Vec<_> = nodes.iter().map(|node| node.0.to_string()).collect();
+    format!("node{} {}", if nodes.len() == 1 { "" } else { "s" }, numbers.join(", "))
+}
+
 /// Gossip tells only that nodes run. It counts unless the replicas here show that this is not
 /// enough.
 fn serves_any(services: &[Service]) -> bool {
@@ -115,11 +130,7 @@ fn serves_any(services: &[Service]) -> bool {
 impl std::fmt::Display for Obstacle {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         match self {
-            Self::Nodes(nodes) => {
-                let numbers: Vec<_> = nodes.iter().map(|node| node.0.to_string()).collect();
-                let plural = if nodes.len() == 1 { "" } else { "s" };
-                write!(f, "waits for node{plural} {}", numbers.join(", "))
-            }
+            Self::Nodes(nodes) => write!(f, "waits for {}", named(nodes)),
             Self::Leader => f.write_str("waits for a leader"),
             Self::Loading => f.write_str("waits for the ring and the users"),
             Self::Stopping => f.write_str("stops"),

@@ -64,7 +64,8 @@ impl World {
         let (chance, nodes) = (&mut self.chances.operator, self.nodes.len() as u64);
         let pause = 1 + chance.up_to(2 * elastic.gap);
         let (at, node) = (chance.up_to(nodes - 1) as usize, chance.between(1, nodes));
-        let mut members = self.rings.newest().members().iter();
+        let ring = self.rings.newest();
+        let mut members = ring.members().iter();
         let drained = members.rfind(|(_, state)| *state == State::Draining);
         let command = match (chance.up_to(9), drained) {
             _ if elastic.reshards
@@ -72,6 +73,10 @@ impl World {
                     .chance(1, if self.rings.newest().reshard().is_some() { 12 } else { 2 }) =>
             {
                 format!("RING SET partitions {}", chance.between(1, 5))
+            }
+            (8, _) if ring.factor() == 2 => {
+                let value = if ring.consensus_factor() == 2 { "on" } else { "off" };
+                format!("RING SET third-replica {value}")
             }
             (0..=3, Some((member, _))) => format!("RING UNDRAIN {}", member.node.0),
             (0..=5, _) => format!("RING DRAIN {node}"),

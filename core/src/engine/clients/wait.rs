@@ -164,7 +164,10 @@ impl Waits {
         let aof = spec.name == "waitaof";
         let wait = Wait { ticket, aof, proto, wanted, written, until, unconfirmed_since };
         if wait.written.is_empty() {
-            wait.end(i64::from(context.ring.factor().saturating_sub(1) as u32), context);
+            let ring = context.ring;
+            let is_eventual = ring.eventual_keyspaces().has(state.connection.keyspace);
+            let factor = if is_eventual { ring.factor() } else { ring.consensus_factor() };
+            wait.end(i64::from(factor.saturating_sub(1) as u32), context);
         } else if wanted <= 0 || has_lost_writer {
             wait.end(0, context);
         } else {

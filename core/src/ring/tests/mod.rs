@@ -1,6 +1,7 @@
 //! The ring and its planner, without engines.
 
 mod eventual;
+mod founding;
 mod kind;
 
 use alloc::vec;

@@ -313,12 +313,18 @@ pub(super) async fn alive(State(context): State<Arc<Context>>) -> Json<Value> {
 /// `GET /health`, `GET /health/ready`: whether this node serves any keys.
 pub(super) async fn health(State(context): State<Arc<Context>>) -> Response {
     let Health { obstacle, without_leader } = context.health().await;
+    let replication = context.status.replication();
+    let ids = |all: &[PartitionId]| all.iter().map(|id| id.0).collect::<Value>();
     let body = json!({
         "status": if obstacle.is_none() { "ok" } else { "not ready" },
         "node_id": name(context.node),
-        "partitions_without_leader": without_leader.iter().map(|id| id.0).collect::<Value>(),
+        "partitions_without_leader": ids(&without_leader),
+        "partitions_under_replicated": ids(&replication.under_replicated),
     });
     let Json(mut body) = names::show(&context, body);
+    if let Some(problem) = replication.problem() {
+        body["problem"] = problem.into();
+    }
     let Some(obstacle) = obstacle else { return Json(body).into_response() };
     body["reason"] = format!("this node {obstacle}").into();
     (StatusCode::SERVICE_UNAVAILABLE, Json(body)).into_response()

@@ -88,7 +88,7 @@ struct Subscriber {
 impl Subscriber {
     /// The next message: the state of the cluster, with new events and samples.
     async fn state(&mut self) -> Value {
-        let mut state = status::gather(&self.context, &self.headers).await;
+        let (mut state, _) = status::gather(&self.context, &self.headers).await;
         let events = self.context.status.events_after(self.last_event);
         self.last_event = events.last().map_or(self.last_event, |event| event.number);
         let events = events.iter().map(|event| json!({"at": event.at, "what": event.what}));

@@ -6,6 +6,8 @@ use serde_json::Value;
 
 use super::cluster;
 
+/// The remedy that loses nothing, once disks are empty or damaged.
+const INTACT: &str = "start their nodes on intact disks, if there are any. Otherwise";
 const WAY_OUT: &str = "restart all nodes with `driftless serve --accept-loss` to go on with the best \
                        copies that are left, or save these with `driftless export`";
 
@@ -22,26 +24,29 @@ pub(super) fn way_out(ring: &Ring, nodes: &[Value], partitions: &[Value]) -> Opt
     let lost = rows().filter(|(id, row)| lacks_majority(*row, |node| is_damaged(node, *id)));
     let lost: Vec<_> = lost.map(|(id, _)| id).collect();
     let with_keys = lost.iter().filter(|id| **id != PartitionId::RING).count();
-    match with_keys {
-        0 if lost.is_empty() => {}
-        0 => return Some(format!("the ring has lost most of its copies: {WAY_OUT}")),
-        1 => return Some(format!("1 partition has lost most of its copies: {WAY_OUT}")),
-        _ => {
-            return Some(format!(
-                "{with_keys} partitions have lost most of their copies: {WAY_OUT}"
-            ));
-        }
+    let loss = match with_keys {
+        0 => "the ring has lost most of its copies".to_owned(),
+        1 => "1 partition has lost most of its copies".to_owned(),
+        _ => format!("{with_keys} partitions have lost most of their copies"),
+    };
+    if !lost.is_empty() {
+        return Some(format!("{loss}: {INTACT} {WAY_OUT}"));
     }
     let is_down =
         |node| told(node).is_none_or(|it| it["status"] == "dead" || it["status"] == "left");
+    let is_out = |id| move |node| is_down(node) || is_damaged(node, id);
     let waits = |(id, row): (_, Row<'_>)| {
-        let out = |node: &&NodeId| is_down(**node) || is_damaged(**node, id);
-        2 * row.voters().iter().filter(out).count() >= row.voters().len()
+        2 * row.voters().iter().filter(|node| is_out(id)(**node)).count() >= row.voters().len()
     };
     (partitions.iter().any(|it| it["leader"].is_null()) && rows().any(waits)).then(|| {
+        let next = if rows().any(|(id, row)| lacks_majority(row, is_out(id))) {
+            format!("Then {WAY_OUT}")
+        } else {
+            "The other nodes fill them, and nothing is lost".to_owned()
+        };
         format!(
             "start the missing nodes. If their disks are gone for good, start empty nodes with \
-             their numbers. Then {WAY_OUT}"
+             their numbers. {next}"
         )
     })
 }

@@ -87,6 +87,10 @@ pub(super) async fn metrics(
         partition_metrics(&mut page, &engines);
     }
     node_metrics(&mut page, &context, &engines);
+    let help =
+        "Partitions of the cluster with fewer replicas on running nodes than they should have.";
+    let lacking = context.status.replication().under_replicated.len();
+    page.single("partitions_under_replicated", "gauge", help, lacking);
     backup_metrics(&mut page, &context);
     process_metrics(&mut page, &context);
     ([(header::CONTENT_TYPE, TEXT)], page.0).into_response()

@@ -15,7 +15,7 @@ use super::{Authenticated, cluster, eventual, lost, peers, room};
 use crate::clock;
 use crate::doors::context::Context;
 use crate::history::Sample;
-use crate::overview::{EventualOverview, NodeFacts, NodeOverview, Overview};
+use crate::overview::{EventualOverview, NodeFacts, NodeOverview, Overview, Report};
 use crate::status::MemberFacts;
 
 /// `GET /status`
@@ -23,13 +23,13 @@ pub(super) async fn status(
     State(context): State<Arc<Context>>,
     _: Authenticated,
     headers: HeaderMap,
-) -> Json<Overview> {
-    let state = gather(&context, &headers).await;
-    Json(overview(&state, context.node, &context.status.members()))
+) -> Json<Report> {
+    Json(gather(&context, &headers).await.1)
 }
 
-/// Collects the statistics of all nodes, and the partitions. `headers` are those of the client.
-pub(super) async fn gather(context: &Context, headers: &HeaderMap) -> Value {
+/// Collects the statistics of all nodes, and the partitions, and judges them. `headers` are those of
+/// the client.
+pub(super) async fn gather(context: &Context, headers: &HeaderMap) -> (Value, Report) {
     context.local_clients.refresh_status().await;
     let status = &context.status;
     let members = status.members();
@@ -46,7 +46,7 @@ pub(super) async fn gather(context: &Context, headers: &HeaderMap) -> Value {
             facts
         })
         .collect();
-    json!({
+    let mut state = json!({
         "at": clock::wall().0,
         "node_id": cluster::name(context.node),
         "version": driftless_core::VERSION,
@@ -56,7 +56,17 @@ pub(super) async fn gather(context: &Context, headers: &HeaderMap) -> Value {
         "way_out": lost::way_out(&status.ring(), &nodes, &partitions),
         "nodes": nodes,
         "partitions": partitions,
-    })
+    });
+    let (mut overview, replication) =
+        (overview(&state, context.node, &members), status.replication());
+    // The remedy that loses nothing comes first.
+    overview.problems.extend(replication.problem());
+    overview.problems.extend(state["way_out"].as_str().map(str::to_owned));
+    let partitions_under_replicated = replication.under_replicated.len() as u64;
+    let notes = status.ring().advice();
+    state["problems"] = json!(overview.problems);
+    state["notes"] = json!(notes);
+    (state, Report { overview, partitions_under_replicated, notes })
 }
 
 /// Sends `GET path` to all other nodes that are up.
@@ -118,7 +128,6 @@ fn overview(state: &Value, own: NodeId, members: &BTreeMap<NodeId, MemberFacts>)
     );
     problems.extend(nodes.iter().filter_map(backup_problem));
     problems.extend(eventual_problems(&nodes, Option::as_ref(&eventual)));
-    problems.extend(state["way_out"].as_str().map(str::to_owned));
     Overview {
         seen_from: own.0,
         replication_factor: state["replication_factor"].as_u64().unwrap_or_default(),

@@ -94,6 +94,7 @@ fn broken_then_healed(browser: &Browser, cluster: &mut Cluster, pictures: &Path)
     state("one node dead");
     cluster.kill(2);
     browser.until_text("#state", |text| text.contains("serving") && text.contains("is dead"));
+    browser.until_text("#way-out", |text| text.contains("under-replicated: start node 3 again"));
     // The activity of a dead node is unknown, so the page must not show 0.
     browser.until_text("#nodes tbody", |text| {
         text.lines().any(|row| row.contains("dead") && !row.contains('0'))
