@@ -5,7 +5,7 @@
 use alloc::vec::Vec;
 use core::hint::cold_path;
 
-use crate::command::{self, Spec};
+use crate::command::{self, CommandId, Spec};
 use crate::config::{Bug, EngineConfig, planted};
 use crate::context::{Context, Origin, Request};
 use crate::entry::{self, Kind};
@@ -18,6 +18,8 @@ use crate::replica::{Replica, Waiter};
 use crate::resp::{Args, Proto};
 use crate::ring::Level;
 use crate::time::Stamp;
+
+const WATCH: CommandId = CommandId::named("watch");
 
 /// Operations in one entry, at most. A version has 16 bits for their place.
 const MOST: usize = 60_000;
@@ -228,6 +230,19 @@ impl Replica {
         self.touched.note_all(self.batch_index());
         self.batch.synced = true;
         self.propose_whole(context);
+    }
+
+    /// Before the first WATCH reads its keys, lets the log begin to trace removals. So partitions
+    /// without WATCH pay nothing for that.
+    #[inline]
+    pub(super) fn prepare_watch(&mut self, spec: &Spec, context: &mut Context<'_>) {
+        if spec.id != WATCH || self.store.traces_removals() {
+            return;
+        }
+        cold_path();
+        if self.accepts() && context.ring.level() >= Level::RELEASE_0_3 {
+            self.propose_barrier(command::encode_trace_removals, context);
+        }
     }
 
     /// Removes keys that have expired by the clock.

@@ -232,6 +232,7 @@ impl Replica {
         if request.spec.keys.is_empty() && self.kills_scripts(request, context) {
             return;
         }
+        self.prepare_watch(request.spec, context);
         let needed = self.needed_by(request.spec, &request.args, context);
         let now = needed <= Position::after(self.applied);
         match now.then(|| self.look(request, None, context)) {

@@ -1,5 +1,6 @@
 //! MULTI, EXEC and WATCH at several nodes. The answers are those of redis-server.
 
+use driftless_core::config::Limits;
 use driftless_core::{ClientId, PartitionId, Role};
 
 use crate::three::{MS, Three};
@@ -252,4 +253,65 @@ fn a_transaction_has_a_limit() {
     let refused = "-ERR a transaction has at most 65535 commands\r\n";
     assert_eq!(three.ask(0, &["GET", "a"]), refused);
     three.turn(0, |turn| turn.client_gone(ClientId(0)));
+}
+
+/// Runs commands with `|` between them. `$` stands for 1,500 keys, each twice.
+fn run_all(three: &mut Three, at: usize, lines: &str) -> String {
+    let many: Vec<_> = (0..3_000).map(|number| format!("key{}", number / 2)).collect();
+    for line in lines.replace('$', &many.join(" ")).split('|') {
+        three.command(at, &line.split(' ').collect::<Vec<_>>());
+    }
+    three.run(2_000 * MS);
+    let answers = three.answers(at);
+    assert!(!answers.lines().any(|line| line.starts_with('-')), "{lines}: {answers}");
+    answers
+}
+
+/// Whether the next transaction runs. All replicas must agree.
+fn commits(three: &mut Three, at: usize) -> bool {
+    let answers = run_all(three, at, "MULTI|INCR done|EXEC");
+    let views = three.nodes.iter().filter_map(|node| node.engine.view(PartitionId(1)));
+    let digests: Vec<_> = views.map(|view| view.store().digest()).collect();
+    assert_eq!(digests, [digests[0]; 3]);
+    !answers.ends_with("*-1\r\n")
+}
+
+#[test]
+fn a_watched_key_that_comes_and_goes_has_changed() {
+    // With few steps, most writes run on copies of their keys.
+    for write_steps in [Limits::default().write_steps, 2] {
+        let three = &mut Three::with(1, Limits { write_steps, ..Limits::default() });
+        three.run(3_000 * MS);
+        for (between, runs) in [
+            ("SET k 1|DEL k", false),
+            ("DEL k", true),
+            ("SET k 1 PX 5", false),
+            ("RPUSH k a b c d|LPOP k 4", false),
+            ("SET k 1|RENAME k other", false),
+            ("SET k 1|MOVE k 1", false),
+            ("SELECT 1|SET k 2|DEL k|SELECT 0", true),
+            ("SET k 1|SWAPDB 0 2", false),
+            ("MULTI|SET k 1|DEL k|EXEC", false),
+            ("EVAL redis.call('set','k',1);redis.call('del','k') 1 k", false),
+            ("SET k 1|FLUSHALL", false),
+            ("SET other 1|FLUSHALL", true),
+            ("MSET $ k 1|FLUSHDB", false),
+            ("MSET $|DEL $", true),
+            ("MSET $ k 1|DEL $ k", false),
+        ] {
+            run_all(three, 0, "WATCH k");
+            run_all(three, 1, between);
+            assert_eq!(commits(three, 0), runs, "{between}");
+        }
+    }
+}
+
+#[test]
+fn many_removals_hide_no_change_and_those_of_older_keys_are_none() {
+    let keys: Vec<_> = (0..20_000).map(|number| format!("key{}", number / 2)).collect();
+    let (three, keys) = (&mut three(1), keys.join(" "));
+    run_all(three, 0, &format!("MSET {keys}|WATCH k|DEL {keys}"));
+    assert!(commits(three, 0));
+    run_all(three, 0, &format!("WATCH k|SET k 1|DEL k|MSET {keys}|DEL {keys}"));
+    assert!(!commits(three, 0));
 }

@@ -1,6 +1,7 @@
 //! Eventual keyspaces on real processes.
 #![cfg(not(madsim))]
 
+mod backups;
 mod cache;
 mod clients;
 mod failures;

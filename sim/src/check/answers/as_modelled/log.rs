@@ -12,7 +12,7 @@ use driftless_core::placement::Partitioning;
 use driftless_core::store::Store;
 use driftless_core::{Index, PartitionId, ReplicaView, Role, Term};
 
-use super::request::{Fingerprint, Operation, Work};
+use super::request::{Fingerprint, Operation, Watched, Work};
 use super::state::{Site, State};
 use super::stored::{self, Witness};
 use super::texts::Texts;
@@ -284,13 +284,13 @@ impl Log {
     fn write(
         &mut self,
         work: &Work,
-        watched: &[(Place, u64)],
+        watched: &[Watched],
         site: Site<'_>,
         state: &mut State,
     ) -> Answer {
         let (before, mut is_known) = (state.database.clone(), true);
         for key in watched {
-            match self.versions.has(&before, key) {
+            match self.versions.is_unchanged(&before, key) {
                 Some(false) if !state.is_unsure => return Answer::Null,
                 has => is_known &= has.is_some(),
             }

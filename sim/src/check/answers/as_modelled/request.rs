@@ -147,11 +147,20 @@ impl Work {
     }
 }
 
+/// A watched key of a transaction.
+#[derive(Debug)]
+pub(super) struct Watched {
+    /// The key and its version.
+    pub(super) key: (Place, u64),
+    /// If it was missing: the last write before WATCH. Release 0.2 does not log that.
+    pub(super) missing_after: Option<u64>,
+}
+
 /// An operation of a log.
 #[derive(Debug)]
 pub(super) enum Operation {
     /// Commands, and the versions that watched keys must have.
-    Write(Work, Vec<(Place, u64)>),
+    Write(Work, Vec<Watched>),
     Evict(Vec<(Place, u64)>),
     Seal(bool),
     /// The log is this many milliseconds ahead of Unix time.
@@ -196,7 +205,8 @@ impl Operation {
         for _ in 0..Reader::new(words.split_off_first()?).u32().ok()? {
             let (mut state, name) =
                 (Reader::new(words.split_off_first()?), words.split_off_first()?);
-            watched.push(((state.u8().ok()?, name.clone()), state.u64().ok()?));
+            let key = ((state.u8().ok()?, name.clone()), state.u64().ok()?);
+            watched.push(Watched { key, missing_after: state.u64().ok() });
         }
         while let Some(mut head) = words.split_off_first().map(|head| Reader::new(head)) {
             let (keyspace, count) = (head.u8().ok()?, head.u32().ok()? as usize);

@@ -4,8 +4,8 @@
 
 use std::collections::BTreeMap;
 
-use super::request::Work;
-use crate::check::model::database::{Database, Place};
+use super::request::{Watched, Work};
+use crate::check::model::database::{Bytes, Database, Place, Value};
 
 /// The versions of the latest writes.
 #[derive(Debug, Default)]
@@ -16,6 +16,10 @@ pub(super) struct Versions {
     touched: BTreeMap<Place, u64>,
     /// The last write that may have touched any key.
     all_touched: u64,
+    /// By word: the last write that had it. It may have created and removed a key of that name.
+    named: BTreeMap<Bytes, u64>,
+    /// The last SWAPDB, which may have done so with any key.
+    swapped: u64,
 }
 
 impl Versions {
@@ -31,7 +35,27 @@ impl Versions {
         (!is_later(self.touched.get(place)) && self.all_touched <= *version).then_some(true)
     }
 
+    /// The same for a watched key. A missing one has changed if it has existed meanwhile.
+    pub(super) fn is_unchanged(&self, database: &Database, watched: &Watched) -> Option<bool> {
+        let Some(since) = watched.missing_after else { return self.has(database, &watched.key) };
+        let place = &watched.key.0;
+        if database.get(place).is_some() || self.changed.get(place) > Some(&since) {
+            return Some(false);
+        }
+        let named = self.named.get(&place.1).copied().unwrap_or(0);
+        (named.max(self.swapped).max(self.all_touched) <= since).then_some(true)
+    }
+
     pub(super) fn wrote(&mut self, version: u64, work: &Work, [before, after]: [&Database; 2]) {
+        for request in &work.requests {
+            for word in &request.words {
+                let last = self.named.entry(word.clone()).or_default();
+                *last = version.max(*last);
+            }
+            if request.spec.name == "swapdb" {
+                self.swapped = version;
+            }
+        }
         for (place, item) in after.iter() {
             if before.get(place) != Some(item) {
                 self.changed.insert(place.clone(), version);
@@ -48,6 +72,11 @@ impl Versions {
     pub(super) fn expired(&mut self, [before, after]: [&Database; 2]) {
         for (place, _) in after.iter().filter(|(place, item)| before.get(place) != Some(item)) {
             self.touched.insert(place.clone(), u64::MAX);
+        }
+        for (place, item) in before.iter() {
+            if matches!(item.value, Value::Hash(_)) && after.get(place).is_none() {
+                self.named.insert(place.1.clone(), u64::MAX);
+            }
         }
     }
 

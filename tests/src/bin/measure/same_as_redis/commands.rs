@@ -118,9 +118,7 @@ impl Maker<'_> {
 
     fn transaction(&mut self, commands: &mut Vec<Command>) {
         if self.chance.chance(1, 2) {
-            // The keys must exist before WATCH: see `AVOIDED`.
             let keys = [self.one_of(&KEYS), self.one_of(&KEYS)];
-            commands.extend(keys.map(|key| Command::of(&["SETNX", key, "1"])));
             commands.push(Command::of(&["WATCH", keys[0], keys[1]]));
             let others = 0..self.chance.up_to(3);
             let others = others.map(|_| self.command(&["multi", "watch", "ltrim"]));
