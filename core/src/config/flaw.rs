@@ -19,6 +19,8 @@ pub enum Flaw {
     SweptWithoutAbsentee,
     /// A `volatile` policy evicts eventual keys without a deadline.
     PermanentEventualKeyEvicted,
+    /// A leader takes an element for its own client without a number, so the reply is not kept.
+    PopWithoutNumber,
 }
 
 impl Flaw {

@@ -38,6 +38,7 @@ const WITNESSES: &[Witness] = &[
         "EvictsByPolicy",
         "eventual_replicas_evict_keys_with_deadlines"
     ),
+    witness!(PopWithoutNumber, "expect", "a_cut_off_leader_keeps_the_element_of_its_client"),
 ];
 
 thread_local! {

@@ -335,7 +335,13 @@ impl World {
                     self.report_violation(committed_immutable::NAME, what);
                 }
                 Event::Overruled { .. } => self.counts.coverage.reach(Situation::Overruled),
-                Event::RingChanged { .. } => self.ring_changed(node, thread),
+                Event::RingChanged { .. } => {
+                    self.ring_changed(node, thread);
+                    if self.rings.newest().partitioning() != self.rings.first().partitioning() {
+                        self.popped.replies_dropped();
+                    }
+                }
+                Event::Forgot { .. } | Event::Outlived { .. } => self.popped.replies_dropped(),
                 Event::Reconfigured { step: MoveStep::Final, .. } => {
                     self.counts.coverage.reach(Situation::PartitionMoved);
                 }

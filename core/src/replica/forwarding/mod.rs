@@ -20,12 +20,15 @@
 
 mod answers;
 mod former;
+mod no_leader;
 mod outbox;
 mod queue;
 
+use core::hint::cold_path;
+
 use crate::bytes::Malformed;
 use crate::command;
-use crate::config::planted;
+use crate::config::{Flaw, planted};
 use crate::context::{Arrival, Context, Origin, Request, writes};
 use crate::entry::Forwarded;
 use crate::ids::{NodeId, PartitionId, Term};
@@ -33,6 +36,7 @@ use crate::message::{Fate, Forward};
 use crate::replica::{Replica, anyone_tells};
 use crate::resp::{Args, ArgsBuffer};
 use crate::ring::Level;
+use crate::session::ENGINE;
 
 pub(crate) use answers::{Answers, Verdict};
 pub(crate) use former::FormerReceivers;
@@ -57,8 +61,19 @@ pub(crate) fn dispatch(
     let accepts = replica.serves();
     let accepts = planted!(accepts, context.config.bug, ReadsAfterOrder => accepts || reads);
     // Commands in the outbox came before this one.
-    let is_next =
-        accepts && outbox.is_empty() && !(write && (replica.is_proposing() || replica.is_held()));
+    let is_next = accepts
+        && outbox.may_be_passed()
+        && !(write && (replica.is_proposing() || replica.is_held()));
+    if write && moves_element(request) && !Flaw::PopWithoutNumber.active(context.flaw) {
+        cold_path();
+        replica.return_reads(outbox, context);
+        outbox.push_unordered(request, context);
+        if is_next {
+            context.counts.forwarded -= 1;
+            outbox.flush_into(replica, context);
+        }
+        return;
+    }
     if replica.holds(request, is_next, context) {
         return;
     }
@@ -70,6 +85,13 @@ pub(crate) fn dispatch(
     } else {
         replica.accept_read(request, context);
     }
+}
+
+/// Whether a write takes an element for a waiting client, or puts one back. Only its reply has the
+/// element. So it gets a number even at the leader, whose entry a snapshot may replace.
+#[inline]
+fn moves_element(request: &Request<'_>) -> bool {
+    matches!(request.origin.client(), Some((_, ENGINE, 0))) && !request.spec.may_wait_for_entries()
 }
 
 /// Takes a command of another node's client, or refuses it. Returns whether it was taken.

@@ -9,10 +9,9 @@ use crate::context::{Context, Origin, Request, writes};
 use crate::entry::Forwarded;
 use crate::ids::{Life, NodeId, PartitionId, Term};
 use crate::message::{Answer, Fate, Forward, Sequence};
-use crate::peers::Peers;
-use crate::raft::Raft;
 use crate::replica::Replica;
 use crate::replica::channels::repeat_latest_change;
+use crate::replica::forwarding::no_leader::{NO_LEADER, why_no_leader};
 use crate::replica::forwarding::queue::Queue;
 use crate::resp::{ArgsBuffer, Proto};
 use crate::time::{Instant, Span};
@@ -21,26 +20,6 @@ use crate::time::{Instant, Span};
 const LEAST_FLYING: usize = 16;
 /// The expected size of the first answers, in bytes.
 const FIRST_ANSWERS: usize = 64 << 10;
-
-const NO_LEADER: &str = "CLUSTERDOWN The partition has no leader; nothing was done";
-
-/// Explains why there is no leader, and what the user can do.
-fn why_no_leader(raft: &Raft, peers: &Peers) -> &'static str {
-    if raft.is_unborn() {
-        return "CLUSTERDOWN The partition has no leader; nothing was done. This node has no data of it: \
-                start all nodes of a new cluster, or the nodes with the data of an old one";
-    }
-    if raft.damaged() {
-        return "CLUSTERDOWN The partition has no leader; nothing was done. This node's copy is damaged, and only \
-                a leader can repair it: start a majority of the nodes with intact copies. If those are lost, see \
-                serve --accept-loss";
-    }
-    if raft.campaigns_in_vain(peers) {
-        return "CLUSTERDOWN The partition has no leader; nothing was done. All its nodes run: if most of them \
-                have lost their disks, see serve --accept-loss";
-    }
-    NO_LEADER
-}
 
 /// Commands on their way to the leader of one partition.
 #[derive(Debug)]
@@ -65,6 +44,8 @@ pub(crate) struct Outbox {
     ask: usize,
     /// The same node gets no command before then.
     pause_until: Option<Instant>,
+    /// Whether all its commands have come by [`Outbox::push_unordered`].
+    is_unordered: bool,
 }
 
 impl Default for Outbox {
@@ -82,6 +63,7 @@ impl Default for Outbox {
             hint: None,
             ask: 0,
             pause_until: None,
+            is_unordered: false,
         }
     }
 }
@@ -121,6 +103,20 @@ impl Outbox {
         let patience = planted!(patience, bug, GivesUpEarly => Span(patience.0 / 10));
         let deadline = context.now.mono.plus(patience);
         self.queue.push(request, deadline, context.pool);
+        self.is_unordered = false;
+    }
+
+    /// The same for a checked write that later commands may pass, because its client sends none.
+    pub(super) fn push_unordered(&mut self, request: &Request<'_>, context: &mut Context<'_>) {
+        let is_unordered = self.may_be_passed();
+        self.push(request, context);
+        self.is_unordered = is_unordered;
+    }
+
+    /// Whether a later command may go to the leader here before those in the outbox.
+    #[inline]
+    pub(super) fn may_be_passed(&self) -> bool {
+        self.is_empty() || self.is_unordered
     }
 
     pub(in crate::replica) fn commands(&self) -> &Queue {

@@ -1,5 +1,6 @@
 //! **`Popped`**: an element of a list is taken once. After its push is acknowledged, it is lost
 //! only if the node through which a client takes it stops, or reports that the outcome is lost.
+//! Only a resharding or a lost disk explains such a report.
 //!
 //! So clients may disconnect while they wait for an element.
 //!
@@ -25,6 +26,8 @@ pub struct Popped {
     unanswered: Vec<(usize, u32)>,
     /// Elements that may be lost.
     in_doubt: usize,
+    /// Whether the stored replies of some node may be gone.
+    may_lack_replies: bool,
 }
 
 impl Popped {
@@ -58,6 +61,11 @@ impl Popped {
         self.in_doubt += 1;
     }
 
+    /// A partition has ended, or a node has begun a new life because its disk was behind.
+    pub(crate) fn replies_dropped(&mut self) {
+        self.may_lack_replies = true;
+    }
+
     /// What is wrong at the end. `left` are the elements in the lists, and `runs` tells whether a
     /// run of a node still goes on.
     pub fn missing(
@@ -75,7 +83,7 @@ impl Popped {
         };
         let lost: Vec<usize> =
             self.elements.iter().enumerate().filter(lost).map(|(number, _)| number).collect();
-        let most = stopped + self.in_doubt;
+        let most = stopped + if self.may_lack_replies { self.in_doubt } else { 0 };
         (lost.len() > most)
             .then(|| format!("elements {lost:?} are lost; at most {most} may be lost"))
     }
