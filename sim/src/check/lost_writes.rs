@@ -43,8 +43,10 @@ impl Forgotten {
 
     /// A replica has kept its entries only up to an index.
     pub(super) fn keeps(&mut self, replica: &Replica, kept: Index) {
-        if kept < replica.terms.last() {
-            self.ranges.push((kept.next(), replica.terms.last()));
+        // No commit rests on entries that it had not acknowledged yet.
+        let promised = replica.promised().max(replica.state.durable).min(replica.terms.last());
+        if kept < promised {
+            self.ranges.push((kept.next(), promised));
         }
     }
 
