@@ -241,7 +241,12 @@ impl Replica {
         }
         cold_path();
         if self.accepts() && context.ring.level() >= Level::RELEASE_0_3 {
-            self.propose_barrier(command::encode_trace_removals, context);
+            if !self.batch.has_place() {
+                self.propose_whole(context);
+            }
+            // Until it is applied, further commands repeat it, which does no harm.
+            self.push_operation(command::encode_trace_removals);
+            self.touched.note_all(self.batch_index());
         }
     }
 

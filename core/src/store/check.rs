@@ -76,7 +76,8 @@ impl Store {
             }
         }
         let remembered = newest.values().filter(is_there).count();
-        if remembered != self.count_later(self.changes.before()) {
+        let before = self.changes.before();
+        if remembered + self.count_unlisted(before) != self.count_later(before) {
             return Err("a change is missing");
         }
         Ok(())

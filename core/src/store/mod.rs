@@ -37,6 +37,7 @@ mod tests;
 mod text;
 mod transfer;
 mod tree;
+mod unlisted;
 mod verify;
 mod waste;
 
@@ -62,6 +63,7 @@ pub use stream::{
 pub use table::Edited;
 pub use text::{Blocks, Text};
 pub use transfer::{Exported, ITEM_COST, KeySet};
+pub(crate) use unlisted::SCRIPT_TIME;
 
 use xxhash_rust::xxh3::xxh3_64_with_seed;
 
@@ -220,12 +222,6 @@ impl Store {
         version: Version,
     ) {
         self.set_content(key, Content::Text(Text::Whole(value)), expires_at, version);
-    }
-
-    /// Sets a key that only the partition itself reads. The history of changes leaves it out.
-    pub(crate) fn set_hidden(&mut self, key: Key<'_>, value: &[u8], version: Version) {
-        debug_assert_eq!(key.keyspace, Keyspace::IMPORTS, "watchers see all other keys");
-        self.load_text(key, value, None, version);
     }
 
     /// Like [`Store::set`], for any value. Blocks and pages are shared, not copied.

@@ -16,7 +16,8 @@ use crate::store::{Store, Version};
 
 /// The key that exists once the store keeps traces.
 pub(super) const TRACING: Key<'_> = hidden(b"removals");
-/// Traces in each of the 256 buckets. Like all numbers here, it is part of the format of the log.
+/// Like all numbers here, these are part of the format of the log. Full buckets take about 250 KB.
+const BUCKETS: u16 = 1_024;
 const BUCKET_TRACES: usize = 16;
 /// A flush of more keys leaves one mark for its keyspace, because a scan would hold up the turn.
 const MOST_FLUSHED: u64 = 1_024;
@@ -24,18 +25,22 @@ const MOST_FLUSHED: u64 = 1_024;
 /// `version u64 | fingerprint u32`. It is big-endian, so traces sort by version.
 type Trace = [u8; 12];
 
+/// The name of a bucket, or of the mark of a flush.
+pub(super) type Name = [u8; 3];
+
 /// The name of the bucket of a key, and its fingerprint there.
 #[derive(Clone, Copy)]
 struct Address {
-    bucket: [u8; 2],
+    bucket: Name,
     fingerprint: [u8; 4],
 }
 
 impl Address {
     fn of(key: Key<'_>) -> Self {
-        let [bucket, _, _, _, fingerprint @ ..] =
+        let [low, high, _, _, fingerprint @ ..] =
             xxh3_64_with_seed(key.name, key.keyspace.0.into()).to_le_bytes();
-        Self { bucket: [b'r', bucket], fingerprint }
+        let [low, high] = (u16::from_le_bytes([low, high]) % BUCKETS).to_le_bytes();
+        Self { bucket: [b'r', low, high], fingerprint }
     }
 }
 
@@ -44,12 +49,12 @@ pub(super) const fn hidden(name: &[u8]) -> Key<'_> {
 }
 
 /// The name of the key whose version is that of the last large flush of a keyspace.
-fn flush_mark(keyspace: Keyspace) -> [u8; 2] {
-    [b'f', keyspace.0]
+fn flush_mark(keyspace: Keyspace) -> Name {
+    [b'f', keyspace.0, 0]
 }
 
 /// The names of the hidden keys that may know of the removal of a key.
-pub(super) fn witnesses(key: Key<'_>) -> [[u8; 2]; 2] {
+pub(super) fn witnesses(key: Key<'_>) -> [Name; 2] {
     [Address::of(key).bucket, flush_mark(key.keyspace)]
 }
 
@@ -62,7 +67,7 @@ impl Store {
 
     /// Lets removed keys leave traces from now on.
     pub(crate) fn begin_tracing_removals(&mut self, version: Version) {
-        self.set_hidden(TRACING, b"", version);
+        self.set_unlisted(TRACING, b"", version);
     }
 
     /// Whether a key may have been written after `since`, even if it is gone again. The store must
@@ -101,7 +106,7 @@ impl Store {
             return;
         }
         if self.len(keyspace) > MOST_FLUSHED {
-            return self.set_hidden(hidden(&flush_mark(keyspace)), b"", version);
+            return self.set_unlisted(hidden(&flush_mark(keyspace)), b"", version);
         }
         let mut keys = Vec::new();
         self.scan(keyspace, 0, usize::MAX, &mut |name, value| {
@@ -123,16 +128,19 @@ impl Store {
         let mut new = Trace::default();
         new[..8].copy_from_slice(&last.0.to_be_bytes());
         new[8..].copy_from_slice(&address.fingerprint);
-        let mut traces = Vec::with_capacity(BUCKET_TRACES + 1);
-        for trace in self.traces(address) {
+        let (mut traces, mut others) = ([Trace::default(); BUCKET_TRACES + 1], 0_usize);
+        for trace in self.traces(address).iter().take(BUCKET_TRACES) {
             if trace.ends_with(&address.fingerprint) {
                 new = new.max(*trace);
             } else {
-                traces.push(*trace);
+                traces[others] = *trace;
+                others += 1;
             }
         }
-        traces.insert(traces.partition_point(|trace| *trace < new), new);
-        let kept = &traces[traces.len().saturating_sub(BUCKET_TRACES)..];
-        self.set_hidden(hidden(&address.bucket), kept.as_flattened(), version);
+        let place = traces[..others].partition_point(|trace| *trace < new);
+        traces.copy_within(place..others, place + 1);
+        traces[place] = new;
+        let kept = &traces[usize::from(others == BUCKET_TRACES)..=others];
+        self.set_unlisted(hidden(&address.bucket), kept.as_flattened(), version);
     }
 }

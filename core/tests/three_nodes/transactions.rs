@@ -308,7 +308,7 @@ fn a_watched_key_that_comes_and_goes_has_changed() {
 
 #[test]
 fn many_removals_hide_no_change_and_those_of_older_keys_are_none() {
-    let keys: Vec<_> = (0..20_000).map(|number| format!("key{}", number / 2)).collect();
+    let keys: Vec<_> = (0..80_000).map(|number| format!("key{}", number / 2)).collect();
     let (three, keys) = (&mut three(1), keys.join(" "));
     run_all(three, 0, &format!("MSET {keys}|WATCH k|DEL {keys}"));
     assert!(commits(three, 0));

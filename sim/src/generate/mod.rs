@@ -157,7 +157,15 @@ impl Words<'_> {
     fn transaction(&mut self, commands: &mut Vec<Command>) {
         self.may_stray = self.chance.chance(1, 20);
         if self.chance.chance(1, 5) {
-            commands.push(vec!["WATCH".into(), self.key("generic")]);
+            let key = self.key("generic");
+            let [watch, delete] = ["WATCH", "DEL"].map(|name| vec![name.into(), key.clone()]);
+            if self.chance.chance(1, 4) {
+                // The key is missing at both ends, and exists in between.
+                let create = vec!["INCR".into(), key];
+                commands.extend([delete.clone(), watch, create, delete]);
+            } else {
+                commands.push(watch);
+            }
             commands.extend(self.chance.chance(1, 2).then(|| self.on_keys()));
         }
         commands.push(vec!["MULTI".into()]);

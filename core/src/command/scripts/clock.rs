@@ -5,12 +5,9 @@
 //! cannot change that key, so their leader remembers their time.
 
 use crate::command::scripts::calls::Access;
-use crate::ids::{Key, Keyspace};
 use crate::ring::Level;
-use crate::store::Store;
+use crate::store::{SCRIPT_TIME, Store};
 use crate::time::Stamp;
-
-const LAST_SEEN: Key<'_> = Key { keyspace: Keyspace::IMPORTS, name: b"script time" };
 
 /// The time of a log, in microseconds.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
@@ -64,12 +61,36 @@ impl Clock {
 fn advance(earliest: Micros, access: &mut Access<'_>) -> Micros {
     let time = last_seen(access.store()).map_or(earliest, |last| earliest.max(last.next()));
     if let Access::Write { store, applying, .. } = access {
-        store.set_hidden(LAST_SEEN, &time.0.to_le_bytes(), applying.version);
+        store.set_unlisted(SCRIPT_TIME, &time.0.to_le_bytes(), applying.version);
     }
     time
 }
 
 fn last_seen(store: &Store) -> Option<Micros> {
-    let bytes = store.get(LAST_SEEN)?.text().ok()?.whole()?;
+    let bytes = store.get(SCRIPT_TIME)?.text().ok()?.whole()?;
     Some(Micros(u64::from_le_bytes(bytes.try_into().ok()?)))
+}
+
+#[cfg(test)]
+mod tests {
+    use alloc::vec::Vec;
+    use core::cell::Cell;
+
+    use super::*;
+    use crate::command::{Applying, Budget};
+    use crate::config::Bug;
+    use crate::store::Version;
+    use crate::time::WallTime;
+
+    #[test]
+    fn scripts_in_entries_of_earlier_levels_see_milliseconds_and_store_nothing() {
+        for (level, times) in [(Level::BACKUPS, [7_000; 2]), (Level::RELEASE_0_3, [7_500, 7_501])] {
+            let (store, budget, visited) = (&mut Store::new(1), &Budget::new(1), &Cell::new(0));
+            let (now, version) = (WallTime(7), Version(1));
+            let applying = Applying { now, version, steps: 1, visited, bug: Bug::None };
+            let access = &mut Access::Write { store, applying, budget, published: &mut Vec::new() };
+            assert_eq!([(); 2].map(|()| Clock::new(Micros(7_500)).read(level, access)), times);
+            assert_eq!(access.store().is_empty(), level == Level::BACKUPS);
+        }
+    }
 }

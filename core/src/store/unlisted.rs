@@ -1,0 +1,31 @@
+//! Hidden keys that change too often for the history of changes: they would crowd out the changes
+//! that watchers need.
+
+use crate::ids::{Key, Keyspace};
+use crate::store::removals::{Name, TRACING, hidden};
+use crate::store::{Store, Version};
+
+/// The last time that a script of the log has seen.
+pub(crate) const SCRIPT_TIME: Key<'_> = hidden(b"script time");
+
+fn is_unlisted(key: Key<'_>) -> bool {
+    let is_of_traces = key.keyspace == Keyspace::IMPORTS && key.name.len() == size_of::<Name>();
+    is_of_traces || key == TRACING || key == SCRIPT_TIME
+}
+
+impl Store {
+    /// Sets one of these keys.
+    pub(crate) fn set_unlisted(&mut self, key: Key<'_>, value: &[u8], version: Version) {
+        debug_assert!(is_unlisted(key), "the history has the changes of all other keys");
+        self.load_text(key, value, None, version);
+    }
+
+    /// The number of these keys that changed later than `before`.
+    pub(super) fn count_unlisted(&self, before: Version) -> usize {
+        let mut count = 0;
+        self.scan(Keyspace::IMPORTS, 0, usize::MAX, &mut |name, value| {
+            count += usize::from(is_unlisted(hidden(name)) && value.version > before);
+        });
+        count
+    }
+}
