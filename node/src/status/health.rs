@@ -108,7 +108,10 @@ impl Service {
 /// Whether a partition has yet to begin. That takes all its replicas, so the cluster would not
 /// survive the loss of a node now.
 fn is_beginning(ring: &Ring, engines: &[EngineFacts]) -> bool {
-    ring.partitioning().each_partition().any(|id| ring.row(id).is_new())
+    // A row with a founder that was removed before its first start never begins.
+    let is_member = |node| ring.nodes().any(|it| it == node);
+    let begins = |id| ring.row(id).is_new() && ring.row(id).nodes().all(is_member);
+    ring.partitioning().each_partition().any(begins)
         || eventual_replicas(engines).any(|it| {
             it.damaged && it.facts.records == 0 && ring.row(it.facts.partition).epoch.0 == 0
         })

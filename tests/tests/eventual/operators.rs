@@ -5,6 +5,7 @@ use std::process::Command;
 use driftless_tests::cluster::{Cluster, SEVERAL, binary, until};
 use driftless_tests::http::get;
 use driftless_tests::info::Info;
+use driftless_tests::ring;
 
 use crate::{answer, await_equal_digests, await_healthy, open, start, urls};
 
@@ -88,4 +89,36 @@ fn status(cluster: &Cluster, at: usize) -> (String, bool) {
     let output = Command::new(binary()).args(["status", "-p", &port]).output();
     let output = output.expect("the program starts");
     (String::from_utf8_lossy(&output.stdout).into_owned(), output.status.success())
+}
+
+/// Adds a node to a cluster of two, and returns how many nodes hold eventual records then.
+fn grow(cluster: &mut Cluster) -> usize {
+    ring::change(cluster, &["set", "factor", "2"]);
+    cluster.join(&[]);
+    ring::settled(cluster, 1);
+    await_equal_digests(&urls(cluster), 2);
+    let status = get(cluster.http_address(0), "/status").json();
+    let nodes = status["nodes"].as_array().unwrap().iter();
+    let holders = nodes.filter(|node| node["eventual"]["records"] != 0).count();
+    assert_eq!(status["notes"].to_string().contains("fit on only 2 of 3 nodes"), holders == 2);
+    holders
+}
+
+#[test]
+fn a_backup_takes_eventual_keys_to_a_cluster_that_gains_from_new_nodes() {
+    let (mut old, mut new) = (start(2, &["--partitions", "1"]), start(2, &[]));
+    let pairs: Vec<_> = (0..200).map(|number| format!("key{number} {number}")).collect();
+    answer::<()>(&mut open(&old.url(0)), &format!("MSET {}", pairs.join(" ")));
+    assert_eq!(grow(&mut old), 2);
+    let file = old.data_dir(0).with_file_name("all.resp");
+    for (cluster, flag) in [(&old, "--save"), (&new, "--load")] {
+        let words = ["cli", "-p", &cluster.address(0).port().to_string(), flag];
+        let output = Command::new(binary()).args(words).arg(&file).output().unwrap();
+        assert!(output.status.success(), "{output:?}");
+    }
+    assert_eq!(grow(&mut new), 3);
+    let mut client = open(&new.url(2));
+    for number in 0..200 {
+        assert_eq!(answer::<u32>(&mut client, &format!("GET key{number}")), number);
+    }
 }
