@@ -65,6 +65,11 @@ impl Accesses {
         size_of_val(self.buckets.as_slice())
     }
 
+    /// How long it has noted accesses.
+    pub(crate) fn age(&self, now: Instant) -> Span {
+        now.since(self.began)
+    }
+
     /// Grows until it has a cell for each of these keys.
     pub(crate) fn reserve(&mut self, keys: u64) {
         while ((self.buckets.len() * WAYS) as u64) < keys && self.buckets.len() < MOST_BUCKETS {

@@ -16,7 +16,7 @@ use crate::ids::{KEYSPACES, Key, Keyspace};
 use crate::resp::Args;
 use crate::room::{Occupancy, Policy};
 use crate::store::{Candidate, Store};
-use crate::time::Instant;
+use crate::time::{Instant, Span};
 
 /// The most keys in one operation, and the most bytes of their names: about a millisecond.
 const MOST_KEYS: u64 = 512;
@@ -26,6 +26,8 @@ const CANDIDATES_PER_KEY: u64 = 8;
 const LEAST_CANDIDATES: u64 = 64;
 /// A lap ends when a partition has been asked for this part of its keys.
 const LAP_PART: u64 = 4;
+/// The first lap has no previous one, so it spares the keys that were used this shortly before it.
+const BEFORE_FIRST_LAP: Span = Span::millis(100);
 
 /// What a partition keeps to choose keys.
 #[derive(Debug, Default)]
@@ -88,7 +90,8 @@ impl Victims {
         let mut victims = self.coldest(store, (bytes, policy), context);
         let Some(accesses) = &mut self.accesses else { return victims };
         let now = context.now.mono;
-        let [previous, present] = *self.laps.get_or_insert([now; 2]);
+        let lately = Instant(now.0 - BEFORE_FIRST_LAP.0.min(accesses.age(now).0 / 2));
+        let [previous, present] = *self.laps.get_or_insert([lately, now]);
         self.asked += victims.iter().map(|victim| victim.bytes as u64).sum::<u64>();
         if self.asked >= own / LAP_PART {
             (self.laps, self.asked) = (Some([present, now]), 0);

@@ -141,6 +141,7 @@ pub struct Crdt {
     /// The steps of freeing memory in a turn.
     freed_pages: usize,
     last_eviction: Range<Dot>,
+    cleanups: u64,
 }
 
 impl Crdt {
@@ -178,7 +179,17 @@ impl Crdt {
         let (notes, removed, freed_pages) = (Notes::default(), Vec::new(), limits.freed_pages);
         let noted = Noted { merging: Merging::Nothing, now: WallTime(0), keyspaces: 0 };
         let last_eviction = Range::default();
-        Self { state, batch, notes, noted, removed, verifying: 0, freed_pages, last_eviction }
+        Self {
+            state,
+            batch,
+            notes,
+            noted,
+            removed,
+            verifying: 0,
+            freed_pages,
+            last_eviction,
+            cleanups: 0,
+        }
     }
 
     /// Takes the planted bug of its engine.
@@ -314,6 +325,7 @@ impl Crdt {
 
     /// The same, with exceptions.
     pub(crate) fn sweep_except(&mut self, sweep: Sweep<'_>, keeps: Keeps) -> Swept {
+        self.cleanups += 1;
         self.finish_change();
         let Self { state, batch, removed, .. } = self;
         Sweeper::run(
@@ -330,7 +342,13 @@ impl Crdt {
         let first = batch.next_dot();
         let mut writer = Writer { state, batch, removed, now, steps: 0 };
         keys.for_each(|key| writer.evict(key));
+        self.cleanups += 1;
         self.last_eviction = first..self.batch.next_dot();
+    }
+
+    /// The number of its sweeps and evictions. For simulations.
+    pub fn cleanups(&self) -> u64 {
+        self.cleanups
     }
 
     /// Whether its last eviction has written the record with this dot. For simulations.

@@ -1,7 +1,6 @@
 //! One replica of one partition. It combines consensus and the store, and keeps the commands that
 //! wait for them.
 
-mod accesses;
 mod apart;
 mod apply;
 mod blocking;

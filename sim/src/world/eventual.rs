@@ -30,6 +30,7 @@ pub(super) struct LoneWrite {
     partition: PartitionId,
     key: (driftless_core::Keyspace, Vec<u8>),
     last: Index,
+    cleanups: u64,
     before: Option<Shown>,
 }
 
@@ -66,8 +67,8 @@ impl World {
         let partition = engine.ring().partitioning_for(keyspace).partition_of(name);
         let view = engine.eventual_view(partition).filter(|_| !engine.forwards(partition))?;
         let before = Shown::in_view(view.crdt.view(), Key { keyspace, name }, WallTime(0));
-        let (key, last) = ((keyspace, name.to_vec()), view.last);
-        (!view.crdt.is_busy()).then_some(LoneWrite { id, partition, key, last, before })
+        let (key, last, cleanups) = ((keyspace, name.to_vec()), view.last, view.crdt.cleanups());
+        (!view.crdt.is_busy()).then_some(LoneWrite { id, partition, key, last, cleanups, before })
     }
 
     /// Shows the checkers a turn, whose outputs have not been carried out yet.
@@ -79,13 +80,13 @@ impl World {
     ) {
         let engine = self.nodes[node].threads[thread].engine.as_ref().expect("it has taken a turn");
         self.eventual.after_turn(Moment(self.now), NodeId(node as u32 + 1), engine, out);
-        let Some(LoneWrite { id, partition, key: (keyspace, name), last, before }) = lone else {
+        let Some(LoneWrite { id, partition, key: (keyspace, name), last, cleanups, before }) = lone
+        else {
             return;
         };
         let Some(view) = engine.eventual_view(partition) else { return };
         let batches = out.batches.iter().filter(|(id, _)| *id == partition).count() as u64;
-        let sweeps = self.eventual.has_evicted()
-            || out.events.iter().any(|event| matches!(event, Event::Swept { .. }));
+        let sweeps = view.crdt.cleanups() != cleanups;
         // Nothing but the write has changed the replica, and all of it is done.
         if batches > 0 && view.last.0 == last.0 + batches && !sweeps && !view.crdt.is_busy() {
             let now = engine.wall();

@@ -64,19 +64,12 @@ pub struct EventualCheckers {
     clocks: [Clock; MOST_NODES],
     commands: Commands,
     sums: Sums,
-    /// Whether the last turn has evicted a key.
-    has_evicted: bool,
 }
 
 impl EventualCheckers {
     /// All violations so far, in order.
     pub fn violations(&self) -> &[Violation] {
         self.found.list()
-    }
-
-    /// Whether the last turn has evicted a key.
-    pub(crate) fn has_evicted(&self) -> bool {
-        self.has_evicted
     }
 
     /// An engine has been recovered, and has not taken a turn yet.
@@ -125,7 +118,6 @@ impl EventualCheckers {
             let before = self.partitions[&view.partition].replica(node).now();
             self.look(view.partition, node, Observed::of(&view, engine.ring(), before, at));
         }
-        self.has_evicted = !evicted.is_empty();
         for (id, dot) in evicted {
             let partition = self.partitions.get_mut(&id).expect("a ring has had it");
             evictions::check(partition, (node, limit), dot, &mut self.found);

@@ -1,1 +1,0 @@
-//! The table of accesses is in [`crate::context`], because eventual partitions use it too.
