@@ -251,7 +251,7 @@ fn pending(mut args: Args<'_>, keys: &mut Keys<'_>) -> Outcome {
         return Ok(Answer::Any);
     }
     let all = group.pending_of(args.word().ok());
-    let listed = all.filter(|(id, it)| range.contains(id) && clock.now - it.since >= idle);
+    let listed = all.filter(|(id, it)| range.contains(id) && (clock.now - it.since).max(0) >= idle);
     Ok(Answer::array(listed.take(count).map(|(id, it)| {
         Answer::array([
             shown(*id),
@@ -300,7 +300,7 @@ impl Claim {
         }
         let before = match group.pending.get(&id) {
             Some(pending) => {
-                (self.now - pending.since >= self.idle).then_some(pending.deliveries)?
+                ((self.now - pending.since).max(0) >= self.idle).then_some(pending.deliveries)?
             }
             None => self.is_forced.then_some(1)?,
         };
