@@ -310,6 +310,7 @@ const OLD_WORDS: &[(&str, &str, &[&str])] = &[
             "tests/tests/bounds/",
             "tests/tests/cli.rs",
             "tests/tests/clients.rs",
+            "tests/tests/releases/second.rs",
             "tests/tests/manual.rs",
         ],
     ),

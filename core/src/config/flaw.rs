@@ -9,7 +9,8 @@ pub enum Flaw {
     /// No bug.
     #[default]
     None,
-    /// A cluster is founded at the level of the first leader of its ring, whatever the others speak.
+    /// A cluster is founded at the level of the first leader of its ring, whatever the others
+    /// speak.
     FoundedAboveAFounder,
     /// An expired or empty eventual key ends by a tombstone, which also removes unseen increments.
     EndBuriesUnseen,

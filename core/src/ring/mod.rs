@@ -300,8 +300,8 @@ impl Ring {
         self.is_sure_of(partition) && self.row(partition).nodes().eq([node])
     }
 
-    /// The replication factor that the nodes allow now. Eventual partitions have exactly this number
-    /// of replicas.
+    /// The replication factor that the nodes allow now. Eventual partitions have exactly this
+    /// number of replicas.
     pub fn factor(&self) -> usize {
         self.factor_among(self.stores().count())
     }

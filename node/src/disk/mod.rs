@@ -31,6 +31,8 @@ use crate::settings::Membership;
 
 /// The file that describes a cluster whose nodes all have their directories beside it.
 pub const CLUSTER_FILE: &str = "cluster.toml";
+/// The folder in which a migrated data directory keeps its old files.
+pub(crate) const FORMAT_1_FOLDER: &str = "format-1";
 
 /// The files of one engine.
 pub trait Disk: Send {

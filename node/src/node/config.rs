@@ -15,7 +15,7 @@ use crate::error::NodeError;
 use crate::link::resolve;
 use crate::settings::{Extras, Settings, Shared};
 use crate::status::DoorPorts;
-use crate::{clock, gossip, net, offline};
+use crate::{clock, disk, gossip, net};
 
 pub(crate) fn engine(settings: &Settings, server: &Server, engine: EngineId) -> EngineConfig {
     EngineConfig {
@@ -130,11 +130,8 @@ pub(crate) fn first_ring(settings: &Settings, placement: &Placement) -> Ring {
     let first = Ring::found(placement, (1..=total_nodes).map(founder).collect(), kept);
     let first = first.with_eventual(settings.shared.eventual.0);
     // Migrated nodes found their ring around the replicas that they have.
-    let first = if offline::is_migrated(&settings.own.data_dir) {
-        first
-    } else {
-        first.with_third_replica()
-    };
+    let is_migrated = settings.own.data_dir.join(disk::FORMAT_1_FOLDER).exists();
+    let first = if is_migrated { first } else { first.with_third_replica() };
     if settings.membership.joined { first.for_newcomer() } else { first }
 }
 

@@ -13,7 +13,6 @@ use driftless_core::ring::Ring;
 use driftless_core::{EngineId, FileContent, FileId, NodeId, PartitionId};
 
 pub use migration::migrate;
-pub(crate) use switch::is_migrated;
 
 use crate::disk::{IDENTITY, Owner, Stopped, directories_in};
 use crate::engine::explain;

@@ -17,7 +17,7 @@ use crate::error::NodeError;
 /// The folder of a data directory in which its new files are written.
 const DRAFT: &str = "migration";
 /// The folder that keeps the old files. It is a data directory of format 1.
-pub(super) const KEPT: &str = "format-1";
+pub(super) const KEPT: &str = crate::disk::FORMAT_1_FOLDER;
 
 pub(super) fn draft_of(path: &Path) -> PathBuf {
     path.join(DRAFT)
@@ -76,9 +76,4 @@ fn rename(from: &Path, to: &Path, after: &Path) -> io::Result<()> {
 
 fn sync(path: &Path) -> io::Result<()> {
     File::open(path)?.sync_all()
-}
-
-/// Whether a data directory still has the files from which it was migrated.
-pub(crate) fn is_migrated(path: &Path) -> bool {
-    path.join(KEPT).exists()
 }

@@ -170,7 +170,8 @@ fn conversations() -> Vec<Vec<Command>> {
     generated.chain(CONVERSATIONS.map(|line| line.split("; ").map(words).collect())).collect()
 }
 
-/// Creates the keys of a command before it, and deletes them afterwards. Their names tell their types.
+/// Creates the keys of a command before it, and deletes them afterwards. Their names tell their
+/// types.
 fn among_keys(command: Command) -> Vec<Command> {
     let (mut before, mut after) = (Vec::new(), Vec::new());
     for word in &command {

@@ -1,8 +1,9 @@
 //! Commands that need a higher [`Level`] than the cluster has.
 //!
-//! If all members have announced that level, the command waits while the ring rises to it. Otherwise
-//! its error names a member that has not. So no log gets an entry that a replica cannot read. A
-//! member that is down counts with its last announcement: an older program could not connect.
+//! If all members have announced that level, the command waits while the ring rises to it.
+//! Otherwise its error names a member that has not. So no log gets an entry that a replica cannot
+//! read. A member that is down counts with its last announcement: an older program could not
+//! connect.
 
 use alloc::format;
 use alloc::string::String;

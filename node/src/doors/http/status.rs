@@ -27,8 +27,8 @@ pub(super) async fn status(
     Json(gather(&context, &headers).await.1)
 }
 
-/// Collects the statistics of all nodes, and the partitions, and judges them. `headers` are those of
-/// the client.
+/// Collects the statistics of all nodes, and the partitions, and judges them. `headers` are those
+/// of the client.
 pub(super) async fn gather(context: &Context, headers: &HeaderMap) -> (Value, Report) {
     context.local_clients.refresh_status().await;
     let status = &context.status;

@@ -2,7 +2,8 @@
 //!
 //! The cached keys are counters, so a value is stale once a larger one was acknowledged. The client
 //! drops a value only when an invalidation comes behind its answer. Its node has a second for that,
-//! while its process runs. An invalidation names its keys, unless some client has asked for a flush.
+//! while its process runs. An invalidation names its keys, unless some client has asked for a
+//! flush.
 //!
 //! Finds: `NewsOvertakesAnswer`, `SilentFeedTrusted`.
 
