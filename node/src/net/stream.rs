@@ -162,10 +162,12 @@ impl Stream {
 impl TlsStream {
     fn poll_handshake(&mut self, context: &mut Context<'_>) -> Poll<io::Result<()>> {
         loop {
-            ready!(self.poll_drain(context))?;
+            let sent = ready!(self.poll_drain(context));
+            // A client may send its commands and hang up before it gets its session tickets.
             if !self.session.is_handshaking() {
                 return Poll::Ready(Ok(()));
             }
+            sent?;
             if ready!(self.poll_fill(context))? == 0 {
                 return Poll::Ready(Err(io::ErrorKind::UnexpectedEof.into()));
             }
