@@ -86,7 +86,7 @@ pub async fn run_with(
     // A founder of a cluster that has grown must not found it again, even if its log is lost.
     settings.membership.joined |= !disks.addresses().is_empty();
     secrets::check(&settings)?;
-    let ports = Ports::bind(&settings).await?;
+    let ports = Ports::bind(&settings, &extras).await?;
     let (publish, addresses) = watch::channel(Addresses::default());
     let (fatal, mut failed) = mpsc::channel(4);
     let node = Node::new(settings, extras, found, tls, addresses.clone(), fatal);
@@ -116,7 +116,7 @@ pub async fn run_with(
 
     let recorder = recording.of_membership();
     let gossip = node.start_gossip((cluster, seed), recorder, ports.gossip, publish, silent);
-    let _open = node.open_doors(ports.doors, gossip.seeds.clone())?;
+    let _open = node.open_doors(ports.doors, ports.sentinel, gossip.seeds.clone())?;
     let mut report = |stage| report(stage, &node.settings, &recovered);
     report(Stage::Open);
     let local = LocalClients::new(node.inboxes.clone());
@@ -312,6 +312,7 @@ impl Node {
     fn open_doors(
         &self,
         mut doors: Doors,
+        sentinel: Option<BoundPort>,
         seeds: mpsc::Sender<SocketAddr>,
     ) -> Result<oneshot::Sender<()>, NodeError> {
         if self.settings.http_with_nodes {
@@ -332,7 +333,9 @@ impl Node {
         let engines = self.inboxes.clone();
         let (open, closed) = oneshot::channel::<()>();
         let serve = async move {
-            if let Err(error) = doors::open(&context, doors, &engines) {
+            let opened = doors::open(&context, doors, &engines)
+                .and_then(|()| doors::open_sentinel(&context, sentinel, &engines));
+            if let Err(error) = opened {
                 tracing::error!(%error, "cannot open the doors");
             }
             let _ = closed.await;

@@ -18,6 +18,7 @@ pub(crate) fn check(file: &Path) -> Result<(), NodeError> {
 pub(super) fn print(flags: &Flags, extras: &Extras) -> Result<(), NodeError> {
     let settings = Settings::check(flags)?;
     Tls::with(&settings, extras)?;
+    settings.sentinel_at(extras)?;
     say!("{}\n{}", settings.describe(), extras.describe());
     Ok(())
 }

@@ -99,6 +99,21 @@ pub fn open(context: &Arc<Context>, doors: Doors, engines: &[Arc<Inbox>]) -> io:
     Ok(())
 }
 
+/// Opens the Sentinel port. Engines know its clients by the address that they have connected to.
+pub(crate) fn open_sentinel(
+    context: &Arc<Context>,
+    port: Option<BoundPort>,
+    engines: &[Arc<Inbox>],
+) -> io::Result<()> {
+    let Some(port) = port else { return Ok(()) };
+    let (inboxes, next) = (engines.to_vec(), AtomicUsize::new(0));
+    let engines = Engines { inboxes, next, in_cluster_mode: false };
+    accept(context, Port::Redis, port, move |connection| {
+        engines.take(connection);
+        ready(())
+    })
+}
+
 /// Records the history of the node for its dashboard.
 async fn record_history(context: Arc<Context>) {
     let span = history::SPAN.as_millis() as u64;

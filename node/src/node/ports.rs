@@ -6,21 +6,23 @@ use std::net::SocketAddr;
 use crate::doors::Doors;
 use crate::error::NodeError;
 use crate::net::{self, BoundPort, Datagrams};
-use crate::settings::Settings;
+use crate::settings::{Extras, Settings};
 
 /// All ports of a node, bound.
 pub(super) struct Ports {
     /// For Redis clients: one port for each engine that accepts them itself.
     pub(super) clients: Vec<Option<BoundPort>>,
     pub(super) doors: Doors,
+    pub(super) sentinel: Option<BoundPort>,
     pub(super) nodes: BoundPort,
     pub(super) gossip: Datagrams,
 }
 
 impl Ports {
     /// Binds the ports that the settings name.
-    pub(super) async fn bind(settings: &Settings) -> Result<Self, NodeError> {
+    pub(super) async fn bind(settings: &Settings, extras: &Extras) -> Result<Self, NodeError> {
         let (clients_at, nodes_at) = (settings.clients_at, settings.nodes_at);
+        let sentinel_at = settings.sentinel_at(extras)?;
         // One door accepts all TLS or mixed connections and distributes them over the engines.
         let has_door = settings.tls.doors || settings.own.mixed_port;
         let count = if has_door { 1 } else { settings.shared.engines };
@@ -38,7 +40,8 @@ impl Ports {
             grpc: bind_door("grpc-port", settings.grpc_at).await?,
             passed: None,
         };
-        Ok(Self { clients, doors, nodes, gossip })
+        let sentinel = bind_door("sentinel-port", sentinel_at).await?;
+        Ok(Self { clients, doors, sentinel, nodes, gossip })
     }
 }
 

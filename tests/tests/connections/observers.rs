@@ -1,6 +1,6 @@
 //! The slow log, monitors and Sentinel clients.
 
-use driftless_tests::cluster::{Cluster, until};
+use driftless_tests::cluster::{Cluster, free_port, until};
 
 use crate::client::{Client, encode};
 
@@ -55,4 +55,22 @@ fn a_sentinel_client_finds_another_node_after_a_crash() {
     until("it has the key", || {
         (Client::connect(cluster.address(next)).ask("GET k") == "1").then_some(())
     });
+}
+
+#[test]
+fn only_the_sentinel_port_calls_itself_a_sentinel() {
+    let port = free_port();
+    let cluster = Cluster::start(1, &["--sentinel-port", &port.to_string()]);
+    let usual = cluster.address(0);
+    for (address, mode, role) in [
+        (usual, "standalone", "[master "),
+        ((usual.ip(), port).into(), "sentinel", "[sentinel [mymaster]]"),
+    ] {
+        let mut client = Client::connect(address);
+        assert!(client.ask("INFO server").contains(&format!("redis_mode:{mode}")));
+        assert!(client.ask("HELLO 2").contains(&format!("mode {mode}")));
+        assert!(client.ask("ROLE").starts_with(role));
+        let master = client.ask("SENTINEL GET-MASTER-ADDR-BY-NAME mymaster");
+        assert_eq!(master, format!("[127.0.0.1 {}]", usual.port()));
+    }
 }
