@@ -207,3 +207,17 @@ fn rueidis_connects_to_an_eventual_keyspace() {
     let read = say(&mut three, 0, "CLIENT CACHING YES; MULTI; PTTL k; GET k; EXEC");
     assert!(read.ends_with(&format!("*2\r\n:-2\r\n{NIL}{}", invalidation(&["k"]))), "{read}");
 }
+
+#[test]
+fn a_new_listener_waits_for_a_leader() {
+    for (stopped, reply) in [(1, OK), (2, "-CLUSTERDOWN")] {
+        let mut three = speaking(1);
+        let leads = leader(&three);
+        let at = (leads + 2) % 3;
+        (0..stopped).for_each(|next| three.stop((leads + next) % 3));
+        three.command(at, &["CLIENT", "TRACKING", "ON", "BCAST"]);
+        three.run(6_000 * MS);
+        assert!(three.answers(at).starts_with(reply));
+        assert_eq!(three.nodes[at].closed, []);
+    }
+}

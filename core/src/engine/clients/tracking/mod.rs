@@ -42,6 +42,7 @@ use writes::{OpenWrite, OpenWrites};
 /// Bytes for the names of all tracked keys of an engine, with their readers.
 const TABLE_BYTES: usize = 32 << 20;
 
+const NO_LEADER: &str = "CLUSTERDOWN BCAST needs the leaders of all partitions; nothing was done";
 const NO_TARGET: &str = "ERR The client ID you want redirect to does not exist";
 
 /// The keys of a command that matter for tracking.
@@ -73,6 +74,8 @@ struct Joining {
     options: Box<TrackingOptions>,
     /// Whether the connection for its invalidations is open, once that is known.
     has_target: Option<bool>,
+    /// It waits for its feeds until then.
+    until: Instant,
 }
 
 /// Clients.
@@ -101,7 +104,8 @@ impl Tracking {
             self.follow_all(context);
         }
         context.sessions.client_mut(ticket.client).expect("it has just asked").held = true;
-        self.joining.push(Joining { ticket, options, has_target });
+        let until = context.now.mono.plus(context.config.timing.patience);
+        self.joining.push(Joining { ticket, options, has_target, until });
         self.admit(context);
     }
 
@@ -209,17 +213,21 @@ impl Tracking {
 
     /// Answers the clients whose CLIENT TRACKING ON waits no longer.
     fn admit(&mut self, context: &mut Context<'_>) {
-        let is_starting = self.feeds.values().any(|feed| feed.is_starting(context.now.mono));
+        let (has_places, now) = (self.feeds.values().all(Feed::has_place), context.now.mono);
+        // A feed that finds its place closes all clients in broadcast mode.
+        let has_feeds = |it: &TrackingOptions| has_places || it.mode != TrackingMode::Broadcast;
         let is_ready = |it: &mut Joining| {
-            it.has_target.is_some() && !(is_starting && it.options.mode == TrackingMode::Broadcast)
+            it.has_target.is_some() && (has_feeds(&it.options) || it.until <= now)
         };
-        for Joining { ticket, options, has_target } in self.joining.extract_if(.., is_ready) {
+        for Joining { ticket, options, has_target, .. } in self.joining.extract_if(.., is_ready) {
             if !context.sessions.is_open(ticket) {
                 continue;
             }
             let client = context.sessions.client_mut(ticket.client).expect("it is open");
             client.held = false;
-            if has_target == Some(true) {
+            if !has_feeds(&options) {
+                context.reply(ticket, Proto::Resp2, |reply| reply.error(NO_LEADER));
+            } else if has_target == Some(true) {
                 if options.no_loop {
                     self.feeds.values_mut().for_each(|feed| feed.ask_now(context.now.mono));
                 }
