@@ -439,7 +439,7 @@ impl Context<'_> {
         }
     }
 
-    /// The outcome of a command is lost. Another node will ask again; a client is closed.
+    /// The outcome of a command is lost. Another node will ask again; a client gets `UNKNOWN`.
     pub(crate) fn lose(&mut self, partition: PartitionId, origin: Origin) {
         match origin {
             Origin::Client(ticket) => self.sessions.lose(ticket, self.out),

@@ -33,7 +33,7 @@ pub(super) const LOST: &[u8] =
 pub(super) struct Pipeline {
     /// Whether one that has its reply may have changed something.
     has_written: bool,
-    /// Whether the driver keeps a command that the engine has not taken yet.
+    /// Whether the driver keeps a command that the engine has not taken yet, or a part of one.
     has_backlog: bool,
     /// The last turn with a reply. The commands of that turn were sent before the client had it.
     replied_at: Instant,
@@ -105,10 +105,9 @@ impl Client {
 
     /// Whether it would do harm to send its pipeline again. Commands in the driver may be writes.
     fn must_not_retry(&self) -> bool {
-        let has_unseen = self.pipeline.has_backlog || self.connection.buffered.input > 0;
         // The node's own connections retry no pipelines.
         let is_library = !self.connection.within && !self.connection.is_of_node;
-        is_library && (has_unseen || self.may_have_written())
+        is_library && (self.pipeline.has_backlog || self.may_have_written())
     }
 
     /// Closes a client at once, so that it notices lost messages. If it has written, its open

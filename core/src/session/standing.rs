@@ -63,6 +63,9 @@ impl Sessions {
         if buffered.drained != client.connection.buffered.drained {
             client.active_until = client.active_until.max(now);
         }
+        if buffered.input > 0 {
+            client.pipeline.offer(client.slots.is_empty(), false, now);
+        }
         client.connection.buffered = buffered;
     }
 

@@ -1,6 +1,8 @@
 //! Pipelines while nodes fail: libraries must find no reason to send a write twice.
 
 use driftless_core::command::connection::Buffered;
+use driftless_core::config::Limits;
+use driftless_core::placement::KeyspaceSet;
 use driftless_core::{ClientId, NodeId};
 
 use crate::channels::{leader, speaking};
@@ -35,8 +37,8 @@ fn an_error_is_one_to_retry_only_if_its_pipeline_has_not_written() {
         ("INCR a; PUBLISH c m", "-NORETRY :0"),
         ("INCR a; BLPOP l 1", "-NORETRY _"),
         // The engine takes the last write only after WAIT has ended.
-        ("INCR a; WAIT 2 100; CLIENT ACK majority; INCR a", "-NORETRY :1 +OK :2"),
-        ("INCR a; WAIT 2 100; CLIENT ACK all; INCR a", ":3 :1 +OK -NORETRY"),
+        ("INCR a; WAIT 2 1000; CLIENT ACK majority; INCR a", "-NORETRY :1 +OK :2"),
+        ("INCR a; WAIT 2 1000; CLIENT ACK all; INCR a", ":3 :1 +OK -NORETRY"),
     ] {
         assert_eq!(codes(&mut three, at, lines), replies, "{lines}");
     }
@@ -44,6 +46,10 @@ fn an_error_is_one_to_retry_only_if_its_pipeline_has_not_written() {
     let half_a_command = Buffered { input: 9, ..Buffered::default() };
     three.turn(at, |turn| turn.client_buffered(ClientId(0), half_a_command));
     assert!(three.answers(at).starts_with("-NORETRY"));
+    send(&mut three, at, "CLIENT ACK majority; INCR a");
+    three.turn(at, |turn| turn.client_buffered(ClientId(0), half_a_command));
+    three.run(100 * MS);
+    assert_eq!(codes(&mut three, at, "CLIENT ACK all; INCR a"), "+OK :4 +OK -NORETRY");
 }
 
 #[test]
@@ -103,4 +109,19 @@ fn a_late_reply_does_not_count_behind_a_read_that_was_sent_again() {
     three.deliver(from, at, late);
     three.run(2_000 * MS);
     assert_eq!(three.answers(at), ":1\r\n:1\r\n");
+}
+
+#[test]
+fn each_command_gets_a_reply_after_an_eventual_replica_is_lost() {
+    let mut three = Three::with_eventual(1, Limits::default(), 2, KeyspaceSet(1));
+    three.run(3_000 * MS);
+    let at = three.nodes.iter().position(|node| node.engine.eventual_views().next().is_none());
+    let at = at.expect("one node has no replica");
+    three.nodes[at].misses = Some("Answer");
+    send(&mut three, at, "GET a; INCR a; INCR a; PING");
+    three.run(100 * MS);
+    three.nodes[at].misses = None;
+    assert_eq!(codes(&mut three, at, "PING"), "-NORETRY -UNKNOWN -UNKNOWN +PONG +PONG");
+    assert_eq!(codes(&mut three, at, "INCR a"), ":3");
+    assert_eq!(three.nodes[at].closed, []);
 }

@@ -456,6 +456,11 @@ impl Clients {
                 connection.ready().notify();
             }
         }
+        // The engine must know in this turn that the pipeline goes on. `Busy` has told it.
+        if !connection.unused.is_empty() && !matches!(halt, Halt::Busy(_)) {
+            let buffered = *client.reported.insert(connection.buffered());
+            turn.give(&Input::ClientBuffered(client_id, buffered));
+        }
         match *halt {
             Halt::Incomplete(at_least) => {
                 client.needs = at_least;
