@@ -1,7 +1,7 @@
 #!/usr/bin/env bash
 # Runs ruff, ESLint and ShellCheck on the programs that drive locks and queues, and ESLint and
-# TypeScript on the simulator's page, and ruff and mypy on its script for mutants. Installs missing
-# linters in target/tools.
+# TypeScript on the simulator's page, and ruff and mypy on its script for mutants and on the test of
+# failovers. Installs missing linters in target/tools.
 set -euo pipefail
 cd "$(dirname "$0")/.."
 tools=$PWD/target/tools/linters
@@ -29,17 +29,18 @@ if [[ ! -d $tools/node_modules/typescript ]]; then
     timeout 120 npm install --silent --ignore-scripts --prefix "$tools" \
         eslint@9.39.5 @eslint/js@9.39.5 typescript@5.9.3 || true
 fi
-if [[ ! -d $tools/typing/mypy ]]; then
+if [[ ! -d $tools/typing/mypy || ! -d $tools/typing/redis ]]; then
     timeout 120 python3 -m pip install --quiet --disable-pip-version-check --root-user-action ignore \
-        --target "$tools/typing" --requirement sim/requirements.txt mypy==2.5.0
+        --target "$tools/typing" --requirement sim/requirements.txt mypy==2.5.0 redis==8.2.1
 fi
 
 lint ruff check --no-cache sim/mutants.py
 PYTHONPATH=$tools/typing python3 -m mypy --strict --cache-dir /dev/null sim/mutants.py
 lint shellcheck sim/coverage.sh tests/lint.sh tests/ordinary_clients.sh
 cd tests/ordinary_clients
-lint ruff check --no-cache {applications,celery_jobs,nodes,queues}.py
-lint "$tools/node_modules/.bin/eslint" {bullmq,eslint.config,locks,sentinel}.cjs
+lint ruff check --no-cache {applications,celery_jobs,failovers,nodes,pipelines,queues}.py
+PYTHONPATH=$tools/typing python3 -m mypy --strict --cache-dir /dev/null {failovers,nodes,pipelines}.py
+lint "$tools/node_modules/.bin/eslint" {bullmq,eslint.config,locks,pipelines,sentinel}.cjs
 rules=$PWD/eslint.config.cjs
 cd ../../sim/src/trace/page
 # TypeScript knows the names that a browser defines, and checks them.

@@ -6,8 +6,12 @@
 # Then come locks, rate limiters, a cache in the client, Sentinel, and the queues Celery, RQ, BullMQ
 # and Sidekiq. Nodes are killed meanwhile.
 #
+# Before all that, go-redis, redis-py and ioredis send pipelines across ten killed leaders. With the
+# argument `--failovers`, only this part runs.
+#
 # First run `tests/ordinary_clients.sh --install`, which installs the libraries in target/clients.
-# DRIFTLESS names a program to use instead of a release build.
+# DRIFTLESS names a program to use instead of a release build. For a go-redis from a system package,
+# set GO111MODULE=off and GOPATH.
 set -euo pipefail
 cd "$(dirname "$0")/.."
 installed=$PWD/target/clients
@@ -23,15 +27,29 @@ elif [[ ! -x $installed/python/bin/python || ! -d $installed/node_modules/bullmq
     exit 1
 fi
 
-if ! command -v redis-server >/dev/null; then
+if ! command -v go >/dev/null; then
+    echo "This needs Go 1.21 or later. On Debian and Ubuntu: apt install golang-go" >&2
+    exit 1
+fi
+
+if [[ ${1:-} != --failovers ]] && ! command -v redis-server >/dev/null; then
     echo "This needs redis-server. On Debian and Ubuntu: apt install redis-server" >&2
     exit 1
 fi
 
-if ! command -v sidekiq >/dev/null; then
+if [[ ${1:-} != --failovers ]] && ! command -v sidekiq >/dev/null; then
     echo "This needs Sidekiq: gem install sidekiq. On Debian and Ubuntu: apt install ruby-sidekiq" >&2
     exit 1
 fi
+
+# Go finds version 9 of a system package only for a module within GOPATH.
+mkdir -p "$installed/go/src"
+cp -r tests/ordinary_clients/pipelines_go "$installed/go/src"
+(
+    cd "$installed/go/src/pipelines_go"
+    [[ ${GO111MODULE:-} == off ]] || go mod tidy
+    GOPATH=$(go env GOPATH):$installed/go go build -buildvcs=false -o "$installed/pipelines"
+)
 
 [[ -n ${DRIFTLESS:-} ]] || cargo build --release --bin driftless
 driftless=${DRIFTLESS:-target/release/driftless}
@@ -46,6 +64,8 @@ start=("$driftless" cluster start --nodes 3 --first-port "$port" --data-dir "$da
 "${start[@]}" >/dev/null
 
 export NODE_PATH=$installed/node_modules PYTHONDONTWRITEBYTECODE=1 PYTHONUNBUFFERED=1
+"$installed/python/bin/python" tests/ordinary_clients/failovers.py "$installed/pipelines" "$port" "${start[@]}"
+[[ ${1:-} != --failovers ]] || exit 0
 "$installed/python/bin/python" tests/ordinary_clients/clients.py "$port"
 node tests/ordinary_clients/clients.cjs "$port"
 "$installed/python/bin/python" tests/ordinary_clients/applications.py "$port" "${start[@]}"

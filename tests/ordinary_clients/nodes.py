@@ -4,14 +4,18 @@ import os
 import signal
 import subprocess
 import time
+from collections.abc import Callable
+from typing import Any, TypeVar
 
 import redis
 
 HOST = "127.0.0.1"
 PATIENCE = 180
 
+T = TypeVar("T")
 
-def until(what, attempt):
+
+def until(what: str, attempt: Callable[[], T]) -> T:
     """Polls for a state, and returns the first true result."""
     end = time.monotonic() + PATIENCE
     while not (result := attempt()):
@@ -20,34 +24,34 @@ def until(what, attempt):
     return result
 
 
-def url(port, keyspace=0):
+def url(port: int, keyspace: int = 0) -> str:
     return f"redis://{HOST}:{port}/{keyspace}"
 
 
 class Nodes:
-    def __init__(self, first_port, start_command):
+    def __init__(self, first_port: int, start_command: list[str]) -> None:
         self.ports = [first_port + at for at in range(3)]
         self.start_command = start_command
 
-    def info(self, port):
+    def info(self, port: int) -> dict[str, Any]:
         with redis.Redis(HOST, port) as client:
             return client.info()
 
-    def leader(self):
+    def leader(self) -> int:
         """The port of the node that leads the keys."""
 
-        def leaders():
+        def leaders() -> list[int]:
             return [port for port in self.ports if self.info(port)["driftless_partitions_led"]]
 
         return until("a node leads", leaders)[0]
 
-    def follower(self):
+    def follower(self) -> int:
         leader = self.leader()
         return next(port for port in self.ports if port != leader)
 
-    def kill(self, port):
+    def kill(self, port: int) -> None:
         os.kill(self.info(port)["process_id"], signal.SIGKILL)
 
-    def restart(self):
+    def restart(self) -> None:
         """Starts the node that was killed."""
         subprocess.run(self.start_command, check=True, stdout=subprocess.DEVNULL)
