@@ -216,9 +216,14 @@ impl Context<'_> {
         self.peers.seems_fit(node, self.now.mono)
     }
 
+    /// The level that a node has announced. A driver may hold its own node below this release's.
+    pub(crate) fn level_of(&self, node: NodeId) -> Option<Level> {
+        self.peers.level(node).or((node == self.config.node).then_some(Level::SPOKEN))
+    }
+
     /// Whether the ring is below a level that all its members have announced.
     pub(crate) fn may_rise_to(&self, level: Level) -> bool {
-        let is_ready = |node| node == self.config.node || self.peers.level(node) >= Some(level);
+        let is_ready = |node| self.level_of(node) >= Some(level);
         self.ring.level() < level && self.ring.nodes().all(is_ready)
     }
 

@@ -115,10 +115,9 @@ impl Raising {
 
 /// The error that names a member whose level is unknown, or too low.
 fn obstacle(level: Level, context: &Context<'_>) -> Option<String> {
-    let mut others = context.ring.nodes().filter(|node| *node != context.config.node);
-    others.find_map(|node| {
+    context.ring.nodes().find_map(|node| {
         let (NodeId(number), feature) = (node, level.feature());
-        match context.peers.level(node) {
+        match context.level_of(node) {
             None => Some(format!(
                 "ERR node {number} is silent, and {feature} need all members: start it, or remove it"
             )),

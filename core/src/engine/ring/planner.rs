@@ -177,8 +177,7 @@ impl Planner {
 /// A founder that has not started yet holds up no other. If it turns out to be older, it is refused
 /// before it has any keys. A driver that announces no levels gets the first.
 fn founding_level(context: &Context<'_>) -> Option<Level> {
-    let mut others = context.ring.nodes().filter(|node| *node != context.config.node);
-    others.try_fold(Level::SPOKEN, |lowest, node| match context.peers.level(node) {
+    context.ring.nodes().try_fold(Level::SPOKEN, |lowest, node| match context.level_of(node) {
         _ if Flaw::FoundedAboveAFounder.active(context.flaw) => Some(lowest),
         Some(level) => Some(lowest.min(level)),
         None if context.peers.level(context.config.node).is_none() => Some(Level::FIRST),
