@@ -150,7 +150,7 @@ pub(crate) struct Heartbeat<'a> {
     pub(crate) needs: bool,
     /// It knows of users of the cluster, so clients need a login.
     pub(crate) users: bool,
-    /// It acknowledges entries before they are synced, or has heard of a node that does.
+    /// It acknowledges entries before they are synced.
     pub(crate) skips_syncs: bool,
     /// Sum over the partitions it leads and the receiver holds of a hash of (partition, term).
     pub(crate) leads: u64,

@@ -22,7 +22,10 @@ impl Raft {
             return;
         }
         let (peers, timing) = (context.peers.peers(), &context.config.timing);
-        let limit = if peers.iter().any(|it| it.alive && it.epoch > ring.epoch()) {
+        // Either a change to this one voter is not reported yet, or the row has another leader.
+        let row = ring.row(self.partition);
+        let is_in_doubt = row.epoch > self.config().epoch && row.voters() != [self.me];
+        let limit = if is_in_doubt || peers.iter().any(|it| it.alive && it.epoch > ring.epoch()) {
             timing.patience
         } else if peers.iter().all(|it| it.life == Life(0)) {
             Span(TIMEOUTS * timing.election_timeout.0)

@@ -123,7 +123,8 @@ impl Ring {
             State::Out => true,
         };
         if !possible {
-            return Err(format!("node {} is {}: start it again", node.0, before.name()));
+            let how = if before == State::Out { " with --rejoin" } else { "" };
+            return Err(format!("node {} is {}: start it again{how}", node.0, before.name()));
         }
         let left = self.stores().filter(|member| member.node != node).count();
         let needed = self.settings.factor.unwrap_or(1);

@@ -129,7 +129,7 @@ impl Heartbeats {
             direct: peer.near,
             needs: peer.contact.is_needed(context.now.mono),
             users: peers.has_users,
-            skips_syncs: (context.config.fsync != Fsync::Always || peers.some_skip_syncs)
+            skips_syncs: context.config.fsync != Fsync::Always
                 && context.ring.level() >= Level::RELEASE_0_3,
             leads: self.leads.ours(peer.node),
             epoch: context.ring.epoch(),
