@@ -197,7 +197,7 @@ fn new_partitions_keep_all_keys_through_kills() {
 }
 
 #[test]
-fn a_removed_node_returns_only_with_an_empty_directory() {
+fn a_removed_node_is_refused_and_its_number_can_be_reused() {
     let mut cluster = Cluster::start(4, &[]);
     fill(&cluster.url(0), 500);
     let before = ring::settled(&cluster, 0);

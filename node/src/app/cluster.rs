@@ -91,7 +91,7 @@ pub(crate) fn start(wanted: &Start) -> Result<(), Failure> {
             Ok(child) => children.push((node, child)),
             Err(error) if error.to_string().contains(REMOVED) => {
                 cluster.nodes[node as usize - 1].removed = true;
-                say("2", &format!("node {node} {REMOVED}"));
+                say("2", &format!("node {node} {REMOVED}; DRIFTLESS_REJOIN=true adds it again"));
                 continue;
             }
             Err(error) => {
@@ -177,6 +177,10 @@ fn find_or_plan(wanted: &Start, dir: &Path) -> Result<LocalCluster, Failure> {
     let cluster = match before {
         Some(mut before) => {
             note_removals(&mut before, dir);
+            // The nodes inherit the variable, and judge its value.
+            if std::env::var_os(find("rejoin").variable).is_some() {
+                before.nodes.iter_mut().for_each(|node| node.removed = false);
+            }
             before.check_ports()?;
             agree(before, wanted, dir)?
         }

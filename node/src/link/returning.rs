@@ -3,7 +3,7 @@
 //! * A founder that began alone may have lost its directory, or have a copy from before the cluster
 //!   grew. Neither shows that other nodes exist. But those keep calling its address, so a node that
 //!   would serve alone listens for them first.
-//! * A node that an operator has removed joins again only with an empty directory.
+//! * A node that an operator has removed joins again only with `rejoin`, or an empty directory.
 
 use std::path::PathBuf;
 use std::sync::Mutex;
@@ -33,12 +33,18 @@ pub(super) struct Returning {
     caller: Mutex<Option<Hello>>,
     /// Whether the directory has belonged to a member.
     was_member: AtomicBool,
+    may_rejoin: AtomicBool,
 }
 
 impl Returning {
     pub(super) fn new(settings: &Settings, found: Found) -> Self {
         let path = settings.own.data_dir.clone();
-        Self { path, caller: Mutex::default(), was_member: AtomicBool::new(found.used) }
+        Self {
+            path,
+            caller: Mutex::default(),
+            was_member: AtomicBool::new(found.used),
+            may_rejoin: AtomicBool::new(false),
+        }
     }
 
     fn refusal(&self, problem: String) -> NodeError {
@@ -85,16 +91,22 @@ impl Links {
         )))
     }
 
+    /// Sets whether this node joins again if it was removed.
+    pub(crate) fn allow_rejoin(&self, allowed: bool) {
+        self.returning.may_rejoin.store(allowed, Ordering::Relaxed);
+    }
+
     /// Fails if this node was removed. An engine calls it with each ring, before it sends
     /// anything by that ring: it would ask to join.
     pub(crate) fn check_member(&self, engine: EngineId, ring: &Ring) -> Result<(), NodeError> {
         let (was_member, node) = (&self.returning.was_member, self.node.0);
+        let stays_out = !self.returning.may_rejoin.load(Ordering::Relaxed);
         // The other engines get their rings later.
         match ring.member(self.node).filter(|_| engine == EngineId(0) && ring.epoch().0 > 0) {
-            Some((_, State::Out)) if was_member.load(Ordering::Relaxed) => {
+            Some((_, State::Out)) if stays_out && was_member.load(Ordering::Relaxed) => {
                 return Err(self.returning.refusal(format!(
-                    "node {node} {REMOVED}: to add it again, start it with an empty data directory \
-                     and --peers"
+                    "node {node} {REMOVED}: start it with --rejoin to add it again, or if it has \
+                     keys that no other node has"
                 )));
             }
             Some((_, State::Out)) | None => (),

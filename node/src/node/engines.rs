@@ -56,6 +56,7 @@ impl Node {
             LongCommands::start().map_err(NodeError::system("starting a thread"))?;
         let placement = Arc::new(config::placement(&self.settings.shared));
         let server = config::server(&self.settings, &self.extras, seed);
+        self.links.allow_rejoin(self.extras.rejoin);
         let mut starting = Vec::new();
         for (id, port) in (0..).map(EngineId).zip(ports) {
             let engine = StartingEngine {

@@ -335,5 +335,8 @@ Extras {
     /// valid for one of them
     tls_node_names: Vec<String> = Vec::new() => "any name",
         env "DRIFTLESS_TLS_NODE_NAMES", value "NAME,..";
+    /// Join again with this data directory after `driftless ring remove`
+    rejoin: bool = false,
+        env "DRIFTLESS_REJOIN", value "BOOL";
 }
 }

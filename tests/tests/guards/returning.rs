@@ -91,6 +91,24 @@ fn a_removed_node_stays_out_even_with_other_settings() {
 }
 
 #[test]
+fn a_removed_node_rejoins_on_request_with_the_only_copy_of_its_keys() {
+    let mut cluster = Cluster::start(3, &["--replication-factor", "1", "--partitions", "3"]);
+    let epoch = ring::settled(&cluster, 1).epoch();
+    let mut client = connect(&cluster.url(0)).unwrap();
+    (0..30).for_each(|key| until("it is written", || client.set::<_, _, ()>(key, key).ok()));
+    cluster.kill(2);
+    until("it is removed", || ring::command(&cluster, &["remove", "3"]).ok());
+    let said = cluster.refusal(2);
+    assert!(said.contains("start it with --rejoin"), "{said}");
+    let peer = cluster.nodes_address(0).to_string();
+    cluster.set_arguments(2, &["--node-num", "3", "--peers", &peer, "--rejoin"]);
+    cluster.restart(2);
+    ring::settled(&cluster, epoch + 2);
+    let count = || redis::cmd("DBSIZE").query::<usize>(&mut client).ok();
+    assert_eq!(until("the keys are counted", count), 30);
+}
+
+#[test]
 fn a_local_cluster_starts_without_its_removed_node() {
     let mut cluster = Launched::start(4);
     cluster.kill(0);
