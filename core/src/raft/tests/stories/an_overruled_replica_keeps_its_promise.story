@@ -25,6 +25,7 @@ heal
 drop 1->3
 deliver 1->2
 deliver 2->1                 # 2 is overruled
+sync 1                       # the snapshot waits for the first entry of term 3
 deliver 1->2                 # a snapshot without entries
 sync 2
 expect 2 log=
