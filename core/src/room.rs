@@ -217,7 +217,7 @@ impl Occupancy {
             Some(Lack::Full(Resource::Memory))
         } else if data >= self.data_limit() {
             Some(Lack::Full(Resource::Disk))
-        } else if memory + pending >= self.memory {
+        } else if self.is_at_limit() {
             Some(Lack::ForNow(Resource::Memory))
         } else if data + pending >= self.data_limit() || self.needs_compaction() {
             Some(Lack::ForNow(Resource::Disk))
@@ -229,6 +229,11 @@ impl Occupancy {
     /// Bytes that leaders should evict.
     pub(crate) fn excess(&self) -> u64 {
         self.shortage().min(self.used.evictable)
+    }
+
+    /// Whether writes wait for memory.
+    pub(crate) fn is_at_limit(&self) -> bool {
+        self.used.memory + self.used.pending >= self.memory
     }
 
     /// Bytes that it uses of the memory that should stay free.

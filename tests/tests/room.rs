@@ -81,7 +81,7 @@ fn one_full_node_refuses_growing_writes_at_all_nodes_until_keys_are_deleted() {
 
 #[test]
 fn eventual_keys_count_and_every_door_tells_that_the_node_is_full() {
-    let flags = ["--eventual", "0", "--maxmemory", "1mb", "--maxmemory-policy", "allkeys-lru"];
+    let flags = ["--eventual", "0", "--maxmemory", "1mb", "--maxmemory-policy", "volatile-lru"];
     let cluster = Cluster::start(1, &flags);
     let mut client = open(&cluster, 0);
     assert_eq!(fill(&mut client).1, format!("OOM {OOM}"));

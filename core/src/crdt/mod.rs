@@ -53,6 +53,7 @@ mod draft;
 mod entry;
 mod history;
 mod inspect;
+mod orphans;
 mod position;
 mod purge;
 mod record;
@@ -335,6 +336,16 @@ impl Crdt {
         )
     }
 
+    /// Removes its own increments of the counters that the last batch or piece has ended, if their
+    /// deadlines have passed at `now`. The removals enter the open batch.
+    #[inline]
+    pub(crate) fn end_orphans(&mut self, now: WallTime) {
+        let Self { state, batch, removed, .. } = self;
+        while let Some(orphan) = state.orphans.pop() {
+            orphan.end(&mut Writer { state, batch, removed, now, steps: 0 });
+        }
+    }
+
     /// Removes keys of the view, into the open batch (R18).
     pub(crate) fn evict<'k>(&mut self, keys: impl Iterator<Item = Key<'k>>, now: WallTime) {
         self.finish_change();
@@ -399,6 +410,7 @@ impl Crdt {
             Entry::Repair(deltas) => _ = self.state.apply(deltas, Source::Piece),
             Entry::Merged(seen) => _ = self.state.history.add(&seen),
         }
+        self.state.orphans.clear();
         self.finish_work();
         Ok(())
     }

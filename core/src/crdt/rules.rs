@@ -9,6 +9,7 @@ use crate::config::{Bug, EngineConfig, Flaw, planted};
 use crate::crdt::delta::{Delta, Dots};
 use crate::crdt::draft::{Draft, Part};
 use crate::crdt::history::History;
+use crate::crdt::orphans::Orphan;
 use crate::crdt::purge::{Doom, Purge};
 use crate::crdt::record::{Cell, Record};
 use crate::crdt::shelf::Shelf;
@@ -46,6 +47,8 @@ pub(super) struct State {
     pub(super) history: History,
     /// Removals that take several turns. The last one goes on first.
     pub(super) purges: Vec<Purge>,
+    /// Those of the last batch or piece.
+    pub(super) orphans: Vec<Orphan>,
     /// The key that is being changed.
     pub(super) draft: Draft,
     /// The cells that a purge visits before it waits for later turns.
@@ -66,6 +69,7 @@ impl State {
             view: View::new(config),
             history: History::new(seen, config.bug),
             purges: Vec::new(),
+            orphans: Vec::new(),
             draft: Draft::default(),
             steps: config.limits.write_steps.max(1),
             bug: config.bug,
@@ -80,6 +84,7 @@ impl State {
         source: Source,
     ) -> Effect {
         let mut effect = Effect::default();
+        self.orphans.clear();
         for Delta { cell, removed, mut added } in deltas {
             self.change(cell, removed, added.next(), source, &mut effect);
             for record in added {
@@ -125,6 +130,13 @@ impl State {
         let part = part_of(element);
         self.finish_purges_of(key);
         self.shelf.open(key, element, &mut self.draft);
+        if source != Source::Own && part == Part::Own && !removed.0.is_empty() {
+            self.orphans.extend(Orphan::of(
+                (key, self.draft.records(part)),
+                (removed, new),
+                source,
+            ));
+        }
         for dot in removed {
             let by_name = planted!(RemovedByName, self.bug) && source == Source::Batch;
             let by_name = by_name && part == Part::Element;

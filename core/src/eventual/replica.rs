@@ -25,7 +25,7 @@ use crate::eventual::recover::{Recovered, new_actor};
 use crate::eventual::rounds::{Outcome, Rounds};
 use crate::eventual::snapshot::Snapshots;
 use crate::eventual::standing::Standing;
-use crate::eventual::sweep::Sweeper;
+use crate::eventual::sweep::{Sweeper, end_orphans};
 use crate::eventual::waiters::{Wait, Waiters};
 use crate::ids::{Key, NodeId, PartitionId};
 use crate::message::{Eventual, Query, Question, Receipt, Summary, SummaryHead};
@@ -262,6 +262,7 @@ impl EventualReplica {
         let compared = planted!(compared, context.config.bug, LateBatchTaken => None);
         if self.crdt.take_batch(batch, compared)? {
             self.log.append(batch, context);
+            end_orphans(&mut self.crdt, context);
         }
         self.backlog.report(from, actor_of_batch(batch)?);
         Ok(())
@@ -310,7 +311,9 @@ impl EventualReplica {
         context: &mut Context<'_>,
     ) -> Result<(), Malformed> {
         self.close_batch(context);
-        self.rounds.on_piece(comparison, piece, (&mut self.crdt, &mut self.log), context)
+        self.rounds.on_piece(comparison, piece, (&mut self.crdt, &mut self.log), context)?;
+        end_orphans(&mut self.crdt, context);
+        Ok(())
     }
 
     pub(super) fn on_no_piece(

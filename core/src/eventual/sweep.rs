@@ -205,6 +205,13 @@ impl Sweeper {
     }
 }
 
+/// Follows a peer that has just ended counters. Its clock may be a little ahead.
+#[inline]
+pub(super) fn end_orphans(crdt: &mut Crdt, context: &Context<'_>) {
+    let ahead = context.config.timing.resend_every.as_millis();
+    crdt.end_orphans(WallTime(context.now.wall.0.saturating_add(ahead)));
+}
+
 fn count(swept: Swept, context: &mut Context<'_>) {
     context.counts.expired += swept.keys;
     context.counts.eventual.swept += swept.tombstones;

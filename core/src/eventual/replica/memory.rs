@@ -1,6 +1,7 @@
 //! What a replica does when its engine has measured the memory of the node.
 
 use crate::context::Context;
+use crate::eventual::lag::lags;
 use crate::eventual::{EventualReplica, Relief};
 use crate::room::{Occupancy, Policy, Usage};
 
@@ -23,7 +24,8 @@ impl EventualReplica {
         self.eviction.follow(&self.crdt, &self.peers, context);
         self.eviction.tell(self.id, &self.peers, context);
         if let Some(room) = room.filter(|room| room.excess() > 0 && self.may_free(context)) {
-            self.eviction.evict(&mut self.crdt, room, context);
+            let lags = lags(&self.peers, &self.rounds, context);
+            self.eviction.evict(&mut self.crdt, room, lags, context);
         }
         self.crdt.has_open_batch()
     }

@@ -1,7 +1,7 @@
-//! **`EvictsByPolicy`**, for eventual keys (R18): only a node with a memory limit evicts, never under
-//! `noeviction`, and under a `volatile` policy only keys that have a deadline at its replica.
+//! **`EvictsByPolicy`**, for eventual keys (R18): only a node with a memory limit evicts, never
+//! under `noeviction`, and under a `volatile` policy only keys with a deadline at its replica.
 //!
-//! `Sums` and `NoFalseMiss` excuse an evicted key. All other checkers apply as before.
+//! For `Sums`, an evicted counter may lack increments. It must still have none twice.
 //!
 //! Finds: `PermanentEventualKeyEvicted`.
 

@@ -1,4 +1,4 @@
-//! **`NothingLost`**, for keys that have expired or are empty: a replica that ends such a key removes
+//! **`NothingLost`**, for expired or empty keys: a replica that ends such a key removes
 //! only records that it has seen (R9). Another replica may have extended the key, or added to it.
 //!
 //! The tombstone of a command has at least the time of its writer's clock (R4). No client has asked

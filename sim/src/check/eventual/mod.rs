@@ -106,8 +106,11 @@ impl EventualCheckers {
             // A node that is short of memory sweeps tombstones early, perhaps without an event.
             let Partition { ledger, is_calm, .. } = self.partition(*id);
             let mut gone = removed.iter().filter_map(|dot| ledger.get(*dot));
-            *is_calm &=
-                limit.is_none() || gone.all(|it| it.record.content != RecordContent::Tombstone);
+            let is_regular =
+                |it: &Event| matches!(it, Event::Swept { partition, .. } if partition == id);
+            *is_calm &= out.events.iter().any(is_regular)
+                || limit.is_none()
+                || gone.all(|it| it.record.content != RecordContent::Tombstone);
         }
         for event in &out.events {
             if let Event::HandedOver { partition } = *event {

@@ -15,15 +15,22 @@ pub const NAME: &str = "NoFalseMiss";
 
 /// A read of a key that is never deleted was sent at some moment, and has found nothing.
 pub(super) fn check(partition: &Partition, place: &Place, sent: Moment, found: &mut Violations) {
-    let lacks = |state: &State| !partition.ledger.at(place).any(|it| state.holds(it.dot()));
+    // An eviction leaves a tombstone.
+    let values = || partition.ledger.at(place).filter(|it| it.kind().is_some());
+    let lacks = |state: &State| !values().any(|it| state.holds(it.dot()));
+    let is_evicted = partition.evicted.contains(place);
+    let has_lost = |turn: &[State]| {
+        is_evicted && values().any(|it| turn[0].holds(it.dot()) && !turn[1].holds(it.dot()))
+    };
     let may_miss = partition.replicas.iter().any(|replica| {
         // The read may have run within any turn since, between the states before and after it.
         let mut turns = replica.states().windows(2).rev().take_while(|turn| turn[1].since >= sent);
         (replica.now().filled && lacks(replica.now()))
             || replica.unsure_at >= Some(sent)
-            || turns.any(|turn| turn.iter().any(|it| it.filled) && lacks(&turn[0]))
+            || turns
+                .any(|turn| turn.iter().any(|it| it.filled) && (lacks(&turn[0]) || has_lost(turn)))
     });
-    if !may_miss && !partition.evicted.contains(place) {
+    if !may_miss {
         let (id, name) = (partition.id.0, place.name.as_deref().unwrap_or_default().escape_ascii());
         found.report(NAME, || format!("partition {id}: no filled replica has lacked \"{name}\""));
     }
