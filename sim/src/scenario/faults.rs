@@ -21,6 +21,7 @@ impl Parser<'_> {
         }
         let fault = match verb {
             "lose" => return Ok(Action::Apply(world::Action::Lose(self.word()?, lasts))),
+            "copy" => return Ok(Action::CopyMessages(self.arrows()?, lasts)),
             "quiet" => return Ok(Action::Apply(world::Action::Quiet(lasts))),
             "slow-cpu" | "drift" | "clock" | "disk" => return self.fault_with_detail(verb, lasts),
             "crash" => NodeFault::Crash(lasts),

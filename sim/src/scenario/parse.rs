@@ -109,6 +109,11 @@ impl Parser<'_> {
         Ok(match verb {
             "cut" => Action::Cut { from: self.target()?, to: self.arrow("->")? },
             "hold" => Action::Hold { from: self.target()?, to: self.arrow("->")? },
+            "echo" => {
+                let (from, to) = (self.target()?, self.arrow("->")?);
+                let kind = if self.optional("only") { Some(self.word()?) } else { None };
+                Action::Echo { from, to, kind }
+            }
             "bridge" => Action::Bridge(self.target()?),
             "flap" => {
                 let (a, b) = (self.target()?, self.arrow("<->")?);

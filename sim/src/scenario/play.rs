@@ -129,6 +129,8 @@ impl Runner<'_> {
             | Action::Bridge(_)
             | Action::Flap { .. }
             | Action::Hold { .. }
+            | Action::CopyMessages(..)
+            | Action::Echo { .. }
             | Action::SlowLink(_)
             | Action::Reset { .. }
             | Action::Loss(_)
@@ -174,6 +176,16 @@ impl Runner<'_> {
             Action::Hold { from, to } => {
                 let links = Links::one(self.node(from)?, self.node(to)?);
                 self.world.hold(links);
+            }
+            Action::CopyMessages(arrows, span) => {
+                let links = self.arrows(arrows)?;
+                self.world.copy_messages(links, *span);
+            }
+            Action::Echo { from, to, kind } => {
+                let link = (self.node(from)?, self.node(to)?);
+                if !self.world.echo_copies(link, kind.as_deref()) {
+                    return Err("no such message of this link was copied".into());
+                }
             }
             Action::SlowLink(target) => {
                 let links = Links::of(self.node(target)?, nodes);

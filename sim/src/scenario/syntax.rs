@@ -130,6 +130,14 @@ pub(super) enum Action {
         from: Target,
         to: Target,
     },
+    /// The messages of these links are copied for some time.
+    CopyMessages(Vec<Arrow>, Time),
+    /// The copies of a link arrive, or those of one kind.
+    Echo {
+        from: Target,
+        to: Target,
+        kind: Option<String>,
+    },
     SlowLink(Target),
     Reset {
         a: Target,

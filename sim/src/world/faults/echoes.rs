@@ -2,11 +2,13 @@
 //! restart, a change of voters or a new ring. A relay that was paused or clogged does that.
 
 use driftless_core::Event;
+use driftless_core::engine::{frames, kind_of_frame};
 use driftless_core::rng::{Chance, Seed};
 
 use crate::coverage::Situation;
 use crate::draw::stream;
-use crate::queue::MS;
+use crate::network::Links;
+use crate::queue::{MS, Time};
 use crate::world::World;
 use crate::world::links::Message;
 
@@ -20,11 +22,42 @@ const KEEPS: u64 = 6;
 #[derive(Debug, Default)]
 pub(in crate::world) struct Echoes {
     kept: Vec<(Chance, Vec<Message>)>,
+    /// The links whose messages a scenario copies, and until when.
+    copying: Vec<(Links, Time)>,
+    copies: Vec<Message>,
 }
 
 impl World {
+    /// Copies all that is sent on some links for a while, whether it arrives or not.
+    pub(crate) fn copy_messages(&mut self, links: Links, span: Time) {
+        self.echoes.copying.push((links, self.now + span));
+    }
+
+    /// Delivers the copies of a link in their order, or only those of one kind. Returns whether
+    /// there were any.
+    pub(crate) fn echo_copies(&mut self, link: (usize, usize), kind: Option<&str>) -> bool {
+        let mut due = Vec::new();
+        for copy in &self.echoes.copies {
+            let wanted =
+                frames(&copy.bytes).filter(|it| kind.is_none_or(|kind| kind_of_frame(it) == kind));
+            let bytes: Vec<u8> = wanted.flatten().copied().collect();
+            if (usize::from(copy.from), usize::from(copy.to)) == link && !bytes.is_empty() {
+                due.push(copy.with_bytes(bytes));
+            }
+        }
+        let has_any = !due.is_empty();
+        for (at, message) in (self.now + 1..).zip(due) {
+            self.deliver_again(at, message);
+        }
+        has_any
+    }
+
     /// May keep a copy of a message that is being sent.
     pub(in crate::world) fn keep_echo(&mut self, message: &Message) {
+        let (from, to) = (usize::from(message.from), usize::from(message.to));
+        if self.echoes.copying.iter().any(|(links, end)| self.now < *end && links.has(from, to)) {
+            self.echoes.copies.push(message.with_bytes(message.bytes.clone()));
+        }
         if !self.options.echoes {
             return;
         }
@@ -32,7 +65,7 @@ impl World {
         for node in all.len()..self.nodes.len() {
             all.push((Chance::new(root, stream::ECHOES + node as u64), Vec::new()));
         }
-        let (chance, kept) = &mut all[usize::from(message.to)];
+        let (chance, kept) = &mut all[to];
         if chance.chance(1, KEEPS) {
             if kept.len() as u64 == MOST {
                 kept.swap_remove(chance.up_to(MOST - 1) as usize);
