@@ -22,6 +22,10 @@ pub enum Flaw {
     PermanentEventualKeyEvicted,
     /// A leader takes an element for its own client without a number, so the reply is not kept.
     PopWithoutNumber,
+    /// A command gets an error that libraries retry, although its pipeline has written.
+    PipelineRetried,
+    /// A former leader repeats a read, although it has answered a later one of the same client.
+    PassedReadRepeated,
 }
 
 impl Flaw {

@@ -12,7 +12,7 @@ impl Engine {
     pub(super) fn run_timers(&mut self, out: &mut Outputs) {
         let Self { shared, partitions, heartbeats, strays, verifying, disk, clients, .. } = self;
         let context = &mut shared.context(out);
-        context.sessions.send_refusals(context.out);
+        context.sessions.send_refusals(context.flaw, context.out);
         disk.check(heartbeats, partitions, context);
         if heartbeats.tick(partitions, context) {
             strays.hand_back(partitions, context);

@@ -8,7 +8,7 @@ use core::cell::Cell;
 use crate::answer_budget::AnswerBudget;
 use crate::command::spec::flag;
 use crate::command::{self, LongCommand, LongResult, Outcome, Reading, Scope, Spec};
-use crate::config::{self, planted};
+use crate::config::{self, Flaw, planted};
 use crate::context::{Context, Origin, Request, scan};
 use crate::ids::{Index, Keyspace};
 use crate::message::Fate;
@@ -556,7 +556,8 @@ impl Replica {
                     let overtaken = self.is_overtaken(&read, &args, context)
                         || client.any(|client| written.by(client, read.spec, &args));
                     let WaitingRead { origin, spec, keyspace, proto, .. } = read;
-                    let is_passed = self.reads.ahead.has_later(origin, spec);
+                    let is_passed = self.reads.ahead.has_later(origin, spec)
+                        && !Flaw::PassedReadRepeated.active(context.flaw);
                     if overtaken || is_passed {
                         let text = if overtaken { OVERTAKEN } else { PASSED };
                         context.answer(self.id, origin, proto, |reply| reply.error(text));

@@ -39,6 +39,8 @@ const WITNESSES: &[Witness] = &[
         "eventual_replicas_evict_keys_with_deadlines"
     ),
     witness!(PopWithoutNumber, "expect", "a_cut_off_leader_keeps_the_element_of_its_client"),
+    witness!(PipelineRetried, "RetryIsSafe", "a_pipeline_that_has_written_is_not_retried"),
+    witness!(PassedReadRepeated, "AsModelled", "reads_keep_their_order_at_a_former_leader"),
 ];
 
 thread_local! {
