@@ -37,8 +37,8 @@ fn an_error_is_one_to_retry_only_if_its_pipeline_has_not_written() {
         ("INCR a; PUBLISH c m", "-NORETRY :0"),
         ("INCR a; BLPOP l 1", "-NORETRY _"),
         // The engine takes the last write only after WAIT has ended.
-        ("INCR a; WAIT 2 1000; CLIENT ACK majority; INCR a", "-NORETRY :1 +OK :2"),
-        ("INCR a; WAIT 2 1000; CLIENT ACK all; INCR a", ":3 :1 +OK -NORETRY"),
+        ("INCR a; WAIT 1 1000; CLIENT ACK majority; INCR a", "-NORETRY :1 +OK :2"),
+        ("INCR a; WAIT 1 1000; CLIENT ACK all; INCR a", ":3 :1 +OK -NORETRY"),
     ] {
         assert_eq!(codes(&mut three, at, lines), replies, "{lines}");
     }
@@ -124,4 +124,18 @@ fn each_command_gets_a_reply_after_an_eventual_replica_is_lost() {
     assert_eq!(codes(&mut three, at, "PING"), "-NORETRY -UNKNOWN -UNKNOWN +PONG +PONG");
     assert_eq!(codes(&mut three, at, "INCR a"), ":3");
     assert_eq!(three.nodes[at].closed, []);
+}
+
+#[test]
+fn a_read_whose_reply_is_lost_does_not_see_more_than_the_next_one() {
+    let mut three = speaking(1);
+    let leads = leader(&three);
+    let at = (leads + 1) % 3;
+    for misses in [Some("Answer"), None] {
+        three.nodes[at].misses = misses;
+        send(&mut three, at, "EXISTS a");
+        three.run(5 * MS);
+    }
+    send(&mut three, leads, "SET a 1");
+    assert_eq!(codes(&mut three, at, "PING"), "-TRYAGAIN :0 +PONG");
 }

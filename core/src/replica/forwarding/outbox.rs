@@ -158,7 +158,7 @@ impl Outbox {
                 let request =
                     Request { origin, spec, keyspace, proto, args, forwarded: None, local: false };
                 replica.accept_read(&request, context);
-                self.queue.finish(id);
+                self.queue.finish_here(id, self.attempt);
             }
         }
     }
@@ -259,7 +259,8 @@ impl Outbox {
             let connected = self.sent_to.is_some_and(|node| context.peers.connected(node));
             planted!(recent && connected, *bug, OldLeaderNotAwaited => false)
         };
-        let Some(refusals) = self.queue.unrepeatable(self.attempt, may_answer) else {
+        let next = (self.attempt, self.sent_to == self.target.map(|(node, _)| node));
+        let Some(refusals) = self.queue.unrepeatable(next, may_answer) else {
             return false;
         };
         for (refused, proto, text) in refusals {
@@ -387,7 +388,7 @@ impl Outbox {
             self.heard(context);
         }
         match fate {
-            Fate::Done if self.queue.is_outdated(id, attempt) => {}
+            Fate::Done if !self.queue.admits(answer, context) => {}
             Fate::Done => {
                 if let Some(origin) = self.complete(id, answer.bytes.len(), context) {
                     context.counts.add_lookups(answer.lookups());
@@ -463,7 +464,7 @@ impl Outbox {
         context: &mut Context<'_>,
     ) {
         if answer.life == context.life
-            && !self.queue.is_outdated(answer.id, answer.attempt)
+            && self.queue.admits(answer, context)
             && let Some(origin) = self.complete(answer.id, bytes.len(), context)
         {
             context.counts.add_lookups(answer.lookups());
@@ -474,7 +475,7 @@ impl Outbox {
     /// A command has an answer of `length` bytes. Returns its origin unless it was done before.
     fn complete(&mut self, id: u64, length: usize, context: &mut Context<'_>) -> Option<Origin> {
         let oldest = self.queue.first();
-        let origin = self.queue.finish_answered(id)?;
+        let origin = self.queue.finish(id)?;
         self.alone = false;
         if self.queue.first() != oldest {
             self.heard(context);

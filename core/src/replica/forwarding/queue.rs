@@ -6,8 +6,9 @@ use alloc::vec::Vec;
 
 use crate::bytes::BufferPool;
 use crate::command::{Scope, Spec};
-use crate::context::{Origin, Request, Written, writes};
+use crate::context::{Context, Origin, Request, Written, writes};
 use crate::ids::Keyspace;
+use crate::message::Answer;
 use crate::replica::read_order::{LatestReads, PASSED};
 use crate::resp::{ArgsBuffer, Proto};
 use crate::time::Instant;
@@ -41,9 +42,10 @@ pub(super) struct Item {
     attempt: u64,
     /// The leader of an earlier attempt may have taken it.
     in_doubt: bool,
-    /// Answers to earlier attempts than this one do not count. They might be older than the answer
-    /// to an earlier read of its client, which was sent again.
+    /// An earlier read of its client was sent again in this attempt.
     least_attempt: u64,
+    /// A later read of its client was answered before this attempt.
+    passed_before: u64,
     done: bool,
     /// It is done because a leader has answered it.
     is_answered: bool,
@@ -85,6 +87,8 @@ pub(in crate::replica) struct Queue {
     unsettled: u64,
     /// All items with smaller ids were checked after their deadlines.
     overdue: u64,
+    /// The latest attempt that has brought an answer.
+    newest_answer: u64,
     /// Some items will be sent again.
     rewound: bool,
     /// The write of a woken client may be among the unsent items.
@@ -142,6 +146,7 @@ impl Queue {
             attempt: 0,
             in_doubt: false,
             least_attempt: 0,
+            passed_before: u64::MAX,
             done: false,
             is_answered: false,
             deadline,
@@ -232,16 +237,30 @@ impl Queue {
         self.item(id).filter(|item| !item.done).map(|item| item.origin)
     }
 
-    /// Whether the answer of an attempt comes too late for a command.
-    pub(super) fn is_outdated(&self, id: u64, attempt: u64) -> bool {
-        self.item(id).is_some_and(|item| attempt < item.least_attempt)
+    /// Whether an answer counts. Along the reads of a client, the attempts that answer them never
+    /// fall. So an answer that is too old is ignored, and one that is too new fails its read.
+    pub(super) fn admits(&mut self, answer: &Answer<'_>, context: &mut Context<'_>) -> bool {
+        let Answer { partition, id, attempt, .. } = *answer;
+        let item = id.checked_sub(self.first).and_then(|at| self.items.get_mut(at as usize));
+        let Some(item) = item.filter(|item| !item.done) else { return false };
+        if attempt >= item.passed_before {
+            context.answer(partition, item.origin, item.proto, |reply| reply.error(PASSED));
+            self.finish(id);
+            return false;
+        }
+        // The answers of a slow attempt still count, as long as they all come first.
+        let is_next = id == self.first && self.newest_answer <= attempt;
+        if attempt < item.least_attempt && !is_next {
+            return false;
+        }
+        (item.is_answered, self.newest_answer) = (true, self.newest_answer.max(attempt));
+        true
     }
 
-    /// Like [`Self::finish`], for a command that a leader has answered.
-    pub(super) fn finish_answered(&mut self, id: u64) -> Option<Origin> {
-        let item = self.items.get_mut(id.checked_sub(self.first)? as usize)?;
-        item.is_answered |= !item.done;
-        self.finish(id)
+    /// Finishes a read that the replica here has taken in `attempt`.
+    pub(super) fn finish_here(&mut self, id: u64, attempt: u64) {
+        self.newest_answer = attempt;
+        self.finish(id);
     }
 
     /// Finishes a command. Returns its origin unless it was done before.
@@ -356,12 +375,13 @@ impl Queue {
     /// Commands that cannot be sent again, each with the error to answer. These are messages that a
     /// leader may have published, and reads whose client has written the same key after them. That
     /// write may be applied already, and the read must not find it. Nor may a read find a newer
-    /// state than a later one of its client. The other commands are sent again in `attempt`.
+    /// state than a later one of its client. The other commands are sent again in `attempt`. If
+    /// the receiver `is_same`, so is such a passed read: its first answer may only be slow.
     ///
     /// `None` if one of them is unanswered, and its receiver `may_answer`.
     pub(super) fn unrepeatable(
         &mut self,
-        attempt: u64,
+        (attempt, is_same): (u64, bool),
         may_answer: impl FnOnce() -> bool,
     ) -> Option<Vec<(u64, Proto, &'static str)>> {
         let (mut written, mut refused) = (Written::default(), Vec::new());
@@ -370,7 +390,7 @@ impl Queue {
         }
         let (mut buffer, mut answered) = (ArgsBuffer::default(), LatestReads::default());
         for id in (self.next..self.reached).rev() {
-            let item = &self.items[(id - self.first) as usize];
+            let item = &mut self.items[(id - self.first) as usize];
             let Some(client) = item.origin.client() else { continue };
             if item.writes && item.number.is_some() {
                 written.add(
@@ -387,7 +407,8 @@ impl Queue {
                 if written.by(client, item.spec, &args) {
                     refused.push((id, item.proto, OVERTAKEN));
                 } else if answered.has_later(item.origin, item.spec) {
-                    refused.push((id, item.proto, PASSED));
+                    item.passed_before = item.passed_before.min(attempt);
+                    refused.extend((!is_same).then_some((id, item.proto, PASSED)));
                 }
             }
         }
@@ -399,7 +420,7 @@ impl Queue {
         let mut repeated = LatestReads::default();
         let again = (self.next - self.first) as usize..(self.reached - self.first) as usize;
         for item in self.items.range_mut(again).filter(|item| !item.done) {
-            if repeated.add(item.origin, item.spec) {
+            if repeated.add(item.origin, item.spec) && attempt < item.passed_before {
                 item.least_attempt = attempt;
             }
         }
