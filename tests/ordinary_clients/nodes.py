@@ -35,7 +35,7 @@ class Nodes:
 
     def info(self, port: int) -> dict[str, Any]:
         with redis.Redis(HOST, port) as client:
-            return client.info()
+            return dict(client.info())
 
     def leader(self) -> int:
         """The port of the node that leads the keys."""
