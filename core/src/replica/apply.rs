@@ -347,7 +347,7 @@ impl Replica {
     /// The entry of `term` at `index` is committed. Waiters for earlier indexes or terms learn that
     /// their entries were overwritten, since terms never fall along a log. The remaining waiters
     /// are in the order of the log.
-    fn drop_waiters(&mut self, index: Index, term: Term, context: &mut Context<'_>) {
+    pub(super) fn drop_waiters(&mut self, index: Index, term: Term, context: &mut Context<'_>) {
         if planted!(WaiterByIndex, context.config.bug) {
             return;
         }

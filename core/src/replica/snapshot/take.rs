@@ -213,6 +213,8 @@ impl Replica {
                 return;
             }
             self.lose_waiters(index, context);
+            // In an idle partition, no entry follows that would tell the later waiters.
+            self.drop_waiters(index, term, context);
             self.raft.installed(index, term, config, &context.raft());
         }
         self.snapshot.newest = index;
