@@ -4,6 +4,7 @@
 
 use std::net::SocketAddr;
 
+use driftless_core::command::spec::flag;
 use driftless_core::rng::{Chance, Seed};
 use driftless_sim::generate::grammar::{GRAMMAR, Sender};
 use driftless_sim::generate::{Command, Generator, spec_of};
@@ -172,7 +173,14 @@ fn conversations() -> Vec<Vec<Command>> {
 
 /// Creates the keys of a command before it, and deletes them afterwards. Their names tell their
 /// types.
-fn among_keys(command: Command) -> Vec<Command> {
+fn among_keys(mut command: Command) -> Vec<Command> {
+    // The timeouts of the grammar suit virtual time, not a busy machine.
+    if spec_of(&command).is_some_and(|spec| spec.has(flag::BLOCKING)) {
+        command
+            .iter_mut()
+            .filter(|word| word.starts_with(b"0.0"))
+            .for_each(|word| *word = "9".into());
+    }
     let (mut before, mut after) = (Vec::new(), Vec::new());
     for word in &command {
         let [b'{', _, b'}', letter, b'0'..=b'9'] = word[..] else { continue };

@@ -32,6 +32,9 @@ use crate::time::{Instant, Span};
 const MOST: usize = 65_536;
 /// Time between two checks whether the earlier commands of a client are answered.
 const CHECK_EVERY: Span = Span::millis(1);
+/// The least time that a leader on another node gets to offer an element that is there already.
+/// Redis rounds timeouts up by as much.
+const FIRST_LOOK: Span = Span::millis(100);
 /// Time between two tries while the leader is replaced.
 const RETRY_AFTER: Span = Span::millis(20);
 
@@ -309,6 +312,11 @@ impl Clients {
         {
             self.withdraw(number, partitions, context);
             return self.end_blocked(number, |reply| reply.raw(&error), context);
+        }
+        if wait.since.is_none() && !wait.runs_first && !wait.unblocked {
+            let is_here = self.router.leader(wait.partition) == Some(context.config.node);
+            let earliest = now.plus(if is_here { CHECK_EVERY } else { FIRST_LOOK });
+            wait.until = wait.until.map(|until| until.max(earliest));
         }
         let over = wait.until.is_some_and(|until| until <= now);
         match wait.state {
