@@ -55,7 +55,7 @@ impl Caller<'_, '_> {
     /// Whether the client has connected to the Sentinel port.
     pub(super) fn is_at_sentinel_port(&self) -> bool {
         let port = self.connection.local.rsplit_once(':').map(|(_, port)| port);
-        port.is_some_and(|port| port != "0" && self.facts.settings.value(PORT) == Some(port))
+        port.is_some_and(|port| port != "0" && self.facts.settings.further(PORT) == Some(port))
     }
 
     /// The mode of the server, as HELLO names it.
