@@ -54,7 +54,8 @@ cp -r tests/ordinary_clients/pipelines_go "$installed/go/src"
 [[ -n ${DRIFTLESS:-} ]] || cargo build --release --bin driftless
 driftless=${DRIFTLESS:-target/release/driftless}
 data=$(mktemp -d)
-port=$((20000 + RANDOM % 20000))
+# All ports of the nodes lie below those of outgoing connections.
+port=$((12000 + RANDOM % 2000))
 stop() {
     "$driftless" cluster stop --data-dir "$data" >/dev/null || true
     rm -rf "$data"
