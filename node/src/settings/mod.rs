@@ -111,9 +111,11 @@ impl Shared {
 
     /// The first setting that differs: its name, the value here, and the other value.
     pub fn difference(&self, other: &Self) -> Option<(&'static str, String, String)> {
-        let mut pairs = self.listed().into_iter().zip(other.listed());
+        let pairs = self.listed().into_iter().zip(other.listed());
+        // The default of `partitions` follows from `eventual`, which is then the cause.
         pairs
-            .find(|(ours, theirs)| ours != theirs)
+            .filter(|(ours, theirs)| ours != theirs)
+            .min_by_key(|((name, _), _)| *name != "eventual")
             .map(|((name, ours), (_, theirs))| (name, ours, theirs))
     }
 }
