@@ -82,9 +82,11 @@ mod tests {
     #[test]
     fn used_memory_is_measured() {
         let before = usage().expect("Linux measures it");
-        let used = vec![1_u8; 64 << 20];
+        // Other tests free memory meanwhile, at most all that there is now.
+        let used = std::hint::black_box(vec![1_u8; before.resident as usize + (64 << 20)]);
         let after = usage().expect("Linux measures it");
         assert!(after.resident >= before.resident + (32 << 20), "{before:?} {after:?}");
-        assert!(after.user >= before.user && used.len() == 64 << 20);
+        assert!(after.user >= before.user);
+        drop(used);
     }
 }

@@ -372,7 +372,7 @@ impl Clients {
                     if client.is_broken()
                         && turn.ask().standing(ClientId(id)) == Standing::Waiting =>
                 {
-                    self.lose(id)
+                    self.lose(id);
                 }
                 Some(client) if !client.is_through() => {
                     turn.give(&Input::ClientWaitsNoLonger(ClientId(id)));

@@ -262,7 +262,7 @@ fn the_notice_is_for_two_copies_and_for_more_that_were_chosen() {
         let eventual = EventualKeyspaces::read(eventual).unwrap().0;
         RingSummary { factor, eventual, ..RingSummary::default() }.consensus_notice(chosen)
     };
-    assert!(notice(2, "1", false).is_some_and(|text| text.contains("needs 2 of its 2 copies")));
+    assert!(notice(2, "1", false).is_some_and(|text| text.contains("needs 2 of its copies")));
     assert!(notice(5, "none", true).is_some_and(|text| text.contains("needs 3 of its 5 copies")));
     let silent = [notice(3, "none", false), notice(1, "none", true), notice(2, "0", true)];
     assert_eq!(silent, [None, None, None]);

@@ -119,7 +119,8 @@ impl Reader {
             }
             "hash" => {
                 let fields: BTreeMap<Vec<u8>, Value> = self.node.hgetall(key)?;
-                let ends: Vec<i64> = self.node.hpexpire_time(key, Vec::from_iter(fields.keys()))?;
+                let names: Vec<_> = fields.keys().collect();
+                let ends: Vec<i64> = self.node.hpexpire_time(key, names)?;
                 let field = |((name, value), ends)| {
                     array([Value::BulkString(name), value, Value::Int(ends)])
                 };

@@ -202,6 +202,6 @@ fn assert_equal(one: &Crdt, other: &Crdt) {
 }
 
 /// A command with the arguments `prefix0`, `prefix1` and so on.
-fn with_many(command: &str, prefix: &str, numbers: core::ops::Range<usize>) -> String {
+fn with_many(command: &str, prefix: &str, numbers: Range<usize>) -> String {
     numbers.fold(command.into(), |line: String, at| line + &format!(" {prefix}{at}"))
 }

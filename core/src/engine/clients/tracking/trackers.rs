@@ -67,7 +67,7 @@ impl Tracker {
         match names {
             _ if self.valid.is_empty() => {}
             None => {
-                self.repeated.extend(core::mem::take(&mut self.valid).into_iter().map(by_command))
+                self.repeated.extend(core::mem::take(&mut self.valid).into_iter().map(by_command));
             }
             Some(names) => {
                 for name in names.iter().map(|name| Arc::<[u8]>::from(*name)) {
