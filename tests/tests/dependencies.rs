@@ -1,6 +1,9 @@
 //! The dependencies of each program and library.
 
+use std::process::Command;
+
 use driftless_tests::cargo::tree;
+use driftless_tests::cluster::binary;
 
 #[test]
 fn the_core_depends_on_little() {
@@ -24,6 +27,14 @@ fn the_node_has_no_planted_bug() {
     assert!(!of_core.is_empty(), "the node runs the core");
     assert!(!features.contains("\"planted\""), "the node contains planted bugs:\n{features}");
     assert!(!features.contains("driftless-sim"), "the node contains the simulator:\n{features}");
+}
+
+/// A build of the whole workspace shares its core with the simulator. Tests in release do not.
+#[test]
+fn a_node_with_planted_bugs_says_so() {
+    let output = Command::new(binary()).arg("--version").output().expect("the program starts");
+    let version = String::from_utf8_lossy(&output.stdout);
+    assert_eq!(version.contains("planted bugs"), cfg!(debug_assertions), "{version}");
 }
 
 #[test]
@@ -57,6 +68,11 @@ fn only_recordings_use_bincode() {
         let built = tree(&["-p", package, "-e", "normal,build", "--prefix", "none"]);
         assert!(!built.contains("bincode v1"), "{package}:\n{built}");
     }
-    let core = tree(&["-p", "driftless-core", "-e", "all", "--target", "all", "--prefix", "none"]);
+    // The lock file covers all targets. `cargo tree` would download their packages.
+    let packages = include_str!("../../Cargo.lock").split("\nname = \"");
+    let users = packages.filter(|package| package.contains("\n \"bincode"));
+    let users: Vec<_> = users.filter_map(|package| package.split('"').next()).collect();
+    assert_eq!(users, ["driftless-recording", "madsim"]);
+    let core = tree(&["-p", "driftless-core", "-e", "all", "--prefix", "none"]);
     assert!(!core.lines().any(|line| line.starts_with("bincode ")), "{core}");
 }

@@ -45,11 +45,12 @@ use driftless::node::{Recovered, Stage};
 use driftless::settings::{ExtraFlags, Extras, Flags, Recipe, RingSummary, Settings, find};
 use driftless::{NodeError, log, node};
 use driftless_core::Keyspace;
+use driftless_core::config::Bug;
 use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
 
 /// A replicated key-value store that speaks the Redis protocol and loses no acknowledged write.
 #[derive(Debug, Parser)]
-#[command(name = "driftless", version, disable_help_subcommand = true)]
+#[command(name = "driftless", version = version(), disable_help_subcommand = true)]
 struct App {
     #[command(subcommand)]
     command: Command,
@@ -136,6 +137,16 @@ struct DataDir {
     /// Directory of the cluster
     #[arg(long, env = "DATA_DIR", default_value = older::USUAL, value_name = "DIR")]
     data_dir: PathBuf,
+}
+
+/// The text of `--version`. A build of the whole workspace shares its core with the simulator. No
+/// node turns a planted bug on, but their checks cost time.
+fn version() -> &'static str {
+    if Bug::None.active(Bug::None) {
+        concat!(env!("CARGO_PKG_VERSION"), " (test build: planted bugs are compiled in)")
+    } else {
+        driftless_core::VERSION
+    }
 }
 
 /// The reason why a command fails, in one line.
