@@ -10,6 +10,7 @@
 pub mod check;
 pub mod clock;
 mod compat;
+mod connections;
 pub mod coverage;
 pub mod disk;
 pub mod draw;
@@ -17,7 +18,9 @@ pub mod experiment;
 pub mod fault;
 pub mod generate;
 pub mod hash;
+mod machines;
 pub mod meetings;
+mod nemesis;
 pub mod network;
 pub mod options;
 pub mod planted;
@@ -31,6 +34,7 @@ pub mod settings;
 pub mod shrink;
 pub mod swarm;
 pub mod trace;
+mod workload;
 pub mod world;
 
 pub use compat::root::*;

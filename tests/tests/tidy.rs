@@ -59,6 +59,22 @@ const NODE_LAYERS: [(&str, &[&str]); 8] = [
     ("tool", &["offline"]),
 ];
 
+/// The layers of the simulated world. The first one has the modules that all of its parts use.
+const SIM_LAYERS: [(&str, &[&str]); 6] = [
+    (
+        "shared",
+        &[
+            "check", "clock", "coverage", "disk", "draw", "fault", "generate", "hash", "meetings",
+            "network", "options", "planted", "pool", "queue", "rows", "settings", "trace",
+        ],
+    ),
+    ("machines", &["machines"]),
+    ("connections", &["connections"]),
+    ("workload", &["workload"]),
+    ("nemesis", &["nemesis"]),
+    ("world", &["run", "world"]),
+];
+
 /// The rule about imports in one crate.
 struct ImportRule {
     /// The folder of the crate's source.
@@ -85,6 +101,35 @@ const NODE: ImportRule = ImportRule {
     vocabulary: 0,
     neighbours: &[],
     except: &["app", "compat", "lib", "main"],
+};
+
+/// The tools that play a world are outside the rule. So are `planted`, which has one such tool, and
+/// `draw`, which reads a constant of a workload.
+const SIM: ImportRule = ImportRule {
+    folder: "sim/src",
+    layers: &SIM_LAYERS,
+    vocabulary: 1,
+    neighbours: &[
+        ("run", "world", "a run plays a world"),
+        ("world", "run", "the last dump of a run catches panics"),
+    ],
+    except: &[
+        "compat",
+        "draw",
+        "experiment",
+        "lib",
+        "main",
+        "memory",
+        "planted",
+        "recording",
+        "replay_command",
+        "scenario",
+        "shrink",
+        "shrink_command",
+        "swarm",
+        "swarm_command",
+        "view",
+    ],
 };
 
 impl ImportRule {
@@ -142,6 +187,7 @@ fn report(what: &str, found: &[String]) {
 fn modules_import_only_lower_layers() {
     report("layers of the core (see LAYERS in this test)", &CORE.violations());
     report("layers of the node (see NODE_LAYERS in this test)", &NODE.violations());
+    report("layers of the simulator (see SIM_LAYERS in this test)", &SIM.violations());
 }
 
 #[test]
@@ -303,7 +349,8 @@ const OLD_WORDS: &[(&str, &str, &[&str])] = &[
             "sim/src/check/answers/delivered.rs",
             "sim/src/check/model/database/",
             "sim/src/generate/",
-            "sim/src/world/clients/streams.rs",
+            "sim/src/workload/queues/streams.rs",
+            "sim/src/world/final_checks/streams.rs",
             "tests/src/bin/measure/dump_restore.rs",
             "tests/src/bin/measure/same_as_redis/",
             "tests/src/bin/measure/types/time.rs",

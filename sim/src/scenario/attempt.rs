@@ -5,6 +5,7 @@ use driftless_core::config::Bug;
 
 use super::{Error, parse, play};
 use crate::check::planted::ASSERTION;
+use crate::connections::commands::Generated;
 use crate::queue::Time;
 use crate::run::{self, Finding};
 use crate::world::{Action, World};
@@ -30,8 +31,9 @@ pub(crate) struct Attempt {
 /// Plays a scenario with a planted bug, up to its first violation.
 pub(crate) fn attempt(text: &str, bug: Bug) -> Result<Attempt, Error> {
     let (lines, mut world) = (parse::parse(text)?, None);
-    let prepare =
-        |world: &mut World| (world.options.bug, world.generated) = (bug, Some(Vec::new()));
+    let prepare = |world: &mut World| {
+        (world.options.bug, world.connections.generated) = (bug, Some(Vec::new()));
+    };
     let stopped = match run::catch(|| play::play(&lines, &mut world, prepare)) {
         Ok(unmet) => unmet?.map(|what| Finding { checker: EXPECTATION.into(), what }),
         Err(what) => Some(Finding { checker: ASSERTION.into(), what }),
@@ -42,11 +44,22 @@ pub(crate) fn attempt(text: &str, bug: Bug) -> Result<Attempt, Error> {
     let found = violation.map(|it| Finding { checker: it.checker.into(), what: it.to_string() });
     Ok(Attempt {
         finding: found.or(stopped),
-        took: violation.map_or(world.now(), |it| it.at.0.max(world.last_event)),
+        took: violation.map_or(world.now(), |it| it.at.0.max(world.machines.last_event)),
         events: world.counts.events,
         #[cfg(test)]
         hash: world.hash.value(),
         emitted: world.emitted().to_vec(),
-        generated: world.generated.take().unwrap_or_default(),
+        generated: world
+            .connections
+            .generated
+            .take()
+            .into_iter()
+            .flatten()
+            .map(as_action)
+            .collect(),
     })
+}
+
+fn as_action(Generated { at, client, node, words }: Generated) -> (Time, Action) {
+    (at, Action::Send { client, node, words })
 }

@@ -2,11 +2,13 @@
 
 use driftless_core::{Keyspace, Liveness, NodeId};
 
-use super::faults::effects::Effect;
-use super::{Action, World};
-use crate::check::{Call, Kind};
+use crate::check::OperationId;
+use crate::connections::client::Tag;
+use crate::machines::memory_corruption::corrupt_record;
 use crate::network::{Links, NetworkSettings};
 use crate::queue::{MS, Time};
+use crate::world::World;
+use crate::world::faults::effects::Effect;
 
 /// Until the scenario ends the effect.
 const FOR_GOOD: Time = Time::MAX / 4;
@@ -19,13 +21,13 @@ impl World {
 
     /// Cuts the cluster into two sides that share only one node.
     pub fn cut_bridge(&mut self, middle: usize) {
-        let links = self.bridge(middle);
+        let links = self.machines.bridge(middle);
         self.cut(links);
     }
 
     /// Lets links fail and recover repeatedly for some time.
     pub fn flap(&mut self, links: Links, span: Time) {
-        self.begin(Effect::Flap(links, true, self.now + span), 200 * MS);
+        self.begin(Effect::Flap(links, true, self.machines.now + span), 200 * MS);
     }
 
     /// Lets links hold their messages until the network is healed.
@@ -41,108 +43,104 @@ impl World {
     /// Breaks the connection between two nodes.
     pub fn break_connection(&mut self, a: usize, b: usize) {
         if a != b {
-            self.reset(a, b);
+            self.machines.reset(a, b);
         }
     }
 
     /// How all links behave.
     pub fn network_settings(&mut self) -> &mut NetworkSettings {
-        &mut self.network.settings
+        &mut self.machines.network.settings
     }
 
     /// Corrupts a key in the memory of a node.
     pub fn corrupt_memory(&mut self, node: usize) {
-        if self.rings.newest().eventual_keyspaces().has(Keyspace(0)) {
-            self.corrupt_record(node);
+        if self.machines.rings.newest().eventual_keyspaces().has(Keyspace(0)) {
+            corrupt_record(node, &mut context!(self));
         } else {
-            self.corrupt_key(node);
+            self.corruption.corrupt_key(node, &mut context!(self));
         }
     }
 
     /// Moves a wall clock.
     pub fn step_clock(&mut self, node: usize, milliseconds: i64) {
-        self.nodes[node].clock.step(milliseconds);
+        self.machines.nodes[node].clock.step(milliseconds);
     }
 
     /// Freezes a wall clock, or lets it go on.
     pub fn freeze_clock(&mut self, node: usize, frozen: bool) {
-        let (clock, now) = (&mut self.nodes[node].clock, self.now);
+        let (clock, now) = (&mut self.machines.nodes[node].clock, self.machines.now);
         if frozen { clock.freeze(now) } else { clock.thaw(now) }
     }
 
     /// Copies the durable files of a node.
     pub fn copy_disk(&mut self, node: usize) {
-        self.nodes[node].threads.iter_mut().for_each(|thread| thread.disk.copy());
-        self.copied = Some(node);
+        self.machines.nodes[node].threads.iter_mut().for_each(|thread| thread.disk.copy());
+        self.effects.copied = Some(node);
     }
 
     /// Lets no sync of a node return for a while.
     pub fn stall_disk(&mut self, node: usize, span: Time) {
-        self.nodes[node].disk_faults.stalled_until = self.now + span;
+        self.machines.nodes[node].disk_faults.stalled_until = self.machines.now + span;
     }
 
     /// Fails the next sync of a node, or its next write for lack of space.
     pub fn fail_disk(&mut self, node: usize, no_space: bool) {
-        let faults = &mut self.nodes[node].disk_faults;
+        let faults = &mut self.machines.nodes[node].disk_faults;
         if no_space { faults.fail_write = true } else { faults.fail_sync = true }
-    }
-
-    /// Whether a node's process runs.
-    pub fn is_up(&self, node: usize) -> bool {
-        self.nodes[node].up
     }
 
     /// The state of another node in the view of a node.
     pub fn opinion(&self, node: usize, other: usize) -> Option<Liveness> {
-        let machine = self.nodes[node].gossip.machine.as_ref()?;
+        let machine = self.machines.nodes[node].gossip.machine.as_ref()?;
         let id = NodeId(other as u32 + 1);
         machine.members().find(|member| member.node == id).map(|member| member.liveness)
     }
 
-    /// Notes a command of a generated client as an action, if shrinking wants that and a scenario
-    /// can state its words.
-    pub(super) fn note_generated(&mut self, client: usize, parts: &[&[u8]]) {
-        let (node, _) = self.place_of(client);
-        let is_plain = |byte: &u8| (b' '..=b'~').contains(byte) && !b"#\"".contains(byte);
-        if let Some(generated) = &mut self.generated
-            && self.clients[client].name().is_none()
-            && parts.iter().all(|part| part.iter().all(is_plain))
-        {
-            let words = parts.iter().map(|part| String::from_utf8_lossy(part).into()).collect();
-            let client = format!("c{}", client + 1);
-            generated.push((self.now, Action::Send { client, node, words }));
-        }
-    }
-
     /// The last answer to a client since its last command.
     pub fn last_answer(&self, client: usize) -> Option<String> {
-        self.clients[client].last_answer.clone()
+        self.connections[client].last_answer.clone()
     }
-}
 
-/// A command of a scenario as an operation of the history, if the history knows its kind.
-pub(super) fn single<'a>(parts: &[&'a [u8]]) -> Option<Call<'a>> {
-    let name = parts.first()?.to_ascii_uppercase();
-    let key = *parts.get(1)?;
-    let second = || parts.get(2).copied();
-    let number = |at: usize| std::str::from_utf8(parts.get(at)?).ok()?.parse::<i64>().ok();
-    let known = |kind, argument, number| Some(Call { kind, key, argument, number });
-    match (name.as_slice(), parts.len()) {
-        (b"GET", 2) => known(Kind::Get, &[], 0),
-        (b"SET", 3) => known(Kind::Set, second()?, 0),
-        (b"SET", 5) if parts[3].eq_ignore_ascii_case(b"PX") => {
-            known(Kind::SetExpiring, second()?, number(4)?)
+    /// Connects a client to a node, and disconnects it from another one. Returns whether the node
+    /// is up.
+    pub fn connect(&mut self, client: usize, node: usize) -> bool {
+        if self.connection(client) != Some(node) && clients!(self).open(client, node) {
+            self.workloads.connected(client, &mut clients!(self));
         }
-        (b"SET", 6) if [parts[3], parts[4]] == [&b"NX"[..], b"PX"] => {
-            known(Kind::Lock, second()?, number(5)?)
+        self.connection(client) == Some(node)
+    }
+
+    /// Sends a command of a scenario. The history records it if it knows its kind.
+    pub fn send_words(&mut self, client: usize, words: &[&str]) {
+        let parts: Vec<_> = words.iter().map(|word| word.as_bytes()).collect();
+        match words[0].to_ascii_uppercase().as_str() {
+            "READONLY" => self.connections[client].read_only = true,
+            "READWRITE" => self.connections[client].read_only = false,
+            "SUBSCRIBE" | "PSUBSCRIBE" | "SSUBSCRIBE" => self.connections[client].listens = true,
+            "SELECT" if let Some(Ok(number)) = words.get(1).map(|word| word.parse()) => {
+                self.connections[client].keyspace = Keyspace(number);
+            }
+            _ => (),
         }
-        (b"PEXPIRE", 3) => known(Kind::Expire, &[], number(2)?),
-        (b"DEL", 2) => known(Kind::Delete, &[], 0),
-        (b"SETNX", 3) => known(Kind::SetIfAbsent, second()?, 0),
-        (b"GETSET", 3) => known(Kind::GetSet, second()?, 0),
-        (b"INCR", 2) => known(Kind::Increment, &[], 1),
-        (b"INCRBY", 3) => known(Kind::Increment, &[], number(2)?),
-        (b"APPEND", 3) => known(Kind::Append, second()?, 0),
-        _ => None,
+        // Eventual keys have no linearization.
+        let keyspace = self.connections[client].keyspace;
+        let is_eventual = self.machines.rings.newest().eventual_keyspaces().has(keyspace);
+        let operations = if is_eventual {
+            (OperationId(0), 0)
+        } else {
+            clients!(self).operations_of(client, words)
+        };
+        let shown = |word: &&str| match word.len() {
+            0..=1_000 => (*word).to_owned(),
+            bytes => format!("({bytes} bytes)"),
+        };
+        let text: Vec<String> = words.iter().map(shown).collect();
+        clients!(self).send_command(client, &parts, operations, text.join(" "));
+        let tag: Box<dyn Tag> =
+            match self.workloads.backups.on_bank_answer(client, words, &mut clients!(self)) {
+                Some(tag) => Box::new(tag),
+                None => Box::new(self.workloads.queues.on_stream_answer(words)),
+            };
+        self.connections[client].pending.back_mut().expect("it was just sent").tag = tag;
     }
 }

@@ -1,19 +1,18 @@
 //! The state of the whole world as records of the trace, and the keys behind a violation.
 
-use driftless_core::{Engine, EventualView, FileId, PartitionId, ReplicaView};
+use driftless_core::{Engine, EventualView, FileId, PartitionId, ReplicaView, Role};
 
-use super::World;
-use super::tracing::id_of;
 use crate::check::planted::RECOVERED_STAYS;
 use crate::check::{liveness, state_equal, users_known};
 use crate::clock::EPOCH_MS;
+use crate::machines::tracing::id_of;
 use crate::queue::{MS, Time};
 use crate::run::catch;
 use crate::trace::{Comparison, Keys, Kind, Party, Record, Trace};
+use crate::world::World;
 
 /// The most keys of a replica in a dump.
 const MOST_KEYS: usize = 200;
-
 /// The checkers that know only digests of the keys.
 const BY_DIGEST: [&str; 6] = [
     state_equal::NAME,
@@ -38,8 +37,8 @@ impl World {
     /// Completes the trace of a run that has ended, and takes it.
     pub(crate) fn finish_trace(&mut self, failure: Option<&str>) -> Trace {
         if self.trace.is_detailed() {
-            let end = self.violation().map_or(self.now, |violation| violation.at.0);
-            for message in self.messages.iter().chain(&self.held) {
+            let end = self.violation().map_or(self.machines.now, |violation| violation.at.0);
+            for message in self.machines.messages.iter().chain(&self.machines.held) {
                 let (from, to) = (id_of(message.from.into()), id_of(message.to.into()));
                 self.trace.in_flight(from, to, &message.bytes);
             }
@@ -61,7 +60,7 @@ impl World {
         again: impl FnOnce(Trace) -> Option<Self>,
     ) -> Option<String> {
         self.violation().filter(|violation| BY_DIGEST.contains(&violation.checker))?;
-        let engines = (0..self.nodes.len()).flat_map(|node| self.engines_of(node));
+        let engines = (0..self.machines.nodes.len()).flat_map(|node| self.engines_of(node));
         let indexes = engines.flat_map(views).map(|view| (view.partition, view.applied));
         let mut trace = Trace::new(self.trace.enabled());
         trace.comparison = Some(Comparison::at(indexes));
@@ -72,14 +71,14 @@ impl World {
     #[cold]
     pub(super) fn compare_replicas(&mut self) {
         let Some(mut comparison) = self.trace.comparison.take() else { return };
-        for node in 0..self.nodes.len() {
+        for node in 0..self.machines.nodes.len() {
             self.engines_of(node).flat_map(views).for_each(|it| comparison.look(id_of(node), &it));
         }
         self.trace.comparison = Some(comparison);
     }
 
     fn engines_of(&self, node: usize) -> impl Iterator<Item = &Engine> {
-        self.nodes[node].threads.iter().filter_map(|thread| thread.engine.as_ref())
+        self.machines.nodes[node].threads.iter().filter_map(|thread| thread.engine.as_ref())
     }
 
     fn dump(&mut self, at: Time) {
@@ -87,7 +86,7 @@ impl World {
         let mut add = |party, partition, peer, text| {
             records.push(Record { at, party, kind: Kind::State, partition, peer, text });
         };
-        for node in 0..self.nodes.len() {
+        for node in 0..self.machines.nodes.len() {
             let party = Party::node(node);
             self.machine_lines(node, at).into_iter().for_each(|text| add(party, None, None, text));
             for engine in self.engines_of(node) {
@@ -99,7 +98,7 @@ impl World {
                 }
             }
         }
-        for (number, client) in self.clients.iter().enumerate() {
+        for (number, client) in self.connections.clients.iter().enumerate() {
             for (node, since, partition, command) in client.open_commands() {
                 let waited = at.saturating_sub(since) / MS;
                 let text = format!("has waited {waited} ms at n{} for {command}", node + 1);
@@ -113,19 +112,19 @@ impl World {
 
     /// The process, the clocks, the links and the disks of a node.
     fn machine_lines(&self, node: usize, at: Time) -> Vec<String> {
-        let machine = &self.nodes[node];
+        let machine = &self.machines.nodes[node];
         let process = match (machine.up, machine.paused) {
             (false, _) => "down",
             (true, true) => "paused",
             (true, false) => "up",
         };
-        let wall = machine.clock.read(at.max(self.now)).wall.0;
-        let error = wall as i64 - (EPOCH_MS + at.max(self.now) / MS) as i64;
+        let wall = machine.clock.read(at.max(self.machines.now)).wall.0;
+        let error = wall as i64 - (EPOCH_MS + at.max(self.machines.now) / MS) as i64;
         let mut lines = vec![
             format!("process {process}, start {}", machine.boot),
             format!("clock {wall}, off by {error} ms, drifts by {} ppm", machine.clock.ppm()),
         ];
-        lines.extend(self.conditions(node));
+        lines.extend(self.machines.conditions(node, &self.options));
         for (engine, thread) in machine.threads.iter().enumerate() {
             let file = |(id, bytes)| {
                 let durable = thread.disk.durable(id).map_or(0, <[u8]>::len);
@@ -136,6 +135,33 @@ impl World {
             lines.push(format!("disk of engine {engine}{damaged}: {}", files.join(", ")));
         }
         lines
+    }
+
+    /// Adds the commit index of each partition to the trace, where it leads.
+    #[cold]
+    pub(super) fn trace_commits(&mut self, node: usize, thread: usize) {
+        let Some(engine) = &self.machines.nodes[node].threads[thread].engine else { return };
+        for partition in engine.partitions() {
+            let Some(view) = engine.view(partition) else { continue };
+            self.turns
+                .last_commits
+                .resize(self.turns.last_commits.len().max(partition.0 as usize + 1), 0);
+            let last = &mut self.turns.last_commits[partition.0 as usize];
+            if view.role == Role::Leader && partition.0 > 0 && view.commit.0 > *last {
+                *last = view.commit.0;
+                let text = format!("p{} commits {last}", partition.0);
+                let (at, party, partition) =
+                    (self.machines.now, Party::node(node), Some(partition));
+                self.trace.add(Record {
+                    at,
+                    party,
+                    kind: Kind::Commit,
+                    partition,
+                    peer: None,
+                    text,
+                });
+            }
+        }
     }
 }
 

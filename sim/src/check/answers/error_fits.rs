@@ -7,6 +7,8 @@
 
 /// The name in violations.
 pub const NAME: &str = "ErrorFits";
+/// The name in reports of a reply that a client cannot parse or follow.
+pub(crate) const PROTOCOL: &str = "Protocol";
 
 /// What the simulator knows about a command that has failed.
 #[derive(Clone, Copy, Debug, Default)]

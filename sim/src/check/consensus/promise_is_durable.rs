@@ -31,6 +31,8 @@ pub use crate::compat::promise_is_durable::*;
 
 /// The name in violations.
 pub const NAME: &str = "PromiseIsDurable";
+/// The name in reports of a node that syncs later or less than its setting promises.
+pub(crate) const FSYNC_POLICY: &str = "FsyncPolicy";
 
 /// Number of newest durable entries to compare.
 const LOOKED_AT: u64 = 64;

@@ -20,10 +20,10 @@ pub(super) fn drill(talk: &mut Conversation<'_>) -> Outcome {
     for number in 0..6 {
         let key = format!("drilled{number}");
         let slot = u64::from(slot_of(key.as_bytes()));
-        let partition = talk.world.partitioning().partition_of(key.as_bytes());
+        let partition = talk.world.machines.partitioning().partition_of(key.as_bytes());
         let leader = talk.world.leader(partition).ok_or("a partition has no leader")?;
         let me = NodeId(place.0 as u32 + 1);
-        if !talk.world.rings.newest().row(partition).voters().contains(&me) {
+        if !talk.world.machines.rings.newest().row(partition).voters().contains(&me) {
             // This node may know an earlier leader, or none.
             continue;
         }
@@ -37,7 +37,7 @@ pub(super) fn drill(talk: &mut Conversation<'_>) -> Outcome {
         talk.expect(line, "MULTI", "+OK")?;
         let queued = talk.ask(line, &format!("GET {key}"))?;
         // Another engine may have no link to the leader. Then it forwards the transaction.
-        let may_queue = leader == place.0 || talk.world.engine_of(partition) != place.1;
+        let may_queue = leader == place.0 || talk.world.machines.engine_of(partition) != place.1;
         if may_queue && queued.fits("+QUEUED") {
             talk.expect(line, "EXEC", if leader == place.0 { "[1]" } else { "[nil]" })?;
         } else if leader != place.0 && queued.fits(&moved) {
@@ -69,7 +69,7 @@ fn ranges(talk: &mut Conversation<'_>, line: Line) -> Outcome<Vec<Range>> {
     let answer = talk.ask(line, "CLUSTER SLOTS")?;
     let range = |parts: &[Said]| {
         let [first, last, node] = parts else { return None };
-        let node = (0..talk.world.nodes.len())
+        let node = (0..talk.world.machines.nodes.len())
             .find(|it| node.fits(&format!("[{}, ...]", address(talk, *it).replace(':', ", :"))));
         Some((first.number()?, last.number()?, node?))
     };
@@ -111,7 +111,7 @@ fn counts_all_keys_once(talk: &mut Conversation<'_>) -> Outcome {
     let place = talk.any_place();
     let (plain, mut sum) = (talk.open(place), 0);
     talk.expect(plain, "MSET shared1 1 shared2 2 shared3 3 shared4 4", "+OK")?;
-    for node in 0..talk.world.nodes.len() {
+    for node in 0..talk.world.machines.nodes.len() {
         let place = talk.place_at(node);
         let line = talk.open_in_cluster_mode(place);
         sum += talk.ask(line, "KEYS shared?")?.parts.len();
@@ -120,6 +120,6 @@ fn counts_all_keys_once(talk: &mut Conversation<'_>) -> Outcome {
 }
 
 fn address(talk: &Conversation<'_>, node: usize) -> String {
-    let address = &talk.world.addresses[node];
+    let address = &talk.world.machines.addresses[node];
     format!("{}:{}", address.host, address.port)
 }

@@ -7,11 +7,11 @@ use driftless_core::{ClientId, NodeId};
 
 use super::Outcome;
 use super::said::Said;
+use crate::machines::node::Input;
+use crate::machines::reports::Report;
 use crate::queue::{MS, SECOND, Time};
 use crate::trace::{Kind, Party};
 use crate::world::World;
-use crate::world::node::Input;
-use crate::world::reports::Report;
 
 /// The longest wait for an answer or a message.
 const PATIENCE: Time = 4 * SECOND;
@@ -40,14 +40,14 @@ impl<'w> Conversation<'w> {
     /// Waits until the cluster knows that all earlier clients are gone. From now on links keep
     /// their order, because a message that is overtaken counts as lost. Long commands take no time.
     pub(super) fn begin(world: &'w mut World, chance: Chance) -> Self {
-        (world.network.settings.reordering, world.options.work_takes) = (false, 0);
-        world.run_until(world.now + SECOND);
-        let ring = world.rings.newest();
+        (world.machines.network.settings.reordering, world.options.work_takes) = (false, 0);
+        world.run_until(world.machines.now + SECOND);
+        let ring = world.machines.rings.newest();
         let is_in = |node: &usize| {
             let member = ring.member(NodeId(*node as u32 + 1));
             ring.is_fixed() || member.is_some_and(|(_, state)| *state == State::In)
         };
-        let nodes = (0..world.nodes.len()).filter(is_in).collect();
+        let nodes = (0..world.machines.nodes.len()).filter(is_in).collect();
         Self { world, chance, nodes }
     }
 
@@ -67,11 +67,11 @@ impl<'w> Conversation<'w> {
     }
 
     pub(super) fn open(&mut self, place: Place) -> Line {
-        Line(self.world.add_drilling_client(place, false))
+        Line(clients!(self.world).add_drilling_client(place, false))
     }
 
     pub(super) fn open_in_cluster_mode(&mut self, place: Place) -> Line {
-        Line(self.world.add_drilling_client(place, true))
+        Line(clients!(self.world).add_drilling_client(place, true))
     }
 
     /// A connection to any node that speaks RESP3, so that messages differ from answers.
@@ -82,11 +82,11 @@ impl<'w> Conversation<'w> {
     }
 
     pub(super) fn place_of(&self, line: Line) -> Place {
-        self.world.place_of(line.0)
+        self.world.connections.place_of(line.0)
     }
 
     pub(super) fn close(&mut self, line: Line) {
-        self.world.disconnect_client(line.0);
+        clients!(self.world).disconnect_client(line.0);
     }
 
     /// Sends a command. Double quotes keep words together.
@@ -99,12 +99,12 @@ impl<'w> Conversation<'w> {
     }
 
     pub(super) fn send_words(&mut self, line: Line, words: &[&[u8]]) {
-        self.world.send_unchecked(line.0, words);
+        clients!(self.world).send_unchecked(line.0, words);
     }
 
     /// The driver of an engine reports something.
     pub(super) fn report(&mut self, (node, thread): Place, report: Report) {
-        self.world.input(node, thread, Input::Report(Box::new(report)));
+        self.world.machines.input(node, thread, Input::Report(Box::new(report)));
     }
 
     /// The same, about a connection.
@@ -152,7 +152,7 @@ impl<'w> Conversation<'w> {
 
     /// Whether something holds soon.
     pub(super) fn await_that(&mut self, holds: impl FnMut(&World) -> bool) -> bool {
-        self.world.run_while(self.world.now + PATIENCE, holds)
+        self.world.run_while(self.world.machines.now + PATIENCE, holds)
     }
 
     /// The longest time from one node to the next, with the turns of the receiver.
@@ -180,15 +180,15 @@ impl<'w> Conversation<'w> {
     }
 
     pub(super) fn pass(&mut self, span: Time) {
-        self.world.run_until(self.world.now + span);
+        self.world.run_until(self.world.machines.now + span);
     }
 
     fn wait_for(&mut self, line: Line, is_wanted: fn(u8) -> bool) -> Option<Said> {
-        let most = self.world.now + PATIENCE;
+        let most = self.world.machines.now + PATIENCE;
         self.world.play_ready();
         loop {
             let said = self.take(line, is_wanted);
-            let goes_on = self.world.now < most && self.world.violation().is_none();
+            let goes_on = self.world.machines.now < most && self.world.violation().is_none();
             if said.is_some() || !goes_on || self.world.connection(line.0).is_none() {
                 return said;
             }
@@ -198,7 +198,7 @@ impl<'w> Conversation<'w> {
 
     /// Takes the first value that has arrived, of those with a wanted sign.
     fn take(&mut self, line: Line, is_wanted: fn(u8) -> bool) -> Option<Said> {
-        let (inbox, mut at) = (self.world.clients[line.0].inbox.as_mut()?, 0);
+        let (inbox, mut at) = (self.world.connections[line.0].inbox.as_mut()?, 0);
         let (said, length) = loop {
             let (value, length) = decode(&inbox[at..]).ok()??;
             if is_wanted(inbox[at]) {
@@ -207,7 +207,7 @@ impl<'w> Conversation<'w> {
             at += length;
         };
         inbox.drain(at..at + length);
-        let (now, party) = (self.world.now, Party::client(line.0));
+        let (now, party) = (self.world.machines.now, Party::client(line.0));
         self.world.trace.tell(now, party, Kind::Note, format_args!("gets {said}"));
         Some(said)
     }

@@ -64,7 +64,7 @@ pub(super) fn drill(talk: &mut Conversation<'_>) -> Outcome {
     let mut generator = Generator::new(&mut talk.chance, |spec| spec.has(flag::WRITE));
     let mut before = clear(talk, writer, listener)?;
     for _ in 0..80 {
-        let now = talk.world.nodes[0].clock.read(talk.world.now).wall.0;
+        let now = talk.world.machines.nodes[0].clock.read(talk.world.machines.now).wall.0;
         let command = generator.on_keys(&mut talk.chance, now);
         let Some(spec) = spec_of(&command) else { continue };
         talk.send_words(writer, &command.iter().map(Vec::as_slice).collect::<Vec<_>>());
@@ -157,7 +157,7 @@ fn arrived_events(talk: &mut Conversation<'_>, listener: Line) -> Outcome<Vec<(P
 /// The keys that the leaders hold. Their names are text, like those in the events.
 fn keys(talk: &Conversation<'_>) -> Database {
     let (world, mut all) = (&*talk.world, Database::default());
-    for view in world.partitions().filter_map(|id| world.view(world.leader(id)?, id)) {
+    for view in world.partitions().filter_map(|id| world.machines.view(world.leader(id)?, id)) {
         for ((keyspace, name), item) in as_modelled::keys_in(view.store(), 0).iter() {
             let name = String::from_utf8_lossy(name).into_owned();
             all.put((*keyspace, name.into()), Some(item.clone()));

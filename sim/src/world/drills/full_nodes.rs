@@ -10,7 +10,7 @@ use crate::queue::{SECOND, Time};
 const KNOWN_WITHIN: Time = 3 * SECOND / 2;
 
 pub(super) fn drill(talk: &mut Conversation<'_>) -> Outcome {
-    let partition = talk.world.partitioning().partition_of(b"drilled");
+    let partition = talk.world.machines.partitioning().partition_of(b"drilled");
     let leader = talk.world.leader(partition).ok_or("a partition has no leader")?;
     let place = talk.any_place();
     let line = talk.open(place);

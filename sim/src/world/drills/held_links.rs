@@ -20,10 +20,11 @@ pub(super) fn drill(talk: &mut Conversation<'_>) -> Outcome {
 }
 
 fn writes_wait_as_their_level_says(talk: &mut Conversation<'_>) -> Outcome {
-    let partition = talk.world.partitioning().partition_of(b"drilled");
+    let partition = talk.world.machines.partitioning().partition_of(b"drilled");
     let Some((leader, follower)) = leader_and_follower(talk, partition) else { return Ok(()) };
-    let line = talk.open((leader, talk.world.engine_of(partition)));
-    let (all, one) = (Links::of(leader, talk.world.nodes.len()), Links::one(leader, follower));
+    let line = talk.open((leader, talk.world.machines.engine_of(partition)));
+    let (all, one) =
+        (Links::of(leader, talk.world.machines.nodes.len()), Links::one(leader, follower));
     for (level, held, waits) in [
         ("local", all, false),
         ("majority", all, true),
@@ -52,9 +53,9 @@ fn writes_wait_as_their_level_says(talk: &mut Conversation<'_>) -> Outcome {
 
 /// A node asks the leader before it refuses a login. The answer to an earlier question is too old.
 fn a_login_sees_a_user_that_was_just_made(talk: &mut Conversation<'_>) -> Outcome {
-    let keeper = talk.world.partitioning().first();
+    let keeper = talk.world.machines.partitioning().first();
     let Some((leader, follower)) = leader_and_follower(talk, keeper) else { return Ok(()) };
-    let engine = talk.world.engine_of(keeper);
+    let engine = talk.world.machines.engine_of(keeper);
     let [admin, early, late] = [leader, follower, follower].map(|node| talk.open((node, engine)));
     talk.world.hold(Links::one(leader, follower));
     let outcome = log_in_around_a_change(talk, [admin, early, late]);
@@ -74,7 +75,7 @@ fn log_in_around_a_change(talk: &mut Conversation<'_>, [admin, early, late]: [Li
 
 /// The leader of a partition, and a follower without which it has a majority.
 fn leader_and_follower(talk: &Conversation<'_>, partition: PartitionId) -> Option<(usize, usize)> {
-    let (leader, ring) = (talk.world.leader(partition)?, talk.world.rings.newest());
+    let (leader, ring) = (talk.world.leader(partition)?, talk.world.machines.rings.newest());
     let voters = ring.row(partition).voters();
     let follower = voters.iter().map(|it| it.0 as usize - 1).find(|it| *it != leader)?;
     (voters.len() >= 3).then_some((leader, follower))

@@ -17,14 +17,14 @@ pub(super) fn drill(talk: &mut Conversation<'_>) -> Outcome {
 }
 
 pub(super) fn refuses_what_it_cannot_merge(talk: &mut Conversation<'_>) -> Outcome {
-    if !talk.world.rings.newest().eventual_keyspaces().has(Keyspace(8)) {
+    if !talk.world.machines.rings.newest().eventual_keyspaces().has(Keyspace(8)) {
         return Ok(());
     }
     transcript::play(include_str!("unmergeable.txt"), talk)
 }
 
 fn swaps_within_one_partition(talk: &mut Conversation<'_>, line: Line) -> Outcome {
-    let [one, other] = [11, 12].map(|it| talk.world.partitioning().whole(Keyspace(it)));
+    let [one, other] = [11, 12].map(|it| talk.world.machines.partitioning().whole(Keyspace(it)));
     let swaps = one.is_some() && one == other;
     talk.expect(line, "SELECT 11", "+OK")?;
     talk.expect(line, "SET drilled 1", "+OK")?;
@@ -35,13 +35,13 @@ fn swaps_within_one_partition(talk: &mut Conversation<'_>, line: Line) -> Outcom
 }
 
 fn changes_its_kind_once_empty(talk: &mut Conversation<'_>, line: Line) -> Outcome {
-    let ring = talk.world.rings.newest();
+    let ring = talk.world.machines.rings.newest();
     // Other seeds have no checkers for eventual partitions.
     if ring.is_fixed() || talk.world.options.workload.eventual.is_none() {
         return Ok(());
     }
     talk.expect(line, "RING SET kind.12 eventual", ":...")?;
-    let has_changed =
-        talk.await_that(|world| world.rings.newest().eventual_keyspaces().has(Keyspace(12)));
+    let has_changed = talk
+        .await_that(|world| world.machines.rings.newest().eventual_keyspaces().has(Keyspace(12)));
     has_changed.then_some(()).ok_or("an empty keyspace does not become eventual".into())
 }

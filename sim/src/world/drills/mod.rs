@@ -66,15 +66,15 @@ const DRILLS: [(&str, Drill); 21] = [
 /// Plays a drill, and returns its name too. One that opens no connection does not suit the cluster,
 /// and another takes its place.
 fn play_any(talk: &mut Conversation<'_>) -> (&'static str, Outcome) {
-    let clients = talk.world.clients.len();
+    let clients = talk.world.connections.clients.len();
     loop {
         let (name, drill) = talk.pick(&DRILLS);
-        talk.world.trace.note(talk.world.now, format_args!("the drill of {name} begins"));
+        talk.world.trace.note(talk.world.machines.now, format_args!("the drill of {name} begins"));
         let outcome = match drill {
             Drill::Generated(play) => play(talk),
             Drill::Written(text) => transcript::play(text, talk),
         };
-        if outcome.is_err() || talk.world.clients.len() > clients {
+        if outcome.is_err() || talk.world.connections.clients.len() > clients {
             return (name, outcome);
         }
     }
@@ -83,15 +83,17 @@ fn play_any(talk: &mut Conversation<'_>) -> (&'static str, Outcome) {
 impl World {
     /// Plays one drill, if the cluster is whole.
     pub(super) fn drill(&mut self) {
-        let has_links = self.network.cut.is_empty() && self.network.without_datagrams.is_empty();
-        let is_whole = self.core().count() == self.nodes.len() && has_links;
+        let has_links = self.machines.network.cut.is_empty()
+            && self.machines.network.without_datagrams.is_empty();
+        let is_whole = self.machines.core().count() == self.machines.nodes.len() && has_links;
         // Large values have slow links and disks.
         let is_usual = self.options.workload.large_bytes == 0 && !self.options.phases.accepts_loss;
         if !is_whole || !is_usual || self.violation().is_some() || self.unsettled().is_some() {
             return;
         }
         let chance = Chance::new(Seed::from_number(self.options.seed), stream::DRILLS);
-        (0..self.clients.len()).for_each(|client| self.disconnect_client(client));
+        (0..self.connections.clients.len())
+            .for_each(|client| clients!(self).disconnect_client(client));
         let talk = &mut Conversation::begin(self, chance);
         let before = talk.world.upheavals();
         let (name, outcome) = play_any(talk);
@@ -108,14 +110,15 @@ impl World {
 
     /// Whether a transfer of leadership has just begun.
     fn has_candidate(&self) -> bool {
-        let views = |id| self.core().filter_map(move |node| self.view(node, id));
+        let views = |id| self.machines.core().filter_map(move |node| self.machines.view(node, id));
         self.partitions().flat_map(views).any(|view| view.role == Role::Candidate)
     }
 
     /// What spoils a drill. A leader may hand a partition back, which delays commands and empties
     /// caches. A node with an old disk may meet writes of a later life, and close its connections.
     fn upheavals(&self) -> (u64, Vec<Life>) {
-        let engines = self.nodes.iter().flat_map(|node| &node.threads).flat_map(|it| &it.engine);
+        let engines =
+            self.machines.nodes.iter().flat_map(|node| &node.threads).flat_map(|it| &it.engine);
         (self.counts.elections, engines.map(Engine::life).collect())
     }
 }

@@ -32,7 +32,7 @@ const KINDS: [(&str, &str, u64, u64); 14] = [
 ];
 
 pub(super) fn drill(talk: &mut Conversation<'_>) -> Outcome {
-    let mut rows = talk.world.rings.newest().rows();
+    let mut rows = talk.world.machines.rings.newest().rows();
     let has_replicas = rows.all(|(_, row)| row.voters().len() > 1);
     drop(rows);
     for (wait, commands, hops, syncs) in KINDS {
@@ -56,16 +56,18 @@ pub(super) fn drill(talk: &mut Conversation<'_>) -> Outcome {
 
 /// While READONLY clients read at a follower, it keeps itself fresh and answers most of them.
 fn followers_answer_stale_reads(talk: &mut Conversation<'_>) -> Outcome {
-    let (world, partition) = (&*talk.world, talk.world.partitioning().partition_of(b"drilled"));
+    let (world, partition) =
+        (&*talk.world, talk.world.machines.partitioning().partition_of(b"drilled"));
     let stale = world.options.timing.max_staleness.0;
     let is_possible = stale > 8 * talk.hop() && world.options.limits.changes_bytes > 0;
-    let follows =
-        |node: &usize| world.view(*node, partition).is_some_and(|it| it.role == Role::Follower);
+    let follows = |node: &usize| {
+        world.machines.view(*node, partition).is_some_and(|it| it.role == Role::Follower)
+    };
     let follower = talk.nodes.iter().copied().find(follows);
     let Some(node) = follower.filter(|_| is_possible && !world.options.settings_differ) else {
         return Ok(());
     };
-    let line = talk.open((node, talk.world.engine_of(partition)));
+    let line = talk.open((node, talk.world.machines.engine_of(partition)));
     talk.expect(line, "READONLY", "+OK")?;
     let before = stale_reads(talk, line);
     for _ in 0..12 {
@@ -77,7 +79,7 @@ fn followers_answer_stale_reads(talk: &mut Conversation<'_>) -> Outcome {
 
 fn stale_reads(talk: &Conversation<'_>, line: Line) -> Option<u64> {
     let (node, thread) = talk.place_of(line);
-    Some(talk.world.nodes[node].threads[thread].engine.as_ref()?.counts().stale_reads)
+    Some(talk.world.machines.nodes[node].threads[thread].engine.as_ref()?.counts().stale_reads)
 }
 
 fn try_often(talk: &mut Conversation<'_>, wait: &str, commands: &str) -> Outcome<Vec<Time>> {
@@ -87,7 +89,7 @@ fn try_often(talk: &mut Conversation<'_>, wait: &str, commands: &str) -> Outcome
             talk.send(waiter, wait);
             talk.rest();
         }
-        let begun = talk.world.now;
+        let begun = talk.world.machines.now;
         for command in commands.split("; ") {
             let answer = talk.ask(sender, command)?;
             if answer.fits("-...") {
@@ -97,7 +99,7 @@ fn try_often(talk: &mut Conversation<'_>, wait: &str, commands: &str) -> Outcome
         if !wait.is_empty() {
             talk.answer(waiter)?;
         }
-        Ok(talk.world.now - begun)
+        Ok(talk.world.machines.now - begun)
     };
     (0..TRIES).map(try_once).collect()
 }
@@ -109,14 +111,14 @@ fn reads_need_no_message(talk: &mut Conversation<'_>) -> Outcome {
     if options.reads != Reads::Lease || options.settings_differ || write > lease / 8 {
         return Ok(());
     }
-    let partition = talk.world.partitioning().partition_of(b"drilled");
+    let partition = talk.world.machines.partitioning().partition_of(b"drilled");
     let leader = talk.world.leader(partition).ok_or("a partition has no leader")?;
-    let line = talk.open((leader, talk.world.engine_of(partition)));
+    let line = talk.open((leader, talk.world.machines.engine_of(partition)));
     talk.expect(line, "SET drilled 1", "+OK")?;
     for _ in 0..24 {
-        let begun = talk.world.now;
+        let begun = talk.world.machines.now;
         talk.expect(line, "GET drilled", "1")?;
-        if talk.world.now > begun + turns + talk.hop() / 4 {
+        if talk.world.machines.now > begun + turns + talk.hop() / 4 {
             return Err("a read at the leader waits for a round, although reads go on".into());
         }
         talk.pass(lease / 8);

@@ -6,8 +6,8 @@ use driftless_core::{Span, WallTime};
 
 use super::Outcome;
 use super::conversation::{Conversation, Line};
+use crate::machines::reports::Report;
 use crate::queue::SECOND;
-use crate::world::reports::Report;
 
 const ADDRESS: &str = "client:5000";
 

@@ -27,7 +27,8 @@ pub(super) fn drill(talk: &mut Conversation<'_>) -> Outcome {
     let (node, _) = talk.any_place();
     let lines = [(); 3].map(|()| talk.place_at(node)).map(|place| talk.open(place));
     talk.expect(lines[0], "SET drilled 1", "+OK")?;
-    let admins = (0..talk.world.nodes.len()).map(|node| talk.open((node, 0))).collect::<Vec<_>>();
+    let admins =
+        (0..talk.world.machines.nodes.len()).map(|node| talk.open((node, 0))).collect::<Vec<_>>();
     admins.iter().try_for_each(|admin| talk.expect(*admin, "CONFIG RESETSTAT", "+OK"))?;
     let (mut calls, mut counts) = (BTreeMap::<String, Calls>::new(), BTreeMap::<&str, u64>::new());
     for _ in 0..30 {
@@ -60,7 +61,7 @@ pub(super) fn drill(talk: &mut Conversation<'_>) -> Outcome {
     {
         has_sum(talk, &admins, name, right)?;
     }
-    let partitions = talk.world.partitioning().partitions();
+    let partitions = talk.world.machines.partitioning().partitions();
     has_sum(talk, &admins, "driftless_partitions_led", partitions.into())?;
     counts_keys(talk, lines[2])
 }

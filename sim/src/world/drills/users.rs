@@ -102,14 +102,17 @@ pub(super) fn drill(talk: &mut Conversation<'_>) -> Outcome {
 fn await_users(talk: &mut Conversation<'_>, line: Line) -> Outcome {
     let ((node, thread), most) = (talk.place_of(line), 5 * SECOND / 4 + 8 * talk.hop());
     let has_them = |world: &World| {
-        let keeper = world.partitioning().first();
-        let leader = world.leader(keeper).and_then(|leader| world.view(leader, keeper));
-        let known = world.nodes[node].threads[thread].engine.as_ref().and_then(Engine::users_known);
+        let keeper = world.machines.partitioning().first();
+        let leader = world.leader(keeper).and_then(|leader| world.machines.view(leader, keeper));
+        let known = world.machines.nodes[node].threads[thread]
+            .engine
+            .as_ref()
+            .and_then(Engine::users_known);
         leader
             .zip(known)
             .is_some_and(|(it, known)| it.store().digest_of(Keyspace::USERS) == known.1)
     };
-    let has_come = talk.world.run_while(talk.world.now + most, has_them);
+    let has_come = talk.world.run_while(talk.world.machines.now + most, has_them);
     has_come.then_some(()).ok_or(format!("node {} goes by old users for a second", node + 1))
 }
 

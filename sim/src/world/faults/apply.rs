@@ -3,12 +3,12 @@
 
 use driftless_core::{Index, PartitionId};
 
-use super::action::{Action, LinkFault, NodeFault};
-use super::effects::Effect;
 use crate::coverage::Situation;
+use crate::machines::chances::Actor;
+use crate::nemesis::action::{Action, LinkFault, NodeFault};
 use crate::queue::{MS, Time};
 use crate::world::World;
-use crate::world::chances::Actor;
+use crate::world::faults::effects::Effect;
 use crate::world::process::Stop;
 
 impl World {
@@ -23,8 +23,8 @@ impl World {
                 LinkFault::LoseDatagrams => self.begin(Effect::NoDatagrams(links), span),
             },
             &Action::Node(node, fault) => {
-                if self.faulty {
-                    self.notice_repairs();
+                if self.machines.faulty {
+                    context!(self).notice_repairs();
                 }
                 self.act_as(Actor::Victim(node), |world| world.apply_to_node(node, fault));
             }
@@ -34,7 +34,7 @@ impl World {
                 self.begin(Effect::DropKind, *span);
             }
             Action::Heal => self.heal_links(),
-            Action::Quiet(span) => self.quiet_until = self.now + span,
+            Action::Quiet(span) => self.machines.quiet_until = self.machines.now + span,
             Action::Send { client, node, words } => {
                 let client = self.named_client(client);
                 if self.connect(client, *node) {
@@ -45,7 +45,7 @@ impl World {
     }
 
     fn apply_to_node(&mut self, node: usize, fault: NodeFault) {
-        let (now, machine) = (self.now, &mut self.nodes[node]);
+        let (now, machine) = (self.machines.now, &mut self.machines.nodes[node]);
         match fault {
             NodeFault::Crash(span) => self.stop_for(node, Stop::Killed, span),
             NodeFault::PowerCut(span) => self.stop_for(node, Stop::PowerCut, span),
@@ -63,7 +63,7 @@ impl World {
                 self.begin(Effect::SlowCpu(node), span);
             }
             NodeFault::CorruptMemory => self.corrupt_memory(node),
-            NodeFault::ForeignDatagram => self.receive_foreign_datagram(node),
+            NodeFault::ForeignDatagram => context!(self).receive_foreign_datagram(node),
             NodeFault::Damage(how, span) => self.damage(node, how, span),
             NodeFault::CopyDisk => self.copy_disk(node),
             NodeFault::StallDisk(span) => self.stall_disk(node, span),
@@ -79,28 +79,30 @@ impl World {
                 self.begin(Effect::Frozen(node), span);
             }
             NodeFault::Drift(ppm, span) => self.drift_for(node, ppm, span),
-            NodeFault::Visit => self.visit(node),
-            NodeFault::Contend { key, writes } => self.contend(node, key, writes),
+            NodeFault::Visit => self.workloads.mixed.visit(node, &mut clients!(self)),
+            NodeFault::Contend { key, writes } => {
+                self.workloads.mixed.contend(node, key, writes, &mut clients!(self));
+            }
         }
     }
 
     pub(in crate::world) fn stop_for(&mut self, node: usize, how: Stop, span: Time) {
-        if self.nodes[node].up {
+        if self.machines.nodes[node].up {
             self.stop(node, how);
-            self.start_in(node, span);
+            self.machines.start_in(node, span);
         }
     }
 
     fn pause_for(&mut self, node: usize, span: Time) {
-        if self.nodes[node].runs() {
+        if self.machines.nodes[node].runs() {
             self.pause(node);
             self.begin(Effect::Paused(node), span);
         }
     }
 
     fn lose_node(&mut self, node: usize) {
-        let is_damaged = self.nodes.iter().any(|machine| machine.damaged);
-        if !is_damaged && self.all_have_begun() && self.abandon(node) {
+        let is_damaged = self.machines.nodes.iter().any(|machine| machine.damaged);
+        if !is_damaged && self.machines.all_have_begun(&self.options) && self.abandon(node) {
             self.stop(node, Stop::PowerCut);
             self.counts.coverage.reach(Situation::NodeLost);
         }
@@ -109,16 +111,23 @@ impl World {
     /// Shuts a node down gracefully: it transfers its leaderships first. Then it starts again.
     pub fn retire_and_restart(&mut self, node: usize) {
         self.retire(node);
-        self.begin(Effect::Retiring(node, self.now + 2_000 * MS), 10 * MS);
+        self.begin(Effect::Retiring(node, self.machines.now + 2_000 * MS), 10 * MS);
     }
 
     /// Restarts a process with settings that list no other node. Only its log can correct that, so
     /// it must have one for each partition.
     fn start_as_if_alone(&mut self, node: usize, span: Time) {
-        let machine = &self.nodes[node];
-        let holds = |id: PartitionId| self.view(node, id).is_some_and(|it| it.durable > Index(0));
-        let is_known = self.options.factor == self.nodes.len() && self.partitions().all(holds);
-        if is_known && machine.up && !machine.damaged && !machine.alone && self.nodes.len() > 1 {
+        let machine = &self.machines.nodes[node];
+        let holds =
+            |id: PartitionId| self.machines.view(node, id).is_some_and(|it| it.durable > Index(0));
+        let is_known =
+            self.options.factor == self.machines.nodes.len() && self.partitions().all(holds);
+        if is_known
+            && machine.up
+            && !machine.damaged
+            && !machine.alone
+            && self.machines.nodes.len() > 1
+        {
             self.stop(node, Stop::Killed);
             self.start_alone(node);
             self.begin(Effect::Alone(node), span);
@@ -128,8 +137,8 @@ impl World {
     /// Changes the rate of a monotonic clock for a while, unless it is changed already.
     fn drift_for(&mut self, node: usize, ppm: i64, span: Time) {
         let drifts = |effect: &Effect| matches!(effect, Effect::Drifting(it, _) if *it == node);
-        if !self.active.iter().any(|active| drifts(&active.effect)) {
-            let usual = self.nodes[node].clock.ppm();
+        if !self.effects.active.iter().any(|active| drifts(&active.effect)) {
+            let usual = self.machines.nodes[node].clock.ppm();
             self.drift(node, ppm);
             self.begin(Effect::Drifting(node, usual), span);
         }

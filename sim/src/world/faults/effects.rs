@@ -1,22 +1,33 @@
 //! Effects of faults that last for a while, and how they end.
 
+use crate::machines::chances::Concern;
+use crate::machines::event::SimEvent;
+use crate::machines::links::DropKind;
 use crate::network::Links;
 use crate::queue::{MS, Time};
-use crate::world::chances::Concern;
-use crate::world::links::DropKind;
+use crate::trace::{Kind, Party};
+use crate::world::World;
 use crate::world::process::Stop;
-use crate::world::{SimEvent, World};
+
+/// What faults have left behind.
+#[derive(Debug, Default)]
+pub(crate) struct Effects {
+    pub(super) active: Vec<ActiveEffect>,
+    last_effect: u32,
+    /// The node whose disks were copied last.
+    pub(crate) copied: Option<usize>,
+}
 
 /// An effect that lasts.
 #[derive(Debug)]
-pub(in crate::world) struct ActiveEffect {
+pub(super) struct ActiveEffect {
     pub(super) id: u32,
     pub(super) effect: Effect,
 }
 
 /// The kinds of lasting effects.
 #[derive(Clone, Debug)]
-pub(in crate::world) enum Effect {
+pub(crate) enum Effect {
     /// Links carry nothing.
     Cut(Links),
     /// Links hold their messages.
@@ -50,28 +61,30 @@ pub(in crate::world) enum Effect {
 impl World {
     /// Begins an effect that ends, or changes, after `span`.
     pub(in crate::world) fn begin(&mut self, effect: Effect, span: Time) {
-        self.effects += 1;
-        let id = self.effects;
-        self.active.push(ActiveEffect { id, effect });
-        self.queue.push(self.now + span, SimEvent::Effect { id });
+        self.effects.last_effect += 1;
+        let id = self.effects.last_effect;
+        self.effects.active.push(ActiveEffect { id, effect });
+        self.machines.queue.push(self.machines.now + span, SimEvent::Effect { id });
         self.apply_links();
     }
 
     /// An effect ends or changes.
     pub(in crate::world) fn effect_due(&mut self, id: u32) {
-        let Some(at) = self.active.iter().position(|active| active.id == id) else { return };
-        let effect = self.active.remove(at).effect;
+        let Some(at) = self.effects.active.iter().position(|active| active.id == id) else {
+            return;
+        };
+        let effect = self.effects.active.remove(at).effect;
         match effect {
             Effect::Cut(_) | Effect::Slow(_) | Effect::NoDatagrams(_) => self.apply_links(),
             Effect::Hold(links) => {
                 self.apply_links();
                 let mut released = links;
-                released.remove(self.network.held);
-                self.release(released);
+                released.remove(self.machines.network.held);
+                context!(self).release(released);
             }
-            Effect::Flap(links, on, until) if self.now < until => {
+            Effect::Flap(links, on, until) if self.machines.now < until => {
                 let from = links.iter().next().map_or(0, |(from, _)| from);
-                let span = self.streams.of(Concern::Flaps(from)).between(5, 400) * MS;
+                let span = self.machines.streams.of(Concern::Flaps(from)).between(5, 400) * MS;
                 self.begin(Effect::Flap(links, !on, until), span);
             }
             Effect::Retiring(node, until) => self.retiring(node, until),
@@ -84,22 +97,22 @@ impl World {
 
     /// Ends all effects at once.
     pub(in crate::world) fn end_effects(&mut self) {
-        for active in std::mem::take(&mut self.active) {
+        for active in std::mem::take(&mut self.effects.active) {
             self.undo(&active.effect);
         }
         self.apply_links();
-        self.release(Links(u64::MAX));
+        context!(self).release(Links(u64::MAX));
     }
 
     /// Drops the messages of one kind, such as `AskRing`.
     pub fn lose_kind(&mut self, kind: &str) {
-        self.drop_kind = DropKind::Named(kind.to_owned());
+        self.machines.drop_kind = DropKind::Named(kind.to_owned());
     }
 
     /// Ends all effects on links.
     pub fn heal_links(&mut self) {
-        self.drop_kind = DropKind::Off;
-        self.active.retain(|active| {
+        self.machines.drop_kind = DropKind::Off;
+        self.effects.active.retain(|active| {
             !matches!(
                 active.effect,
                 Effect::Cut(_)
@@ -110,19 +123,19 @@ impl World {
             )
         });
         self.apply_links();
-        self.release(Links(u64::MAX));
+        context!(self).release(Links(u64::MAX));
     }
 
     fn undo(&mut self, effect: &Effect) {
         match *effect {
-            Effect::DropKind => self.drop_kind = DropKind::Off,
+            Effect::DropKind => self.machines.drop_kind = DropKind::Off,
             Effect::Paused(node) => self.resume(node),
-            Effect::Suspended(node, since) => self.resume_machine(node, since),
-            Effect::SlowCpu(node) => self.nodes[node].turn_cost = self.options.turn_cost,
-            Effect::SlowDisk(node) => self.nodes[node].disk_faults.slowness = 1,
+            Effect::Suspended(node, since) => context!(self).resume_machine(node, since),
+            Effect::SlowCpu(node) => self.machines.nodes[node].turn_cost = self.options.turn_cost,
+            Effect::SlowDisk(node) => self.machines.nodes[node].disk_faults.slowness = 1,
             Effect::Frozen(node) => {
-                let now = self.now;
-                self.nodes[node].clock.thaw(now);
+                let now = self.machines.now;
+                self.machines.nodes[node].clock.thaw(now);
             }
             Effect::Drifting(node, usual) => self.drift(node, usual),
             Effect::Alone(node) => {
@@ -142,7 +155,7 @@ impl World {
     fn apply_links(&mut self) {
         let (mut cut, mut held, mut slow) = (Links::NONE, Links::NONE, Links::NONE);
         let mut without_datagrams = Links::NONE;
-        for active in &self.active {
+        for active in &self.effects.active {
             match active.effect {
                 Effect::Cut(links) | Effect::Flap(links, true, _) => cut.add(links),
                 Effect::Hold(links) => held.add(links),
@@ -151,32 +164,34 @@ impl World {
                 _ => {}
             }
         }
-        (self.network.cut, self.network.held, self.network.slow) = (cut, held, slow);
-        self.network.without_datagrams = without_datagrams;
-    }
-
-    /// Changes the rate of a clock, and schedules wake-ups again by the new rate.
-    pub fn drift(&mut self, node: usize, ppm: i64) {
-        let now = self.now;
-        self.nodes[node].clock.drift(now, ppm);
-        for thread in 0..self.options.engines as usize {
-            self.nodes[node].threads[thread].disarm();
-            self.arm(node, thread);
-        }
-        self.nodes[node].gossip.armed = crate::world::node::NEVER;
-        self.arm_gossip(node);
+        (self.machines.network.cut, self.machines.network.held, self.machines.network.slow) =
+            (cut, held, slow);
+        self.machines.network.without_datagrams = without_datagrams;
     }
 
     fn retiring(&mut self, node: usize, until: Time) {
-        if !self.nodes[node].up || !self.nodes[node].retiring {
+        if !self.machines.nodes[node].up || !self.machines.nodes[node].retiring {
             return;
         }
         let leads = self.partitions().any(|partition| self.leader(partition) == Some(node));
-        if leads && self.now < until {
+        if leads && self.machines.now < until {
             self.begin(Effect::Retiring(node, until), 10 * MS);
         } else {
             self.stop(node, Stop::Killed);
-            self.start_in(node, 100 * MS);
+            self.machines.start_in(node, 100 * MS);
+        }
+    }
+
+    pub(super) fn suspend_machine(&mut self, node: usize, span: Time) {
+        if self.machines.nodes[node].runs() {
+            self.trace.tell(
+                self.machines.now,
+                Party::node(node),
+                Kind::Harm,
+                format_args!("is suspended"),
+            );
+            self.pause(node);
+            self.begin(Effect::Suspended(node, self.machines.now), span);
         }
     }
 }

@@ -4,12 +4,14 @@
 use driftless_core::ring::{NodeRole, State};
 use driftless_core::{Engine, NodeId};
 
-use super::effects::Effect;
+use crate::check::eventual::KEPT;
 use crate::check::planted::AVAILABLE;
 use crate::coverage::Situation;
 use crate::network::Links;
 use crate::queue::{MS, SECOND, Time};
 use crate::trace::{Kind, Party};
+use crate::workload::eventual::commands::unique_value;
+use crate::world::faults::effects::Effect;
 use crate::world::process::Stop;
 use crate::world::{EVENTUAL_KEYSPACES, World};
 
@@ -28,23 +30,32 @@ impl World {
         }
         self.end_faults();
         // Only the clients of eventual keyspaces go on.
-        self.quiet_until = Time::MAX;
-        for node in self.core().collect::<Vec<_>>() {
+        self.machines.quiet_until = Time::MAX;
+        for node in self.machines.core().collect::<Vec<_>>() {
             self.heal_node(node);
         }
-        self.run_until(self.now + CALM);
-        let mut probed: Vec<usize> = self.core().filter(|node| self.knows_users(*node)).collect();
+        self.run_until(self.machines.now + CALM);
+        let mut probed: Vec<usize> =
+            self.machines.core().filter(|node| self.knows_users(*node)).collect();
         // A node stores the users only once it has an eventual keyspace, and that takes a sync.
         let stores_users: Vec<bool> =
-            (0..self.nodes.len()).map(|it| self.may_stand_in(it)).collect();
-        self.run_until(self.now + CALM / 4);
-        self.trace.tell(self.now, Party::Cluster, Kind::Harm, format_args!("a long split begins"));
+            (0..self.machines.nodes.len()).map(|it| self.may_stand_in(it)).collect();
+        self.run_until(self.machines.now + CALM / 4);
+        self.trace.tell(
+            self.machines.now,
+            Party::Cluster,
+            Kind::Harm,
+            format_args!("a long split begins"),
+        );
         for _ in 0..2 {
-            let links = Links::between(self.chances.eventual.bits() as u8, self.nodes.len());
+            let links = Links::between(
+                self.machines.chances.eventual.bits() as u8,
+                self.machines.nodes.len(),
+            );
             self.begin(Effect::Cut(links), Time::MAX / 4);
         }
         for (node, stores_users) in stores_users.into_iter().enumerate() {
-            match self.chances.eventual.up_to(7) {
+            match self.machines.chances.eventual.up_to(7) {
                 0 => {
                     self.stop_for(node, Stop::Killed, 100 * MS);
                     probed.retain(|other| *other != node || stores_users);
@@ -53,8 +64,8 @@ impl World {
                 _ => {}
             }
         }
-        self.run_until(self.now + SETTLES);
-        probed.retain(|node| self.nodes[*node].up);
+        self.run_until(self.machines.now + SETTLES);
+        probed.retain(|node| self.machines.nodes[*node].up);
         for node in probed {
             self.await_write(node);
         }
@@ -62,16 +73,16 @@ impl World {
 
     /// Tries to write through a node until that succeeds.
     fn await_write(&mut self, node: usize) {
-        let most = self.now + SERVES;
+        let most = self.machines.now + SERVES;
         while self.violation().is_none() && self.may_stand_in(node) {
-            if self.probe(node, most) {
+            if probe(self, node, most) {
                 return self.counts.coverage.reach(Situation::WrittenInSplit);
             }
-            if self.now >= most {
+            if self.machines.now >= most {
                 return self
                     .report_violation(AVAILABLE, format!("node {} takes no write", node + 1));
             }
-            self.run_until(self.now + 100 * MS);
+            self.run_until(self.machines.now + 100 * MS);
         }
     }
 
@@ -91,6 +102,30 @@ impl World {
     }
 
     fn all_engines(&self, node: usize, holds: impl Fn(&Engine) -> bool) -> bool {
-        self.nodes[node].threads.iter().all(|thread| thread.engine.as_ref().is_some_and(&holds))
+        self.machines.nodes[node]
+            .threads
+            .iter()
+            .all(|thread| thread.engine.as_ref().is_some_and(&holds))
     }
+}
+
+/// Sets a key through a node, and waits until `most` for the answer. Returns whether that is
+/// OK.
+fn probe(world: &mut World, node: usize, most: Time) -> bool {
+    let client = world.workloads.eventual.prober();
+    clients!(world).disconnect_client(client);
+    let is_ready =
+        world.connect(client, node) && world.run_while(most, |world| !world.waits(client));
+    if !is_ready
+        || world.connection(client).is_none()
+        || world.workloads.eventual.eventual_client(client).is_spoiled
+    {
+        return false;
+    }
+    world.workloads.eventual.eventual_client(client).is_served = false;
+    let line = format!("SET {KEPT}{node} {}", unique_value(0, &mut clients!(world)));
+    world.workloads.eventual.send_line(client, line, true, &mut clients!(world));
+    world.run_while(most, |world| !world.waits(client));
+    clients!(world).disconnect_client(client);
+    world.workloads.eventual.eventual_client(client).is_served
 }

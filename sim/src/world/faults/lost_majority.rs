@@ -9,7 +9,6 @@ use crate::draw::stream;
 use crate::network::Links;
 use crate::queue::{MS, SECOND};
 use crate::world::World;
-use crate::world::clients::other_commands::OnAnswer;
 use crate::world::process::Stop;
 
 /// The writes after which the copies differ.
@@ -19,14 +18,15 @@ impl World {
     /// Lets the copies of a settled cluster differ, and takes most disks. The nodes come back one
     /// by one, and some crash again. Then every partition has to serve.
     pub(in crate::world) fn lose_majority(&mut self) {
-        let nodes = self.nodes.len();
-        let is_whole = self.core().count() == nodes && self.network.cut.is_empty();
+        let nodes = self.machines.nodes.len();
+        let is_whole =
+            self.machines.core().count() == nodes && self.machines.network.cut.is_empty();
         if !self.options.phases.accepts_loss || !is_whole || self.violation().is_some() {
             return;
         }
         let chance = &mut Chance::new(Seed::from_number(self.options.seed), stream::LOST_DISKS);
         // If all first keepers of the ring were empty, they might found another cluster.
-        let founders = self.rings.first().row(PartitionId::RING).target;
+        let founders = self.machines.rings.first().row(PartitionId::RING).target;
         let founders = if self.options.elastic.is_some() { founders } else { &[NodeId(1)] };
         let survivor = founders[chance.up_to(founders.len() as u64 - 1) as usize].0 as usize - 1;
         self.write_while_nodes_drop_out(chance);
@@ -41,15 +41,15 @@ impl World {
         self.heal_links();
         for node in (survivor..survivor + nodes).map(|node| node % nodes) {
             self.start(node);
-            self.run_until(self.now + chance.up_to(SECOND));
+            self.run_until(self.machines.now + chance.up_to(SECOND));
         }
         for _ in 0..chance.up_to(3) {
             let node = chance.up_to(nodes as u64 - 1) as usize;
-            self.run_until(self.now + chance.up_to(SECOND));
+            self.run_until(self.machines.now + chance.up_to(SECOND));
             self.stop(node, Stop::PowerCut);
             self.start(node);
         }
-        let most = self.now + self.options.phases.settle;
+        let most = self.machines.now + self.options.phases.settle;
         if !self.run_while(most, |world| world.unsettled().is_none()) {
             let what = self.unsettled().unwrap_or_default();
             self.report_violation(liveness::LIVENESS, format!("after an accepted loss: {what}"));
@@ -59,7 +59,7 @@ impl World {
     /// Whether a node is the only voter of some partition, beside those that are `lost`. Without
     /// any copy, a partition begins anew, and its terms and entries repeat the old numbers.
     fn has_last_copy(&self, node: usize, lost: &[usize]) -> bool {
-        let ring = self.rings.newest();
+        let ring = self.machines.rings.newest();
         self.partitions().any(|id| {
             let voters = ring.row(id).voters().iter().map(|voter| voter.0 as usize - 1);
             voters.filter(|voter| !lost.contains(voter)).eq([node])
@@ -67,19 +67,19 @@ impl World {
     }
 
     fn write_while_nodes_drop_out(&mut self, chance: &mut Chance) {
-        let (nodes, client) = (self.nodes.len(), self.named_client("last writer"));
-        self.clients[client].read_only = false;
+        let (nodes, client) = (self.machines.nodes.len(), self.named_client("last writer"));
+        self.connections[client].read_only = false;
         let at = chance.up_to(nodes as u64 - 1) as usize;
         for number in 0..LAST_WRITES {
             if self.connect(client, at) {
                 let key = format!("last{number}");
-                self.send_unrecorded(client, &[b"SET", key.as_bytes(), b"1"], OnAnswer::Nothing);
+                clients!(self).send_untagged(client, &[b"SET", key.as_bytes(), b"1"]);
             }
-            self.run_until(self.now + chance.up_to(20 * MS));
+            self.run_until(self.machines.now + chance.up_to(20 * MS));
             if chance.chance(1, 6) {
                 self.cut(Links::of(chance.up_to(nodes as u64 - 1) as usize, nodes));
             }
         }
-        self.disconnect_client(client);
+        clients!(self).disconnect_client(client);
     }
 }

@@ -1,23 +1,45 @@
-//! Faults: the nemesis that draws them, the actions that it emits, and their lasting effects.
+//! The effects of the actions of the nemesis, and the faults that run the loop themselves.
 
 mod accepted_loss;
-pub(super) mod action;
 mod apply;
 mod damage;
-pub(super) mod echoes;
 pub(super) mod effects;
-pub(super) mod emit;
-mod forgotten_vote;
-pub(super) mod late_messages;
-pub(super) mod late_replies;
-mod lease_end;
 mod long_split;
 mod lost_majority;
-mod lost_nodes;
-pub(super) mod memory_corruption;
-mod nemesis;
-mod pressure;
-mod repairs;
 mod restored_disk;
-mod suspend;
-pub(super) mod triggers;
+
+use crate::machines::{Context, Machines};
+use crate::nemesis::action::Action;
+use crate::nemesis::{Nemesis, Target};
+use crate::options::Options;
+use crate::world::World;
+
+impl Target for World {
+    fn options(&self) -> &Options {
+        &self.options
+    }
+
+    fn machines(&self) -> &Machines {
+        &self.machines
+    }
+
+    fn parts(&mut self) -> (&mut Nemesis, Context<'_>) {
+        (&mut self.nemesis, context!(self))
+    }
+
+    fn apply(&mut self, action: &Action) {
+        World::apply(self, action);
+    }
+
+    fn may_damage(&self) -> bool {
+        self.machines.may_damage(&self.options, &self.checkers)
+    }
+
+    fn can_do_without(&mut self, node: usize) -> bool {
+        World::can_do_without(self, node)
+    }
+
+    fn client_count(&self) -> usize {
+        self.connections.clients.len()
+    }
+}

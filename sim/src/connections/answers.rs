@@ -1,0 +1,104 @@
+//! The checks and reactions that are the same for the answers of all workloads.
+
+use driftless_core::command::connection::NodeAddress;
+use driftless_core::ring::Ack;
+
+use crate::check::error_fits::PROTOCOL;
+use crate::check::{self, Moment, OperationId, Reply, retry_is_safe, rings};
+use crate::connections::client::Pending;
+use crate::connections::{Clients, reply};
+use crate::queue::MS;
+use crate::trace::{Kind, Party, Record, on_one_line};
+
+/// Errors that say that a partition has not served a command.
+const NOT_SERVED: [&[u8]; 6] =
+    [b"-TRYAGAIN", b"-CLUSTERDOWN", b"-UNKNOWN", b"-PARTIAL", b"-LOADING", b"-NORETRY"];
+
+impl Clients<'_> {
+    /// Checks that a library could not apply a write twice because of the next reply to a client.
+    pub(crate) fn check_retry(&mut self, client: usize, reply: &[u8]) {
+        let state = &mut self.connections.clients[client];
+        let Some(Pending { since, sent, .. }) = state.pending.front() else { return };
+        let times = (Moment(*since), Moment(self.machines.now));
+        if let Some(what) = state.retries.answered(times, sent.spec, reply) {
+            let what = format!("client {client} gets an error that libraries retry, but {what}");
+            self.report_violation(retry_is_safe::NAME, what);
+        }
+    }
+
+    /// Gives a reply the meaning that the manual gives it.
+    pub(crate) fn interpret(&mut self, client: usize, id: OperationId, reply: &mut Reply) {
+        let kind = self.checkers.history().operation(id).kind;
+        let is_set = matches!(kind, check::Kind::Set | check::Kind::SetExpiring);
+        if *reply == Reply::Error && kind != check::Kind::Increment {
+            // A command with an error was not applied. That of INCRBY also shows the value.
+            *reply = Reply::Refused;
+        } else if *reply == Reply::Ok && is_set && self.ack_of(client) == Ack::Local {
+            self.checkers.answered_by_leader(id);
+        }
+    }
+
+    /// Keeps an answer for scenarios, and adds it to the trace.
+    pub(crate) fn show_answer(&mut self, client: usize, pending: &Pending, bytes: &[u8]) {
+        let is_named = self.connections.clients[client].name.is_some();
+        self.connections.clients[client].met_no_leader = bytes.starts_with(b"-CLUSTERDOWN")
+            || bytes.starts_with(b"-NORETRY") && reply::show(bytes).contains(": CLUSTERDOWN");
+        if is_named {
+            self.connections.clients[client].last_answer = Some(reply::show(bytes));
+        }
+        if self.trace.shows_answers() || (self.trace.enabled() && !is_named) {
+            let Pending { since, partition, ref text, .. } = *pending;
+            let (unit, name) = if is_named { (MS, "ms") } else { (1_000, "us") };
+            let took = (self.machines.now - since) / unit;
+            self.trace.add(Record {
+                at: self.machines.now,
+                party: Party::client(client),
+                kind: Kind::Answer { since },
+                partition,
+                peer: Some(Party::node(self.connections.clients[client].node)),
+                text: format!("{text} -> {} ({took} {name})", on_one_line(&reply::show(bytes))),
+            });
+        }
+    }
+
+    /// A client follows MOVED to another node.
+    pub(crate) fn follow(&mut self, client: usize, moved: &[u8]) {
+        let text = String::from_utf8_lossy(moved);
+        let is_target = |address: &NodeAddress| {
+            let NodeAddress { host, port, .. } = address;
+            text.trim_end().ends_with(&format!(" {host}:{port}"))
+        };
+        let Some(node) = self.machines.addresses.iter().position(is_target) else {
+            return self.report_violation(
+                PROTOCOL,
+                format!("client {client} got MOVED to an unknown address: {text}"),
+            );
+        };
+        if node == self.connections.clients[client].node {
+            return self.report_violation(
+                PROTOCOL,
+                format!("client {client} got MOVED to the same node: {text}"),
+            );
+        }
+        if !self.connections.heard.has_led(node) {
+            let what = format!("client {client} got MOVED to a node that has never led: {text}");
+            return self.report_violation(PROTOCOL, what);
+        }
+        self.disconnect_client(client);
+        self.connections.clients[client].node = node;
+    }
+
+    /// Checks an error that a client gets.
+    pub(crate) fn check_unnoticed(&mut self, client: usize, error: &[u8]) {
+        let calm = self.options.is_calm();
+        let named = self.connections.clients[client].name().is_some();
+        // Partitions may apply the commands of two clients on one library in different orders.
+        let is_of_library = error.starts_with(b"-PARTIAL")
+            && String::from_utf8_lossy(error).contains(": ERR Library ");
+        let is_unserved = NOT_SERVED.iter().any(|start| error.starts_with(start));
+        if calm && !named && is_unserved && !is_of_library {
+            let what = format!("client {client}: {}", String::from_utf8_lossy(error).trim_end());
+            self.report_violation(rings::UNNOTICED, what);
+        }
+    }
+}

@@ -1,0 +1,34 @@
+//! The clients of a drill. Their commands and answers bypass the history and its checkers.
+
+use driftless_core::ClientId;
+
+use crate::connections::Clients;
+use crate::machines::node::Input;
+
+impl Clients<'_> {
+    /// Connects a new client to an engine of a node. Returns its number.
+    pub(crate) fn add_drilling_client(
+        &mut self,
+        (node, thread): (usize, usize),
+        in_cluster_mode: bool,
+    ) -> usize {
+        let (client, boot) = (self.add_client(), self.machines.nodes[node].boot);
+        let (id, state) = (ClientId(client as u32), &mut self.connections.clients[client]);
+        (state.node, state.thread, state.boot) = (node, thread, boot);
+        (state.connected, state.listens, state.inbox) = (true, true, Some(Vec::new()));
+        self.machines.input(node, thread, Input::Opened(id));
+        if in_cluster_mode {
+            self.machines.input(node, thread, Input::InClusterMode(id));
+        }
+        client
+    }
+
+    /// Such a client sends a command, unless its connection has ended.
+    pub(crate) fn send_unchecked(&mut self, client: usize, words: &[&[u8]]) {
+        if self.connections.clients[client].connected {
+            let ((node, thread), bytes) = (self.connections.place_of(client), self.encode(words));
+            self.trace_command((client, node), None, words);
+            self.machines.input(node, thread, Input::Request(ClientId(client as u32), bytes));
+        }
+    }
+}

@@ -1,0 +1,315 @@
+//! The connections of all clients, their pending commands, and the checkers that observe them all.
+
+mod answers;
+pub(crate) mod client;
+pub(crate) mod commands;
+mod drilling;
+mod features;
+mod model;
+pub(crate) mod reply;
+mod scripted;
+mod situations;
+
+use std::collections::{BTreeSet, VecDeque};
+
+use driftless_core::placement::Placement;
+use driftless_core::{ClientId, Keyspace};
+
+use crate::check::appended_once::AppendedOnce;
+use crate::check::as_modelled::AsModelled;
+use crate::check::cache_is_fresh::CacheIsFresh;
+use crate::check::heard::Heard;
+use crate::check::retry_is_safe::RetryIsSafe;
+use crate::check::{Checkers, Moment, OperationId, Violation};
+use crate::connections::client::{Client, Hangup, Known, Tag, Transaction, role};
+use crate::connections::commands::Generated;
+use crate::connections::features::Features;
+use crate::connections::scripted::Followed;
+use crate::machines::Machines;
+use crate::machines::chances::Concern;
+use crate::machines::counts::Counts;
+use crate::machines::event::SimEvent;
+use crate::machines::findings::Findings;
+use crate::machines::node::Input;
+use crate::options::Options;
+use crate::queue::Time;
+use crate::trace::{self, Party, Trace};
+
+/// All clients, whichever workload they belong to.
+#[derive(Debug)]
+pub(crate) struct Connections {
+    pub(crate) clients: Vec<Client>,
+    /// The connections that have ended since the workloads were last told.
+    pub(crate) hangups: Vec<Hangup>,
+    /// The number of unique values so far.
+    pub(crate) tokens: u32,
+    /// The commands of generated clients, if shrinking wants them.
+    pub(crate) generated: Option<Vec<Generated>>,
+    pub(crate) heard: Heard,
+    pub(crate) caches: CacheIsFresh,
+    pub(crate) journals: AppendedOnce,
+    followed: Followed,
+    features: Features,
+    model: AsModelled,
+    /// Whether the model follows the logs.
+    follows_logs: bool,
+}
+
+/// The handle through which a workload connects, sends and reports violations.
+pub(crate) struct Clients<'w> {
+    pub(crate) options: &'w Options,
+    pub(crate) checkers: &'w mut Checkers,
+    pub(crate) trace: &'w mut Trace,
+    pub(crate) counts: &'w mut Counts,
+    pub(crate) findings: &'w mut Findings,
+    pub(crate) machines: &'w mut Machines,
+    pub(crate) connections: &'w mut Connections,
+}
+
+impl std::ops::Index<usize> for Connections {
+    type Output = Client;
+
+    fn index(&self, client: usize) -> &Client {
+        &self.clients[client]
+    }
+}
+
+impl std::ops::IndexMut<usize> for Connections {
+    fn index_mut(&mut self, client: usize) -> &mut Client {
+        &mut self.clients[client]
+    }
+}
+
+impl Clients<'_> {
+    /// Reports a violation, unless a lost write excuses it.
+    pub(crate) fn report_violation(&mut self, checker: &'static str, what: String) {
+        self.findings
+            .report(Violation { checker, at: Moment(self.machines.now), what }, self.checkers);
+    }
+
+    /// Adds a client. Returns its number.
+    pub(crate) fn add_client(&mut self) -> usize {
+        let node = self.connections.clients.len() % self.machines.nodes.len();
+        let thread = self.connections.clients.len() / self.machines.nodes.len()
+            % self.options.engines as usize;
+        let (workload, chance) = (&self.options.workload, self.machines.streams.of(Concern::Modes));
+        let in_cluster_mode = chance.chance(workload.in_cluster_mode, 100);
+        let read_only = chance.chance(workload.read_only, 100);
+        self.connections.clients.push(Client {
+            node,
+            thread,
+            connected: false,
+            boot: 0,
+            pending: VecDeque::new(),
+            retries: RetryIsSafe::default(),
+            partial: Vec::new(),
+            name: None,
+            in_cluster_mode,
+            read_only,
+            was_read_only: false,
+            permanent_keys: Known::default(),
+            transaction: Transaction::default(),
+            tasks: 0,
+            listens: false,
+            works: false,
+            keyspace: Keyspace(0),
+            user: None,
+            last_answer: None,
+            met_no_leader: false,
+            served: BTreeSet::new(),
+            inbox: None,
+            done: false,
+        });
+        self.connections.clients.len() - 1
+    }
+
+    /// The client with this name in a scenario, added if it is new.
+    pub(crate) fn named_client(&mut self, name: &str) -> usize {
+        let known =
+            self.connections.clients.iter().position(|client| client.name.as_deref() == Some(name));
+        known.unwrap_or_else(|| {
+            let client = self.add_client();
+            let state = &mut self.connections.clients[client];
+            (state.name, state.in_cluster_mode, state.read_only) =
+                (Some(name.into()), false, false);
+            self.trace.name_client(client as u32, name);
+            client
+        })
+    }
+
+    /// Connects a client to a node, and disconnects it from another one. Returns whether the node
+    /// is up.
+    pub(crate) fn open(&mut self, client: usize, node: usize) -> bool {
+        if self.connections.clients[client].connected {
+            if self.connections.clients[client].node == node {
+                return true;
+            }
+            self.disconnect_client(client);
+        }
+        if !self.machines.nodes[node].up {
+            return false;
+        }
+        let state = &mut self.connections.clients[client];
+        (state.node, state.connected, state.boot) = (node, true, self.machines.nodes[node].boot);
+        let (id, thread) = (ClientId(client as u32), self.connections.clients[client].thread);
+        self.machines.input(node, thread, Input::Opened(id));
+        if self.connections.clients[client].in_cluster_mode {
+            self.machines.input(node, thread, Input::InClusterMode(id));
+        }
+        if self.connections.clients[client].read_only {
+            self.send_command(client, &[b"READONLY"], (OperationId(0), 0), String::new());
+        }
+        self.choose_ack(client);
+        true
+    }
+
+    /// Schedules the next act of a client.
+    pub(crate) fn act_after(&mut self, client: usize, pause: Time) {
+        self.machines
+            .queue
+            .push(self.machines.now + pause, SimEvent::Client { client: client as u32 });
+    }
+
+    /// New partitions have to serve the clients too.
+    pub(crate) fn wake_finished_clients(&mut self) {
+        for (client, state) in (0..).zip(&mut self.connections.clients) {
+            if !state.listens
+                && !state.works
+                && !state.has(role::MODELLED)
+                && state.name.is_none()
+                && std::mem::take(&mut state.done)
+            {
+                self.machines.queue.push(self.machines.now + 1, SimEvent::Client { client });
+            }
+        }
+    }
+
+    /// Ends a client's connection, whichever side closes it. Pending commands get no answer.
+    pub(crate) fn disconnect_client(&mut self, client: usize) {
+        let state = &mut self.connections.clients[client];
+        if !state.connected {
+            return;
+        }
+        (state.connected, state.user, state.keyspace) = (false, None, Keyspace(0));
+        if state.name.is_some() || self.trace.is_detailed() {
+            let kind = if state.name.is_some() { trace::Kind::Note } else { trace::Kind::Hangup };
+            self.trace.tell(
+                self.machines.now,
+                Party::client(client),
+                kind,
+                format_args!("is disconnected"),
+            );
+        }
+        let unanswered = std::mem::take(&mut state.pending);
+        self.connections.hangups.push(Hangup { node: state.node, boot: state.boot, unanswered });
+        state.partial.clear();
+        state.permanent_keys = Known::default();
+        state.transaction = Transaction::default();
+        let (node, thread, boot) = (state.node, state.thread, state.boot);
+        self.checkers.gone(client as u32);
+        self.connections.model.gone(client as u32);
+        self.findings.eventual.gone(client as u32);
+        self.connections.heard.gone(client);
+        self.connections.features.gone(client);
+        self.connections.journals.gone(client);
+        self.connections.caches.drop(client, None);
+        if self.machines.nodes[node].boot == boot {
+            self.machines.input(node, thread, Input::Gone(ClientId(client as u32)));
+        }
+    }
+
+    /// A node's process has ended. Its clients see their connections closed, unless the machine
+    /// lost power.
+    pub(crate) fn server_stopped(&mut self, node: usize, notified: bool) {
+        for client in 0..self.connections.clients.len() {
+            if self.connections.clients[client].connected
+                && self.connections.clients[client].node == node
+                && notified
+            {
+                self.disconnect_client(client);
+            }
+        }
+    }
+
+    /// A node's process answers again. Clients of its earlier runs learn that their connections are
+    /// gone.
+    pub(crate) fn server_restarted(&mut self, node: usize) {
+        let boot = self.machines.nodes[node].boot;
+        for client in 0..self.connections.clients.len() {
+            let state = &self.connections.clients[client];
+            if state.connected && state.node == node && state.boot != boot {
+                self.disconnect_client(client);
+            }
+        }
+    }
+}
+
+impl Connections {
+    pub(crate) fn new(options: &Options, placement: &Placement) -> Self {
+        let workload = &options.workload;
+        Self {
+            clients: Vec::new(),
+            hangups: Vec::new(),
+            tokens: 0,
+            generated: None,
+            heard: Heard::default(),
+            caches: CacheIsFresh::default(),
+            journals: AppendedOnce::default(),
+            followed: Followed::default(),
+            features: Features::default(),
+            model: AsModelled::new(*placement.partitioning()),
+            // A run without a workload is a scenario, whose clients may select those keyspaces.
+            follows_logs: workload.modelled > 0 || workload.mixed_commands || workload.clients == 0,
+        }
+    }
+
+    /// The key of a client's random numbers: its role, and its place among the clients with that
+    /// role. Clients with other roles do not change it.
+    pub(crate) fn client_key(&self, client: usize) -> u32 {
+        let role = self.clients[client].role();
+        role << 16 | self.clients[..client].iter().filter(|it| it.role() == role).count() as u32
+    }
+
+    /// The node that a client is connected to.
+    pub(crate) fn connection(&self, client: usize) -> Option<usize> {
+        self.clients[client].connected.then_some(self.clients[client].node)
+    }
+
+    /// The node and engine that a client is, or was last, connected to.
+    pub(crate) fn place_of(&self, client: usize) -> (usize, usize) {
+        let state = &self.clients[client];
+        (state.node, state.thread)
+    }
+
+    /// Whether a client waits for an answer.
+    pub(crate) fn waits(&self, client: usize) -> bool {
+        !self.clients[client].pending.is_empty()
+    }
+
+    /// Takes the last answer to a client.
+    pub(crate) fn take_answer(&mut self, client: usize) -> Option<String> {
+        self.clients[client].last_answer.take()
+    }
+
+    /// The tag of the next answer to a client, if it has this type.
+    pub(crate) fn next_tag<T: Tag + Copy>(&self, client: usize) -> Option<T> {
+        self.clients[client].pending.front()?.tag()
+    }
+
+    /// From its next connection on, a client of a scenario uses cluster mode.
+    pub(crate) fn in_cluster_mode(&mut self, client: usize) {
+        self.clients[client].in_cluster_mode = true;
+    }
+
+    /// Makes a client a subscriber.
+    pub(crate) fn start_listening(&mut self, client: usize) {
+        let state = &mut self.clients[client];
+        (state.listens, state.in_cluster_mode, state.read_only) = (true, false, false);
+    }
+
+    /// Makes a client a worker.
+    pub(crate) fn start_working(&mut self, client: usize) {
+        let state = &mut self.clients[client];
+        (state.works, state.in_cluster_mode, state.read_only) = (true, false, false);
+    }
+}

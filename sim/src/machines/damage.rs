@@ -1,0 +1,106 @@
+//! Damage to disks, and when it counts as repaired.
+
+use driftless_core::{EngineId, NodeId, PartitionId};
+
+use crate::check::{Checkers, Moment};
+use crate::disk::{Damage, Disk};
+use crate::machines::chances::Concern;
+use crate::machines::node::{Node, Thread};
+use crate::machines::{Context, Machines};
+use crate::options::Options;
+use crate::trace::{Kind, Party};
+
+impl Context<'_> {
+    /// A node may have lost bytes that it had reported as durable.
+    pub(crate) fn eventual_disk_lost(&mut self, node: usize) {
+        self.findings.eventual.disk_lost(Moment(self.machines.now), NodeId(node as u32 + 1));
+    }
+
+    /// Damages a disk of a node whose process does not run.
+    pub(crate) fn damage_disk(&mut self, node: usize, how: Damage) {
+        assert!(!self.machines.nodes[node].up, "disks are read at a start only");
+        if Damage::WHOLE.contains(&how) {
+            self.lose_disk(node, how);
+            return;
+        }
+        let chance = self.machines.streams.of(Concern::Damage(node));
+        let thread = chance.up_to(u64::from(self.options.engines) - 1) as usize;
+        let disk = &mut self.machines.nodes[node].threads[thread].disk;
+        let Some((file, at)) = disk.damage(how, chance) else { return };
+        self.machines.nodes[node].damaged = true;
+        self.checkers.disk_damaged(NodeId(node as u32 + 1));
+        self.eventual_disk_lost(node);
+        let line = format_args!("disk: {} in {file:?} at {at}", how.name());
+        self.trace.tell(self.machines.now, Party::node(node), Kind::Harm, line);
+    }
+
+    /// Empties the disks of a node, or restores them from their copy.
+    pub(crate) fn lose_disk(&mut self, node: usize, how: Damage) {
+        let name = NodeId(node as u32 + 1);
+        let disks = self.machines.nodes[node].threads.iter_mut().map(|thread| &mut thread.disk);
+        if how == Damage::Wiped {
+            disks.for_each(Disk::wipe);
+            // It may reach no other node before it starts. Only a lone founder has to.
+            self.machines.nodes[node].joined &= self.options.founders() == 1;
+            self.checkers.disk_damaged(name);
+        } else {
+            disks.for_each(Disk::put_back);
+            self.checkers.put_back(name);
+        }
+        self.eventual_disk_lost(node);
+        self.machines.nodes[node].damaged = true;
+        self.trace.tell(
+            self.machines.now,
+            Party::node(node),
+            Kind::Harm,
+            format_args!("disk: {}", how.name()),
+        );
+    }
+
+    /// Marks nodes as repaired that vote again and have all committed entries.
+    pub(crate) fn notice_repairs(&mut self) {
+        for node in 0..self.machines.nodes.len() {
+            if self.machines.nodes[node].damaged
+                && self.machines.nodes[node].up
+                && self.machines.caught_up(node, self.options, self.checkers)
+            {
+                self.machines.nodes[node].damaged = false;
+            }
+        }
+    }
+}
+
+impl Machines {
+    /// Whether all nodes hold good copies.
+    pub(crate) fn may_damage(&self, options: &Options, checkers: &Checkers) -> bool {
+        let unfit = |(node, machine): (usize, &Node)| {
+            machine.damaged && !self.caught_up(node, options, checkers)
+                || machine.abandoned
+                || machine.alone
+        };
+        !self.nodes.iter().enumerate().any(unfit)
+            && self.all_have_begun(options)
+            && self.has_spare_copies(options)
+    }
+
+    /// Whether the bytes on the disks of a node hold all committed entries. Only its process knows
+    /// whether an old copy has been noticed, so that must report no damage either.
+    fn caught_up(&self, node: usize, options: &Options, checkers: &Checkers) -> bool {
+        let name = NodeId(node as u32 + 1);
+        let own = || self.all_partitions(options).filter(|id| self.rings.newest().holds(name, *id));
+        let votes = |id| self.view(node, id).is_some_and(|view| !view.damaged);
+        let has_all = |(thread, state): (usize, &Thread)| {
+            let found = self.replicas_on(&state.disk, name, EngineId(thread as u8), options);
+            let holds = |id: PartitionId| {
+                let commit = checkers.cluster().partition(id).map_or(0, |it| it.commit().0);
+                let outline = found.as_ref().and_then(|found| found.get(&id));
+                outline
+                    .is_some_and(|it| !it.damaged && it.before.0 + it.terms.len() as u64 >= commit)
+            };
+            own().filter(|id| self.engine_of(*id) == thread).all(holds)
+        };
+        self.knows_ring(node)
+            && own().all(votes)
+            && self.nodes[node].threads.iter().enumerate().all(has_all)
+    }
+}

@@ -1,0 +1,287 @@
+//! The disk threads. Each carries out the disk operations of one engine in order, as in the node.
+//! Operations still in its queue are lost with the process.
+
+use std::collections::VecDeque;
+use std::mem;
+
+use driftless_core::config::{Bug, Fsync};
+use driftless_core::{DiskBatch, DiskOp, EngineId, FileId, NodeId, SyncToken};
+
+use crate::check::Moment;
+use crate::check::promise_is_durable::FSYNC_POLICY;
+use crate::disk::Cut;
+use crate::machines::chances::Concern;
+use crate::machines::event::SimEvent;
+use crate::machines::node::Input;
+use crate::machines::wake_ups::{SOONEST, tag};
+use crate::machines::{Context, Machines};
+use crate::pool::Pool;
+use crate::queue::{MS, Time};
+use crate::trace::{Kind, Party};
+
+/// The thread of one disk.
+#[derive(Debug, Default)]
+pub(crate) struct Worker {
+    waiting: VecDeque<Work>,
+    pub(crate) state: State,
+    /// When the oldest entry was reported durable for which no sync has been requested yet.
+    unsynced_since: Option<Time>,
+}
+
+/// The state of the thread.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub(crate) enum State {
+    #[default]
+    Idle,
+    /// It has been woken.
+    Waking,
+    /// It waits for the device to sync a file.
+    Syncing(SyncToken, FileId),
+    /// An operation has failed, and it does nothing any more.
+    Failed,
+}
+
+#[derive(Debug)]
+enum Work {
+    Write { file: FileId, offset: u64, bytes: Vec<u8>, known_synced: usize },
+    Sync { file: FileId, token: SyncToken },
+    Report(SyncToken),
+    Remove(FileId),
+}
+
+impl Worker {
+    /// Clears the queue when the process has ended.
+    pub(crate) fn forget(&mut self, pool: &mut Pool) {
+        for work in self.waiting.drain(..) {
+            if let Work::Write { bytes, .. } = work {
+                pool.give(bytes);
+            }
+        }
+        (self.state, self.unsynced_since) = (State::Idle, None);
+    }
+}
+
+impl Context<'_> {
+    pub(crate) fn carry_out_disk(&mut self, node: usize, thread: usize, batch: &DiskBatch) {
+        for (op, bytes) in batch.steps() {
+            let place = &mut self.machines.nodes[node].threads[thread];
+            let work = match op {
+                DiskOp::Write { file, offset, .. } => {
+                    let (file, offset) = (*file, *offset);
+                    self.hash.bytes(tag::WRITE, (file_number(file), offset as u32), bytes);
+                    let (bytes, known_synced) =
+                        (self.machines.pool.copy(bytes), place.disk.known_synced(file));
+                    Work::Write { file, offset, bytes, known_synced }
+                }
+                DiskOp::Sync { file, token } => {
+                    self.hash.number(tag::SYNC, token.0 << 32 | u64::from(file_number(*file)));
+                    if let FileId::Segment(_) = file {
+                        place.worker.unsynced_since = None;
+                    }
+                    Work::Sync { file: *file, token: *token }
+                }
+                DiskOp::Report { token } => {
+                    self.hash.number(tag::SYNC, token.0 << 32);
+                    place.worker.unsynced_since.get_or_insert(self.machines.now);
+                    if Bug::ReportedUnwritten.active(self.options.bug) {
+                        self.machines.input(node, thread, Input::Synced(*token));
+                        continue;
+                    }
+                    Work::Report(*token)
+                }
+                DiskOp::Remove { file } => {
+                    self.hash.number(tag::REMOVE, u64::from(file_number(*file)));
+                    Work::Remove(*file)
+                }
+            };
+            self.machines.nodes[node].threads[thread].worker.waiting.push_back(work);
+        }
+        self.wake_worker(node, thread);
+    }
+
+    /// With [`Fsync::Always`], the moment of a write cannot be observed, so it happens at once.
+    /// Otherwise entries count as durable once they are written, and the thread writes them a
+    /// little later.
+    fn wake_worker(&mut self, node: usize, thread: usize) {
+        let machine = &mut self.machines.nodes[node];
+        let worker = &mut machine.threads[thread].worker;
+        if worker.state != State::Idle {
+            return;
+        }
+        if self.options.fsync == Fsync::Always {
+            self.work(node, thread);
+            return;
+        }
+        worker.state = State::Waking;
+        let pause = SOONEST
+            + self.machines.streams.of(Concern::Syncs(node)).up_to(self.options.disk.latency);
+        let boot = machine.boot;
+        self.machines.queue.push(
+            self.machines.now + pause,
+            SimEvent::Worker { node: node as u8, thread: thread as u8, boot },
+        );
+    }
+
+    /// The thread of a disk has been woken.
+    pub(crate) fn worker_woken(&mut self, node: usize, thread: usize, boot: u32) {
+        let machine = &mut self.machines.nodes[node];
+        if machine.boot == boot && machine.threads[thread].worker.state == State::Waking {
+            machine.threads[thread].worker.state = State::Idle;
+            self.work(node, thread);
+        }
+    }
+
+    /// Carries out queued operations up to the next sync.
+    fn work(&mut self, node: usize, thread: usize) {
+        loop {
+            let place = &mut self.machines.nodes[node].threads[thread];
+            if place.worker.state != State::Idle {
+                return;
+            }
+            let Some(work) = place.worker.waiting.pop_front() else { return };
+            match work {
+                Work::Write { file, offset, bytes, known_synced } => {
+                    self.machines.disk_write(node, thread, (file, offset), bytes, known_synced);
+                }
+                Work::Sync { file, token } => self.disk_sync(node, thread, file, token),
+                Work::Report(token) => self.machines.input(node, thread, Input::Synced(token)),
+                Work::Remove(file) => place.disk.remove(&mut self.machines.pool, file),
+            }
+        }
+    }
+
+    fn disk_sync(&mut self, node: usize, thread: usize, file: FileId, token: SyncToken) {
+        let settings = &self.options.disk;
+        let machine = &mut self.machines.nodes[node];
+        let boot = machine.boot;
+        let dice = self.machines.streams.of(Concern::Syncs(node)).bits();
+        let mut took = settings.latency + (dice >> 32) * (settings.spread + 1) / (1 << 32);
+        if (dice & 0xFFFF) * 10_000 < settings.hiccups << 16 {
+            took *= 100;
+        }
+        took += mem::take(&mut machine.threads[thread].unwritten) * MS / settings.bytes;
+        took *= machine.disk_faults.slowness;
+        let at = (self.machines.now + took).max(machine.disk_faults.stalled_until);
+        let fails = mem::take(&mut machine.disk_faults.fail_sync);
+        let worker = &mut machine.threads[thread].worker;
+        let (node, thread) = (node as u8, thread as u8);
+        if fails {
+            worker.state = State::Failed;
+            self.machines.queue.push(at, SimEvent::DiskError { node, thread, boot });
+            return;
+        }
+        worker.state = State::Syncing(token, file);
+        self.machines.queue.push(at, SimEvent::Synced { node, thread, boot, token });
+    }
+
+    /// A sync has returned.
+    pub(crate) fn synced(&mut self, (node, thread): (usize, usize), boot: u32, token: SyncToken) {
+        let machine = &mut self.machines.nodes[node];
+        let State::Syncing(asked, file) = machine.threads[thread].worker.state else { return };
+        if asked != token || machine.boot != boot {
+            return;
+        }
+        if self.machines.now < machine.disk_faults.stalled_until {
+            // The disk stalled while the sync was under way.
+            let at = machine.disk_faults.stalled_until;
+            let (node, thread) = (node as u8, thread as u8);
+            self.machines.queue.push(at, SimEvent::Synced { node, thread, boot, token });
+            return;
+        }
+        machine.threads[thread].worker.state = State::Idle;
+        machine.threads[thread].disk.synced(&mut self.machines.pool, file);
+        self.machines.input(node, thread, Input::Synced(token));
+        self.work(node, thread);
+    }
+
+    /// A write or sync has returned an error.
+    pub(crate) fn disk_error(&mut self, node: usize, thread: usize, boot: u32) {
+        if self.machines.nodes[node].boot == boot {
+            self.trace.tell(
+                self.machines.now,
+                Party::node(node),
+                Kind::Harm,
+                format_args!("disk error"),
+            );
+            self.machines.input(node, thread, Input::Failed);
+        }
+    }
+
+    /// With [`Fsync::Interval`], checks after each turn that the engine requests a sync in time.
+    /// The limit is twice the interval, for its clock may run slow.
+    pub(crate) fn check_interval(&mut self, node: usize, thread: usize) {
+        let worker = &self.machines.nodes[node].threads[thread].worker;
+        let most = 2 * self.options.timing.sync_every.0;
+        let late = worker.unsynced_since.is_some_and(|since| since + most < self.machines.now);
+        if late && self.options.fsync == Fsync::Interval && worker.state == State::Idle {
+            let what = format!("node {} has left entries unsynced for too long", node + 1);
+            self.report_violation(FSYNC_POLICY, what);
+        }
+    }
+
+    /// Checks what the disks of a node would hold after a power cut now. Changes nothing.
+    pub(crate) fn check_power_cut(&mut self, node: usize) {
+        let (at, name) = (Moment(self.machines.now), NodeId(node as u32 + 1));
+        for thread in 0..self.options.engines as usize {
+            let mut disk = self.machines.nodes[node].threads[thread].disk.clone();
+            disk.power_cut(
+                &mut self.machines.pool,
+                Cut::Torn,
+                self.machines.streams.of(Concern::Damage(node)),
+            );
+            match self.machines.replicas_on(&disk, name, EngineId(thread as u8), self.options) {
+                Some(found) => self.checkers.power_would_leave(at, name, &found),
+                None => self.report_violation(
+                    FSYNC_POLICY,
+                    format!("node {} would not start after a power cut", node + 1),
+                ),
+            }
+        }
+    }
+
+    /// Lets pending syncs of a slow disk return soon.
+    pub(crate) fn hasten_syncs(&mut self, node: usize) {
+        let machine = &self.machines.nodes[node];
+        let at = self.machines.now + self.options.disk.latency;
+        for (thread, place) in machine.threads.iter().enumerate() {
+            if let State::Syncing(token, _) = place.worker.state {
+                let (node, thread) = (node as u8, thread as u8);
+                self.machines
+                    .queue
+                    .push(at, SimEvent::Synced { node, thread, boot: machine.boot, token });
+            }
+        }
+    }
+}
+
+impl Machines {
+    fn disk_write(
+        &mut self,
+        node: usize,
+        thread: usize,
+        (file, offset): (FileId, u64),
+        mut bytes: Vec<u8>,
+        known_synced: usize,
+    ) {
+        let machine = &mut self.nodes[node];
+        let place = &mut machine.threads[thread];
+        if mem::take(&mut machine.disk_faults.fail_write) {
+            // A short write: part of the bytes is written, then an error is returned.
+            bytes.truncate(bytes.len() / 2);
+            place.worker.state = State::Failed;
+            let (node, thread, boot) = (node as u8, thread as u8, machine.boot);
+            self.queue.push(self.now + SOONEST, SimEvent::DiskError { node, thread, boot });
+        }
+        place.unwritten += bytes.len() as Time;
+        place.disk.write(file, offset, bytes, known_synced);
+    }
+}
+
+fn file_number(file: FileId) -> u32 {
+    match file {
+        FileId::Segment(number) => number as u32,
+        FileId::Snapshot { partition, index, .. } => {
+            1 << 31 | partition.0 << 24 | (index.0 as u32 & 0xFF_FFFF)
+        }
+    }
+}

@@ -1,0 +1,134 @@
+//! The settings of a process, its pauses and its graceful shutdown.
+
+use driftless_core::config::{Bug, EngineConfig, Fsync, Limits, Server};
+use driftless_core::ring::Level;
+use driftless_core::rng::{Chance, Seed};
+use driftless_core::{EngineId, NodeId};
+
+use crate::draw::{stream, vary_settings};
+use crate::machines::chances::Concern;
+use crate::machines::event::SimEvent;
+use crate::machines::gossip::CLUSTER;
+use crate::machines::node::Input;
+use crate::machines::{Context, Machines};
+use crate::options::Options;
+use crate::queue::Time;
+use crate::trace::{Kind, Party, Process};
+
+impl Context<'_> {
+    pub(crate) fn resume_machine(&mut self, node: usize, since: Time) {
+        if Bug::SleepLeftOut.active(self.options.bug) && self.machines.nodes[node].paused {
+            let now = self.machines.now;
+            self.machines.nodes[node].clock.leave_out(now, now - since);
+        }
+        self.resume(node);
+    }
+
+    /// Pauses a process.
+    pub(crate) fn pause(&mut self, node: usize) {
+        if self.machines.nodes[node].runs() {
+            self.trace.tell(
+                self.machines.now,
+                Party::node(node),
+                Kind::Process(Process::Paused),
+                format_args!("is paused"),
+            );
+            self.machines.nodes[node].paused = true;
+        }
+    }
+
+    /// Resumes a process.
+    pub(crate) fn resume(&mut self, node: usize) {
+        if !self.machines.nodes[node].paused {
+            return;
+        }
+        self.trace.tell(
+            self.machines.now,
+            Party::node(node),
+            Kind::Process(Process::Up),
+            format_args!("resumes"),
+        );
+        self.machines.nodes[node].paused = false;
+        for thread in 0..self.options.engines as usize {
+            self.machines.nodes[node].threads[thread].turn_planned = false;
+            self.machines.wake_up(node, thread);
+        }
+        self.machines.nodes[node].gossip.ready = false;
+        self.machines.wake_gossip(node);
+    }
+
+    /// Begins a graceful shutdown: a node transfers its leaderships and leaves the cluster.
+    pub(crate) fn retire(&mut self, node: usize) {
+        if !self.machines.nodes[node].runs() {
+            return;
+        }
+        self.trace.tell(
+            self.machines.now,
+            Party::node(node),
+            Kind::Process(Process::Up),
+            format_args!("shuts down"),
+        );
+        self.machines.nodes[node].retiring = true;
+        self.machines.nodes[node].gossip.leaving = true;
+        for thread in 0..self.options.engines as usize {
+            self.machines.input(node, thread, Input::Retire);
+        }
+        self.machines.wake_gossip(node);
+    }
+}
+
+impl Machines {
+    /// The configuration of an engine.
+    pub(crate) fn engine_config(
+        &self,
+        node: usize,
+        thread: usize,
+        options: &Options,
+    ) -> EngineConfig {
+        let config = EngineConfig {
+            cluster: CLUSTER,
+            node: NodeId(node as u32 + 1),
+            engine: EngineId(thread as u8),
+            engines: options.engines,
+            secret: 0x0DD5_EC2E,
+            limits: Limits { shares_entries: true, ..options.limits.clone() },
+            timing: options.timing.clone(),
+            reads: options.reads,
+            fsync: options.fsync,
+            server: Server::default(),
+            accept_loss: self.nodes[node].accepts_loss || options.phases.accepts_loss,
+            bug: options.bug,
+        };
+        if !options.settings_differ {
+            return config;
+        }
+        let run = u64::from(self.nodes[node].boot) << 8 | node as u64;
+        let root = Seed::from_number(options.seed);
+        let varied = vary_settings(config, &mut Chance::new(root, stream::SETTINGS + run));
+        if !options.may_lose_writes() {
+            return varied;
+        }
+        // One node syncs, so most can still lose a write. It follows them only from this level on.
+        let syncs = node == 0 && self.rings.newest().level() >= Level::RELEASE_0_3;
+        let fsync = if syncs { Fsync::Always } else { options.fsync };
+        EngineConfig { fsync, ..varied }
+    }
+
+    /// Gives a process the right settings from its next start on.
+    pub(crate) fn restore_settings(&mut self, node: usize) {
+        self.nodes[node].alone = false;
+        self.nodes[node].accepts_loss = false;
+    }
+
+    /// Schedules the start of a process.
+    pub(crate) fn start_in(&mut self, node: usize, span: Time) {
+        self.queue.push(self.now + span, SimEvent::Start { node: node as u8 });
+    }
+
+    /// An engine has stopped after a disk error. Its process ends, and a supervisor starts it
+    /// again.
+    pub(crate) fn disk_failed(&mut self, node: usize) {
+        let pause_ms = self.streams.of(Concern::Process(node)).between(50, 800) as u32;
+        self.queue.push(self.now + 1, SimEvent::GiveUp { node: node as u8, pause_ms });
+    }
+}

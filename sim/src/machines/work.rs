@@ -1,0 +1,24 @@
+//! Long commands, which real nodes run on other threads.
+
+use driftless_core::Work;
+
+use crate::machines::Context;
+use crate::machines::chances::Concern;
+use crate::machines::event::SimEvent;
+
+/// One in this number of long commands takes much longer than the others, so that messages of all
+/// kinds arrive meanwhile.
+const SLOW: u64 = 100;
+
+impl Context<'_> {
+    /// Another thread begins to run a command.
+    pub(crate) fn begin_work(&mut self, node: usize, thread: usize, work: Work) {
+        let machine = &mut self.machines.nodes[node];
+        machine.threads[thread].work.push_back(work);
+        let chance = self.machines.streams.of(Concern::Work(node));
+        let slow = if chance.chance(1, SLOW) && !self.options.is_calm() { 250 } else { 1 };
+        let at = self.machines.now + chance.up_to(self.options.work_takes) * slow;
+        let (node, thread, boot) = (node as u8, thread as u8, machine.boot);
+        self.machines.queue.push(at, SimEvent::Worked { node, thread, boot });
+    }
+}

@@ -1,0 +1,35 @@
+//! Clients that contend for one key, at the nodes and moments that a fault chooses.
+
+use driftless_core::PartitionId;
+
+use crate::nemesis::Draw;
+use crate::nemesis::action::NodeFault;
+use crate::queue::Time;
+
+impl Draw<'_> {
+    /// Schedules reads or writes of a key at a node, `times` of them between two moments from now
+    /// on.
+    pub(super) fn schedule_contention(
+        &mut self,
+        node: usize,
+        key: u8,
+        writes: bool,
+        (times, from, until): (u32, Time, Time),
+    ) {
+        for _ in 0..times {
+            let pause = self.target.chances().lease_ends.between(from.max(1), until.max(from + 1));
+            self.hit_later(pause, node, NodeFault::Contend { key, writes });
+        }
+    }
+
+    /// A contended key of a partition.
+    pub(super) fn contended_key(&mut self, partition: PartitionId) -> u8 {
+        let most = self.target.options().workload.keys - 1;
+        let first = self.target.chances().lease_ends.up_to(most) as u8;
+        let of_partition = |key: &u8| {
+            self.target.machines().partitioning().partition_of(format!("s{key}").as_bytes())
+                == partition
+        };
+        (first..=u8::MAX).find(of_partition).unwrap_or(first)
+    }
+}

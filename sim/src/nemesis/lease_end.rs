@@ -1,0 +1,169 @@
+//! Faults at the end of a lease. A leader is replaced as soon as its lease allows, or sooner if the
+//! core is wrong. Clients ask it until its lease ends and write elsewhere.
+
+use driftless_core::{Event, PartitionId, Role};
+
+use crate::coverage::Situation;
+use crate::fault::Fault;
+use crate::machines::Context;
+use crate::machines::chances::Concern;
+use crate::nemesis::action::{Action, LinkFault, NodeFault};
+use crate::nemesis::triggers::FaultStep;
+use crate::nemesis::{Draw, Nemesis};
+use crate::network::Links;
+use crate::queue::{MS, Time};
+
+impl Draw<'_> {
+    /// Cuts off a leader, which does not notice.
+    pub(super) fn end_lease(&mut self) {
+        let partition = self.any_partition();
+        let Some(leader) = self.target.machines().leader(partition) else { return };
+        let others =
+            self.target.machines().nodes.iter().enumerate().filter(|(node, _)| *node != leader);
+        let running = others.filter(|(_, machine)| machine.runs()).count();
+        if !self.target.machines().nodes[leader].runs()
+            || running <= self.target.machines().nodes.len() / 2
+        {
+            return;
+        }
+        self.emit(Action::Heal);
+        let key = self.contended_key(partition);
+        match self.target.chances().lease_ends.up_to(3) {
+            0 => self.hold_acknowledgements(leader, key),
+            1 => {
+                self.target.nemesis().next_leader_retires = true;
+                self.replace_forgotten(leader, key);
+            }
+            _ => self.replace_forgotten(leader, key),
+        }
+    }
+
+    /// Restarts all other nodes right after the leader's last entry. They remember no leader and
+    /// elect one while the lease lasts. Its first commit comes as the lease ends.
+    fn replace_forgotten(&mut self, leader: usize, key: u8) {
+        let nodes = self.target.machines().nodes.len();
+        let timing = &self.target.options().timing;
+        let (timeout, lease) = (timing.election_timeout.0, timing.lease.0);
+        let alone = timeout / 10;
+        let over = alone + lease + lease / 4;
+        self.emit(Action::Quiet(over));
+        self.drift_apart(leader, over);
+        self.schedule_contention(leader, key, true, (4, 0, alone));
+        self.hold_later(alone, Links::of(leader, nodes), over);
+        for node in (0..nodes).filter(|&node| node != leader) {
+            self.hit_later(alone, node, NodeFault::Crash(MS));
+        }
+        self.schedule_contention_elsewhere(
+            leader,
+            key,
+            (alone + timeout / 4, alone + lease * 3 / 4),
+        );
+        self.schedule_contention(leader, key, false, (16, alone + lease / 2, over));
+    }
+
+    /// Gives one node the slowest possible clock, and all others the fastest.
+    fn drift_apart(&mut self, slow: usize, span: Time) {
+        let most = self.target.options().clocks.fault_ppm as i64;
+        for node in 0..self.target.machines().nodes.len() {
+            self.hit(node, NodeFault::Drift(if node == slow { -most } else { most }, span));
+        }
+    }
+
+    /// Delays what followers acknowledge to a leader, and then cuts the leader's messages to them.
+    fn hold_acknowledgements(&mut self, leader: usize, key: u8) {
+        let nodes = self.target.machines().nodes.len();
+        let timing = &self.target.options().timing;
+        let (timeout, lease) = (timing.election_timeout.0, timing.lease.0);
+        let (begin, late) = (timeout / 20, timeout * 17 / 20);
+        let (mut to, mut from) = (Links::NONE, Links::NONE);
+        for other in (0..nodes).filter(|&other| other != leader) {
+            to.add(Links::one(other, leader));
+            from.add(Links::one(leader, other));
+        }
+        let over = begin + late + lease;
+        self.emit(Action::Quiet(over));
+        self.schedule_contention(leader, key, true, (1, 0, 1));
+        self.hold_later(begin, to, late);
+        self.hold_later(begin + late + 2 * MS, to, lease);
+        self.schedule_contention(leader, key, true, (1, begin + 1, begin + MS));
+        self.hold_later(begin + timeout / 10, from, over);
+        self.schedule_contention_elsewhere(leader, key, (timeout, timeout + timeout / 2));
+        self.schedule_contention(leader, key, false, (16, timeout, over));
+    }
+
+    /// Schedules writes of a key at other nodes.
+    pub(super) fn schedule_contention_elsewhere(
+        &mut self,
+        leader: usize,
+        key: u8,
+        (from, until): (Time, Time),
+    ) {
+        let nodes = self.target.machines().nodes.len();
+        if nodes == 1 {
+            return;
+        }
+        for _ in 0..2 {
+            let other = 1 + self.target.chances().lease_ends.up_to(nodes as u64 - 2) as usize;
+            self.schedule_contention((leader + other) % nodes, key, true, (1, from, until));
+        }
+    }
+
+    /// A node that has just begun to lead retires.
+    pub(super) fn retire_new_leader(&mut self, node: usize) {
+        let engines = self.target.machines().nodes[node]
+            .threads
+            .iter()
+            .filter_map(|thread| thread.engine.as_ref());
+        let new = engines
+            .flat_map(|engine| engine.partitions().filter_map(|partition| engine.view(partition)))
+            .any(|view| view.role == Role::Leader && view.lease_age().is_none());
+        if new {
+            self.target.context().counts.coverage.reach(Situation::RetiredBeforeFirstCommit);
+        }
+        self.hit(node, NodeFault::GracefulRestart);
+    }
+
+    /// Cuts off a leader before it learns the result of its order to take over.
+    pub(super) fn cut_off_old_leader(&mut self, leader: usize, partition: PartitionId) {
+        let timing = &self.target.options().timing;
+        let (timeout, lease, key) =
+            (timing.election_timeout.0, timing.lease.0, self.contended_key(partition));
+        self.emit(Action::Quiet(lease));
+        self.emit(Action::Links(
+            Links::of(leader, self.target.machines().nodes.len()),
+            LinkFault::Hold,
+            timeout,
+        ));
+        self.schedule_contention_elsewhere(leader, key, (MS, lease / 2));
+        self.schedule_contention(leader, key, false, (12, MS, lease));
+    }
+}
+
+impl Nemesis {
+    /// The next leader retires at once, if the current fault wants that.
+    pub(super) fn retire_successor(
+        &mut self,
+        node: usize,
+        event: &Event,
+        context: &mut Context<'_>,
+    ) {
+        let leads = matches!(event, Event::Leading { .. });
+        if leads && context.options.settings_differ {
+            context.counts.coverage.reach(Situation::SettingsDiffer);
+        }
+        if leads && std::mem::take(&mut self.next_leader_retires) {
+            let pause = context.machines.streams.of(Concern::Triggers(node)).between(2, 40) * MS;
+            self.trigger(Fault::LeaseEnd, pause, FaultStep::Retire { node }, context);
+        }
+    }
+}
+
+/// The leader that has ordered this candidate to take over, if there is one.
+pub(super) fn transfer_ordered_by(partition: PartitionId, context: &Context<'_>) -> Option<usize> {
+    let leader = context.machines.leader(partition)?;
+    let view = context.machines.nodes[leader].threads[context.machines.engine_of(partition)]
+        .engine
+        .as_ref()?
+        .view(partition)?;
+    view.has_ordered().then_some(leader)
+}

@@ -1,0 +1,40 @@
+//! Permanent loss of nodes, while faults go on among the others.
+
+use crate::nemesis::Draw;
+use crate::nemesis::action::NodeFault;
+use crate::nemesis::triggers::FaultStep;
+use crate::queue::{MS, Time};
+
+/// When to try again if all nodes are still needed.
+const TRY_AGAIN: Time = 100 * MS;
+
+impl Draw<'_> {
+    /// Schedules the permanent loss of nodes, if the options ask for it.
+    pub(crate) fn schedule_node_loss(&mut self) {
+        if self.target.options().phases.lost_nodes {
+            let most = self.target.options().phases.faults / 2;
+            let pause = 1 + self.target.chances().extras.up_to(most);
+            self.later(pause, FaultStep::LoseNodes);
+        }
+    }
+
+    /// A minority of the nodes loses power and never returns.
+    pub(super) fn lose_nodes(&mut self) {
+        if self.target.machines().now < self.target.machines().quiet_until
+            || !self.target.may_damage()
+        {
+            return self.later(TRY_AGAIN, FaultStep::LoseNodes);
+        }
+        let nodes = self.target.machines().nodes.len();
+        let first = self.target.chances().extras.up_to(nodes as u64 - 1) as usize;
+        for node in (first..first + nodes).map(|node| node % nodes) {
+            if !self.target.can_do_without(node) {
+                return;
+            }
+            self.hit(node, NodeFault::Lost);
+            if self.target.chances().extras.chance(1, 2) {
+                return;
+            }
+        }
+    }
+}

@@ -1,0 +1,55 @@
+//! Nodes that join, and an operator who drains and removes nodes and changes settings.
+
+use driftless_core::NodeId;
+use driftless_core::ring::State;
+
+use crate::machines::Context;
+use crate::nemesis::Draw;
+use crate::nemesis::action::{Action, NodeFault};
+use crate::nemesis::triggers::FaultStep;
+
+impl Draw<'_> {
+    /// Schedules the starts of the nodes that join, and the operator's first command.
+    pub(crate) fn schedule_changes(&mut self) {
+        let Some(elastic) = self.target.options().elastic.clone() else { return };
+        if !elastic.only_joins && elastic.gap > 0 {
+            self.later(1, FaultStep::Operate);
+        }
+        for node in elastic.founders..self.target.machines().nodes.len() {
+            let most = self.target.options().phases.faults / 2;
+            let pause = 1 + self.target.chances().operator.up_to(most);
+            self.hit_later(pause, node, NodeFault::Start);
+        }
+    }
+
+    /// The operator sends a command to some node. The ring may refuse it.
+    pub(super) fn operate(&mut self) {
+        let Context { options, machines, .. } = self.target.context();
+        let elastic = options.elastic.as_ref().expect("only such clusters have an operator");
+        let (chance, nodes) = (&mut machines.chances.operator, machines.nodes.len() as u64);
+        let pause = 1 + chance.up_to(2 * elastic.gap);
+        let (at, node) = (chance.up_to(nodes - 1) as usize, chance.between(1, nodes));
+        let ring = machines.rings.newest();
+        let mut members = ring.members().iter();
+        let drained = members.rfind(|(_, state)| *state == State::Draining);
+        let command = match (chance.up_to(9), drained) {
+            _ if elastic.reshards
+                && chance.chance(1, if ring.reshard().is_some() { 12 } else { 2 }) =>
+            {
+                format!("RING SET partitions {}", chance.between(1, 5))
+            }
+            (8, _) if ring.factor() == 2 => {
+                let value = if ring.consensus_factor() == 2 { "on" } else { "off" };
+                format!("RING SET third-replica {value}")
+            }
+            (0..=3, Some((member, _))) => format!("RING UNDRAIN {}", member.node.0),
+            (0..=5, _) => format!("RING DRAIN {node}"),
+            (6, _) => format!("RING REMOVE {node}"),
+            (7, _) => format!("RING SET leaders-zone {}", elastic.member(NodeId(node as u32)).zone),
+            _ => format!("RING SET factor {}", chance.between(elastic.least_factor, 5)),
+        };
+        let words = command.split(' ').map(String::from).collect();
+        self.emit(Action::Send { client: "operator".into(), node: at, words });
+        self.later(pause, FaultStep::Operate);
+    }
+}

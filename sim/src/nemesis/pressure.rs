@@ -1,0 +1,69 @@
+//! Nodes that run short of memory or disk while faults go on.
+
+use driftless_core::rng::{Chance, Seed};
+use driftless_core::room::{Capacity, Policy, Usage};
+
+use crate::draw::stream;
+use crate::machines::{Context, Machines};
+use crate::nemesis::Nemesis;
+use crate::options::Options;
+
+/// Limits of memory, in bytes. The keys of a node take a few kilobytes to a few dozen.
+const MEMORY: [u64; 8] = [1, 8 << 10, 10 << 10, 12 << 10, 16 << 10, 24 << 10, 40 << 10, 1 << 20];
+/// Limits of the disk. The first ones make a node full, and the last ones shorten its log.
+const DISK: [u64; 4] = [1, 16 << 10, 128 << 10, 1 << 20];
+
+/// The memory of one node, and the policy of all.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct Limit {
+    node: usize,
+    memory: u64,
+    policy: Policy,
+}
+
+impl Nemesis {
+    /// All nodes get a policy, and one gets a limit.
+    pub(crate) fn limit_memory(
+        &mut self,
+        node: usize,
+        memory: u64,
+        policy: Policy,
+        context: &mut Context<'_>,
+    ) {
+        self.limit = Some(Limit { node, memory, policy });
+        context.checkers.evicts_by(policy);
+    }
+
+    /// The capacity that a driver gives an engine now, in a seed with limits. Each node gets other
+    /// limits in each period.
+    pub(crate) fn capacity(
+        &self,
+        node: usize,
+        thread: usize,
+        options: &Options,
+        machines: &Machines,
+    ) -> Option<Capacity> {
+        let drilled = self.limit;
+        let policy = drilled.map(|it| it.policy).or(options.pressure.map(|it| it.policy))?;
+        let others =
+            machines.nodes[node].threads.iter().enumerate().filter(|(at, _)| *at != thread);
+        let usages = others.filter_map(|(_, other)| Some(other.engine.as_ref()?.usage()));
+        let elsewhere = usages.fold(Usage::default(), Usage::plus);
+        let memory = drilled.filter(|it| it.node == node).map_or(u64::MAX, |it| it.memory);
+        let ample = Capacity { memory, policy, disk: u64::MAX, elsewhere };
+        let Some(pressure) = options.pressure.filter(|_| machines.faulty) else {
+            return Some(ample);
+        };
+        let period = (machines.now / pressure.period) << 8 | node as u64;
+        let chance = &mut Chance::new(Seed::from_number(options.seed), stream::LIMITS + period);
+        let mut pick = |from: &[u64]| from[chance.up_to(from.len() as u64 - 1) as usize];
+        let (memory, disk) = (pick(&MEMORY), pick(&DISK));
+        // A refusal holds up the clients of all nodes, and an eviction holds up none.
+        let rarely = if policy == Policy::NoEviction { 2 * machines.nodes.len() as u64 } else { 2 };
+        Some(Capacity {
+            memory: if chance.chance(1, rarely) { memory } else { ample.memory },
+            disk: if chance.chance(1, 4 * machines.nodes.len() as u64) { disk } else { ample.disk },
+            ..ample
+        })
+    }
+}

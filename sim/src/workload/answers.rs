@@ -1,0 +1,215 @@
+//! Answers to clients, and how clients react.
+
+use driftless_core::ClientId;
+use driftless_core::resp::decode;
+use driftless_core::ring::Ack;
+
+use crate::check::error_fits::{self, Causes, PROTOCOL};
+use crate::check::{Moment, OperationId, Reply};
+use crate::connections::Clients;
+use crate::connections::client::{Pending, role};
+use crate::connections::reply::{self, Answer};
+use crate::coverage::Situation;
+use crate::queue::MS;
+use crate::workload::Workloads;
+use crate::workload::mixed::other_commands::OnAnswer;
+use crate::workload::mixed::transactions::outcome_of_exec;
+use crate::workload::mixed::users::{check_permissions, name_of};
+
+impl Workloads {
+    pub(crate) fn receive(&mut self, client: usize, bytes: &[u8], clients: &mut Clients<'_>) {
+        let mut whole = std::mem::take(&mut clients.connections[client].partial);
+        let mut rest = bytes;
+        if !whole.is_empty() {
+            whole.extend_from_slice(bytes);
+            rest = &whole;
+        }
+        while !rest.is_empty() {
+            match reply::take(rest) {
+                Ok((_, _, used)) if self.take_push(client, &rest[..used], clients) => {
+                    rest = &rest[used..];
+                }
+                Ok((answer, failed, used)) => {
+                    clients.check_retry(client, &rest[..used]);
+                    if clients.connections[client].name.is_none()
+                        && reply::has_lost_outcome(&rest[..used])
+                    {
+                        // It no longer knows the state of its keys, and begins anew.
+                        return self.connection_closed(ClientId(client as u32), clients);
+                    }
+                    self.replied(client, &rest[..used], clients);
+                    self.answered(client, answer, failed, &rest[..used], clients);
+                    rest = &rest[used..];
+                }
+                // The commands of a transaction across eventual partitions answer one by one.
+                Err(_) if rest[0] == b'*' && matches!(decode(rest), Ok(None)) => {
+                    return rest.clone_into(&mut clients.connections[client].partial);
+                }
+                Err(what) => {
+                    return clients.report_violation(PROTOCOL, format!("client {client}: {what}"));
+                }
+            }
+            if !clients.connections[client].connected {
+                return;
+            }
+        }
+    }
+
+    fn answered(
+        &mut self,
+        client: usize,
+        answer: Answer,
+        failed: bool,
+        bytes: &[u8],
+        clients: &mut Clients<'_>,
+    ) {
+        let Some(pending) = clients.connections[client].pending.pop_front() else {
+            let shown = reply::show(bytes);
+            return clients.report_violation(
+                PROTOCOL,
+                format!("client {client} got an unexpected answer: {shown}"),
+            );
+        };
+        check_outcome(client, &pending, failed, bytes, clients);
+        self.mixed.check_permanent_keys(client, pending.purpose, &answer, clients);
+        clients.ask_model(client, &pending, bytes);
+        self.modelled.hear(client, &pending, bytes);
+        let (first, count) = pending.operations;
+        let answer = match pending.tag() {
+            Some(OnAnswer::Executed(sum)) => outcome_of_exec(sum, answer, clients),
+            _ => answer,
+        };
+        let is_partial = bytes.starts_with(b"-PARTIAL");
+        let answer = if is_partial { Answer::One(Reply::Unknown) } else { answer };
+        let mut replies = replies_of(answer, count);
+        if clients.connections[client].name.is_none() && replies.len() != count as usize {
+            let shown = reply::show(bytes);
+            return clients.report_violation(
+                PROTOCOL,
+                format!("client {client} expected {count} answers, got {shown}"),
+            );
+        }
+        let ids = (first.0..first.0 + count).map(OperationId);
+        for (id, reply) in ids.clone().zip(&mut replies) {
+            clients.interpret(client, id, reply);
+            clients.checkers.answered(Moment(clients.machines.now), id, reply);
+        }
+        if clients.ack_of(client) == Ack::All {
+            clients.checkers.all_have_writes(client as u32);
+        }
+        let lost = clients.options.workload.lost_answers;
+        if clients.machines.faulty
+            && lost > 0
+            && clients.machines.chances.workload.chance(lost, 1_000)
+        {
+            // The server has sent the answer, but the client never gets it.
+            clients.connections[client]
+                .pending
+                .push_front(Pending { text: String::new(), ..pending });
+            clients.disconnect_client(client);
+            return;
+        }
+        for (id, reply) in ids.zip(replies) {
+            clients.checkers.completed(Moment(clients.machines.now), id, reply);
+        }
+        if !failed {
+            clients.counts.answers += 1;
+            if let Some(users) = pending.users {
+                check_permissions(client, users, &pending, clients);
+            }
+            clients.connections[client].served.extend(pending.partition);
+            clients.note_read(client, pending.operations, pending.partition, true);
+            clients.note_overwritten(pending.operations);
+        } else if is_partial {
+            clients.counts.coverage.reach(Situation::OnePartitionFailed);
+        }
+        self.react(client, &pending, bytes, clients);
+    }
+
+    /// A client follows a redirect, hangs up, or keeps its connection.
+    fn react(&mut self, client: usize, pending: &Pending, bytes: &[u8], clients: &mut Clients<'_>) {
+        if clients.connections[client].name.is_none() && bytes.starts_with(b"-MOVED") {
+            return clients.follow(client, bytes);
+        }
+        if clients.connections[client].name.is_none() && bytes.starts_with(b"-NOPERM") {
+            // It reconnects, and may log in as another user.
+            return clients.disconnect_client(client);
+        }
+        clients.show_answer(client, pending, bytes);
+        if self.modelled.is_spent(client, clients) {
+            clients.disconnect_client(client);
+        }
+    }
+
+    /// A node closes a client's connection.
+    pub(crate) fn connection_closed(&mut self, client: ClientId, clients: &mut Clients<'_>) {
+        let client = client.0 as usize;
+        if let Some(number) = clients.connections[client].user
+            && let Some((_, digest)) = clients.users_in_force(client)
+            && clients.checkers.has_user(digest, &name_of(number)) == Some(false)
+        {
+            clients.counts.coverage.reach(Situation::UserRemovedInUse);
+        }
+        if clients.connections[client].works && clients.connections.waits(client) {
+            self.queues.popped.outcome_lost();
+        }
+        clients.disconnect_client(client);
+    }
+}
+
+/// Checks an error, or notes the features of a command that has succeeded.
+fn check_outcome(
+    client: usize,
+    pending: &Pending,
+    failed: bool,
+    bytes: &[u8],
+    clients: &mut Clients<'_>,
+) {
+    if !failed {
+        return clients.note_uses(&pending.uses, bytes);
+    }
+    clients.check_unnoticed(client, bytes);
+    check_error(client, pending, bytes, clients);
+    let (first, count) = pending.operations;
+    for id in (first.0..first.0 + count).filter(|_| pending.uses.has_script()) {
+        clients.checkers.failed_in_script(OperationId(id));
+    }
+}
+
+/// Checks that an error has a cause that the manual names.
+fn check_error(client: usize, pending: &Pending, error: &[u8], clients: &mut Clients<'_>) {
+    let (state, options) = (&clients.connections[client], &clients.options);
+    if state.name.is_some() || state.has(role::EVENTUAL) {
+        return;
+    }
+    let fastest = 1_000_000 + options.clocks.ppm.max(options.clocks.fault_ppm);
+    // The clients of the model send all commands, some of them with mistakes.
+    let sends_all = state.has(role::MODELLED);
+    let causes = Causes {
+        has_waited: (clients.machines.now - pending.since + MS) * fastest / 1_000_000
+            >= options.timing.patience.0,
+        may_be_full: options.pressure.is_some(),
+        wants_all: sends_all || clients.ack_of(client) == Ack::All,
+        in_cluster_mode: state.in_cluster_mode,
+        has_users: sends_all || options.workload.users > 0,
+        publishes: sends_all || matches!(pending.tag(), Some(OnAnswer::Published(_))),
+        is_split: sends_all
+            || clients.machines.rings.all().any(|ring| ring.partitioning().partitions() > 1),
+        is_faultless: pending.operations.1 > 0 && !pending.uses.has_script(),
+    };
+    if let Some(what) = error_fits::judge(error, causes) {
+        clients.report_violation(error_fits::NAME, format!("client {client}: {what}"));
+    }
+}
+
+/// The replies to the `count` operations of a command.
+fn replies_of(answer: Answer, count: u32) -> Vec<Reply> {
+    match answer {
+        _ if count == 0 => Vec::new(),
+        Answer::One(reply) if count == 1 => vec![reply],
+        Answer::One(reply) => vec![reply; count as usize],
+        // EXEC has done nothing, since a watched key has changed.
+        Answer::Many(replies) if replies.is_empty() => vec![Reply::Refused; count as usize],
+        Answer::Many(replies) => replies,
+    }
+}

@@ -1,0 +1,281 @@
+//! Clients that read backups, and tellers, who meanwhile make transfers between accounts.
+//!
+//! An account is a list of the numbers of its writes. A transfer is two writes, and the second one
+//! waits for the answer to the first.
+
+use std::collections::BTreeSet;
+
+use driftless_core::Keyspace;
+use driftless_core::ids::KEYSPACES;
+use driftless_core::resp::{Value, decode};
+use driftless_core::store::{Kind, Store};
+
+use crate::check::one_moment::{self, Backup, OneMoment};
+use crate::connections::Clients;
+use crate::connections::client::role;
+use crate::coverage::Situation;
+use crate::queue::{MS, Time};
+use crate::workload::Workload;
+use crate::workload::per_client::PerClient;
+
+const TELLERS: usize = 2;
+/// The number of accounts, and the start of their names.
+const ACCOUNTS: u64 = 16;
+const PREFIX: &str = "account:";
+
+/// The readers and tellers, and their checker.
+#[derive(Debug, Default)]
+pub(crate) struct Backups {
+    bankers: PerClient<Banker>,
+    one_moment: OneMoment,
+}
+
+/// The task of such a client.
+#[derive(Debug)]
+enum Banker {
+    /// With whether a transfer is half done.
+    Teller(bool),
+    /// With the backup that it is reading.
+    Reader(Option<Box<Reading>>),
+}
+
+/// A backup whose last page is missing.
+#[derive(Debug)]
+struct Reading {
+    backup: Backup,
+    /// The pages since the last whole key.
+    pages: Store,
+    keys: BTreeSet<(Keyspace, Vec<u8>)>,
+}
+
+/// The meaning of an answer to such a client.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum BankAnswer {
+    Written(u64),
+    LastWrite,
+    Begun,
+    Page,
+}
+
+impl Reading {
+    /// Takes the chunk of a page. `Err` describes a violation.
+    fn take(&mut self, chunk: &[u8]) -> Result<(), String> {
+        self.pages.load_chunk(chunk).map_err(|_| "a page of a backup is malformed")?;
+        if !self.pages.is_loaded() {
+            return Ok(());
+        }
+        let (pages, mut outcome) = (std::mem::replace(&mut self.pages, Store::new(0)), Ok(()));
+        for keyspace in (0..KEYSPACES).map(Keyspace) {
+            pages.scan(keyspace, 0, usize::MAX, &mut |name, value| {
+                if !self.keys.insert((keyspace, name.to_vec())) {
+                    outcome = Err(format!("a backup has {} twice", name.escape_ascii()));
+                }
+                let account =
+                    value.items(Kind::List).ok().filter(|_| name.starts_with(PREFIX.as_bytes()));
+                for write in account.iter().flat_map(|account| account.iter()) {
+                    self.backup.add(number_in(write));
+                }
+            });
+        }
+        outcome
+    }
+}
+
+impl Workload for Backups {
+    type Tag = BankAnswer;
+
+    /// Adds the readers of the workload, and their tellers.
+    fn add_clients(&mut self, clients: &mut Clients<'_>) {
+        let readers = clients.options.workload.backups;
+        let tellers = (0..TELLERS).filter(|_| readers > 0).map(|_| Banker::Teller(false));
+        for banker in tellers.chain((0..readers).map(|_| Banker::Reader(None))) {
+            let client = clients.add_client();
+            clients.connections.start_listening(client);
+            clients.connections[client].tasks |= role::BANKS;
+            self.bankers[client] = Some(banker);
+        }
+    }
+
+    /// Such a client acts. It keeps its connection, unless an answer takes too long.
+    fn act(&mut self, client: usize, clients: &mut Clients<'_>) {
+        let (now, mut pause) = (clients.machines.now, MS);
+        if let Some(since) = clients.connections[client].oldest_pending() {
+            if now >= since + clients.options.workload.patience {
+                clients.disconnect_client(client);
+            }
+            // Most answers come soon.
+            pause = pause.max((now - since) / 4);
+        } else if clients.machines.settling {
+            return clients.disconnect_client(client);
+        } else if now < clients.machines.quiet_until
+            || clients.connections.connection(client).is_none()
+        {
+            self.connect_banker(client, clients);
+            pause = 50 * MS;
+        } else if let Some(Banker::Teller(_)) = self.bankers[client] {
+            pause = self.transfer(client, clients);
+        } else {
+            pause = self.read_backup(client, clients);
+        }
+        clients.act_after(client, pause);
+    }
+
+    fn replied(
+        &mut self,
+        client: usize,
+        meaning: BankAnswer,
+        answer: &[u8],
+        clients: &mut Clients<'_>,
+    ) {
+        let Ok(Some((value, _))) = decode(answer) else { return };
+        let outcome = match (meaning, value) {
+            (BankAnswer::Written(number), Value::Integer(_)) => {
+                return self.one_moment.known(number);
+            }
+            (BankAnswer::LastWrite, Value::Bulk(text)) => {
+                return self.one_moment.known(number_in(text));
+            }
+            (BankAnswer::Written(_) | BankAnswer::LastWrite, _)
+            | (BankAnswer::Begun, Value::Array(_)) => return,
+            (BankAnswer::Page, Value::Array(mut parts)) => {
+                match (&mut self.bankers[client], parts.nth(2)) {
+                    (Some(Banker::Reader(Some(reading))), Some(Value::Bulk(chunk))) => {
+                        reading.take(chunk)
+                    }
+                    _ => Err("a client has got a page of no backup".into()),
+                }
+            }
+            (BankAnswer::Page, Value::Null) => self.end_backup(client, clients),
+            (BankAnswer::Begun | BankAnswer::Page, _) => {
+                clients.connections[client].tasks |= role::BANKS;
+                self.bankers[client] = Some(Banker::Reader(None));
+                return clients.counts.coverage.reach(Situation::BackupFailed);
+            }
+        };
+        if let Err(what) = outcome {
+            clients.report_violation(one_moment::NAME, what);
+        }
+    }
+
+    /// In a scenario, one BACKUP NEXT reads all pages. Returns whether this answer is such a page.
+    fn take_push(&mut self, client: usize, answer: &[u8], clients: &mut Clients<'_>) -> bool {
+        let on_answer = BankAnswer::Page;
+        let state = &clients.connections[client];
+        let is_page = answer[0] == b'*'
+            && state.pending.front().is_some_and(|it| it.tag() == Some(on_answer));
+        if !is_page || state.name.is_none() {
+            return false;
+        }
+        self.replied(client, BankAnswer::Page, answer, clients);
+        clients.send_unrecorded(client, &[b"BACKUP", b"NEXT"], on_answer);
+        clients.connections[client].pending.pop_back();
+        true
+    }
+}
+
+impl Backups {
+    fn connect_banker(&mut self, client: usize, clients: &mut Clients<'_>) {
+        let node = clients.machines.chances.backups.up_to(clients.machines.nodes.len() as u64 - 1)
+            as usize;
+        if clients.machines.now >= clients.machines.quiet_until
+            && clients.machines.nodes[node].takes_clients()
+        {
+            let state = &mut clients.connections[client];
+            match &mut self.bankers[client] {
+                Some(Banker::Reader(reading)) => *reading = None,
+                // A follower may show a write before its leader has answered it.
+                _ => state.read_only = clients.machines.chances.backups.chance(1, 3),
+            }
+            clients.open(client, node);
+        }
+    }
+
+    /// Sends a half of a transfer, or looks at an account. Returns the pause after that.
+    fn transfer(&mut self, client: usize, clients: &mut Clients<'_>) -> Time {
+        let chance = &mut clients.machines.chances.backups;
+        let (account, looks) =
+            (format!("{PREFIX}{}", chance.up_to(ACCOUNTS - 1)), chance.chance(1, 4));
+        let Some(Banker::Teller(is_half_done)) = &mut self.bankers[client] else {
+            return MS;
+        };
+        *is_half_done ^= !looks;
+        let pause = if *is_half_done { MS } else { chance.between(1, 60) * MS };
+        let number = self.one_moment.next_number().to_string();
+        let words = if looks { ["LINDEX", &account, "-1"] } else { ["RPUSH", &account, &number] };
+        self.send_for_bank(client, &words, clients);
+        pause
+    }
+
+    /// Begins a backup, or asks for a page. Some readers stall, and some vanish.
+    fn read_backup(&mut self, client: usize, clients: &mut Clients<'_>) -> Time {
+        let is_reading = matches!(self.bankers[client], Some(Banker::Reader(Some(_))));
+        match clients.machines.chances.backups.up_to(199) {
+            0 => clients.disconnect_client(client),
+            1 => return clients.machines.chances.backups.between(100, 8_000) * MS,
+            _ if is_reading => self.send_for_bank(client, &["BACKUP", "NEXT"], clients),
+            2..50 => self.send_for_bank(client, &["BACKUP", "BEGIN"], clients),
+            _ => return 100 * MS,
+        }
+        MS
+    }
+
+    fn send_for_bank(&mut self, client: usize, words: &[&str], clients: &mut Clients<'_>) {
+        let on_answer =
+            self.on_bank_answer(client, words, clients).expect("bankers send nothing else");
+        let parts: Vec<&[u8]> = words.iter().map(|word| word.as_bytes()).collect();
+        clients.send_unrecorded(client, &parts, on_answer);
+    }
+
+    /// Notes a command if it concerns accounts or backups. Scenarios send such commands too.
+    pub(crate) fn on_bank_answer(
+        &mut self,
+        client: usize,
+        words: &[&str],
+        clients: &mut Clients<'_>,
+    ) -> Option<BankAnswer> {
+        Some(match *words {
+            ["RPUSH", account, number] if account.starts_with(PREFIX) => {
+                let number = number.parse().ok()?;
+                self.one_moment.sent(number);
+                BankAnswer::Written(number)
+            }
+            ["LINDEX", account, _] if account.starts_with(PREFIX) => BankAnswer::LastWrite,
+            ["BACKUP", "BEGIN"] => {
+                // The reader of a backup knows no secret of the cluster.
+                let (backup, pages) = (self.one_moment.begin(), Store::new(0));
+                let reading = Reading { backup, pages, keys: BTreeSet::new() };
+                clients.connections[client].tasks |= role::BANKS;
+                self.bankers[client] = Some(Banker::Reader(Some(Box::new(reading))));
+                BankAnswer::Begun
+            }
+            ["BACKUP", "NEXT"] => BankAnswer::Page,
+            _ => return None,
+        })
+    }
+
+    fn end_backup(&mut self, client: usize, clients: &mut Clients<'_>) -> Result<(), String> {
+        clients.connections[client].tasks |= role::BANKS;
+        let banker = self.bankers[client].replace(Banker::Reader(None));
+        let Some(Banker::Reader(Some(reading))) = banker else {
+            return Err("a client has got the end of no backup".into());
+        };
+        clients.counts.coverage.reach(Situation::BackupComplete);
+        clients
+            .trace
+            .note(clients.machines.now, format_args!("a backup has {} keys", reading.keys.len()));
+        if !reading.pages.is_loaded() {
+            return Err("a backup ends within a value".into());
+        }
+        self.one_moment.judge(&reading.backup)
+    }
+
+    /// The first client that reads backups.
+    pub(crate) fn first_reader(&self) -> Option<usize> {
+        self.bankers.position(|it| matches!(it, Banker::Reader(_)))
+    }
+}
+
+fn number_in(text: &[u8]) -> u64 {
+    let number = str::from_utf8(text).ok().and_then(|text| text.parse().ok());
+    number.expect("accounts hold numbers")
+}

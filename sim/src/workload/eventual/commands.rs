@@ -1,0 +1,115 @@
+//! The commands of the workload in eventual keyspaces. They meet on a few keys of each type.
+
+use crate::check::Moment;
+use crate::check::eventual::{KEPT, Sender, UNIQUE};
+use crate::connections::Clients;
+use crate::options::EventualWorkload;
+use crate::workload::eventual::{Eventual, KEYSPACES, send_known};
+use crate::workload::mixed::other_commands::OnAnswer;
+
+/// The first letter of the keys of each type: strings, counters, sets, hashes and sorted sets.
+const TYPES: [char; 5] = ['t', 'c', 's', 'h', 'z'];
+/// A long value has up to twice as many bytes, so it fills more than one block.
+const LONG: u64 = 5_000;
+
+impl Eventual {
+    /// Sends a command, or a transaction.
+    pub(super) fn send_eventual_command(
+        &mut self,
+        client: usize,
+        sender: Sender,
+        workload: EventualWorkload,
+        clients: &mut Clients<'_>,
+    ) {
+        let (chance, is_flushed) =
+            (&mut clients.machines.chances.eventual, sender.keyspace == KEYSPACES[1]);
+        if is_flushed && chance.chance(workload.flushes, 1_000) {
+            return self.send_line(client, "FLUSHDB".into(), true, clients);
+        }
+        let (some, other) = (chance.up_to(workload.keys), chance.up_to(workload.keys));
+        let (line, writes) = match chance.up_to(99) {
+            0..12 if !is_flushed => {
+                let id =
+                    clients.findings.eventual.next_increment(Moment(clients.machines.now), sender);
+                return send_known(client, id, true, clients);
+            }
+            12..16 if !is_flushed => {
+                (format!("SET {KEPT}{some} {}", unique_value(0, clients)), true)
+            }
+            16..26 if !is_flushed => (format!("GET {KEPT}{some}"), false),
+            26..31 => (format!("WAIT {} {}", chance.between(1, 2), chance.between(1, 100)), false),
+            31..34 => return send_eventual_transaction(client, workload, clients),
+            34..36 => (format!("MSET t{some} {other} c{other} {some}"), true),
+            36..38 => (format!("DEL t{some} h{other}"), true),
+            38..40 => (format!("{} h{some}", ["HGETALL", "EXISTS"][other as usize % 2]), false),
+            40..43 if clients.options.workload.users > 0 => return log_in(client, clients),
+            _ => (eventual_write(workload, clients), true),
+        };
+        self.send_line(client, line, writes, clients);
+    }
+}
+
+/// A few writes between MULTI and EXEC. Their keys may be in several partitions.
+fn send_eventual_transaction(client: usize, workload: EventualWorkload, clients: &mut Clients<'_>) {
+    let writes = [(); 3].map(|()| eventual_write(workload, clients));
+    let lines = writes.iter().map(String::as_str);
+    for line in ["MULTI"].into_iter().chain(lines).chain(["EXEC"]) {
+        let words: Vec<&[u8]> = line.split(' ').map(str::as_bytes).collect();
+        clients.send_untagged(client, &words);
+    }
+}
+
+/// A write of one key.
+fn eventual_write(workload: EventualWorkload, clients: &mut Clients<'_>) -> String {
+    let chance = &mut clients.machines.chances.eventual;
+    let kind = TYPES[chance.up_to(4) as usize];
+    let other_kind = TYPES[chance.up_to(4) as usize];
+    let letter = if chance.chance(workload.wrong_type, 100) { other_kind } else { kind };
+    let key = format!("{letter}{}", chance.up_to(workload.keys - 1));
+    let (element, number) = (chance.up_to(workload.keys), chance.between(1, 9));
+    let padding =
+        if chance.chance(workload.long_values, 100) { LONG + chance.up_to(LONG) } else { 0 };
+    if chance.chance(workload.deadlines, 100) {
+        let longest = [100, 2_000, 6_000][chance.up_to(2) as usize];
+        let ms = chance.between(1, longest);
+        return match (kind, chance.up_to(3)) {
+            ('t', 0 | 1) => format!("SET {key} {} PX {ms}", unique_value(padding, clients)),
+            ('h', 0 | 1) => format!("HPEXPIRE {key} {ms} FIELDS 1 {element}"),
+            ('h', 2) => format!("HPERSIST {key} FIELDS 1 {element}"),
+            (_, 2) => format!("PERSIST {key}"),
+            _ => format!("PEXPIRE {key} {ms}"),
+        };
+    }
+    match (kind, chance.up_to(9)) {
+        (_, 0) => format!("DEL {key}"),
+        ('t', 1 | 2) => format!("APPEND {key} {number}"),
+        ('t', _) => format!("SET {key} {}", unique_value(padding, clients)),
+        ('c', 1 | 2) => format!("SET {key} {number}"),
+        ('c', _) => format!("INCRBY {key} {number}"),
+        ('s', 1..=3) => format!("SREM {key} {element}"),
+        ('s', 9) => format!("SADD {key} {element} {number} a b c d"),
+        ('s', _) => format!("SADD {key} {element}"),
+        ('h', 1 | 2) => format!("HDEL {key} {element}"),
+        ('h', 3..=5) => format!("HINCRBY {key} {element} {number}"),
+        ('h', 9) => format!("HSET {key} {element} {}", unique_value(padding, clients)),
+        ('h', _) => format!("HSET {key} {element} {number}"),
+        ('z', 1..=3) => format!("ZREM {key} {element}"),
+        ('z', 4..=6) => format!("ZINCRBY {key} {number} {element}"),
+        _ => format!("ZADD {key} {number} {element}"),
+    }
+}
+
+fn log_in(client: usize, clients: &mut Clients<'_>) {
+    let chance = &mut clients.machines.chances.eventual;
+    let number = chance.up_to(2) as u8;
+    let (user, password) = (format!("u{number}"), format!("p{}", chance.up_to(1)));
+    let words = [b"AUTH", user.as_bytes(), password.as_bytes()];
+    clients.send_unrecorded(client, &words, OnAnswer::LoggedIn(Some(number)));
+}
+
+/// A value that no other write has, with some bytes more. It ends with a letter, so APPEND of a
+/// digit never makes another such value.
+pub(crate) fn unique_value(padding: u64, clients: &mut Clients<'_>) -> String {
+    clients.connections.tokens += 1;
+    format!("{UNIQUE}{}x{}", clients.connections.tokens, "x".repeat(padding as usize))
+}

@@ -1,0 +1,258 @@
+//! Clients of eventual keyspaces: their connections and tasks.
+
+pub(crate) mod commands;
+
+use driftless_core::Keyspace;
+use driftless_core::ring::Ack;
+
+use crate::check::error_fits::PROTOCOL;
+use crate::check::eventual::{CommandId, OPEN, Sender};
+use crate::check::{Moment, Reply};
+use crate::connections::client::role;
+use crate::connections::reply::{self, Answer};
+use crate::connections::{Clients, Connections};
+use crate::options::EventualWorkload;
+use crate::queue::{MS, Time};
+use crate::workload::Workload;
+use crate::workload::eventual::commands::unique_value;
+use crate::workload::per_client::PerClient;
+
+/// The keyspaces of the workload. Only the second one is ever flushed.
+pub const KEYSPACES: [Keyspace; 2] = [Keyspace(8), Keyspace(9)];
+/// A client writes in this keyspace while the operator changes its kind.
+const CHANGING: Keyspace = Keyspace(10);
+/// The longest pause of that client.
+const CHANGE_EVERY: Time = 300 * MS;
+
+/// The clients of eventual keyspaces.
+#[derive(Debug, Default)]
+pub(crate) struct Eventual {
+    states: PerClient<EventualClient>,
+}
+
+/// The meaning of an answer to such a client.
+#[derive(Clone, Copy, Debug)]
+pub(crate) enum EventualAnswer {
+    /// The connection may be used in its eventual keyspace, if this was its last preparation.
+    Prepared,
+    /// The checkers of eventual keyspaces know the command.
+    Known { id: CommandId, writes: bool },
+}
+
+/// What a client does in eventual keyspaces.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct EventualClient {
+    task: Task,
+    keyspace: Keyspace,
+    /// The acknowledgement level of its connection.
+    level: Ack,
+    /// Whether its connection lacks that keyspace or level, because a command has failed.
+    pub(crate) is_spoiled: bool,
+    /// Whether its last command was answered with OK.
+    pub(crate) is_served: bool,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum Task {
+    /// It sends all kinds of commands.
+    Works,
+    /// It makes keyspaces eventual, and writes in one of them meanwhile.
+    ChangesKind,
+    /// It writes only when a check of availability says so.
+    Probes,
+}
+
+impl Workload for Eventual {
+    type Tag = EventualAnswer;
+
+    /// Adds the clients that the workload asks for.
+    fn add_clients(&mut self, clients: &mut Clients<'_>) {
+        let Some(workload) = clients.options.workload.eventual else { return };
+        let working = (0..workload.clients).map(|at| (Task::Works, KEYSPACES[at / 2 % 2]));
+        let changing = workload.changes_kind.then_some((Task::ChangesKind, CHANGING));
+        for (task, keyspace) in working.chain(changing).chain([(Task::Probes, KEYSPACES[0])]) {
+            let (client, level) = (clients.add_client(), Ack::Local);
+            let state =
+                EventualClient { task, keyspace, level, is_spoiled: false, is_served: false };
+            self.states[client] = Some(state);
+            clients.connections[client].tasks |= role::EVENTUAL;
+        }
+    }
+
+    /// A client of eventual keyspaces acts.
+    fn act(&mut self, client: usize, clients: &mut Clients<'_>) {
+        let EventualClient { task, is_spoiled, .. } = *self.eventual_client(client);
+        let workload = clients.options.workload.eventual;
+        let Some(workload) =
+            workload.filter(|_| !clients.machines.settling && task != Task::Probes)
+        else {
+            return;
+        };
+        let mut longest = if task == Task::Works { workload.think } else { CHANGE_EVERY };
+        let roams = clients.machines.chances.eventual.chance(clients.options.workload.roaming, 300);
+        if let Some(since) = clients.connections[client].oldest_pending() {
+            if clients.machines.now >= since + clients.options.workload.patience {
+                clients.disconnect_client(client);
+            }
+        } else if is_spoiled || roams || clients.connections.connection(client).is_none() {
+            clients.disconnect_client(client);
+            let node =
+                clients.machines.chances.eventual.up_to(clients.machines.nodes.len() as u64 - 1)
+                    as usize;
+            if !clients.machines.nodes[node].retiring
+                && !clients.machines.nodes[node].abandoned
+                && clients.open(client, node)
+            {
+                self.connected(client, clients);
+            }
+            longest = longest.min(50 * MS);
+        } else if task == Task::ChangesKind {
+            self.change_kind(client, clients);
+        } else {
+            self.work_eventually(client, workload, clients);
+        }
+        let pause = 1 + clients.machines.chances.eventual.up_to(longest);
+        clients.act_after(client, pause);
+    }
+
+    /// Chooses the keyspace and the level of a new connection, if its client uses them.
+    fn connected(&mut self, client: usize, clients: &mut Clients<'_>) {
+        let Some(workload) = clients.options.workload.eventual else { return };
+        let Some(state) = &mut self.states[client] else { return };
+        let chance = &mut clients.machines.chances.eventual;
+        let is_careful = state.task == Task::Works && chance.chance(workload.levels, 100);
+        let careful = if chance.chance(1, 2) { Ack::Majority } else { Ack::All };
+        (state.level, state.is_spoiled) = (if is_careful { careful } else { Ack::Local }, false);
+        let keyspace = state.keyspace.0.to_string();
+        clients.send_unrecorded(
+            client,
+            &[b"SELECT", keyspace.as_bytes()],
+            EventualAnswer::Prepared,
+        );
+        if is_careful {
+            let words: [&[u8]; 3] = [b"CLIENT", b"ACK", careful.name().as_bytes()];
+            clients.send_unrecorded(client, &words, EventualAnswer::Prepared);
+        }
+    }
+
+    fn replied(
+        &mut self,
+        client: usize,
+        tag: EventualAnswer,
+        answer: &[u8],
+        clients: &mut Clients<'_>,
+    ) {
+        match tag {
+            EventualAnswer::Prepared => {
+                self.eventual_client(client).is_spoiled |= answer.starts_with(b"-");
+            }
+            EventualAnswer::Known { id, .. } => self.eventual_answered(client, id, answer, clients),
+        }
+    }
+}
+
+impl Eventual {
+    /// The client that checks availability.
+    pub(crate) fn prober(&self) -> usize {
+        self.states.position(|it| it.task == Task::Probes).expect("the workload has one")
+    }
+
+    fn work_eventually(
+        &mut self,
+        client: usize,
+        workload: EventualWorkload,
+        clients: &mut Clients<'_>,
+    ) {
+        let sender = self.sender(client);
+        if !clients.machines.rings.newest().eventual_keyspaces().has(sender.keyspace) {
+            return;
+        }
+        let burst = if clients.machines.chances.eventual.chance(1, 3) { 3 } else { 1 };
+        for _ in 0..burst {
+            self.send_eventual_command(client, sender, workload, clients);
+        }
+    }
+
+    /// Asks for the next change of a kind, or writes in the keyspace that may be closing.
+    fn change_kind(&mut self, client: usize, clients: &mut Clients<'_>) {
+        let eventual = clients.machines.rings.newest().eventual_keyspaces();
+        let mut wanted = KEYSPACES.into_iter().chain([CHANGING]).filter(|it| !eventual.has(*it));
+        let next = wanted.next().filter(|next| clients.machines.faulty || *next != CHANGING);
+        let writes = next.is_none_or(|next| next == CHANGING)
+            && clients.machines.chances.eventual.chance(1, 2);
+        if let Some(Keyspace(next)) = next {
+            let setting = format!("kind.{next}");
+            let words: [&[u8]; 4] = [b"RING", b"SET", setting.as_bytes(), b"eventual"];
+            clients.send_untagged(client, &words);
+        }
+        if writes && clients.machines.faulty {
+            let value = unique_value(0, clients);
+            let line = format!("SET {OPEN}{value} {value}");
+            self.send_line(client, line, true, clients);
+        }
+    }
+
+    /// Sends a command whose answer the checkers get.
+    pub(crate) fn send_line(
+        &mut self,
+        client: usize,
+        line: String,
+        writes: bool,
+        clients: &mut Clients<'_>,
+    ) {
+        let sender = self.sender(client);
+        let id = clients.findings.eventual.sent(Moment(clients.machines.now), sender, line);
+        send_known(client, id, writes, clients);
+    }
+
+    /// The answer to such a command leaves a node.
+    fn eventual_answered(
+        &mut self,
+        client: usize,
+        id: CommandId,
+        answer: &[u8],
+        clients: &mut Clients<'_>,
+    ) {
+        // After a change of kind, a node with an old ring may still name a leader.
+        let keyspace = self.eventual_client(client).keyspace;
+        if answer.starts_with(b"-MOVED") && clients.options.eventual.has(keyspace) {
+            clients.report_violation(
+                PROTOCOL,
+                format!("client {client} got MOVED for an eventual key"),
+            );
+        }
+        if let Ok((Answer::One(reply), ..)) = reply::take(answer) {
+            self.eventual_client(client).is_served = reply == Reply::Ok;
+            clients.findings.eventual.answered(Moment(clients.machines.now), id, &reply);
+        }
+    }
+
+    /// The write that is the only command of a client to wait for its answer.
+    pub(crate) fn only_write(
+        &self,
+        client: usize,
+        connections: &Connections,
+    ) -> Option<(Keyspace, CommandId)> {
+        let state = connections.clients.get(client).filter(|state| state.pending.len() == 1)?;
+        let EventualAnswer::Known { id, writes: true } = state.pending[0].tag()? else {
+            return None;
+        };
+        Some((self.states[client]?.keyspace, id))
+    }
+
+    fn sender(&mut self, client: usize) -> Sender {
+        let EventualClient { keyspace, level, .. } = *self.eventual_client(client);
+        Sender { client: client as u32, keyspace, level }
+    }
+
+    pub(crate) fn eventual_client(&mut self, client: usize) -> &mut EventualClient {
+        self.states[client].as_mut().expect("it uses eventual keyspaces")
+    }
+}
+
+/// Sends a command that the checkers know already.
+fn send_known(client: usize, id: CommandId, writes: bool, clients: &mut Clients<'_>) {
+    let line = clients.findings.eventual.line(id).to_owned();
+    let words: Vec<&[u8]> = line.split(' ').map(str::as_bytes).collect();
+    clients.send_unrecorded(client, &words, EventualAnswer::Known { id, writes });
+}

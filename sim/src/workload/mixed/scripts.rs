@@ -1,0 +1,157 @@
+//! Clients that use scripts. They take and free locks, write several keys together, and send
+//! commands of other workloads within a script, so that the checkers of those judge scripts too.
+
+use driftless_core::ring::Level;
+
+use crate::check::whole_transaction::KEYS;
+use crate::check::{OperationId, one_holder};
+use crate::connections::Clients;
+use crate::coverage::Situation;
+use crate::machines::Machines;
+use crate::options::Options;
+use crate::queue::MS;
+use crate::workload::mixed::Mixed;
+use crate::workload::mixed::other_commands::OnAnswer;
+use crate::workload::mixed::transactions::is_counting;
+
+/// Runs a command on the declared key, and then idles. So it may end in a later turn.
+const WRAPPER: &str = "local answer = redis.call(ARGV[2], KEYS[1], unpack(ARGV, 3))
+    for i = 1, tonumber(ARGV[1]) do end
+    return answer";
+/// Takes a lock, with the turns of its script between the test and the write.
+const TAKE: &str = "if redis.call('EXISTS', KEYS[1]) == 1 then return 0 end
+    for i = 1, tonumber(ARGV[3]) do end
+    redis.call('SET', KEYS[1], ARGV[1], 'PX', ARGV[2])
+    return 1";
+const FREE: &str =
+    "if redis.call('GET', KEYS[1]) == ARGV[1] then return redis.call('DEL', KEYS[1]) end";
+/// Gives three keys one random value. It declares only the first, and may idle without end.
+const TOGETHER: &str = "local value = math.random(1e9)
+    redis.call('SET', KEYS[1], value)
+    for i = 1, tonumber(ARGV[1]) do end
+    return redis.call('MSET', '{t}1', value, '{t}2', value)";
+const READ_TOGETHER: &str = "local first = redis.call('GET', KEYS[1])
+    for i = 1, tonumber(ARGV[1]) do end
+    return {first, redis.call('GET', '{t}1'), redis.call('GET', '{t}2')}";
+/// Rounds of an idle loop that stay within the limit of steps.
+const MOST_IDLE: u64 = 3_000;
+const LOCKS: [&str; 2] = ["lock0", "lock1"];
+
+impl Mixed {
+    /// Sends a script of this workload, or a command that concerns them.
+    pub(super) fn use_scripts(&mut self, client: usize, clients: &mut Clients<'_>) {
+        let (idle, first) = (idle(clients), KEYS[0]);
+        let sha = sha1_smol::Sha1::from(TOGETHER).digest().to_string();
+        // A user may lack the right to MULTI, and EXEC would forget a watched key.
+        let may_queue = clients.connections[client].user.is_none() && !is_counting(client, clients);
+        let (words, on_answer): (&[&str], _) = match clients.machines.chances.scripts.up_to(39) {
+            0..16 => return self.use_lock(client, clients),
+            16..20 => (&["EVALSHA", &sha, "1", first, &idle], OnAnswer::Nothing),
+            20..23 => (&["EVAL", TOGETHER, "1", first, &idle], OnAnswer::Nothing),
+            23 => (&["EVAL", TOGETHER, "1", first, "1e18"], OnAnswer::Undone),
+            24 => (&["SCRIPT", "FLUSH"], OnAnswer::Nothing),
+            25 => (&["SCRIPT", "LOAD", TOGETHER], OnAnswer::Nothing),
+            26 => (&["SCRIPT", "KILL"], OnAnswer::Nothing),
+            27..30 if may_queue => {
+                for words in [&["MULTI"][..], &["EVAL", TOGETHER, "1", first, &idle]] {
+                    send_texts(client, words, OnAnswer::Nothing, clients);
+                }
+                send_texts(
+                    client,
+                    &["EVALSHA", &sha, "1", first, &idle],
+                    OnAnswer::Nothing,
+                    clients,
+                );
+                (&["EXEC"], OnAnswer::Nothing)
+            }
+            27..34 => (&["EVAL_RO", READ_TOGETHER, "1", first, &idle], OnAnswer::Together),
+            _ => (&["MGET", first, KEYS[1], KEYS[2]], OnAnswer::Together),
+        };
+        send_texts(client, words, on_answer, clients);
+    }
+
+    /// Tries to take a lock, or frees it with the token of its latest holder.
+    fn use_lock(&mut self, client: usize, clients: &mut Clients<'_>) {
+        let chance = &mut clients.machines.chances.scripts;
+        let (lock, millis) = (chance.up_to(1) as usize, [300, 5_000][chance.up_to(1) as usize]);
+        if let Some(token) = self.locks.holder(lock).filter(|_| chance.chance(1, 3)) {
+            self.locks.freed(token);
+            let words = ["EVAL", FREE, "1", LOCKS[lock], &token.to_string()];
+            return send_texts(client, &words, OnAnswer::Nothing, clients);
+        }
+        let token = self.locks.asked(lock, clients.machines.now, millis * MS, era(clients));
+        let [value, millis, idle] = [token.to_string(), millis.to_string(), idle(clients)];
+        let words = ["EVAL", TAKE, "1", LOCKS[lock], &value, &millis, &idle];
+        send_texts(client, &words, OnAnswer::Locked(token), clients);
+    }
+
+    /// The answer to a client that has tried to take a lock.
+    pub(super) fn locked(&mut self, token: usize, answer: &[u8], clients: &mut Clients<'_>) {
+        if answer != b":1\r\n" {
+            return;
+        }
+        match self.locks.granted(token, clients.machines.now, era(clients)) {
+            Ok(()) => clients.counts.coverage.reach(Situation::LockTakenByScript),
+            Err(what) => clients.report_violation(one_holder::NAME, what),
+        }
+    }
+}
+
+/// Whether the next command is a script, or within one.
+pub(super) fn wants_script(clients: &mut Clients<'_>) -> bool {
+    let share = clients.options.workload.scripts;
+    share > 0 && !clients.machines.settling && clients.machines.chances.scripts.chance(share, 100)
+}
+
+/// Whether a script surely gets no error because of the level of the cluster.
+pub(crate) fn has_scripts(options: &Options, machines: &Machines) -> bool {
+    let ring = machines.rings.newest();
+    options.workload.scripts > 0 && (ring.is_fixed() || ring.level() >= Level::SCRIPTS)
+}
+
+/// Sends a command whose first argument is its key within a script.
+pub(crate) fn send_in_script(
+    client: usize,
+    parts: &[&[u8]],
+    operations: (OperationId, u32),
+    clients: &mut Clients<'_>,
+) {
+    let idle = idle(clients);
+    let head = [b"EVAL", WRAPPER.as_bytes(), b"1", parts[1], idle.as_bytes(), parts[0]];
+    let text = format!("in a script: {}", parts[..2].join(&b' ').escape_ascii());
+    clients.send_command(client, &[&head, &parts[2..]].concat(), operations, text);
+    let partition =
+        (operations.1 == 1).then(|| clients.machines.partitioning().partition_of(parts[1]));
+    clients.connections[client].pending.back_mut().expect("it was just sent").partition = partition;
+}
+
+/// The answer to a script that writes and then loops without end.
+pub(super) fn undone(answer: &[u8], clients: &mut Clients<'_>) {
+    if answer.starts_with(b"-ERR the script took more than") {
+        clients.counts.coverage.reach(Situation::ScriptUndone);
+    }
+}
+
+/// A number that grows when a process starts, new partitions take over, or a lock is evicted.
+fn era(clients: &Clients<'_>) -> u64 {
+    let starts: u64 = clients.machines.nodes.iter().map(|node| u64::from(node.boot)).sum();
+    let evictions = clients.checkers.losses().evictions().iter();
+    let evicted = evictions.filter(|it| it.key().name.starts_with(b"lock")).count();
+    starts + u64::from(clients.machines.partitioning().first().0) + evicted as u64
+}
+
+/// The rounds of an idle loop: none in half of the scripts.
+pub(super) fn idle(clients: &mut Clients<'_>) -> String {
+    let chance = &mut clients.machines.chances.scripts;
+    (chance.up_to(1) * chance.up_to(MOST_IDLE)).to_string()
+}
+
+pub(super) fn send_texts(
+    client: usize,
+    words: &[&str],
+    on_answer: OnAnswer,
+    clients: &mut Clients<'_>,
+) {
+    let parts: Vec<&[u8]> = words.iter().map(|word| word.as_bytes()).collect();
+    clients.send_unrecorded(client, &parts, on_answer);
+}

@@ -1,0 +1,174 @@
+//! Clients that use lists as queues: some push elements, others wait for them.
+
+pub(crate) mod streams;
+
+use driftless_core::resp::{Value, decode};
+
+use crate::check::delivered::Delivered;
+use crate::check::popped::{self, Popped};
+use crate::check::waiter_first::WaiterFirst;
+use crate::connections::client::Hangup;
+use crate::connections::{Clients, Connections, reply};
+use crate::coverage::Situation;
+use crate::machines::Machines;
+use crate::queue::MS;
+use crate::workload::Workload;
+
+/// The lists. They are in one partition.
+pub(crate) const LISTS: [&str; 2] = ["{q}0", "{q}1"];
+/// A list in the same partition that stays empty until the end.
+pub(crate) const LAST: &str = "{q}2";
+/// Number of clients that wait for its elements.
+const LAST_WAITERS: usize = 3;
+
+/// The checkers of the workers. The final checks of a run use them too.
+#[derive(Debug, Default)]
+pub(crate) struct Queues {
+    pub(crate) popped: Popped,
+    pub(crate) delivered: Delivered,
+    pub(crate) waiter_first: WaiterFirst,
+}
+
+/// The meaning of an answer to a worker.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum QueueAnswer {
+    /// No checker needs it.
+    Nothing,
+    /// The element with this number was pushed.
+    Pushed(usize),
+    /// The client gets an element, if there is one.
+    Popped,
+    /// Check the answer to the command on the stream that has this number.
+    Stream(usize),
+    /// The client waits until the end, when it gets an element.
+    Woken,
+    /// Compare it with the answer of Redis, once the handover of an element is over.
+    HandedOver,
+}
+
+impl Workload for Queues {
+    type Tag = QueueAnswer;
+
+    fn add_clients(&mut self, clients: &mut Clients<'_>) {
+        for _ in 0..clients.options.workload.workers {
+            let client = clients.add_client();
+            clients.connections.start_working(client);
+        }
+    }
+
+    /// A worker acts. Sometimes it disconnects while it waits.
+    fn act(&mut self, client: usize, clients: &mut Clients<'_>) {
+        let now = clients.machines.now;
+        if let Some(since) = clients.connections[client].oldest_pending() {
+            let late = now >= since + clients.options.workload.patience;
+            if !waits_until_end(client, clients.machines, clients.connections)
+                && (late
+                    || (!clients.machines.settling
+                        && clients.machines.chances.queues.chance(1, 20)))
+            {
+                clients.disconnect_client(client);
+            }
+        } else if clients.machines.settling {
+            return;
+        } else if clients.connections.connection(client).is_some() {
+            self.use_queue(client, clients);
+        } else if now >= clients.machines.quiet_until {
+            let node =
+                clients.machines.chances.queues.up_to(clients.machines.nodes.len() as u64 - 1)
+                    as usize;
+            if clients.machines.nodes[node].takes_clients() {
+                clients.open(client, node);
+            }
+        }
+        let pause = clients.machines.chances.queues.between(1, 40) * MS;
+        clients.act_after(client, pause);
+    }
+
+    fn replied(
+        &mut self,
+        client: usize,
+        tag: QueueAnswer,
+        answer: &[u8],
+        clients: &mut Clients<'_>,
+    ) {
+        match tag {
+            QueueAnswer::Pushed(number) if !answer.starts_with(b"-") => self.popped.pushed(number),
+            QueueAnswer::Popped => self.take_element(client, answer, clients),
+            QueueAnswer::Stream(number) => self.check_delivery(number, answer, clients),
+            QueueAnswer::HandedOver => self.waiter_first.answered(client, reply::show(answer)),
+            QueueAnswer::Nothing | QueueAnswer::Woken | QueueAnswer::Pushed(_) => {}
+        }
+    }
+
+    fn disconnected(&mut self, hangup: &Hangup) {
+        if hangup.unanswered.iter().any(|it| it.tag() == Some(QueueAnswer::Popped)) {
+            self.popped.hung_up(hangup.node, hangup.boot);
+        }
+    }
+}
+
+impl Queues {
+    fn use_queue(&mut self, client: usize, clients: &mut Clients<'_>) {
+        if clients.options.workload.stream {
+            return self.use_stream(client, clients);
+        }
+        if client + LAST_WAITERS >= clients.connections.clients.len() {
+            // The last workers do nothing else.
+            let parts: [&[u8]; 3] = [b"BLPOP", LAST.as_bytes(), b"0"];
+            return clients.send_unrecorded(client, &parts, QueueAnswer::Woken);
+        }
+        let chance = &mut clients.machines.chances.queues;
+        let list = LISTS[chance.up_to(1) as usize].as_bytes();
+        if chance.chance(1, 2) {
+            let number = self.popped.sent();
+            let text = number.to_string();
+            let parts: [&[u8]; 3] = [b"RPUSH", list, text.as_bytes()];
+            clients.send_unrecorded(client, &parts, QueueAnswer::Pushed(number));
+            // The leader holds these back while the push wakes a client.
+            let parts: &[&[u8]] = match clients.machines.chances.queues.up_to(3) {
+                0 => &[b"LLEN", list],
+                1 => &[b"RPOPLPUSH", list, LISTS[0].as_bytes()],
+                _ => return,
+            };
+            return clients.send_untagged(client, parts);
+        }
+        let timeout: &[u8] = [b"0.002".as_slice(), b"0.05", b"1"][chance.up_to(2) as usize];
+        let [one, two] = LISTS.map(str::as_bytes);
+        let parts: &[&[u8]] = match chance.up_to(3) {
+            0 => &[b"BRPOP", one, two, timeout],
+            1 => &[b"BLMPOP", timeout, b"2", two, one, b"LEFT"],
+            _ => &[b"BLPOP", one, two, timeout],
+        };
+        clients.send_unrecorded(client, parts, QueueAnswer::Popped);
+    }
+
+    /// A worker gets the answer to a command that waits for an element.
+    fn take_element(&mut self, client: usize, answer: &[u8], clients: &mut Clients<'_>) {
+        let Ok(Some((Value::Array(mut parts), _))) = decode(answer) else { return };
+        let element = match (parts.next(), parts.next()) {
+            (_, Some(Value::Array(mut elements))) => elements.next(),
+            (_, element) => element,
+        };
+        let Some(Value::Bulk(text)) = element else { return };
+        let number = str::from_utf8(text).ok().and_then(|text| text.parse().ok());
+        let taken = number.map_or(Ok(()), |number| self.popped.taken(client, number));
+        match taken {
+            Ok(()) => clients.counts.coverage.reach(Situation::ElementTaken),
+            Err(what) => clients.report_violation(popped::NAME, what),
+        }
+    }
+}
+
+/// Whether a client waits for the element that it gets at the end, at a node that still runs.
+pub(crate) fn waits_until_end(
+    client: usize,
+    machines: &Machines,
+    connections: &Connections,
+) -> bool {
+    let state = &connections[client];
+    let machine = &machines.nodes[connections.place_of(client).0];
+    state.connected_to(machine.boot)
+        && machine.up
+        && !machine.abandoned
+        && connections.next_tag(client) == Some(QueueAnswer::Woken)
+}

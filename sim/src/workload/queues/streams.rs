@@ -1,0 +1,61 @@
+//! Workers that use a stream as their queue: they add entries, read them in a group, and
+//! acknowledge or claim them.
+
+use crate::check::delivered::{self, STREAM};
+use crate::connections::Clients;
+use crate::coverage::Situation;
+use crate::workload::queues::{QueueAnswer, Queues};
+
+/// A stream that does not exist until the end. One worker waits for it all the time.
+pub(crate) const LAST: &str = "{s}last";
+
+impl Queues {
+    /// A worker sends its next command.
+    pub(super) fn use_stream(&mut self, client: usize, clients: &mut Clients<'_>) {
+        if clients.connections.clients.iter().rposition(|client| client.works) == Some(client) {
+            let parts = ["XREAD", "BLOCK", "0", "STREAMS", LAST, "0"].map(str::as_bytes);
+            return clients.send_unrecorded(client, &parts, QueueAnswer::Woken);
+        }
+        let (chance, known) = (&mut clients.machines.chances.queues, &self.delivered);
+        let (count, block) = (chance.between(1, 5), [2, 50, 1_000][chance.up_to(2) as usize]);
+        let group = format!("XREADGROUP GROUP g c{client} COUNT {count}");
+        let line = match (chance.up_to(11), known.pending().next_back()) {
+            _ if !known.has_group() => format!("XGROUP CREATE {STREAM} g 0 MKSTREAM"),
+            (0..=3, Some(id)) => format!("XACK {STREAM} g {id}"),
+            (4 | 5, _) => format!("{group} BLOCK {block} STREAMS {STREAM} >"),
+            (6, _) => format!("{group} STREAMS {STREAM} 0"),
+            (7, _) => format!("XAUTOCLAIM {STREAM} g c{client} {block} 0 COUNT {count}"),
+            (8, _) => format!("XREAD BLOCK {block} STREAMS {STREAM} {}", known.last_id()),
+            _ => format!("XADD {STREAM} * n {}", known.requests()),
+        };
+        self.send_to_stream(client, &line, clients);
+    }
+
+    pub(crate) fn send_to_stream(&mut self, client: usize, line: &str, clients: &mut Clients<'_>) {
+        let words: Vec<&str> = line.split(' ').collect();
+        let on_answer = self.on_stream_answer(&words);
+        let parts: Vec<&[u8]> = words.iter().map(|word| word.as_bytes()).collect();
+        clients.send_unrecorded(client, &parts, on_answer);
+    }
+
+    /// Tells the checker of a command that is about to be sent.
+    pub(crate) fn on_stream_answer(&mut self, words: &[&str]) -> QueueAnswer {
+        self.delivered.sent(words).map_or(QueueAnswer::Nothing, QueueAnswer::Stream)
+    }
+
+    /// The answer to a command on the stream leaves a node.
+    pub(super) fn check_delivery(
+        &mut self,
+        number: usize,
+        answer: &[u8],
+        clients: &mut Clients<'_>,
+    ) {
+        match self.delivered.answered(number, answer) {
+            Ok(()) if answer == b":1\r\n" => {
+                clients.counts.coverage.reach(Situation::EntryAcknowledged);
+            }
+            Ok(()) => {}
+            Err(what) => clients.report_violation(delivered::NAME, what),
+        }
+    }
+}

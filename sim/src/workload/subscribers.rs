@@ -1,0 +1,167 @@
+//! Clients that subscribe to channels, and others that publish there.
+
+use driftless_core::resp::{Value, decode};
+
+use crate::check::{Moment, heard};
+use crate::connections::Clients;
+use crate::coverage::Situation;
+use crate::queue::MS;
+use crate::trace::{Kind, Party};
+use crate::workload::Workload;
+use crate::workload::mixed::collections::TAG;
+use crate::workload::mixed::other_commands::OnAnswer;
+
+const CHANNELS: [&str; 3] = ["c0", "c1", "c2"];
+/// The channels and patterns that clients subscribe to.
+const NAMES: [&str; 5] = ["c0", "c1", "c2", "c*", EVENTS];
+/// The channel for events of sets. It names each key that SADD has changed.
+const EVENTS: &str = "__keyevent@0__:sadd";
+/// The keys of such events begin with this. The number of the event follows.
+const EVENT_KEY: &str = "event:";
+
+/// The subscribers. Their checker is in `Connections`, because other clients publish.
+#[derive(Debug, Default)]
+pub(crate) struct Subscribers;
+
+/// The client has subscribed to a name, or no longer.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct Subscribed(&'static str, bool);
+
+impl Workload for Subscribers {
+    type Tag = Subscribed;
+
+    fn add_clients(&mut self, clients: &mut Clients<'_>) {
+        for _ in 0..clients.options.workload.subscribers {
+            let client = clients.add_client();
+            clients.connections.start_listening(client);
+        }
+    }
+
+    fn act(&mut self, client: usize, clients: &mut Clients<'_>) {
+        listen(self, client, change_subscriptions, clients);
+    }
+
+    fn replied(
+        &mut self,
+        client: usize,
+        Subscribed(name, joined): Subscribed,
+        answer: &[u8],
+        clients: &mut Clients<'_>,
+    ) {
+        if !answer.starts_with(b"-") {
+            clients.connections.heard.confirmed(Moment(clients.machines.now), client, name, joined);
+        }
+    }
+
+    /// Handles an answer that is a message in a channel. Returns whether it is one.
+    fn take_push(&mut self, client: usize, answer: &[u8], clients: &mut Clients<'_>) -> bool {
+        if !clients.connections[client].listens {
+            return false;
+        }
+        let Ok(Some((Value::Array(parts), _))) = decode(answer) else { return false };
+        let text = |part| match part {
+            Value::Bulk(text) => String::from_utf8_lossy(text).into_owned(),
+            _ => String::new(),
+        };
+        let parts: Vec<String> = parts.map(text).collect();
+        let [word, name, .., message] = parts.as_slice() else { return false };
+        if !word.ends_with("message") {
+            return false;
+        }
+        if clients.connections[client].name().is_some() {
+            let what = format_args!("hears {message} in {name}");
+            clients.trace.tell(clients.machines.now, Party::client(client), Kind::Note, what);
+            return true;
+        }
+        if message.starts_with(TAG) {
+            // An event of a key that no checker follows.
+            return true;
+        }
+        let arrived = match message.trim_start_matches(EVENT_KEY).parse() {
+            Ok(number) => clients.connections.heard.arrives(client, name, number),
+            Err(_) => Err(format!("{message} is no message of this run")),
+        };
+        match arrived {
+            Ok(()) => clients.counts.coverage.reach(Situation::MessageHeard),
+            Err(what) => clients.report_violation(heard::NAME, what),
+        }
+        true
+    }
+}
+
+/// Subscribes to a name, or unsubscribes. That is rare, so that many subscriptions begin while
+/// there are faults, and last until the end.
+fn change_subscriptions(client: usize, clients: &mut Clients<'_>) {
+    let chance = &mut clients.machines.chances.channels;
+    if !chance.chance(1, 12) {
+        return;
+    }
+    let name = NAMES[chance.up_to(NAMES.len() as u64 - 1) as usize];
+    let joins = !clients.connections.heard.has_subscribed(client, name);
+    let word: &[u8] = match (joins, name.ends_with('*')) {
+        (true, true) => b"PSUBSCRIBE",
+        (true, false) => b"SUBSCRIBE",
+        (false, true) => b"PUNSUBSCRIBE",
+        (false, false) => b"UNSUBSCRIBE",
+    };
+    if joins {
+        clients.connections.heard.subscribes(client, name);
+    } else {
+        clients.connections.heard.unsubscribes(client, name);
+    }
+    clients.send_unrecorded(client, &[word, name.as_bytes()], Subscribed(name, joins));
+}
+
+/// An ordinary client publishes a message, or changes a key with the same effect.
+pub(super) fn publish(client: usize, clients: &mut Clients<'_>) {
+    if !clients.options.workload.mixed_commands && clients.machines.chances.channels.chance(1, 3) {
+        return cause_event(client, clients);
+    }
+    let channel = CHANNELS[clients.machines.chances.channels.up_to(2) as usize];
+    let partition = clients.machines.partitioning().partition_of(channel.as_bytes());
+    let number =
+        clients.connections.heard.published(Moment(clients.machines.now), channel, partition);
+    let text = number.to_string();
+    let parts: [&[u8]; 3] = [b"PUBLISH", channel.as_bytes(), text.as_bytes()];
+    clients.send_unrecorded(client, &parts, OnAnswer::Published(number));
+}
+
+/// Creates a key, once the setting asks for events.
+fn cause_event(client: usize, clients: &mut Clients<'_>) {
+    if !clients.findings.has_events {
+        let parts: [&[u8]; 4] = [b"CONFIG", b"SET", b"notify-keyspace-events", b"Es"];
+        return clients.send_unrecorded(client, &parts, OnAnswer::EventsBegun);
+    }
+    let key = format!("{EVENT_KEY}{}", clients.connections.heard.next_number());
+    let partition = clients.machines.partitioning().partition_of(key.as_bytes());
+    let number =
+        clients.connections.heard.published(Moment(clients.machines.now), EVENTS, partition);
+    let parts: [&[u8]; 3] = [b"SADD", key.as_bytes(), b"x"];
+    clients.send_unrecorded(client, &parts, OnAnswer::Published(number));
+}
+
+/// A listening client acts. It keeps its connection, unless an answer takes too long.
+pub(super) fn listen(
+    workload: &mut impl Workload,
+    client: usize,
+    send: fn(usize, &mut Clients<'_>),
+    clients: &mut Clients<'_>,
+) {
+    let machines = &mut *clients.machines;
+    if let Some(since) = clients.connections[client].oldest_pending() {
+        if machines.now >= since + clients.options.workload.patience {
+            clients.disconnect_client(client);
+        }
+    } else if machines.settling {
+        return;
+    } else if clients.connections.connection(client).is_some() {
+        send(client, clients);
+    } else if machines.now >= machines.quiet_until {
+        let node = machines.chances.channels.up_to(machines.nodes.len() as u64 - 1) as usize;
+        if machines.nodes[node].takes_clients() && clients.open(client, node) {
+            workload.connected(client, clients);
+        }
+    }
+    let pause = clients.machines.chances.channels.between(1, 200) * MS;
+    clients.act_after(client, pause);
+}

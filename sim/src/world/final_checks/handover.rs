@@ -1,0 +1,111 @@
+//! Clients that wait for an element while another client pushes one, and at once looks for it.
+
+use driftless_core::{PartitionId, Term};
+
+use crate::check::waiter_first::{self, HANDOVERS, Handover, QUEUE, WaiterFirst};
+use crate::coverage::Situation;
+use crate::queue::{MS, SECOND, Time};
+use crate::workload::queues::QueueAnswer;
+use crate::world::World;
+
+/// The leader waits this long for a woken client. Slower handovers prove nothing.
+const PATIENCE: Time = 100 * MS;
+
+/// Plays one handover at random nodes of the settled cluster. Links keep their order meanwhile:
+/// a message that is overtaken counts as lost, and the promise ends with a lost message.
+pub(super) fn check_handover(world: &mut World) {
+    let reordering = std::mem::take(&mut world.machines.network.settings.reordering);
+    play_handover(world);
+    world.machines.network.settings.reordering = reordering;
+}
+
+fn play_handover(world: &mut World) {
+    let chosen = world.machines.chances.queues.up_to(HANDOVERS.len() as u64 - 1) as usize;
+    let Handover { waiters, pipeline } = HANDOVERS[chosen];
+    let partition = world.machines.partitioning().partition_of(b"{h}");
+    let Some((term, before)) = waiting_at_leader(world, partition) else { return };
+    if world.violation().is_some() || world.checkers.keeps_wrong_keys(partition) {
+        return;
+    }
+    world.workloads.queues.waiter_first = WaiterFirst::default();
+    let mut clients: Vec<_> = waiters.chunks(1).map(|one| (start_with(world, one), one)).collect();
+    let all_wait = Some((term, before + waiters.len()));
+    let known = |world: &World| waiting_at_leader(world, partition) == all_wait;
+    if world.run_while(world.machines.now + SECOND, known) {
+        let pusher = start_with(world, pipeline);
+        clients.push((pusher, pipeline));
+        let in_time = world.run_while(world.machines.now + PATIENCE, |world| !world.waits(pusher));
+        world.run_while(world.machines.now + SECOND, |world| {
+            !clients.iter().any(|(client, _)| world.waits(*client))
+        });
+        if in_time && waiting_at_leader(world, partition).is_some_and(|(now, _)| now == term) {
+            world.counts.coverage.reach(Situation::ElementHandedOver);
+            let check =
+                |&(client, commands)| world.workloads.queues.waiter_first.check(client, commands);
+            if let Err(what) = clients.iter().try_for_each(check) {
+                world.report_violation(waiter_first::NAME, what);
+            }
+        }
+    }
+    for (client, _) in clients {
+        clients!(world).disconnect_client(client);
+    }
+}
+
+/// Lets clients at random nodes of the settled cluster wait for one key, and serves them.
+pub(super) fn check_order_of_waiters(world: &mut World) {
+    let partition = world.machines.partitioning().partition_of(b"{h}");
+    let Some((term, before)) = waiting_at_leader(world, partition) else { return };
+    world.workloads.queues.waiter_first = WaiterFirst::default();
+    let (mut clients, mut in_time) = (Vec::new(), world.violation().is_none());
+    for waiter in QUEUE.waiters.chunks(1) {
+        clients.push((start_with(world, waiter), waiter));
+        let all_wait = Some((term, before + clients.len()));
+        let known = |world: &World| waiting_at_leader(world, partition) == all_wait;
+        in_time &= world.run_while(world.machines.now + SECOND, known);
+        // A question may be on its way for some time, which its leader cannot know.
+        world.run_until(world.machines.now + PATIENCE);
+    }
+    for (served, push) in QUEUE.pipeline.chunks(1).enumerate() {
+        let pusher = start_with(world, push);
+        let are_served = |world: &World| {
+            clients.iter().filter(|(client, _)| !world.waits(*client)).count() > served
+        };
+        in_time &= world.run_while(world.machines.now + PATIENCE, are_served);
+        clients!(world).disconnect_client(pusher);
+    }
+    if in_time && waiting_at_leader(world, partition).is_some_and(|(now, _)| now == term) {
+        world.counts.coverage.reach(Situation::WaitersServed);
+        let check =
+            |&(client, commands)| world.workloads.queues.waiter_first.check(client, commands);
+        if let Err(what) = clients.iter().try_for_each(check) {
+            world.report_violation(waiter_first::IN_ORDER, what);
+        }
+    }
+    for (client, _) in clients {
+        clients!(world).disconnect_client(client);
+    }
+}
+
+/// Connects a new client to any node, and sends its commands.
+fn start_with(world: &mut World, commands: &[(&str, &str)]) -> usize {
+    let core: Vec<usize> = world.machines.core().collect();
+    let node = core[world.machines.chances.queues.up_to(core.len() as u64 - 1) as usize];
+    let client = clients!(world).add_client();
+    world.connections.start_working(client);
+    if world.connect(client, node) {
+        for (command, _) in commands {
+            let words: Vec<&[u8]> = command.split(' ').map(str::as_bytes).collect();
+            clients!(world).send_unrecorded(client, &words, QueueAnswer::HandedOver);
+        }
+    }
+    client
+}
+
+/// The term of the leader of a partition, and the number of clients that wait there.
+fn waiting_at_leader(world: &World, partition: PartitionId) -> Option<(Term, usize)> {
+    let thread = &world.machines.nodes[world.leader(partition)?].threads
+        [world.machines.engine_of(partition)];
+    let view = thread.engine.as_ref()?.view(partition)?;
+    Some((view.term, view.waiting_clients()))
+}

@@ -1,0 +1,23 @@
+//! Subscribers get all messages.
+
+use crate::check::{Moment, heard};
+use crate::queue::SECOND;
+use crate::world::World;
+
+/// Once the cluster has settled, subscribers have every message.
+pub(in crate::world) fn check_subscribers(world: &mut World) {
+    if world.options.workload.subscribers == 0 || world.violation().is_some() {
+        return;
+    }
+    // A node learns of lost messages by the next heartbeat.
+    world.run_until(world.machines.now + SECOND);
+    let lost: Vec<usize> = (0..world.machines.nodes.len())
+        .filter(|node| world.machines.nodes[*node].abandoned)
+        .collect();
+    for node in lost {
+        world.connections.heard.crashed(Moment(world.machines.now), node);
+    }
+    if let Some(what) = world.connections.heard.missing() {
+        world.report_violation(heard::NAME, what);
+    }
+}
