@@ -50,6 +50,15 @@ fn wait_for_a_majority_takes_one_question_to_the_leader() {
 }
 
 #[test]
+fn a_short_wait_counts_the_replicas_that_are_up() {
+    let mut three = written(0);
+    three.stop(2);
+    three.run(2_000 * MS);
+    assert_eq!(three.ask(0, &["SET", "key1", "w"]), "+OK\r\n");
+    assert_eq!(after(&mut three, 0, &["WAIT", "2", "50"], 60).0, ":1\r\n");
+}
+
+#[test]
 fn wait_without_writes_returns_at_once() {
     let mut three = Three::new(8);
     three.run(15_000 * MS);

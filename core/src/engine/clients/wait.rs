@@ -16,6 +16,7 @@ use crate::time::{Instant, Span};
 
 /// How long a leader may wait for more replicas before it answers.
 const HOLD: Span = Span::millis(200);
+const LEAST_HOLD: Span = Span::millis(1);
 /// After this time an answer is lost, and the engine asks again.
 const LOST_AFTER: Span = Span::millis(400);
 /// Time between two checks whether the earlier commands of a client are answered.
@@ -277,7 +278,9 @@ impl Wait {
         if !self.is_for_all() && !context.sessions.is_first(ticket) {
             return Some(now.plus(CHECK_EVERY));
         }
-        let hold = self.until.map_or(HOLD, |until| until.since(now).min(HOLD));
+        // A count below the wanted one comes at the end of the hold, and must beat the timeout.
+        let half = |until: Instant| Span(until.since(now).0 / 2).clamp(LEAST_HOLD, HOLD);
+        let hold = self.until.map_or(HOLD, half);
         let hold = if self.is_for_all() { context.config.timing.patience } else { hold };
         let (engine, life) = (context.config.engine, context.life);
         let missing = self.written.iter_mut().filter(|written| written.reached < wanted);
