@@ -49,7 +49,6 @@ impl World {
         self.check_restraint();
         self.accept_loss();
         self.lose_majority();
-        self.drill();
     }
 
     /// Lets planned and triggered faults happen from now on.
