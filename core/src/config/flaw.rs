@@ -26,6 +26,10 @@ pub enum Flaw {
     PipelineRetried,
     /// A former leader repeats a read, although it has answered a later one of the same client.
     PassedReadRepeated,
+    /// WATCH adds an operation of release 0.3 to the log, whatever the level of the cluster.
+    OperationAboveLevel,
+    /// Heartbeats carry a flag of release 0.3, whatever the level of the cluster.
+    MessageAboveLevel,
 }
 
 impl Flaw {

@@ -6,7 +6,7 @@ use alloc::vec::Vec;
 use core::hint::cold_path;
 
 use crate::command::{self, CommandId, Spec};
-use crate::config::{Bug, EngineConfig, planted};
+use crate::config::{Bug, EngineConfig, Flaw, planted};
 use crate::context::{Context, Origin, Request};
 use crate::entry::{self, Kind};
 use crate::event::{Event, MoveStep};
@@ -240,7 +240,8 @@ impl Replica {
             return;
         }
         cold_path();
-        if self.accepts() && context.ring.level() >= Level::RELEASE_0_3 {
+        let has_level = context.ring.level() >= Level::RELEASE_0_3;
+        if self.accepts() && (has_level || Flaw::OperationAboveLevel.active(context.flaw)) {
             if !self.batch.has_place() {
                 self.propose_whole(context);
             }

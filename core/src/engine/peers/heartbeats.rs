@@ -3,7 +3,7 @@
 
 use core::hint::cold_path;
 
-use crate::config::Fsync;
+use crate::config::{Flaw, Fsync};
 use crate::context::Context;
 use crate::engine::partitions::Partitions;
 use crate::engine::partitions::leads::LeadSums;
@@ -130,7 +130,8 @@ impl Heartbeats {
             needs: peer.contact.is_needed(context.now.mono),
             users: peers.has_users,
             skips_syncs: context.config.fsync != Fsync::Always
-                && context.ring.level() >= Level::RELEASE_0_3,
+                && (context.ring.level() >= Level::RELEASE_0_3
+                    || Flaw::MessageAboveLevel.active(context.flaw)),
             leads: self.leads.ours(peer.node),
             epoch: context.ring.epoch(),
             wall: self.wall,
