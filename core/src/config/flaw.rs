@@ -30,6 +30,18 @@ pub enum Flaw {
     OperationAboveLevel,
     /// Heartbeats carry a flag of release 0.3, whatever the level of the cluster.
     MessageAboveLevel,
+    /// Tracking clients get no invalidation when only the TTL of a key changes.
+    NewTtlNotInvalidated,
+    /// All notifications of a write have one place in the log, so nodes drop the later ones.
+    EventsShareTheirPlace,
+    /// A backup ends at the first empty keyspace.
+    BackupEndsAtEmptyKeyspace,
+    /// A read does not count as an access, so LRU and LFU evict keys that are only read.
+    ReadsLeaveKeysCold,
+    /// `volatile-ttl` evicts the keys with the longest TTL.
+    LongestTtlEvicted,
+    /// A leader evicts all the candidates that it has sampled.
+    WholeSampleEvicted,
 }
 
 impl Flaw {

@@ -9,7 +9,7 @@ use alloc::boxed::Box;
 use alloc::vec::Vec;
 
 use crate::command::{self, Scope, Spec};
-use crate::config::planted;
+use crate::config::{Flaw, planted};
 use crate::context::accesses::Accesses;
 use crate::context::{Context, Request};
 use crate::ids::{KEYSPACES, Key, Keyspace};
@@ -141,6 +141,12 @@ impl Victims {
             // Of two keys that this replica has not seen in use, the older write goes first.
             (rank, candidate.version)
         });
+        if Flaw::LongestTtlEvicted.active(context.flaw) && policy == Policy::VolatileTtl {
+            candidates.reverse();
+        }
+        if Flaw::WholeSampleEvicted.active(context.flaw) {
+            return candidates;
+        }
         let (mut freed, mut names) = (0, 0);
         let is_needed = |candidate: &Candidate<'_>| {
             let is_needed = freed < bytes && names < MOST_NAME_BYTES;

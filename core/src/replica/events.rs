@@ -16,7 +16,7 @@
 
 use alloc::format;
 
-use crate::config::planted;
+use crate::config::{Flaw, planted};
 use crate::context::Context;
 use crate::entry;
 use crate::ids::Index;
@@ -50,7 +50,8 @@ impl Replica {
             if entry.stamp.wall().0 < oldest {
                 continue;
             }
-            let place = 2 * event.place;
+            let place =
+                if Flaw::EventsShareTheirPlace.active(context.flaw) { 0 } else { 2 * event.place };
             let place = EventPlace { term, version: event.version.0, place };
             self.channels.events.push((place, event));
         }

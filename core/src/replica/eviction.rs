@@ -7,7 +7,7 @@
 use alloc::vec::Vec;
 
 use crate::command::{self, CommandId};
-use crate::config::planted;
+use crate::config::{Flaw, planted};
 use crate::context::victims::{self, Victims};
 use crate::context::{Context, Request};
 use crate::ids::{Index, Key, NodeId};
@@ -157,7 +157,10 @@ impl Replica {
         let Request { spec, keyspace, ref args, proto, .. } = *request;
         let Some(accesses) = &self.eviction.victims.accesses else { return };
         if spec.id != IDLETIME && !(spec.id == FREQ && accesses.by_frequency) {
-            return self.note_accesses(request, context);
+            if !Flaw::ReadsLeaveKeysCold.active(context.flaw) {
+                self.note_accesses(request, context);
+            }
+            return;
         }
         let key = command::keys_of(spec, args, keyspace).next().expect("the read has found it");
         let heat = accesses.heat(key, context.now.mono);

@@ -1,7 +1,8 @@
 //! A replica's part in a backup: the hold, during which a leader takes no writes, and the shadow.
 
+use crate::config::Flaw;
 use crate::context::Context;
-use crate::ids::Index;
+use crate::ids::{Index, KEYSPACES, Keyspace};
 use crate::replica::Replica;
 use crate::replica::changes::version_of;
 use crate::store::Store;
@@ -42,7 +43,11 @@ impl Replica {
     pub(crate) fn begin_shadow(&mut self, shadow: u64, context: &Context<'_>) -> (WallTime, i64) {
         assert!(!self.is_within_entry(), "a shadow has whole entries only");
         let is_first = self.id == context.ring.partitioning_of(self.id).first();
-        self.store.begin_shadow(shadow, version_of(self.applied, u16::MAX.into()), is_first);
+        let mut end = if is_first { u8::MAX } else { KEYSPACES };
+        if Flaw::BackupEndsAtEmptyKeyspace.active(context.flaw) {
+            end = (0..KEYSPACES).find(|it| self.store.len(Keyspace(*it)) == 0).unwrap_or(end);
+        }
+        self.store.begin_shadow(shadow, version_of(self.applied, u16::MAX.into()), end);
         (self.clock(context), self.skew(context))
     }
 

@@ -4,6 +4,7 @@
 
 use alloc::vec::Vec;
 
+use crate::config::Flaw;
 use crate::context::{Context, Origin};
 use crate::ids::{KEYSPACES, NodeId};
 use crate::message::{ChangedKeys, Finding, Query, QueryReply};
@@ -43,7 +44,7 @@ impl Replica {
         if after == Some(last) && !over {
             return false;
         }
-        let since = |after| keys_since(Version(after), self.store.changes());
+        let since = |after| keys_since(Version(after), self.store.changes(), context.flaw);
         let keys = after.map_or(Err(Unlisted::Unknown), since);
         let is_flush = keys == Err(Unlisted::Flushed) && context.ring.level() >= Level::RELEASE_0_3;
         self.store.mark_changes();
@@ -95,7 +96,7 @@ enum Unlisted {
 }
 
 /// The encoded keys that have changed after a version.
-fn keys_since(after: Version, changes: &Changes) -> Result<Vec<u8>, Unlisted> {
+fn keys_since(after: Version, changes: &Changes, flaw: Flaw) -> Result<Vec<u8>, Unlisted> {
     let mut keys = Vec::new();
     for change in changes.since(after).ok_or(Unlisted::Unknown)? {
         // A keyspace that closes may get writes elsewhere.
@@ -105,6 +106,9 @@ fn keys_since(after: Version, changes: &Changes) -> Result<Vec<u8>, Unlisted> {
         if change.key.keyspace.0 < KEYSPACES {
             if change.kind == ChangeKind::Cleared {
                 return Err(Unlisted::Flushed);
+            }
+            if Flaw::NewTtlNotInvalidated.active(flaw) && change.kind == ChangeKind::Expiry {
+                continue;
             }
             ChangedKeys::put(&mut keys, change.version.0, change.key.name);
         }

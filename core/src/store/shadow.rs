@@ -6,7 +6,7 @@
 
 use alloc::vec::Vec;
 
-use crate::ids::{KEYSPACES, Keyspace};
+use crate::ids::Keyspace;
 use crate::store::keyspace_snapshot::{KeyspaceSnapshot, Owner};
 use crate::store::{Store, Version};
 
@@ -22,13 +22,13 @@ pub(crate) enum ChunkEnd {
 }
 
 impl Store {
-    /// Begins a shadow of the current state, which is that after the write `moment`. `hidden`:
-    /// with the keyspaces that clients cannot select.
-    pub(crate) fn begin_shadow(&mut self, shadow: u64, moment: Version, hidden: bool) {
+    /// Begins a shadow of the current state, which is that after the write `moment`. It has the
+    /// keyspaces below `end`.
+    pub(crate) fn begin_shadow(&mut self, shadow: u64, moment: Version, end: u8) {
         assert!(!self.has_shadow(shadow), "a shadow begins once");
         assert!(!self.has_open_journal(), "a shadow has no part of a script");
         self.shadows.push(shadow);
-        let keyspaces = (0..).map(Keyspace).take_while(|it| hidden || it.0 < KEYSPACES);
+        let keyspaces = (0..end).map(Keyspace);
         for (keyspace, table) in keyspaces.zip(&mut self.tables).filter(|(_, table)| table.len > 0)
         {
             table.snapshots.push(KeyspaceSnapshot::new(Owner::Shadow(shadow), keyspace, moment));
@@ -79,7 +79,7 @@ mod tests {
     use alloc::format;
 
     use super::*;
-    use crate::ids::Key;
+    use crate::ids::{KEYSPACES, Key};
     use crate::store::{Content, Kind};
 
     type Contents = BTreeMap<Vec<u8>, Vec<Vec<u8>>>;
@@ -125,7 +125,7 @@ mod tests {
             if round < 4 {
                 let mut expected = Contents::new();
                 add_contents(&store, &mut expected);
-                store.begin_shadow(round, Version(round), false);
+                store.begin_shadow(round, Version(round), KEYSPACES);
                 readers.push((round, expected, Contents::new(), Store::new(0)));
             }
             match round {
@@ -154,7 +154,7 @@ mod tests {
         for name in 0..20 {
             store.set(key(&[name]), &[name].repeat(100_000), None, Version(1));
         }
-        store.begin_shadow(1, Version(1), false);
+        store.begin_shadow(1, Version(1), KEYSPACES);
         let (mut end, mut keys) = (ChunkEnd::Whole, 0);
         while end != ChunkEnd::Last {
             let mut chunk = Vec::new();
@@ -172,7 +172,7 @@ mod tests {
     fn a_shadow_takes_memory_only_for_changed_keys() {
         let mut store = Store::new(7);
         write(&mut store, 1);
-        store.begin_shadow(1, Version(1), false);
+        store.begin_shadow(1, Version(1), KEYSPACES);
         assert_eq!(store.shadow_memory(1), 0);
         write(&mut store, 2);
         assert!(store.shadow_memory(1) > 150 * 20);

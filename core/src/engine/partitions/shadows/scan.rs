@@ -46,7 +46,7 @@ impl Scan {
         }
         let mut step =
             view.part(keys.iter().map(|(keyspace, name)| Key { keyspace: *keyspace, name }));
-        step.begin_shadow(SHADOW, Version(u64::MAX), false);
+        step.begin_shadow(SHADOW, Version(u64::MAX), KEYSPACES);
         Box::new(step)
     }
 }

@@ -13,7 +13,7 @@ use driftless_core::store::Store;
 use driftless_core::{Index, PartitionId, ReplicaView, Role, Term};
 
 use super::request::{Fingerprint, Operation, Watched, Work};
-use super::state::{Site, State};
+use super::state::{Effect, Site, State};
 use super::stored::{self, Witness};
 use super::texts::Texts;
 use super::versions::Versions;
@@ -51,6 +51,8 @@ pub(super) struct Log {
     pub(super) steps: Vec<(Moment, State)>,
     /// The step and the answer of each time that a write took effect.
     pub(super) answers: BTreeMap<Fingerprint, Vec<(usize, Answer)>>,
+    /// By step: the writes that have led to it.
+    pub(super) effects: BTreeMap<usize, Vec<Effect>>,
     versions: Versions,
     dumps: Rc<Dumps>,
     /// The entries that leaders have not committed yet, by their terms as leaders. A leader may
@@ -80,6 +82,7 @@ impl Log {
             links: vec![Link { state: state.clone(), ..Link::default() }],
             steps: Vec::from_iter((!is_unsure).then_some((Moment(0), state))),
             answers: BTreeMap::new(),
+            effects: BTreeMap::new(),
             versions: Versions::default(),
             dumps: Rc::default(),
             proposed: BTreeMap::new(),
@@ -259,6 +262,7 @@ impl Log {
                     let site =
                         Site { partition, partitioning: &partitioning, witness, dumps, version };
                     let answer = self.write(&work, &watched, site, state);
+                    self.effects.insert(self.steps.len(), std::mem::take(&mut state.effects));
                     self.answers
                         .entry(work.fingerprint())
                         .or_default()

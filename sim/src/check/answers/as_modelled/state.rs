@@ -22,6 +22,17 @@ pub(super) struct State {
     pub(super) is_sealed: bool,
     /// Whether the keys may differ from those of the replicas, for a reason that the manual allows.
     pub(super) is_unsure: bool,
+    /// The writes of the operation that is being applied. The log takes them when it ends.
+    pub(super) effects: Vec<Effect>,
+}
+
+/// One command that has written: alone, in a transaction, or in a script.
+#[derive(Clone, Debug)]
+pub(super) struct Effect {
+    pub(super) request: Request,
+    pub(super) answer: Answer,
+    pub(super) before: Database,
+    pub(super) after: Database,
 }
 
 /// Where a command runs.
@@ -50,6 +61,8 @@ impl State {
     fn run_one(&mut self, request: &Request, site: Site<'_>, shift: i64) -> Answer {
         let (Request { spec, keyspace, .. }, version) = (request, site.version);
         let was_unsure = self.is_unsure;
+        let writes = version.is_some() && spec.has(flag::WRITE) && !spec.runs_script();
+        let before = writes.then(|| self.database.clone());
         let answer = if spec.runs_script() {
             self.run_script(request, site)
         } else if database::knows(spec.name) {
@@ -64,6 +77,10 @@ impl State {
         } else {
             self.texts.run(request)
         };
+        if let Some(before) = before {
+            let (request, answer, after) = (request.clone(), answer.clone(), self.database.clone());
+            self.effects.push(Effect { request, answer, before, after });
+        }
         if was_unsure || self.is_unsure && spec.runs_script() { Answer::Any } else { answer }
     }
 
