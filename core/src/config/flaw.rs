@@ -42,6 +42,12 @@ pub enum Flaw {
     LongestTtlEvicted,
     /// A leader evicts all the candidates that it has sampled.
     WholeSampleEvicted,
+    /// A script may use any key if its user may run all commands.
+    ScriptIgnoresKeyPatterns,
+    /// A script that raises an error loses its earlier writes, like one that exceeds a limit.
+    FailedScriptUndone,
+    /// A client that waits for several streams is woken only by the first.
+    OnlyFirstStreamAwaited,
 }
 
 impl Flaw {

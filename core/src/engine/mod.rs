@@ -167,6 +167,7 @@ impl Engine {
     /// Switches a planted bug on. Has no effect without the feature `planted`.
     pub fn plant(&mut self, flaw: Flaw) {
         self.shared.flaw = flaw;
+        self.shared.interpreter.flaw = flaw;
     }
 
     /// The number of this run of the process.

@@ -22,7 +22,7 @@ use alloc::vec::Vec;
 use core::hint::cold_path;
 
 use crate::command::{self, Awaited, Use, awaited_keys, awaited_kind};
-use crate::config::planted;
+use crate::config::{Flaw, planted};
 use crate::context::{Context, Request};
 use crate::ids::{EngineId, Index, Key, Keyspace, Life, NodeId, PartitionId};
 use crate::message::{Finding, Query, QueryReply, Question};
@@ -338,8 +338,11 @@ impl Replica {
             return self.blocked.tell(self.id, waiter, context);
         }
         let now = context.now.mono;
-        let names: Vec<Vec<u8>> = awaited_keys(spec, &args).map(<[u8]>::to_vec).collect();
+        let mut names: Vec<Vec<u8>> = awaited_keys(spec, &args).map(<[u8]>::to_vec).collect();
         let entries = Awaited::of(spec, &args);
+        if Flaw::OnlyFirstStreamAwaited.active(context.flaw) && entries.is_some() {
+            names.truncate(1);
+        }
         let since = Instant(now.0.saturating_sub(waited.0));
         let kind = awaited_kind(spec);
         // The command refuses a key of another type when it begins. A question that is asked again

@@ -13,6 +13,7 @@ use crate::command::access::User;
 use crate::command::scripts::redis_table::Globals;
 use crate::command::scripts::shebang::{self, Complaint, Flags};
 use crate::command::scripts::texts::{MOST_TEXT, Sha, TOO_LONG};
+use crate::config::Flaw;
 use crate::store::Text;
 
 /// Bytes of the cached texts and programs. Beyond, the cache begins anew.
@@ -43,6 +44,7 @@ pub(crate) struct Interpreter {
     bytes: u64,
     /// By their rules.
     users: BTreeMap<Vec<u8>, Arc<User>>,
+    pub(crate) flaw: Flaw,
 }
 
 impl Interpreter {

@@ -21,7 +21,7 @@ use crate::command::spec::Spec;
 use crate::command::spec::flag::READONLY;
 use crate::command::texts::NOT_INTEGER;
 use crate::command::transaction::Queued;
-use crate::config::{Bug, planted};
+use crate::config::{Bug, Flaw, planted};
 use crate::resp::{Args, Reply, Size};
 use crate::store::{Store, Text};
 
@@ -54,6 +54,7 @@ pub(super) struct Script {
     /// For a function, until its library has loaded.
     loading: Option<Loading>,
     caller: Caller,
+    flaw: Flaw,
 }
 
 /// The call that follows once a library has loaded.
@@ -118,7 +119,8 @@ impl Script {
         }
         let loading = Loading { callback: None, arguments, redis: globals.running };
         let caller = Caller::new(envelope, user, *keyspace, (flags, only_reads), (seed, clock));
-        Ok(Self { run, name, loading: is_function.then_some(loading), caller })
+        let loading = is_function.then_some(loading);
+        Ok(Self { run, name, loading, caller, flaw: interpreter.flaw })
     }
 
     /// Goes on for about `steps` steps, and takes those that it has used from them.
@@ -176,7 +178,8 @@ impl Script {
             },
             Stop::Failed(failure) => {
                 self.put_error(&text_of_error(&self.run, failure.value), failure.position, reply);
-                return Some(Progress::Ended);
+                let is_undone = Flaw::FailedScriptUndone.active(self.flaw);
+                return Some(if is_undone { Progress::Aborted } else { Progress::Ended });
             }
             Stop::Exceeded(Limit::Steps) => Halt::Steps,
             Stop::Exceeded(Limit::Memory) => Halt::Memory,
@@ -185,7 +188,7 @@ impl Script {
     }
 
     fn answer(&mut self, function: Function, access: &mut Access<'_>) -> Result<(), Halt> {
-        let Self { run, caller, name, loading } = self;
+        let Self { run, caller, name, loading, .. } = self;
         match (function, loading) {
             (Function::Register, Some(loading)) => {
                 if let Some(found) = register(run).filter(|found| found.name == *name) {

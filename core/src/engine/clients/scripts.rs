@@ -10,6 +10,7 @@ use alloc::vec::Vec;
 use xxhash_rust::xxh3::xxh3_64;
 
 use crate::command::{self, CommandId, Envelope, MOST_TEXT, Retry, Sha, Spec};
+use crate::config::Flaw;
 use crate::context::{Context, writes};
 use crate::engine::clients::router::partition_of;
 use crate::engine::clients::{Asked, Clients};
@@ -199,7 +200,9 @@ impl Clients {
         let Context { ring, config, now, .. } = *context;
         let connection = &context.sessions.client(client).expect("its command is open").connection;
         let account = connection.account.as_ref().unwrap_or(self.users.accounts.default_account());
-        let is_free = account.user.may_do_all();
+        let is_free = account.user.may_do_all()
+            || Flaw::ScriptIgnoresKeyPatterns.active(context.flaw)
+                && account.user.root().commands().rules().eq(["+@all"]);
         let rules = if is_free { Vec::new() } else { account.user.rights() };
         let lack = |node| context.peers.rooms.lack(node, now.mono, config.timing.patience);
         let is_full = ring.has(partition)
