@@ -1,7 +1,10 @@
 //! Coverage: rare situations that the seeds must reach. Each once hid a mistake while no seed
 //! reached it. `swarm` counts them, and the tests fail if one never happens.
 
+use crate::excuse::Excuse;
 use crate::meetings::Meetings;
+use crate::rare::Rare;
+use crate::tally::Tally;
 
 /// A rare situation.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -187,11 +190,11 @@ impl Situation {
 
 /// How often each situation was reached, and which features have met.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Coverage([u64; Situation::ALL.len()], Meetings);
+pub struct Coverage([u64; Situation::ALL.len()], Meetings, Tally);
 
 impl Default for Coverage {
     fn default() -> Self {
-        Self([0; _], Meetings::default())
+        Self([0; _], Meetings::default(), Tally::EMPTY)
     }
 }
 
@@ -217,6 +220,22 @@ impl Coverage {
             *own += other;
         }
         self.1.add(&others.1);
+        self.2.add(&others.2);
+    }
+
+    /// Each reason for an excuse, with the number of operations that it has covered.
+    pub fn excuses(&self) -> impl Iterator<Item = (Excuse, u64)> {
+        Excuse::ALL.iter().copied().zip(self.2.excuses)
+    }
+
+    /// Each rare state with its count.
+    pub fn rare_states(&self) -> impl Iterator<Item = (Rare, u64)> {
+        Rare::ALL.iter().copied().zip(self.2.rare)
+    }
+
+    /// Copies the named counts of this thread's run.
+    pub(crate) fn collect_tally(&mut self) {
+        self.2 = Tally::of_run();
     }
 
     /// The features that have met.

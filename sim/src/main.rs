@@ -275,6 +275,7 @@ fn print_counts(seed: u64, outcome: &Outcome) {
         counts.damage,
         counts.repairs,
     );
+    swarm_command::print_excuses(&counts.coverage);
 }
 
 fn placement(nodes: u32) -> ExitCode {

@@ -67,6 +67,7 @@ pub fn run_traced(options: Options, trace: Trace) -> (Outcome, Trace) {
 
 /// The result of a run.
 pub fn report(world: &mut World) -> Outcome {
+    world.counts.coverage.collect_tally();
     let failed = world
         .violation()
         .map(|found| Finding { checker: found.checker.to_string(), what: found.to_string() });

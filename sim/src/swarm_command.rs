@@ -1,11 +1,12 @@
 //! `driftless-sim swarm`: which seeds it plays, when it fails, and its summary.
 
+use std::fmt::Debug;
 use std::io::{self, Write as _};
 use std::ops::{ControlFlow, Range};
 use std::process::ExitCode;
 use std::str::FromStr;
 
-use driftless_sim::coverage::Situation;
+use driftless_sim::coverage::{Coverage, Situation};
 use driftless_sim::meetings::{ENOUGH_SEEDS, Feature};
 use driftless_sim::options::Options;
 use driftless_sim::queue::SECOND;
@@ -164,7 +165,6 @@ impl Swarm {
 
     /// The hashes of all shards add up to that of the whole range, modulo 2^64.
     fn as_json(&self, sum: &Summary, cpu: f64, failure: Option<&str>) -> Value {
-        let situations = sum.coverage.iter().map(|(it, count)| (format!("{it:?}"), count.into()));
         let met = |(one, other)| {
             (format!("{one:?}+{other:?}"), sum.coverage.meetings().on_key(one, other).into())
         };
@@ -183,12 +183,25 @@ impl Swarm {
             "commands": sum.commands.0,
             "faults": sum.faults,
             "hash": format!("{:016x}", sum.hash),
-            "situations": situations.collect::<Map<_, _>>(),
+            "situations": by_name(sum.coverage.iter()),
+            "excuses": by_name(sum.coverage.excuses()),
             "commands_applied": sum.rows.iter().map(|(name, count)| (name.into(), count.into())).collect::<Map<_, _>>(),
             "pairs": Feature::pairs().map(met).collect::<Map<_, _>>(),
             "failure": failure,
             "violation": violation,
         })
+    }
+}
+
+fn by_name(counts: impl Iterator<Item = (impl Debug, u64)>) -> Map<String, Value> {
+    counts.map(|(name, count)| (format!("{name:?}"), count.into())).collect()
+}
+
+/// Prints the number of excuses, and a line for each reason that has any.
+pub(crate) fn print_excuses(coverage: &Coverage) {
+    say!("excuses: {}", coverage.excuses().map(|(_, count)| count).sum::<u64>());
+    for (reason, count) in coverage.excuses().filter(|(_, count)| *count > 0) {
+        say!("  {:<24} {count:>10}", format!("{reason:?}"));
     }
 }
 
@@ -247,4 +260,5 @@ fn print_sum(sum: &Summary, cpu: f64, peak: f64) {
         say!("  {:<24} {count:>10}", format!("{situation:?}"));
     }
     say!("{}", sum.coverage.meetings());
+    print_excuses(&sum.coverage);
 }

@@ -59,6 +59,7 @@ use crate::machines::setup::checkers;
 use crate::nemesis::{Draw, Nemesis};
 use crate::options::Options;
 use crate::queue::{MS, SECOND, Time};
+use crate::tally::Tally;
 use crate::trace::Trace;
 use crate::workload::Workloads;
 use crate::world::faults::effects::Effects;
@@ -106,6 +107,7 @@ impl World {
     }
 
     fn with_streams(streams: fn(Seed) -> Streams, options: Options) -> Self {
+        Tally::begin_run();
         let root = Seed::from_number(options.seed);
         let machines = Machines::new(&options, root, streams(root));
         let mut world = Self {
