@@ -15,7 +15,7 @@ if missing; then
     exit 1
 fi
 # This reuses what `cargo test --workspace` has compiled; see `build` in src/cargo.rs.
-cargo build --quiet --workspace --bin page --test tidy
+cargo build --quiet --workspace --bin page --test madsim
 status=0
 "${CARGO_TARGET_DIR:-target}/debug/page" "$@" || status=$?
 # Exit code 3: the browser does not run on this machine.

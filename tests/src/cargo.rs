@@ -39,7 +39,7 @@ pub fn build(name: &str) -> PathBuf {
     } else {
         // With any test, the features are those of `cargo test --workspace`. Other features would
         // compile most dependencies a second time.
-        build.args(["--workspace", "--test", "tidy"]);
+        build.args(["--workspace", "--test", "madsim"]);
     }
     assert!(build.status().expect("cargo starts").success(), "{name} builds");
     profile.join(name)

@@ -1,0 +1,6 @@
+//! Whole engines, driven by hand through the public interface of the core.
+
+mod alone;
+mod engines;
+mod safety;
+mod three_nodes;

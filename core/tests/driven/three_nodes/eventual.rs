@@ -1,0 +1,294 @@
+//! Eventual keyspaces: commands, levels, stand-ins, and the bytes of anti-entropy.
+
+use driftless_core::config::Limits;
+use driftless_core::engine::{frames, kind_of_frame};
+use driftless_core::placement::KeyspaceSet;
+use driftless_core::{Event, NodeId, PartitionId};
+
+use crate::three_nodes::three::{MS, Three};
+
+const LOST: &str = "-UNKNOWN The outcome of the command is lost: it may be applied";
+const NO_REPLICA: &str = "-CLUSTERDOWN No replica of the partition is reachable; nothing was done";
+
+/// Three nodes on which the keyspaces 0 and 2 are eventual.
+fn start(partitions: u32, factor: usize, limits: Limits) -> Three {
+    let mut three = Three::with_eventual(partitions, limits, factor, KeyspaceSet(0b101));
+    three.run(3_000 * MS);
+    three
+}
+
+/// Sends commands in one pipeline, and returns their answers in one line.
+fn ask(three: &mut Three, at: usize, commands: &str) -> String {
+    for command in commands.split("; ") {
+        three.command(at, &command.split(' ').collect::<Vec<_>>());
+    }
+    three.run(2_000 * MS);
+    three.answers(at).trim_end().replace("\r\n", " ")
+}
+
+fn digests(three: &Three, at: usize) -> Vec<(PartitionId, u64)> {
+    three.nodes[at].engine.eventual_views().map(|it| (it.partition, it.crdt.digest())).collect()
+}
+
+/// The number and the bytes of the frames of some kinds that were sent since the last call.
+fn sent(three: &mut Three, kinds: &[&str]) -> (usize, usize) {
+    let all: Vec<_> = three.nodes.iter_mut().flat_map(|node| node.sent.drain(..)).collect();
+    let frames = all.iter().flat_map(|(_, bytes)| frames(bytes));
+    let wanted = frames.filter(|frame| kinds.contains(&kind_of_frame(frame).as_str()));
+    wanted.fold((0, 0), |(count, bytes), frame| (count + 1, bytes + frame.len()))
+}
+
+/// The place of the node that has no replica of the only partition, with two copies.
+fn outsider(three: &Three) -> usize {
+    (0..3).find(|at| digests(three, *at).is_empty()).unwrap()
+}
+
+#[test]
+fn every_node_serves_every_eventual_key() {
+    for (partitions, factor) in [(1, 3), (16, 3), (16, 1)] {
+        let mut three = start(partitions, factor, Limits::default());
+        assert_eq!(ask(&mut three, 0, "MSET a 1 b 2 c 3; INCR a; GET a"), "+OK :2 $1 2");
+        assert_eq!(ask(&mut three, 1, "MGET c x a; DEL b x; DBSIZE"), "*3 $1 3 $-1 $1 2 :1 :2");
+        assert_eq!(ask(&mut three, 2, "KEYS a*; SELECT 1; SET a 7"), "*1 $1 a +OK +OK");
+        assert_eq!(ask(&mut three, 0, "FLUSHALL; DBSIZE; SELECT 1; DBSIZE"), "+OK :0 +OK :0");
+    }
+}
+
+#[test]
+fn a_large_write_takes_many_turns_and_is_answered_after_the_last() {
+    let mut three = start(1, 3, Limits { write_steps: 2, ..Limits::default() });
+    three.sync_takes = 0;
+    let records = |three: &Three| three.nodes[0].engine.eventual_views().next().unwrap().crdt.len();
+    let members: Vec<String> = (0..500).map(|at| at.to_string()).collect();
+    let words = ["SADD", "k"].into_iter().chain(members.iter().map(String::as_str));
+    three.command(0, &words.collect::<Vec<_>>());
+    three.run_while(1_000 * MS, |three| records(three) < 490);
+    assert!((490..500).contains(&records(&three)));
+    assert_eq!(three.answers(0), "");
+    assert_eq!(ask(&mut three, 0, "SCARD k"), ":500 :500");
+    assert_eq!(ask(&mut three, 1, "SCARD k"), ":500");
+}
+
+#[test]
+fn a_scan_visits_all_eventual_partitions() {
+    let mut three = start(4, 2, Limits::default());
+    ask(&mut three, 0, "MSET a 1 b 2 c 3 d 4 e 5");
+    let (mut cursor, mut keys) = (String::from("0"), 0);
+    while {
+        let answer = ask(&mut three, 1, &format!("SCAN {cursor}"));
+        let words: Vec<&str> = answer.split(' ').collect();
+        keys += words[3][1..].parse::<usize>().unwrap();
+        cursor = words[2].into();
+        cursor != "0"
+    } {}
+    assert_eq!(keys, 5);
+}
+
+#[test]
+fn a_transaction_may_span_eventual_partitions_but_not_both_kinds() {
+    for partitions in [1, 16] {
+        let mut three = start(partitions, 2, Limits::default());
+        let commands = "MULTI; SET a 1; PING; INCR b; SELECT 2; SET a 5; MGET a b; EXEC; SELECT 0";
+        let answers = ask(&mut three, 0, commands);
+        assert!(answers.ends_with("*6 +OK +PONG :1 +OK +OK *2 $1 5 $-1 +OK"), "{answers}");
+        let answers = ask(&mut three, 0, "MULTI; SET a 2; SELECT 1; SET a 2; EXEC; GET a");
+        assert!(answers.contains("-CROSSSLOT A transaction cannot use both"), "{answers}");
+        assert!(answers.ends_with("because of previous errors. $1 1"), "{answers}");
+    }
+}
+
+#[test]
+fn what_cannot_be_merged_is_refused_with_its_reason() {
+    let mut three = start(1, 3, Limits::default());
+    for command in ["SET a 1 NX", "WATCH a", "LPUSH l x", "BLPOP l 0", "RENAME a b", "CHANGES 1 0"]
+    {
+        let answer = ask(&mut three, 0, command);
+        assert!(answer.contains("is not available in an eventual keyspace: "), "{answer}");
+    }
+    let answers = ask(&mut three, 0, "MULTI; SET a 1; SPOP s; EXEC; EXISTS a");
+    assert!(answers.ends_with("-EXECABORT Transaction discarded because of previous errors. :0"));
+    let answers = ask(&mut three, 1, "SELECT 1; SET a 1; COPY a b DB 2; COPY a b DB 3");
+    assert!(answers.ends_with("it copies a whole value :1"), "{answers}");
+}
+
+#[test]
+fn levels_and_wait_count_the_peers_that_have_a_write() {
+    let mut three = start(1, 3, Limits::default());
+    assert_eq!(ask(&mut three, 0, "SET a 1; WAIT 2 1000"), "+OK :2");
+    assert_eq!(ask(&mut three, 0, "CLIENT ACK all; INCR a"), "+OK :2");
+    three.stop(2);
+    three.run(1_000 * MS);
+    let refused = "-NOREPLICAS node 3 is not heard; nothing was done";
+    assert_eq!(ask(&mut three, 0, "INCR a"), refused);
+    assert_eq!(ask(&mut three, 0, "CLIENT ACK majority; INCR a; WAIT 2 1000"), "+OK :3 :1");
+    three.stop(1);
+    assert_eq!(ask(&mut three, 0, "INCR a"), "", "it is applied here, and no peer reports it");
+    three.run(5_000 * MS);
+    assert!(three.nodes[0].events.iter().any(|it| matches!(it, Event::AnswerLost { .. })));
+}
+
+#[test]
+fn a_node_that_reaches_no_replica_stands_in_and_hands_over() {
+    let mut three = start(1, 2, Limits::default());
+    let at = outsider(&three);
+    let others = [(at + 1) % 3, (at + 2) % 3];
+    assert_eq!(ask(&mut three, at, "MSET old 1 gone 1; WAIT 1 1000"), "+OK :1");
+    for other in others {
+        three.stop(other);
+    }
+    three.run(2_000 * MS);
+    assert_eq!(ask(&mut three, at, "GET old"), NO_REPLICA);
+    assert_eq!(ask(&mut three, at, "INCR old"), NO_REPLICA);
+    assert_eq!(ask(&mut three, at, "SET new 1; INCR new; DEL gone; GET gone"), "+OK :2 :0 $-1");
+    assert_eq!(ask(&mut three, at, "WAIT 1 1000"), ":0", "another replica ran its first write");
+    three.start(at);
+    for other in others {
+        three.start(other);
+    }
+    three.run(3_000 * MS);
+    assert_eq!(digests(&three, at), [], "its replica is gone");
+    assert_eq!(digests(&three, others[0]), digests(&three, others[1]));
+    assert_eq!(ask(&mut three, at, "MGET old gone new"), "*3 $1 1 $-1 $1 2");
+}
+
+#[test]
+fn a_forwarded_increment_is_not_sent_twice_but_a_set_is() {
+    for (command, answer, lost) in [("SET a 1", "+OK", 0), ("INCR a", LOST, 1)] {
+        let mut three = start(1, 2, Limits::default());
+        let at = outsider(&three);
+        three.nodes[at].misses = Some("Answer");
+        three.command(at, &command.split(' ').collect::<Vec<_>>());
+        three.run(100 * MS);
+        three.nodes[at].misses = None;
+        three.run(3_000 * MS);
+        assert_eq!(three.answers(at).trim_end(), answer);
+        let events = three.nodes[at].events.iter();
+        assert_eq!(events.filter(|it| matches!(it, Event::AnswerLost { .. })).count(), lost);
+        assert_eq!(ask(&mut three, (at + 1) % 3, "GET a"), "$1 1");
+    }
+}
+
+#[test]
+fn snapshots_and_the_log_bring_all_records_back() {
+    let limits = Limits { segment_bytes: 8 << 10, wal_bytes: 16 << 10, ..Limits::default() };
+    let mut three = start(2, 3, limits);
+    for number in 0..1_000 {
+        three.command(
+            number % 3,
+            &["HINCRBY", &format!("h{}", number % 7), &format!("f{number}"), "1"],
+        );
+    }
+    three.run(2_000 * MS);
+    let before = digests(&three, 0);
+    let is_of = |event: &Event| matches!(event, Event::SnapshotMade { partition, .. } if *partition == before[0].0);
+    assert!(three.nodes[0].events.iter().any(is_of));
+    (0..3).for_each(|at| three.stop(at));
+    three.start(0);
+    assert_eq!(digests(&three, 0), before);
+    three.run(6_000 * MS);
+    assert_eq!(ask(&mut three, 0, "HLEN h0"), ":143");
+}
+
+#[test]
+fn corrupt_records_are_replaced_by_those_of_peers() {
+    use driftless_core::{Key, Keyspace};
+    let mut three = start(1, 3, Limits::default());
+    ask(&mut three, 0, "SET a hello");
+    let (id, key) = (digests(&three, 0)[0].0, Key { keyspace: Keyspace(0), name: b"a" });
+    assert!(three.nodes[1].engine.spoil(id, key, false));
+    three.run(35_000 * MS);
+    assert!(three.nodes[1].events.contains(&Event::Corrupt { partition: id }));
+    let records = |at: usize| three.nodes[at].engine.eventual_view(id).unwrap().crdt.records();
+    assert_eq!(records(1), records(0));
+}
+
+#[test]
+fn equal_replicas_exchange_only_summaries_and_a_lost_batch_is_repaired_soon() {
+    let mut three = start(1, 3, Limits::default());
+    for batch in 0..20 {
+        let pairs = (0..1_000).map(|at| format!("key{batch}:{at} value"));
+        ask(&mut three, 0, &format!("MSET {}", pairs.collect::<Vec<_>>().join(" ")));
+    }
+    let all = ["Summary", "BatchReply", "AskPiece", "PieceOfRange", "Piece"];
+    sent(&mut three, &all);
+    three.run(30_000 * MS);
+    let (count, bytes) = sent(&mut three, &all);
+    assert!(count == 12 && bytes < 6 * 200, "a summary and a report each: {count}, {bytes}");
+
+    three.nodes[2].misses = Some("Eventual");
+    three.command(0, &["SET", "missing", "1"]);
+    three.run(100 * MS);
+    three.nodes[2].misses = None;
+    three.run(3_000 * MS);
+    let mismatches: Vec<_> =
+        three.nodes[2].events.iter().filter(|it| matches!(it, Event::Mismatch { .. })).collect();
+    let [Event::Mismatch { node: NodeId(1), added: 1, removed: 0, bytes, .. }] = mismatches[..]
+    else {
+        panic!("{mismatches:?}");
+    };
+    assert!(*bytes < 16 << 10, "{bytes}");
+    assert_eq!(digests(&three, 2), digests(&three, 0));
+}
+
+#[test]
+fn an_element_of_a_large_set_travels_alone() {
+    let mut three = start(1, 3, Limits::default());
+    let members: Vec<String> = (0..30_000).map(|number| number.to_string()).collect();
+    assert_eq!(ask(&mut three, 0, &format!("SADD s {}", members.join(" "))), ":30000");
+    sent(&mut three, &[]);
+    assert_eq!(ask(&mut three, 0, "SADD s 0123456789"), ":1");
+    let (count, bytes) = sent(&mut three, &["Batch"]);
+    assert!(count == 2 && bytes < 2 * 200, "{count}, {bytes}");
+    assert!(ask(&mut three, 1, "SMEMBERS s").starts_with("*30001 "));
+    assert_eq!(three.nodes[1].engine.counts().long, 1);
+}
+
+/// The place of the node that has the write which the outsider has just sent, still unread.
+fn frozen_receiver(three: &mut Three, at: usize, command: &[&str]) -> usize {
+    three.nodes[at].sent.clear();
+    three.command(at, command);
+    let receiver = three.nodes[at].sent[0].0.0 as usize - 1;
+    three.stop(receiver);
+    receiver
+}
+
+#[test]
+fn a_delayed_copy_of_a_repeated_set_does_not_overwrite_a_later_write() {
+    let mut three = start(1, 2, Limits::default());
+    let at = outsider(&three);
+    let frozen = frozen_receiver(&mut three, at, &["SET", "a", "first"]);
+    assert_eq!(ask(&mut three, at, "SET a second"), "+OK +OK");
+    three.go_on(frozen);
+    three.run(5_000 * MS);
+    assert_eq!(ask(&mut three, frozen, "GET a"), "$6 second");
+    assert_eq!(ask(&mut three, at, "GET a"), "$6 second");
+}
+
+#[test]
+fn an_answer_that_outlasts_its_attempt_ends_a_read() {
+    let mut three = start(1, 2, Limits::default());
+    let at = outsider(&three);
+    ask(&mut three, at, "SET a 1");
+    three.nodes.iter_mut().for_each(|node| node.sent.clear());
+    three.nodes[at].misses = Some("Answer");
+    assert_eq!(ask(&mut three, at, "GET a"), "");
+    three.nodes[at].misses = None;
+    let is_answer = |bytes: &[u8]| frames(bytes).any(|frame| kind_of_frame(frame) == "Answer");
+    let sent = (0..3).flat_map(|from| three.nodes[from].sent.iter().map(move |it| (from, it)));
+    let (from, first) =
+        sent.map(|(from, it)| (from, it.1.clone())).find(|it| is_answer(&it.1)).unwrap();
+    three.deliver(NodeId(from as u32 + 1), at, first);
+    three.run(MS);
+    assert_eq!(three.answers(at), "$1\r\n1\r\n");
+}
+
+#[test]
+fn wait_ends_after_a_refused_write_and_a_flush_keeps_its_level() {
+    let mut three = start(1, 3, Limits::default());
+    assert_eq!(ask(&mut three, 0, "SET a 1 EX; WAIT 2 0"), "-ERR syntax error :2");
+    three.nodes[2].misses = Some("Eventual");
+    assert_eq!(ask(&mut three, 0, "CLIENT ACK all; FLUSHALL"), "+OK");
+    three.nodes[2].misses = None;
+    three.run(2_900 * MS);
+    assert_eq!(three.answers(0), "+OK\r\n");
+}

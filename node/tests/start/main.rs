@@ -1,0 +1,6 @@
+//! How the program starts, or refuses to.
+#![cfg(not(madsim))]
+
+mod newcomers;
+mod refusals;
+mod variables;

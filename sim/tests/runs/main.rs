@@ -1,0 +1,8 @@
+//! Whole runs of the simulator, its command line, and its list of promises.
+
+mod link_graphs;
+mod planted;
+mod promises;
+mod seeds;
+mod shards;
+mod trace;

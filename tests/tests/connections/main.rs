@@ -1,9 +1,0 @@
-//! The life of connections, and of the process that holds them, on real nodes.
-#![cfg(not(madsim))]
-
-mod buffers;
-mod client;
-mod hang_ups;
-mod observers;
-mod process;
-mod transcripts;

@@ -1,0 +1,111 @@
+//! No single request ends a node, and a restart needs no more memory than serving. The nodes run
+//! with a cap on their memory, and the requests ask for more than that.
+
+mod commands;
+mod doors;
+mod requests;
+mod restart;
+
+use std::fs;
+use std::io::{Read as _, Write as _};
+use std::net::{SocketAddr, TcpStream};
+use std::os::unix::fs::PermissionsExt as _;
+use std::path::{Path, PathBuf};
+use std::sync::OnceLock;
+
+use driftless::answer::{Answer, put_command};
+use driftless_core::resp::Extent;
+use driftless_tests::cluster::{Cluster, PATIENCE, binary, until};
+
+/// The memory of a node, as `ulimit -d` counts it.
+const CAP: usize = 256 << 20;
+/// A small bound on requests and results, which keeps the tests quick.
+const BOUND: usize = 1 << 20;
+/// Bytes of a large value, and how often a request names it. Together they exceed the cap.
+const LARGE: usize = 600 << 10;
+const REPEATS: usize = 500;
+const _: () = assert!(LARGE * REPEATS > CAP);
+
+/// A script that runs the program within [`CAP`].
+fn capped() -> &'static Path {
+    static SCRIPT: OnceLock<PathBuf> = OnceLock::new();
+    SCRIPT.get_or_init(|| {
+        let (path, program) = (Path::new(env!("CARGO_TARGET_TMPDIR")).join("capped"), binary());
+        let text = format!(
+            "#!/bin/sh\nulimit -c 0 && ulimit -d {} && exec '{}' \"$@\"\n",
+            CAP >> 10,
+            program.display()
+        );
+        fs::write(&path, text).expect("the directory can be written to");
+        fs::set_permissions(&path, fs::Permissions::from_mode(0o755)).expect("the file is ours");
+        path
+    })
+}
+
+/// One node within [`CAP`] and [`BOUND`].
+fn small_node(arguments: &[&str]) -> Cluster {
+    let own = ["--max-result-bytes", &BOUND.to_string(), "--fsync", "never"];
+    let cluster = Cluster::start_program(capped(), 1, &[&own, arguments].concat());
+    serves(&cluster, 0);
+    cluster
+}
+
+/// Waits until a node answers a read, or asks for the login.
+fn serves(cluster: &Cluster, at: usize) {
+    until("the node serves", || match Client::to(cluster.address(at)).call(&["EXISTS", "k"]) {
+        Answer::Error(error) if !error.starts_with("NOAUTH") => None,
+        _ => Some(()),
+    });
+}
+
+/// A client that shows how long answers are.
+struct Client {
+    stream: TcpStream,
+    arrived: Vec<u8>,
+}
+
+impl Client {
+    fn to(address: SocketAddr) -> Self {
+        let stream = TcpStream::connect(address).expect("the node lives");
+        stream.set_read_timeout(Some(PATIENCE)).expect("a timeout can be set");
+        Self { stream, arrived: Vec::new() }
+    }
+
+    fn send(&mut self, bytes: &[u8]) {
+        self.stream.write_all(bytes).expect("the node lives");
+    }
+
+    /// The next answer, and its length.
+    fn answer(&mut self) -> (Answer, usize) {
+        let (mut extent, mut piece) = (Extent::default(), [0; 16 << 10]);
+        while extent.advance(&self.arrived).expect("it is RESP").is_none() {
+            let count = self.stream.read(&mut piece).expect("the node answers");
+            assert!(count > 0, "the node has closed the connection");
+            self.arrived.extend_from_slice(&piece[..count]);
+        }
+        let answer = Answer::parse(&self.arrived).expect("it is RESP").expect("it is whole");
+        self.arrived.drain(..answer.1);
+        answer
+    }
+
+    fn call<A: AsRef<[u8]>>(&mut self, command: &[A]) -> Answer {
+        self.send(&encoded(command));
+        self.answer().0
+    }
+
+    /// Runs a command that must succeed.
+    fn run<A: AsRef<[u8]>>(&mut self, command: &[A]) {
+        let answer = self.call(command);
+        assert!(!matches!(answer, Answer::Error(_)), "{answer:?}");
+    }
+}
+
+fn encoded<A: AsRef<[u8]>>(command: &[A]) -> Vec<u8> {
+    let mut bytes = Vec::new();
+    put_command(&mut bytes, command);
+    bytes
+}
+
+fn error(text: &str) -> Answer {
+    Answer::Error(text.to_owned())
+}

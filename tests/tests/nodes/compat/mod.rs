@@ -1,0 +1,27 @@
+//! Programs and scripts that were written for an earlier release still work.
+
+mod client_0c079ce;
+mod client_d6d92da3;
+mod interfaces;
+mod libraries;
+
+use driftless_tests::cluster::{Cluster, SEVERAL};
+use driftless_tests::info::leader;
+
+/// Runs a program against a new node. The program gets the address for gRPC.
+fn run(program: impl AsyncFnOnce(String) -> Result<(), driftless_client::Error>) {
+    let cluster = Cluster::start(1, SEVERAL);
+    leader(&cluster);
+    let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build().unwrap();
+    runtime.block_on(program(cluster.grpc_address(0).to_string())).expect("the program ends well");
+}
+
+#[test]
+fn a_client_of_0c079ce_works() {
+    run(client_0c079ce::main);
+}
+
+#[test]
+fn a_client_of_d6d92da3_works() {
+    run(client_d6d92da3::main);
+}

@@ -1,0 +1,8 @@
+//! The life of connections, and of the process that holds them, on real nodes.
+
+mod buffers;
+mod client;
+mod hang_ups;
+mod observers;
+mod process;
+mod transcripts;

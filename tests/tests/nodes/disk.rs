@@ -1,0 +1,169 @@
+//! Disks that fail, are damaged, or are small.
+
+use std::collections::BTreeMap;
+use std::process::Command;
+use std::sync::{Arc, Mutex, MutexGuard};
+use std::{fs, io, thread};
+
+use driftless::disk::{Disk, Disks, Found};
+use driftless::settings::{Flags, Settings};
+use driftless::{NodeError, node};
+use driftless_core::{EngineId, FileContent, FileId};
+use driftless_tests::cluster::{Cluster, PATIENCE, binary, free_port, until};
+use redis::Commands as _;
+
+/// A disk in memory that has room for `ROOM` bytes.
+#[derive(Clone, Default)]
+struct Memory {
+    files: Arc<Mutex<BTreeMap<FileId, Vec<u8>>>>,
+    /// Whether the first sync panics.
+    breaks: bool,
+}
+
+/// The log may take a third of it: a segment of 16 MB.
+const ROOM: u64 = 48 << 20;
+
+impl Memory {
+    fn files(&self) -> MutexGuard<'_, BTreeMap<FileId, Vec<u8>>> {
+        self.files.lock().expect("no thread panics while it holds the files")
+    }
+}
+
+impl Disk for Memory {
+    fn list(&mut self) -> io::Result<Vec<(FileId, u64)>> {
+        Ok(self.files().iter().map(|(file, bytes)| (*file, bytes.len() as u64)).collect())
+    }
+    fn read(&mut self, file: FileId) -> io::Result<FileContent<'static>> {
+        let bytes = self.files().get(&file).cloned();
+        Ok(bytes.ok_or(io::ErrorKind::NotFound)?.into())
+    }
+    fn write(&mut self, file: FileId, offset: u64, bytes: &[u8]) -> io::Result<()> {
+        let mut files = self.files();
+        let (content, from) = (files.entry(file).or_default(), offset as usize);
+        content.resize(content.len().max(from + bytes.len()), 0);
+        content[from..from + bytes.len()].copy_from_slice(bytes);
+        let used: usize = files.values().map(Vec::len).sum();
+        if used as u64 > ROOM { Err(io::ErrorKind::StorageFull.into()) } else { Ok(()) }
+    }
+    fn sync(&mut self, _file: FileId) -> io::Result<()> {
+        assert!(!self.breaks, "as planned");
+        Ok(())
+    }
+    fn sync_all(&mut self) -> io::Result<()> {
+        Ok(())
+    }
+    fn cut_unsynced(&mut self) {}
+    fn remove(&mut self, file: FileId) -> io::Result<()> {
+        self.files().remove(&file);
+        Ok(())
+    }
+    fn room(&mut self) -> io::Result<u64> {
+        Ok(ROOM)
+    }
+}
+
+impl Disks for Memory {
+    fn peek(&mut self) -> Result<Found, NodeError> {
+        Ok(Found { instance: 1, used: false })
+    }
+    fn claim(&mut self) -> Result<(), NodeError> {
+        Ok(())
+    }
+    fn open(&mut self, _engine: EngineId) -> Result<Box<dyn Disk>, NodeError> {
+        Ok(Box::new(self.clone()))
+    }
+}
+
+/// Settings of a single node with one engine, and its port for Redis clients.
+fn alone() -> (Settings, u16) {
+    let clients = free_port();
+    let flags = Flags {
+        node_num: Some(1),
+        total_nodes: Some(1),
+        engines: Some(1),
+        port: Some(clients),
+        gossip_port: Some(free_port()),
+        cluster_port: Some(0),
+        lines_port: Some(0),
+        http_port: Some(0),
+        grpc_port: Some(0),
+        ..Flags::default()
+    };
+    (Settings::check(&flags).expect("the settings are right"), clients)
+}
+
+/// Runs a node with these settings and disks until `stop` is ready.
+fn run(
+    settings: Settings,
+    disks: impl Disks,
+    stop: impl Future<Output = io::Result<()>>,
+) -> Result<(), NodeError> {
+    let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();
+    runtime.expect("a runtime can be built").block_on(async {
+        let running = node::run(settings, disks, stop, |_, _| ());
+        tokio::time::timeout(PATIENCE, running).await.expect("the node does not hang")
+    })
+}
+
+#[test]
+fn a_panic_of_a_disk_thread_ends_the_node() {
+    let ended =
+        run(alone().0, Memory { breaks: true, ..Memory::default() }, std::future::pending());
+    assert!(matches!(ended, Err(NodeError::Disk { engine: 0, .. })), "{ended:?}");
+}
+
+#[test]
+fn the_log_of_a_node_fits_on_a_small_disk() {
+    let (settings, port) = alone();
+    let (done, written) = tokio::sync::oneshot::channel();
+    let writer = thread::spawn(move || {
+        let client = redis::Client::open(format!("redis://127.0.0.1:{port}/"));
+        let client = client.expect("that is an address");
+        let mut connection = until("the node serves", || client.get_connection().ok());
+        for number in 0..100_u8 {
+            let value = vec![number; 1 << 20];
+            connection.set::<_, _, ()>("key", value).expect("the disk has room");
+        }
+        done.send(()).expect("the node runs");
+    });
+    let stop = async { written.await.map_err(io::Error::other) };
+    let ended = run(settings, Memory::default(), stop);
+    assert!(ended.is_ok(), "{ended:?}");
+    writer.join().expect("every write succeeds");
+}
+
+#[test]
+fn accept_loss_starts_a_single_node_with_a_damaged_log() {
+    let data = std::env::temp_dir().join(format!("driftless-damaged-{}", std::process::id()));
+    fs::create_dir_all(&data).expect("there is room");
+    let mut cluster = Cluster::start_on(Some(&data), 1, &[]);
+    let client = redis::Client::open(cluster.url(0)).expect("that is an address");
+    let mut connection = client.get_connection().expect("the node serves");
+    for key in 0..200 {
+        connection.set::<_, _, ()>(key, "x".repeat(1_000)).expect("the node serves");
+    }
+    assert_eq!(cluster.stop(0), Some(0));
+    let directory = data.join("node1");
+    let segment = directory.join("engine-0/segment-1.log");
+    let mut bytes = fs::read(&segment).expect("the log is there");
+    bytes[100_000] ^= 1;
+    fs::write(&segment, bytes).expect("a file can be written");
+
+    let mut refused = Command::new(binary());
+    refused.args(["serve", "--data-dir"]).arg(&directory);
+    for port in ["--port", "--gossip-port"] {
+        refused.args([port, &free_port().to_string()]);
+    }
+    let refused = refused.output().expect("the program starts");
+    let said = String::from_utf8_lossy(&refused.stderr);
+    assert!(!refused.status.success() && said.contains("--accept-loss"), "{said}");
+
+    let cluster = Cluster::start_on(Some(&data), 1, &["--accept-loss"]);
+    let client = redis::Client::open(cluster.url(0)).expect("that is an address");
+    let mut connection = client.get_connection().expect("the node serves");
+    let left: usize = redis::cmd("DBSIZE").query(&mut connection).expect("the node serves");
+    assert!((50..200).contains(&left), "{left} keys");
+    connection.set::<_, _, ()>("new", 1).expect("the node serves");
+    drop(cluster);
+    fs::remove_dir_all(&data).expect("the directory is there");
+}

@@ -1,0 +1,16 @@
+//! Who may reach a cluster, and what its doors say when it is not whole.
+
+mod folders;
+mod lost_disks;
+mod outages;
+mod pages;
+mod returning;
+mod secrets;
+mod strangers;
+mod versions;
+
+use driftless_tests::cluster::{Cluster, until};
+
+fn await_log(cluster: &Cluster, at: usize, text: &str) {
+    until(text, || cluster.log(at).contains(text).then_some(()));
+}

@@ -1,0 +1,170 @@
+//! `driftless cli --load` with damaged backups, the files of Redis, and files as people save them.
+//! Each RDB file in `files/` was written by the server in its name, and `dump.rdb` by Redis 8.8.
+
+use std::fs;
+use std::path::{Path, PathBuf};
+use std::process::Command;
+
+use driftless::answer::put_command;
+use driftless_tests::cluster::{Cluster, binary, until};
+
+/// One node, and a folder for files.
+struct Node(Cluster);
+
+impl Node {
+    fn start() -> Self {
+        let node = Self(Cluster::start(1, &[]));
+        until("the node serves", || node.cli(&["flushall"]).1.then_some(()));
+        node
+    }
+
+    /// All output of the client, and whether it succeeded.
+    fn cli(&self, arguments: &[&str]) -> (String, bool) {
+        let mut client = Command::new(binary());
+        client.args(["cli", "-p", &self.0.address(0).port().to_string()]).args(arguments);
+        let output = client.output().expect("the client starts and ends");
+        let said = [output.stdout, output.stderr].concat();
+        (String::from_utf8_lossy(&said).into_owned(), output.status.success())
+    }
+
+    fn ask(&self, line: &str) -> String {
+        let said = self.cli(&line.split(' ').collect::<Vec<_>>()).0;
+        said.split_whitespace().collect::<Vec<_>>().join(" ")
+    }
+
+    fn load(&self, path: &Path, succeeds: bool, says: &str) {
+        let (said, well) = self.cli(&["--load", &path.to_string_lossy()]);
+        assert!(well == succeeds && said.contains(says), "{}: {said}", path.display());
+    }
+
+    fn write(&self, name: &str, bytes: &[u8]) -> PathBuf {
+        let path = self.0.log_path(0).with_file_name(name);
+        fs::write(&path, bytes).expect("the folder of the test takes files");
+        path
+    }
+}
+
+fn file(name: &str) -> PathBuf {
+    Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/nodes/load/files").join(name)
+}
+
+fn arrays(lines: &[&str]) -> Vec<u8> {
+    let mut bytes = Vec::new();
+    for line in lines {
+        put_command(&mut bytes, &line.split(' ').collect::<Vec<_>>());
+    }
+    bytes
+}
+
+#[test]
+fn a_damaged_backup_changes_no_key() {
+    let (source, target) = (Node::start(), Node::start());
+    source.load(&file("redis-6.2.rdb"), true, "Keys: 10.");
+    source.ask("acl setuser ann on >secret ~* +get");
+    source.ask("config set notify-keyspace-events KA");
+    let path = source.write("backup", b"");
+    assert!(source.cli(&["--save", &path.to_string_lossy()]).1);
+    let backup = fs::read(&path).expect("it is saved");
+    for step in 0..100 {
+        let (at, mut changed) = (step * backup.len() / 100, backup.clone());
+        changed[at] ^= 1 << (step % 8);
+        for damaged in [&backup[..at.max(1)], &changed] {
+            target.load(&target.write("damaged", damaged), false, "no key was changed");
+        }
+    }
+    assert_eq!(target.ask("dbsize"), "0");
+    target.load(&path, true, "Keys: 10.");
+    assert_eq!(target.ask("--user ann -a secret get text"), "hello");
+    let setting = "config get notify-keyspace-events";
+    assert_eq!(target.ask(setting), source.ask(setting));
+}
+
+#[test]
+fn the_empty_backup_of_the_first_release_loads_with_a_warning() {
+    let node = Node::start();
+    node.load(&node.write("backup", b""), true, "Warning: the file is empty");
+    node.load(Path::new("-"), true, "0 commands");
+}
+
+#[test]
+fn rdb_files_of_redis_and_valkey_load() {
+    let node = Node::start();
+    node.load(&file("redis-8.8.rdb"), true, "Skipped keys of the module type vectorset: 1");
+    for name in ["redis-6.2.rdb", "redis-8.8.rdb", "valkey-9.1.rdb"] {
+        node.ask("flushall");
+        node.load(&file(name), true, "Keys: 10.");
+        for (question, answer) in [
+            ("pexpiretime text", "4000000000000"),
+            ("get number", "-70000"),
+            ("strlen long", "60"),
+            ("lrange list 0 -1", "a 2 c"),
+            ("smismember numbers 1 2", "1 1"),
+            ("scard set", "2"),
+            ("hmget hash a b", "1 2"),
+            ("zrange zset 0 -1 withscores", "n -inf m 1.5"),
+            ("xpending stream g", "1 1-1 1-1 ann 1"),
+            ("-n 3 get three", "3"),
+        ] {
+            assert_eq!(node.ask(question), answer, "{name}: {question}");
+        }
+    }
+    assert_eq!(node.ask("hpexpiretime hash fields 2 a b"), "4000000000001 -1");
+    assert_eq!(node.ask("fcall one 0"), "1");
+}
+
+#[test]
+fn an_aof_loads_with_its_base_and_without_its_cut_tail() {
+    let node = Node::start();
+    node.write("base.rdb", &fs::read(file("redis-6.2.rdb")).expect("it is there"));
+    let commands = arrays(&[
+        "SELECT 0",
+        "SET renewed 1 PXAT 1000",
+        "PEXPIREAT renewed 4000000000000",
+        "SET ended 1 PXAT 1000",
+        "HPEXPIREAT hash 1000 FIELDS 2 a b",
+        "MULTI",
+        "HPERSIST hash FIELDS 1 b",
+        "EXEC",
+        "MULTI",
+        "SET half 1",
+    ]);
+    node.write("incr.aof", &[b"#TS:1\r\n", &commands[..], b"*1\r\n$4\r\nEX"].concat());
+    let manifest = b"file base.rdb seq 1 type b\nfile incr.aof seq 1 type i\n";
+    node.load(&node.write("aof.manifest", manifest), true, "the AOF is cut");
+    assert_eq!(node.ask("pexpiretime renewed"), "4000000000000");
+    assert_eq!(node.ask("pexpiretime text"), "4000000000000");
+    assert_eq!(node.ask("exists ended half"), "0");
+    assert_eq!(node.ask("hgetall hash"), "b 2");
+}
+
+#[test]
+fn files_as_people_save_them_give_the_right_result() {
+    let node = Node::start();
+    for (name, succeeds, says, question, answer) in [
+        ("backup-cut.resp", true, "no header", "dbsize", "2"),
+        ("multi-open.txt", false, "line 1: MULTI has no EXEC", "dbsize", "0"),
+        ("bom-select.txt", true, "2 done", "-n 3 get a", "1"),
+        ("bad-select.txt", false, "SELECT has failed", "dbsize", "0"),
+        ("users.acl", true, "0 failed", "--user alice -a swordfish set app:1 1", "OK"),
+        ("dump.rdb", true, "Keys: 5.", "hget h f", "v"),
+        ("comment.txt", true, "1 done", "get a", "1"),
+        ("utf16.txt", true, "2 done", "mget a b", "1 2"),
+    ] {
+        node.ask("flushall");
+        node.load(&file(name), succeeds, says);
+        assert_eq!(node.ask(question), answer, "{name}");
+    }
+    let path = node.write("exec", b"MULTI\nSET c x\nINCR c\nEXEC\n");
+    node.load(&path, false, "line 3: ERR value is not an integer");
+}
+
+#[test]
+fn a_load_takes_no_password_from_the_default_user() {
+    let node = Node::start();
+    node.ask("config set requirepass secret");
+    let path = node.write("users.acl", b"user default on nopass ~* +@all -debug\n");
+    let (said, well) = node.cli(&["-a", "secret", "--load", &path.to_string_lossy()]);
+    assert!(well, "{said}");
+    assert!(node.ask("dbsize").starts_with("NOAUTH"));
+    assert_eq!(node.ask("-a secret dbsize"), "0");
+}

@@ -1,0 +1,42 @@
+//! Real nodes on loopback, with real clients.
+//!
+//! These tests share a process. Each takes its ports from `free_port`, and gives its files a name
+//! that no other test uses.
+#![cfg(not(madsim))]
+
+mod answers;
+mod as_written;
+mod bounds;
+mod channels;
+mod cli;
+mod client;
+mod clients;
+mod cluster_mode;
+mod compat;
+mod connections;
+mod crashes;
+mod demo;
+mod disk;
+mod documents;
+mod doors;
+mod eventual;
+mod grpc;
+mod guards;
+mod hostile;
+mod http;
+mod kept_settings;
+mod kinds;
+mod lines;
+mod load;
+mod log;
+mod memory;
+mod moment;
+mod nonsense;
+mod recording;
+mod releases;
+mod room;
+mod settings;
+mod tls;
+mod two_keyspaces;
+mod users;
+mod watch;

@@ -1,0 +1,460 @@
+//! Rules for the source: imports, lengths, banned calls and banned words.
+
+use std::collections::BTreeMap;
+
+use driftless_tests::source::{Source, sources};
+
+const ALL: [&str; 4] = ["core", "node", "sim", "tests"];
+
+/// Longest file, in lines.
+const FILE_LINES: usize = 600;
+/// Longest function, in lines.
+const FUNCTION_LINES: usize = 70;
+
+/// The layers of the core, from the bottom up, and the modules in each. A module may import only
+/// lower layers. The two lowest layers are vocabulary, so their modules may import each other.
+const LAYERS: [(&str, &[&str]); 6] = [
+    (
+        "leaf",
+        &[
+            "answer_budget",
+            "bytes",
+            "config",
+            "event",
+            "ids",
+            "latency",
+            "outputs",
+            "rng",
+            "room",
+            "time",
+        ],
+    ),
+    ("data", &["dots", "entry", "message", "peers", "placement", "quorum", "rdb", "resp", "ring"]),
+    ("machine", &["command", "crdt", "raft", "store", "swim", "wal"]),
+    ("surroundings", &["context", "session"]),
+    ("composition", &["cluster", "eventual", "replica"]),
+    ("boundary", &["engine", "offline"]),
+];
+
+/// Other imports within a layer, each with its reason.
+const NEIGHBOURS: [(&str, &str, &str); 4] = [
+    ("command", "store", "commands are functions on the store"),
+    ("crdt", "command", "a replicated type runs the commands of its type"),
+    ("crdt", "store", "replicated types are values in the store"),
+    ("context", "session", "a partition answers waiting clients through their sessions"),
+];
+
+/// The layers of the node. Its program, in `app`, uses the node as any other crate does.
+const NODE_LAYERS: [(&str, &[&str]); 8] = [
+    (
+        "leaf",
+        &["answer", "clock", "error", "machine", "net", "overview", "ports", "proto", "unicode"],
+    ),
+    ("data", &["inbox", "log", "status", "usage", "value"]),
+    ("settings", &["settings"]),
+    ("service", &["bounds", "capacity", "disk", "history", "long_commands", "passwords", "tls"]),
+    ("connection", &["backup", "events", "link", "local_client", "recording", "runtime_settings"]),
+    ("task", &["doors", "engine", "gossip", "saves"]),
+    ("boundary", &["node"]),
+    ("tool", &["offline"]),
+];
+
+/// The layers of the simulated world. The first one has the modules that all of its parts use.
+const SIM_LAYERS: [(&str, &[&str]); 6] = [
+    (
+        "shared",
+        &[
+            "check", "clock", "coverage", "disk", "draw", "fault", "generate", "hash", "meetings",
+            "network", "options", "planted", "pool", "queue", "rows", "settings", "trace",
+        ],
+    ),
+    ("machines", &["machines"]),
+    ("connections", &["connections"]),
+    ("workload", &["workload"]),
+    ("nemesis", &["nemesis"]),
+    ("world", &["run", "world"]),
+];
+
+/// The rule about imports in one crate.
+struct ImportRule {
+    /// The folder of the crate's source.
+    folder: &'static str,
+    layers: &'static [(&'static str, &'static [&'static str])],
+    /// Number of the lowest layers whose modules may import each other.
+    vocabulary: usize,
+    neighbours: &'static [(&'static str, &'static str, &'static str)],
+    /// Files and folders outside the rule.
+    except: &'static [&'static str],
+}
+
+const CORE: ImportRule = ImportRule {
+    folder: "core/src",
+    layers: &LAYERS,
+    vocabulary: 2,
+    neighbours: &NEIGHBOURS,
+    except: &["compat", "lib"],
+};
+
+const NODE: ImportRule = ImportRule {
+    folder: "node/src",
+    layers: &NODE_LAYERS,
+    vocabulary: 0,
+    neighbours: &[],
+    except: &["app", "compat", "lib", "main"],
+};
+
+/// The tools that play a world are outside the rule. So are `planted`, which has one such tool, and
+/// `draw`, which reads a constant of a workload.
+const SIM: ImportRule = ImportRule {
+    folder: "sim/src",
+    layers: &SIM_LAYERS,
+    vocabulary: 1,
+    neighbours: &[
+        ("run", "world", "a run plays a world"),
+        ("world", "run", "the last dump of a run catches panics"),
+    ],
+    except: &[
+        "compat",
+        "draw",
+        "experiment",
+        "lib",
+        "main",
+        "memory",
+        "planted",
+        "recording",
+        "replay_command",
+        "scenario",
+        "shrink",
+        "shrink_command",
+        "swarm",
+        "swarm_command",
+        "view",
+    ],
+};
+
+impl ImportRule {
+    fn layer_of(&self, module: &str) -> Option<usize> {
+        self.layers.iter().position(|(_, modules)| modules.contains(&module))
+    }
+
+    fn may_import(&self, from: &str, to: &str) -> bool {
+        let (Some(from_layer), Some(to_layer)) = (self.layer_of(from), self.layer_of(to)) else {
+            return false;
+        };
+        let neighbours = self.neighbours.iter().any(|&(a, b, _)| (a, b) == (from, to));
+        let vocabulary = from_layer == to_layer && from_layer < self.vocabulary;
+        from == to || to_layer < from_layer || vocabulary || neighbours
+    }
+
+    /// The module that a file belongs to; `None` for files outside the rule.
+    fn module_of(&self, source: &Source) -> Option<String> {
+        let path = source.path.strip_prefix(self.folder).ok()?;
+        let first = path.components().next()?.as_os_str().to_str()?;
+        let module = first.strip_suffix(".rs").unwrap_or(first);
+        (!self.except.contains(&module)).then(|| module.to_owned())
+    }
+
+    /// All imports that break the rule.
+    fn violations(&self) -> Vec<String> {
+        let mut wrong = Vec::new();
+        for source in sources(&[self.folder]) {
+            let Some(module) = self.module_of(&source) else { continue };
+            let path = source.path.display();
+            if self.layer_of(&module).is_none() {
+                wrong.push(format!("{path}: `{module}` has no layer"));
+            }
+            for (line, to) in source.crate_paths() {
+                // Each module exports its own former names.
+                if to != "compat" && !self.may_import(&module, &to) {
+                    wrong.push(format!("{path}:{line}: `{module}` may not import `{to}`"));
+                }
+            }
+            // In a file of the top level, `super` means the root of the crate.
+            let top = source.path.components().count() == 3;
+            for (line, _) in source.shipped_uses("super::").iter().filter(|_| top) {
+                wrong.push(format!("{path}:{line}: say `crate::`"));
+            }
+        }
+        wrong
+    }
+}
+
+fn report(what: &str, found: &[String]) {
+    assert!(found.is_empty(), "{what}:\n{}", found.join("\n"));
+}
+
+#[test]
+fn modules_import_only_lower_layers() {
+    report("layers of the core (see LAYERS in this test)", &CORE.violations());
+    report("layers of the node (see NODE_LAYERS in this test)", &NODE.violations());
+    report("layers of the simulator (see SIM_LAYERS in this test)", &SIM.violations());
+}
+
+#[test]
+fn the_layer_rule_can_fail() {
+    assert!(CORE.may_import("raft", "ids") && CORE.may_import("engine", "raft"));
+    assert!(CORE.may_import("command", "store") && !CORE.may_import("store", "command"));
+    assert!(!CORE.may_import("raft", "wal") && !CORE.may_import("ids", "resp"));
+    assert!(!CORE.may_import("unheard_of", "ids"));
+    assert!(NODE.may_import("engine", "inbox") && !NODE.may_import("inbox", "engine"));
+    assert!(!NODE.may_import("error", "disk") && !NODE.may_import("clock", "net"));
+    let upside_down = ImportRule { layers: &[("leaf", &["status"]), ("top", &["clock"])], ..NODE };
+    let violations = upside_down.violations().join("\n");
+    assert!(violations.contains("`status` may not import `clock`"), "{violations}");
+    assert!(violations.contains("`engine` has no layer"), "{violations}");
+}
+
+#[test]
+fn files_and_functions_are_short() {
+    let mut wrong = Vec::new();
+    for source in sources(&ALL) {
+        let path = source.path.display();
+        let lines = source.text.lines().count();
+        if lines > FILE_LINES {
+            wrong.push(format!("{path}: {lines} lines, at most {FILE_LINES}"));
+        }
+        for function in source.functions() {
+            if function.lines > FUNCTION_LINES {
+                let (name, line, lines) = (function.name, function.line, function.lines);
+                wrong.push(format!(
+                    "{path}:{line}: `{name}` has {lines} lines, at most {FUNCTION_LINES}"
+                ));
+            }
+        }
+    }
+    report("too long", &wrong);
+}
+
+/// Banned words in shipped code: the folders, the word, the reason, and the exceptions.
+type Ban = (&'static [&'static str], &'static str, &'static str, &'static [&'static str]);
+
+/// The crates without a standard library.
+const CORES: &[&str] = &["core/src", "core/lua/src"];
+/// The crates that must be deterministic.
+const PURE: &[&str] = &["core/src", "core/lua/src", "core/recording/src", "sim/src"];
+
+const BANS: &[Ban] = &[
+    (CORES, "std::", "the core has no std", &[]),
+    (CORES, "extern crate std", "the core has no std", &[]),
+    (PURE, "SystemTime", "time is an argument", &[]),
+    (PURE, "std::time", "time is an argument", SIM_TOOL),
+    (PURE, "Instant::now", "time is an argument", SIM_TOOL),
+    (PURE, "thread_rng", "chance is an argument", &[]),
+    (PURE, "rand::rng", "chance is an argument", &[]),
+    (PURE, "getrandom", "chance is an argument", &[]),
+    (PURE, "RandomState", "no order that differs from run to run", &[]),
+    (PURE, ".unwrap()", "`expect` says why it holds", &[]),
+    (PURE, "tokio", "nothing here does I/O", &[]),
+    (PURE, "TcpStream", "nothing here opens a socket", &[]),
+    (PURE, "UdpSocket", "nothing here opens a socket", &[]),
+    (CORES, "println!", "the core does no I/O", &[]),
+    (CORES, "eprintln!", "the core does no I/O", &[]),
+    (&["core", "node", "sim"], "dbg!", "left over", &[]),
+    (&["core", "node", "sim"], "todo!", "unfinished", &[]),
+    (&["core", "node", "sim"], "unimplemented!", "unfinished", &[]),
+];
+
+/// The command line of the simulator measures its speed, but the simulated world has no such clock.
+const SIM_TOOL: &[&str] = &["sim/src/main.rs", "sim/src/bin/"];
+
+#[test]
+fn banned_words_are_absent() {
+    let mut wrong = Vec::new();
+    for &(members, word, why, except) in BANS {
+        for source in sources(members) {
+            let path = source.path.display().to_string();
+            if except.iter().any(|start| path.starts_with(start)) {
+                continue;
+            }
+            for (line, _) in source.shipped_uses(word) {
+                wrong.push(format!("{path}:{line}: `{word}`: {why}"));
+            }
+        }
+    }
+    report("banned", &wrong);
+}
+
+#[test]
+fn no_test_is_skipped_or_sleeps() {
+    // These are split so that this file does not match itself.
+    let words = [concat!("#[ign", "ore"), concat!("thread::", "sleep"), concat!("time::", "sleep")];
+    let mut wrong = Vec::new();
+    for source in sources(&ALL) {
+        let shipped: BTreeMap<usize, &str> = source.shipped.lines().enumerate().collect();
+        for (at, line) in source.code.lines().enumerate() {
+            let is_test = shipped.get(&at).is_none_or(|kept| kept.trim().is_empty());
+            for word in words.iter().filter(|word| is_test && line.contains(**word)) {
+                wrong.push(format!("{}:{}: `{word}`", source.path.display(), at + 1));
+            }
+        }
+    }
+    report("tests that are skipped or sleep", &wrong);
+}
+
+/// A test that needs more of a machine than a compiler is a command of this crate.
+#[test]
+fn no_test_returns_early() {
+    let mut wrong = Vec::new();
+    for source in sources(&ALL) {
+        // The last line of the present test.
+        let mut end: Option<String> = None;
+        for (at, line) in source.code.lines().enumerate() {
+            let (indent, text) = line.split_at(line.len() - line.trim_start().len());
+            if text.starts_with("#[") && text.ends_with("test]") {
+                end = Some(format!("{indent}}}"));
+            } else if end.take_if(|end| end == line).is_none()
+                && end.is_some()
+                && ["return;", "return }", "return,"].iter().any(|word| text.contains(word))
+            {
+                wrong.push(format!("{}:{}", source.path.display(), at + 1));
+            }
+        }
+    }
+    report("tests that may pass without their checks", &wrong);
+}
+
+#[test]
+fn comments_end_at_column_100() {
+    let mut wrong = Vec::new();
+    for source in sources(&ALL) {
+        for (at, line) in source.text.lines().enumerate() {
+            let is_table = line.contains("//! |") || line.contains("/// |");
+            if line.trim_start().starts_with("//") && line.chars().count() > 100 && !is_table {
+                wrong.push(format!("{}:{}", source.path.display(), at + 1));
+            }
+        }
+    }
+    report("comments beyond column 100", &wrong);
+}
+
+/// Former names in this project: the old word, its replacement, and the files where the old word
+/// has another meaning.
+const OLD_WORDS: &[(&str, &str, &[&str])] = &[
+    ("ballot", "vote", &[]),
+    ("beat", "heartbeat", &["tests/tests/repository/packaging/", "node/"]),
+    ("birth", "bootstrap", &[]),
+    ("board", "status", &[]),
+    ("desk", "context", &[]),
+    ("gate", "local client", &[]),
+    (
+        "group",
+        "partition or replica",
+        &[
+            "core/src/command/",
+            "core/src/rdb/",
+            "core/src/store/mod.rs",
+            "core/src/store/stream/",
+            "node/src/backup/script/stream.rs",
+            "sim/src/check/answers/as_modelled/stored.rs",
+            "sim/src/check/answers/delivered.rs",
+            "sim/src/check/model/database/",
+            "sim/src/generate/",
+            "sim/src/workload/queues/streams.rs",
+            "sim/src/world/final_checks/streams.rs",
+            "tests/src/bin/measure/dump_restore.rs",
+            "tests/src/bin/measure/same_as_redis/",
+            "tests/src/bin/measure/types/time.rs",
+            "tests/tests/nodes/bounds/",
+            "tests/tests/nodes/cli.rs",
+            "tests/tests/nodes/clients.rs",
+            "tests/tests/nodes/releases/second.rs",
+            "tests/tests/repository/manual.rs",
+        ],
+    ),
+    ("house", "context", &[]),
+    ("image", "snapshot", &["tests/src/bin/page/trace.rs", "tests/tests/repository/packaging/"]),
+    ("intake", "receiver", &[]),
+    ("lane", "engine or buffer", &[]),
+    ("personality", "draw", &[]),
+    ("pulse", "peers", &[]),
+    ("reign", "term", &[]),
+    ("seldom", "throttle", &[]),
+    ("takeover", "transfer", &[]),
+    ("vault", "passwords", &[]),
+];
+
+/// Former names of types, which are common words elsewhere.
+const OLD_TYPES: &[&str] =
+    &["Appended", "Behind", "Group", "Io", "Lanes", "Met", "Room", "TakeOver", "Vote"];
+
+/// The words of a line, in lower case. `GroupId` has the words `group` and `id`.
+fn words(line: &str) -> Vec<String> {
+    let mut words = vec![String::new()];
+    let mut before = ' ';
+    for letter in line.chars() {
+        if !letter.is_ascii_alphabetic() || (letter.is_uppercase() && before.is_lowercase()) {
+            words.push(String::new());
+        }
+        if letter.is_ascii_alphabetic() {
+            words.last_mut().expect("there is one").push(letter.to_ascii_lowercase());
+        }
+        before = letter;
+    }
+    words
+}
+
+#[test]
+fn old_words_are_gone() {
+    let mut wrong = Vec::new();
+    for source in sources(&ALL) {
+        let path = source.path.display().to_string();
+        if path.ends_with("repository/tidy.rs") || path.contains("/compat") {
+            continue;
+        }
+        for (at, line) in source.text.lines().enumerate() {
+            for word in words(line) {
+                let word = word.strip_suffix('s').unwrap_or(&word);
+                let old = OLD_WORDS.iter().find(|(old, ..)| *old == word);
+                if let Some((old, new, except)) = old
+                    && !except.iter().any(|start| path.starts_with(start))
+                {
+                    wrong.push(format!("{path}:{}: `{old}`: say {new}", at + 1));
+                }
+            }
+        }
+        for kind in ["struct", "enum", "type"] {
+            for name in OLD_TYPES {
+                let declares = |line: &str| {
+                    let mut parts = line.split(|letter: char| !letter.is_alphanumeric());
+                    parts.find(|part| *part == kind).is_some_and(|_| parts.next() == Some(name))
+                };
+                if source.code.lines().any(declares) {
+                    wrong.push(format!("{path}: `{kind} {name}`"));
+                }
+            }
+        }
+    }
+    report("old words", &wrong);
+}
+
+#[test]
+fn the_core_has_no_standard_library() {
+    for folder in CORES {
+        let root =
+            sources(&[folder]).into_iter().find(|source| source.path.ends_with("src/lib.rs"));
+        let root = root.expect("the crate has a root");
+        assert!(root.code.contains("#![no_std]"), "{folder} cannot do I/O because it has no std");
+    }
+}
+
+/// These files set up the allocator, which is written in C.
+const UNSAFE: [&str; 2] = ["node/src/app/memory.rs", "sim/src/memory.rs"];
+
+#[test]
+fn only_the_allocator_needs_unsafe_code() {
+    let mut wrong = Vec::new();
+    for source in sources(&ALL) {
+        if UNSAFE.iter().any(|file| source.path.ends_with(file)) {
+            continue;
+        }
+        let path = source.path.display().to_string();
+        for (at, line) in source.code.lines().enumerate() {
+            let says =
+                line.split(|c: char| !c.is_alphanumeric() && c != '_').any(|w| w == "unsafe");
+            if says {
+                wrong.push(format!("{path}:{}", at + 1));
+            }
+        }
+    }
+    report("unsafe", &wrong);
+}

@@ -1,0 +1,49 @@
+//! Plays every scenario in `scenarios/`. Each must succeed, and its trace must equal its snapshot.
+//! Those of planted bugs have no snapshot: `sim/tests/runs/planted.rs` plays them.
+
+use std::fs;
+use std::path::Path;
+
+use driftless_sim::scenario::replay;
+use driftless_tests::cargo::root;
+
+fn has_snapshot(path: &Path) -> bool {
+    path.file_name().is_some_and(|name| !name.to_string_lossy().starts_with("planted_"))
+}
+
+#[test]
+fn scenarios_keep_their_traces() {
+    insta::with_settings!({ omit_expression => true, prepend_module_to_snapshot => false }, {
+        insta::glob!("../../../scenarios", "*.scn", |path| {
+            if has_snapshot(path) {
+                let text = fs::read_to_string(path).expect("a scenario is text");
+                let name = path.display();
+                let report = match replay(&text) {
+                    Ok(report) => report,
+                    Err(error) => panic!("{name}: {error}"),
+                };
+                let failed = report.failed;
+                assert_eq!(failed, None, "{name} failed:\n{}", report.trace);
+                insta::assert_snapshot!(report.trace);
+            }
+        });
+    });
+}
+
+#[test]
+fn a_scenario_gives_the_same_trace_each_time() {
+    for entry in fs::read_dir(root().join("scenarios")).expect("there are scenarios") {
+        let path = entry.expect("directories can be read").path();
+        if path.extension().is_some_and(|extension| extension == "scn") && has_snapshot(&path) {
+            let text = fs::read_to_string(&path).expect("a scenario is text");
+            assert_eq!(replay(&text), replay(&text), "{}", path.display());
+        }
+    }
+}
+
+#[test]
+fn a_scenario_can_fail() {
+    let text = "cluster nodes=3 seed=1\nclient c1: SET a 1\nclient c1: GET a\nexpect c1 says 2\n";
+    let failed = replay(text).map(|report| report.failed.is_some());
+    assert_eq!(failed, Ok(true), "an unmet expectation is a failure");
+}
