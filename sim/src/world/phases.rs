@@ -8,12 +8,16 @@ use crate::machines::chances::{Actor, Concern};
 use crate::machines::event::SimEvent;
 use crate::machines::links::DropKind;
 use crate::nemesis::Draw;
-use crate::network::Links;
 use crate::queue::{MS, SECOND, Time};
 use crate::trace::{Kind, Party};
 use crate::workload::mixed::not_served;
 use crate::workload::queues::waits_until_end;
 use crate::world::World;
+use crate::world::faults::accepted_loss::accept_loss;
+use crate::world::faults::lasting::{abandon_some, leave_links_broken, lose_datagrams};
+use crate::world::faults::long_split::split_for_long;
+use crate::world::faults::lost_majority::lose_majority;
+use crate::world::faults::restored_disk::restore_disk;
 use crate::world::final_checks::backups::check_backups;
 use crate::world::final_checks::caches::check_caches;
 use crate::world::final_checks::journals::check_journals;
@@ -21,6 +25,7 @@ use crate::world::final_checks::logs::await_truncation;
 use crate::world::final_checks::queues::check_queues;
 use crate::world::final_checks::subscribers::check_subscribers;
 use crate::world::process::Stop;
+use crate::world::restraint::check_restraint;
 
 /// How long clients go on after the heal.
 const LAST_COMMANDS: Time = 2 * SECOND;
@@ -38,17 +43,17 @@ impl World {
     /// Plays the phases after the faults.
     pub(crate) fn finish(&mut self) {
         self.nemesis.draws = false;
-        self.split_for_long();
+        split_for_long(self);
         if self.violation().is_some() {
             return;
         }
         self.heal();
-        self.restore_disk();
+        restore_disk(self);
         self.run_until(self.machines.now + LAST_COMMANDS);
         self.settle();
-        self.check_restraint();
-        self.accept_loss();
-        self.lose_majority();
+        check_restraint(self);
+        accept_loss(self);
+        lose_majority(self);
     }
 
     /// Lets planned and triggered faults happen from now on.
@@ -79,10 +84,10 @@ impl World {
         let damaged = self.machines.nodes.iter().any(|machine| machine.damaged);
         let begun = self.machines.all_have_begun(&self.options);
         if self.options.phases.core_only && begun && !damaged {
-            self.abandon_some();
+            abandon_some(self);
         }
         if self.options.phases.broken_links && begun && !damaged {
-            self.leave_links_broken();
+            leave_links_broken(self);
         }
         self.options.workload.patience = Time::MAX / 2;
         for node in 0..self.machines.nodes.len() {
@@ -133,21 +138,6 @@ impl World {
         }
     }
 
-    /// Breaks a minority permanently: stopped, cut off, paused, or able to send but not to receive.
-    fn abandon_some(&mut self) {
-        let nodes = self.machines.nodes.len();
-        // A replica that waits for a snapshot may wait for ever.
-        let first =
-            self.machines.receiver_of_snapshot().unwrap_or_else(|| self.machines.any_node());
-        for step in 0..nodes {
-            let node = (first + step) % nodes;
-            if !self.abandon(node) {
-                return;
-            }
-            self.break_for_good(node);
-        }
-    }
-
     /// Whether the other nodes are a majority of every partition, and have all of its keys.
     pub(super) fn can_do_without(&mut self, node: usize) -> bool {
         let was_abandoned = std::mem::replace(&mut self.machines.nodes[node].abandoned, true);
@@ -180,45 +170,6 @@ impl World {
             }
         }
         true
-    }
-
-    fn break_for_good(&mut self, node: usize) {
-        let nodes = self.machines.nodes.len();
-        let mut deaf = Links::NONE;
-        for other in (0..nodes).filter(|&other| other != node) {
-            deaf.add(Links::one(other, node));
-        }
-        match self.machines.chances.plan.up_to(3) {
-            0 => self.stop(node, Stop::PowerCut),
-            1 => self.machines.network.cut.add(Links::of(node, nodes)),
-            2 => self.machines.network.cut.add(deaf),
-            _ => self.pause(node),
-        }
-    }
-
-    /// Breaks links within the core permanently, in one direction or both. One node keeps all of
-    /// its links. Through it the others still reach each other, so they must work as before.
-    fn leave_links_broken(&mut self) {
-        let core: Vec<usize> = self.machines.core().collect();
-        let chance = &mut self.machines.chances.plan;
-        let middle = core[chance.up_to(core.len() as u64 - 1) as usize];
-        let ends: Vec<usize> = core.into_iter().filter(|&node| node != middle).collect();
-        let all = chance.chance(1, 4);
-        for (at, &one) in ends.iter().enumerate() {
-            for &other in &ends[at + 1..] {
-                let links = match chance.up_to(5) {
-                    _ if all => Links::both(one, other),
-                    0 => Links::one(one, other),
-                    1 => Links::one(other, one),
-                    2 | 3 => Links::both(one, other),
-                    _ => continue,
-                };
-                self.machines.network.cut.add(links);
-                let (one, other) = (one + 1, other + 1);
-                let what = format_args!("the link between n{one} and n{other} stays broken");
-                self.trace.tell(self.machines.now, Party::Cluster, Kind::Harm, what);
-            }
-        }
     }
 
     /// Lets clients finish. Then requires that every command is answered and that replicas are
@@ -258,7 +209,7 @@ impl World {
             && self.machines.core().count() == self.machines.nodes.len()
             && self.machines.network.cut.is_empty()
         {
-            self.lose_datagrams();
+            lose_datagrams(self);
         }
         if let Some(what) = self
             .partitions()
@@ -275,35 +226,6 @@ impl World {
         check_journals(self);
         self.count_void_changes();
         self.counts.searched = self.checkers.searched();
-    }
-
-    /// Once all nodes trust their own health, drops datagrams between two nodes in one direction.
-    fn lose_datagrams(&mut self) {
-        let period = self.options.gossip.probe_every.0;
-        let healthy = |world: &Self| {
-            let mut machines =
-                world.machines.nodes.iter().filter_map(|node| node.gossip.machine.as_ref());
-            machines.all(|machine| machine.health() == 0)
-        };
-        let nodes = self.machines.nodes.len();
-        if !self.run_while(self.machines.now + 60 * period, healthy)
-            || self.checkers.members_apart().is_some()
-        {
-            return;
-        }
-        self.run_until(self.machines.now + 2 * period);
-        let from = self.machines.any_node();
-        let to = (from + 1 + self.machines.chances.plan.up_to(nodes as u64 - 2) as usize) % nodes;
-        let what = format_args!("-> n{} loses datagrams", to + 1);
-        self.trace.tell_of(self.machines.now, Party::node(from), Kind::Harm, Party::node(to), what);
-        self.machines.network.without_datagrams.add(Links::one(from, to));
-        self.checkers.all_is_well();
-        // Each member is probed once a round.
-        self.run_until(self.machines.now + 2 * nodes as u64 * period);
-        // Keys that expire meanwhile are removed by one more entry.
-        self.run_while(self.machines.now + self.options.phases.settle, |world| {
-            world.unsettled().is_none()
-        });
     }
 
     /// Why the healed core has not converged yet.

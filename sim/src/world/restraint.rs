@@ -18,26 +18,113 @@ use crate::world::process::Stop;
 /// The longest grace period that a run waits for, in seconds.
 const SHORT_GRACE: u32 = 3;
 
-impl World {
-    /// Plays one such trouble in some runs. The cluster must be whole.
-    pub(super) fn check_restraint(&mut self) {
-        let has_links = self.machines.network.cut.is_empty()
-            && self.machines.network.without_datagrams.is_empty();
-        let is_whole = self.machines.core().count() == self.machines.nodes.len() && has_links;
-        // Large values hold up heartbeats.
-        let is_quick = self.options.workload.large_bytes == 0;
-        if !is_whole || !is_quick || self.violation().is_some() || self.unsettled().is_some() {
-            return;
-        }
-        let chance = &mut Chance::new(Seed::from_number(self.options.seed), stream::RESTRAINT);
-        let has_troubled = self.silence_nodes(chance) || self.trouble_follower(chance);
-        let most = self.machines.now + self.options.phases.settle;
-        if has_troubled && !self.run_while(most, |world| world.unsettled().is_none()) {
-            let what = self.unsettled().unwrap_or_default();
-            self.report_violation(LIVENESS, format!("after a last trouble: {what}"));
-        }
+/// Plays one such trouble in some runs. The cluster must be whole.
+pub(super) fn check_restraint(world: &mut World) {
+    let has_links = world.machines.network.cut.is_empty()
+        && world.machines.network.without_datagrams.is_empty();
+    let is_whole = world.machines.core().count() == world.machines.nodes.len() && has_links;
+    // Large values hold up heartbeats.
+    let is_quick = world.options.workload.large_bytes == 0;
+    if !is_whole || !is_quick || world.violation().is_some() || world.unsettled().is_some() {
+        return;
     }
+    let chance = &mut Chance::new(Seed::from_number(world.options.seed), stream::RESTRAINT);
+    let has_troubled = silence_nodes(world, chance) || trouble_follower(world, chance);
+    let most = world.machines.now + world.options.phases.settle;
+    if has_troubled && !world.run_while(most, |world| world.unsettled().is_none()) {
+        let what = world.unsettled().unwrap_or_default();
+        world.report_violation(LIVENESS, format!("after a last trouble: {what}"));
+    }
+}
 
+/// Troubles a follower for a few election timeouts. Returns whether it did.
+fn trouble_follower(world: &mut World, chance: &mut Chance) -> bool {
+    let (nodes, first) = (world.machines.nodes.len(), world.machines.partitioning().first());
+    let voters = world.machines.rings.newest().row(first).voters();
+    let node = voters[chance.up_to(voters.len() as u64 - 1) as usize].0 as usize - 1;
+    let leader = world.leader(first).filter(|leader| *leader != node && voters.len() > 2);
+    let Some(leader) = leader.filter(|_| chance.chance(1, 2)) else { return false };
+    // Nodes may vary their timeouts by a factor of two.
+    let span = 4 * world.options.timing.election_timeout.0;
+    // Nodes must first have heard each other for a while.
+    world.run_until(world.machines.now + span);
+    let stays = |id: PartitionId| {
+        let has_spare = world.machines.rings.newest().row(id).voters().len() > 2;
+        let leader = world.leader(id).filter(|leader| *leader != node && has_spare)?;
+        Some((id, NodeId(leader as u32 + 1)))
+    };
+    world.leader_stays =
+        LeaderStays::new(world.machines.all_partitions(&world.options).filter_map(stays).collect());
+    world.note_handovers();
+    world.counts.coverage.reach(Situation::FollowerTroubled);
+    world.trace.note(world.machines.now, format_args!("the follower n{} is troubled", node + 1));
+    match chance.up_to(4) {
+        0 => world.cut(Links::one(leader, node)),
+        1 => world.cut(Links::both(leader, node)),
+        2 => world.cut(Links::of(node, nodes)),
+        3 => world.pause(node),
+        _ => world.stop(node, Stop::Killed),
+    }
+    world.run_until(world.machines.now + span.min(grace(world) / 2));
+    world.heal_links();
+    world.resume(node);
+    world.start(node);
+    world.run_until(world.machines.now + span / 2);
+    world.leader_stays = LeaderStays::default();
+    true
+}
+
+/// Kills one node for half of the grace period, or more than a third of the nodes for much
+/// longer. Returns whether it did.
+fn silence_nodes(world: &mut World, chance: &mut Chance) -> bool {
+    if world.machines.rings.newest().is_fixed()
+        || world.machines.rings.newest().settings().grace_s > SHORT_GRACE
+    {
+        return false;
+    }
+    // The silence of an earlier fault must be over for all nodes.
+    world.run_until(world.machines.now + SECOND);
+    let ring = Arc::clone(world.machines.rings.newest());
+    let members = ring.members().iter().filter(|(_, state)| *state == State::In);
+    let mut silent: Vec<usize> = members.map(|(it, _)| it.node.0 as usize - 1).collect();
+    let (count, may_replace) = (silent.len(), silent.len() > ring.factor());
+    if !may_replace {
+        return false;
+    }
+    // A larger cluster learns of distant nodes by gossip, which outlasts such a grace period.
+    let hears_all = world.machines.nodes.len() <= world.options.limits.mesh_nodes;
+    let is_third = count / 3 + 1 + ring.factor() <= count && count > 3 && hears_all;
+    while silent.len() > if is_third { count / 3 + 1 } else { 1 } {
+        silent.swap_remove(chance.up_to(silent.len() as u64 - 1) as usize);
+    }
+    for node in &silent {
+        world.stop(*node, Stop::Killed);
+    }
+    let span = if is_third { grace(world) + 2 * SECOND } else { grace(world) / 2 };
+    world.run_until(world.machines.now + span);
+    if is_third {
+        world.counts.coverage.reach(Situation::ThirdSilent);
+    }
+    // A late fault of the plan may have started one of them.
+    let were_silent = silent.iter().all(|node| !world.machines.nodes[*node].up);
+    if let Some(node) =
+        restraint::replaced(&ring, world.machines.rings.newest()).filter(|_| were_silent)
+    {
+        let (node, silent, ms) = (node.0, silent.len(), span / 1_000_000);
+        let what = format!("node {node} is replaced, with {silent} of {count} silent for {ms} ms");
+        world.report_violation(restraint::NOTHING_MOVES, what);
+    }
+    for node in silent {
+        world.start(node);
+    }
+    true
+}
+
+fn grace(world: &World) -> Time {
+    u64::from(world.machines.rings.newest().settings().grace_s) * SECOND
+}
+
+impl World {
     /// Frees the leaders that have ordered another replica to take over. That replica may be the
     /// troubled one, and obey much later.
     pub(super) fn note_handovers(&mut self) {
@@ -54,94 +141,5 @@ impl World {
         if let Some(what) = self.leader_stays.judge(NodeId(node as u32 + 1), event) {
             self.report_violation(restraint::LEADER_STAYS, what);
         }
-    }
-
-    /// Troubles a follower for a few election timeouts. Returns whether it did.
-    fn trouble_follower(&mut self, chance: &mut Chance) -> bool {
-        let (nodes, first) = (self.machines.nodes.len(), self.machines.partitioning().first());
-        let voters = self.machines.rings.newest().row(first).voters();
-        let node = voters[chance.up_to(voters.len() as u64 - 1) as usize].0 as usize - 1;
-        let leader = self.leader(first).filter(|leader| *leader != node && voters.len() > 2);
-        let Some(leader) = leader.filter(|_| chance.chance(1, 2)) else { return false };
-        // Nodes may vary their timeouts by a factor of two.
-        let span = 4 * self.options.timing.election_timeout.0;
-        // Nodes must first have heard each other for a while.
-        self.run_until(self.machines.now + span);
-        let stays = |id: PartitionId| {
-            let has_spare = self.machines.rings.newest().row(id).voters().len() > 2;
-            let leader = self.leader(id).filter(|leader| *leader != node && has_spare)?;
-            Some((id, NodeId(leader as u32 + 1)))
-        };
-        self.leader_stays = LeaderStays::new(
-            self.machines.all_partitions(&self.options).filter_map(stays).collect(),
-        );
-        self.note_handovers();
-        self.counts.coverage.reach(Situation::FollowerTroubled);
-        self.trace.note(self.machines.now, format_args!("the follower n{} is troubled", node + 1));
-        match chance.up_to(4) {
-            0 => self.cut(Links::one(leader, node)),
-            1 => self.cut(Links::both(leader, node)),
-            2 => self.cut(Links::of(node, nodes)),
-            3 => self.pause(node),
-            _ => self.stop(node, Stop::Killed),
-        }
-        self.run_until(self.machines.now + span.min(self.grace() / 2));
-        self.heal_links();
-        self.resume(node);
-        self.start(node);
-        self.run_until(self.machines.now + span / 2);
-        self.leader_stays = LeaderStays::default();
-        true
-    }
-
-    /// Kills one node for half of the grace period, or more than a third of the nodes for much
-    /// longer. Returns whether it did.
-    fn silence_nodes(&mut self, chance: &mut Chance) -> bool {
-        if self.machines.rings.newest().is_fixed()
-            || self.machines.rings.newest().settings().grace_s > SHORT_GRACE
-        {
-            return false;
-        }
-        // The silence of an earlier fault must be over for all nodes.
-        self.run_until(self.machines.now + SECOND);
-        let ring = Arc::clone(self.machines.rings.newest());
-        let members = ring.members().iter().filter(|(_, state)| *state == State::In);
-        let mut silent: Vec<usize> = members.map(|(it, _)| it.node.0 as usize - 1).collect();
-        let (count, may_replace) = (silent.len(), silent.len() > ring.factor());
-        if !may_replace {
-            return false;
-        }
-        // A larger cluster learns of distant nodes by gossip, which outlasts such a grace period.
-        let hears_all = self.machines.nodes.len() <= self.options.limits.mesh_nodes;
-        let is_third = count / 3 + 1 + ring.factor() <= count && count > 3 && hears_all;
-        while silent.len() > if is_third { count / 3 + 1 } else { 1 } {
-            silent.swap_remove(chance.up_to(silent.len() as u64 - 1) as usize);
-        }
-        for node in &silent {
-            self.stop(*node, Stop::Killed);
-        }
-        let span = if is_third { self.grace() + 2 * SECOND } else { self.grace() / 2 };
-        self.run_until(self.machines.now + span);
-        if is_third {
-            self.counts.coverage.reach(Situation::ThirdSilent);
-        }
-        // A late fault of the plan may have started one of them.
-        let were_silent = silent.iter().all(|node| !self.machines.nodes[*node].up);
-        if let Some(node) =
-            restraint::replaced(&ring, self.machines.rings.newest()).filter(|_| were_silent)
-        {
-            let (node, silent, ms) = (node.0, silent.len(), span / 1_000_000);
-            let what =
-                format!("node {node} is replaced, with {silent} of {count} silent for {ms} ms");
-            self.report_violation(restraint::NOTHING_MOVES, what);
-        }
-        for node in silent {
-            self.start(node);
-        }
-        true
-    }
-
-    fn grace(&self) -> Time {
-        u64::from(self.machines.rings.newest().settings().grace_s) * SECOND
     }
 }

@@ -22,91 +22,88 @@ const SETTLES: Time = 3 * SECOND;
 /// By then, each node has taken a write. One that has restarted waits 6 s for the users first.
 const SERVES: Time = 9 * SECOND;
 
-impl World {
-    /// Ends all other faults and splits the cluster, if the options ask for it.
-    pub(in crate::world) fn split_for_long(&mut self) {
-        if !self.options.phases.long_split || self.violation().is_some() {
-            return;
-        }
-        self.end_faults();
-        // Only the clients of eventual keyspaces go on.
-        self.machines.quiet_until = Time::MAX;
-        for node in self.machines.core().collect::<Vec<_>>() {
-            self.heal_node(node);
-        }
-        self.run_until(self.machines.now + CALM);
-        let mut probed: Vec<usize> =
-            self.machines.core().filter(|node| self.knows_users(*node)).collect();
-        // A node stores the users only once it has an eventual keyspace, and that takes a sync.
-        let stores_users: Vec<bool> =
-            (0..self.machines.nodes.len()).map(|it| self.may_stand_in(it)).collect();
-        self.run_until(self.machines.now + CALM / 4);
-        self.trace.tell(
-            self.machines.now,
-            Party::Cluster,
-            Kind::Harm,
-            format_args!("a long split begins"),
+/// Ends all other faults and splits the cluster, if the options ask for it.
+pub(in crate::world) fn split_for_long(world: &mut World) {
+    if !world.options.phases.long_split || world.violation().is_some() {
+        return;
+    }
+    world.end_faults();
+    // Only the clients of eventual keyspaces go on.
+    world.machines.quiet_until = Time::MAX;
+    for node in world.machines.core().collect::<Vec<_>>() {
+        world.heal_node(node);
+    }
+    world.run_until(world.machines.now + CALM);
+    let mut probed: Vec<usize> =
+        world.machines.core().filter(|node| knows_users(world, *node)).collect();
+    // A node stores the users only once it has an eventual keyspace, and that takes a sync.
+    let stores_users: Vec<bool> =
+        (0..world.machines.nodes.len()).map(|it| may_stand_in(world, it)).collect();
+    world.run_until(world.machines.now + CALM / 4);
+    world.trace.tell(
+        world.machines.now,
+        Party::Cluster,
+        Kind::Harm,
+        format_args!("a long split begins"),
+    );
+    for _ in 0..2 {
+        let links = Links::between(
+            world.machines.chances.eventual.bits() as u8,
+            world.machines.nodes.len(),
         );
-        for _ in 0..2 {
-            let links = Links::between(
-                self.machines.chances.eventual.bits() as u8,
-                self.machines.nodes.len(),
-            );
-            self.begin(Effect::Cut(links), Time::MAX / 4);
-        }
-        for (node, stores_users) in stores_users.into_iter().enumerate() {
-            match self.machines.chances.eventual.up_to(7) {
-                0 => {
-                    self.stop_for(node, Stop::Killed, 100 * MS);
-                    probed.retain(|other| *other != node || stores_users);
-                }
-                1 => self.stop(node, Stop::Killed),
-                _ => {}
+        world.begin(Effect::Cut(links), Time::MAX / 4);
+    }
+    for (node, stores_users) in stores_users.into_iter().enumerate() {
+        match world.machines.chances.eventual.up_to(7) {
+            0 => {
+                world.stop_for(node, Stop::Killed, 100 * MS);
+                probed.retain(|other| *other != node || stores_users);
             }
-        }
-        self.run_until(self.machines.now + SETTLES);
-        probed.retain(|node| self.machines.nodes[*node].up);
-        for node in probed {
-            self.await_write(node);
+            1 => world.stop(node, Stop::Killed),
+            _ => {}
         }
     }
+    world.run_until(world.machines.now + SETTLES);
+    probed.retain(|node| world.machines.nodes[*node].up);
+    for node in probed {
+        await_write(world, node);
+    }
+}
 
-    /// Tries to write through a node until that succeeds.
-    fn await_write(&mut self, node: usize) {
-        let most = self.machines.now + SERVES;
-        while self.violation().is_none() && self.may_stand_in(node) {
-            if probe(self, node, most) {
-                return self.counts.coverage.reach(Situation::WrittenInSplit);
-            }
-            if self.machines.now >= most {
-                return self
-                    .report_violation(AVAILABLE, format!("node {} takes no write", node + 1));
-            }
-            self.run_until(self.machines.now + 100 * MS);
+/// Tries to write through a node until that succeeds.
+fn await_write(world: &mut World, node: usize) {
+    let most = world.machines.now + SERVES;
+    while world.violation().is_none() && may_stand_in(world, node) {
+        if probe(world, node, most) {
+            return world.counts.coverage.reach(Situation::WrittenInSplit);
         }
+        if world.machines.now >= most {
+            return world.report_violation(AVAILABLE, format!("node {} takes no write", node + 1));
+        }
+        world.run_until(world.machines.now + 100 * MS);
     }
+}
 
-    fn knows_users(&self, node: usize) -> bool {
-        self.all_engines(node, Engine::serves_eventual)
-    }
+fn knows_users(world: &World, node: usize) -> bool {
+    all_engines(world, node, Engine::serves_eventual)
+}
 
-    /// Whether a node has the keyspace in a founded ring, and is neither a gateway nor draining.
-    fn may_stand_in(&self, node: usize) -> bool {
-        self.all_engines(node, |engine| {
-            let ring = engine.ring();
-            let stores = ring.member(NodeId(node as u32 + 1)).is_some_and(|(member, state)| {
-                member.role != NodeRole::Gateway && matches!(state, State::In | State::Away)
-            });
-            stores && ring.epoch().0 > 0 && ring.eventual_keyspaces().has(EVENTUAL_KEYSPACES[0])
-        })
-    }
+/// Whether a node has the keyspace in a founded ring, and is neither a gateway nor draining.
+fn may_stand_in(world: &World, node: usize) -> bool {
+    all_engines(world, node, |engine| {
+        let ring = engine.ring();
+        let stores = ring.member(NodeId(node as u32 + 1)).is_some_and(|(member, state)| {
+            member.role != NodeRole::Gateway && matches!(state, State::In | State::Away)
+        });
+        stores && ring.epoch().0 > 0 && ring.eventual_keyspaces().has(EVENTUAL_KEYSPACES[0])
+    })
+}
 
-    fn all_engines(&self, node: usize, holds: impl Fn(&Engine) -> bool) -> bool {
-        self.machines.nodes[node]
-            .threads
-            .iter()
-            .all(|thread| thread.engine.as_ref().is_some_and(&holds))
-    }
+fn all_engines(world: &World, node: usize, holds: impl Fn(&Engine) -> bool) -> bool {
+    world.machines.nodes[node]
+        .threads
+        .iter()
+        .all(|thread| thread.engine.as_ref().is_some_and(&holds))
 }
 
 /// Sets a key through a node, and waits until `most` for the answer. Returns whether that is

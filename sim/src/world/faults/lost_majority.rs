@@ -14,72 +14,69 @@ use crate::world::process::Stop;
 /// The writes after which the copies differ.
 const LAST_WRITES: u64 = 12;
 
-impl World {
-    /// Lets the copies of a settled cluster differ, and takes most disks. The nodes come back one
-    /// by one, and some crash again. Then every partition has to serve.
-    pub(in crate::world) fn lose_majority(&mut self) {
-        let nodes = self.machines.nodes.len();
-        let is_whole =
-            self.machines.core().count() == nodes && self.machines.network.cut.is_empty();
-        if !self.options.phases.accepts_loss || !is_whole || self.violation().is_some() {
-            return;
-        }
-        let chance = &mut Chance::new(Seed::from_number(self.options.seed), stream::LOST_DISKS);
-        // If all first keepers of the ring were empty, they might found another cluster.
-        let founders = self.machines.rings.first().row(PartitionId::RING).target;
-        let founders = if self.options.elastic.is_some() { founders } else { &[NodeId(1)] };
-        let survivor = founders[chance.up_to(founders.len() as u64 - 1) as usize].0 as usize - 1;
-        self.write_while_nodes_drop_out(chance);
-        let mut lost = Vec::new();
-        for node in 0..nodes {
-            self.stop(node, Stop::PowerCut);
-            if node != survivor && chance.chance(3, 4) && !self.has_last_copy(node, &lost) {
-                self.damage_disk(node, Damage::Wiped);
-                lost.push(node);
-            }
-        }
-        self.heal_links();
-        for node in (survivor..survivor + nodes).map(|node| node % nodes) {
-            self.start(node);
-            self.run_until(self.machines.now + chance.up_to(SECOND));
-        }
-        for _ in 0..chance.up_to(3) {
-            let node = chance.up_to(nodes as u64 - 1) as usize;
-            self.run_until(self.machines.now + chance.up_to(SECOND));
-            self.stop(node, Stop::PowerCut);
-            self.start(node);
-        }
-        let most = self.machines.now + self.options.phases.settle;
-        if !self.run_while(most, |world| world.unsettled().is_none()) {
-            let what = self.unsettled().unwrap_or_default();
-            self.report_violation(liveness::LIVENESS, format!("after an accepted loss: {what}"));
+/// Lets the copies of a settled cluster differ, and takes most disks. The nodes come back one
+/// by one, and some crash again. Then every partition has to serve.
+pub(in crate::world) fn lose_majority(world: &mut World) {
+    let nodes = world.machines.nodes.len();
+    let is_whole = world.machines.core().count() == nodes && world.machines.network.cut.is_empty();
+    if !world.options.phases.accepts_loss || !is_whole || world.violation().is_some() {
+        return;
+    }
+    let chance = &mut Chance::new(Seed::from_number(world.options.seed), stream::LOST_DISKS);
+    // If all first keepers of the ring were empty, they might found another cluster.
+    let founders = world.machines.rings.first().row(PartitionId::RING).target;
+    let founders = if world.options.elastic.is_some() { founders } else { &[NodeId(1)] };
+    let survivor = founders[chance.up_to(founders.len() as u64 - 1) as usize].0 as usize - 1;
+    write_while_nodes_drop_out(world, chance);
+    let mut lost = Vec::new();
+    for node in 0..nodes {
+        world.stop(node, Stop::PowerCut);
+        if node != survivor && chance.chance(3, 4) && !has_last_copy(world, node, &lost) {
+            world.damage_disk(node, Damage::Wiped);
+            lost.push(node);
         }
     }
+    world.heal_links();
+    for node in (survivor..survivor + nodes).map(|node| node % nodes) {
+        world.start(node);
+        world.run_until(world.machines.now + chance.up_to(SECOND));
+    }
+    for _ in 0..chance.up_to(3) {
+        let node = chance.up_to(nodes as u64 - 1) as usize;
+        world.run_until(world.machines.now + chance.up_to(SECOND));
+        world.stop(node, Stop::PowerCut);
+        world.start(node);
+    }
+    let most = world.machines.now + world.options.phases.settle;
+    if !world.run_while(most, |world| world.unsettled().is_none()) {
+        let what = world.unsettled().unwrap_or_default();
+        world.report_violation(liveness::LIVENESS, format!("after an accepted loss: {what}"));
+    }
+}
 
-    /// Whether a node is the only voter of some partition, beside those that are `lost`. Without
-    /// any copy, a partition begins anew, and its terms and entries repeat the old numbers.
-    fn has_last_copy(&self, node: usize, lost: &[usize]) -> bool {
-        let ring = self.machines.rings.newest();
-        self.partitions().any(|id| {
-            let voters = ring.row(id).voters().iter().map(|voter| voter.0 as usize - 1);
-            voters.filter(|voter| !lost.contains(voter)).eq([node])
-        })
-    }
+/// Whether a node is the only voter of some partition, beside those that are `lost`. Without
+/// any copy, a partition begins anew, and its terms and entries repeat the old numbers.
+fn has_last_copy(world: &World, node: usize, lost: &[usize]) -> bool {
+    let ring = world.machines.rings.newest();
+    world.partitions().any(|id| {
+        let voters = ring.row(id).voters().iter().map(|voter| voter.0 as usize - 1);
+        voters.filter(|voter| !lost.contains(voter)).eq([node])
+    })
+}
 
-    fn write_while_nodes_drop_out(&mut self, chance: &mut Chance) {
-        let (nodes, client) = (self.machines.nodes.len(), self.named_client("last writer"));
-        self.connections[client].read_only = false;
-        let at = chance.up_to(nodes as u64 - 1) as usize;
-        for number in 0..LAST_WRITES {
-            if self.connect(client, at) {
-                let key = format!("last{number}");
-                clients!(self).send_untagged(client, &[b"SET", key.as_bytes(), b"1"]);
-            }
-            self.run_until(self.machines.now + chance.up_to(20 * MS));
-            if chance.chance(1, 6) {
-                self.cut(Links::of(chance.up_to(nodes as u64 - 1) as usize, nodes));
-            }
+fn write_while_nodes_drop_out(world: &mut World, chance: &mut Chance) {
+    let (nodes, client) = (world.machines.nodes.len(), world.named_client("last writer"));
+    world.connections[client].read_only = false;
+    let at = chance.up_to(nodes as u64 - 1) as usize;
+    for number in 0..LAST_WRITES {
+        if world.connect(client, at) {
+            let key = format!("last{number}");
+            clients!(world).send_untagged(client, &[b"SET", key.as_bytes(), b"1"]);
         }
-        clients!(self).disconnect_client(client);
+        world.run_until(world.machines.now + chance.up_to(20 * MS));
+        if chance.chance(1, 6) {
+            world.cut(Links::of(chance.up_to(nodes as u64 - 1) as usize, nodes));
+        }
     }
+    clients!(world).disconnect_client(client);
 }

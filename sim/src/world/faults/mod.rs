@@ -1,12 +1,13 @@
 //! The effects of the actions of the nemesis, and the faults that run the loop themselves.
 
-mod accepted_loss;
+pub(super) mod accepted_loss;
 mod apply;
 mod damage;
 pub(super) mod effects;
-mod long_split;
-mod lost_majority;
-mod restored_disk;
+pub(super) mod lasting;
+pub(super) mod long_split;
+pub(super) mod lost_majority;
+pub(super) mod restored_disk;
 
 use crate::machines::{Context, Machines};
 use crate::nemesis::action::Action;

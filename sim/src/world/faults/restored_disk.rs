@@ -10,30 +10,28 @@ use crate::world::process::Stop;
 /// The longest wait until all nodes hold good copies.
 const RECOVERS: Time = 5 * SECOND;
 
-impl World {
-    /// Restores that copy. Consensus replicas are safe only if the other nodes know a later life of
-    /// the node. So it restarts first, and they all run and hear it.
-    pub(in crate::world) fn restore_disk(&mut self) {
-        let Some(node) = self.effects.copied.filter(|_| self.options.phases.restores_disk) else {
-            return;
-        };
-        if self.machines.core().count() < self.machines.nodes.len()
-            || !self.machines.network.cut.is_empty()
-        {
-            return;
-        }
-        self.run_until(self.machines.now + SECOND);
-        self.stop(node, Stop::Killed);
-        self.start(node);
-        self.run_until(self.machines.now + SECOND);
-        let is_at_rest = self.run_while(self.machines.now + RECOVERS, |world| {
-            world.machines.ring_unsettled(&world.options).is_none()
-        });
-        if is_at_rest && self.machines.may_damage(&self.options, &self.checkers) {
-            self.stop(node, Stop::PowerCut);
-            self.damage_disk(node, Damage::PutBack);
-            self.start(node);
-            self.counts.coverage.reach(Situation::DiskRestored);
-        }
+/// Restores that copy. Consensus replicas are safe only if the other nodes know a later life of
+/// the node. So it restarts first, and they all run and hear it.
+pub(in crate::world) fn restore_disk(world: &mut World) {
+    let Some(node) = world.effects.copied.filter(|_| world.options.phases.restores_disk) else {
+        return;
+    };
+    if world.machines.core().count() < world.machines.nodes.len()
+        || !world.machines.network.cut.is_empty()
+    {
+        return;
+    }
+    world.run_until(world.machines.now + SECOND);
+    world.stop(node, Stop::Killed);
+    world.start(node);
+    world.run_until(world.machines.now + SECOND);
+    let is_at_rest = world.run_while(world.machines.now + RECOVERS, |world| {
+        world.machines.ring_unsettled(&world.options).is_none()
+    });
+    if is_at_rest && world.machines.may_damage(&world.options, &world.checkers) {
+        world.stop(node, Stop::PowerCut);
+        world.damage_disk(node, Damage::PutBack);
+        world.start(node);
+        world.counts.coverage.reach(Situation::DiskRestored);
     }
 }
