@@ -80,7 +80,7 @@ pub(crate) struct Client {
     pub(crate) met_no_leader: bool,
     /// The partitions that have served it since the heal: they gave an answer that was no error.
     pub(crate) served: BTreeSet<PartitionId>,
-    /// The bytes that have arrived, if it takes part in a drill.
+    /// The bytes that have arrived, if it takes part in a dialog.
     pub(crate) inbox: Option<Vec<u8>>,
     /// Whether it has stopped sending commands.
     pub(crate) done: bool,

@@ -3,12 +3,12 @@
 mod answers;
 pub(crate) mod client;
 pub(crate) mod commands;
-mod drilling;
 mod features;
 mod model;
 pub(crate) mod reply;
 mod scripted;
 mod situations;
+mod unchecked;
 
 use std::collections::{BTreeSet, VecDeque};
 

@@ -13,7 +13,7 @@ use crate::clock::Clock;
 use crate::disk::Disk;
 use crate::hash::ByteHash;
 use crate::machines::disks::Worker;
-use crate::machines::reports::Report;
+use crate::machines::reports::Reported;
 use crate::pool::Pool;
 use crate::queue::Time;
 
@@ -144,7 +144,7 @@ pub(crate) enum Input {
     Request(ClientId, Vec<u8>),
     Gone(ClientId),
     Retire,
-    Report(Box<Report>),
+    Report(Box<Reported>),
 }
 
 impl Input {

@@ -1,5 +1,5 @@
-//! Plays a scenario for shrinking and for the record of planted bugs: without a trace, and with
-//! what they want to know of its run.
+//! Plays a scenario for shrinking and for the record of planted bugs: with a trace only if it reads
+//! one, and with what they want to know of its run.
 
 use driftless_core::config::Bug;
 
@@ -62,4 +62,26 @@ pub(crate) fn attempt(text: &str, bug: Bug) -> Result<Attempt, Error> {
 
 fn as_action(Generated { at, client, node, words }: Generated) -> (Time, Action) {
     (at, Action::Send { client, node, words })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::scenario::replay;
+
+    #[test]
+    fn an_attempt_can_read_the_trace() {
+        for (word, fails) in [("seen", false), ("unseen", true)] {
+            let text = format!("cluster nodes=1\nclient c1: PING\nexpect {word} PONG");
+            assert_eq!(attempt(&text, Bug::None).map(|it| it.finding.is_some()), Ok(fails));
+        }
+    }
+
+    #[test]
+    fn a_violation_is_reported_instead_of_the_line_that_it_stops() {
+        let text = "cluster nodes=3 bug=QuorumIsHalf\npartition n1 | n2 | n3\n\
+                    send c1 at leader: SET a 1\nexpect seen never";
+        let failed = replay(text).expect("it parses").failed.expect("it fails");
+        assert!(!failed.starts_with("line"), "{failed}");
+    }
 }

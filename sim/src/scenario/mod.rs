@@ -2,6 +2,7 @@
 //! `scenarios/README.md` describes the language.
 
 mod attempt;
+mod dialog;
 mod faults;
 mod parse;
 mod play;
@@ -89,14 +90,12 @@ fn play_once(
         world.options.bug = bug.unwrap_or(world.options.bug);
     };
     let played = run::catch(|| play::play(lines, &mut world, prepare));
-    let mut failed = match played {
+    let failed = match played {
         Ok(result) => result?,
         Err(panic) => Some(format!("Assertion: {panic}")),
     };
     let (mut trace, mut hash) = (String::new(), 0);
     if let Some(world) = &mut world {
-        let world: &mut World = world;
-        failed = failed.or_else(|| world.violation().map(ToString::to_string));
         trace = world.trace.take();
         hash = world.hash.value();
     }

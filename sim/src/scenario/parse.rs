@@ -1,8 +1,10 @@
 //! Parses the text of a scenario. An error names its line.
 
 use driftless_core::Liveness;
+use driftless_core::room::Policy;
 use driftless_core::time::Span;
 
+use super::dialog::step;
 use super::faults::damage;
 use super::syntax::{Action, Expectation, Line, Side, Target};
 use super::{Error, settings};
@@ -19,11 +21,22 @@ const PATIENCE: Time = 10 * SECOND;
 /// Parses a whole scenario.
 pub(super) fn parse(text: &str) -> Result<Vec<Line>, Error> {
     let mut lines = Vec::new();
-    let (mut names, mut settings) = (Vec::new(), Vec::new());
-    for (at, whole) in text.lines().enumerate() {
-        let number = at + 1;
+    let (mut names, mut settings, mut open) = (Vec::new(), Vec::new(), Vec::new());
+    let mut numbered = (1..).zip(text.lines()).peekable();
+    while let Some((number, whole)) = numbered.next() {
         let text = whole.split('#').next().unwrap_or_default().trim();
         let error = |what: &str| Error { line: number, what: what.into() };
+        let name = text.split([' ', ':']).next().unwrap_or_default().to_owned();
+        if open.contains(&name) {
+            let mut text = whole.trim().to_owned();
+            while let Some((_, more)) = numbered.next_if(|(_, it)| it.starts_with("    ")) {
+                text.extend([" ", more.trim()]);
+            }
+            let (step, within) = step::parse(&text[name.len()..]).map_err(|what| error(&what))?;
+            let action = Action::Dialog { name, step, within };
+            lines.push(Line { number, text, at: None, action });
+            continue;
+        }
         let mut parser = Parser { words: tokens(text), at: 0, names: &names };
         let (at, action) = match (parser.peek(), lines.len()) {
             (None, _) => continue,
@@ -40,6 +53,8 @@ pub(super) fn parse(text: &str) -> Result<Vec<Line>, Error> {
         let action = action.map_err(|what| error(&what))?;
         if let Action::Name { name, .. } = &action {
             names.push(name.clone());
+        } else if let Action::Open { names, .. } = &action {
+            open.extend_from_slice(names);
         }
         lines.push(Line { number, text: text.to_string(), at, action });
     }
@@ -74,6 +89,7 @@ impl Parser<'_> {
             "client" | "send" => return self.command(text, verb == "client"),
             "cluster-mode" => Action::ClusterMode { client: self.word()? },
             "repeat" => return self.repeat(text),
+            "open" => self.open()?,
             "fill" => self.fill()?,
             "delete" => {
                 let (client, count) = (self.word()?, number(&self.word()?)?);
@@ -135,7 +151,11 @@ impl Parser<'_> {
             "graceful-restart" => Action::OnNodes(vec![self.target()?], NodeFault::GracefulRestart),
             "foreign-datagram" => Action::OnNodes(self.targets()?, NodeFault::ForeignDatagram),
             "corrupt-memory" => Action::CorruptMemory(self.target()?),
-            "limit-memory" => Action::LimitMemory(self.target()?, number(&self.word()?)?),
+            "limit-memory" => {
+                let (target, bytes) = (self.target()?, number(&self.word()?)?);
+                let policy = self.word().map_or(Ok(Policy::NoEviction), |it| Policy::read(&it))?;
+                Action::LimitMemory(target, bytes, policy)
+            }
             "clock" => self.clock()?,
             "drift" => Action::Drift { target: self.target()?, ppm: drift(&self.word()?)? },
             "disk" => self.disk()?,
@@ -170,15 +190,16 @@ impl Parser<'_> {
     fn take_command(&mut self, text: &str) -> Parsed<Vec<String>> {
         let (head, command) = text.split_once(':').ok_or("expected `:` before the command")?;
         self.words = tokens(head);
-        let mut words = Vec::new();
-        for (at, part) in command.split('"').enumerate() {
-            if at % 2 == 1 {
-                words.push(part.to_string());
-            } else {
-                words.extend(part.split_whitespace().map(repeated));
-            }
+        command_words(command)
+    }
+
+    fn open(&mut self) -> Parsed<Action> {
+        let mut names = vec![self.word()?];
+        while !self.optional("at") {
+            names.push(self.word()?);
         }
-        if words.is_empty() { Err("expected a command after `:`".into()) } else { Ok(words) }
+        let at = self.target()?;
+        Ok(Action::Open { names, at, in_cluster_mode: self.optional("cluster-mode") })
     }
 
     fn fill(&mut self) -> Parsed<Action> {
@@ -355,6 +376,19 @@ impl Parser<'_> {
     }
 }
 
+/// The words of a command. Double quotes keep words together.
+pub(super) fn command_words(command: &str) -> Parsed<Vec<String>> {
+    let mut words = Vec::new();
+    for (at, part) in command.split('"').enumerate() {
+        if at % 2 == 1 {
+            words.push(part.to_string());
+        } else {
+            words.extend(part.split_whitespace().map(repeated));
+        }
+    }
+    if words.is_empty() { Err("expected a command after `:`".into()) } else { Ok(words) }
+}
+
 /// A word of a command: `x*5000` stands for 5,000 times x.
 fn repeated(word: &str) -> String {
     let count = word.strip_prefix("x*").and_then(|count| count.parse().ok());
@@ -443,6 +477,7 @@ mod tests {
         check("cluster\ncut n1 n2", 2, "expected `->` instead of `n2`");
         check("cluster\nheal all", 2, "unexpected `all` at the end");
         check("cluster\nclient c1 SET a 1", 2, "expected `:` before the command");
+        check("cluster\nopen a at n1\na sings", 3, "unknown action `sings` of a connection");
         check("cluster\ndance n1", 2, "unknown action `dance`");
         check("cluster\ndisk n1 melt", 2, "unknown disk action `melt`");
         check("cluster\nclock n1 5s", 2, "expected +5s, -5s, freeze or thaw instead of `5s`");

@@ -3,16 +3,16 @@
 use std::collections::BTreeMap;
 
 use driftless_core::PartitionId;
-use driftless_core::room::Policy;
 
 use super::Error;
+use super::dialog::Dialogs;
 use super::syntax::{Action, Arrow, Expectation, Line, Side, Target};
 use crate::check::Moment;
 use crate::disk::Damage;
 use crate::network::Links;
 use crate::options::Options;
 use crate::queue::{MS, SECOND, Time};
-use crate::trace::{Kind, Party};
+use crate::trace::{Kind, Party, Trace};
 use crate::world::{self, NodeFault, Stock, Stop, World};
 
 /// The longest wait for the answer to a `client` line. After it the scenario goes on.
@@ -25,20 +25,30 @@ const AT_ONCE: usize = 1_000;
 
 type Failed = Option<String>;
 
-/// Plays a scenario. `prepare` gets its cluster before that starts. Returns the expectation that
-/// was not met, if any.
+/// Plays a scenario. `prepare` gets its cluster before that starts. Returns the first violation,
+/// or else the expectation that was not met: a violation stops the cluster, and so causes those.
 pub(super) fn play(
     lines: &[Line],
     world: &mut Option<World>,
     prepare: impl FnOnce(&mut World),
 ) -> Result<Failed, Error> {
-    let mut names = BTreeMap::new();
     let Action::Cluster { options, has_timeline } = &lines[0].action else {
         unreachable!("a scenario begins with `cluster`")
     };
     let new = if *has_timeline { World::new } else { World::with_shared_streams };
     let world = world.insert(new(Options::clone(options)));
     prepare(world);
+    let reads_trace =
+        |line: &Line| matches!(line.action, Action::Expect { what: Expectation::Seen { .. }, .. });
+    if !world.trace.enabled() && lines.iter().any(reads_trace) {
+        world.trace = Trace::new(true);
+    }
+    let unmet = play_lines(lines, world, *has_timeline)?;
+    Ok(world.violation().map(ToString::to_string).or(unmet))
+}
+
+fn play_lines(lines: &[Line], world: &mut World, has_timeline: bool) -> Result<Failed, Error> {
+    let (mut names, mut dialogs) = (BTreeMap::new(), Dialogs::default());
     world.start_all();
     if !has_timeline && !await_leaders(world) {
         return Ok(Some(format!("line {}: a partition has no leader", lines[0].number)));
@@ -49,23 +59,27 @@ pub(super) fn play(
         if let Some(at) = line.at.filter(|at| *at > world.now()) {
             world.run_until(at);
         }
-        if let Some(found) = world.violation() {
-            return Ok(Some(found.to_string()));
+        if world.violation().is_some() {
+            return Ok(None);
         }
         world.trace.tell(world.now(), Party::Cluster, Kind::Script, format_args!("{}", line.text));
-        let mut runner = Runner { world, names: &mut names };
-        let failed = runner.act(&line.action).map_err(error)?;
+        let mut runner = Runner { world, names: &mut names, dialogs: &mut dialogs };
+        let failed = runner.act(line).map_err(error)?;
         if let Some(what) = failed {
-            return Ok(Some(format!("line {}: `{}`: {what}", line.number, line.text)));
+            return Ok(Some(unmet(line, &what)));
         }
-        if let Some(found) = world.violation() {
-            return Ok(Some(found.to_string()));
+        if world.violation().is_some() {
+            return Ok(None);
         }
     }
     if !lines.iter().any(|line| matches!(line.action, Action::Finish)) {
         world.checkers.at_end(Moment(world.now()));
     }
     Ok(None)
+}
+
+fn unmet(line: &Line, what: &str) -> String {
+    format!("line {}: `{}`: {what}", line.number, line.text)
 }
 
 /// Commands of one name, with these arguments.
@@ -87,11 +101,13 @@ fn await_leaders(world: &mut World) -> bool {
 struct Runner<'w> {
     world: &'w mut World,
     names: &'w mut BTreeMap<String, usize>,
+    dialogs: &'w mut Dialogs,
 }
 
 impl Runner<'_> {
     /// Carries out a line. `Err`: the line names something that does not exist.
-    fn act(&mut self, action: &Action) -> Result<Failed, String> {
+    fn act(&mut self, line: &Line) -> Result<Failed, String> {
+        let action = &line.action;
         match action {
             Action::Cluster { .. } => {}
             Action::OnLinks { arrows, fault, span } => {
@@ -109,6 +125,16 @@ impl Runner<'_> {
             Action::Finish => self.world.finish(),
             Action::Ask { client, at, words } => self.ask(client, at.as_ref(), words, true)?,
             Action::Send { client, at, words } => self.ask(client, at.as_ref(), words, false)?,
+            Action::Open { names, at, in_cluster_mode } => {
+                self.open(names, at, *in_cluster_mode)?
+            }
+            Action::Dialog { name, step, within } => {
+                let wrong = self.dialogs.play(self.world, name, step, *within);
+                return Ok(wrong.map(|(checker, what)| {
+                    self.world.report_violation(checker, unmet(line, &what));
+                    what
+                }));
+            }
             Action::ClusterMode { client } => {
                 let client = self.world.named_client(client);
                 self.world.in_cluster_mode(client);
@@ -124,19 +150,6 @@ impl Runner<'_> {
             Action::Run(span) => self.world.run_until(self.world.now() + span),
             Action::Expect { what, within } => return self.expect(what, *within),
             Action::Heal => self.world.heal_links(),
-            Action::Partition(_)
-            | Action::Cut { .. }
-            | Action::Bridge(_)
-            | Action::Flap { .. }
-            | Action::Hold { .. }
-            | Action::CopyMessages(..)
-            | Action::Echo { .. }
-            | Action::SlowLink(_)
-            | Action::Reset { .. }
-            | Action::Loss(_)
-            | Action::Lose(_)
-            | Action::Duplication(_)
-            | Action::Reordering(_) => self.links(action)?,
             Action::Crash(_)
             | Action::PowerCut(_)
             | Action::Start(_)
@@ -150,6 +163,7 @@ impl Runner<'_> {
                 self.clocks(action)?;
             }
             Action::Damage { target, how } => self.damage(target, *how)?,
+            _ => self.links(action)?,
         }
         Ok(None)
     }
@@ -226,9 +240,9 @@ impl Runner<'_> {
                     world.apply(&world::Action::Node(node, NodeFault::CorruptMemory));
                 })
             }
-            Action::LimitMemory(target, bytes) => {
+            Action::LimitMemory(target, bytes, policy) => {
                 self.each(std::slice::from_ref(target), |world, node| {
-                    world.limit_memory(node, *bytes, Policy::NoEviction);
+                    world.limit_memory(node, *bytes, *policy);
                 })
             }
             _ => unreachable!("only actions on processes come here"),
@@ -307,6 +321,17 @@ impl Runner<'_> {
             (Side::Rest, Side::Rest) => Vec::new(),
         };
         Ok((0..self.world.options.nodes).filter(|node| !others.contains(node)).collect())
+    }
+
+    fn open(&mut self, names: &[String], at: &Target, in_cluster_mode: bool) -> Result<(), String> {
+        let node = self.node(at)?;
+        if !self.world.is_up(node) {
+            return Err(format!("n{} does not run", node + 1));
+        }
+        for (name, engine) in names.iter().zip((0..self.world.options.engines.into()).cycle()) {
+            self.dialogs.open(self.world, name, (node, engine), in_cluster_mode);
+        }
+        Ok(())
     }
 
     fn ask(

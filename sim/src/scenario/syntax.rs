@@ -1,7 +1,9 @@
 //! The syntax tree of a scenario.
 
 use driftless_core::Liveness;
+use driftless_core::room::Policy;
 
+use super::dialog::step::Step;
 use crate::disk::Damage;
 use crate::options::Options;
 use crate::queue::Time;
@@ -87,6 +89,18 @@ pub(super) enum Action {
         at: Option<Target>,
         words: Vec<String>,
     },
+    /// Opens connections for dialogs, at one engine after the other.
+    Open {
+        names: Vec<String>,
+        at: Target,
+        in_cluster_mode: bool,
+    },
+    /// A step of such a connection.
+    Dialog {
+        name: String,
+        step: Step,
+        within: Option<Time>,
+    },
     /// A client uses cluster mode from its next connection on.
     ClusterMode {
         client: String,
@@ -157,7 +171,7 @@ pub(super) enum Action {
     Pause(Target),
     Resume(Target),
     CorruptMemory(Target),
-    LimitMemory(Target, u64),
+    LimitMemory(Target, u64, Policy),
     Step {
         target: Target,
         milliseconds: i64,

@@ -3,6 +3,7 @@
 use driftless_core::PartitionId;
 use driftless_core::room::Policy;
 
+use crate::connections::Clients;
 use crate::disk::Damage;
 use crate::nemesis::action::Action;
 use crate::network::Links;
@@ -10,6 +11,11 @@ use crate::queue::Time;
 use crate::world::World;
 
 impl World {
+    /// Lends the connections.
+    pub(crate) fn clients(&mut self) -> Clients<'_> {
+        clients!(self)
+    }
+
     /// The client with this name in a scenario, added if it is new.
     pub fn named_client(&mut self, name: &str) -> usize {
         clients!(self).named_client(name)
@@ -79,7 +85,7 @@ impl World {
 
     /// Reports a violation that the simulation itself found.
     #[cold]
-    pub(super) fn report_violation(&mut self, checker: &'static str, what: String) {
+    pub(crate) fn report_violation(&mut self, checker: &'static str, what: String) {
         context!(self).report_violation(checker, what);
     }
 

@@ -31,7 +31,6 @@ macro_rules! clients {
 }
 
 mod delegates;
-mod drills;
 mod eventual;
 mod faults;
 mod final_checks;

@@ -1,13 +1,14 @@
-//! The clients of a drill. Their commands and answers bypass the history and its checkers.
+//! The clients of dialogs. Their commands and answers bypass the history and its checkers.
 
 use driftless_core::ClientId;
 
 use crate::connections::Clients;
 use crate::machines::node::Input;
+use crate::machines::reports::{Report, Reported};
 
 impl Clients<'_> {
     /// Connects a new client to an engine of a node. Returns its number.
-    pub(crate) fn add_drilling_client(
+    pub(crate) fn add_unchecked(
         &mut self,
         (node, thread): (usize, usize),
         in_cluster_mode: bool,
@@ -24,11 +25,24 @@ impl Clients<'_> {
     }
 
     /// Such a client sends a command, unless its connection has ended.
-    pub(crate) fn send_unchecked(&mut self, client: usize, words: &[&[u8]]) {
+    pub(crate) fn send_unchecked(&mut self, client: usize, words: &[&[u8]], is_reported: bool) {
         if self.connections.clients[client].connected {
             let ((node, thread), bytes) = (self.connections.place_of(client), self.encode(words));
             self.trace_command((client, node), None, words);
+            let report = is_reported.then(|| Report::Sent(bytes.clone()));
             self.machines.input(node, thread, Input::Request(ClientId(client as u32), bytes));
+            if let Some(report) = report {
+                self.report(client, report);
+            }
+        }
+    }
+
+    /// The driver reports something to the engine of a client.
+    pub(crate) fn report(&mut self, client: usize, report: Report) {
+        if self.connections.clients[client].connected {
+            let (node, thread) = self.connections.place_of(client);
+            let report = Reported(ClientId(client as u32), report);
+            self.machines.input(node, thread, Input::Report(Box::new(report)));
         }
     }
 }
