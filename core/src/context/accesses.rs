@@ -34,6 +34,8 @@ pub(crate) struct Accesses {
     buckets: Vec<[Cell; WAYS]>,
     secret: u64,
     began: Instant,
+    /// When a key last lost its cell to another one, or else when the table began.
+    pub(crate) complete_since: Instant,
     /// Whether rare use makes a key cold, rather than old use.
     pub(crate) by_frequency: bool,
 }
@@ -58,7 +60,7 @@ pub(crate) struct Heat {
 impl Accesses {
     pub(crate) fn new(secret: u64, now: Instant) -> Self {
         let buckets = vec![[Cell::default(); WAYS]; 1 << LEAST_BITS];
-        Self { buckets, secret, began: now, by_frequency: false }
+        Self { buckets, secret, began: now, complete_since: now, by_frequency: false }
     }
 
     pub(crate) fn memory(&self) -> usize {
@@ -100,7 +102,11 @@ impl Accesses {
             (cell, count.saturating_add(rises.into()))
         } else {
             let rank = |cell: &&mut Cell| (!cell.is_empty(), cell.heat(tick).rank(by_frequency));
-            (bucket.iter_mut().min_by_key(rank).expect("a bucket has cells"), FIRST_COUNT)
+            let coldest = bucket.iter_mut().min_by_key(rank).expect("a bucket has cells");
+            if !coldest.is_empty() {
+                self.complete_since = now;
+            }
+            (coldest, FIRST_COUNT)
         };
         *cell = Cell { word: tag << 8 | u32::from(count), tick };
     }

@@ -18,9 +18,10 @@ use crate::placement::Partitioning;
 use crate::quorum::Config;
 use crate::raft::{Leading, Role};
 use crate::replica::Replica;
+use crate::room::Occupancy;
 use crate::session::Kind;
 use crate::store::Store;
-use crate::time::{Span, Stamp, WallTime};
+use crate::time::{Instant, Span, Stamp, WallTime};
 
 /// A view of a replica from outside.
 #[derive(Clone, Copy, Debug)]
@@ -88,6 +89,16 @@ impl<'e> ReplicaView<'e> {
     /// committed.
     pub fn lease_age(&self) -> Option<Span> {
         self.replica.raft().lease_age(self.engine.shared.now.mono)
+    }
+
+    /// The entry of the last eviction that it has proposed, and the report of the full node.
+    pub fn last_eviction(&self) -> Option<(Index, Occupancy)> {
+        self.replica.last_eviction()
+    }
+
+    /// Leader under LRU or LFU: the time up to now for which it has dropped no access data.
+    pub fn known_accesses(&self) -> Option<core::ops::Range<Instant>> {
+        Some(self.replica.knows_accesses_since()?..self.engine.shared.now.mono)
     }
 
     /// Leader: whether it has told another replica to take over.

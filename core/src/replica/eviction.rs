@@ -27,6 +27,8 @@ pub(super) struct Eviction {
     victims: Victims,
     /// The last entry that evicts.
     last: Index,
+    /// The report that has caused that entry.
+    cause: Option<Occupancy>,
     /// The node whose demand it last served, the memory that this node had reported, and when.
     served: Option<(NodeId, u64, Instant)>,
 }
@@ -124,8 +126,18 @@ impl Replica {
             self.touched.note(victim.key.name, index);
         }
         self.push_operation(|entry| entry.extend_from_slice(&operation));
-        self.eviction.last = index;
+        (self.eviction.last, self.eviction.cause) = (index, Some(demand.room));
         true
+    }
+
+    /// The entry of the last eviction that it has proposed, and the report that has caused it.
+    pub(crate) fn last_eviction(&self) -> Option<(Index, Occupancy)> {
+        Some((self.eviction.last, self.eviction.cause?))
+    }
+
+    /// Since when it remembers every access, if it tracks them.
+    pub(crate) fn knows_accesses_since(&self) -> Option<Instant> {
+        Some(self.eviction.victims.accesses.as_ref()?.complete_since)
     }
 
     /// For a planted bug: removes a key without an entry.
