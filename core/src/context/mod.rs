@@ -315,10 +315,15 @@ impl Context<'_> {
         proto: Proto,
         write: impl FnOnce(&mut Reply<'_>),
     ) {
-        let out = &mut *self.out;
-        self.sessions.answer(ticket, &mut out.replies, &mut out.closes, |bytes| {
-            write(&mut Reply::new(bytes, proto));
+        let mut write = Some(write);
+        self.reply_with(ticket, &mut |bytes| {
+            write.take().expect("a reply is written once")(&mut Reply::new(bytes, proto));
         });
+    }
+
+    /// Not generic, because a copy of the sessions' code for each caller would slow the build.
+    fn reply_with(&mut self, ticket: Ticket, write: &mut dyn FnMut(&mut Vec<u8>)) {
+        self.sessions.answer(ticket, &mut self.out.replies, &mut self.out.closes, write);
     }
 
     /// Answers a client of this engine with encoded bytes.
