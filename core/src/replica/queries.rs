@@ -39,7 +39,7 @@ impl Replica {
             return self.list_users(from, query, context);
         }
         let waits = !matches!(question, Question::Elements { .. } | Question::Received { .. });
-        let full = waits && !self.has_room_for(&question, context.config.limits.waiting_reads);
+        let full = waits && !self.has_room_for(from, query, context.config.limits.waiting_reads);
         if !self.serves() || full {
             let (term, leader) = (self.raft.term(), self.raft.leader());
             let finding = Finding::NotLeader { question, term, leader };
@@ -71,11 +71,14 @@ impl Replica {
         self.queries.push(WaitingQuery { from, query, index, round, until });
     }
 
-    /// Whether one more query may wait. Queries for changes wait all the time, so they have their
-    /// own limit.
-    fn has_room_for(&self, question: &Question<'_>, most: usize) -> bool {
-        let follows = |question: &Question<'_>| matches!(question, Question::Changes { .. });
-        let is_alike = |other: &&WaitingQuery| follows(&other.query.question) == follows(question);
+    /// Whether one more query may wait. Queries for changes wait all the time, so they count for
+    /// each engine apart. Otherwise some engines could keep another one out for ever.
+    fn has_room_for(&self, from: NodeId, query: &Query<'_>, most: usize) -> bool {
+        let feed_of = |from, query: &Query<'_>| {
+            matches!(query.question, Question::Changes { .. }).then_some((from, query.engine))
+        };
+        let feed = feed_of(from, query);
+        let is_alike = |other: &&WaitingQuery| feed_of(other.from, &other.query) == feed;
         self.queries.len() < most || self.queries.iter().filter(is_alike).count() < most
     }
 
