@@ -64,6 +64,9 @@ impl Turn<'_> {
         disk.durable = durable;
         if has_ring {
             self.engine.adopt_ring(self.out);
+            for (from, frame) in core::mem::take(&mut self.engine.ring.early) {
+                self.handoff(from, &frame);
+            }
         }
     }
 
@@ -284,7 +287,10 @@ impl Turn<'_> {
             let Engine { shared, partitions, heartbeats, ring, .. } = &mut *self.engine;
             let context = &mut shared.context(self.out);
             heartbeats.on_heartbeat(from, heartbeat, partitions, context);
-            ring.hear(from, heartbeat.epoch, context);
+            // Until this life is on disk, the peer ignores the question.
+            if context.begun {
+                ring.hear(from, heartbeat.epoch, context);
+            }
         }
     }
 
@@ -371,6 +377,9 @@ impl Turn<'_> {
                 Message::QueryReply(reply) => {
                     let context = &mut shared.context(self.out);
                     context.answer_query(context.config.node, &reply);
+                }
+                Message::Handoff(handoff) if ring.will_add(handoff.partition, &shared.ring) => {
+                    ring.early.push((from, bytes[used - length..used].to_vec()));
                 }
                 Message::Handoff(handoff) => self.on_handoff(from, &handoff),
                 Message::Led { partition, leader } => {

@@ -54,14 +54,17 @@ pub(super) struct RingFollower {
     /// has left an older ring.
     leftovers: BTreeMap<PartitionId, RecoveredPartition>,
     pub(super) former: FormerReceivers,
+    /// Commands for partitions of a ring that is not on disk yet, from engines with a faster disk.
+    /// The limits of their clients bound them.
+    pub(super) early: Vec<(EngineId, Vec<u8>)>,
     /// Changes to ask for at the end of the turn.
     pub(super) reports: Vec<Change>,
 }
 
 impl RingFollower {
     pub(super) fn new(me: Member, leftovers: BTreeMap<PartitionId, RecoveredPartition>) -> Self {
-        let (saving, next, ask_at, askers, unsettled, former, reports) = <_>::default();
-        Self { me, saving, next, ask_at, askers, unsettled, leftovers, former, reports }
+        let (saving, next, ask_at, askers, unsettled, former, early, reports) = <_>::default();
+        Self { me, saving, next, ask_at, askers, unsettled, leftovers, former, early, reports }
     }
 
     /// Writes a recovered ring again. Its file may be damaged, and an ordinary start needs it.
@@ -71,6 +74,11 @@ impl RingFollower {
 
     fn newest(&self, context: &Context<'_>) -> Epoch {
         self.next.as_ref().or(self.saving.as_ref()).unwrap_or(context.ring).epoch()
+    }
+
+    /// Whether a partition exists only in a ring that is on its way to the disk.
+    pub(super) fn will_add(&self, id: PartitionId, current: &Ring) -> bool {
+        self.saving.iter().chain(&self.next).any(|ring| ring.has(id)) && !current.has(id)
     }
 
     /// Asks a node for its ring, if its heartbeat names a newer one.
