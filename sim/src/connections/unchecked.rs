@@ -1,6 +1,7 @@
 //! The clients of dialogs. Their commands and answers bypass the history and its checkers.
 
 use driftless_core::ClientId;
+use driftless_core::resp::{Proto, Reply};
 
 use crate::connections::Clients;
 use crate::machines::node::Input;
@@ -29,10 +30,15 @@ impl Clients<'_> {
         if self.connections.clients[client].connected {
             let ((node, thread), bytes) = (self.connections.place_of(client), self.encode(words));
             self.trace_command((client, node), None, words);
-            let report = is_reported.then(|| Report::Sent(bytes.clone()));
             self.machines.input(node, thread, Input::Request(ClientId(client as u32), bytes));
-            if let Some(report) = report {
-                self.report(client, report);
+            if is_reported {
+                let mut sent = Vec::new();
+                let mut resp = Reply::new(&mut sent, Proto::Resp2);
+                resp.array(words.len());
+                for word in words {
+                    resp.bulk(word);
+                }
+                self.report(client, Report::Sent(sent));
             }
         }
     }

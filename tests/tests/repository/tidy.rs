@@ -247,11 +247,19 @@ const BANS: &[Ban] = &[
     (PURE, "tokio", "nothing here does I/O", &[]),
     (PURE, "TcpStream", "nothing here opens a socket", &[]),
     (PURE, "UdpSocket", "nothing here opens a socket", &[]),
+    (&["sim/src/world/faults"], "impl World", "a fault generator is a function", SIM_EFFECTS),
     (CORES, "println!", "the core does no I/O", &[]),
     (CORES, "eprintln!", "the core does no I/O", &[]),
     (&["core", "node", "sim"], "dbg!", "left over", &[]),
     (&["core", "node", "sim"], "todo!", "unfinished", &[]),
     (&["core", "node", "sim"], "unimplemented!", "unfinished", &[]),
+];
+
+/// These files carry out the faults that others have chosen.
+const SIM_EFFECTS: &[&str] = &[
+    "sim/src/world/faults/apply.rs",
+    "sim/src/world/faults/damage.rs",
+    "sim/src/world/faults/effects.rs",
 ];
 
 /// The command line of the simulator measures its speed, but the simulated world has no such clock.

@@ -1,4 +1,4 @@
-//! The checkers of the drills in `src/world/drills/`, which run on a settled cluster.
+//! The checkers of the dialogs in scenarios, which state each reply and how long it may take.
 //!
 //! **`AsDocumented`**: each answer and each message is the one that the manual or Redis specifies.
 //!
