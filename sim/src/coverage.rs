@@ -3,7 +3,7 @@
 
 use crate::excuse::Excuse;
 use crate::meetings::Meetings;
-use crate::rare::Rare;
+use crate::rare::{NodeState, Rare, Request, Requests};
 use crate::tally::Tally;
 
 /// A rare situation.
@@ -190,11 +190,11 @@ impl Situation {
 
 /// How often each situation was reached, and which features have met.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Coverage([u64; Situation::ALL.len()], Meetings, Tally);
+pub struct Coverage([u64; Situation::ALL.len()], Meetings, Tally, Requests);
 
 impl Default for Coverage {
     fn default() -> Self {
-        Self([0; _], Meetings::default(), Tally::EMPTY)
+        Self([0; _], Meetings::default(), Tally::EMPTY, Requests::default())
     }
 }
 
@@ -221,6 +221,7 @@ impl Coverage {
         }
         self.1.add(&others.1);
         self.2.add(&others.2);
+        self.3.add(&others.3);
     }
 
     /// Each reason for an excuse, with the number of operations that it has covered.
@@ -231,6 +232,24 @@ impl Coverage {
     /// Each rare state with its count.
     pub fn rare_states(&self) -> impl Iterator<Item = (Rare, u64)> {
         Rare::ALL.iter().copied().zip(self.2.rare)
+    }
+
+    /// The requests by their kind and the state of their node.
+    pub fn requests(&self) -> &Requests {
+        &self.3
+    }
+
+    pub(crate) fn count_request(&mut self, kind: Request, state: NodeState) {
+        self.3.count(kind, state);
+    }
+
+    /// The names of the situations, rare states and kinds of requests whose count is 0.
+    pub fn never_reached(&self) -> Vec<String> {
+        let situations = self.iter().filter(|(it, _)| *it != Situation::Drilled);
+        let situations = situations.map(|(it, count)| (format!("{it:?}"), count));
+        let states = self.rare_states().map(|(it, count)| (format!("{it:?}"), count));
+        let all = situations.chain(states).chain(self.3.named());
+        all.filter(|(_, count)| *count == 0).map(|(name, _)| name).collect()
     }
 
     /// Copies the named counts of this thread's run.
@@ -256,6 +275,20 @@ impl Coverage {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_state_is_never_reached_until_one_run_counts_it() {
+        let (mut sum, mut run) = (Coverage::default(), Coverage::default());
+        Tally::begin_run();
+        Rare::ScriptMissing.count();
+        run.collect_tally();
+        run.reach(Situation::NodeLost);
+        run.count_request(Request::Backup, NodeState::Stale);
+        let mut reached = sum.never_reached();
+        sum.add(&run);
+        reached.retain(|name| !sum.never_reached().contains(name));
+        assert_eq!(reached, ["NodeLost", "ScriptMissing", "Backup+Stale"]);
+    }
 
     #[test]
     fn each_situation_has_its_own_count() {

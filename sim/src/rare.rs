@@ -1,9 +1,188 @@
 //! Rare states that the seeds must reach, besides those of [`crate::coverage::Situation`].
 
+use std::fmt;
+
 crate::tally::counted! {
     /// A rare state.
     Rare in rare {
-        /// A node gets a request for a partition that it no longer leads.
-        RequestAtDeposedLeader,
+        /// EVALSHA names a script that its partition lacks.
+        ScriptMissing,
+        /// A script is refused, or fails, because a node is full.
+        ScriptAtFullNode,
+        /// A script uses a key of another partition.
+        ScriptLeavesPartition,
+        /// A script calls a command that its user may not run.
+        ScriptDenied,
+        /// A script is refused because a node is too old.
+        ScriptAboveLevel,
+        /// A write to a stream is refused because a node is full.
+        StreamAtFullNode,
+        /// XAUTOCLAIM takes over a pending entry.
+        PendingEntryClaimed,
+        /// XAUTOCLAIM finds that a pending entry was deleted.
+        PendingEntryDeleted,
+        /// A group gets an entry during a resharding.
+        DeliveredInResharding,
+        /// A backup fails because a partition does not reply.
+        BackupTimedOut,
+        /// A backup fails because a node has lost the shadow.
+        BackupCopyLost,
+        /// A backup fails because a node needs the memory of the shadow.
+        BackupOutOfMemory,
+        /// A page of a backup is read during a resharding.
+        BackupInResharding,
+        /// A page of a backup is read while a partition moves.
+        BackupInMove,
+        /// A leader evicts a key while it sends a snapshot.
+        EvictedInSnapshot,
+        /// A leader evicts a key while a follower is damaged.
+        EvictedInRepair,
+        /// A cluster below the newest level evicts a key.
+        EvictedAtOlderLevel,
+        /// A flush invalidates all keys of a tracking client.
+        FlushInvalidated,
+        /// An invalidation reaches a client that waits for a reply.
+        InvalidatedBeforeReply,
+        /// A deposed, recovering or stale node sends an invalidation.
+        InvalidatedInTrouble,
+        /// A node sends an invalidation during a resharding.
+        InvalidatedInResharding,
+        /// An eventual write of level `majority` is refused.
+        EventualWithoutMajority,
+        /// An eventual write of level `all` is refused.
+        EventualWithoutReplicas,
+        /// An eventual write is refused because a node is full.
+        EventualAtFullNode,
+        /// An eventual replica finds that its memory is corrupted.
+        EventualCorruptionFound,
+        /// A node stands in for an eventual partition that is moving.
+        StandInDuringMove,
+        /// A replica sweeps an eventual partition that is moving.
+        SweptDuringMove,
+        /// A node of an older release becomes a leader.
+        OlderNodeLeads,
+        /// Such a node installs a snapshot.
+        OlderNodeGetsSnapshot,
+        /// A comparison repairs an eventual replica of such a node.
+        OlderNodeRepaired,
+        /// The cluster rises to the newest level while faults go on.
+        UpgradedAmidFaults,
+    }
+}
+
+/// A kind of request. Each must meet each [`NodeState`].
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) enum Request {
+    /// Any other read.
+    Read,
+    /// Any other write.
+    Write,
+    /// WATCH and EXEC.
+    Transaction,
+    /// Scripts and functions.
+    Script,
+    /// Blocking pops.
+    Blocking,
+    /// Commands on streams.
+    Stream,
+    /// Scans and KEYS.
+    Scan,
+    /// CHANGES.
+    Changes,
+    /// Commands on channels.
+    PubSub,
+    /// Commands of clients that cache keys.
+    Tracking,
+    /// BACKUP.
+    Backup,
+    /// WAIT and WAITAOF.
+    Wait,
+    /// Logins, and commands on users.
+    Acl,
+    /// Changes of the ring.
+    Operator,
+    /// Commands in eventual keyspaces.
+    Eventual,
+}
+
+impl Request {
+    pub(crate) const ALL: [Self; 15] = [
+        Self::Read,
+        Self::Write,
+        Self::Transaction,
+        Self::Script,
+        Self::Blocking,
+        Self::Stream,
+        Self::Scan,
+        Self::Changes,
+        Self::PubSub,
+        Self::Tracking,
+        Self::Backup,
+        Self::Wait,
+        Self::Acl,
+        Self::Operator,
+        Self::Eventual,
+    ];
+}
+
+/// The state of a node that gets a request, the rarest first, or what happens before its reply.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) enum NodeState {
+    /// It acts as a leader, but another node leads in a later term.
+    Deposed,
+    /// It has not confirmed the users since its start, or has a damaged or unfilled replica.
+    Recovering,
+    /// It has missed a ring or an election, or needs a snapshot.
+    Stale,
+    /// It gives up a leadership while the request waits.
+    StepsDown,
+    /// It installs a snapshot while the request waits.
+    GetsSnapshot,
+    /// It deletes a replica while the request waits.
+    LosesReplica,
+}
+
+impl NodeState {
+    pub(crate) const ALL: [Self; 6] = [
+        Self::Deposed,
+        Self::Recovering,
+        Self::Stale,
+        Self::StepsDown,
+        Self::GetsSnapshot,
+        Self::LosesReplica,
+    ];
+}
+
+/// How often each kind of request has met a node in each state. It prints as a table.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct Requests([[u64; NodeState::ALL.len()]; Request::ALL.len()]);
+
+impl Requests {
+    pub(crate) fn count(&mut self, kind: Request, state: NodeState) {
+        self.0[kind as usize][state as usize] += 1;
+    }
+
+    pub(crate) fn add(&mut self, others: &Self) {
+        for (own, other) in self.0.as_flattened_mut().iter_mut().zip(others.0.as_flattened()) {
+            *own += other;
+        }
+    }
+
+    /// Each count with its name, such as `Backup+Deposed`.
+    pub fn named(&self) -> impl Iterator<Item = (String, u64)> {
+        let row = |kind| NodeState::ALL.map(|state| format!("{kind:?}+{state:?}"));
+        Request::ALL.into_iter().flat_map(row).zip(self.0.into_iter().flatten())
+    }
+}
+
+impl fmt::Display for Requests {
+    fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let states = NodeState::ALL.map(|state| format!("{:>13}", format!("{state:?}")));
+        write!(formatter, "requests by the state of their node:\n{:14}{}", "", states.concat())?;
+        for (kind, counts) in Request::ALL.into_iter().zip(self.0) {
+            let counts = counts.map(|count| format!("{count:>13}")).concat();
+            write!(formatter, "\n  {:<12}{counts}", format!("{kind:?}"))?;
+        }
+        Ok(())
     }
 }

@@ -59,6 +59,9 @@ pub(crate) struct Swarm {
     /// Plays only the seeds in which nodes accept a loss, and most lose their disks.
     #[arg(long)]
     accepted_loss: bool,
+    /// Plays only the seeds with nodes of an older release.
+    #[arg(long)]
+    older_nodes: bool,
     /// Plays only the seeds in which power cuts may lose acknowledged writes.
     #[arg(long)]
     lost_writes: bool,
@@ -115,6 +118,7 @@ impl Swarm {
         let is_own = self.shard.is_none_or(|Shard { number, of }| seed % of == number - 1);
         is_own.then(|| self.changes.world(seed)).filter(|options| {
             (!self.full_nodes || options.pressure.is_some())
+                && (!self.older_nodes || options.older_node)
                 && (!self.streams || options.workload.stream)
                 && (!self.caches || options.workload.caches > 0)
                 && (!self.accepted_loss || options.phases.accepts_loss)
@@ -155,7 +159,10 @@ impl Swarm {
         let Self { full_nodes, streams, caches, accepted_loss, backups, scripts, modelled, .. } =
             *self;
         let chooses = [full_nodes, streams, caches, accepted_loss, backups, scripts, modelled];
-        self.changes.words().is_empty() && !chooses.contains(&true) && !self.lost_writes
+        self.changes.words().is_empty()
+            && !chooses.contains(&true)
+            && !self.lost_writes
+            && !self.older_nodes
     }
 
     fn reproduce(&self, seed: u64) -> String {
@@ -184,6 +191,9 @@ impl Swarm {
             "faults": sum.faults,
             "hash": format!("{:016x}", sum.hash),
             "situations": by_name(sum.coverage.iter()),
+            "rare_states": by_name(sum.coverage.rare_states()),
+            "requests": sum.coverage.requests().named().collect::<Value>(),
+            "never_reached": sum.coverage.never_reached(),
             "excuses": by_name(sum.coverage.excuses()),
             "commands_applied": sum.rows.iter().map(|(name, count)| (name.into(), count.into())).collect::<Map<_, _>>(),
             "pairs": Feature::pairs().map(met).collect::<Map<_, _>>(),
@@ -259,6 +269,12 @@ fn print_sum(sum: &Summary, cpu: f64, peak: f64) {
     for (situation, count) in sum.coverage.iter() {
         say!("  {:<24} {count:>10}", format!("{situation:?}"));
     }
+    for (state, count) in sum.coverage.rare_states() {
+        say!("  {:<24} {count:>10}", format!("{state:?}"));
+    }
+    say!("{}", sum.coverage.requests());
+    let never = sum.coverage.never_reached();
+    say!("never reached: {}", if never.is_empty() { "none".into() } else { never.join(", ") });
     say!("{}", sum.coverage.meetings());
     print_excuses(&sum.coverage);
 }

@@ -47,6 +47,7 @@ impl Clients<'_> {
         self.note_generated(client, parts);
         self.connections.caches.sent(parts);
         let sent = self.connections.model.sent(Moment(self.machines.now), client as u32, parts);
+        self.note_request(client, sent.spec);
         let bytes = self.encode(parts);
         let mut text = text;
         if self.trace.enabled() && text.is_empty() {

@@ -102,6 +102,7 @@ impl Clients<'_> {
         let new: Vec<_> = all.iter().skip(self.connections.features.evictions).cloned().collect();
         self.connections.features.evictions += new.len();
         for eviction in new {
+            self.note_eviction(eviction.key());
             self.note_key(eviction.key(), &[(Feature::Eviction, true)]);
         }
     }

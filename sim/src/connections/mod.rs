@@ -1,10 +1,12 @@
 //! The connections of all clients, their pending commands, and the checkers that observe them all.
 
+mod ambush;
 mod answers;
 pub(crate) mod client;
 pub(crate) mod commands;
 mod features;
 mod model;
+mod rare_states;
 pub(crate) mod reply;
 mod scripted;
 mod situations;
@@ -21,6 +23,7 @@ use crate::check::cache_is_fresh::CacheIsFresh;
 use crate::check::heard::Heard;
 use crate::check::retry_is_safe::RetryIsSafe;
 use crate::check::{Checkers, Moment, OperationId, Violation};
+use crate::connections::ambush::Ambush;
 use crate::connections::client::{Client, Hangup, Known, Tag, Transaction, role};
 use crate::connections::commands::Generated;
 use crate::connections::features::Features;
@@ -49,6 +52,7 @@ pub(crate) struct Connections {
     pub(crate) caches: CacheIsFresh,
     pub(crate) journals: AppendedOnce,
     followed: Followed,
+    ambush: Ambush,
     features: Features,
     model: AsModelled,
     /// Whether the model follows the logs.
@@ -140,6 +144,7 @@ impl Clients<'_> {
     /// Connects a client to a node, and disconnects it from another one. Returns whether the node
     /// is up.
     pub(crate) fn open(&mut self, client: usize, node: usize) -> bool {
+        let node = self.connections.ambush.node(node);
         if self.connections.clients[client].connected {
             if self.connections.clients[client].node == node {
                 return true;
@@ -165,6 +170,7 @@ impl Clients<'_> {
 
     /// Schedules the next act of a client.
     pub(crate) fn act_after(&mut self, client: usize, pause: Time) {
+        let pause = self.connections.ambush.pause(pause);
         self.machines
             .queue
             .push(self.machines.now + pause, SimEvent::Client { client: client as u32 });
@@ -256,6 +262,7 @@ impl Connections {
             caches: CacheIsFresh::default(),
             journals: AppendedOnce::default(),
             followed: Followed::default(),
+            ambush: Ambush::default(),
             features: Features::default(),
             model: AsModelled::new(*placement.partitioning()),
             // A run without a workload is a scenario, whose clients may select those keyspaces.

@@ -5,6 +5,7 @@
 mod backups;
 mod caches;
 mod eventual;
+mod extremes;
 mod modelled;
 mod pressure;
 mod scripts;
@@ -103,6 +104,7 @@ fn draw_features(root: Seed, options: &mut Options) {
     backups::draw(&mut Chance::new(root, stream::BACKUPS), options);
     together::draw(&mut Chance::new(root, stream::TOGETHER), options);
     unkind::draw(&mut Chance::new(root, stream::UNKIND), options);
+    extremes::draw(&mut Chance::new(root, stream::EXTREMES), options);
 }
 
 /// The configuration of a seed with a planted bug. All else is as without it.

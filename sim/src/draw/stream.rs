@@ -76,6 +76,8 @@ pub const RESTRAINT: u64 = 81;
 pub const UNKIND: u64 = 82;
 /// Which drill ends a run, and its choices.
 pub const DRILLS: u64 = 83;
+/// Which settings are extreme.
+pub const EXTREMES: u64 = 87;
 /// Which old messages arrive again at each node, from this number on.
 pub const ECHOES: u64 = 8_300;
 /// Whether nodes accept the loss of writes.

@@ -18,9 +18,7 @@ pub(super) fn draw(chance: &mut Chance, options: &mut Options) {
     // A chain holds only if all its nodes and links return.
     let all_heal = !phases.core_only && !phases.lost_nodes && !phases.broken_links;
     let few_peers = chance.chance(2, 3) && all_heal;
-    // Founders with eventual keyspaces begin at a later level.
-    let has_first_level = options.elastic.is_some() && workload.eventual.is_none();
-    options.older_node = chance.chance(1, 8) && may_fail && has_first_level;
+    options.older_node = chance.chance(1, 5) && may_fail && options.elastic.is_some();
     (options.echoes, options.few_peers) = (echoes, few_peers);
 }
 

@@ -172,6 +172,7 @@ impl Context<'_> {
         if to >= self.machines.nodes.len() || !self.machines.nodes[to].up {
             return;
         }
+        self.check_older((to, 0), |older, _| older.gets_datagram(bytes));
         let boot = self.machines.nodes[to].boot;
         let bytes = self.machines.pool.copy(bytes);
         match self.machines.network.datagram(

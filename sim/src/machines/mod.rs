@@ -15,9 +15,11 @@ pub(crate) mod memory_corruption;
 pub(crate) mod node;
 mod passwords;
 mod process;
+pub(crate) mod releases;
 pub(crate) mod reports;
 pub(crate) mod setup;
 pub(crate) mod tracing;
+mod trouble;
 mod views;
 pub(crate) mod wake_ups;
 mod work;
@@ -39,6 +41,7 @@ use crate::machines::event::SimEvent;
 use crate::machines::findings::Findings;
 use crate::machines::links::{DropKind, Message};
 use crate::machines::node::Node;
+use crate::machines::releases::Releases;
 use crate::machines::setup::{address_of, first_rings, new_node, placement};
 use crate::network::Network;
 use crate::options::Options;
@@ -80,6 +83,7 @@ pub(crate) struct Machines {
     pub(crate) drop_kind: DropKind,
     pub(crate) placement: Arc<Placement>,
     pub(crate) rings: Rings,
+    pub(crate) releases: Releases,
     gossip_out: Option<Box<ClusterOutputs>>,
     pub(crate) ready: VecDeque<(u8, u8)>,
     pub(crate) gossip_ready: VecDeque<u8>,
@@ -124,6 +128,7 @@ impl Machines {
             drop_kind: DropKind::Off,
             rings: first_rings(options, &placement),
             placement,
+            releases: Releases::new(options),
             gossip_out: None,
             ready: VecDeque::new(),
             gossip_ready: VecDeque::new(),

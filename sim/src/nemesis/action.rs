@@ -23,6 +23,8 @@ pub(crate) enum Action {
     Lose(String, Time),
     /// All links work again.
     Heal,
+    /// The older nodes announce the newest level.
+    Upgrade,
     /// For some time, generated clients only visit, and the nemesis begins no other fault.
     Quiet(Time),
     /// A client with a name sends a command to a node.
@@ -83,6 +85,8 @@ pub(crate) enum NodeFault {
     FreezeClock(Time),
     /// Its monotonic clock runs fast by this many parts per million.
     Drift(i64, Time),
+    /// Generated clients connect to it, and send commands once it is in trouble.
+    Ambush(Time),
     /// An idle generated client connects to it and sends a few commands.
     Visit,
     /// Such a client reads or writes a contended key there.
@@ -113,6 +117,7 @@ impl Action {
                 Of::Crash(span)
                 | Of::PowerCut(span)
                 | Of::StartAlone(span)
+                | Of::Ambush(span)
                 | Of::Pause(span)
                 | Of::Suspend(span)
                 | Of::SlowCpu(_, span)
@@ -135,6 +140,7 @@ impl Action {
             Self::Node(node, fault) => fault.line(&format!("n{}", node + 1)),
             Self::Reset(one, other) => format!("reset n{} <-> n{}", one + 1, other + 1),
             Self::Lose(kind, span) => format!("lose {kind} {}", For(*span)),
+            Self::Upgrade => "upgrade".into(),
             Self::Heal => "heal".into(),
             Self::Quiet(span) => format!("quiet {}", For(*span)),
             Self::Send { client, node, words } => {
@@ -177,6 +183,7 @@ impl NodeFault {
             }
             Self::FreezeClock(span) => format!("clock {node} freeze {}", For(span)),
             Self::Drift(ppm, span) => format!("drift {node} {ppm}ppm {}", For(span)),
+            Self::Ambush(span) => format!("ambush {node} {}", For(span)),
             Self::Visit => format!("visit {node}"),
             Self::Contend { key, writes } => {
                 format!("visit {node} to {} s{key}", if writes { "write" } else { "read" })

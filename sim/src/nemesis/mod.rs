@@ -1,6 +1,7 @@
 //! How the nemesis acts: it emits actions, at once or later, and each one is recorded.
 
 pub(crate) mod action;
+mod ambush;
 mod contention;
 mod disk_copy;
 mod echoes;

@@ -9,8 +9,9 @@ use crate::nemesis::action::{Action, NodeFault};
 use crate::nemesis::triggers::FaultStep;
 
 impl Draw<'_> {
-    /// Schedules the starts of the nodes that join, and the operator's first command.
+    /// Schedules the first ambush, the starts of the nodes that join, and the operator's work.
     pub(crate) fn schedule_changes(&mut self) {
+        self.schedule_ambush(0);
         let Some(elastic) = self.target.options().elastic.clone() else { return };
         if !elastic.only_joins && elastic.gap > 0 {
             self.later(1, FaultStep::Operate);
@@ -19,6 +20,21 @@ impl Draw<'_> {
             let most = self.target.options().phases.faults / 2;
             let pause = 1 + self.target.chances().operator.up_to(most);
             self.hit_later(pause, node, NodeFault::Start);
+        }
+        if self.target.options().older_node && self.target.chances().operator.chance(1, 2) {
+            self.schedule_upgrade();
+        }
+    }
+
+    /// Upgrades the older nodes while faults go on, and then asks each node to raise the level.
+    fn schedule_upgrade(&mut self) {
+        let most = self.target.options().phases.faults;
+        let mut pause = self.target.chances().operator.between(most / 4, most);
+        self.later(pause, FaultStep::Emit(Action::Upgrade));
+        for node in 0..self.target.machines().nodes.len() {
+            pause += self.target.chances().operator.up_to(most / 8);
+            let (client, words) = ("upgrader".into(), vec!["RING".into(), "UPGRADE".into()]);
+            self.later(pause, FaultStep::Emit(Action::Send { client, node, words }));
         }
     }
 
@@ -49,6 +65,7 @@ impl Draw<'_> {
             _ => format!("RING SET factor {}", chance.between(elastic.least_factor, 5)),
         };
         let words = command.split(' ').map(String::from).collect();
+        let at = self.any_in_trouble().unwrap_or(at);
         self.emit(Action::Send { client: "operator".into(), node: at, words });
         self.later(pause, FaultStep::Operate);
     }

@@ -46,6 +46,8 @@ pub(crate) enum FaultStep {
     CopyDisk,
     /// The operator changes the ring.
     Operate,
+    /// Clients lie in wait at a node.
+    Ambush,
 }
 
 impl FaultStep {
@@ -165,6 +167,7 @@ impl Draw<'_> {
                 self.forget_vote(partition, candidate);
             }
             FaultStep::ReplaceDisk { node } => self.inject_damage(node, Damage::Wiped, 50 * MS),
+            FaultStep::Ambush => self.ambush(),
             FaultStep::Operate => self.operate(),
             FaultStep::LoseNodes => self.lose_nodes(),
             FaultStep::CopyDisk => self.copy_some_disk(),

@@ -27,6 +27,7 @@ impl Parser<'_> {
             "crash" => NodeFault::Crash(lasts),
             "power-cut" => NodeFault::PowerCut(lasts),
             "start-alone" => NodeFault::StartAlone(lasts),
+            "ambush" => NodeFault::Ambush(lasts),
             "pause" => NodeFault::Pause(lasts),
             "suspend" => NodeFault::Suspend(lasts),
             other => return Err(format!("`{other}` takes no `for`")),

@@ -109,6 +109,7 @@ impl Parser<'_> {
             "drawn-faults" => Action::Faults { are_drawn: true },
             "end" => Action::Run(0),
             "finish" => Action::Finish,
+            "upgrade" => Action::Apply(crate::world::Action::Upgrade),
             "visit" => self.visit()?,
             _ if lasts => {
                 self.words = tokens(&text.replace(',', " , "));

@@ -77,7 +77,7 @@ macro_rules! workloads {
                 )*
             }
 
-            pub(crate) fn act(&mut self, client: usize, clients: &mut Clients<'_>) {
+            fn act_now(&mut self, client: usize, clients: &mut Clients<'_>) {
                 self.tell_hangups(clients.connections);
                 match self.owner(client, clients) {
                     $(Owner::$kind => self.$name.act(client, clients),)*
@@ -125,6 +125,14 @@ workloads! {
 }
 
 impl Workloads {
+    /// It is a client's time to act.
+    pub(crate) fn act(&mut self, client: usize, clients: &mut Clients<'_>) {
+        let has_acted = clients.steer(client, |clients| self.act_now(client, clients));
+        if !has_acted && clients.connections[client].has(role::CACHES) {
+            caches::check_cache(client, clients);
+        }
+    }
+
     /// The workload of a client. For one of a scenario, that depends on what it has sent.
     fn owner(&self, client: usize, clients: &Clients<'_>) -> Owner {
         let state = &clients.connections[client];
@@ -139,6 +147,7 @@ impl Workloads {
     /// Handles a value that completes no command. Returns whether it is one.
     fn take_push(&mut self, client: usize, value: &[u8], clients: &mut Clients<'_>) -> bool {
         self.tell_hangups(clients.connections);
+        clients.note_reply(client, value);
         if let (Some(_), [b'>', ..]) = (clients.connections[client].name(), value) {
             let what = format_args!("hears {}", reply::show(value));
             clients.trace.tell(clients.machines.now, Party::client(client), Kind::Note, what);

@@ -7,6 +7,7 @@ use driftless_core::{Admission, ClientId, NodeId, Turn};
 
 use crate::hash::TraceHash;
 use crate::machines::node::Input;
+use crate::machines::releases::Releases;
 use crate::machines::wake_ups::tag;
 use crate::pool::Pool;
 
@@ -19,7 +20,7 @@ pub(super) struct Player<'w, 't> {
     pub(super) stalled: &'w mut std::collections::VecDeque<(ClientId, Vec<u8>)>,
     pub(super) partial: &'w mut [Vec<u8>],
     pub(super) addresses: &'w [NodeAddress],
-    pub(super) has_older_node: bool,
+    pub(super) releases: &'w Releases,
 }
 
 impl Player<'_, '_> {
@@ -105,12 +106,7 @@ impl Player<'_, '_> {
 
     /// The highest level that each node announces.
     fn levels(&self) -> Vec<(NodeId, Level)> {
-        let mut levels: Vec<_> =
-            self.addresses.iter().map(|address| (address.node, Level::SPOKEN)).collect();
-        if let Some((_, level)) = levels.last_mut().filter(|_| self.has_older_node) {
-            *level = Level::FIRST;
-        }
-        levels
+        self.addresses.iter().map(|it| (it.node, self.releases.level_of(it.node))).collect()
     }
 
     fn receive(&mut self, from: NodeId, bytes: Vec<u8>) {

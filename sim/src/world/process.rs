@@ -121,11 +121,7 @@ impl World {
     /// From now on all nodes speak the newest level.
     pub(super) fn upgrade_older_node(&mut self) {
         if std::mem::take(&mut self.options.older_node) {
-            for node in 0..self.machines.nodes.len() {
-                for thread in 0..self.options.engines as usize {
-                    self.machines.input(node, thread, Input::Addresses);
-                }
-            }
+            context!(self).upgrade_nodes();
         }
     }
 

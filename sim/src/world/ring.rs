@@ -7,6 +7,7 @@ use driftless_core::ring::Level;
 use crate::check::{Moment, rings};
 use crate::coverage::Situation;
 use crate::options::Options;
+use crate::rare::Rare;
 use crate::trace::{Kind, Party};
 use crate::world::World;
 
@@ -25,9 +26,11 @@ impl World {
         if ring.epoch() <= before.epoch() {
             return;
         }
-        let has_last = ring.nodes().any(|it| it.0 as usize == self.machines.nodes.len());
-        if self.options.older_node && has_last && ring.level() > Level::FIRST {
-            let what = format!("level {} is too high for the last node", ring.level().0);
+        let rises = before.level() < Level::SPOKEN && ring.level() == Level::SPOKEN;
+        Rare::UpgradedAmidFaults.count_if(rises && self.machines.faulty && before.epoch().0 > 0);
+        let older = ring.nodes().find(|it| self.machines.releases.level_of(*it) < ring.level());
+        if let Some(older) = older {
+            let what = format!("level {} is too high for node {}", ring.level().0, older.0);
             self.report_violation(rings::AGREEMENT, what);
         }
         context!(self).note_members(&before, &ring);

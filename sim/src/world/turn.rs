@@ -10,6 +10,7 @@ use driftless_core::resp::ArgsBuffer;
 use driftless_core::{Engine, EngineId, Event, NodeId, Outputs};
 
 use crate::check::message_loop::{self, Chain};
+use crate::check::older_node::OlderEngine;
 use crate::check::planted::MESSAGE_SIZE;
 use crate::check::{Moment, committed_immutable, state_equal};
 use crate::coverage::Situation;
@@ -88,7 +89,7 @@ impl World {
             stalled: &mut state.stalled,
             partial: &mut state.partial,
             addresses: &self.machines.addresses,
-            has_older_node: self.options.older_node,
+            releases: &self.machines.releases,
         };
         if !player.stalled.is_empty() {
             player.play_stalled();
@@ -102,6 +103,7 @@ impl World {
         let moved = (taken + self.weigh(node, &out)) as Time;
         self.machines.leaves_at = now + moved * MS / self.options.turn_bytes;
         self.machines.nodes[node].threads[thread].busy_until = self.machines.leaves_at + cost;
+        context!(self).check_older((node, thread), OlderEngine::after_turn);
         self.after_turn(node, thread, &out);
         self.after_eventual_turn((node, thread), lone, &out);
         self.nemesis.late_messages.deliver_late_receipts(node, thread, &out, &mut context!(self));
@@ -266,6 +268,7 @@ impl World {
             cold_path();
             self.trace.event(self.machines.now, NodeId(node as u32 + 1), event);
             self.note_leadership(node, event);
+            clients!(self).note_event(node, event);
             match *event {
                 Event::PeerMalformed { from } => malformed = Some(from.0 as usize - 1),
                 Event::Leading { .. } => self.counts.elections += 1,
@@ -367,6 +370,7 @@ impl World {
             to < self.machines.nodes.len() && to != from,
             "an engine sends to other nodes only"
         );
+        context!(self).check_older((to, thread), |older, _| older.gets_frames(id_of(from), &bytes));
         self.nemesis.trigger_on_message(&bytes, &mut context!(self));
         self.trace.sent(self.machines.now, id_of(from), id_of(to), &bytes);
         let changed = self.machines.nodes[to].up && self.machines.drop_by_kind(&mut bytes);

@@ -6,6 +6,7 @@ pub mod liveness;
 pub mod members_converged;
 pub mod membership_lattice;
 pub mod message_loop;
+pub(crate) mod older_node;
 pub mod one_owner;
 pub mod restraint;
 pub mod rings;

@@ -33,6 +33,7 @@ impl World {
                 self.lose_kind(kind);
                 self.begin(Effect::DropKind, *span);
             }
+            Action::Upgrade => self.upgrade_older_node(),
             Action::Heal => self.heal_links(),
             Action::Quiet(span) => self.machines.quiet_until = self.machines.now + span,
             Action::Send { client, node, words } => {
@@ -79,6 +80,7 @@ impl World {
                 self.begin(Effect::Frozen(node), span);
             }
             NodeFault::Drift(ppm, span) => self.drift_for(node, ppm, span),
+            NodeFault::Ambush(span) => clients!(self).begin_ambush(node, span),
             NodeFault::Visit => self.workloads.mixed.visit(node, &mut clients!(self)),
             NodeFault::Contend { key, writes } => {
                 self.workloads.mixed.contend(node, key, writes, &mut clients!(self));

@@ -1,0 +1,265 @@
+//! The bytes that each level of the protocol can read.
+//!
+//! Level 0 follows the decoders of release 0.1.0, and level 11 those of 0.2.0. A released row never
+//! changes. A new message, operation or field gets a new row, with the newest level.
+
+use Field::{
+    Bytes, Command, Each, Fixed, IfAny, IfSet, List, Logged, OneOf, Piece, Relayed, Rest, Rows,
+    Short, Within,
+};
+
+/// A part of a format. Numbers are little-endian.
+#[derive(Clone, Copy, Debug)]
+pub(super) enum Field {
+    /// This many bytes.
+    Fixed(usize),
+    /// Bytes after their length, a u32.
+    Bytes,
+    /// Bytes after their short length.
+    Short,
+    /// All remaining bytes.
+    Rest,
+    /// Like `Bytes`, with a format of their own.
+    Within(Format),
+    /// Items up to the end.
+    Each(Format),
+    /// One item, unless the bytes have ended.
+    IfAny(Format),
+    /// A number of this many bytes, and one item unless it is 0.
+    IfSet(usize, Format),
+    /// A number of this many bytes, and as many items.
+    List(usize, Format),
+    /// A tag of one byte, which chooses the first variant that has it. The name is for reports.
+    OneOf(&'static str, &'static [Variant]),
+    /// A level of the protocol, in one byte.
+    Level,
+    /// The rows of a ring.
+    Rows,
+    /// A command with its name.
+    Command,
+    /// A command with the code of its name.
+    Logged,
+    /// A frame with its sender and receiver.
+    Relayed,
+    /// A piece of a long frame.
+    Piece,
+}
+
+pub(super) type Format = &'static [Field];
+
+/// The first and the last tag, the level that has added them, and the fields after the tag.
+pub(super) type Variant = ([u8; 2], u8, Format);
+
+pub(super) const FRAME: Format = &[Fixed(12), OneOf("message", MESSAGES)];
+
+const MESSAGES: &[Variant] = &[
+    ([1, 1], 0, &[Fixed(53), Bytes, IfAny(&[OneOf("heartbeat flag", &[([1, 1], 12, &[])])])]),
+    ([2, 2], 0, &[]),                                            // AskLeads
+    ([3, 3], 0, &[Fixed(8), Bytes]),                             // Leads
+    ([4, 4], 0, &[Fixed(61), Each(&[Fixed(8), Within(ENTRY)])]), // AppendEntries
+    ([5, 5], 0, &[Fixed(45)]),                                   // AppendReply
+    ([6, 6], 0, &[Fixed(38)]),                                   // AppendRefused
+    ([7, 7], 0, &[Fixed(31)]),                                   // RequestVote
+    ([8, 8], 0, &[Fixed(15)]),                                   // RequestVoteReply
+    ([9, 9], 0, &[Fixed(38), Bytes]),                            // InstallSnapshot
+    ([10, 10], 0, &[Fixed(21)]),                                 // InstallSnapshotReply
+    ([11, 11], 0, &[Fixed(20)]),                                 // TimeoutNow
+    ([12, 12], 0, &[Fixed(12)]),                                 // Resigned
+    ([13, 13], 0, &[Fixed(29)]),                                 // Digest
+    ([14, 14], 0, &[Fixed(44), IfSet(1, &[Fixed(24)]), Fixed(3), Within(&[Command])]), // Forward
+    ([15, 15], 0, &[Fixed(28), OneOf("fate", &[([0, 6], 0, &[])]), Fixed(12), Bytes]), // Answer
+    ([18, 18], 0, &[Fixed(5)]),                                  // Blank
+    ([19, 19], 0, &[]),                                          // AskUsers
+    ([20, 20], 0, &[Fixed(13), QUESTION]),
+    ([22, 22], 0, &[Relayed]),
+    ([23, 23], 0, &[Piece]),
+    ([24, 24], 0, &[Fixed(13), OneOf("finding", FINDINGS)]),
+    ([25, 25], 0, &[Fixed(12)]),               // AskSubscribers
+    ([26, 26], 0, &[Fixed(20), Bytes]),        // Subscribers
+    ([27, 27], 0, &[Fixed(41), Bytes, Bytes]), // Published
+    ([29, 29], 0, &[]),                        // AskRing
+    ([30, 30], 0, &[Within(RING)]),
+    ([31, 31], 0, &[Within(RING_CHANGES)]),
+    ([32, 32], 1, &[VERSION, Fixed(4), OneOf("eventual message", EVENTUAL)]),
+    ([33, 33], 1, &[Bytes]), // StoredUsers
+    ([34, 34], 5, &[OneOf("policy", &[([0, 7], 5, &[])]), Fixed(72)]), // Room
+];
+
+const VERSION: Field = OneOf("version", &[([1, 1], 0, &[])]);
+
+const QUESTION: Field = OneOf(
+    "question",
+    &[
+        ([1, 1], 0, &[Fixed(8)]),                                // LastChange
+        ([2, 3], 0, &[Fixed(16)]),                               // Users
+        ([4, 4], 0, &[Fixed(34)]),                               // Replicas
+        ([5, 5], 0, &[Fixed(33), Within(&[IfAny(&[Command])])]), // Elements
+        ([6, 6], 0, &[Fixed(16)]),                               // Received
+        ([7, 7], 10, &[Fixed(18)]),                              // Changes
+        (
+            [8, 8],
+            11,
+            &[Fixed(20), OneOf("backup step", &[([3, 3], 11, &[Fixed(8)]), ([0, 5], 11, &[])])],
+        ),
+    ],
+);
+
+const FINDINGS: &[Variant] = &[
+    ([0, 0], 0, &[QUESTION, Fixed(12)]), // NotLeader
+    ([1, 1], 0, &[Fixed(16)]),           // LastChange
+    ([2, 2], 0, &[Fixed(26), Bytes]),    // Users
+    ([3, 3], 0, &[Fixed(26)]),           // Replicas
+    ([4, 4], 0, &[Fixed(24)]),           // Elements
+    ([5, 5], 0, &[Fixed(32)]),           // Received
+    ([6, 6], 10, &[Fixed(33), OneOf("list of changes", CHANGED_KEYS)]),
+    ([7, 7], 10, &[Fixed(32)]), // Forwarded
+    ([8, 8], 10, &[Fixed(34)]), // Written
+    ([9, 9], 11, &[Fixed(20), OneOf("backup outcome", BACKUP_OUTCOMES)]),
+];
+
+const CHANGED_KEYS: &[Variant] = &[
+    ([0, 0], 10, &[Within(&[IfAny(&[OneOf("flush flag", &[([1, 1], 12, &[])])])])]),
+    ([1, 1], 10, &[Within(&[Each(&[Fixed(8), Bytes])])]),
+];
+
+const BACKUP_OUTCOMES: &[Variant] = &[
+    ([1, 1], 11, &[Fixed(8)]),         // Held
+    ([0, 2], 11, &[]),                 // Ready, Released
+    ([3, 3], 11, &[Fixed(26), Bytes]), // Page
+    ([4, 4], 11, &[OneOf("backup failure", &[([0, 4], 11, &[])])]),
+];
+
+const EVENTUAL: &[Variant] = &[
+    ([1, 1], 1, &[Fixed(51), Within(&[Command])]),
+    ([2, 2], 1, &[Within(&[OneOf("batch version", &[([0, 0], 12, &[Rest]), ([1, 1], 1, BATCH)])])]),
+    ([3, 3], 1, &[Fixed(16)]),                           // BatchReply
+    ([4, 4], 1, &[Fixed(34), Bytes]),                    // Summary
+    ([5, 5], 1, &[Fixed(16), Within(&[VERSION, Rest])]), // AskPiece
+    ([6, 6], 1, &[Fixed(8), Within(&[VERSION, Rest])]),  // PieceOfRange
+    ([7, 7], 1, &[Fixed(9)]),                            // NoPiece
+    ([8, 8], 1, &[Fixed(24)]),                           // Receipt
+    ([9, 9], 1, &[]),                                    // WriterLost
+];
+
+const BATCH: Format = &[Fixed(25), Each(&[Fixed(1), OneOf("cell", CELLS), Short, Short])];
+const CELLS: &[Variant] = &[([0, 0], 1, &[]), ([1, 1], 1, &[Short]), ([2, 2], 1, &[Short, Short])];
+
+/// The operations of a batch are read once all its entries are in the log.
+pub(super) const ENTRY: Format =
+    &[OneOf("entry", &[([1, 6], 0, &[Rest]), ([129, 134], 0, &[Rest])])];
+
+pub(super) const OPERATIONS: Format = &[Each(&[IfSet(1, &[Fixed(29)]), Within(&[OPERATION])])];
+
+const OPERATION: Field = OneOf(
+    "operation",
+    &[
+        ([1, 1], 0, &[KEYSPACE, Logged]),
+        ([2, 2], 0, &[Fixed(4)]),                 // Expire
+        ([3, 3], 0, &[Fixed(9)]),                 // Seal
+        ([4, 4], 1, &[Fixed(10)]),                // Close
+        ([5, 5], 5, &[Each(&[Fixed(9), Short])]), // Evict
+        ([32, 32], 6, &[Fixed(12)]),              // Offset
+        ([33, 33], 12, &[]),                      // TraceRemovals
+        ([64, 95], 2, &[KEYSPACE, Logged]),       // A command with a budget
+    ],
+);
+
+pub(super) const KEYSPACE: Field = OneOf("keyspace", &[([0, 19], 0, &[]), ([20, 20], 9, &[])]);
+pub(super) const TYPE: Field = OneOf("type of value", &[([0, 4], 0, &[]), ([5, 5], 8, &[])]);
+
+/// The word before each command of a transaction.
+pub(super) const QUEUED: Format =
+    &[Fixed(5), IfAny(&[OneOf("comparison flag", &[([1, 1], 7, &[])])])];
+/// The state of a watched key.
+pub(super) const WATCHED: Format =
+    &[Fixed(9), IfAny(&[OneOf("version of a missing key", &[([0, 255], 12, &[Fixed(7)])])])];
+/// The last argument of a script.
+pub(super) const ENVELOPE: Format =
+    &[OneOf("script flags", &[([0, 7], 9, &[])]), Field::Level, Fixed(24), Short, Short, Short];
+
+/// The keys that a resharding copies.
+pub(super) const IMPORT: Format = &[Each(&[OneOf(
+    "import",
+    &[([0, 19], 0, RECORD), ([20, 20], 9, RECORD), ([255, 255], 4, &[KEYSPACE])],
+)])];
+const RECORD: Format = &[Short, OneOf("part of a value", PARTS), TYPE, Fixed(6), Bytes];
+const PARTS: &[Variant] = &[([0, 1], 0, &[]), ([2, 2], 4, &[]), ([3, 3], 7, &[])];
+
+const NODES: Field = List(2, &[Fixed(2)]);
+
+pub(super) const RING: Format = &[
+    Fixed(61),
+    List(4, &[Bytes]), // The zone of the leaders
+    Fixed(30),
+    NODES,
+    List(4, &[Fixed(20)]),                 // The resharding
+    List(4, &[Fixed(2), Bytes, Fixed(6)]), // The members
+    Rows,
+    IfAny(&[OneOf("ring of level", RING_ENDS)]),
+];
+
+const RING_ENDS: &[Variant] = &[
+    ([1, 3], 1, &[EVENTUAL_ROWS, CLOSING]),
+    ([4, 11], 4, &[EVENTUAL_ROWS, CLOSING, GIVEN_UP]),
+    ([12, 12], 12, &[EVENTUAL_ROWS, CLOSING, GIVEN_UP, Fixed(1)]),
+];
+const EVENTUAL_ROWS: Field = IfSet(2, &[Fixed(10), Rows]);
+const CLOSING: Field = List(4, &[Fixed(10)]);
+const GIVEN_UP: Field = List(4, &[Fixed(8)]);
+
+pub(super) const RING_CHANGES: Format = &[List(4, &[OneOf("change of the ring", CHANGES)])];
+
+const CHANGES: &[Variant] = &[
+    ([1, 1], 0, &[Fixed(2), Bytes, Fixed(5)]), // Join
+    ([2, 2], 0, &[Fixed(12)]),                 // Reached
+    ([3, 3], 0, &[Fixed(8), NODES, List(4, &[Fixed(4), NODES])]), // Plan
+    ([4, 4], 0, &[Fixed(16)]),                 // Users
+    ([5, 5], 0, &[Fixed(12), NODES]),          // Voters
+    ([6, 6], 0, &[Fixed(12)]),                 // Ready, of a source
+    ([7, 7], 0, &[Fixed(11)]),                 // Ready, of an engine
+    ([8, 8], 0, &[Fixed(8), OneOf("step of a resharding", STEPS)]),
+    ([9, 9], 1, &[Fixed(14)]),                // Left
+    ([10, 10], 1, &[Fixed(9)]),               // EndClosing
+    ([11, 11], 1, &[Fixed(8), Field::Level]), // Raise
+];
+
+const STEPS: &[Variant] = &[
+    ([0, 0], 0, &[List(4, &[NODES])]), // Begin
+    ([2, 2], 0, &[NODES]),             // Seal
+    ([1, 5], 0, &[]),
+    ([6, 6], 4, &[Fixed(4)]), // GiveUp
+];
+
+pub(super) const DATAGRAM: Format =
+    &[Fixed(4), VERSION, Fixed(20), OneOf("gossip", GOSSIP), List(1, &[Fixed(12), UPDATE])];
+
+const GOSSIP: &[Variant] = &[
+    ([2, 2], 0, &[Fixed(8), ADDRESS, Fixed(4)]), // PingReq
+    ([1, 5], 0, &[Fixed(8)]),                    // Ping, Ack, Nack, Digest
+    ([6, 6], 0, &[Fixed(8), List(1, &[Fixed(17)])]), // Summary
+    ([7, 7], 0, &[List(1, &[Fixed(4)])]),        // Request
+    ([8, 8], 0, &[]),                            // Updates
+];
+
+const UPDATE: Field = OneOf(
+    "liveness",
+    &[
+        ([0, 0], 0, &[ADDRESS, Fixed(8), ABOUT]),
+        ([1, 1], 0, &[ADDRESS, Fixed(8), ABOUT, List(1, &[Fixed(4)])]),
+        ([2, 3], 0, &[ADDRESS, Fixed(8), ABOUT, Fixed(4)]),
+    ],
+);
+const ADDRESS: Field = OneOf("address", &[([4, 4], 0, &[Fixed(6)]), ([6, 6], 0, &[Fixed(18)])]);
+const ABOUT: Field = List(2, &[Fixed(1)]);
+
+/// The level that has added a hidden key of the settings or the imports.
+pub(super) fn level_of_hidden(name: &[u8]) -> Option<u8> {
+    match name {
+        // Four bytes name the source of an import, and three a trace of removed keys.
+        b"notify-keyspace-events" | [_, _, _, _] => Some(0),
+        b"closed" => Some(1),
+        b"offset" => Some(6),
+        b"removals" | b"script time" | [_, _, _] => Some(12),
+        _ => None,
+    }
+}

@@ -1,0 +1,69 @@
+//! Nodes of an older release: which they are, what they must be able to read, and their upgrade.
+
+use std::collections::BTreeMap;
+
+use driftless_core::ring::Level;
+use driftless_core::{Engine, NodeId};
+
+use crate::check::older_node::{self, OlderEngine};
+use crate::machines::Context;
+use crate::machines::node::Input;
+use crate::machines::tracing::id_of;
+use crate::options::Options;
+
+/// The level of release 0.2.0, from which most clusters are upgraded.
+const LAST_RELEASE: Level = Level(11);
+
+/// The engines that have begun the run with an older release, by node and thread.
+#[derive(Debug)]
+pub(crate) struct Releases(BTreeMap<(usize, usize), OlderEngine>);
+
+impl Releases {
+    /// The remainders of the seed choose the level and the nodes, so a scenario can choose them too.
+    pub(super) fn new(options: &Options) -> Self {
+        let level = match options.seed % 5 {
+            1 => Level::FIRST,
+            2 => Level((options.seed / 5 % u64::from(Level::SPOKEN.0)) as u8),
+            _ => LAST_RELEASE,
+        };
+        let level = if options.eventual.is_empty() { level } else { level.max(Level::EVENTUAL) };
+        // Without an older founder, the cluster is too new for an older node that joins.
+        let founder = (options.seed % 7 != 6).then(|| options.founders() - 1);
+        let nodes = founder.into_iter().chain([options.nodes - 1]).filter(|_| options.older_node);
+        let places = nodes.flat_map(|node| (0..options.engines.into()).map(move |at| (node, at)));
+        Self(places.map(|place| (place, OlderEngine::new(id_of(place.0), level))).collect())
+    }
+
+    /// The level that a node announces.
+    pub(crate) fn level_of(&self, node: NodeId) -> Level {
+        self.0.get(&(node.0 as usize - 1, 0)).map_or(Level::SPOKEN, OlderEngine::level)
+    }
+}
+
+impl Context<'_> {
+    /// Calls a hook of `OlderNodeReads`, if this engine runs and has begun with an older release.
+    #[inline]
+    pub(crate) fn check_older(
+        &mut self,
+        (node, thread): (usize, usize),
+        hook: impl FnOnce(&mut OlderEngine, &Engine) -> Option<String>,
+    ) {
+        if let Some(older) = self.machines.releases.0.get_mut(&(node, thread))
+            && let Some(engine) = &self.machines.nodes[node].threads[thread].engine
+            && older.can_connect(self.machines.rings.newest())
+            && let Some(what) = hook(older, engine)
+        {
+            self.report_violation(older_node::NAME, what);
+        }
+    }
+
+    /// From now on all nodes speak the newest level.
+    pub(crate) fn upgrade_nodes(&mut self) {
+        self.machines.releases.0.values_mut().for_each(OlderEngine::upgrade);
+        for node in 0..self.machines.nodes.len() {
+            for thread in 0..self.options.engines.into() {
+                self.machines.input(node, thread, Input::Addresses);
+            }
+        }
+    }
+}
