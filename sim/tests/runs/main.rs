@@ -6,3 +6,7 @@ mod promises;
 mod seeds;
 mod shards;
 mod trace;
+
+/// A run allocates many short-lived buffers.
+#[global_allocator]
+static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;

@@ -3,3 +3,7 @@
 mod garbage;
 mod scenarios;
 mod swarm;
+
+/// A run allocates many short-lived buffers.
+#[global_allocator]
+static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;

@@ -5,7 +5,6 @@ use std::fs;
 use std::path::Path;
 
 use driftless_sim::scenario::replay;
-use driftless_tests::cargo::root;
 
 fn has_snapshot(path: &Path) -> bool {
     path.file_name().is_some_and(|name| !name.to_string_lossy().starts_with("planted_"))
@@ -22,23 +21,12 @@ fn scenarios_keep_their_traces() {
                     Ok(report) => report,
                     Err(error) => panic!("{name}: {error}"),
                 };
-                let failed = report.failed;
-                assert_eq!(failed, None, "{name} failed:\n{}", report.trace);
+                assert_eq!(report.failed, None, "{name} failed:\n{}", report.trace);
+                assert_eq!(replay(&text).as_ref(), Ok(&report), "{name} differs the second time");
                 insta::assert_snapshot!(report.trace);
             }
         });
     });
-}
-
-#[test]
-fn a_scenario_gives_the_same_trace_each_time() {
-    for entry in fs::read_dir(root().join("scenarios")).expect("there are scenarios") {
-        let path = entry.expect("directories can be read").path();
-        if path.extension().is_some_and(|extension| extension == "scn") && has_snapshot(&path) {
-            let text = fs::read_to_string(&path).expect("a scenario is text");
-            assert_eq!(replay(&text), replay(&text), "{}", path.display());
-        }
-    }
 }
 
 #[test]

@@ -71,6 +71,7 @@ fn no_seed_violates_an_invariant() {
     let (mut searched, mut coverage) = (Searched::default(), Coverage::default());
     let (outcomes, mut rows) = (play(SEEDS), RowCounts::default());
     assert_eq!(outcomes.len() as u64, SEEDS);
+    check_determinism(&outcomes[..TWICE as usize]);
     for (seed, outcome) in (0..).zip(outcomes) {
         searched.add(outcome.counts.searched);
         coverage.add(&outcome.counts.coverage);
@@ -89,11 +90,12 @@ fn no_seed_violates_an_invariant() {
     assert_eq!(coverage.meetings().never(), [], "these features have never met on a key");
 }
 
-#[test]
-fn equal_seeds_give_equal_hashes() {
-    let (first, second) = (play(TWICE), play(TWICE));
+/// Plays the first seeds again: equal seeds give equal hashes, and different ones do not.
+fn check_determinism(first: &[Outcome]) {
+    let second = play(TWICE);
     for (seed, (first, second)) in (0..).zip(first.iter().zip(&second)) {
         assert_eq!(first.hash, second.hash, "seed {seed} gave two hashes; {}", reproduce(seed));
+        assert_eq!(first.failed, second.failed, "seed {seed}");
     }
     let mut hashes: Vec<u64> = first.iter().map(|outcome| outcome.hash).collect();
     hashes.sort_unstable();
