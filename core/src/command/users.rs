@@ -86,8 +86,8 @@ fn deluser<'a>(args: &Args<'a>, apply: Apply<'_>, reply: &mut Reply<'_>) -> Done
 }
 
 /// ACL SETUSER username [rule ...]: takes all rules or none. The rules change the user as it is at
-/// this entry, so the log holds them, and not the result. A rule may name a command that only later
-/// versions know, so replicas of two versions may disagree here.
+/// this entry, so the log holds them, and not the result. All replicas know the commands that they
+/// name: see [`super::access::level_of_rules`].
 fn setuser<'a>(args: &Args<'a>, apply: Apply<'_>, reply: &mut Reply<'_>) -> Done<'a> {
     let name = args.at(2);
     if !is_name(name) {

@@ -41,6 +41,8 @@ const WITNESSES: &[Witness] = &[
     witness!(PopWithoutNumber, "expect", "a_cut_off_leader_keeps_the_element_of_its_client"),
     witness!(PipelineRetried, "RetryIsSafe", "a_pipeline_that_has_written_is_not_retried"),
     witness!(PassedReadRepeated, "AsModelled", "reads_keep_their_order_at_a_former_leader"),
+    witness!(OperationAboveLevel, "OlderNodeReads", "an_older_node_reads_all_until_its_upgrade"),
+    witness!(MessageAboveLevel, "OlderNodeReads", "an_older_node_reads_all_until_its_upgrade"),
 ];
 
 thread_local! {

@@ -6,6 +6,7 @@
 mod account;
 mod commands;
 mod internal;
+mod level;
 mod permissions;
 #[cfg(test)]
 mod tests;
@@ -14,6 +15,7 @@ mod user;
 pub use account::{Account, Users, acl_line};
 pub use commands::Commands;
 pub(crate) use commands::category_named;
+pub(crate) use level::level_of_rules;
 pub use permissions::{Denied, Permissions};
 pub use user::{Passwords, User, join_selectors};
 

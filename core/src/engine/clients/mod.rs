@@ -253,7 +253,7 @@ impl Clients {
         if bar.is_none() && pause.holds(spec, &mut state.connection, now.mono) {
             return Admission::Busy;
         }
-        if command::exceeds_level(spec, args, context.ring.level())
+        if raising::may_stop(spec, args, context.ring.level())
             && bar.is_none()
             && let Some(admission) = self.raising.stop(client, spec, args, context)
         {

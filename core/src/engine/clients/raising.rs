@@ -39,15 +39,20 @@ impl Raising {
         args: &Args<'_>,
         context: &mut Context<'_>,
     ) -> Option<Admission> {
-        if !command::needs_its_level(spec, args, context.ring) {
+        let level = match spec.name {
+            "acl|setuser" => command::access::level_of_rules(args),
+            _ if command::needs_its_level(spec, args, context.ring) => spec.level,
+            _ => Level::FIRST,
+        };
+        if level <= context.ring.level() {
             return None;
         }
         let waited = self.since.map(|since| context.now.mono.since(since));
         let stuck = waited >= Some(context.config.timing.patience);
         // The founding brings its level in a moment.
-        let obstacle = obstacle(spec.level, context).filter(|_| context.ring.epoch().0 > 0);
+        let obstacle = obstacle(level, context).filter(|_| context.ring.epoch().0 > 0);
         let Some(refusal) = obstacle.or(stuck.then(|| RING_STUCK.into())) else {
-            self.wanted = self.wanted.max(spec.level);
+            self.wanted = self.wanted.max(level);
             return Some(Admission::Busy);
         };
         let connection = &mut context.sessions.client_mut(client)?.connection;
@@ -111,6 +116,12 @@ impl Raising {
         let possible = waits && obstacle(wanted, context).is_none();
         possible.then(|| Change::Raise(context.ring.epoch(), wanted))
     }
+}
+
+/// Whether a command may need a higher level than the cluster has. [`Raising::stop`] decides.
+#[inline]
+pub(super) fn may_stop(spec: &Spec, args: &Args<'_>, level: Level) -> bool {
+    command::exceeds_level(spec, args, level) || spec.scope == Scope::WriteUsers
 }
 
 /// The error that names a member whose level is unknown, or too low.

@@ -136,6 +136,7 @@ impl Planner {
                 counts
             }
         });
+        drop_raises_above_joiners(&mut changes, context);
         let step = self.coordinator.next_step(ring, context);
         changes.splice(..0, step.map(|step| Change::Reshard(ring.epoch(), step)));
         changes.extend(self.closing.outcome(ring, context));
@@ -169,6 +170,17 @@ impl Planner {
             let plan = move || Done::Plan(ring.plan_within(&space, &silent, bug));
             context.out.work.push(Work::new(plan));
         }
+    }
+}
+
+/// The sender of a raise has checked the members, but not the nodes that join in the same entry.
+fn drop_raises_above_joiners(changes: &mut Vec<Change>, context: &Context<'_>) {
+    let levels = changes.iter().filter_map(|change| match change {
+        Change::Join(member) => Some(context.level_of(member.node).unwrap_or(Level::FIRST)),
+        _ => None,
+    });
+    if let Some(lowest) = levels.min() {
+        changes.retain(|change| !matches!(change, Change::Raise(_, level) if *level > lowest));
     }
 }
 
