@@ -16,7 +16,7 @@ pub const MOST_LINES: usize = 40;
 /// The most words of a paragraph of those comments.
 const MOST_WORDS: usize = 45;
 /// The names of the scenarios that a refresh writes begin with this. It changes no others.
-const PREFIX: &str = "planted_";
+const PREFIX: &str = "planted/";
 /// The seeds with which a stale scenario is tried.
 const OTHER_SEEDS: u64 = 100;
 /// A hunt looks at this many seeds for each one that it may play.
@@ -78,13 +78,13 @@ fn revive(record: &Record, planted: &Planted, stale: &str) -> Option<(String, Fi
     })
 }
 
-/// The name of a bug's scenario, such as `planted_quorum_is_half`.
+/// The name of a bug's scenario, such as `planted/quorum_is_half`.
 fn name_of(bug: Bug) -> String {
-    let mut name = PREFIX.trim_end_matches('_').to_owned();
+    let mut name = String::new();
     for letter in format!("{bug:?}").chars() {
         name.extend(letter.is_uppercase().then_some('_').into_iter().chain(letter.to_lowercase()));
     }
-    name
+    format!("{PREFIX}{}", &name[1..])
 }
 
 /// A scenario with another seed in its `cluster` line.
@@ -125,14 +125,14 @@ mod tests {
     #[test]
     fn a_refresh_finds_missing_entries_and_mends_stale_ones() {
         let root = std::env::temp_dir().join(format!("driftless-refresh-{}", std::process::id()));
-        for folder in ["scenarios", "core/src/config", "sim"] {
+        for folder in ["scenarios/planted", "core/src/config", "sim"] {
             fs::create_dir_all(root.join(folder)).expect("it is a temporary folder");
         }
         write(&root.join("core/src/config/bug.rs"), "    /// It forgets.\n    LifeReused,\n")
             .expect("its folder exists");
         let (planted, bug) = (select(Some("life-reused"))[0], Bug::LifeReused);
         let mut record = Record { root: root.clone(), entries: <_>::default() };
-        let path = record.path_of("planted_life_reused");
+        let path = record.path_of("planted/life_reused");
         let effort = Effort { first_seed: 0, seeds: 20, events: 100_000 };
         for why in ["it has no entry", "LifeGrows no longer finds it"] {
             assert_eq!(record.check(bug), Err(why.into()));

@@ -2,29 +2,19 @@
 //! Those of planted bugs have no snapshot: `sim/tests/runs/planted.rs` plays them.
 
 use std::fs;
-use std::path::Path;
 
 use driftless_sim::scenario::replay;
-
-fn has_snapshot(path: &Path) -> bool {
-    path.file_name().is_some_and(|name| !name.to_string_lossy().starts_with("planted_"))
-}
 
 #[test]
 fn scenarios_keep_their_traces() {
     insta::with_settings!({ omit_expression => true, prepend_module_to_snapshot => false }, {
         insta::glob!("../../../scenarios", "*.scn", |path| {
-            if has_snapshot(path) {
-                let text = fs::read_to_string(path).expect("a scenario is text");
-                let name = path.display();
-                let report = match replay(&text) {
-                    Ok(report) => report,
-                    Err(error) => panic!("{name}: {error}"),
-                };
-                assert_eq!(report.failed, None, "{name} failed:\n{}", report.trace);
-                assert_eq!(replay(&text).as_ref(), Ok(&report), "{name} differs the second time");
-                insta::assert_snapshot!(report.trace);
-            }
+            let text = fs::read_to_string(path).expect("a scenario is text");
+            let name = path.display();
+            let report = replay(&text).unwrap_or_else(|error| panic!("{name}: {error}"));
+            assert_eq!(report.failed, None, "{name} failed:\n{}", report.trace);
+            assert_eq!(replay(&text).as_ref(), Ok(&report), "{name} differs the second time");
+            insta::assert_snapshot!(report.trace);
         });
     });
 }

@@ -1,5 +1,5 @@
 # A replica is damaged again before its leader hears of the first repair. The old entry does not
-# repair it again, since it may have voted in between (planted_repair_outlives_life.scn).
+# repair it again, since it may have voted in between (planted/repair_outlives_life.scn).
 cluster nodes=3 leader=1
 crash 3
 wipe 3
