@@ -6,6 +6,7 @@ mod backups;
 mod caches;
 mod eventual;
 mod extremes;
+mod length;
 mod modelled;
 mod pressure;
 mod scripts;
@@ -81,6 +82,7 @@ pub fn draw(seed: u64) -> Options {
         ..options.phases
     };
     draw_features(root, &mut options);
+    length::draw(&mut Chance::new(root, stream::LENGTH), &mut options);
     options.recover_every = draw_recover_every(&mut Chance::new(root, stream::CHECKS));
     options
 }
@@ -195,9 +197,6 @@ fn let_reshard(options: &mut Options) {
     elastic.reshards = true;
     // A copy does not notice corrupted memory, as the manual says.
     options.faults.weights[Fault::MemoryCorruption as usize] = 0;
-    // Keys are copied one chunk at a time, and a round trip may take 200 ms.
-    let has_many_chunks = options.workload.large_bytes > 0 || options.limits.chunk_bytes <= 64;
-    options.phases.settle *= if has_many_chunks { 4 } else { 1 };
 }
 
 /// Whether clients send FLUSHALL. It would take the keys that other checkers follow.

@@ -84,6 +84,8 @@ pub const ECHOES: u64 = 8_300;
 pub const ACCEPTED_LOSS: u64 = 90;
 /// Which disks are lost then.
 pub const LOST_DISKS: u64 = 91;
+/// Whether a costly seed keeps its length.
+pub(crate) const LENGTH: u64 = 99;
 /// Settings of each run of a node, from this number on.
 pub const SETTINGS: u64 = 1 << 32;
 /// The limits of each node in each period, from this number on.

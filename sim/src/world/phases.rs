@@ -7,6 +7,7 @@ use crate::connections::client::role;
 use crate::machines::chances::{Actor, Concern};
 use crate::machines::event::SimEvent;
 use crate::machines::links::DropKind;
+use crate::machines::node::Node;
 use crate::nemesis::Draw;
 use crate::queue::{MS, SECOND, Time};
 use crate::trace::{Kind, Party};
@@ -29,6 +30,8 @@ use crate::world::restraint::check_restraint;
 
 /// How long clients go on after the heal.
 const LAST_COMMANDS: Time = 2 * SECOND;
+/// They stop sooner once they have this many more replies that are no errors.
+const LAST_ANSWERS: u64 = 60;
 
 impl World {
     /// Plays all phases. For what went wrong, see [`World::violation`].
@@ -49,7 +52,11 @@ impl World {
         }
         self.heal();
         restore_disk(self);
-        self.run_until(self.machines.now + LAST_COMMANDS);
+        let enough = self.counts.answers + LAST_ANSWERS;
+        let is_back = |node: &Node| node.up || node.abandoned;
+        self.run_while(self.machines.now + LAST_COMMANDS, |world| {
+            world.counts.answers >= enough && world.machines.nodes.iter().all(is_back)
+        });
         self.settle();
         check_restraint(self);
         accept_loss(self);

@@ -1,0 +1,40 @@
+//! Shortens costly seeds. A few busy clusters would otherwise take the CPU time of many others.
+
+use driftless_core::rng::Chance;
+
+use crate::options::Options;
+use crate::queue::{MS, SECOND, Time};
+
+/// What the time with faults may cost, in the units of [`cost_of_a_second`].
+const BUDGET: u64 = 160;
+/// Enough for a failover and a move.
+const SHORTEST: Time = 3 * SECOND;
+/// A shortened seed still plans about this many faults.
+const FEWEST_FAULTS: u64 = 6;
+
+/// One seed of twelve keeps its length, for bugs that need a long and busy history.
+pub(super) fn draw(chance: &mut Chance, options: &mut Options) {
+    let affordable = (BUDGET * 1_000 / cost_of_a_second(options) * MS).max(SHORTEST);
+    if affordable < options.phases.faults && !chance.chance(1, 12) {
+        options.phases.faults = affordable;
+        options.faults.gap = options.faults.gap.min(affordable / MS / FEWEST_FAULTS * MS);
+    }
+    // Snapshots and copies move one chunk at a time, and a round trip may take 200 ms.
+    let reshards = options.elastic.as_ref().is_some_and(|it| it.reshards);
+    if options.limits.chunk_bytes <= 64 || (reshards && options.workload.large_bytes > 0) {
+        options.phases.settle *= 4;
+    }
+}
+
+/// Roughly the milliseconds of CPU time for a virtual second in a debug build. The weights come
+/// from a linear fit.
+fn cost_of_a_second(options: &Options) -> u64 {
+    let workload = &options.workload;
+    let cluster = (options.nodes.pow(2) / 2) as u64 + 2 * u64::from(options.partitions);
+    let ring = options.elastic.as_ref().map(|it| 50 * it.calm as u64 + 18 * it.reshards as u64);
+    let usual = workload.clients as u64 * workload.burst * (40 * MS) / workload.think;
+    let eventual = workload.eventual.map(|it| it.clients as u64 * (700 * MS) / it.think);
+    let others = 10 * (workload.modelled + workload.caches + workload.backups);
+    let others = (others + 4 * workload.workers) as u64;
+    cluster + ring.unwrap_or(0) + usual + eventual.unwrap_or(0) + others
+}
