@@ -1,6 +1,7 @@
 //! Whole runs of the simulator, its command line, and its list of promises.
 
 mod link_graphs;
+mod older_nodes;
 mod planted;
 mod promises;
 mod seeds;

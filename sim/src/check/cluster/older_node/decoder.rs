@@ -183,6 +183,7 @@ impl Decoder {
         self.knows(Some(level), format_args!("command {name}"))?;
         match (name, args) {
             ("exec", [watched, rest @ ..]) => self.transaction(number(watched), rest),
+            ("acl|setuser", [_, _, rules @ ..]) => self.rules(rules),
             ("ring|import", [_, _, records]) => self.whole(formats::IMPORT, records),
             ("ring|apply", [_, ring, changes]) => {
                 self.whole(&[Field::IfAny(formats::RING)], ring)?;
@@ -193,6 +194,21 @@ impl Decoder {
             }
             _ => Ok(()),
         }
+    }
+
+    /// A replica refuses the rules of a user if they name a command that it does not know.
+    fn rules(&self, rules: &[&[u8]]) -> Read {
+        for word in rules.iter().flat_map(|rule| rule.split(|byte| b" ()".contains(byte))) {
+            let [b'+' | b'-', name @ ..] = word else { continue };
+            let name = String::from_utf8_lossy(name).to_ascii_lowercase();
+            let rows = COMMANDS
+                .values()
+                .filter(|(row, _)| *row == name || row.split('|').next() == Some(&name));
+            // All releases refuse a name that none of them knows.
+            let level = rows.map(|(_, level)| *level).min().unwrap_or(0);
+            self.knows(Some(level), format_args!("a rule on {name}"))?;
+        }
+        Ok(())
     }
 
     fn transaction(&mut self, watched: usize, mut words: &[&[u8]]) -> Read {
