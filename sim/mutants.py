@@ -4,7 +4,8 @@
 The mistakes are those of cargo-mutants: another operator, a missing `!`, a guard that always or
 never holds, a function that does nothing. That tool builds once for each mutant. Here one build of
 a copy holds all of them, and the variable MUTANT switches one on. A first pass notes the seeds in
-which a mutant makes a difference, so it is played only in those.
+which a mutant makes a difference, so it is played only in those. Written scenarios follow the seeds.
+Only their expectations and the checkers count there, not the snapshots of their traces.
 """
 
 import argparse
@@ -16,9 +17,11 @@ import resource
 import shutil
 import subprocess
 import sys
+from collections import Counter
 from collections.abc import Iterator
 from concurrent.futures import ThreadPoolExecutor
 from dataclasses import dataclass
+from itertools import chain
 from pathlib import Path
 
 import tree_sitter_rust
@@ -26,7 +29,7 @@ from tree_sitter import Language, Node, Parser
 
 ROOT = Path(__file__).resolve().parent.parent
 COPY = ROOT / "target/mutants"
-PARTS = ["raft", "replica", "engine", "command"]
+PARTS = ["raft", "replica", "engine", "command", "eventual", "crdt"]
 # A mutant may loop or allocate for ever. A seed takes a fraction of these.
 MOST_SECONDS, MOST_BYTES = 30, 4 << 30
 
@@ -74,6 +77,9 @@ class Mutant:
 
     def __str__(self) -> str:
         return f"{self.path}:{self.line}: {self.what}"
+
+    def part(self) -> str:
+        return "scripts" if re.search("script|envelope", str(self.path)) else self.path.parts[2]
 
     def overlaps(self, other: "Mutant") -> bool:
         return self.path == other.path and self.start < other.end and other.start < self.end
@@ -151,10 +157,12 @@ def again(report: str) -> list[Mutant]:
 
 
 def sample(count: int, seed: int) -> list[Mutant]:
+    """Takes from the parts in turn, because `command` alone has more code than most others."""
     found = possible()
     random.Random(seed).shuffle(found)
+    parts = ([it for it in found if it.part() == part] for part in [*PARTS, "scripts"])
     chosen: list[Mutant] = []
-    for mutant in found:
+    for mutant in chain.from_iterable(zip(*parts, strict=False)):
         if len(chosen) < count and not any(map(mutant.overlaps, chosen)):
             chosen.append(mutant)
     print(f"{len(chosen)} of {len(found)} possible mutants")
@@ -203,34 +211,36 @@ def build(chosen: list[Mutant]) -> dict[int, Mutant]:
 
 @dataclass(frozen=True)
 class Run:
-    """One seed. `met` has the mutants that would have made a difference in it."""
+    """One seed or scenario. `met` has the mutants that would have made a difference in it."""
 
     failure: str | None
     hash: list[str]
     met: set[int]
 
 
-def play(seed: int, mutant: int | None = None) -> Run:
-    command = [str(COPY / "target/debug/driftless-sim"), "run", "--seed", str(seed)]
+def play(arguments: str, mutant: int | None = None) -> Run:
+    command = [str(COPY / "target/debug/driftless-sim"), *arguments.split()]
     environment, pipe = os.environ | {"MUTANT": str(mutant)}, subprocess.PIPE
-    with subprocess.Popen(command, env=environment, stdout=pipe, stderr=pipe) as process:
+    with subprocess.Popen(command, cwd=COPY, env=environment, stdout=pipe, stderr=pipe) as process:
         resource.prlimit(process.pid, resource.RLIMIT_CPU, (MOST_SECONDS, MOST_SECONDS))
         resource.prlimit(process.pid, resource.RLIMIT_DATA, (MOST_BYTES, MOST_BYTES))
         said = b"".join(process.communicate()).decode(errors="replace")
-    checker = [*re.findall(r"^VIOLATION (\w+)", said, re.MULTILINE), "no end"][0]
+    checker = [*re.findall(r"^(?:VIOLATION|FAILED) (line \d+|\w+)", said, re.MULTILINE), "no end"][0]
     met = set(map(int, re.findall(r"^mutant (\d+)$", said, re.MULTILINE)))
-    return Run(checker if process.returncode else None, re.findall(r"hash (\w+):", said), met)
+    return Run(checker if process.returncode else None, re.findall(r"hash (\w{16})", said), met)
 
 
-def hunt(number: int, plain: list[Run]) -> tuple[bool, str]:
-    """Whether the swarm catches a mutant, and the details."""
-    seeds, changed = [seed for seed, run in enumerate(plain) if number in run.met], 0
-    for seed in seeds:
-        run = play(seed, number)
+def hunt(number: int, plain: dict[str, Run]) -> tuple[str, str]:
+    """What becomes of a mutant, and the details."""
+    met, changed = [arguments for arguments, run in plain.items() if number in run.met], 0
+    for arguments in met:
+        run = play(arguments, number)
         if run.failure:
-            return True, f"{run.failure} in seed {seed}"
-        changed += run.hash != plain[seed].hash
-    return False, f"met in {len(seeds)} seeds, changes {changed}"
+            finder = "seed" if arguments.startswith("run") else "scenario"
+            return f"caught by a {finder}", f"{run.failure} in {arguments}"
+        changed += run.hash != plain[arguments].hash
+    fate = "change runs unnoticed" if changed else "change no run" if met else "are never met"
+    return fate, f"met in {len(met)} runs, changes {changed}"
 
 
 def main() -> None:
@@ -245,17 +255,20 @@ def main() -> None:
         viable = build(again(arguments.again.read_text()))
     else:
         viable = build(sample(arguments.mutants * 3 // 2, arguments.sample))
-    mutants, caught = dict(list(viable.items())[: arguments.mutants]), 0
+    mutants, fates = dict(list(viable.items())[: arguments.mutants]), Counter[str]()
+    runs = [f"run --seed {seed}" for seed in range(arguments.seeds)]
+    runs += [f"replay scenarios/{it.name}" for it in sorted(COPY.glob("scenarios/*.scn"))]
     with ThreadPoolExecutor(arguments.jobs) as pool:
-        plain = list(pool.map(play, range(arguments.seeds)))
-        for seed, run in enumerate(plain):
+        plain = dict(zip(runs, pool.map(play, runs), strict=True))
+        for name, run in plain.items():
             if run.failure:
-                sys.exit(f"seed {seed} fails without a mutant: {run.failure}")
+                sys.exit(f"`{name}` fails without a mutant: {run.failure}")
         hunts = pool.map(lambda number: hunt(number, plain), mutants)
-        for (number, mutant), (is_caught, how) in zip(mutants.items(), hunts, strict=True):
-            caught += is_caught
-            print(f"{'caught' if is_caught else 'SURVIVES'} {number} {mutant} ({how})", flush=True)
-    print(f"the swarm catches {caught} of {len(mutants)}")
+        for (number, mutant), (fate, how) in zip(mutants.items(), hunts, strict=True):
+            fates[fate] += 1
+            verdict = "caught" if fate.startswith("caught") else "SURVIVES"
+            print(f"{verdict} {number} {mutant} ({how})", flush=True)
+    print(f"{len(mutants)} mutants:", ", ".join(f"{n} {fate}" for fate, n in fates.most_common()))
 
 
 if __name__ == "__main__":
