@@ -1,10 +1,11 @@
-//! Shrinks a failing run to a short scenario that fails with the same checker.
+//! Shrinks a failing run to a short scenario that fails in the same way: see `failure.rs`.
 //!
 //! The run first becomes a scenario that states its settings and the actions of its nemesis. Then
 //! the passes of `passes.rs` propose simpler ones. Each candidate is written, parsed and played as
 //! any scenario is, so the result is exactly what was tested.
 
 mod draft;
+mod failure;
 mod passes;
 
 use std::collections::BTreeSet;
@@ -13,12 +14,12 @@ use driftless_core::config::Bug;
 
 pub(crate) use draft::wrap;
 
-use crate::check::planted::ASSERTION;
 use crate::options::Options;
 use crate::queue::{MS, SECOND, Time};
 use crate::run::Finding;
 use crate::scenario::{Attempt, attempt};
 use draft::{Draft, Faults, Step};
+use failure::Failure;
 
 /// How many simulation events shrinking plays, unless its caller wants another limit.
 pub const EVENTS: u64 = 3_000_000;
@@ -115,7 +116,7 @@ impl Shrinker {
             return false;
         }
         let is_wanted = |played: &Attempt, wanted: &Finding| {
-            played.finding.as_ref().is_some_and(|found| is_alike(found, wanted))
+            played.finding.as_ref().is_some_and(|found| Failure::of(found) == Failure::of(wanted))
         };
         if let Some(played) = self.play(&text, self.bug)
             && is_wanted(&played, &self.best.finding)
@@ -155,12 +156,6 @@ impl Shrinker {
     }
 }
 
-/// Whether two violations have the same checker. Failed assertions need the same place too.
-fn is_alike(one: &Finding, other: &Finding) -> bool {
-    let same_place = one.what.rsplit('(').next() == other.what.rsplit('(').next();
-    one.checker == other.checker && (one.checker != ASSERTION || same_place)
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -187,6 +182,7 @@ mod tests {
         let (finding, options) = found.expect("some seed fails");
         let shrunk = shrink(&options, EVENTS / 5).expect("it fails");
         assert!(shrunk.text.lines().count() <= 10, "{}", shrunk.text);
+        assert_eq!(Failure::of(&shrunk.finding), Failure::of(&finding));
         let checker = |bug| attempt(&shrunk.text, bug).map(|it| Some(it.finding?.checker));
         assert_eq!((checker(bug), checker(Bug::None)), (Ok(Some(finding.checker)), Ok(None)));
     }
