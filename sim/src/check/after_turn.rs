@@ -39,6 +39,8 @@ impl Checkers {
         }
         let change = Change { node, place, old, new, fresh };
         let found = &mut self.found;
+        found.predates_accepted_loss =
+            partition.forgotten.predates_accepted_loss(&partition.replicas[place]);
         term_monotonic::check(&change, &partition.replicas[place], found);
         applied_monotonic::check(&change, found);
         if fresh {
@@ -51,9 +53,12 @@ impl Checkers {
         if old.role == Role::Leader && new.state.role != Role::Leader {
             partition.replicas[place].led_until = found.at;
         }
+        let commit = partition.commit();
         if change.leads_newly() {
             best_copy_leads::check(&change, partition, found);
         }
+        let accepted = (partition.commit() < commit).then(|| (partition.commit().next(), commit));
+        found.predates_accepted_loss |= accepted.is_some();
         term_start_kept::check(&change, partition, found);
         config_overlap::check(&change, partition, found);
         if change.leads_newly() {
@@ -81,6 +86,10 @@ impl Checkers {
         let matched = &mut partition.replicas[place].matched;
         matched.clear();
         matched.extend_from_slice(new.matched);
+        found.predates_accepted_loss = false;
+        if let Some(lost) = accepted {
+            self.accept_lost(new.state.partition, lost, new.state.term);
+        }
     }
 }
 

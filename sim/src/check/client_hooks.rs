@@ -4,9 +4,13 @@ use driftless_core::ReplicaView;
 
 use super::history::{Call, OperationId, Reply};
 use super::replay::SentCommand;
-use super::{Checkers, Moment, reply_matches_commit};
+use super::{Checkers, Moment, Violation, reply_matches_commit};
 
 impl Checkers {
+    pub(crate) fn first_violation_mut(&mut self) -> Option<&mut Violation> {
+        self.found.first_mut()
+    }
+
     /// A client with the acknowledgement level `all` has got an answer.
     pub fn all_have_writes(&mut self, client: u32) {
         self.waits.all_have(client, &self.cluster, &mut self.found);

@@ -10,6 +10,7 @@ use super::repair_is_new::LogTimes;
 use super::term_start_kept::TermStart;
 use super::terms::Terms;
 use super::{Setup, Violation, hash};
+use crate::excuse::Excuse;
 use crate::network::MOST_NODES;
 
 /// The violations found, up to a limit: a broken run violates many invariants.
@@ -21,6 +22,8 @@ pub struct Violations {
     may_lose_writes: bool,
     /// Whether an operator has accepted a loss of any size. Then only [`KEPT`] must hold.
     has_accepted_loss: bool,
+    /// The same for the one replica that is being checked.
+    pub(super) predates_accepted_loss: bool,
     list: Vec<Violation>,
 }
 
@@ -60,10 +63,22 @@ impl Violations {
         (self.may_lose_writes, self.has_accepted_loss) = (true, true);
     }
 
+    /// From now on, a shorter log may be the later one.
+    pub(super) fn expect_lost_writes(&mut self) {
+        self.may_lose_writes = true;
+    }
+
+    pub(super) fn first_mut(&mut self) -> Option<&mut Violation> {
+        self.list.first_mut()
+    }
+
     /// Records a violation. `what` is called only if it is kept.
     #[cold]
     pub fn report(&mut self, checker: &'static str, what: impl FnOnce() -> String) {
-        if self.list.len() < Self::MOST && (!self.has_accepted_loss || KEPT.contains(&checker)) {
+        let is_excused = !KEPT.contains(&checker)
+            && (self.has_accepted_loss
+                || Excuse::AcceptedLoss.count_if(self.predates_accepted_loss));
+        if self.list.len() < Self::MOST && !is_excused {
             self.list.push(Violation { checker, at: self.at, what: what() });
         }
     }

@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 
 use super::observe::Moment;
+use crate::trace::show_bytes;
 
 /// An operation of the history, numbered by invocation.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -78,6 +79,32 @@ pub enum Reply {
     Refused,
     /// An error or a lost connection that promises nothing.
     Unknown,
+}
+
+impl Reply {
+    /// The reply as text, for messages.
+    pub(crate) fn show(&self) -> String {
+        match self {
+            Self::Ok => "`OK`".into(),
+            Self::Nil => "`nil`".into(),
+            Self::Value(value) => format!("`{}`", show_value(value)),
+            Self::Integer(number) => format!("`{number}`"),
+            Self::Error => "an error".into(),
+            Self::Refused => "a refusal".into(),
+            Self::Unknown => "no reply".into(),
+        }
+    }
+}
+
+/// A long value is shown from its last token on, which tells its latest write.
+fn show_value(value: &[u8]) -> String {
+    let mut last = 0;
+    tokens(value, |_, at| last = at);
+    if last < 4 * TOKEN_LENGTH {
+        show_bytes(value)
+    } else {
+        format!("...{}", show_bytes(&value[last..]))
+    }
 }
 
 /// One operation of the history.
@@ -204,6 +231,56 @@ impl History {
     pub fn name(&self, key: KeyId) -> String {
         let name = self.names.iter().find(|(_, id)| **id == key).map(|(name, _)| name);
         String::from_utf8_lossy(name.map_or(b"?", |name| name)).into_owned()
+    }
+
+    /// An operation as its command and its client, for messages.
+    pub(crate) fn show(&self, operation: &Operation) -> String {
+        let (key, value) = (self.name(operation.key), show_bytes(&operation.argument));
+        let number = operation.number;
+        let command = match operation.kind {
+            Kind::Get | Kind::GetStale => format!("GET {key}"),
+            Kind::Set => format!("SET {key} {value}"),
+            Kind::SetExpiring => format!("SET {key} {value} PX {number}"),
+            Kind::Lock => format!("SET {key} {value} NX PX {number}"),
+            Kind::Expire => format!("PEXPIRE {key} {number}"),
+            Kind::Delete => format!("DEL {key}"),
+            Kind::SetIfAbsent => format!("SETNX {key} {value}"),
+            Kind::GetSet => format!("GETSET {key} {value}"),
+            Kind::Increment => format!("INCRBY {key} {number}"),
+            Kind::Append => format!("APPEND {key} {value}"),
+        };
+        format!("`{command}` of client {}", operation.client)
+    }
+
+    /// The same with its reply.
+    pub(crate) fn show_answered(&self, operation: &Operation) -> String {
+        format!("{} gets {}", self.show(operation), operation.reply.show())
+    }
+
+    /// The write that carries a token, for messages.
+    pub(crate) fn show_writer(&self, number: u32) -> String {
+        let writer = self.operations.iter().find(|it| last_token(&it.argument) == Some(number));
+        writer.map_or_else(
+            || format!("the write of `{}`", show_bytes(&token(number))),
+            |it| self.show(it),
+        )
+    }
+
+    /// Describes an operation that no order explains, and the latest others on its key.
+    pub(super) fn show_contradiction(&self, stuck: &Operation) -> String {
+        let on_key = self.by_key[stuck.key.0 as usize].iter().map(|id| self.operation(*id));
+        let matters = |it: &&Operation| {
+            Some(it.invoked_at) <= stuck.completed_at && !it.refused() && !std::ptr::eq(*it, stuck)
+        };
+        let show = |it: &Operation| {
+            format!("{} (sent at {} us)", self.show_answered(it), it.invoked_at.0 / 1_000)
+        };
+        let latest: Vec<_> = on_key.rev().filter(matters).take(4).map(show).collect();
+        format!(
+            "{}, which no order explains; before it, newest first: {}",
+            show(stuck),
+            latest.join(", ")
+        )
     }
 
     fn key(&mut self, name: &[u8]) -> KeyId {

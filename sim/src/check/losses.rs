@@ -12,6 +12,7 @@ use super::history::{KeyId, Kind, Operation, OperationId, Reply};
 use super::observe::Moment;
 use super::reply_matches_commit::write_token;
 use super::{Checkers, evicts_by_policy};
+use crate::excuse::Excuse;
 
 impl Checkers {
     /// The evictions and the lost writes so far.
@@ -34,6 +35,7 @@ impl Checkers {
     pub fn answered_by_leader(&mut self, id: OperationId) {
         let token = write_token(self.history.operation(id));
         if token.and_then(|token| self.replies.copies(token)).is_none() {
+            Excuse::LocalAck.count();
             self.losses.voids(id);
         }
     }
@@ -79,6 +81,7 @@ impl Eviction {
 /// The end of a log that a later leader lacks.
 #[derive(Debug)]
 struct LostEnd {
+    partition: PartitionId,
     /// When its first entry was written, and when the leader lacked it.
     span: (Moment, Moment),
     bytes: Vec<u8>,
@@ -86,9 +89,12 @@ struct LostEnd {
 
 impl LostEnd {
     fn names(&self, name: &str) -> bool {
-        self.bytes.windows(name.len()).any(|part| part == name.as_bytes())
+        name.is_empty() || self.bytes.windows(name.len()).any(|part| part == name.as_bytes())
     }
 }
+
+/// When a command was sent, and when its outcome became known.
+pub(crate) type Flight = (Moment, Moment);
 
 /// All losses of a run.
 #[derive(Debug, Default)]
@@ -99,6 +105,8 @@ pub struct Losses {
     /// Each entry, with when it was written. They are kept only if writes may be lost.
     entries: BTreeMap<(PartitionId, Index, Term), (Moment, Vec<u8>)>,
     lost: Vec<LostEnd>,
+    /// Until when each replica has run with lost entries that it had applied.
+    astray: BTreeMap<(PartitionId, NodeId), Moment>,
     /// The operations whose answers promise nothing.
     void: BTreeSet<OperationId>,
     /// When a write of each key was last lost.
@@ -137,6 +145,37 @@ impl Losses {
         self.lost.iter().any(|end| end.span.0 <= answered && sent <= end.span.1 && end.names(name))
     }
 
+    /// The same, and counts the excuse. The empty name stands for any key.
+    pub(crate) fn excuses(&self, name: &str, (sent, answered): Flight) -> bool {
+        Excuse::LostWrite.count_if(self.has_lost_between(name, sent, answered))
+    }
+
+    /// A number that grows with each loss of entries.
+    pub(crate) fn count(&self) -> usize {
+        self.lost.len()
+    }
+
+    /// Whether a replica may have shown lost entries of a partition since some moment.
+    pub(crate) fn has_forked_since(&self, id: PartitionId, since: Moment) -> bool {
+        self.lost.iter().any(|end| end.partition == id && since <= end.span.1)
+            || self.astray.iter().any(|((of, _), until)| *of == id && since <= *until)
+    }
+
+    /// Notes whether a replica runs with lost entries.
+    pub(super) fn strays(&mut self, at: Moment, replica: (PartitionId, NodeId), is_astray: bool) {
+        if is_astray {
+            self.astray.insert(replica, Moment(u64::MAX));
+        } else if let Some(until) = self.astray.get_mut(&replica) {
+            *until = at.min(*until);
+        }
+    }
+
+    /// The last index that a log of a partition has had before a term.
+    pub(super) fn last_before(&self, id: PartitionId, term: Term) -> Index {
+        let mut entries = self.entries.keys().rev();
+        entries.find(|it| it.0 == id && it.2 < term).map_or(Index(0), |it| it.1)
+    }
+
     /// A partition has committed its entries up to an index.
     pub(super) fn committed(&mut self, at: Moment, partition: PartitionId, commit: Index) {
         for eviction in &mut self.evictions[self.settled..] {
@@ -161,7 +200,7 @@ impl Losses {
         (id, from, term): (PartitionId, Index, Term),
     ) -> Moment {
         let end = self.entries.range((id, from, Term(0))..(id, Index(u64::MAX), Term(0)));
-        let mut lost = LostEnd { span: (at, at), bytes: Vec::new() };
+        let mut lost = LostEnd { partition: id, span: (at, at), bytes: Vec::new() };
         // The first parts of a large batch take effect only with its rest.
         let before = self.entries.range((id, Index(0), Term(0))..(id, from, Term(0))).rev();
         let parts = before.map_while(|(_, (_, bytes))| part_of_batch(bytes).filter(|it| !it.1));

@@ -7,10 +7,11 @@
 
 use driftless_core::{Index, NodeId, PartitionId, Role, Term};
 
-use super::Checkers;
 use super::cluster_view::{Partition, Replica};
 use super::history::{KeyId, OperationId};
 use super::observe::Observed;
+use super::{Checkers, Moment};
+use crate::excuse::Excuse;
 
 /// What the replicas of one partition have lost.
 #[derive(Debug, Default)]
@@ -21,6 +22,8 @@ pub struct Forgotten {
     given_up: Vec<(Index, Term)>,
     /// The replicas that are about to give up committed entries for their leader.
     overruled: Vec<NodeId>,
+    /// The term of the latest unclean election that has given up committed entries.
+    accepted_in: Option<Term>,
 }
 
 impl Forgotten {
@@ -39,6 +42,11 @@ impl Forgotten {
     /// Whether a replica gives up its log for that of its leader.
     pub fn is_overruled(&self, node: NodeId) -> bool {
         self.overruled.contains(&node)
+    }
+
+    /// Whether a replica has yet to commit an entry of the leader that has accepted a loss.
+    pub(super) fn predates_accepted_loss(&self, replica: &Replica) -> bool {
+        self.accepted_in.is_some() && replica.terms.at(replica.state.commit) < self.accepted_in
     }
 
     /// A replica has kept its entries only up to an index.
@@ -115,11 +123,27 @@ impl Checkers {
 
     /// Voids the answers on each key that the entries from an index on may have changed.
     fn void_answers(&mut self, id: PartitionId, from: Index, term: Term) {
+        let since = self.losses.lacks(self.found.at, (id, from, term));
+        self.void_since(id, (from, self.losses.last_before(id, term)), (since, Excuse::LostWrite));
+    }
+
+    /// The winner of an unclean election has given up these committed entries, of any age.
+    pub(super) fn accept_lost(&mut self, id: PartitionId, lost: (Index, Index), term: Term) {
+        self.cluster.partition_mut(id).expect("it has a leader").forgotten.accepted_in = Some(term);
+        self.void_since(id, lost, (Moment(0), Excuse::AcceptedLoss));
+        self.forget_entries(id, lost.0);
+    }
+
+    fn void_since(
+        &mut self,
+        id: PartitionId,
+        (from, last): (Index, Index),
+        (since, excuse): (Moment, Excuse),
+    ) {
         let now = self.found.at;
-        let since = self.losses.lacks(now, (id, from, term));
         self.linearizable.forget(id, from);
         self.waits.forget(id, from);
-        self.users.forget(id, from);
+        self.users.forget_between(id, from, last);
         for key in (0..self.history.by_key().len() as u32).map(KeyId) {
             let name = self.history.name(key);
             let home = self.ring.as_ref().map(|it| it.partitioning().partition_of(name.as_bytes()));
@@ -137,6 +161,7 @@ impl Checkers {
             self.ttl_bounds.forget(all);
             self.losses.hits(now, key);
             for id in recent {
+                excuse.count_if(self.history.operation(id).is_known());
                 self.losses.voids(id);
                 self.history.void(id);
             }
@@ -156,7 +181,25 @@ impl Checkers {
         let partition = self.cluster.partition_mut(id).expect("it has a leader");
         partition.give_up(from);
         partition.forgotten.given_up.push((from, term));
-        self.replies.forget(id, from);
+        for replica in partition.replicas.iter().filter(|it| it.up && it.state.commit >= from) {
+            self.losses.strays(self.found.at, (id, replica.node), true);
+        }
+        self.forget_entries(id, from);
+    }
+
+    fn forget_entries(&mut self, id: PartitionId, from: Index) {
+        self.replies.roll_back(id, from, self.found.at);
+        if let Some(changes) = &mut self.watched_changes {
+            changes.forget(id, from);
+        }
+    }
+
+    /// Notes whether a replica has applied entries that are lost, and returns that.
+    pub(super) fn note_astray(&mut self, node: NodeId, new: &Observed<'_>) -> bool {
+        let id = new.state.partition;
+        let is_astray = self.cluster.partition(id).is_some_and(|it| it.forgotten.is_astray(new));
+        self.losses.strays(self.found.at, (id, node), is_astray);
+        is_astray
     }
 }
 

@@ -37,6 +37,7 @@ use driftless_core::{
     PartitionId, Span, Term, WallTime,
 };
 
+use crate::excuse::Excuse;
 use acl_enforced::{AclEnforced, CarriedOut};
 use cluster_view::{ClusterView, Violations};
 use election_safety::ElectionSafety;
@@ -255,10 +256,15 @@ impl Checkers {
         }
         for partition in partitions {
             if let Some(view) = &engine.view(partition) {
-                self.look(node, id, &Observed::of(view), false);
+                let new = &Observed::of(view);
+                self.look(node, id, new, false);
+                let is_astray = self.setup.may_lose_writes && self.note_astray(node, new);
+                self.replies.follow_seal(partition, view.store());
                 self.owners.observe(view, &mut self.found);
                 self.check_evictions(view.store());
-                if let Some(changes) = &mut self.watched_changes {
+                if let Some(changes) = &mut self.watched_changes
+                    && !is_astray
+                {
                     let whole = (!view.within_entry).then_some(view.applied);
                     changes.applied(partition, whole, view.store());
                 }
@@ -356,7 +362,10 @@ impl Checkers {
 
     /// A node's process has ended, for any reason.
     pub fn crashed(&mut self, node: NodeId) {
-        self.cluster.on_node(node).for_each(|replica| replica.up = false);
+        for replica in self.cluster.on_node(node) {
+            replica.up = false;
+            self.losses.strays(self.found.at, (replica.state.partition, node), false);
+        }
         self.membership.started(node);
         self.killed.retain(|other| *other != node);
     }
@@ -535,15 +544,16 @@ impl Checkers {
             let places: Vec<_> = operations.iter().map(place).collect();
             match search::search(&operations, &places, self.setup.search_steps) {
                 search::Verdict::Explained(_) => (),
-                search::Verdict::OutOfSteps => self.searched.given_up += ids.len() as u64,
-                search::Verdict::Contradiction(stuck) => self.found.report(linearizable::NAME, || {
-                    format!(
-                        "no order of the {} operations on {:?} explains all answers; none gets beyond {:?}",
-                        operations.len(),
-                        self.history.name(key),
-                        operations[stuck]
-                    )
-                }),
+                search::Verdict::OutOfSteps => {
+                    self.searched.given_up += ids.len() as u64;
+                    for _ in ids {
+                        Excuse::SearchTooLong.count();
+                    }
+                }
+                search::Verdict::Contradiction(stuck) => {
+                    let what = || self.history.show_contradiction(operations[stuck]);
+                    self.found.report(linearizable::NAME, what);
+                }
             }
         }
     }

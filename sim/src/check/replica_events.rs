@@ -46,6 +46,12 @@ impl Checkers {
 
     /// An engine follows a ring, which may have other partitions than the rings before.
     pub(super) fn follow_ring(&mut self, ring: &Arc<Ring>) {
+        let sealing = ring.reshard().filter(|reshard| reshard.phase == Phase::Sealing);
+        if let Some(reshard) = sealing {
+            ring.partitioning()
+                .each_partition()
+                .for_each(|id| self.replies.seals(id, reshard.since));
+        }
         if let Some(newest) = self.ring.as_ref().filter(|newest| newest.epoch() >= ring.epoch()) {
             // It may have a resharding that was given up before any other engine saw it.
             self.cluster.follow(ring, &self.setup);
@@ -61,8 +67,6 @@ impl Checkers {
                 self.owners.switches(before.partitioning(), ring.partitioning(), &mut self.found);
             }
         }
-        let sealing = ring.reshard().filter(|reshard| reshard.phase == Phase::Sealing);
-        self.replies.may_refuse_in_log |= ring.reshard().is_some();
         self.owners.seals(sealing.map(|reshard| (reshard.since, reshard.to)));
     }
 

@@ -12,6 +12,7 @@ use crate::check::as_modelled::Sent;
 use crate::check::retry_is_safe::RetryIsSafe;
 use crate::check::whole_answer::KeySet;
 use crate::connections::commands::UsersInForce;
+use crate::connections::exchange::Excerpt;
 use crate::connections::features::Uses;
 use crate::queue::Time;
 
@@ -145,6 +146,8 @@ pub(crate) struct Pending {
     pub(crate) partition: Option<PartitionId>,
     /// The command as text, for the trace.
     pub(crate) text: String,
+    /// The command for a violation.
+    pub(crate) excerpt: Excerpt,
     /// Its purpose, if it is about permanent keys.
     pub(crate) purpose: Option<Purpose>,
     /// How to handle the answer, if the history does not record it.

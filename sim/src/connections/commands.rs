@@ -7,6 +7,7 @@ use driftless_core::{ClientId, Index, PartitionId, Span};
 use crate::check::{Call, Kind, Moment, OperationId};
 use crate::connections::Clients;
 use crate::connections::client::{Pending, Tag};
+use crate::connections::exchange::Excerpt;
 use crate::machines::node::Input;
 use crate::queue::Time;
 use crate::trace::{self, Party, Record};
@@ -59,8 +60,18 @@ impl Clients<'_> {
         let (tag, users) = (Box::new(()), self.users_in_force(client));
         let (state, uses) =
             (&mut self.connections.clients[client], self.connections.features.sent(client, parts));
-        let pending =
-            Pending { since, operations, partition, text, purpose: None, tag, users, sent, uses };
+        let pending = Pending {
+            since,
+            operations,
+            partition,
+            text,
+            excerpt: Excerpt::of(parts),
+            purpose: None,
+            tag,
+            users,
+            sent,
+            uses,
+        };
         state.pending.push_back(pending);
         let (node, thread, boot) = (state.node, state.thread, state.boot);
         self.trace_command((client, node), partition, parts);

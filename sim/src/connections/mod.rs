@@ -4,6 +4,7 @@ mod ambush;
 mod answers;
 pub(crate) mod client;
 pub(crate) mod commands;
+pub(crate) mod exchange;
 mod features;
 mod model;
 mod rare_states;
@@ -85,10 +86,9 @@ impl std::ops::IndexMut<usize> for Connections {
 }
 
 impl Clients<'_> {
-    /// Reports a violation, unless a lost write excuses it.
+    /// Reports a violation.
     pub(crate) fn report_violation(&mut self, checker: &'static str, what: String) {
-        self.findings
-            .report(Violation { checker, at: Moment(self.machines.now), what }, self.checkers);
+        self.findings.report(Violation { checker, at: Moment(self.machines.now), what });
     }
 
     /// Adds a client. Returns its number.

@@ -5,8 +5,11 @@ use driftless_core::{NodeId, PartitionId};
 
 use crate::check::eventual::handed_over;
 use crate::check::liveness::{CONVERGED, LIVENESS};
+use crate::check::one_owner::differing_key;
 use crate::check::{Checkers, watch_guarantees};
+use crate::excuse::Excuse;
 use crate::machines::Machines;
+use crate::machines::memory_corruption::CORRUPTIBLE;
 use crate::options::Options;
 use crate::queue::Time;
 
@@ -110,17 +113,16 @@ impl Machines {
             if own.store().has_waste() {
                 return Some(format!("partition {name}: node {} still frees memory", replica.0));
             }
-            let alike = own.digest == best.digest || checkers.keeps_wrong_keys(partition);
-            if own.applied != best.applied || !alike {
-                return Some(format!(
-                    "partition {name}: node {} applied {} ({:032x}), leader node {} {} ({:032x})",
-                    replica.0,
-                    own.applied.0,
-                    own.digest,
-                    leader + 1,
-                    best.applied.0,
-                    best.digest
-                ));
+            if own.applied != best.applied {
+                let (node, own, best) = (replica.0, own.applied.0, best.applied.0);
+                return Some(format!("partition {name}: node {node} applied {own} of {best}"));
+            }
+            if own.digest != best.digest {
+                let but = checkers.keeps_wrong_keys(partition).then_some(CORRUPTIBLE as u8);
+                let unnamed = but.is_none().then(|| "a key with a TTL differs".into());
+                if let Some(key) = differing_key([&best, &own], but).or(unnamed) {
+                    return Some(format!("partition {name}: at node {}, {key}", replica.0));
+                }
             }
         }
         None
@@ -131,7 +133,7 @@ impl Machines {
         partition: PartitionId,
         checkers: &Checkers,
     ) -> Option<String> {
-        if checkers.keeps_wrong_keys(partition) {
+        if Excuse::CorruptionKept.count_if(checkers.keeps_wrong_keys(partition)) {
             return None;
         }
         let voters = checkers.cluster().partition(partition)?.voters;

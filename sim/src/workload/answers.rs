@@ -30,15 +30,18 @@ impl Workloads {
                     rest = &rest[used..];
                 }
                 Ok((answer, failed, used)) => {
+                    let command = clients.begin_judging(client);
                     clients.check_retry(client, &rest[..used]);
                     if clients.connections[client].name.is_none()
                         && reply::has_lost_outcome(&rest[..used])
                     {
+                        clients.end_judging(client, command, &rest[..used]);
                         // It no longer knows the state of its keys, and begins anew.
                         return self.connection_closed(ClientId(client as u32), clients);
                     }
                     self.replied(client, &rest[..used], clients);
                     self.answered(client, answer, failed, &rest[..used], clients);
+                    clients.end_judging(client, command, &rest[..used]);
                     rest = &rest[used..];
                 }
                 // The commands of a transaction across eventual partitions answer one by one.
@@ -71,7 +74,7 @@ impl Workloads {
             );
         };
         check_outcome(client, &pending, failed, bytes, clients);
-        self.mixed.check_permanent_keys(client, pending.purpose, &answer, clients);
+        self.mixed.check_permanent_keys(client, &pending, &answer, clients);
         clients.ask_model(client, &pending, bytes);
         self.modelled.hear(client, &pending, bytes);
         let (first, count) = pending.operations;

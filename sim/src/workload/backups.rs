@@ -3,13 +3,14 @@
 //! An account is a list of the numbers of its writes. A transfer is two writes, and the second one
 //! waits for the answer to the first.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 use driftless_core::Keyspace;
 use driftless_core::ids::KEYSPACES;
 use driftless_core::resp::{Value, decode};
 use driftless_core::store::{Kind, Store};
 
+use crate::check::Moment;
 use crate::check::one_moment::{self, Backup, OneMoment};
 use crate::connections::Clients;
 use crate::connections::client::role;
@@ -28,6 +29,8 @@ const PREFIX: &str = "account:";
 pub(crate) struct Backups {
     bankers: PerClient<Banker>,
     one_moment: OneMoment,
+    /// When each write was sent, and when it was answered.
+    flights: BTreeMap<u64, (Moment, Moment)>,
 }
 
 /// The task of such a client.
@@ -130,6 +133,7 @@ impl Workload for Backups {
         let Ok(Some((value, _))) = decode(answer) else { return };
         let outcome = match (meaning, value) {
             (BankAnswer::Written(number), Value::Integer(_)) => {
+                self.flights.insert(number, clients.flight(client));
                 return self.one_moment.known(number);
             }
             (BankAnswer::LastWrite, Value::Bulk(text)) => {
@@ -237,6 +241,7 @@ impl Backups {
             ["RPUSH", account, number] if account.starts_with(PREFIX) => {
                 let number = number.parse().ok()?;
                 self.one_moment.sent(number);
+                self.flights.insert(number, (Moment(clients.machines.now), Moment(u64::MAX)));
                 BankAnswer::Written(number)
             }
             ["LINDEX", account, _] if account.starts_with(PREFIX) => BankAnswer::LastWrite,
@@ -266,7 +271,8 @@ impl Backups {
         if !reading.pages.is_loaded() {
             return Err("a backup ends within a value".into());
         }
-        self.one_moment.judge(&reading.backup)
+        let is_lost = |number| clients.checkers.losses().excuses(PREFIX, self.flights[&number]);
+        self.one_moment.judge_except(&reading.backup, is_lost)
     }
 
     /// The first client that reads backups.

@@ -6,6 +6,7 @@ use crate::check::{Moment, cache_is_fresh};
 use crate::connections::Clients;
 use crate::connections::client::role;
 use crate::coverage::Situation;
+use crate::excuse::Excuse;
 use crate::queue::MS;
 use crate::workload::Workload;
 use crate::workload::per_client::PerClient;
@@ -90,7 +91,8 @@ impl Workload for Caches {
                 clients.connections.caches.read(at, client, counter, value);
             }
             (CacheAnswer::Incremented(counter), Some(value)) => {
-                clients.connections.caches.incremented(at, client, counter, value);
+                let flight = clients.flight(client);
+                clients.connections.caches.acknowledged(flight, client, counter, value);
             }
             (CacheAnswer::Read(counter) | CacheAnswer::Incremented(counter), None) => {
                 clients.connections.caches.drop(client, Some(counter));
@@ -103,7 +105,7 @@ impl Workload for Caches {
         let Ok(Some((Value::Push(mut parts), _))) = decode(answer) else { return false };
         clients.counts.coverage.reach(Situation::KeyInvalidated);
         let Some(Value::Array(names)) = parts.nth(1) else {
-            if !clients.connections.caches.may_be_flushed() {
+            if !Excuse::Flushed.count_if(clients.connections.caches.may_be_flushed()) {
                 let what = format!("client {client} gets an invalidation without keys or a flush");
                 clients.report_violation(cache_is_fresh::NAME, what);
             }
@@ -170,6 +172,10 @@ pub(crate) fn check_cache(client: usize, clients: &mut Clients<'_>) {
     if !machine.up || machine.paused || machine.boot != state.boot {
         clients.connections.caches.excuse(at, client);
     }
+    if clients.connections.caches.overdue(at, client).is_none() {
+        return;
+    }
+    clients.connections.caches.forget(|flight| clients.checkers.losses().excuses(PREFIX, flight));
     if let Some(what) = clients.connections.caches.overdue(at, client) {
         clients.report_violation(cache_is_fresh::NAME, what);
     }

@@ -78,7 +78,13 @@ impl Workload for Subscribers {
             return true;
         }
         let arrived = match message.trim_start_matches(EVENT_KEY).parse() {
-            Ok(number) => clients.connections.heard.arrives(client, name, number),
+            Ok(number) => {
+                let heard = &mut clients.connections.heard;
+                heard.arrives(client, name, number).or_else(|_| {
+                    heard.forget_lost(clients.checkers.losses());
+                    heard.arrives(client, name, number)
+                })
+            }
             Err(_) => Err(format!("{message} is no message of this run")),
         };
         match arrived {
@@ -128,7 +134,7 @@ pub(super) fn publish(client: usize, clients: &mut Clients<'_>) {
 
 /// Creates a key, once the setting asks for events.
 fn cause_event(client: usize, clients: &mut Clients<'_>) {
-    if !clients.findings.has_events {
+    if clients.connections.heard.events_since(clients.checkers.losses()).is_none() {
         let parts: [&[u8]; 4] = [b"CONFIG", b"SET", b"notify-keyspace-events", b"Es"];
         return clients.send_unrecorded(client, &parts, OnAnswer::EventsBegun);
     }

@@ -16,6 +16,7 @@ use driftless_core::resp::{Value, decode};
 
 use crate::check::Moment;
 use crate::check::losses::Losses;
+use crate::excuse::Excuse;
 
 /// The name in violations.
 pub const NAME: &str = "AppendedOnce";
@@ -94,7 +95,7 @@ impl AppendedOnce {
                 self.read(at, number, &list.map(|it| number_in(&it)).collect::<Vec<_>>(), losses)
             }
             Value::Error(_) if matches!(outcome, Outcome::Applied(_)) => {
-                Err(format!("write {number} was read, and then refused"))
+                Err(format!("`RPUSH` of {number} was read, and then refused"))
             }
             Value::Error(_) => {
                 self.commands[number].outcome = Outcome::Refused;
@@ -128,18 +129,18 @@ impl AppendedOnce {
         for (other, write) in self.commands.iter().enumerate() {
             let is_own = write.connection == read.connection && read.stale.is_none();
             if is_own && other > number && shown.contains(&other) {
-                return Err(format!("read {number} shows the later write {other} of its client"));
+                return Err(format!("`LRANGE` shows {other}, which its client appends later"));
             }
             let Outcome::Applied(known) = write.outcome else { continue };
             let is_due = write.journal == read.journal
                 && write.elements > 0
                 && (known < earliest || is_own && other < number);
             let is_excused = || {
-                losses.is_evicted_since(key, write.sent)
-                    || losses.has_lost_between(key, write.sent, known)
+                Excuse::Evicted.count_if(losses.is_evicted_since(key, write.sent))
+                    || losses.excuses(key, (write.sent, known))
             };
             if is_due && !shown.contains(&other) && !is_excused() {
-                return Err(format!("read {number} lacks write {other}"));
+                return Err(format!("`LRANGE` lacks the acknowledged element {other}"));
             }
         }
         for write in shown {
@@ -147,10 +148,20 @@ impl AppendedOnce {
         }
         let Some(first) = list.first() else { return Ok(()) };
         let longest = self.longest.entry(*first).or_default();
-        if !list.starts_with(longest) && !longest.starts_with(list) && !losses.has_lost(key) {
-            return Err(format!("one read shows {longest:?}, and another {list:?}"));
+        let fork = list.iter().zip(&*longest).position(|(one, other)| one != other);
+        if let Some(index) = fork {
+            let is_lost = |number: usize| {
+                let Command { sent, outcome, .. } = self.commands[number];
+                matches!(outcome, Outcome::Applied(known) if losses.excuses(key, (sent, known)))
+            };
+            let (one, other) = (longest[index], list[index]);
+            if !is_lost(one) && !is_lost(other) {
+                return Err(format!(
+                    "one `LRANGE` shows {one} at index {index}, and another {other}"
+                ));
+            }
         }
-        if list.len() > longest.len() {
+        if fork.is_some() || list.len() > longest.len() {
             list.clone_into(longest);
         }
         Ok(())
@@ -165,14 +176,18 @@ impl AppendedOnce {
             if !shown.insert(number) || run.len() != write.elements {
                 let (count, wanted) = (list.iter().filter(|it| **it == number), write.elements);
                 let count = count.count();
-                return Err(format!("write {number} has {count} elements, not {wanted} in a row"));
+                return Err(format!(
+                    "element {number} is there {count} times, not {wanted} in a row"
+                ));
             }
             if write.outcome == Outcome::Refused {
-                return Err(format!("write {number} was refused, and then read"));
+                return Err(format!("`RPUSH` of {number} was refused, and then read"));
             }
             if let Some(later) = last_of.insert(write.connection, number).filter(|it| *it > number)
             {
-                return Err(format!("write {later} has overtaken write {number} of its client"));
+                return Err(format!(
+                    "element {later} has overtaken element {number} of its client"
+                ));
             }
         }
         Ok(shown)
@@ -210,10 +225,10 @@ mod tests {
     fn each_write_is_there_once_whole_and_in_order() {
         assert_eq!(check(&["001", "00134"]), Ok(()));
         for (lists, wrong) in [
-            (&["00001"][..], "write 0 has 4 elements"),
-            (&["01"], "write 0 has 1 elements"),
-            (&["00"], "lacks write 1"),
-            (&["0012"], "write 2 was refused"),
+            (&["00001"][..], "element 0 is there 4 times"),
+            (&["01"], "element 0 is there 1 times"),
+            (&["00"], "lacks the acknowledged element 1"),
+            (&["0012"], "of 2 was refused"),
             (&["100"], "has overtaken"),
             (&["0013", "0014"], "and another"),
         ] {

@@ -10,6 +10,7 @@
 use std::collections::BTreeMap;
 
 use crate::check::Moment;
+use crate::check::losses::Flight;
 
 /// The name in violations.
 pub const NAME: &str = "CacheIsFresh";
@@ -25,6 +26,8 @@ pub struct CacheIsFresh {
     /// By client and counter: the value, and since when it is known to be stale.
     cached: BTreeMap<(usize, u8), (i64, Option<Moment>)>,
     may_be_flushed: bool,
+    /// The counter and the result of each acknowledged increment.
+    increments: Vec<(u8, i64, Flight)>,
 }
 
 impl CacheIsFresh {
@@ -57,6 +60,25 @@ impl CacheIsFresh {
         }
     }
 
+    /// The same, for an increment that a power cut may take.
+    pub(crate) fn acknowledged(&mut self, flight: Flight, client: usize, counter: u8, value: i64) {
+        self.increments.push((counter, value, flight));
+        self.incremented(flight.1, client, counter, value);
+    }
+
+    /// Forgets the increments that may be lost. Only the others make a value stale.
+    pub(crate) fn forget(&mut self, is_lost: impl Fn(Flight) -> bool) {
+        self.increments.retain(|(.., flight)| !is_lost(*flight));
+        let of = |counter: u8| self.increments.iter().filter(move |it| it.0 == counter);
+        for (counter, largest) in &mut self.acknowledged {
+            *largest = of(*counter).map(|it| it.1).max().unwrap_or(0);
+        }
+        for ((_, counter), (value, stale_since)) in &mut self.cached {
+            let first = of(*counter).find(|it| it.1 > *value).map(|(.., flight)| flight.1);
+            *stale_since = first.and(first.max(*stale_since));
+        }
+    }
+
     /// A client gets the answer to a tracked read, and caches it.
     pub fn read(&mut self, at: Moment, client: usize, counter: u8, value: i64) {
         let is_stale = self.acknowledged.get(&counter).is_some_and(|largest| value < *largest);
@@ -86,8 +108,8 @@ impl CacheIsFresh {
             let (value, since) = (cached.0, cached.1.filter(|since| at.0 > since.0 + TOLD_WITHIN)?);
             let (largest, since) = (self.acknowledged[counter], since.0 / 1_000);
             Some(format!(
-                "client {client} keeps {value} of counter {counter}, which is {largest}; it is \
-                 stale since {since} us"
+                "client {client} keeps {value} for `GET cached:{counter}`, which is {largest}; it \
+                 is stale since {since} us"
             ))
         })
     }

@@ -6,7 +6,7 @@
 //!
 //! Finds: `IdFromLeadersClock`.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use driftless_core::resp::{Value, decode};
 use driftless_core::store::StreamId;
@@ -49,6 +49,8 @@ pub struct Delivered {
     entries: BTreeMap<StreamId, Entry>,
     ids: BTreeMap<Vec<u8>, StreamId>,
     has_group: bool,
+    /// The entries that a void reply has delivered. Their `XACK` may have taken effect.
+    perhaps_delivered: BTreeSet<StreamId>,
 }
 
 impl Delivered {
@@ -95,6 +97,17 @@ impl Delivered {
             }
         }
         Ok(())
+    }
+
+    /// The same for a reply that promises nothing, because a power cut may have undone its command.
+    pub(crate) fn answered_in_vain(&mut self, number: usize, answer: &[u8]) {
+        if let (Request::New | Request::Again, Ok(Some((answer, _)))) =
+            (&self.requests[number], decode(answer))
+        {
+            let mut entries = Vec::new();
+            collect(answer, &mut entries);
+            self.perhaps_delivered.extend(entries.iter().map(|(id, _)| *id));
+        }
     }
 
     fn read(
@@ -158,7 +171,10 @@ impl Delivered {
 
     /// An entry that the group has not got yet.
     pub fn missing(&self) -> Option<StreamId> {
-        self.entries.iter().find(|(_, entry)| !entry.is_delivered).map(|(id, _)| *id)
+        self.entries
+            .iter()
+            .find(|(id, entry)| !entry.is_delivered && !self.perhaps_delivered.contains(id))
+            .map(|(id, _)| *id)
     }
 }
 

@@ -70,10 +70,9 @@ impl ExactlyOnce {
             _ => return,
         };
         let sent = counter.sent;
-        if let Some(sum) = shown.filter(|sum| *sum > sent && !counter.other) {
+        if shown.is_some_and(|sum| sum > sent && !counter.other) {
             found.report(NAME, || {
-                let key = history.name(operation.key);
-                format!("counter {key:?} shows {sum}, though only {sent} were ever added")
+                format!("{}, but all increments add up to {sent}", history.show_answered(operation))
             });
         }
     }
@@ -103,7 +102,8 @@ fn in_order(
         if let Some((_, earlier)) = before.filter(twice) {
             found.report(NAME, || {
                 let key = history.name(key);
-                format!("{key:?} shows token {token} after token {earlier}: twice, or out of order")
+                let [later, earlier] = [token, earlier].map(|it| history.show_writer(it));
+                format!("{key:?} shows {later} after {earlier}: twice, or out of order")
             });
         }
         before = Some((copies.first, token));

@@ -8,7 +8,9 @@
 
 use driftless_core::PartitionId;
 
+use crate::check::losses::{Flight, Losses};
 use crate::check::observe::Moment;
+use crate::excuse::Excuse;
 
 /// The name in violations.
 pub const NAME: &str = "Heard";
@@ -22,6 +24,23 @@ struct Sent {
     at: Moment,
     /// When PUBLISH was answered without an error.
     answered: Option<Moment>,
+    /// Whether it is an event whose write, or whose setting, a power cut may have taken.
+    is_void: bool,
+}
+
+impl Sent {
+    fn is_event(&self) -> bool {
+        self.channel.starts_with("__key")
+    }
+
+    /// The command that has caused the message with this number.
+    fn show(&self, number: usize) -> String {
+        if self.is_event() {
+            format!("`SADD event:{number} x`")
+        } else {
+            format!("`PUBLISH {} {number}`", self.channel)
+        }
+    }
 }
 
 /// A client's subscription to a channel or a pattern.
@@ -61,6 +80,8 @@ pub struct Heard {
     messages: Vec<Sent>,
     subscriptions: Vec<Subscription>,
     leaderships: Vec<Leadership>,
+    /// The commands that have turned the events of keys on.
+    settings: Vec<Flight>,
 }
 
 impl Heard {
@@ -71,8 +92,41 @@ impl Heard {
         channel: &'static str,
         partition: PartitionId,
     ) -> usize {
-        self.messages.push(Sent { channel, partition: Some(partition), at, answered: None });
+        self.messages.push(Sent {
+            channel,
+            partition: Some(partition),
+            at,
+            answered: None,
+            is_void: false,
+        });
         self.messages.len() - 1
+    }
+
+    /// A command has turned the events of keys on.
+    pub(crate) fn events_begun(&mut self, flight: Flight) {
+        self.settings.push(flight);
+    }
+
+    /// Since when they are surely on.
+    pub(crate) fn events_since(&self, losses: &Losses) -> Option<Moment> {
+        self.settings.iter().find(|it| !losses.has_lost_between("", it.0, it.1)).map(|it| it.1)
+    }
+
+    /// Voids the events whose writes or settings may be lost. Such a write may run again.
+    pub(crate) fn forget_lost(&mut self, losses: &Losses) {
+        let since = self.events_since(losses);
+        for (number, event) in
+            self.messages.iter_mut().enumerate().filter(|(_, it)| it.is_event() && !it.is_void)
+        {
+            let flight = (event.at, event.answered.unwrap_or(Moment(u64::MAX)));
+            if Excuse::LostWrite.count_if(
+                since.is_none_or(|since| event.at <= since)
+                    && since != self.settings.first().map(|it| it.1),
+            ) || losses.excuses(&format!("event:{number}"), flight)
+            {
+                (event.is_void, event.partition) = (true, None);
+            }
+        }
     }
 
     /// New partitions have replaced the old ones.
@@ -136,15 +190,16 @@ impl Heard {
 
     /// A message reaches a client. `Err` says what is wrong.
     pub fn arrives(&mut self, client: usize, name: &str, number: usize) -> Result<(), String> {
-        let Sent { channel, partition, .. } =
+        let Sent { channel, partition, is_void, .. } =
             *self.messages.get(number).ok_or("a message that was never sent")?;
         let of = |one: &Subscription| one.client == client && one.name == name;
         let subscribed = |one: &Subscription| one.told.is_some() && one.state != State::Over;
         let found = self.subscriptions.iter().rposition(|one| of(one) && subscribed(one));
         let own = found.ok_or_else(|| format!("client {client} has not subscribed to {name}"))?;
         let heard = &self.subscriptions[own].heard;
-        if heard.contains(&number) {
-            return Err(format!("client {client} got message {number} in {channel} twice"));
+        let show = |number: usize| self.messages[number].show(number);
+        if heard.contains(&number) && !is_void {
+            return Err(format!("client {client} hears {} twice", show(number)));
         }
         for other in &self.subscriptions {
             let place = other.heard.iter().position(|one| *one == number);
@@ -155,8 +210,9 @@ impl Heard {
             };
             if let Some(first) = later.iter().filter(same).find(|one| heard.contains(one)) {
                 return Err(format!(
-                    "client {client} got message {first} in {channel} before {number}, \
-                     client {} got it after",
+                    "client {client} hears {} before {}, and client {} after it",
+                    show(*first),
+                    show(number),
                     other.client
                 ));
             }
@@ -201,32 +257,46 @@ impl Heard {
                     || subscription.name == channel,
                     |prefix| channel.starts_with(prefix),
                 );
-                matches && message.at > told && !self.may_be_lost(message)
+                matches && message.at > told && message.answered.is_some() && !message.is_void
             };
             let mut due = self.messages.iter().enumerate().filter(|(_, sent)| concerns(sent));
-            if let Some((number, sent)) =
-                due.find(|(number, _)| !subscription.heard.contains(number))
-            {
+            if let Some((number, sent)) = due.find(|(number, sent)| {
+                !subscription.heard.contains(number)
+                    && !Excuse::LeaderCrashed.count_if(self.may_be_lost(sent, subscription))
+            }) {
                 let Subscription { client, name, .. } = subscription;
                 return Some(format!(
-                    "client {client}, subscribed to {name} at {told:?}, lacks message {number} in \
-                     {} of {:?}",
-                    sent.channel, sent.at
+                    "client {client}, subscribed to `{name}` at {} us, never hears {} of {} us",
+                    told.0 / 1_000,
+                    sent.show(number),
+                    sent.at.0 / 1_000
                 ));
             }
         }
         None
     }
 
-    /// Whether PUBLISH has failed, or its leader may have crashed before the message had arrived.
-    fn may_be_lost(&self, message: &Sent) -> bool {
-        let Some(answered) = message.answered else { return true };
-        let led = |one: &&Leadership| {
+    /// Whether a message may be among the last ones of a leader that has crashed. It is not if the
+    /// subscriber has a later one of that leader. Events may also come from the next leader.
+    fn may_be_lost(&self, message: &Sent, subscription: &Subscription) -> bool {
+        let heard = subscription.heard.iter().map(|number| &self.messages[*number]);
+        let later = heard.filter(|it| {
+            it.channel == message.channel && !it.is_event() && Some(it.at) > message.answered
+        });
+        self.leaders_of(message).any(|leader| {
+            self.leaderships[leader].crashed
+                && !later.clone().any(|it| self.leaders_of(it).eq([leader]))
+        })
+    }
+
+    /// The numbers of the leaderships that may have sent a message.
+    fn leaders_of(&self, message: &Sent) -> impl Iterator<Item = usize> {
+        (0..self.leaderships.len()).filter(move |number| {
+            let one = &self.leaderships[*number];
             message.partition.is_none_or(|partition| partition == one.partition)
-                && one.from <= answered
+                && message.answered.is_none_or(|answered| one.from <= answered)
                 && one.until.is_none_or(|until| until >= message.at)
-        };
-        self.leaderships.iter().filter(led).any(|one| one.crashed)
+        })
     }
 }
 

@@ -28,6 +28,7 @@ pub const NAME: &str = "Linearizable";
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 struct Floor {
     order: LogPosition,
+    token: u32,
     /// When its client sent it, if that is known.
     invoked_at: Moment,
 }
@@ -145,11 +146,12 @@ impl Linearizable {
             _ => (),
         }
         if took_effect(operation.kind, &operation.reply)
-            && let Some(copies) = write_token(operation).and_then(|token| log.copies(token))
+            && let Some(token) = write_token(operation)
+            && let Some(copies) = log.copies(token)
         {
             // Perhaps the first copy took effect, so only that one may be assumed.
             let order = copies.first;
-            let floor = Floor { order, invoked_at: operation.invoked_at };
+            let floor = Floor { order, token, invoked_at: operation.invoked_at };
             self.raise(operation.key, found.at, floor);
             self.key_mut(operation.key).wrote(operation.client, id, floor);
         }
@@ -180,30 +182,23 @@ impl Linearizable {
                 return;
             }
             found.report(NAME, || {
-                let (client, key) = (operation.client, history.name(operation.key));
-                format!("client {client} read token {token} of {key:?}, which is not committed")
+                format!("{}, which is not committed", history.show_answered(operation))
             });
             return;
         };
         let floor = self.floor_of(id, operation);
         if let Some(floor) = floor.filter(|floor| floor.order > copies.last) {
             found.report(NAME, || {
-                format!(
-                    "client {} read a stale value of {:?}: token {token}, written at index {}. The write at \
-                     index {} was acknowledged or read before",
-                    operation.client,
-                    history.name(operation.key),
-                    copies.last.index.0,
-                    floor.order.index.0
-                )
+                let (read, newer) =
+                    (history.show_answered(operation), history.show_writer(floor.token));
+                format!("{read}, which is stale: the later {newer} was acknowledged or read before")
             });
         }
         let writer = self.writers.get(token as usize).copied().flatten();
         let later = writer.filter(|writer| *writer > id);
         if later.is_some_and(|writer| history.operation(writer).client == operation.client) {
             found.report(NAME, || {
-                let (client, key) = (operation.client, history.name(operation.key));
-                format!("client {client} read its own later write of {key:?}, token {token}")
+                format!("{}, which that client has written later", history.show_answered(operation))
             });
         }
         let writer = writer.map(|writer| history.operation(writer));
@@ -211,7 +206,7 @@ impl Linearizable {
             reply_matches_commit::shown(writer, token, found);
         }
         let invoked_at = writer.map_or(Moment(0), |writer| writer.invoked_at);
-        self.raise(operation.key, found.at, Floor { order: copies.first, invoked_at });
+        self.raise(operation.key, found.at, Floor { order: copies.first, token, invoked_at });
     }
 
     /// A read has found no key.
@@ -222,13 +217,9 @@ impl Linearizable {
         let Some(floor) = self.floor_of(id, operation) else { return };
         if deletes_open == 0 && deleted_at < floor.invoked_at {
             found.report(NAME, || {
-                format!(
-                    "client {} found no value of {:?}. The write at index {} was acknowledged or read \
-                     before, and there was no deletion since",
-                    operation.client,
-                    history.name(operation.key),
-                    floor.order.index.0
-                )
+                let (read, write) =
+                    (history.show_answered(operation), history.show_writer(floor.token));
+                format!("{read}, but {write} was acknowledged or read before, and not deleted")
             });
         }
     }

@@ -6,6 +6,7 @@
 //! the request. That holds however wall clocks are set. Only a start of a process or a resharding
 //! may end a key sooner: see `TtlBounds`.
 
+use crate::excuse::Excuse;
 use crate::queue::Time;
 
 /// The name in violations.
@@ -40,10 +41,17 @@ impl OneHolder {
     pub fn granted(&mut self, token: usize, now: Time, era: u64) -> Result<(), String> {
         let requests = &self.requests;
         self.granted.push(token);
+        let own = requests[token];
+        let is_rival = |it: &Request| it.lock == own.lock && now < it.until.min(own.until);
+        let holders = self.granted.iter().map(|it| requests[*it]).filter(is_rival);
+        Excuse::LockEndedEarly
+            .count_if(holders.clone().count() > 1 && holders.clone().any(|it| it.era != era));
         self.granted.retain(|token| now < requests[*token].until && requests[*token].era == era);
         let lock = requests[token].lock;
         match self.granted.iter().filter(|it| requests[**it].lock == lock).collect::<Vec<_>>()[..] {
-            [one, other] => Err(format!("lock {lock} has the holders {one} and {other}")),
+            [one, other] => Err(format!(
+                "lock{lock} is granted with the value {other}, but should still be {one}"
+            )),
             _ => Ok(()),
         }
     }

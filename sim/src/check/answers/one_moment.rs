@@ -65,27 +65,38 @@ impl OneMoment {
 
     /// Judges a backup after its last page. `Err` describes a violation.
     pub fn judge(&self, backup: &Backup) -> Result<(), String> {
+        self.judge_except(backup, |_| false)
+    }
+
+    /// The same, where some writes may be lost.
+    pub(crate) fn judge_except(
+        &self,
+        backup: &Backup,
+        is_lost: impl Fn(u64) -> bool,
+    ) -> Result<(), String> {
         let (mut has, mut latest) = (BTreeSet::new(), (backup.begun, None));
         for &number in &backup.writes {
             let write = self
                 .writes
                 .get(&number)
-                .ok_or(format!("a backup has the unsent write {number}"))?;
+                .ok_or(format!("a backup has the unsent element {number}"))?;
             if !has.insert(number) {
-                return Err(format!("a backup has write {number} twice"));
+                return Err(format!("a backup has element {number} twice"));
             }
             latest = latest.max((write.sent, Some(number)));
         }
         let is_missed = |(number, write): &(&u64, &Write)| {
-            write.known.is_some_and(|known| known < latest.0) && !has.contains(*number)
+            write.known.is_some_and(|known| known < latest.0)
+                && !has.contains(*number)
+                && !is_lost(**number)
         };
         match (self.writes.iter().find(is_missed), latest.1) {
             (None, _) => Ok(()),
             (Some((missed, _)), Some(later)) => Err(format!(
-                "a backup has write {later}, but not write {missed}, which came before it"
+                "a backup has the `RPUSH` of {later}, but not the earlier one of {missed}"
             )),
             (Some((missed, _)), None) => {
-                Err(format!("a backup lacks write {missed}, which came before it began"))
+                Err(format!("a backup lacks the `RPUSH` of {missed}, which came before it"))
             }
         }
     }

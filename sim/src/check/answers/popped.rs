@@ -8,6 +8,8 @@
 
 use std::collections::BTreeSet;
 
+use crate::excuse::Excuse;
+
 /// The name in violations.
 pub const NAME: &str = "Popped";
 
@@ -51,6 +53,19 @@ impl Popped {
         }
     }
 
+    /// A power cut may have undone what clients know of an element.
+    pub(crate) fn forget(&mut self, number: usize) {
+        self.elements[number] = Element::default();
+    }
+
+    /// Counts the excuses for the elements that are gone, once [`Self::missing`] has accepted that.
+    pub(crate) fn count_excuses(&self, left: &BTreeSet<usize>) {
+        for (number, it) in self.elements.iter().enumerate() {
+            Excuse::PopUnanswered
+                .count_if(it.pushed && it.taken_by.is_none() && !left.contains(&number));
+        }
+    }
+
     /// A client has disconnected while it waited for an element at a run of a node.
     pub fn hung_up(&mut self, node: usize, run: u32) {
         self.unanswered.push((node, run));
@@ -84,8 +99,9 @@ impl Popped {
         let lost: Vec<usize> =
             self.elements.iter().enumerate().filter(lost).map(|(number, _)| number).collect();
         let most = stopped + if self.may_lack_replies { self.in_doubt } else { 0 };
-        (lost.len() > most)
-            .then(|| format!("elements {lost:?} are lost; at most {most} may be lost"))
+        (lost.len() > most).then(|| {
+            format!("`RPUSH` of {lost:?} was acknowledged, but they are gone; {most} may be")
+        })
     }
 }
 

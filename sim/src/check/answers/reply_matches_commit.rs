@@ -17,13 +17,17 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use driftless_core::command::is_import;
 use driftless_core::engine::{part_of_batch, stamp_of};
-use driftless_core::{Index, PartitionId, Stamp, Term, WallTime};
+use driftless_core::store::Store;
+use driftless_core::{Epoch, Index, PartitionId, Stamp, Term, WallTime};
 
+use crate::check::Moment;
 use crate::check::batch::{self, Forwarded, Streams};
 use crate::check::cluster_view::Violations;
 use crate::check::history::{self, History, Kind, Operation, OperationId, Reply};
 use crate::check::losses::Eviction;
 pub use crate::compat::reply_matches_commit::*;
+use crate::excuse::Excuse;
+use crate::trace::show_bytes;
 
 /// The name in violations.
 pub const NAME: &str = "ReplyMatchesCommit";
@@ -67,9 +71,12 @@ pub struct ReplyMatchesCommit {
     blind: bool,
     /// By token, the writes of the log that carry it and were not skipped: their entries and ends.
     effects: BTreeMap<u32, BTreeSet<LogPosition>>,
-    /// Whether a write of the log may be refused when it is applied, or be counted wrongly here.
-    /// That takes a seal, or a loss of entries.
-    pub(in crate::check) may_refuse_in_log: bool,
+    /// The partitions that may refuse a write when they apply it, each with the epoch of its seal.
+    sealed: BTreeMap<PartitionId, Epoch>,
+    /// The writes among `effects` that were committed there.
+    under_seal: BTreeSet<LogPosition>,
+    /// Where and when logs have lost their ends, and with them the numbers of forwarded writes.
+    rollbacks: Vec<(PartitionId, Index, Moment)>,
     /// The evictions that have entered a log, until the checkers take them.
     evictions: Vec<Eviction>,
 }
@@ -155,9 +162,12 @@ impl ReplyMatchesCommit {
             let fresh = streams.take(forwarded);
             while let Some((token, place)) = tokens.next_if(|(_, place)| *place < end) {
                 note(token, place, fresh);
-                if fresh && !self.may_refuse_in_log {
+                if fresh {
                     let write = LogPosition { partition, index, place: end };
                     self.effects.entry(token).or_default().insert(write);
+                    if self.sealed.contains_key(&partition) {
+                        self.under_seal.insert(write);
+                    }
                 }
             }
         }
@@ -177,7 +187,26 @@ impl ReplyMatchesCommit {
         }
         self.effects.values_mut().for_each(|writes| writes.retain(|it| !is_lost(it)));
         self.streams.remove(&partition);
-        self.may_refuse_in_log = true;
+    }
+
+    /// As [`Self::forget`]. Later copies of the writes that were sent until now may be duplicates.
+    pub(in crate::check) fn roll_back(&mut self, partition: PartitionId, from: Index, now: Moment) {
+        self.forget(partition, from);
+        self.rollbacks.push((partition, from, now));
+    }
+
+    /// A ring asks for the seal of a partition.
+    pub(in crate::check) fn seals(&mut self, partition: PartitionId, epoch: Epoch) {
+        let latest = self.sealed.entry(partition).or_insert(epoch);
+        *latest = epoch.max(*latest);
+    }
+
+    /// Looks whether a replica has applied the end of a seal.
+    pub(in crate::check) fn follow_seal(&mut self, partition: PartitionId, store: &Store) {
+        let has_ended = |sealed: &Epoch| matches!(store.seal(), (epoch, false) if epoch > *sealed);
+        if self.sealed.get(&partition).is_some_and(has_ended) {
+            self.sealed.remove(&partition);
+        }
     }
 
     /// The write with a token has failed when it was applied.
@@ -193,13 +222,24 @@ impl ReplyMatchesCommit {
             else {
                 continue;
             };
-            found.report(NAME, || {
-                let Operation { client, kind, reply, .. } = operation;
-                let key = history.name(operation.key);
-                format!(
-                    "client {client} got {reply:?} for {kind:?} of {key:?}, logged at {writes:?}"
-                )
-            });
+            let is_excused = |write: &LogPosition| {
+                let may_repeat = self.rollbacks.iter().any(|&(partition, from, at)| {
+                    partition == write.partition
+                        && from <= write.index
+                        && operation.invoked_at <= at
+                });
+                Excuse::Sealed.count_if(self.under_seal.contains(write))
+                    || Excuse::LostWrite.count_if(may_repeat)
+            };
+            let show =
+                |it: &LogPosition| format!("index {} of partition {}", it.index.0, it.partition.0);
+            let places: Vec<_> = writes.iter().filter(|it| !is_excused(it)).map(show).collect();
+            if places.len() > usize::from(!operation.refused()) {
+                let (write, times) = (history.show_answered(operation), places.len());
+                found.report(NAME, || {
+                    format!("{write}, but is applied {times} times; at {}", places.join(", "))
+                });
+            }
         }
     }
 
@@ -227,13 +267,7 @@ impl ReplyMatchesCommit {
         };
         if took_effect(operation.kind, reply) && self.copies(token).is_none() && !self.blind {
             found.report(NAME, || {
-                format!(
-                    "client {} got {reply:?} for {:?} of {:?} (token {token}), which is not \
-                     committed",
-                    operation.client,
-                    operation.kind,
-                    history.name(operation.key)
-                )
+                format!("{} gets {}, but is not committed", history.show(operation), reply.show())
             });
         }
     }
@@ -243,8 +277,8 @@ impl ReplyMatchesCommit {
 pub fn shown(writer: &Operation, token: u32, found: &mut Violations) {
     if writer.refused() {
         found.report(NAME, || {
-            let client = writer.client;
-            format!("the write of token {token} by client {client} was refused, and then read")
+            let (client, value) = (writer.client, show_bytes(&history::token(token)));
+            format!("the write of `{value}` by client {client} was refused, and then read")
         });
     }
 }

@@ -22,6 +22,7 @@ use crate::check::history::{self, History, Kind, Operation, OperationId, Reply};
 use crate::check::observe::Moment;
 use crate::check::reply_matches_commit::{ReplyMatchesCommit, write_token};
 use crate::check::wall_clocks::Clocks;
+use crate::excuse::Excuse;
 
 /// The name in violations.
 pub const NAME: &str = "TtlBounds";
@@ -129,7 +130,7 @@ impl TtlBounds {
             }
             (Reply::Nil, Kind::Lock) => {
                 let on_key = &history.by_key()[read.key.0 as usize];
-                if let Some(holder) = self.certainly_last(id, on_key, history) {
+                if let Some(holder) = self.certainly_last(id, on_key, history, log) {
                     self.late(holder, read, history, found);
                 }
                 return;
@@ -169,13 +170,12 @@ impl TtlBounds {
         history: &History,
         found: &mut Violations,
     ) {
-        let key = || history.name(read.key);
         let known = self.writes[write.0 as usize];
         if let Some(gone_at) = known.gone_at.filter(|gone_at| *gone_at < read.invoked_at) {
             found.report(NAME, || {
                 format!(
-                    "{:?} is back: it was gone {} ms earlier",
-                    key(),
+                    "{}, but that value was gone {} ms earlier",
+                    history.show_answered(read),
                     since(gone_at, read.invoked_at)
                 )
             });
@@ -202,8 +202,9 @@ impl TtlBounds {
         if until < read.invoked_at {
             found.report(NAME, || {
                 format!(
-                    "{:?} was there {} ms after its deadline; the clocks explain {} ms",
-                    history.name(read.key),
+                    "{}, so {} lasts {} ms beyond its deadline; the clocks explain {} ms",
+                    history.show_answered(read),
+                    history.show(history.operation(write)),
                     since(latest, read.invoked_at),
                     since(latest, until)
                 )
@@ -222,7 +223,7 @@ impl TtlBounds {
     ) {
         let read = history.operation(id);
         let on_key = &history.by_key()[read.key.0 as usize];
-        let Some(last) = self.certainly_last(id, on_key, history) else { return };
+        let Some(last) = self.certainly_last(id, on_key, history, log) else { return };
         let write = history.operation(last);
         let token = write_token(write).and_then(|token| log.copies(token));
         let written_at = token.and_then(|copies| copies.written_at);
@@ -236,17 +237,16 @@ impl TtlBounds {
                 written_at.is_none_or(was_shown) || passed + self.clocks.spread() >= ttl;
             let fastest = 1_000_000 + self.errors.ppm + SLEW_PPM;
             let over = passed + ROUNDING_MS >= ttl * 1_000_000 / fastest;
-            !(over || restarted && explained)
+            !(over || Excuse::LogTimeJumped.count_if(restarted && explained))
         };
         let mut givers = givers(write, on_key, history).peekable();
         let endless = givers.peek().is_none();
         let is_evicted = !endless && self.evicted_until >= Some(write.invoked_at);
-        if !is_evicted && givers.all(too_early) {
+        if givers.all(too_early) && !Excuse::Evicted.count_if(is_evicted) {
             found.report(NAME, || {
-                let key = history.name(read.key);
                 let age = since(write.invoked_at, completed_at);
-                let ttl = if endless { "no time".to_owned() } else { format!("{} ms", ttl(write)) };
-                format!("{key:?} was gone {age} ms after it was written, with {ttl} to live")
+                let (read, write) = (history.show_answered(read), history.show(write));
+                format!("{read}, so the key is gone only {age} ms after {write}")
             });
         }
     }
@@ -257,24 +257,26 @@ impl TtlBounds {
         id: OperationId,
         on_key: &[OperationId],
         history: &History,
+        log: &ReplyMatchesCommit,
     ) -> Option<OperationId> {
-        let mut last: Option<OperationId> = None;
-        let mut others_done = Some(Moment(0));
-        for &other in on_key.iter().filter(|other| **other != id) {
-            let operation = history.operation(other);
+        let mut writes = on_key.iter().copied().filter(|other| {
+            let operation = history.operation(*other);
             let in_vain = operation.kind == Kind::Lock && operation.reply == Reply::Nil;
             let reads = operation.kind.is_read() || operation.kind == Kind::Expire;
-            if operation.refused() || in_vain || reads {
-                continue;
-            }
-            if let Some(before) = last.replace(other) {
-                others_done = others_done.and_then(|at| Some(at.max(self.done(before, history)?)));
-            }
-        }
-        let (last, read) = (last?, history.operation(id));
+            *other != id && !(operation.refused() || in_vain || reads)
+        });
+        let (last, read) = (writes.next_back()?, history.operation(id));
         let write = history.operation(last);
+        let place = write_token(write).and_then(|token| log.copies(token)).map(|it| it.first);
+        let is_earlier = |other| match self.done(other, history) {
+            Some(done) => done <= write.invoked_at,
+            // A write without a reply may take effect at any time, but only through the log.
+            None => write_token(history.operation(other))
+                .zip(place)
+                .is_some_and(|(token, place)| log.copies(token).is_none_or(|it| it.last < place)),
+        };
         let certain = self.done(last, history).is_some_and(|done| done <= read.invoked_at)
-            && others_done.is_some_and(|done| done <= write.invoked_at);
+            && writes.all(is_earlier);
         (certain && sets(write)).then_some(last)
     }
 
@@ -294,14 +296,21 @@ impl TtlBounds {
             return None;
         }
         let done = self.done(write, history)?;
-        let mut latest = done.plus_ms(ttl(operation));
+        let (mut latest, mut extension) = (done.plus_ms(ttl(operation)), 0_u64);
         for &id in &history.by_key()[operation.key.0 as usize] {
             let other = history.operation(id);
             if other.kind == Kind::Expire && !other.refused() {
-                latest = latest.max(self.done(id, history)?.plus_ms(ttl(other)));
+                match self.done(id, history) {
+                    Some(done) => latest = latest.max(done.plus_ms(ttl(other))),
+                    // Without a reply, it may have run at the last moment of the key.
+                    None => {
+                        extension =
+                            extension.saturating_add(ttl(other)).saturating_add(self.errors.wall_ms)
+                    }
+                }
             }
         }
-        Some((done, latest))
+        Some((done, latest.plus_ms(extension)))
     }
 }
 

@@ -25,9 +25,8 @@ pub struct UsersKnown {
     digests: BTreeMap<Place, u128>,
     /// By node and engine, the earliest index whose users it may apply.
     least: [[Option<Place>; MOST_ENGINES]; MOST_NODES],
-    /// The first index of each partition that a power cut has taken. It and the later ones name
-    /// several sets.
-    lost: BTreeMap<PartitionId, Index>,
+    /// The first and last place of each loss. These places name several sets.
+    lost: Vec<(Place, Place)>,
 }
 
 impl UsersKnown {
@@ -38,14 +37,24 @@ impl UsersKnown {
 
     /// A power cut has taken the entries of a partition from an index on.
     pub fn forget(&mut self, partition: PartitionId, from: Index) {
-        self.lost.entry(partition).and_modify(|first| *first = from.min(*first)).or_insert(from);
+        self.forget_between(partition, from, Index(u64::MAX));
+    }
+
+    /// The same, if the last lost entry is known.
+    pub(in crate::check) fn forget_between(
+        &mut self,
+        partition: PartitionId,
+        from: Index,
+        last: Index,
+    ) {
+        self.lost.push(((partition, from), (partition, last)));
         for least in self.least.iter_mut().flatten().flatten() {
             least.1 = if least.0 == partition { least.1.min(from.previous()) } else { least.1 };
         }
     }
 
     fn is_lost(&self, place: Place) -> bool {
-        self.lost.get(&place.0).is_some_and(|first| *first <= place.1)
+        self.lost.iter().any(|(first, last)| (*first..=*last).contains(&place))
     }
 
     /// A replica has applied the log up to an index, and holds the users with this digest.
@@ -57,7 +66,7 @@ impl UsersKnown {
         let known = *self.digests.entry(place).or_insert(digest);
         if known != digest {
             found.report(NAME, move || {
-                format!("node {} has different users from others at {place:?}", node.0)
+                format!("node {} has different users from others at {}", node.0, show(place))
             });
         }
     }
@@ -79,8 +88,11 @@ impl UsersKnown {
             let least = *least;
             found.report(NAME, move || {
                 format!(
-                    "node {}, engine {} applies the users as of {place:?}, before {least:?}",
-                    node.0, engine.0
+                    "node {}, engine {} applies the users as of {}, before {}",
+                    node.0,
+                    engine.0,
+                    show(place),
+                    show(least)
                 )
             });
         }
@@ -89,8 +101,10 @@ impl UsersKnown {
         if known.is_some_and(|known| known != digest) {
             found.report(NAME, move || {
                 format!(
-                    "node {}, engine {} applies users that differ from those at {place:?}",
-                    node.0, engine.0
+                    "node {}, engine {} applies users that differ from those at {}",
+                    node.0,
+                    engine.0,
+                    show(place)
                 )
             });
         }
@@ -99,6 +113,10 @@ impl UsersKnown {
     fn least(&mut self, node: NodeId, engine: EngineId) -> &mut Option<Place> {
         &mut self.least[node.0 as usize - 1][usize::from(engine.0)]
     }
+}
+
+fn show((partition, index): Place) -> String {
+    format!("index {} of partition {}", index.0, partition.0)
 }
 
 #[cfg(test)]

@@ -14,7 +14,7 @@ use driftless_core::resp::{Value, decode};
 use driftless_core::store::{Change, ChangeKind, Store, Version};
 use driftless_core::{Index, Keyspace, NodeId, PartitionId};
 
-use crate::check::hash;
+use crate::connections::reply;
 use crate::trace::show_bytes;
 
 /// The name in violations.
@@ -29,8 +29,8 @@ pub struct WatchedChanges {
 /// The known changes of one partition.
 #[derive(Debug, Default)]
 struct Known {
-    /// Version and hash of each change after `from` and up to `until`.
-    changes: Vec<(Version, u64)>,
+    /// Version and RESP encoding of each change after `from` and up to `until`.
+    changes: Vec<(Version, Vec<u8>)>,
     from: Version,
     until: Version,
 }
@@ -77,8 +77,16 @@ impl WatchedChanges {
         let from = known.until.max(known.from);
         let new = remembered.since(from).into_iter().flatten();
         let watched = new.filter(|change| change.key.keyspace == Self::WATCHED);
-        known.changes.extend(watched.map(|change| (change.version, sum(&change))));
+        known.changes.extend(watched.map(|change| (change.version, encoded(&change))));
         known.until = until;
+    }
+
+    /// Forgets the changes of the entries from an index on, which are lost.
+    pub(in crate::check) fn forget(&mut self, partition: PartitionId, from: Index) {
+        let Some(known) = self.partitions.get_mut(&partition) else { return };
+        let kept = Version((from.0 << 16) - 1);
+        known.changes.retain(|(version, _)| *version <= kept);
+        (known.from, known.until) = (known.from.min(kept), known.until.min(kept));
     }
 
     /// The last change that any replica has applied.
@@ -122,26 +130,25 @@ impl WatchedChanges {
             return Ok(reply);
         }
         let place = |version| known.changes.partition_point(|(other, _)| *other <= version);
-        let wanted = known.changes[place(after)..place(next)].iter();
-        let alike = wanted.len() == count
-            && wanted.into_iter().all(|(_, sum)| {
-                changes.next_encoded().is_some_and(|change| hash::of_bytes(change) == *sum)
-            });
-        if alike {
-            return Ok(reply);
+        let Some(wanted) = known.changes.get(place(after)..place(next)) else {
+            return Err(format!(
+                "partition {}: version {} is before {}",
+                partition.0, next.0, after.0
+            ));
+        };
+        for at in 0..count.max(wanted.len()) {
+            let pair = [changes.next_encoded(), wanted.get(at).map(|(_, change)| &change[..])];
+            if pair[0] != pair[1] {
+                let [seen, wanted] = pair.map(|it| it.map_or("nothing".into(), reply::show));
+                return Err(format!("`CHANGES` lists `{seen}` instead of `{wanted}`"));
+            }
         }
-        Err(format!(
-            "partition {}: from {} to {} the answer has {count} changes, which differ from the {} real ones",
-            partition.0,
-            after.0,
-            next.0,
-            place(next) - place(after)
-        ))
+        Ok(reply)
     }
 }
 
-/// Hash of a change as it is encoded in RESP.
-fn sum(change: &Change<'_>) -> u64 {
+/// A change in RESP.
+fn encoded(change: &Change<'_>) -> Vec<u8> {
     let kind = match change.kind {
         ChangeKind::Set => "set",
         ChangeKind::Expiry => "expiry",
@@ -161,13 +168,14 @@ fn sum(change: &Change<'_>) -> u64 {
         }
     }
     bytes.extend_from_slice(format!(":{ends}\r\n").as_bytes());
-    hash::of_bytes(&bytes)
+    bytes
 }
 
 fn show(change: &Change<'_>) -> String {
     let Change { kind, version, key, value, expires_at, .. } = change;
     let (key, value) = (show_bytes(key.name), value.map_or("nil".into(), show_bytes));
-    format!("{kind:?} of {key} to {value} until {expires_at:?} in version {}", version.0)
+    let until = expires_at.map(|at| format!(" until {}", at.0)).unwrap_or_default();
+    format!("`{kind:?} of {key} to {value}{until}` in version {}", version.0)
 }
 
 /// Compares replicas of a partition that have applied the same entries. Returns what is wrong, if

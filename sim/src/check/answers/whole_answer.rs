@@ -7,6 +7,9 @@
 //!
 //! Finds: `MissingPartIsEmpty`, `FirstKeyDecides`.
 
+use crate::check::Moment;
+use crate::check::losses::{Flight, Losses};
+
 /// The name in violations.
 pub const NAME: &str = "WholeAnswer";
 
@@ -44,6 +47,7 @@ impl KeySet {
 pub struct WholeAnswer {
     tried: KeySet,
     written: KeySet,
+    writes: Vec<(KeySet, Flight)>,
 }
 
 impl WholeAnswer {
@@ -55,6 +59,25 @@ impl WholeAnswer {
     /// These keys were written.
     pub fn wrote(&mut self, keys: KeySet) {
         self.written = self.written.or(keys);
+    }
+
+    /// The same, for a write that a power cut may take.
+    pub(crate) fn acknowledged(&mut self, keys: KeySet, flight: Flight) {
+        self.wrote(keys);
+        self.writes.push((keys, flight));
+    }
+
+    /// The keys that have lost no write, or have kept one from before a read was `sent`.
+    pub(crate) fn kept(&self, prefix: &str, sent: Moment, losses: &Losses) -> KeySet {
+        let (mut lost, mut kept) = (0, 0);
+        for &(keys, (from, until)) in &self.writes {
+            if losses.has_lost_between(prefix, from, until) {
+                lost |= keys.0;
+            } else if until < sent {
+                kept |= keys.0;
+            }
+        }
+        KeySet(kept | !lost)
     }
 
     /// The keys that are known to be written.

@@ -7,6 +7,8 @@
 
 use driftless_core::resp::{Value, decode};
 
+use crate::connections::reply;
+
 /// The name in violations.
 pub const NAME: &str = "WholeTransaction";
 
@@ -18,7 +20,9 @@ pub fn judge(answer: &[u8]) -> Option<String> {
     let Ok(Some((Value::Array(values), _))) = decode(answer) else { return None };
     let values: Vec<_> = values.collect();
     let differ = values.windows(2).any(|pair| pair[0] != pair[1]);
-    differ.then(|| format!("keys that are written together have the values {values:?}"))
+    differ.then(|| {
+        format!("keys that are written together should be equal, but are {}", reply::show(answer))
+    })
 }
 
 #[cfg(test)]

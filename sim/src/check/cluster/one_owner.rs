@@ -111,6 +111,15 @@ impl OneOwner {
     }
 }
 
+/// A key that differs between two replicas, except those whose names begin with `but`.
+pub(crate) fn differing_key(views: [&ReplicaView<'_>; 2], but: Option<u8>) -> Option<String> {
+    let mut keys = views.map(keys_of);
+    for keys in &mut keys {
+        keys.retain(|(_, name), _| but.is_none_or(|but| !name.starts_with(&[but])));
+    }
+    difference(&keys[0], &keys[1])
+}
+
 fn keys_of(view: &ReplicaView<'_>) -> Keys {
     let mut keys = Keys::new();
     for keyspace in 0..=Keyspace::USERS.0 {
@@ -145,5 +154,5 @@ fn difference(one: &Keys, other: &Keys) -> Option<String> {
     };
     let key = one.keys().chain(other.keys()).find(differs)?;
     let [was, is] = [one, other].map(|keys| keys.get(key).map_or("missing", |held| &held.2));
-    Some(format!("key {} of keyspace {} was {was}, and is {is}", show_bytes(&key.1), key.0))
+    Some(format!("key `{}` of keyspace {} is `{is}` instead of `{was}`", show_bytes(&key.1), key.0))
 }

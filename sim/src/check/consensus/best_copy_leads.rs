@@ -2,7 +2,7 @@
 //! readable copy still holds, on a node that runs or not. And the intact replicas were no majority.
 //!
 //! If the winner lacks other committed entries, their loss is accepted. The checkers forget them,
-//! and excuse missing writes from then on. Otherwise they excuse nothing.
+//! and void the earlier replies of that partition. Otherwise they excuse nothing.
 //!
 //! Finds: `UncleanByMajority`, `UncleanElectsAnyCopy`, `UncleanWithoutNeed`.
 
@@ -42,7 +42,7 @@ pub fn check(change: &Change<'_>, partition: &mut Partition, found: &mut Violati
         partition.replicas.iter_mut().for_each(|it| it.damaged_at = it.damaged_at.min(kept));
         partition.voters = change.new.state.voters;
         partition.term_start = TermStart::default();
-        found.excuse_lost_writes();
+        found.expect_lost_writes();
     }
 }
 

@@ -11,6 +11,7 @@ use super::ledger::Written;
 use super::partition::Partition;
 use super::shown::{Described, Element, Shown, integer};
 use crate::check::cluster_view::Violations;
+use crate::trace::show_words;
 
 /// The name in violations.
 pub const NAME: &str = "AsInRedis";
@@ -27,7 +28,7 @@ pub(super) fn check_view(
     if said != *shown {
         let (who, key) = (partition.who(node), key.name.escape_ascii());
         let (shown, said) = (Described(shown), Described(&said));
-        found.report(NAME, || format!("{who}: \"{key}\" shows {shown}; its records say {said}"));
+        found.report(NAME, || format!("{who}: \"{key}\" shows `{shown}` instead of `{said}`"));
     }
 }
 
@@ -46,7 +47,8 @@ pub(super) fn check_command(
     if wanted != *after {
         let (before, after, wanted) = (Described(before), Described(after), Described(&wanted));
         found.report(NAME, || {
-            format!("{} {} turns {before} into {after} instead of {wanted}", words[0], words[1])
+            let command = show_words(words.iter().map(|word| word.as_bytes()));
+            format!("`{command}` turns `{before}` into `{after}` instead of `{wanted}`")
         });
     }
 }

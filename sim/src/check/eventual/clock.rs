@@ -30,9 +30,10 @@ impl Clock {
         self.now.0 + FAR_BACK_MS < self.latest.0
     }
 
-    /// Whether it has gone back, stood still or run slow.
-    pub(super) fn has_fallen_behind(self, at: Moment) -> bool {
-        self.ahead_ms(at) + ROUNDING_MS < self.most_ahead_ms
+    /// The most time that it may have lost by going back, standing still or running slow.
+    pub(super) fn fallen_behind_ms(self, at: Moment) -> Option<u64> {
+        let behind = self.most_ahead_ms - self.ahead_ms(at);
+        (behind > ROUNDING_MS).then_some((behind + ROUNDING_MS) as u64)
     }
 
     fn ahead_ms(self, at: Moment) -> i64 {

@@ -1,6 +1,6 @@
 //! Hooks for what clients of eventual keyspaces send and receive.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 
 use driftless_core::ring::Ack;
 use driftless_core::{Key, Keyspace};
@@ -52,8 +52,8 @@ pub(super) struct Commands {
     all: Vec<Command>,
     /// By client: the answered writes of its connection.
     written: BTreeMap<u32, Vec<Set>>,
-    /// The values of the answered writes that begin with [`UNIQUE`].
-    pub(super) answered: BTreeSet<Vec<u8>>,
+    /// The values of the answered writes that begin with [`UNIQUE`], and when each was answered.
+    pub(super) answered: BTreeMap<Vec<u8>, Moment>,
     /// The answered writes of keys that begin with [`OPEN`].
     pub(super) open: Vec<Set>,
 }
@@ -130,7 +130,7 @@ impl EventualCheckers {
                 let claim = Claim::Level(sender.level);
                 copies::check(&self.partitions[&id], &set, claim, &mut self.found);
             }
-            self.commands.answered.insert(set.value.clone());
+            self.commands.answered.insert(set.value.clone(), self.found.at);
             self.commands.written.entry(sender.client).or_default().push(set);
         }
     }

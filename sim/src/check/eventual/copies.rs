@@ -62,7 +62,12 @@ pub(super) fn check(partition: &Partition, set: &Set, claim: Claim, found: &mut 
     if let Some(first) = set.records(partition).next()
         && !set.records(partition).any(holds)
     {
-        found.report(NAME, || format!("{claim:?} is answered, but too few disks have {first}"));
+        let disks = partition.replicas.iter().filter(|it| it.on_disk().knows(first.dot())).count();
+        let claim = match claim {
+            Claim::Level(level) => format!("the ack level {}", level.name()),
+            Claim::Others(count) => format!("a reply of {count} to WAIT"),
+        };
+        found.report(NAME, || format!("{disks} disks are too few for {claim}: they have {first}"));
     }
 }
 

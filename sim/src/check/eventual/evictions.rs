@@ -1,7 +1,7 @@
 //! **`EvictsByPolicy`**, for eventual keys (R18): only a node with a memory limit evicts, never
 //! under `noeviction`, and under a `volatile` policy only keys with a deadline at its replica.
 //!
-//! For `Sums`, an evicted counter may lack increments. It must still have none twice.
+//! For `Sums`, an evicted counter may lack the increments that its tombstone buries.
 //!
 //! Finds: `PermanentEventualKeyEvicted`.
 

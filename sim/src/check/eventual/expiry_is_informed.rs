@@ -1,6 +1,6 @@
 //! **`ExpiryIsInformed`**: a replica that sweeps what has ended before some time knows all writes
-//! from before that time (R14). One of them may have extended a key. That holds without moves,
-//! stand-ins, lost disks and early sweeps.
+//! from before that time (R14). One of them may have extended a key. It may miss a write only if
+//! the writer is outside its row, or has lost or handed over its replica since.
 //!
 //! Finds: `SweptUnsettled`.
 
@@ -8,6 +8,7 @@ use driftless_core::{NodeId, WallTime};
 
 use super::ledger::Written;
 use super::partition::Partition;
+use super::sweeps::Sweep;
 use crate::check::cluster_view::Violations;
 
 /// The name in violations.
@@ -22,11 +23,14 @@ pub(super) fn check(
 ) {
     let Some(sweeper) = partition.sure_state(node, found.at) else { return };
     let is_earlier = |it: &&Written| it.synced_by_writer && it.clock < settled;
-    let mut earlier = partition.ledger.all().filter(is_earlier);
-    if partition.is_calm
-        && let Some(unknown) = earlier.find(|written| !sweeper.knows(written.dot()))
-    {
-        found.report(NAME, || format!("{}: sweeps without {unknown}", partition.who(node)));
+    let sweep = Sweep { node, at: found.at };
+    for unknown in partition.ledger.all().filter(is_earlier).filter(|it| !sweeper.knows(it.dot())) {
+        match sweep.may_miss(partition, unknown.writer, unknown.at) {
+            Some(excuse) => excuse.count(),
+            None => {
+                found.report(NAME, || format!("{}: sweeps without {unknown}", partition.who(node)))
+            }
+        }
     }
 }
 
@@ -34,6 +38,20 @@ pub(super) fn check(
 mod tests {
     use super::*;
     use crate::check::eventual::fixture::Fixture;
+
+    #[test]
+    fn a_lost_disk_excuses_only_its_own_writes() {
+        let mut fixture = Fixture::new(3);
+        fixture.set(3, "k", "lost");
+        fixture.sync(3);
+        fixture.restart_empty(3, true);
+        fixture.sweep(1, None, false);
+        fixture.clean();
+        fixture.set(2, "k", "extended");
+        fixture.sync(2);
+        fixture.sweep(1, None, false);
+        fixture.violates(NAME);
+    }
 
     #[test]
     fn a_sweep_that_misses_an_earlier_write_is_found() {

@@ -12,8 +12,11 @@ use crate::check::linearizable::NAME;
 pub(super) fn check(partition: &Partition, set: &Set, found: &mut Violations) {
     if set.records(partition).next().is_none() {
         let (keyspace, value) = (set.place.keyspace.0, set.value.escape_ascii());
+        let key = set.place.name.as_deref().unwrap_or_default().escape_ascii();
         found.report(NAME, || {
-            format!("the new kind of keyspace {keyspace} hides the value {value}")
+            format!(
+                "the new kind of keyspace {keyspace} hides the acknowledged `SET {key} {value}`"
+            )
         });
     }
 }

@@ -1,5 +1,5 @@
-//! **`LastWriteWins`**: in the end, no value is left from before a later SET, DEL or FLUSHDB. That
-//! holds without moves, stand-ins, lost disks, early sweeps, and clocks that go far back.
+//! **`LastWriteWins`**: in the end, no value is left from before a later SET, DEL or FLUSHDB. A
+//! value is excused only if a floor above it was lost, or was swept before the two could meet.
 //!
 //! It rests on two things that always hold. Each of these commands leaves a record, even if its key
 //! is missing. And only an early sweep removes a tombstone that a peer lacks (R14).
@@ -15,6 +15,7 @@ use super::partition::Partition;
 use super::replica::State;
 use crate::check::Moment;
 use crate::check::cluster_view::Violations;
+use crate::excuse::Excuse;
 
 /// The name in violations.
 pub const NAME: &str = "LastWriteWins";
@@ -54,7 +55,7 @@ pub(super) fn swept(partition: &Partition, node: NodeId, removed: &[Dot], found:
 pub(super) fn at_end(partition: &Partition, end: &State, found: &mut Violations) {
     let ledger = &partition.ledger;
     let records = end.dots.iter().filter_map(|dot| ledger.get(*dot));
-    for left in records.filter(|it| partition.is_calm && it.kind().is_some()) {
+    for left in records.filter(|it| it.kind().is_some()) {
         // R7 may remove a string before it has met all lower records.
         let has_one_type =
             ledger.rivals(left).all(|it| it.kind().is_none_or(|_| it.kind() == left.kind()));
@@ -63,9 +64,40 @@ pub(super) fn at_end(partition: &Partition, end: &State, found: &mut Violations)
         };
         if let Some(floor) = ledger.rivals(left).find(wins) {
             let id = partition.id.0;
-            found.report(NAME, || format!("partition {id}: {left} has outlived {floor}"));
+            match ledger.rivals(left).find_map(|rival| excuse(partition, left, rival)) {
+                Some(excuse) => excuse.count(),
+                None => {
+                    found.report(NAME, || format!("partition {id}: {left} has outlived {floor}"))
+                }
+            }
         }
     }
+}
+
+/// Why a rival may have replaced the floors above a record, and yet not have removed that record.
+fn excuse(partition: &Partition, left: &Written, rival: &Written) -> Option<Excuse> {
+    if !rival.is_floor() || rival.record.time < left.record.time {
+        return None;
+    }
+    if !rival.buries(left) {
+        // The tombstone of an evicted string has the time of that string, but another dot.
+        let is_evicted = partition.evicted.contains(&Place::of(&left.record));
+        return (is_evicted && rival.kind().is_none()).then_some(Excuse::Evicted);
+    }
+    if rival.itself == Kept::Excused {
+        return Some(Excuse::ReplicaGone);
+    }
+    // A slot keeps the time of the first one that it continues.
+    let is_backdated = partition
+        .ledger
+        .rivals(left)
+        .any(|it| it.record.time == left.record.time && partition.backdated.contains(&it.dot()));
+    partition.sweeps.of(rival.dot()).find_map(|(sweep, is_early)| {
+        is_early
+            .then_some(Excuse::EarlySweep)
+            .or(is_backdated.then_some(Excuse::ClockWentBack))
+            .or_else(|| sweep.may_miss(partition, left.writer, left.at.min(rival.at)))
+    })
 }
 
 #[cfg(test)]
@@ -73,6 +105,21 @@ mod tests {
     use super::*;
     use crate::check::Reply;
     use crate::check::eventual::fixture::Fixture;
+
+    #[test]
+    fn an_early_sweep_excuses_no_other_key() {
+        let mut fixture = Fixture::new(2);
+        for (key, early) in [("excused", true), ("judged", false)] {
+            fixture.set(2, key, "old");
+            let tombstone = fixture.delete(1, key);
+            fixture.sync(1);
+            fixture.sweep(1, Some(tombstone), early);
+        }
+        fixture.merge_all();
+        let before = fixture.count(NAME);
+        fixture.end();
+        assert_eq!(fixture.count(NAME), before + 1);
+    }
 
     #[test]
     fn only_an_early_sweep_lets_a_value_outlive_a_later_deletion() {

@@ -4,10 +4,11 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use driftless_core::crdt::{RecordContent, RecordView};
 use driftless_core::dots::Dot;
-use driftless_core::store::Kind;
+use driftless_core::store::{Kind, Score};
 use driftless_core::{Key, Keyspace, NodeId, Stamp, WallTime};
 
 use crate::check::Moment;
+use crate::trace::show_bytes;
 
 /// A key, or a whole keyspace.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -112,22 +113,33 @@ impl Written {
     }
 }
 
+/// Shows a record as the command that has its effect.
 impl std::fmt::Display for Written {
     fn fmt(&self, formatter: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        let RecordView { keyspace, key, element, dot, content, .. } = &self.record;
-        let form = match content {
-            RecordContent::Value { .. } => "value",
-            RecordContent::Slot { .. } => "slot",
-            RecordContent::Deadline(_) => "deadline",
-            RecordContent::Tombstone => "tombstone",
+        let RecordView { keyspace, key, element, content, is_flush, .. } = &self.record;
+        let (key, element) = (show_bytes(key), element.as_deref().map(show_bytes));
+        let cell = element.as_ref().map_or(key.clone(), |element| format!("{key} {element}"));
+        let member = element.as_deref().unwrap_or_default();
+        let hash = if element.is_some() { "H" } else { "" };
+        let command = match content {
+            RecordContent::Value { kind: Kind::Set, .. } => format!("SADD {cell}"),
+            RecordContent::Value { kind: Kind::SortedSet, bytes, .. } => {
+                let score = bytes.first_chunk().map_or(0, |it| u64::from_be_bytes(*it));
+                format!("ZADD {key} {} {member}", Score(score).number())
+            }
+            RecordContent::Value { bytes, .. } => format!("{hash}SET {cell} {}", show_bytes(bytes)),
+            RecordContent::Slot { kind: Kind::SortedSet, amount } => {
+                format!("ZINCRBY {key} {} {member}", f64::from_bits(*amount as u64))
+            }
+            RecordContent::Slot { amount, .. } => format!("{hash}INCRBY {cell} {amount}"),
+            RecordContent::Deadline(Some(at)) => format!("{hash}PEXPIREAT {cell} {}", at.0),
+            RecordContent::Deadline(None) => format!("{hash}PERSIST {cell}"),
+            RecordContent::Tombstone if *is_flush => "FLUSHDB".into(),
+            RecordContent::Tombstone => format!("DEL {cell}"),
         };
-        let cell: Vec<_> = [key].into_iter().chain(element).map(|it| it.escape_ascii()).collect();
-        let cell = cell.iter().map(ToString::to_string).collect::<Vec<_>>().join(" ");
         write!(
             formatter,
-            "the {form} {:x}:{} of \"{cell}\" in keyspace {}, written by node {} at {} ms",
-            dot.actor.0,
-            dot.sequence,
+            "the record `{command}` in keyspace {}, written by node {} at {} ms",
             keyspace.0,
             self.writer.0,
             self.at.0 / 1_000_000

@@ -30,10 +30,11 @@ mod observe;
 mod partition;
 mod replica;
 mod shown;
+mod sweeps;
 
 use std::collections::BTreeMap;
 
-use driftless_core::crdt::{BatchView, RecordContent};
+use driftless_core::crdt::BatchView;
 use driftless_core::dots::Dot;
 use driftless_core::placement::{KeyspaceSet, Partitioning};
 use driftless_core::store::Store;
@@ -44,11 +45,12 @@ use super::{Moment, Violation};
 use crate::network::MOST_NODES;
 use clock::Clock;
 use commands::Commands;
-use ledger::{Kept, Place};
+use ledger::Place;
 use observe::{Observed, row_of};
 use partition::Partition;
 use replica::RowState;
 use sums::Sums;
+use sweeps::Sweep;
 
 pub use commands::{CommandId, KEPT, OPEN, Sender, UNIQUE};
 pub use shown::Shown;
@@ -70,6 +72,10 @@ impl EventualCheckers {
     /// All violations so far, in order.
     pub fn violations(&self) -> &[Violation] {
         self.found.list()
+    }
+
+    pub(crate) fn first_violation_mut(&mut self) -> Option<&mut Violation> {
+        self.found.first_mut()
     }
 
     /// An engine has been recovered, and has not taken a turn yet.
@@ -104,13 +110,11 @@ impl EventualCheckers {
             }
             self.wrote(*id, node, batch);
             // A node that is short of memory sweeps tombstones early, perhaps without an event.
-            let Partition { ledger, is_calm, .. } = self.partition(*id);
-            let mut gone = removed.iter().filter_map(|dot| ledger.get(*dot));
             let is_regular =
                 |it: &Event| matches!(it, Event::Swept { partition, .. } if partition == id);
-            *is_calm &= out.events.iter().any(is_regular)
-                || limit.is_none()
-                || gone.all(|it| it.record.content != RecordContent::Tombstone);
+            if limit.is_some() && !removed.is_empty() && !out.events.iter().any(is_regular) {
+                self.partition(*id).sweeps.note(Sweep { node, at }, true);
+            }
         }
         for event in &out.events {
             if let Event::HandedOver { partition } = *event {
@@ -179,10 +183,10 @@ impl EventualCheckers {
         let is_counter = |key: &Key<'_>| counters.iter().any(|name| name.as_bytes() == key.name);
         for key in partition.ledger.keys().filter(is_counter) {
             let place = Place::of_key(key);
-            let is_whole = !partition.evicted.contains(&place)
-                && partition.ledger.at(&place).all(|it| it.itself != Kept::Excused);
+            let may_lack =
+                |digit| sums::excuse(partition, &place, digit).inspect(|it| it.count()).is_some();
             let shown = Shown::in_view(view, key, WallTime(0));
-            self.sums.check((key.name, shown.as_ref()), is_whole, found);
+            self.sums.check((key.name, shown.as_ref()), may_lack, found);
         }
     }
 
@@ -240,9 +244,8 @@ impl EventualCheckers {
     fn wrote(&mut self, id: PartitionId, node: NodeId, batch: BatchView) {
         let partition = self.partitions.get_mut(&id).expect("a ring has had it");
         let clock = self.clocks[node.0 as usize - 1];
-        if !clock.has_fallen_behind(self.found.at) {
-            no_late_write::check(&self.commands.answered, node, &batch, &mut self.found);
-        }
+        let behind_ms = clock.fallen_behind_ms(self.found.at);
+        no_late_write::check(&self.commands.answered, (node, behind_ms), &batch, &mut self.found);
         partition.wrote((node, clock), batch, &mut self.found);
     }
 
@@ -256,7 +259,7 @@ impl EventualCheckers {
         }
         if let Some(state) = new.state {
             for (place, shown) in partition.changed((node, now), state, new.view, found) {
-                self.sums.check((&place.name.unwrap_or_default(), shown.as_ref()), false, found);
+                self.sums.check((&place.name.unwrap_or_default(), shown.as_ref()), |_| true, found);
             }
         }
         partition.synced(node, new.durable);
@@ -264,16 +267,17 @@ impl EventualCheckers {
 
     /// Checks an event of a turn, whose own batches have removed these dots.
     fn on_event(&mut self, event: &Event, node: NodeId, removed: &[Dot]) {
+        if let Event::Swept { partition, early, .. } = *event {
+            let sweep = Sweep { node, at: self.found.at };
+            self.partition(partition).sweeps.note(sweep, early);
+        }
         let found = &mut self.found;
         match *event {
             Event::Merged { partition, node: source, actor, last, whole: true } => {
                 let summary = (source, actor, last);
                 merge_is_complete::check(&self.partitions[&partition], node, summary, found);
             }
-            Event::Swept { partition, early: true, .. } => {
-                self.partition(partition).is_calm = false;
-            }
-            Event::Swept { partition, settled, .. } => {
+            Event::Swept { partition, settled, early: false } => {
                 expiry_is_informed::check(&self.partitions[&partition], node, settled, found);
                 last_write_wins::swept(&self.partitions[&partition], node, removed, found);
             }

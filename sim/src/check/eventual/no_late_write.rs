@@ -1,32 +1,42 @@
 //! **`NoLateWrite`**: a SET takes no effect after its client has the answer. A forwarded one may be
 //! repeated, but a late copy would overwrite what the client writes next.
 //!
-//! A replica knows such a copy by its wall clock. So a clock that has fallen behind excuses it.
+//! A replica knows such a copy by its wall clock. So a copy may be as late as that clock has fallen
+//! behind.
 //!
 //! Finds: `LateCommandTaken`.
 
-use std::collections::BTreeSet;
+use std::collections::BTreeMap;
 
 use driftless_core::NodeId;
 use driftless_core::crdt::{BatchView, RecordContent};
 
+use crate::check::Moment;
 use crate::check::cluster_view::Violations;
+use crate::excuse::Excuse;
+use crate::trace::show_bytes;
 
 /// The name in violations.
 pub const NAME: &str = "NoLateWrite";
 
 /// Checks a batch. `answered`: the values of the SETs that are answered, of which each is unique.
 pub(super) fn check(
-    answered: &BTreeSet<Vec<u8>>,
-    writer: NodeId,
+    answered: &BTreeMap<Vec<u8>, Moment>,
+    (writer, behind_ms): (NodeId, Option<u64>),
     batch: &BatchView,
     found: &mut Violations,
 ) {
     for record in &batch.added {
-        if matches!(&record.content, RecordContent::Value { bytes, .. } if answered.contains(bytes))
+        if let RecordContent::Value { bytes, .. } = &record.content
+            && let Some(answered) = answered.get(bytes)
+            && !Excuse::ClockWentBack
+                .count_if(behind_ms.is_some_and(|ms| found.at <= answered.plus_ms(ms)))
         {
-            let key = record.key.escape_ascii();
-            found.report(NAME, || format!("node {} sets \"{key}\" after the answer", writer.0));
+            let (key, value) = (show_bytes(&record.key), show_bytes(bytes));
+            let (node, late) = (writer.0, (found.at.0 - answered.0) / 1_000);
+            found.report(NAME, || {
+                format!("node {node} runs `SET {key} {value}` {late} us after its reply")
+            });
         }
     }
 }

@@ -13,6 +13,7 @@ use super::ledger::Kept;
 use super::partition::Partition;
 use super::replica::State;
 use crate::check::cluster_view::Violations;
+use crate::excuse::Excuse;
 
 /// The name in violations.
 pub const NAME: &str = "NoResurrection";
@@ -35,7 +36,8 @@ pub(super) fn check(partition: &Partition, node: NodeId, new: &State, found: &mu
 /// Checks the state at which the target has converged.
 pub(super) fn at_end(partition: &Partition, end: &State, found: &mut Violations) {
     let mut records = end.dots.iter().filter_map(|dot| partition.ledger.get(*dot));
-    if let Some(back) = records.find(|written| written.removal == Kept::Promised) {
+    let is_excused = |removal| Excuse::ReplicaGone.count_if(removal == Kept::Excused);
+    if let Some(back) = records.find(|it| it.removal != Kept::NotYet && !is_excused(it.removal)) {
         let id = partition.id.0;
         found
             .report(NAME, || format!("partition {id}: the target holds {back}, which was removed"));

@@ -16,6 +16,7 @@ use super::ledger::Kept;
 use super::partition::Partition;
 use super::replica::State;
 use crate::check::cluster_view::Violations;
+use crate::excuse::Excuse;
 
 /// The name in violations.
 pub const NAME: &str = "NothingLost";
@@ -46,10 +47,12 @@ pub(super) fn recovered(partition: &Partition, node: NodeId, new: &State, found:
 /// Checks the state at which the target has converged.
 pub(super) fn at_end(partition: &Partition, end: &State, found: &mut Violations) {
     let ledger = &partition.ledger;
-    let mut missing =
-        ledger.living().filter(|dot| !end.holds(*dot)).filter_map(|it| ledger.get(it));
-    if let Some(lost) = missing.find(|it| it.itself == Kept::Promised && !ledger.is_outranked(it)) {
-        found.report(NAME, || format!("partition {}: the target lacks {lost}", partition.id.0));
+    let missing = ledger.living().filter(|dot| !end.holds(*dot)).filter_map(|it| ledger.get(it));
+    for lost in missing.filter(|it| it.itself != Kept::NotYet && !ledger.is_outranked(it)) {
+        if !Excuse::ReplicaGone.count_if(lost.itself == Kept::Excused) {
+            return found
+                .report(NAME, || format!("partition {}: the target lacks {lost}", partition.id.0));
+        }
     }
 }
 

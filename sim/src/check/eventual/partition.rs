@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use driftless_core::crdt::BatchView;
+use driftless_core::crdt::{BatchView, RecordContent};
 use driftless_core::dots::Dot;
 use driftless_core::store::Store;
 use driftless_core::{Index, Key, NodeId, PartitionId, WallTime};
@@ -11,6 +11,7 @@ use super::clock::Clock;
 use super::ledger::{Kept, Ledger, Place, Written};
 use super::replica::{Replica, RowState, State};
 use super::shown::Shown;
+use super::sweeps::{Sweep, Sweeps};
 use super::{as_in_redis, no_resurrection, nothing_lost, one_type};
 use crate::check::Moment;
 use crate::check::cluster_view::Violations;
@@ -25,12 +26,11 @@ pub(super) struct Partition {
     pub(super) replicas: Vec<Replica>,
     /// When replicas have written, and what their wall clocks showed.
     pub(super) writes: Vec<(Moment, WallTime)>,
-    /// Whether it has been without moves, stand-ins, lost disks, early sweeps, and clocks that went
-    /// far back.
-    pub(super) is_calm: bool,
+    pub(super) sweeps: Sweeps,
+    /// The records that were written by a clock that had gone far back.
+    pub(super) backdated: BTreeSet<Dot>,
     /// The keys that some replica has evicted.
     pub(super) evicted: BTreeSet<Place>,
-    first_row: Option<RowState>,
 }
 
 impl Partition {
@@ -42,9 +42,9 @@ impl Partition {
             ledger,
             replicas,
             writes,
-            is_calm: true,
+            sweeps: Sweeps::default(),
+            backdated: BTreeSet::new(),
             evicted: BTreeSet::new(),
-            first_row: None,
         }
     }
 
@@ -84,7 +84,9 @@ impl Partition {
         found: &mut Violations,
     ) {
         self.writes.push((found.at, clock.now));
-        self.is_calm &= !clock.has_gone_far_back();
+        if clock.has_gone_far_back() {
+            self.backdated.extend(added.iter().map(|record| record.dot));
+        }
         for record in added {
             let (dot, itself, removal) = (record.dot, Kept::NotYet, Kept::NotYet);
             let (at, clock, synced_by_writer) = (found.at, clock.latest, false);
@@ -95,6 +97,10 @@ impl Partition {
         }
         for dot in removed {
             self.ledger.release(dot);
+            if self.ledger.get(dot).is_some_and(|it| it.record.content == RecordContent::Tombstone)
+            {
+                self.sweeps.removed(Sweep { node: writer, at: found.at }, dot);
+            }
         }
     }
 
@@ -106,8 +112,6 @@ impl Partition {
         view: &Store,
         found: &mut Violations,
     ) -> Vec<(Place, Option<Shown>)> {
-        self.is_calm &= *self.first_row.get_or_insert(state.row) == state.row;
-        self.is_calm &= state.row.target.has(node);
         nothing_lost::check(self, node, &state, found);
         no_resurrection::check(self, node, &state, found);
         let before = self.replica(node).now();
@@ -151,7 +155,6 @@ impl Partition {
         }
         replica.clear(at);
         replica.unsure_at = Some(at);
-        self.is_calm = false;
         let keeps = |replica: &&Replica| {
             let mut rows = replica.states().iter().rev().map(|state| state.row);
             rows.find(|row| *row != RowState::default())

@@ -84,12 +84,23 @@ pub(super) struct Replica {
     pub(super) unsure_at: Option<Moment>,
     /// When it was last handed over, and the epoch of its row then.
     pub(super) handed_over: Option<(Moment, Epoch)>,
+    /// When it was last handed over, or lost its disk.
+    pub(super) cleared_at: Option<Moment>,
 }
 
 impl Replica {
     pub(super) fn new(node: NodeId) -> Self {
         let (states, removed) = (vec![State::default()], BTreeMap::new());
-        Self { node, states, on_disk: 0, passed: 0, removed, unsure_at: None, handed_over: None }
+        Self {
+            node,
+            states,
+            on_disk: 0,
+            passed: 0,
+            removed,
+            unsure_at: None,
+            handed_over: None,
+            cleared_at: None,
+        }
     }
 
     pub(super) fn states(&self) -> &[State] {
@@ -141,6 +152,7 @@ impl Replica {
     pub(super) fn clear(&mut self, at: Moment) {
         self.stop(at);
         self.removed.clear();
+        self.cleared_at = Some(at);
         self.on_disk = self.passed;
     }
 }

@@ -5,8 +5,14 @@
 //!
 //! Finds: `SlotsOfOneActorAddUp`, `TakenWriteRepeated`.
 
+use driftless_core::crdt::RecordContent;
+use driftless_core::store::Kind;
+
+use super::ledger::{Kept, Place, Written};
+use super::partition::Partition;
 use super::shown::{Shown, integer};
 use crate::check::cluster_view::Violations;
+use crate::excuse::Excuse;
 
 /// The name in violations.
 pub const NAME: &str = "Sums";
@@ -36,13 +42,7 @@ impl Sums {
     pub(super) fn next(&mut self) -> (usize, String) {
         let number = self.increments.len();
         self.increments.push(Outcome::Unknown);
-        let (counter, amount) = (number / DIGITS, 1_u64 << (2 * (number % DIGITS)));
-        let command = match counter % 3 {
-            0 => format!("INCRBY {PREFIX}{counter} {amount}"),
-            1 => format!("HINCRBY {PREFIX}{counter} field {amount}"),
-            _ => format!("ZINCRBY {PREFIX}{counter} {amount} member"),
-        };
-        (number, command)
+        (number, command(number / DIGITS, number % DIGITS))
     }
 
     pub(super) fn answered(&mut self, number: usize, outcome: Outcome) {
@@ -54,40 +54,61 @@ impl Sums {
         (0..self.increments.len().div_ceil(DIGITS)).map(|counter| format!("{PREFIX}{counter}"))
     }
 
-    /// Checks a key, if it is a counter. `is_whole`: it must have all increments that were done.
+    /// Checks a key, if it is a counter. `may_lack`: whether the increment of a digit may be missing.
     pub(super) fn check(
         &self,
         (name, shown): (&[u8], Option<&Shown>),
-        is_whole: bool,
+        may_lack: impl Fn(usize) -> bool,
         found: &mut Violations,
     ) {
-        let counter = name.strip_prefix(PREFIX.as_bytes()).and_then(integer);
-        let Some(own) = counter.and_then(|it| self.increments.chunks(DIGITS).nth(it as usize))
-        else {
-            return;
-        };
+        let Some(counter) = name.strip_prefix(PREFIX.as_bytes()).and_then(integer) else { return };
+        let Some(own) = self.increments.chunks(DIGITS).nth(counter as usize) else { return };
         let element = shown.and_then(|shown| shown.elements.values().next());
         let value = element.map_or(Some(0), |element| integer(&element.value)).unwrap_or(-1);
         for digit in 0..32 {
             let (times, outcome) = (value >> (2 * digit) & 3, own.get(digit));
-            let is_right = match outcome {
-                None | Some(Outcome::Refused) => times == 0,
-                Some(Outcome::Done) if is_whole => times == 1,
-                Some(_) => times <= 1,
+            let expected = match outcome {
+                None if times > 0 => "was never sent",
+                Some(Outcome::Refused) if times > 0 => "was refused",
+                Some(_) if times > 1 => "was sent once",
+                Some(Outcome::Done) if times == 0 && !may_lack(digit) => "was acknowledged",
+                _ => continue,
             };
-            if !is_right {
-                let name = name.escape_ascii();
-                return found.report(NAME, || {
-                    format!("{name} is {value}: it has 4^{digit} {times} times, {outcome:?}")
-                });
-            }
+            let (name, command) = (name.escape_ascii(), command(counter as usize, digit));
+            return found.report(NAME, || {
+                format!("`{command}` {expected}, but {name} is {value}, which has it {times} times")
+            });
         }
+    }
+}
+
+/// Why a counter may lack the increment of a digit: a slot with it was lost or evicted.
+pub(super) fn excuse(partition: &Partition, counter: &Place, digit: usize) -> Option<Excuse> {
+    let has_it = |it: &&Written| {
+        let RecordContent::Slot { kind, amount } = it.record.content else { return false };
+        let sum =
+            if kind == Kind::SortedSet { f64::from_bits(amount as u64) as i128 } else { amount };
+        sum >> (2 * digit) & 3 != 0
+    };
+    let slots: Vec<_> = partition.ledger.at(counter).filter(has_it).collect();
+    if slots.iter().any(|it| it.itself == Kept::Excused) {
+        return Some(Excuse::ReplicaGone);
+    }
+    let is_buried = |slot: &&Written| partition.ledger.at(counter).any(|it| it.buries(slot));
+    (partition.evicted.contains(counter) && slots.iter().all(is_buried)).then_some(Excuse::Evicted)
+}
+
+fn command(counter: usize, digit: usize) -> String {
+    let amount = 1_u64 << (2 * digit);
+    match counter % 3 {
+        0 => format!("INCRBY {PREFIX}{counter} {amount}"),
+        1 => format!("HINCRBY {PREFIX}{counter} field {amount}"),
+        _ => format!("ZINCRBY {PREFIX}{counter} {amount} member"),
     }
 }
 
 #[cfg(test)]
 mod tests {
-    use driftless_core::store::Kind;
 
     use super::*;
     use crate::check::eventual::shown::Element;
@@ -100,7 +121,7 @@ mod tests {
         }
         let mut shown = Shown::new(Kind::String);
         shown.elements.insert(Vec::new(), Element::lasting(value.to_string().into_bytes()));
-        sums.check((b"sum0", Some(&shown)), is_whole, &mut found);
+        sums.check((b"sum0", Some(&shown)), |_| !is_whole, &mut found);
         found.list().is_empty()
     }
 

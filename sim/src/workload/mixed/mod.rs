@@ -128,7 +128,10 @@ impl Workload for Mixed {
             OnAnswer::Published(number) => {
                 clients.connections.heard.answered(Moment(clients.machines.now), number);
             }
-            OnAnswer::EventsBegun => clients.findings.has_events = true,
+            OnAnswer::EventsBegun => {
+                let flight = clients.flight(client);
+                clients.connections.heard.events_begun(flight);
+            }
             OnAnswer::ManyKeys => count_many_keys(answer, clients),
             OnAnswer::Replicas => check_wait(client, since, answer, clients),
         }

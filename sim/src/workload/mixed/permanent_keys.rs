@@ -4,11 +4,12 @@
 use driftless_core::ring::Ack;
 
 use crate::check::whole_answer::{self, KEYS, KeySet};
-use crate::check::{Kind, OperationId, Reply};
+use crate::check::{Kind, Moment, OperationId, Reply};
 use crate::connections::Clients;
-use crate::connections::client::Purpose;
+use crate::connections::client::{Pending, Purpose};
 use crate::connections::reply::Answer;
 use crate::coverage::Situation;
+use crate::excuse::Excuse;
 use crate::machines::findings::PERMANENT_PREFIX;
 use crate::workload::mixed::Mixed;
 use crate::workload::mixed::strings::ask_one;
@@ -75,11 +76,12 @@ impl Mixed {
     pub(crate) fn check_permanent_keys(
         &mut self,
         client: usize,
-        purpose: Option<Purpose>,
+        pending: &Pending,
         answer: &Answer,
         clients: &mut Clients<'_>,
     ) {
-        let Some(purpose) = purpose else { return };
+        let Some(purpose) = pending.purpose else { return };
+        let (sent, now) = (Moment(pending.since), Moment(clients.machines.now));
         let lasts = clients.ack_of(client) != Ack::Local;
         let own = &mut clients.connections[client].permanent_keys;
         let count = match (purpose, answer) {
@@ -89,7 +91,7 @@ impl Mixed {
             }
             (Purpose::Write(keys), Answer::One(Reply::Ok)) if own.there && lasts => {
                 own.wrote = own.wrote.or(keys);
-                return self.whole_answer.wrote(keys);
+                return self.whole_answer.acknowledged(keys, (sent, now));
             }
             (Purpose::Count(..), Answer::One(Reply::Integer(count))) => count.unsigned_abs(),
             (Purpose::Count(..), Answer::Many(replies)) => {
@@ -101,8 +103,13 @@ impl Mixed {
         // Answers keep the order of commands: what the client has written by now came before this
         // count.
         let before = known.or(own.wrote);
-        if let Some(what) = self.whole_answer.judge(keys, before, count) {
-            clients.report_violation(whole_answer::NAME, format!("client {client}: {what}"));
+        if self.whole_answer.judge(keys, before, count).is_none() {
+            return;
+        }
+        let kept = self.whole_answer.kept(PERMANENT_PREFIX, sent, clients.checkers.losses());
+        match self.whole_answer.judge(keys, before.and(kept), count) {
+            Some(what) => clients.report_violation(whole_answer::NAME, what),
+            None => Excuse::LostWrite.count(),
         }
     }
 }

@@ -132,12 +132,15 @@ pub(super) fn undone(answer: &[u8], clients: &mut Clients<'_>) {
     }
 }
 
-/// A number that grows when a process starts, new partitions take over, or a lock is evicted.
+/// A number that grows when a process starts, new partitions take over, a lock is evicted, or
+/// entries are lost.
 fn era(clients: &Clients<'_>) -> u64 {
     let starts: u64 = clients.machines.nodes.iter().map(|node| u64::from(node.boot)).sum();
     let evictions = clients.checkers.losses().evictions().iter();
     let evicted = evictions.filter(|it| it.key().name.starts_with(b"lock")).count();
-    starts + u64::from(clients.machines.partitioning().first().0) + evicted as u64
+    starts
+        + u64::from(clients.machines.partitioning().first().0)
+        + (evicted + clients.checkers.losses().count()) as u64
 }
 
 /// The rounds of an idle loop: none in half of the scripts.

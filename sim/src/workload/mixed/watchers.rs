@@ -6,18 +6,22 @@ use std::collections::BTreeMap;
 use driftless_core::PartitionId;
 use driftless_core::store::Version;
 
-use crate::check::OperationId;
 use crate::check::watch_guarantees::{self, ChangesRequest};
+use crate::check::{Moment, OperationId};
 use crate::connections::Clients;
 use crate::connections::client::role;
 use crate::coverage::Situation;
+use crate::excuse::Excuse;
 use crate::workload::mixed::Mixed;
 use crate::workload::mixed::other_commands::OnAnswer;
 use crate::workload::mixed::scripts::{send_in_script, wants_script};
 
 /// By partition, the version after which a client continues; `None`: from now on.
 #[derive(Debug, Default)]
-pub(crate) struct Watch(BTreeMap<PartitionId, Option<Version>>);
+pub(crate) struct Watch(BTreeMap<PartitionId, Option<Version>>, Origins);
+
+/// When the client has sent the first request that gave it each version.
+type Origins = BTreeMap<(PartitionId, Version), Moment>;
 
 impl Mixed {
     /// Makes a client watch changes.
@@ -70,12 +74,16 @@ impl Mixed {
         answer: &[u8],
         clients: &mut Clients<'_>,
     ) {
+        let (partition, (sent, _)) = (request.partition, clients.flight(client));
+        let origin =
+            self.watches[client].as_ref().and_then(|it| it.1.get(&(partition, request.after?)));
+        let is_forked =
+            clients.checkers.losses().has_forked_since(partition, *origin.unwrap_or(&sent));
         let next = match clients.checkers.watched_changes().check_reply(&request, answer) {
             // The reported changes may be lost, and others may have taken their place.
-            Err(_) if clients.findings.is_excused(watch_guarantees::NAME, clients.checkers) => None,
+            Err(_) if Excuse::LostWrite.count_if(is_forked) => None,
             Err(what) => {
-                return clients
-                    .report_violation(watch_guarantees::NAME, format!("client {client}: {what}"));
+                return clients.report_violation(watch_guarantees::NAME, what);
             }
             Ok(Some(reply)) => {
                 if reply.behind {
@@ -88,7 +96,10 @@ impl Mixed {
             Ok(None) => request.after,
         };
         if let Some(watch) = &mut self.watches[client] {
-            watch.0.insert(request.partition, next);
+            watch.0.insert(partition, next);
+            if let Some(next) = next {
+                watch.1.entry((partition, next)).or_insert(sent);
+            }
         }
     }
 }

@@ -4,7 +4,9 @@ pub(crate) mod streams;
 
 use driftless_core::resp::{Value, decode};
 
+use crate::check::Moment;
 use crate::check::delivered::Delivered;
+use crate::check::losses::{Flight, Losses};
 use crate::check::popped::{self, Popped};
 use crate::check::waiter_first::WaiterFirst;
 use crate::connections::client::Hangup;
@@ -14,6 +16,8 @@ use crate::machines::Machines;
 use crate::queue::MS;
 use crate::workload::Workload;
 
+/// The start of the names of all lists.
+const TAG: &str = "{q}";
 /// The lists. They are in one partition.
 pub(crate) const LISTS: [&str; 2] = ["{q}0", "{q}1"];
 /// A list in the same partition that stays empty until the end.
@@ -27,6 +31,9 @@ pub(crate) struct Queues {
     pub(crate) popped: Popped,
     pub(crate) delivered: Delivered,
     pub(crate) waiter_first: WaiterFirst,
+    /// By element: when it was sent, and when a client first got it.
+    lives: Vec<Flight>,
+    transcript: streams::Transcript,
 }
 
 /// The meaning of an answer to a worker.
@@ -94,7 +101,7 @@ impl Workload for Queues {
         match tag {
             QueueAnswer::Pushed(number) if !answer.starts_with(b"-") => self.popped.pushed(number),
             QueueAnswer::Popped => self.take_element(client, answer, clients),
-            QueueAnswer::Stream(number) => self.check_delivery(number, answer, clients),
+            QueueAnswer::Stream(number) => self.check_delivery(client, number, answer, clients),
             QueueAnswer::HandedOver => self.waiter_first.answered(client, reply::show(answer)),
             QueueAnswer::Nothing | QueueAnswer::Woken | QueueAnswer::Pushed(_) => {}
         }
@@ -108,6 +115,15 @@ impl Workload for Queues {
 }
 
 impl Queues {
+    /// Forgets the elements that were on their way or in a list while its entries were lost.
+    pub(crate) fn forget_lost_elements(&mut self, losses: &Losses) {
+        for (number, life) in self.lives.iter().enumerate() {
+            if losses.excuses(TAG, *life) {
+                self.popped.forget(number);
+            }
+        }
+    }
+
     fn use_queue(&mut self, client: usize, clients: &mut Clients<'_>) {
         if clients.options.workload.stream {
             return self.use_stream(client, clients);
@@ -121,6 +137,7 @@ impl Queues {
         let list = LISTS[chance.up_to(1) as usize].as_bytes();
         if chance.chance(1, 2) {
             let number = self.popped.sent();
+            self.lives.push((Moment(clients.machines.now), Moment(u64::MAX)));
             let text = number.to_string();
             let parts: [&[u8]; 3] = [b"RPUSH", list, text.as_bytes()];
             clients.send_unrecorded(client, &parts, QueueAnswer::Pushed(number));
@@ -152,7 +169,12 @@ impl Queues {
         let Some(Value::Bulk(text)) = element else { return };
         let number = str::from_utf8(text).ok().and_then(|text| text.parse().ok());
         let taken = number.map_or(Ok(()), |number| self.popped.taken(client, number));
+        let life = number.and_then(|number| self.lives.get_mut(number)).map(|life| {
+            life.1 = life.1.min(Moment(clients.machines.now));
+            *life
+        });
         match taken {
+            Err(_) if life.is_some_and(|life| clients.checkers.losses().excuses(TAG, life)) => {}
             Ok(()) => clients.counts.coverage.reach(Situation::ElementTaken),
             Err(what) => clients.report_violation(popped::NAME, what),
         }

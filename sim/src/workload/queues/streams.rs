@@ -1,7 +1,8 @@
 //! Workers that use a stream as their queue: they add entries, read them in a group, and
 //! acknowledge or claim them.
 
-use crate::check::delivered::{self, STREAM};
+use crate::check::delivered::{self, Delivered, STREAM};
+use crate::check::losses::{Flight, Losses};
 use crate::connections::Clients;
 use crate::coverage::Situation;
 use crate::workload::queues::{QueueAnswer, Queues};
@@ -9,13 +10,59 @@ use crate::workload::queues::{QueueAnswer, Queues};
 /// A stream that does not exist until the end. One worker waits for it all the time.
 pub(crate) const LAST: &str = "{s}last";
 
+/// All that the checker was told. After a loss, a new checker hears it without the void replies.
+#[derive(Debug, Default)]
+pub(super) struct Transcript {
+    lines: Vec<Line>,
+    /// [`Losses::count`] when that was last done.
+    losses: usize,
+}
+
+#[derive(Debug)]
+enum Line {
+    Command(Vec<String>),
+    Reply { number: usize, bytes: Vec<u8>, flight: Flight, is_void: bool },
+}
+
+impl Line {
+    fn tell(&mut self, checker: &mut Delivered, losses: &Losses) -> Result<(), String> {
+        match self {
+            Self::Command(words) => {
+                _ = checker.sent(&words.iter().map(String::as_str).collect::<Vec<_>>())
+            }
+            Self::Reply { number, bytes, flight, is_void } => {
+                *is_void = *is_void || losses.excuses(STREAM, *flight);
+                if !*is_void {
+                    return checker.answered(*number, bytes);
+                }
+                checker.answered_in_vain(*number, bytes);
+            }
+        }
+        Ok(())
+    }
+}
+
 impl Queues {
+    /// Takes back the replies that new losses have made void.
+    pub(crate) fn forget_lost_entries(&mut self, clients: &mut Clients<'_>) {
+        let losses = clients.checkers.losses().count();
+        if std::mem::replace(&mut self.transcript.losses, losses) == losses {
+            return;
+        }
+        self.delivered = Delivered::default();
+        let tell = |line: &mut Line| line.tell(&mut self.delivered, clients.checkers.losses());
+        if let Err(what) = self.transcript.lines.iter_mut().try_for_each(tell) {
+            clients.report_violation(delivered::NAME, what);
+        }
+    }
+
     /// A worker sends its next command.
     pub(super) fn use_stream(&mut self, client: usize, clients: &mut Clients<'_>) {
         if clients.connections.clients.iter().rposition(|client| client.works) == Some(client) {
             let parts = ["XREAD", "BLOCK", "0", "STREAMS", LAST, "0"].map(str::as_bytes);
             return clients.send_unrecorded(client, &parts, QueueAnswer::Woken);
         }
+        self.forget_lost_entries(clients);
         let (chance, known) = (&mut clients.machines.chances.queues, &self.delivered);
         let (count, block) = (chance.between(1, 5), [2, 50, 1_000][chance.up_to(2) as usize]);
         let group = format!("XREADGROUP GROUP g c{client} COUNT {count}");
@@ -40,17 +87,25 @@ impl Queues {
 
     /// Tells the checker of a command that is about to be sent.
     pub(crate) fn on_stream_answer(&mut self, words: &[&str]) -> QueueAnswer {
-        self.delivered.sent(words).map_or(QueueAnswer::Nothing, QueueAnswer::Stream)
+        let Some(number) = self.delivered.sent(words) else { return QueueAnswer::Nothing };
+        self.transcript.lines.push(Line::Command(words.iter().map(ToString::to_string).collect()));
+        QueueAnswer::Stream(number)
     }
 
     /// The answer to a command on the stream leaves a node.
     pub(super) fn check_delivery(
         &mut self,
+        client: usize,
         number: usize,
         answer: &[u8],
         clients: &mut Clients<'_>,
     ) {
-        match self.delivered.answered(number, answer) {
+        self.forget_lost_entries(clients);
+        let (bytes, flight) = (answer.to_vec(), clients.flight(client));
+        let mut line = Line::Reply { number, bytes, flight, is_void: false };
+        let verdict = line.tell(&mut self.delivered, clients.checkers.losses());
+        self.transcript.lines.push(line);
+        match verdict {
             Ok(()) if answer == b":1\r\n" => {
                 clients.counts.coverage.reach(Situation::EntryAcknowledged);
             }

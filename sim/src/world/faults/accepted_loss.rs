@@ -86,8 +86,8 @@ fn await_keys(world: &mut World, mut left: Vec<(PartitionId, Keys)>) {
             world.report_violation(RECOVERED_STAYS, what);
         }
     }
-    if !left.is_empty() {
-        let what = format!("entries are missing after a restart: {left:?}");
+    if let Some((id, (last, _))) = left.first() {
+        let what = format!("partition {} lacks index {} after a restart", id.0, last.0);
         world.report_violation(RECOVERED_STAYS, what);
     }
 }

@@ -24,7 +24,7 @@ fn play_handover(world: &mut World) {
     let Handover { waiters, pipeline } = HANDOVERS[chosen];
     let partition = world.machines.partitioning().partition_of(b"{h}");
     let Some((term, before)) = waiting_at_leader(world, partition) else { return };
-    if world.violation().is_some() || world.checkers.keeps_wrong_keys(partition) {
+    if world.violation().is_some() {
         return;
     }
     world.workloads.queues.waiter_first = WaiterFirst::default();

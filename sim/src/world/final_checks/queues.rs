@@ -62,15 +62,17 @@ pub(in crate::world) fn check_queues(world: &mut World) {
         .collect();
     let Some(&worker) = workers.first() else { return };
     let partition = world.machines.partitioning().partition_of(LISTS[0].as_bytes());
-    if world.violation().is_some() || world.checkers.keeps_wrong_keys(partition) {
+    if world.violation().is_some() {
         return;
     }
     // Elements that were taken for disconnected clients may still return to their lists.
     world.run_until(world.machines.now + SECOND / 2);
+    world.workloads.queues.forget_lost_elements(world.checkers.losses());
     world.run_while(world.machines.now + 5 * SECOND, |world| missing_element(world).is_none());
     if let Some(what) = missing_element(world) {
         return world.report_violation(popped::NAME, what);
     }
+    world.workloads.queues.popped.count_excuses(&elements_left(world));
     let core: Vec<usize> = world.machines.core().collect();
     let (waits, pushes) = (core[0], core[core.len() - 1]);
     // A large write that was lost before the heal is repeated late, though its client is gone.

@@ -13,12 +13,8 @@ const TRIES: usize = 20;
 
 /// Once the cluster has settled, the group gets all entries, and waiting clients get new ones.
 pub(super) fn check_stream(world: &mut World) {
-    let partition = world.machines.partitioning().partition_of(STREAM.as_bytes());
-    let is_sound = world.violation().is_none() && !world.checkers.keeps_wrong_keys(partition);
-    if !is_sound
-        || world.findings.is_excused(delivered::NAME, &world.checkers)
-        || !world.workloads.queues.delivered.has_group()
-    {
+    world.workloads.queues.forget_lost_entries(&mut clients!(world));
+    if world.violation().is_some() || !world.workloads.queues.delivered.has_group() {
         return;
     }
     world.run_until(world.machines.now + 2 * SECOND);

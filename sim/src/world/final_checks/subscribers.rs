@@ -17,6 +17,7 @@ pub(in crate::world) fn check_subscribers(world: &mut World) {
     for node in lost {
         world.connections.heard.crashed(Moment(world.machines.now), node);
     }
+    world.connections.heard.forget_lost(world.checkers.losses());
     if let Some(what) = world.connections.heard.missing() {
         world.report_violation(heard::NAME, what);
     }
