@@ -37,5 +37,33 @@ crate::tally::counted! {
         ReplicaGone,
         /// The wall clock of a writer has fallen behind its own past.
         ClockWentBack,
+        /// Redis does not specify the effect of a write, or the log does not show its random choice.
+        EffectUnspecified,
+        /// A write has named a watched or evicted key without changing it.
+        VersionUnknown,
+        /// A script may have reached the step limit or the memory limit.
+        ScriptNearLimit,
+        /// The model does not know a script, or whether each partition has it.
+        ScriptUnknown,
+        /// A command ran after a write with an unknown effect, and before a replica showed that.
+        KeysUnsure,
+        /// A partition has committed an entry that the model has not seen.
+        LogNotFollowed,
+        /// The model leaves a part of the reply to a command on keys open.
+        ReplyUnspecified,
+        /// The reply to a command without keys depends on the node.
+        ReplyOfNode,
+        /// The reply is `PARTIAL` or `UNKNOWN`, which promise nothing.
+        OutcomeUnknown,
+        /// The rules of the client's user have changed.
+        UserChanged,
+        /// A resharding has aborted a transaction.
+        TransactionResharded,
+        /// An engine has put back an element that it took for a client that has left.
+        ElementPutBack,
+        /// A blocked client got nil, and its element had been there for less than 350 ms of its wait.
+        ElementCameLate,
+        /// A blocked client got nil while its node, the leader or a link between them had a fault.
+        WaitDisturbed,
     }
 }

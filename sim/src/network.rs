@@ -7,6 +7,9 @@ use crate::queue::{MS, Time};
 /// The most nodes of a cluster: a set of links is one 64-bit number.
 pub const MOST_NODES: usize = 8;
 
+/// A message that takes longer is late.
+const PROMPT: Time = 30 * MS;
+
 /// A set of directed links.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Links(pub u64);
@@ -185,6 +188,10 @@ struct LinkState {
     last_at: Time,
     free_at: Time,
     waiting: usize,
+    /// Up to then, it has lost, delayed or reordered messages.
+    hindered_until: Time,
+    /// When the last message arrives that was not late.
+    prompt_at: Time,
 }
 
 impl Network {
@@ -213,6 +220,44 @@ impl Network {
 
     /// Decides what happens to a message between two engines.
     pub fn send(
+        &mut self,
+        link: (usize, usize),
+        length: usize,
+        now: Time,
+        chance: &mut Chance,
+    ) -> Fate {
+        let fate = self.draw_fate(link, length, now, chance);
+        let state = &mut self.state[link.0 * MOST_NODES + link.1];
+        match fate {
+            Fate::Arrives(at) | Fate::Twice(at, _) | Fate::Split(_, at, _)
+                if (state.prompt_at..=now + PROMPT).contains(&at) =>
+            {
+                state.prompt_at = at;
+            }
+            Fate::Arrives(at)
+            | Fate::Twice(at, _)
+            | Fate::Split(_, at, _)
+            | Fate::Corrupt(_, at) => {
+                self.hinder(link, at);
+            }
+            Fate::Lost | Fate::Held | Fate::Overflow => self.hinder(link, now),
+        }
+        fate
+    }
+
+    /// Notes that a link is not prompt up to some time. One to itself stands for a node.
+    pub(crate) fn hinder(&mut self, (from, to): (usize, usize), until: Time) {
+        let state = &mut self.state[from * MOST_NODES + to];
+        state.hindered_until = until.max(state.hindered_until);
+    }
+
+    /// Whether two nodes have got all messages of each other soon and in order since some time.
+    pub(crate) fn is_prompt(&self, one: usize, other: usize, since: Time) -> bool {
+        let links = [(one, one), (one, other), (other, one), (other, other)];
+        links.iter().all(|(from, to)| self.state[from * MOST_NODES + to].hindered_until < since)
+    }
+
+    fn draw_fate(
         &mut self,
         (from, to): (usize, usize),
         length: usize,

@@ -3,11 +3,29 @@
 use driftless_core::NodeId;
 
 use crate::check::Moment;
-use crate::check::as_modelled::{Finding, Reader};
+use crate::check::as_modelled::{self, Finding, Missed, Reader};
 use crate::connections::Clients;
-use crate::connections::client::Pending;
+use crate::connections::client::{Pending, role};
+use crate::excuse::Excuse;
+use crate::machines::links::DropKind;
+use crate::queue::MS;
+
+/// The time in which an undisturbed cluster serves a blocked client.
+const WAKES_MS: u64 = 350;
+/// How long a leader keeps an element for a client that does not come.
+const OFFER_MS: u64 = 100;
+/// How long a node may still go by an old leader after a disturbance.
+const RECOVERS_MS: u64 = 400;
 
 impl Clients<'_> {
+    /// Adds a client that sends generated commands. Returns its number.
+    pub(crate) fn add_modelled_client(&mut self) -> usize {
+        let client = self.add_client();
+        self.connections[client].tasks |= role::MODELLED;
+        self.connections.model.narrow_to(self.options);
+        client
+    }
+
     /// An answer for any client leaves a node.
     pub(crate) fn ask_model(&mut self, client: usize, pending: &Pending, answer: &[u8]) {
         let stale = self.staleness(client).unwrap_or_default();
@@ -21,12 +39,50 @@ impl Clients<'_> {
             rows,
         );
         self.report_finding(verdict);
+        let (node, thread) = self.connections.place_of(client);
+        if let Some((missed, what)) = self.connections.model.missed.take() {
+            match self.excuse_timeout(node, &missed) {
+                Some(reason) => reason.count(),
+                None => self.report_violation(as_modelled::NAME, what),
+            }
+        }
+        if let Some(engine) = &self.machines.nodes[node].threads[thread].engine
+            && !self.connections.waits(client)
+        {
+            self.connections.model.rests(client as u32, engine.ring().partitioning());
+        }
+    }
+
+    /// Why a blocked client of a node may have got nil, although its keys had something for it.
+    fn excuse_timeout(&self, node: usize, missed: &Missed) -> Option<Excuse> {
+        let (machines, since) = (&*self.machines, missed.began.minus_ms(RECOVERS_MS));
+        let has_had = |millis| missed.ready.plus_ms(millis) <= Moment(machines.now);
+        if !has_had(WAKES_MS) {
+            return Some(Excuse::ElementCameLate);
+        }
+        let is_undisturbed = machines.leader(missed.partition).is_some_and(|leader| {
+            let is_near = |other: usize| {
+                machines.nodes[other].runs() && machines.network.is_prompt(leader, other, since.0)
+            };
+            let has_no_rival = (0..machines.nodes.len()).all(is_near);
+            missed.stalled < since
+                && is_near(leader)
+                && is_near(node)
+                && (has_no_rival || has_had(WAKES_MS + missed.rivals * OFFER_MS))
+        });
+        (!is_undisturbed).then_some(Excuse::WaitDisturbed)
     }
 
     /// An engine has finished a turn.
     pub(crate) fn follow_logs(&mut self, node: usize, thread: usize, is_thorough: bool) {
         let engine = self.machines.nodes[node].threads[thread].engine.as_ref();
         let Some(engine) = engine.filter(|_| self.connections.follows_logs) else { return };
+        let busy_until = self.machines.nodes[node].threads[thread].busy_until;
+        if busy_until > self.machines.now + 5 * MS
+            || !matches!(self.machines.drop_kind, DropKind::Off)
+        {
+            self.machines.network.hinder((node, node), busy_until);
+        }
         let (at, checker) = (Moment(self.machines.now), &mut self.connections.model);
         checker.clock_shows(at, NodeId(node as u32 + 1), engine.wall());
         let verdict = checker.after_turn(at, engine, is_thorough, &mut self.counts.rows);

@@ -15,5 +15,9 @@ pub(super) fn draw(chance: &mut Chance, options: &mut Options) {
     }
     if workload.mixed_commands || chance.chance(1, 3) {
         workload.modelled = pick(chance, &[1, 2, 2, 3]);
+        if chance.chance(1, 4) {
+            // With a limit that is so near, some scripts loop until they reach it.
+            options.limits.script_steps = 30_000;
+        }
     }
 }

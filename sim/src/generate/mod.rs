@@ -3,6 +3,7 @@
 //! The table gives the rows, the type of their keys, and what may stand in a transaction or a
 //! script. Keys are few, so commands build on each other, and some meet a key of another type.
 
+pub(crate) mod body;
 pub mod grammar;
 pub mod script;
 mod words;
@@ -13,6 +14,7 @@ use driftless_core::resp::ArgsBuffer;
 use driftless_core::rng::Chance;
 
 use crate::check::model::database::{self, Bytes};
+use body::{BODIES, Body, Ending, Shebang};
 use grammar::{GRAMMAR, Row, Sender};
 use words::{Heard, Words};
 
@@ -48,6 +50,10 @@ pub struct Generator {
     rows: [Vec<&'static Row>; 3],
     /// The most elements that one command adds.
     many: u64,
+    /// The scripts of this run. They are few, so that engines and partitions get to know them.
+    bodies: Vec<&'static Body>,
+    /// The rule for commands that wake blocked clients, and one of how many commands follows it.
+    feeding: Option<(&'static str, u64)>,
     heard: Heard,
 }
 
@@ -68,7 +74,38 @@ impl Generator {
             };
             rows[class].extend(std::iter::repeat_n(row, row.weight));
         }
-        Self { types, rows, many: pick(chance, &[3, 12, 40, 160]), heard: Heard::default() }
+        let (many, bodies) = (pick(chance, &[3, 12, 40, 160]), vec![&BODIES[0]]);
+        Self { types, rows, many, bodies, feeding: None, heard: Heard::default() }
+    }
+
+    /// Adds scripts with other ways to call and to end. If `may_loop`, one runs into its limit.
+    pub(crate) fn add_bodies(&mut self, chance: &mut Chance, may_loop: bool) {
+        for at in 0..8 {
+            let fits = |body: &&Body| match body.ending() {
+                _ if at % 3 != 2 && body.shebang == Shebang::NoWrites => false,
+                Ending::Never => at == 0 && may_loop,
+                Ending::AllReplies | Ending::LastReply => (1..4).contains(&at),
+                Ending::With(_) => at >= 4 || at == 0 && !may_loop,
+            };
+            self.bodies.push(pick(chance, &BODIES.iter().filter(fits).collect::<Vec<_>>()));
+        }
+    }
+
+    /// Adds commands that feed queues of one type. Returns the rule for commands that wait there.
+    pub(crate) fn add_queues(&mut self, chance: &mut Chance) -> &'static str {
+        let rules = [
+            ("feeding_list", "awaiting_list"),
+            ("feeding_zset", "awaiting_zset"),
+            ("feeding_stream", "awaiting_stream"),
+        ];
+        let (feeding, awaiting) = pick(chance, &rules);
+        self.feeding = Some((feeding, pick(chance, &[15, 40, 100])));
+        awaiting
+    }
+
+    /// The words that a rule of the grammar makes.
+    pub(crate) fn of_rule(&self, rule: &str, chance: &mut Chance, unix_millis: u64) -> Command {
+        Words::new(self, chance, unix_millis).rule(rule)
     }
 
     /// The next commands of a client. `unix_millis` is the present time.
@@ -77,9 +114,9 @@ impl Generator {
         let mut burst = Burst::default();
         for _ in 0..words.chance.between(1, 4) {
             match words.chance.up_to(19) {
-                0..9 => burst.commands.push(words.on_keys()),
-                9..14 => words.transaction(&mut burst.commands),
-                14..16 => burst.commands.push(words.script()),
+                0..8 => burst.commands.push(words.on_keys()),
+                8..13 => words.transaction(&mut burst.commands),
+                13..16 => burst.commands.push(words.script()),
                 _ => {
                     let row = pick(words.chance, &self.rows[2]);
                     burst.commands.push(words.command(row));
@@ -110,6 +147,11 @@ impl Generator {
 
 impl Words<'_> {
     fn on_keys(&mut self) -> Command {
+        if let Some((rule, rarity)) = self.generator.feeding
+            && self.chance.chance(1, rarity)
+        {
+            return self.rule(rule);
+        }
         if self.chance.chance(1, 3)
             && let Some(next) = self.generator.heard.next_of_scan()
             && self.chance.chance(1, 2)
@@ -180,9 +222,15 @@ impl Words<'_> {
     }
 
     fn script(&mut self) -> Command {
-        let calls: Vec<_> = (0..self.chance.between(1, 4)).map(|_| self.joining()).collect();
+        let mut calls: Vec<_> = (0..self.chance.between(1, 4)).map(|_| self.joining()).collect();
+        if self.chance.chance(1, 10)
+            && let Some(row) = self.generator.rows[2].iter().find(|it| it.spec.name == "publish")
+        {
+            calls.insert(0, self.command(row));
+        }
         let name = pick(self.chance, &["EVAL", "EVAL", "EVALSHA", "FCALL"]);
-        script::wrap(name, self.chance.chance(1, 6), &self.key("generic"), &calls)
+        let name = format!("{name}{}", if self.chance.chance(1, 6) { "_RO" } else { "" });
+        script::wrap(&name, pick(self.chance, &self.generator.bodies), &self.key("generic"), &calls)
     }
 }
 

@@ -1,34 +1,29 @@
-//! The script that runs other commands, as a text and as a function.
-//!
-//! Its arguments are the commands, each behind the number of its words. Its answer is an array of
-//! their answers. It idles after each command, so it may span turns.
+//! Scripts that run other commands, as texts and as functions. `body.rs` has their code.
 
 use super::Command;
+use super::body::{BODIES, Body, Shebang, any_body};
 use crate::check::model::database::{Bytes, payload};
-
-const BODY: &str = "local all, at = {}, 1 while at <= #ARGV do local last = at + ARGV[at] \
-    all[#all + 1] = redis.pcall(unpack(ARGV, at + 1, last)) at = last + 1 \
-    for _ = 1, 300 do end end return all";
 
 /// The name of the library, and that of its function which may write.
 pub const LIBRARY: &str = "model";
 /// The name of its function which only reads.
 pub const READER: &str = "model_ro";
 
-/// The text for EVAL.
+/// The text for EVAL that returns the replies of all its commands.
 pub fn text() -> &'static str {
-    BODY
+    &BODIES[0].text
 }
 
 /// Its SHA-1.
 pub fn sha() -> String {
-    sha1_smol::Sha1::from(BODY).digest().to_string()
+    BODIES[0].sha.clone()
 }
 
 /// The code for FUNCTION LOAD.
 pub fn library() -> String {
+    let body = any_body();
     format!(
-        "#!lua name={LIBRARY}\nlocal function run(KEYS, ARGV) {BODY} end \
+        "#!lua name={LIBRARY}\nlocal function run(KEYS, ARGV) {body} end \
          redis.register_function('{LIBRARY}', run) redis.register_function{{\
          function_name = '{READER}', callback = run, flags = {{'no-writes'}}}}"
     )
@@ -40,15 +35,18 @@ pub fn library_payload() -> Bytes {
     payload::seal(&[FUNCTION], &[library().into()])
 }
 
-/// Commands within EVAL, EVALSHA or FCALL, or their forms that only read. `key` routes the script.
-pub(super) fn wrap(name: &str, only_reads: bool, key: &[u8], calls: &[Command]) -> Command {
-    let script = match name {
-        "EVAL" => BODY.into(),
-        "EVALSHA" => sha(),
-        _ => if only_reads { READER } else { LIBRARY }.into(),
+/// Commands within EVAL or one of its relatives. `key` routes the script.
+pub(super) fn wrap(name: &str, body: &Body, key: &[u8], calls: &[Command]) -> Command {
+    let script = match name.trim_end_matches("_RO") {
+        "EVAL" => body.text.as_str(),
+        "EVALSHA" => &body.sha,
+        _ => match (body.shebang, name) {
+            (Shebang::NoWrites, _) | (Shebang::Missing, "FCALL_RO") => READER,
+            _ => LIBRARY,
+        },
     };
-    let name = format!("{name}{}", if only_reads { "_RO" } else { "" });
     let mut command = vec![name.into(), script.into(), "1".into(), key.to_vec()];
+    command.extend(name.starts_with("FCALL").then(|| Bytes::from(body.number.to_string())));
     for call in calls {
         command.push(call.len().to_string().into());
         command.extend_from_slice(call);
@@ -59,15 +57,21 @@ pub(super) fn wrap(name: &str, only_reads: bool, key: &[u8], calls: &[Command]) 
 /// The commands in the arguments behind the name of EVAL and its relatives; `None` for another
 /// script.
 pub fn unwrap(args: &[Bytes]) -> Option<Vec<&[Bytes]>> {
-    let [script, count, _key, rest @ ..] = args else { return None };
-    let is_known = [BODY, LIBRARY, READER].iter().any(|it| it.as_bytes() == script);
-    if count != b"1" || !is_known && *script != sha().as_bytes() {
-        return None;
-    }
+    parse(args).map(|(_, calls)| calls)
+}
+
+/// The same, with the body that runs them.
+pub(crate) fn parse(args: &[Bytes]) -> Option<(&'static Body, Vec<&[Bytes]>)> {
+    let [script, keys, _key, rest @ ..] = args else { return None };
+    let number = |word: &Bytes| str::from_utf8(word).ok()?.parse::<usize>().ok();
     let (mut rest, mut calls) = (rest, Vec::new());
+    let body = match str::from_utf8(script).ok().filter(|_| keys == b"1")? {
+        LIBRARY => Body::of_function(Shebang::MayWrite, number(rest.split_off_first()?)?),
+        READER => Body::of_function(Shebang::NoWrites, number(rest.split_off_first()?)?),
+        _ => Body::named(script)?,
+    };
     while let Some(count) = rest.split_off_first() {
-        let count = str::from_utf8(count).ok()?.parse().ok().filter(|count| *count > 0)?;
-        calls.push(rest.split_off(..count)?);
+        calls.push(rest.split_off(..number(count).filter(|count| *count > 0)?)?);
     }
-    Some(calls)
+    Some((body, calls))
 }

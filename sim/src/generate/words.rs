@@ -87,6 +87,13 @@ impl<'a> Words<'a> {
         command
     }
 
+    pub(super) fn rule(&mut self, name: &str) -> Command {
+        let mut words = Vec::new();
+        self.repeats = 0;
+        self.expand(&GRAMMAR.rules[name], "generic", &mut words);
+        words
+    }
+
     /// A key for a group of commands. Its letter stands for the type that it mostly has.
     pub(super) fn key(&mut self, group: &str) -> Bytes {
         let letter = match group {
@@ -178,8 +185,13 @@ impl<'a> Words<'a> {
                 .unwrap_or("1-0".into()),
             "node_id" => heard.node_id.clone(),
             "payload" => self.payload(),
-            "script" => script::text().into(),
-            "sha" => script::sha().into(),
+            "now" => self.unix_millis.to_string().into(),
+            "row" => {
+                let rows = &self.generator.rows[pick(chance, &[0, 0, 1, 2])];
+                pick(chance, rows).spec.name.into()
+            }
+            "script" => pick(chance, &self.generator.bodies).text.clone().into(),
+            "sha" => pick(chance, &self.generator.bodies).sha.clone().into(),
             "library" => script::library().into(),
             "library_payload" => script::library_payload(),
             _ => panic!("the grammar has no rule {name}"),

@@ -138,6 +138,7 @@ impl Machines {
 
     fn lose_connection(&mut self, a: usize, b: usize) {
         let nodes = self.nodes.len();
+        self.network.hinder((a, b), self.now);
         self.epochs[a * nodes + b] += 1;
         self.epochs[b * nodes + a] += 1;
         self.held.retain(|message| {

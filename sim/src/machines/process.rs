@@ -49,6 +49,7 @@ impl Context<'_> {
             format_args!("resumes"),
         );
         self.machines.nodes[node].paused = false;
+        self.machines.network.hinder((node, node), self.machines.now);
         for thread in 0..self.options.engines as usize {
             self.machines.nodes[node].threads[thread].turn_planned = false;
             self.machines.wake_up(node, thread);

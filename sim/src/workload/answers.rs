@@ -134,7 +134,8 @@ impl Workloads {
         if clients.connections[client].name.is_none() && bytes.starts_with(b"-MOVED") {
             return clients.follow(client, bytes);
         }
-        if clients.connections[client].name.is_none() && bytes.starts_with(b"-NOPERM") {
+        let state = &clients.connections[client];
+        if state.name.is_none() && !state.has(role::MODELLED) && bytes.starts_with(b"-NOPERM") {
             // It reconnects, and may log in as another user.
             return clients.disconnect_client(client);
         }

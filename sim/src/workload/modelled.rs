@@ -8,19 +8,27 @@ use driftless_core::command::spec::flag;
 use driftless_core::rng::{Chance, Seed};
 
 use crate::connections::Clients;
-use crate::connections::client::{Pending, role};
+use crate::connections::client::Pending;
 use crate::draw::stream;
-use crate::generate::{Generator, KEYSPACES};
+use crate::generate::{Command, Generator, KEYSPACES};
 use crate::options::Options;
 use crate::queue::MS;
 use crate::workload::Workload;
 use crate::workload::per_client::PerClient;
+
+/// A script may loop until its step limit, if that is no higher than this.
+const MOST_STEPS: u64 = 100_000;
 
 /// The generator of these clients, and the state of their connections.
 #[derive(Debug)]
 pub(crate) struct Modelled {
     generator: Generator,
     stages: PerClient<Stage>,
+    /// The ACL SETUSER of each user. Its rules never change, so all nodes that know it agree.
+    users: Vec<Command>,
+    /// The rule of the grammar for clients that only block, and those clients.
+    awaiting: Option<&'static str>,
+    waiters: Vec<usize>,
 }
 
 /// The state of such a client's connection.
@@ -39,9 +47,10 @@ impl Workload for Modelled {
     /// Adds these clients.
     fn add_clients(&mut self, clients: &mut Clients<'_>) {
         let workload = &clients.options.workload;
-        for _ in 0..workload.modelled.max(workload.mixed_commands.into()) {
-            let client = clients.add_client();
-            clients.connections[client].tasks |= role::MODELLED;
+        let count = workload.modelled.max(workload.mixed_commands.into());
+        for at in 0..count + self.awaiting.map_or(0, |_| count.min(2)) {
+            let client = clients.add_modelled_client();
+            self.waiters.extend((at >= count).then_some(client));
             self.stages[client] = Some(Stage::New);
         }
     }
@@ -51,7 +60,10 @@ impl Workload for Modelled {
         let (now, state) = (clients.machines.now, &clients.connections[client]);
         let mut pause = clients.machines.chances.workload.between(1, 150) * MS;
         if let Some(since) = state.oldest_pending() {
-            if now >= since + clients.options.workload.patience {
+            // Such a client may block without a timeout.
+            let leaves = self.waiters.contains(&client)
+                && (clients.machines.settling || now >= since + 1_500 * MS);
+            if leaves || now >= since + clients.options.workload.patience {
                 clients.disconnect_client(client);
             }
         } else if clients.machines.settling {
@@ -78,7 +90,16 @@ impl Modelled {
             // The leader of a channel stays in contact with all nodes, so they never fall silent.
             _ => !spec.has(flag::PUBSUB) || options.nodes <= options.limits.mesh_nodes,
         };
-        Self { generator: Generator::new(&mut chance, admits), stages: PerClient::default() }
+        let chance = &mut chance;
+        let mut generator = Generator::new(chance, admits);
+        generator.add_bodies(chance, options.limits.script_steps <= MOST_STEPS);
+        let awaiting = chance.chance(1, 2).then(|| generator.add_queues(chance));
+        let users = (0..if chance.chance(1, 3) { 8 } else { 0 }).map(|number| {
+            let head = ["ACL", "SETUSER", &format!("m{number}"), "reset", "on", "nopass"];
+            [head.map(Vec::from).to_vec(), generator.of_rule("user", chance, 0)].concat()
+        });
+        let users = users.collect();
+        Self { generator, stages: PerClient::default(), users, awaiting, waiters: Vec::new() }
     }
 
     /// A client in cluster mode stays with the node that MOVED has named, unless that is gone.
@@ -100,14 +121,26 @@ impl Modelled {
     fn send_burst(&mut self, client: usize, clients: &mut Clients<'_>) {
         let (generator, chance) = (&self.generator, &mut clients.machines.chances.workload);
         let node = clients.connections[client].node;
-        let burst = generator
-            .burst(chance, clients.machines.nodes[node].clock.read(clients.machines.now).wall.0);
-        for command in &burst.commands {
+        let now = clients.machines.nodes[node].clock.read(clients.machines.now).wall.0;
+        let commands = if !self.users.is_empty() && chance.chance(1, 6) {
+            let define = &self.users[chance.up_to(self.users.len() as u64 - 1) as usize];
+            let log_in = |name: &[u8]| vec!["AUTH".into(), name.to_vec(), "any".into()];
+            let dry_run = vec!["ACL".into(), "DRYRUN".into(), define[2].clone()];
+            let dry_run = [dry_run, generator.on_keys(chance, now)].concat();
+            vec![log_in(b"default"), define.clone(), dry_run, log_in(&define[2])]
+        } else if let Some(rule) = self.awaiting.filter(|_| self.waiters.contains(&client)) {
+            let words = generator.of_rule(rule, chance, now);
+            words.split(|word| word == b",").map(<[_]>::to_vec).collect()
+        } else {
+            let burst = generator.burst(chance, now);
+            if burst.is_last {
+                self.stages[client] = Some(Stage::Spent);
+            }
+            burst.commands
+        };
+        for command in &commands {
             let words: Vec<_> = command.iter().map(Vec::as_slice).collect();
             clients.send_untagged(client, &words);
-        }
-        if burst.is_last {
-            self.stages[client] = Some(Stage::Spent);
         }
     }
 

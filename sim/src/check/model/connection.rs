@@ -5,7 +5,7 @@ use super::database::{Answer, Bytes, Order, Shape};
 const ERROR: Answer = Answer::Error("ERR");
 
 /// The number of a client that no run has.
-const NOBODY: &str = "99999";
+pub(crate) const NOBODY: &str = "99999";
 
 /// What a connection remembers.
 #[derive(Debug, Default)]

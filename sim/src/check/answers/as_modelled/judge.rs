@@ -11,12 +11,14 @@ use driftless_core::placement::Partitioning;
 use driftless_core::resp::{Value, decode};
 use driftless_core::{Key, Keyspace, PartitionId};
 
-use super::fits::{Way, page};
+use super::fits::{self, Way, page};
 use super::log::Log;
 use super::request::{Request, Work};
 use super::texts::Texts;
+use super::waits::with_last_ids;
 use crate::check::model::database::{Answer, Bytes, Place};
 use crate::check::observe::Moment;
+use crate::excuse::Excuse;
 
 /// The earliest steps that explain a client's last command on each key, and its last read in each
 /// partition.
@@ -65,8 +67,8 @@ pub(super) struct Judge<'a> {
 }
 
 impl Judge<'_> {
-    /// `Err` has the answers that would be right.
-    pub(super) fn explain(&self, work: &Work, got: &Value<'_>) -> Result<Explanation, Vec<Answer>> {
+    /// `Err` describes the answers that would be right.
+    pub(super) fn explain(&self, work: &Work, got: &Value<'_>) -> Result<Explanation, String> {
         let mut homes: BTreeSet<_> =
             work.requests.iter().flat_map(|it| it.homes(self.partitioning)).collect();
         if homes.is_empty() {
@@ -76,23 +78,57 @@ impl Judge<'_> {
         let (request, is_alone) = (&work.requests[0], !work.is_transaction);
         if is_alone && Texts::concern(request) && homes.len() > 1 {
             // Partitions may apply the changes of two clients in different orders.
+            Excuse::ScriptUnknown.count();
             return Ok(None);
         }
         let has_choice =
             self.in_cluster_mode && request.spec.keys.is_empty() && !Texts::concern(request);
         if is_alone && (homes.len() > 1 || has_choice) {
-            return self.explain_shares(request, &homes, got).then_some(None).ok_or_else(Vec::new);
+            if self.explain_shares(request, &homes, got) {
+                homes.iter().find_map(|home| self.blindness(*home)).inspect(|it| it.count());
+                return Ok(None);
+            }
+            let of_share = |home: &_| self.latest(*home, &Work::of(self.share(request, *home)));
+            let shares: Vec<_> = homes.iter().map(of_share).collect();
+            return Err(format!(
+                "the merged replies of its partitions: `{}`",
+                shares.join(" and ")
+            ));
         }
         let mut all = Vec::new();
-        for home in homes {
+        for &home in &homes {
             for (step, answer) in self.answers(home, work) {
                 if self.way.fits(&answer, got) {
+                    if answer.is_open() {
+                        self.blindness(home).unwrap_or(Excuse::ReplyUnspecified).count();
+                    }
                     return Ok(Some((home, step)));
                 }
                 all.push(answer);
             }
         }
-        Err(all)
+        Err(match homes.first().filter(|_| all.is_empty()) {
+            Some(home) => {
+                let latest = self.latest(*home, work);
+                format!("a reply such as `{latest}`, from a log entry with the rights of its user")
+            }
+            None => describe(all, got, self.way),
+        })
+    }
+
+    /// The reply that a partition would give now, for people.
+    fn latest(&self, home: PartitionId, work: &Work) -> String {
+        let run = |log: &Log| log.state().clone().run(work, log.site(self.partitioning));
+        self.logs.get(&home).map_or(Answer::Any, run).to_string()
+    }
+
+    /// Why the model has not known the keys of a partition all the while, if it has not.
+    fn blindness(&self, home: PartitionId) -> Option<Excuse> {
+        let Some(log) = self.logs.get(&home).filter(|log| !log.is_lost) else {
+            return Some(Excuse::LogNotFollowed);
+        };
+        let mut steps = log.steps[log.steps_since(self.since)].iter();
+        steps.any(|(_, state)| state.is_unsure).then_some(Excuse::KeysUnsure)
     }
 
     /// The answers that a partition may have given, each with its step, from the earliest on.
@@ -101,14 +137,20 @@ impl Judge<'_> {
             return vec![(0, Answer::Any)];
         };
         let steps = log.steps_since(self.since);
-        let floor = if log.has_lost_writes { 0 } else { self.floors.of(work, home) };
+        let floor =
+            if log.replaced_at >= Some(steps.start) { 0 } else { self.floors.of(work, home) };
         let first = steps.start.max(floor);
         let logged = log.answers.get(&work.fingerprint()).into_iter().flatten();
         let mut answers: Vec<_> = logged.filter(|(step, _)| *step > first).cloned().collect();
         let spec = work.requests[0].spec;
+        let mut waiting = BTreeMap::new();
         for step in (first..steps.end).filter(|_| !work.is_transaction) {
             let (before, mut state) = (&log.steps[step].1, log.steps[step].1.clone());
             let answer = state.run(work, log.site(self.partitioning));
+            let begun = with_last_ids(&work.requests[0], before);
+            waiting.extend(begun.map(|it| (it.words.clone(), Work::of(it))));
+            let site = log.site(self.partitioning);
+            answers.extend(waiting.values().map(|it| (step, state.run(it, site))));
             // A leader refuses wrong arguments without an entry, and a script may run as a read.
             let needs_no_entry = !spec.has(flag::WRITE) || matches!(answer, Answer::Error(_));
             let has_no_effect = state.is_unsure || before.database == state.database;
@@ -241,6 +283,20 @@ impl Judge<'_> {
         };
         scan.homes(self.partitioning).into_iter().flat_map(lasting).collect()
     }
+}
+
+/// The last few of the right answers. Of an array, it names the first element that differs.
+fn describe(mut right: Vec<Answer>, got: &Value<'_>, way: Way) -> String {
+    right.dedup();
+    if let (Some(Answer::Rows(rows, ..)), Value::Array(got)) = (right.last(), got)
+        && let [row] = &rows[..]
+        && let Some((at, (right, got))) =
+            row.iter().zip(got.clone()).enumerate().find(|(_, (right, got))| !way.fits(right, got))
+    {
+        return format!("`{right}`; that is element {}, instead of `{}`", at + 1, fits::show(&got));
+    }
+    let shown: Vec<_> = right.iter().rev().take(3).map(ToString::to_string).collect();
+    format!("`{}`", shown.join(" or "))
 }
 
 /// A string or null in RESP.

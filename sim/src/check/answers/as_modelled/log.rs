@@ -12,14 +12,16 @@ use driftless_core::placement::Partitioning;
 use driftless_core::store::Store;
 use driftless_core::{Index, PartitionId, ReplicaView, Role, Term};
 
-use super::request::{Fingerprint, Operation, Watched, Work};
+use super::request::{Fingerprint, Operation, Request, Watched, Work};
 use super::state::{Effect, Site, State};
 use super::stored::{self, Witness};
 use super::texts::Texts;
 use super::versions::Versions;
+use super::waits::Pace;
 use crate::check::batch::{self, Streams};
 use crate::check::model::database::{Answer, Bytes, Dumps, Place};
 use crate::check::observe::Moment;
+use crate::excuse::Excuse;
 use crate::generate::KEYSPACES;
 
 /// A committed entry, and all that follows from the log up to it.
@@ -34,6 +36,7 @@ struct Link {
 #[derive(Debug)]
 pub(super) struct Applied {
     pub(super) work: Work,
+    pub(super) answer: Answer,
     /// The time of the log.
     pub(super) now: i64,
     pub(super) is_unsure: bool,
@@ -53,6 +56,13 @@ pub(super) struct Log {
     pub(super) answers: BTreeMap<Fingerprint, Vec<(usize, Answer)>>,
     /// By step: the writes that have led to it.
     pub(super) effects: BTreeMap<usize, Vec<Effect>>,
+    /// The writes that concern the model, each with its index.
+    writes: Vec<(usize, Work)>,
+    /// Those that were lost with their entries, until the checker takes them.
+    pub(super) undone: Vec<Work>,
+    /// The step at which committed entries were last replaced.
+    pub(super) replaced_at: Option<usize>,
+    pub(super) pace: Pace,
     versions: Versions,
     dumps: Rc<Dumps>,
     /// The entries that leaders have not committed yet, by their terms as leaders. A leader may
@@ -74,7 +84,7 @@ impl Log {
     pub(super) fn new(id: PartitionId, partitioning: Option<Partitioning>) -> Self {
         let is_unsure = partitioning.is_none();
         // A resharding copies scripts and functions, which the model does not see.
-        let texts = if is_unsure { Texts::default() } else { Texts::EMPTY };
+        let texts = if is_unsure { Texts::default() } else { Texts::empty() };
         let state = State { texts, is_unsure, ..State::default() };
         Self {
             id,
@@ -83,6 +93,10 @@ impl Log {
             steps: Vec::from_iter((!is_unsure).then_some((Moment(0), state))),
             answers: BTreeMap::new(),
             effects: BTreeMap::new(),
+            writes: Vec::new(),
+            undone: Vec::new(),
+            replaced_at: None,
+            pace: Pace::default(),
             versions: Versions::default(),
             dumps: Rc::default(),
             proposed: BTreeMap::new(),
@@ -126,7 +140,7 @@ impl Log {
     pub(super) fn take_over(&mut self, at: Moment, partitioning: Partitioning, share: State) {
         let State { now, skew, is_sealed, .. } = *self.state();
         let is_unsure = share.is_unsure || self.has_evicted_early || self.has_lost_writes;
-        let texts = if self.has_lost_writes { Texts::default() } else { share.texts };
+        let texts = if self.has_lost_writes { Texts::default() } else { share.texts.clone() };
         let mut state = State { now, skew, texts, is_sealed, is_unsure, ..share };
         state.database.expire(now);
         self.partitioning = Some(partitioning);
@@ -142,6 +156,7 @@ impl Log {
     /// Carries out the entries that a replica has newly committed. Returns their writes.
     pub(super) fn follow(&mut self, at: Moment, view: &ReplicaView<'_>) -> Vec<Applied> {
         let (commit, mut applied) = (view.commit.min(view.last).0, Vec::new());
+        self.pace.follow(at, view);
         if self.is_lost {
             return applied;
         }
@@ -181,7 +196,9 @@ impl Log {
             self.links.truncate(self.links.len() - lost);
             // Its snapshot may be of entries that were lost earlier.
             self.is_lost |= self.has_lost_writes && self.links.len() as u64 <= view.before.0 + 1;
-            self.has_lost_writes = true;
+            (self.has_lost_writes, self.replaced_at) = (true, Some(self.steps.len()));
+            let kept = self.writes.partition_point(|(index, _)| *index < self.links.len());
+            self.undone.extend(self.writes.drain(kept..).map(|(_, work)| work));
             self.replace_state(at, self.state().clone());
         }
     }
@@ -225,20 +242,20 @@ impl Log {
         for (version, operation) in ((self.links.len() as u64) << 16..).zip(operations) {
             let work = self.carry_out(at, (version, witness), operation, &mut link.state);
             let State { now, is_unsure, .. } = link.state;
-            applied.extend(work.map(|work| Applied { work, now, is_unsure }));
+            applied.extend(work.map(|(work, answer)| Applied { work, answer, now, is_unsure }));
         }
         self.links.push(link);
         applied
     }
 
-    /// Returns the commands of the operation, if they took effect.
+    /// Returns the commands of the operation and their reply, if they took effect.
     fn carry_out(
         &mut self,
         at: Moment,
         (version, witness): (u64, Option<Witness<'_>>),
         operation: Operation,
         state: &mut State,
-    ) -> Option<Work> {
+    ) -> Option<(Work, Answer)> {
         match operation {
             Operation::Seal(true) => state.is_sealed = true,
             Operation::Seal(false) => {
@@ -266,10 +283,12 @@ impl Log {
                     self.answers
                         .entry(work.fingerprint())
                         .or_default()
-                        .push((self.steps.len(), answer));
+                        .push((self.steps.len(), answer.clone()));
                     self.steps.push((at, state.clone()));
+                    self.writes.push((self.links.len(), work.clone()));
+                    return Some((work, answer));
                 }
-                return Some(work);
+                return Some((work, Answer::Any));
             }
         }
         self.steps.extend(self.partitioning.map(|_| (at, state.clone())));
@@ -281,7 +300,10 @@ impl Log {
         match self.versions.has(&state.database, key) {
             Some(true) => state.database.put(key.0.clone(), None),
             Some(false) => {}
-            None => state.is_unsure = true,
+            None => {
+                Excuse::VersionUnknown.count();
+                state.is_unsure = true;
+            }
         }
     }
 
@@ -299,7 +321,7 @@ impl Log {
                 has => is_known &= has.is_some(),
             }
         }
-        state.is_unsure |= !is_known;
+        state.is_unsure |= Excuse::VersionUnknown.count_if(!is_known);
         let (was_unsure, answer) = (state.is_unsure, state.run(work, site));
         self.versions.wrote(site.version.unwrap_or(0), work, [&before, &state.database]);
         if was_unsure { Answer::Any } else { answer }
@@ -333,9 +355,15 @@ impl Log {
             let [has, right] =
                 [&database, &model.database].map(|it| it.get(place).map(ToString::to_string));
             let [has, right] = [has, right].map(|shown| shown.unwrap_or("nothing".into()));
+            let names_key = |it: &Request| it.words.contains(&place.1);
+            let last = self.writes.iter().rfind(|(index, work)| {
+                *index as u64 <= view.applied.0 && work.requests.iter().any(names_key)
+            });
+            let last =
+                last.map_or("none".into(), |(index, work)| format!("`{work}` at index {index}"));
             return Err(format!(
-                "partition {} at index {}: the key {} of keyspace {} holds {has}, \
-                 but should hold {right}",
+                "partition {} at index {}: the key `{}` of keyspace {} holds `{has}`, \
+                 but should hold `{right}`; the last write that names it is {last}",
                 self.id.0,
                 view.applied.0,
                 place.1.escape_ascii(),

@@ -11,18 +11,22 @@
 //! Where the manual allows several effects and the log does not tell which, the model is *unsure*.
 //! It then allows any answer, until a replica has applied that entry, and takes over its keys.
 //!
-//! Finds: `CopyForgetsDeadline`, `MSetNxSetsSome`, `FlushMissesKeyspace`, `EvictedByName`.
+//! Finds: `CopyForgetsDeadline`, `MSetNxSetsSome`, `FlushMissesKeyspace`, `EvictedByName`,
+//! `ScriptIgnoresKeyPatterns`, `FailedScriptUndone`, `OnlyFirstStreamAwaited`.
 
 mod fits;
 mod judge;
 mod log;
 mod request;
 mod scans;
+mod scripts;
 mod session;
 mod state;
 mod stored;
 mod texts;
+mod users;
 mod versions;
+mod waits;
 mod writes;
 
 use std::collections::BTreeMap;
@@ -33,9 +37,11 @@ use driftless_core::placement::Partitioning;
 use driftless_core::resp::{Value, decode};
 use driftless_core::{Engine, Key, Keyspace, NodeId, PartitionId, Span, WallTime};
 
-use crate::check::model::database::Answer;
+use crate::check::model::connection::NOBODY;
 use crate::check::observe::Moment;
+use crate::excuse::Excuse;
 use crate::generate::{Command, KEYSPACES, spec_of};
+use crate::options::Options;
 use crate::rows::RowCounts;
 use fits::Way;
 use judge::{Floors, Judge};
@@ -46,6 +52,9 @@ use session::{Due, Session};
 use state::State;
 pub use stored::database as keys_in;
 use texts::Texts;
+use users::Users;
+pub(crate) use waits::Missed;
+use waits::Waits;
 use writes::Writes;
 
 /// The name in violations.
@@ -96,6 +105,15 @@ pub struct AsModelled {
     sessions: BTreeMap<u32, Session>,
     writes: Writes,
     scans: Scans,
+    users: Users,
+    waits: Waits,
+    /// The last reply, if it is a timeout that only a fault can excuse, with its violation.
+    pub(crate) missed: Option<(Missed, String)>,
+    /// When CLIENT UNBLOCK last named a client that may exist.
+    unblocked_at: Option<Moment>,
+    /// The most that a clock runs fast, in parts per million.
+    drift_ppm: u64,
+    may_be_full: bool,
 }
 
 impl AsModelled {
@@ -108,6 +126,27 @@ impl AsModelled {
             sessions: BTreeMap::new(),
             writes: Writes::default(),
             scans: Scans::default(),
+            users: Users::default(),
+            waits: Waits::default(),
+            missed: None,
+            unblocked_at: None,
+            drift_ppm: 1_000_000,
+            may_be_full: true,
+        }
+    }
+
+    /// From now on, it allows only for the clocks and limits of this run.
+    pub(crate) fn narrow_to(&mut self, options: &Options) {
+        self.drift_ppm = options.clocks.ppm.max(options.clocks.fault_ppm);
+        self.may_be_full = options.pressure.is_some();
+    }
+
+    /// A client has no open command, and its engine goes by these partitions or later ones.
+    pub(crate) fn rests(&mut self, client: u32, partitioning: &Partitioning) {
+        if let Some(session) = self.sessions.get_mut(&client).filter(|it| it.is_idle()) {
+            let known =
+                self.partitionings.iter().position(|it| it.0.first() == partitioning.first());
+            session.outdated = known.unwrap_or(0);
         }
     }
 
@@ -131,7 +170,9 @@ impl AsModelled {
             let id = view.partition;
             let log = self.logs.entry(id).or_insert_with(|| Log::new(id, None));
             let applied = log.follow(at, &view);
-            self.writes.may_repeat |= log.has_lost_writes;
+            for request in log.undone.drain(..).flat_map(|work| work.requests) {
+                self.writes.undone(&request);
+            }
             for applied in &applied {
                 applied.work.requests.iter().for_each(|request| rows.logged(request.spec));
                 if applied.work.requests.iter().any(|it| KEYSPACES.contains(&it.keyspace)) {
@@ -156,11 +197,11 @@ impl AsModelled {
         self.partitionings.push((new, Moment(u64::MAX)));
         for id in new.each_partition() {
             let mut share =
-                State { texts: self.logs[&old.first()].state().texts, ..State::default() };
+                State { texts: self.logs[&old.first()].state().texts.clone(), ..State::default() };
             for source in old.each_partition().map(|id| &self.logs[&id]) {
                 let State { database, texts, is_unsure, .. } = source.state();
                 share.is_unsure |= *is_unsure || source.is_lost || source.has_lost_writes;
-                share.texts = share.texts.common(*texts);
+                share.texts = share.texts.common(texts);
                 for (place, item) in database.iter() {
                     if new.home_of(Key { keyspace: Keyspace(place.0), name: &place.1 }) == id {
                         share.database.put(place.clone(), Some(item.clone()));
@@ -176,24 +217,34 @@ impl AsModelled {
         let spec = spec_of(words);
         let is_modelled =
             |word: &[u8]| KEYSPACES.iter().any(|it| it.to_string().as_bytes() == word);
-        if spec.is_some_and(|spec| spec.name == "select" && is_modelled(words[1])) {
-            self.sessions.entry(client).or_default();
+        match spec.map(|spec| spec.name) {
+            Some("select") if is_modelled(words[1]) => {
+                self.sessions.entry(client).or_default().may_be_full = self.may_be_full;
+            }
+            Some("acl|setuser") => self.users.set(words[2], &words[3..]),
+            Some("client|unblock") if words[2] != NOBODY.as_bytes() => self.unblocked_at = Some(at),
+            _ => {}
         }
         let Some(session) = self.sessions.get_mut(&client) else {
             return Sent { spec, words: None, at };
         };
         let words: Command = words.iter().map(|word| word.to_vec()).collect();
         if let Some(spec) = spec {
-            session.waits += usize::from(spec.has(flag::BLOCKING));
-            self.writes
-                .sent(at, &Request { spec, keyspace: 0, words: words.clone(), envelope: None });
+            let request =
+                Request { spec, keyspace: 0, words: words.clone(), user: None, limits: None };
+            if spec.has(flag::BLOCKING) {
+                session.waits.push_back(request.keys());
+                self.waits.sent(at, &request);
+            }
+            self.writes.sent(at, &request);
         }
         Sent { spec, words: Some(words), at }
     }
 
     /// A client has disconnected.
     pub fn gone(&mut self, client: u32) {
-        self.writes.may_put_back |= self.sessions.remove(&client).is_some_and(|it| it.waits > 0);
+        let waits = self.sessions.remove(&client).into_iter().flat_map(|it| it.waits);
+        self.writes.abandoned.extend(waits.flatten());
     }
 
     /// The answer to a command leaves a node.
@@ -209,37 +260,60 @@ impl AsModelled {
         let (Some(words), Some(session)) = (&sent.words, self.sessions.get_mut(&client)) else {
             return Ok(());
         };
-        session.waits -= usize::from(sent.spec.is_some_and(|spec| spec.has(flag::BLOCKING)));
-        let partitionings: Vec<_> = self.partitionings.iter().map(|it| it.0).collect();
-        let due = session.answered(words, answer, &partitionings, rows);
+        session.waits.pop_front_if(|_| sent.spec.is_some_and(|spec| spec.has(flag::BLOCKING)));
+        let began = sent.at.max(std::mem::replace(&mut session.answered_at, at));
+        let partitionings: Vec<_> =
+            self.partitionings[session.outdated..].iter().map(|it| it.0).collect();
+        let user = session.user.clone();
+        let due = session.answered(words, answer, (&partitionings, &self.users), rows);
         let wrong = |shown: String, right: String| {
             let got =
                 decode(answer).ok().flatten().map(|(got, _)| fits::show(&got)).unwrap_or_default();
-            (NAME, format!("client {client} got {got} for {shown}, but should get {right}"))
+            let who = format!("client {client} (user `{}`)", user.escape_ascii());
+            (NAME, format!("{who} got `{got}` for {shown}, but should get {right}"))
         };
+        let alone = || format!("`{}`", request::show(words));
         match due {
-            // The clock of a node may run fast, but not twice as fast.
-            Due::Timeout(millis) if at < sent.at.plus_ms(millis / 2) => {
-                Err(wrong(request::show(words), "no answer before its timeout".into()))
-            }
-            Due::Nothing | Due::Timeout(_) => Ok(()),
-            Due::Wrong(right) => Err(wrong(request::show(words), right.to_string())),
+            Due::Nothing => Ok(()),
+            Due::Wrong(right) => Err(wrong(alone(), format!("`{right}`"))),
+            Due::Permitted => Err(wrong(alone(), "no NOPERM by its rules".into())),
             Due::Refused(requests) => requests.iter().try_for_each(|it| self.writes.refused(it)),
             Due::Answer(work, answer) => {
-                self.judge(client, reader, sent.at, &work, &answer).map_err(|right| {
-                    let commands: Vec<_> =
-                        work.requests.iter().map(|it| request::show(&it.words)).collect();
-                    wrong(
-                        format!(
-                            "{} in keyspace {}",
-                            commands.join("; "),
-                            work.requests[0].keyspace
-                        ),
-                        right,
-                    )
-                })
+                let shown = || format!("`{work}` in keyspace {}", work.requests[0].keyspace);
+                self.judge(client, reader, sent.at, &work, &answer).map_err(|it| wrong(shown(), it))
+            }
+            Due::Timeout(request, millis) => {
+                let least = millis.saturating_mul(1_000_000) / (1_000_000 + self.drift_ppm);
+                let shown = format!("`{request}` after {} ms", (at.0 - sent.at.0) / 1_000_000);
+                if (millis == 0 || at.plus_ms(1) < sent.at.plus_ms(least))
+                    && self.unblocked_at < Some(sent.at)
+                {
+                    return Err(wrong(shown, "no nil before its timeout".into()));
+                }
+                self.missed = self.look_back(&request, [began, at], &partitionings).map(|it| {
+                    let millis = (at.0 - it.ready.0) / 1_000_000;
+                    let right = format!("`{}`, which has been there for {millis} ms", it.right);
+                    (it, wrong(shown, right).1)
+                });
+                self.writes.refused(&request)
             }
         }
+    }
+
+    /// What a command has missed that has waited for a span of time, and has got nil.
+    fn look_back(
+        &self,
+        request: &Request,
+        span: [Moment; 2],
+        partitionings: &[Partitioning],
+    ) -> Option<Missed> {
+        let partitioning = partitionings.last()?;
+        let log = self.logs.get(request.homes(partitioning).first()?)?;
+        if Excuse::LogNotFollowed.count_if(log.is_lost) {
+            return None;
+        }
+        let missed = self.waits.missed(request, span, (log, partitioning));
+        missed.filter(|_| !Excuse::WaitDisturbed.count_if(partitionings.len() > 1))
     }
 
     /// `Err` describes the right answer.
@@ -263,7 +337,7 @@ impl AsModelled {
         let since = Moment(sent.0.saturating_sub(if is_stale { reader.stale.0 } else { 0 }));
         let (logs, way, in_cluster_mode) =
             (&self.logs, Way::Direct(session.proto), reader.in_cluster_mode);
-        let (mut right, mut explained) = (Vec::new(), None);
+        let (mut right, mut explained) = (String::new(), None);
         for (partitioning, _) in self.partitionings.iter().filter(|(_, until)| *until >= since) {
             let floors = if is_stale { &no_floors } else { &session.floors };
             match (Judge { logs, partitioning, floors, since, way, in_cluster_mode })
@@ -273,7 +347,7 @@ impl AsModelled {
                 Err(answers) => right = answers,
             }
         }
-        let Some(explanation) = explained else { return Err(describe(right, &got, way)) };
+        let Some(explanation) = explained else { return Err(right) };
         if let Some(step) = explanation.filter(|_| !is_stale) {
             session.floors.raise(work, step);
         }
@@ -316,22 +390,9 @@ impl AsModelled {
         });
         let lasting = lasting.reduce(|one, other| &one & &other).unwrap_or_default();
         let missing = lasting.difference(&names).next();
-        missing.map_or(Ok(()), |name| Err(format!("{} before its scan ends", name.escape_ascii())))
+        missing
+            .map_or(Ok(()), |name| Err(format!("`{}` before its scan ends", name.escape_ascii())))
     }
-}
-
-/// The last few of the right answers. Of an array, it names the first element that differs.
-fn describe(mut right: Vec<Answer>, got: &Value<'_>, way: Way) -> String {
-    right.dedup();
-    if let (Some(Answer::Rows(rows, ..)), Value::Array(got)) = (right.last(), got)
-        && let [row] = &rows[..]
-        && let Some((at, (right, got))) =
-            row.iter().zip(got.clone()).enumerate().find(|(_, (right, got))| !way.fits(right, got))
-    {
-        return format!("{right} instead of {} as element {}", fits::show(&got), at + 1);
-    }
-    let shown: Vec<_> = right.iter().rev().take(3).map(ToString::to_string).collect();
-    if shown.is_empty() { "an answer that a log explains".into() } else { shown.join(" or ") }
 }
 
 fn is_error(answer: &[u8], starts: &[&str]) -> bool {

@@ -2,6 +2,8 @@
 
 use core::time::Duration;
 use std::collections::{BTreeMap, BTreeSet};
+use std::fmt;
+use std::rc::Rc;
 use std::sync::LazyLock;
 
 use driftless_core::bytes::{Malformed, Reader};
@@ -12,7 +14,8 @@ use driftless_core::resp::{Args, ArgsBuffer};
 use driftless_core::{Keyspace, PartitionId};
 
 use crate::check::model::database::{Bytes, Place};
-use crate::generate::{Command, spec_of};
+use crate::check::model::permissions::{Denial, User};
+use crate::generate::{Command, script, spec_of};
 
 /// The rows by the codes that stand for them in a log: the FNV-1a hashes of their names.
 static CODES: LazyLock<BTreeMap<u32, &'static Spec>> = LazyLock::new(|| {
@@ -26,8 +29,18 @@ pub(super) struct Request {
     pub(super) spec: &'static Spec,
     pub(super) keyspace: u8,
     pub(super) words: Command,
-    /// What the engine has added to a script in the log.
-    pub(super) envelope: Option<Bytes>,
+    /// The user that runs it, unless that may do everything.
+    pub(super) user: Option<Rc<User>>,
+    /// The limits of a script, if they are known.
+    pub(super) limits: Option<Limits>,
+}
+
+/// What a script may run out of.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct Limits {
+    pub(super) steps: u64,
+    /// Whether a node has reached its memory limit.
+    pub(super) is_full: bool,
 }
 
 /// A command without what may differ between its client and the log.
@@ -35,7 +48,30 @@ pub(super) type Fingerprint = Command;
 
 impl Request {
     pub(super) fn new(keyspace: u8, words: Command) -> Option<Self> {
-        Some(Self { spec: spec_of(&words)?, keyspace, words, envelope: None })
+        Some(Self { spec: spec_of(&words)?, keyspace, words, user: None, limits: None })
+    }
+
+    /// A command that this script calls.
+    pub(super) fn call(&self, words: &[Bytes]) -> Option<Self> {
+        Some(Self { user: self.user.clone(), ..Self::new(self.keyspace, words.to_vec())? })
+    }
+
+    /// Why its user may not run it.
+    pub(super) fn denial(&self) -> Option<Denial> {
+        self.user.as_ref()?.denial(self.spec, &self.words)
+    }
+
+    /// The positions of the commands of a script that its user may not run.
+    fn denied_calls(&self) -> Bytes {
+        let is_checked = self.user.is_some() && self.spec.runs_script();
+        let calls = is_checked.then(|| script::unwrap(self.args())).flatten().unwrap_or_default();
+        let is_denied = |words: &[Bytes]| self.call(words).is_some_and(|it| it.denial().is_some());
+        (0..=u8::MAX).zip(calls).filter(|(_, words)| is_denied(words)).map(|it| it.0).collect()
+    }
+
+    /// The names of its keys.
+    pub(super) fn keys(&self) -> Vec<Bytes> {
+        self.with_args(|args| self.spec.keys_in(args).map(|it| self.words[it.0].clone()).collect())
     }
 
     /// The arguments behind the name, and behind that of a subcommand.
@@ -65,7 +101,7 @@ impl Request {
             && self.with_args(|args| command::strays(self.spec, args, home, partitioning).is_some())
     }
 
-    /// The milliseconds for which it may wait, if it may.
+    /// The milliseconds for which it may wait, if it may. 0 is no limit.
     pub(super) fn timeout(&self) -> Option<u64> {
         let (word, unit) = match self.spec.name {
             "xread" | "xreadgroup" => (
@@ -76,7 +112,7 @@ impl Request {
             _ => (self.words.last().filter(|_| self.spec.has(BLOCKING))?, 1_000),
         };
         let number = Duration::try_from_secs_f64(str::from_utf8(word).ok()?.parse().ok()?).ok()?;
-        Some(number.saturating_mul(unit).as_secs())
+        Some(number.saturating_mul(unit).as_secs().max((!number.is_zero()).into()))
     }
 
     /// The position of its Unix time, and that time in milliseconds.
@@ -106,10 +142,17 @@ impl Request {
         words
     }
 
-    /// The same command as its client has sent it.
-    fn without_envelope(mut self) -> Self {
-        self.envelope = self.words.pop_if(|_| self.spec.runs_script());
-        self
+    /// The same command as its client has sent it. The engine has added an argument to a script.
+    fn without_envelope(mut self) -> Result<Self, Malformed> {
+        if let Some(envelope) = self.words.pop_if(|_| self.spec.runs_script()) {
+            let mut reader = Reader::new(&envelope);
+            let (flags, _level, steps) = (reader.u8()?, reader.u8()?, reader.u64()?);
+            let _partitions = (reader.u64()?, reader.u64()?);
+            let (_sha, _name, rules) = (reader.short()?, reader.short()?, reader.short()?);
+            self.limits = Some(Limits { steps, is_full: flags & 4 != 0 });
+            self.user = (!rules.is_empty()).then(|| Rc::new(User::new(rules)));
+        }
+        Ok(self)
     }
 }
 
@@ -141,9 +184,32 @@ impl Work {
         Self { requests: vec![request], is_transaction: false }
     }
 
+    /// A script has another one if the log allows it other commands than its client's user has.
     pub(super) fn fingerprint(&self) -> Fingerprint {
-        let own = |it: &Request| [vec![it.keyspace]].into_iter().chain(it.fingerprint());
+        let own = |it: &Request| {
+            [vec![it.keyspace], it.denied_calls()].into_iter().chain(it.fingerprint())
+        };
         self.requests.iter().flat_map(own).chain([vec![self.is_transaction.into()]]).collect()
+    }
+}
+
+impl fmt::Display for Request {
+    fn fmt(&self, out: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(out, "{}", self.spec.name.to_uppercase().replace('|', " "))?;
+        match self.spec.runs_script().then(|| script::parse(self.args())).flatten() {
+            Some((body, calls)) => {
+                let calls: Vec<_> = calls.into_iter().map(show).collect();
+                write!(out, " {body} {} ({})", show(&self.words[2..4]), calls.join(", "))
+            }
+            None => self.args().chunks(1).try_for_each(|word| write!(out, " {}", show(word))),
+        }
+    }
+}
+
+impl fmt::Display for Work {
+    fn fmt(&self, out: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let all = self.requests.iter().map(ToString::to_string).collect::<Vec<_>>().join("; ");
+        if self.is_transaction { write!(out, "MULTI; {all}; EXEC") } else { out.write_str(&all) }
     }
 }
 
@@ -182,8 +248,8 @@ impl Operation {
                 if spec.scope == Scope::Exec {
                     return Self::transaction(&words[1..]).ok_or(Malformed);
                 }
-                let request = Request { spec, keyspace, words, envelope: None };
-                Self::Write(Work::of(request.without_envelope()), Vec::new())
+                let request = Request { spec, keyspace, words, user: None, limits: None };
+                Self::Write(Work::of(request.without_envelope()?), Vec::new())
             }
             3 => Self::Seal(reader.u64().and_then(|_epoch| reader.u8())? != 0),
             5 => Self::Evict(crate::check::batch::evicted(bytes).ok_or(Malformed)?),
@@ -211,7 +277,9 @@ impl Operation {
         while let Some(mut head) = words.split_off_first().map(|head| Reader::new(head)) {
             let (keyspace, count) = (head.u8().ok()?, head.u32().ok()? as usize);
             requests.push(
-                Request::new(keyspace, words.split_off(..count)?.to_vec())?.without_envelope(),
+                Request::new(keyspace, words.split_off(..count)?.to_vec())?
+                    .without_envelope()
+                    .ok()?,
             );
         }
         Some(Self::Write(Work { requests, is_transaction: true }, watched))
@@ -223,7 +291,7 @@ pub(super) fn show(words: &[Bytes]) -> String {
     let shown = |word: &Bytes| match word.len() {
         0 => "\"\"".into(),
         1..=48 => word.escape_ascii().to_string(),
-        bytes => format!("({bytes} bytes)"),
+        bytes => format!("{}...({bytes} bytes)", word[..24].escape_ascii()),
     };
     words.iter().map(shown).collect::<Vec<_>>().join(" ")
 }

@@ -1,6 +1,6 @@
-//! The state of a connection, as its answers show it: the keyspace, the protocol, the transaction.
+//! The state of a connection, as its answers show it: keyspace, protocol, user and transaction.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeSet, VecDeque};
 
 use driftless_core::command::{Scope, may_join};
 use driftless_core::placement::Partitioning;
@@ -8,11 +8,16 @@ use driftless_core::resp::{Proto, Value, decode};
 
 use super::fits::Way;
 use super::judge::{Floors, array_of};
-use super::request::{Request, Work};
+use super::request::{Limits, Request, Work};
+use super::scripts::TOO_MANY_STEPS;
 use super::texts::Texts;
+use super::users::{Rights, Users};
 use super::{DOUBTS, REFUSALS, is_error};
 use crate::check::model::connection::Connection;
 use crate::check::model::database::{Answer, Bytes};
+use crate::check::model::permissions::Denial;
+use crate::check::observe::Moment;
+use crate::excuse::Excuse;
 use crate::generate::{Command, KEYSPACES};
 use crate::rows::RowCounts;
 
@@ -22,8 +27,10 @@ pub(super) enum Due {
     Nothing,
     /// It is wrong, and this would be right.
     Wrong(Answer),
-    /// The client must have waited for this many milliseconds.
-    Timeout(u64),
+    /// It denies a command that the user may run.
+    Permitted,
+    /// This command must have waited in vain, for this many milliseconds.
+    Timeout(Request, u64),
     /// These commands must never take effect.
     Refused(Vec<Request>),
     /// A log must explain this answer to these commands.
@@ -41,8 +48,15 @@ struct Transaction {
 pub(super) struct Session {
     pub(super) proto: Proto,
     pub(super) floors: Floors,
-    /// The number of its open commands that may wait for an element.
-    pub(super) waits: usize,
+    /// The keys of its open commands that may wait for an element.
+    pub(super) waits: VecDeque<Vec<Bytes>>,
+    /// When it got its last reply.
+    pub(super) answered_at: Moment,
+    /// The number of earlier partitionings that its engine has left behind.
+    pub(super) outdated: usize,
+    pub(super) user: Bytes,
+    /// Whether nodes have memory limits. A script may hide the errors that it gets from them.
+    pub(super) may_be_full: bool,
     connection: Connection,
     watched: Vec<Request>,
     transaction: Option<Transaction>,
@@ -54,7 +68,11 @@ impl Default for Session {
         Self {
             proto: Proto::Resp2,
             floors,
-            waits: 0,
+            waits: VecDeque::new(),
+            answered_at: Moment(0),
+            outdated: 0,
+            may_be_full: false,
+            user: "default".into(),
             connection,
             watched: Vec::new(),
             transaction: None,
@@ -63,12 +81,17 @@ impl Default for Session {
 }
 
 impl Session {
-    /// `partitionings` are all that the cluster has had. A node may still go by an old one.
+    /// Whether it has neither a transaction nor watched keys.
+    pub(super) fn is_idle(&self) -> bool {
+        self.transaction.is_none() && self.watched.is_empty()
+    }
+
+    /// `partitionings` are all that its engine may go by.
     pub(super) fn answered(
         &mut self,
         words: &Command,
         answer: &[u8],
-        partitionings: &[Partitioning],
+        (partitionings, users): (&[Partitioning], &Users),
         rows: &mut RowCounts,
     ) -> Due {
         let request = Request::new(self.connection.keyspace, words.clone());
@@ -76,7 +99,10 @@ impl Session {
             transaction.has_failed |=
                 answer.starts_with(b"-") && request.as_ref().is_none_or(|it| !ends_or_nests(it));
         }
-        let Some(request) = request else { return self.expect(Answer::Error("ERR"), answer) };
+        let Some(mut request) = request else { return self.expect(Answer::Error("ERR"), answer) };
+        if let Some(due) = self.authorize(&mut request, users, answer) {
+            return due;
+        }
         if request.spec.name == "watch" && self.transaction.is_none() {
             // A WATCH that fails may still end its transaction, if a resharding meets it.
             self.watched.push(request.clone());
@@ -85,13 +111,15 @@ impl Session {
         match request.spec.name {
             "exec" if self.transaction.is_some() => self.executed(answer, partitionings, rows),
             // A script may find that out in the log.
-            _ if request.spec.runs_script() && is_error(answer, &["OOM"]) => Due::Nothing,
+            _ if request.spec.runs_script() && is_error(answer, &["OOM"]) => {
+                excused(Excuse::ScriptNearLimit)
+            }
             _ if is_error(answer, &REFUSALS)
                 || self.is_misplaced(&request, answer, partitionings) =>
             {
                 Due::Refused(vec![request])
             }
-            _ if is_error(answer, &DOUBTS) => Due::Nothing,
+            _ if is_error(answer, &DOUBTS) => excused(Excuse::OutcomeUnknown),
             _ if is_queued => {
                 let may_be_queued = may_join(request.spec) || request.spec.name == "echo";
                 self.transaction.get_or_insert_default().queued.push(request);
@@ -115,12 +143,52 @@ impl Session {
                 }
                 self.expect(Answer::OK, answer)
             }
+            "acl|dryrun" => self.expect(users.dry_run(&words[2], &words[3..]), answer),
             _ => self.outside_of_transaction(request, answer),
         }
     }
 
-    fn outside_of_transaction(&mut self, request: Request, answer: &[u8]) -> Due {
+    /// Gives a command its user. Returns the verdict, if the permissions decide it.
+    fn authorize(&mut self, request: &mut Request, users: &Users, answer: &[u8]) -> Option<Due> {
+        let error = reason_of(answer);
+        let is_denied = is_error(&error, &["NOPERM"]);
+        let right = match users.rights(&self.user) {
+            Rights::Changed if Excuse::UserChanged.count_if(is_denied) => Some("NOPERM"),
+            Rights::Changed if request.spec.runs_script() && self.transaction.is_none() => {
+                return Some(excused(Excuse::UserChanged));
+            }
+            Rights::All | Rights::Changed => None,
+            Rights::Of(user) => {
+                request.user = Some(user);
+                request.denial().map(Denial::error)
+            }
+        };
+        let right = match (right, request.spec.name) {
+            (None, _) => return is_denied.then_some(Due::Permitted),
+            (_, "client|maint_notifications") => "ERR unknown subcommand",
+            (Some(right), _) => right,
+        };
+        if !is_error(&error, &[right, "LOADING", "NORETRY"]) {
+            return Some(Due::Wrong(Answer::Error(right)));
+        }
+        if let Some(ended) = self.transaction.take_if(|_| request.spec.name == "exec") {
+            self.watched.clear();
+            return Some(Due::Refused(ended.queued));
+        }
+        if let Some(transaction) = &mut self.transaction {
+            transaction.has_failed = true;
+        }
+        Some(Due::Refused(vec![request.clone()]))
+    }
+
+    fn outside_of_transaction(&mut self, mut request: Request, answer: &[u8]) -> Due {
         let Request { spec, keyspace, .. } = request;
+        match (spec.name, request.args()) {
+            _ if answer.starts_with(b"-") => {}
+            ("auth", [name, _]) | ("hello", [_, _, name, _, ..]) => self.user.clone_from(name),
+            ("auth" | "reset", _) => self.user = "default".into(),
+            _ => {}
+        }
         if !may_join(spec) && !Texts::concern(&request) || spec.name == "config|setshared" {
             let right = self.connection.run(spec.name, request.args());
             self.proto = if self.connection.speaks_resp3 { Proto::Resp3 } else { Proto::Resp2 };
@@ -128,14 +196,17 @@ impl Session {
         }
         // A client may reach its timeout without any word from a leader.
         if let (Some(millis), Ok(Some((Value::Null, _)))) = (request.timeout(), decode(answer)) {
-            return Due::Timeout(millis);
+            return Due::Timeout(request, millis);
         }
-        // The log does not show the limits of a script that ran as a read.
-        let has = |text: &[u8]| answer.windows(text.len()).any(|part| part == text);
-        let is_limited =
-            spec.runs_script() && (has(b"\n-OOM ") || has(b"-ERR the script took more than"));
-        if is_limited || !KEYSPACES.contains(&keyspace) {
+        if !KEYSPACES.contains(&keyspace) {
             return Due::Nothing;
+        }
+        if spec.runs_script() {
+            // The log does not show the limits of a script that ran as a read, but an error may.
+            let text = String::from_utf8_lossy(answer);
+            let steps = text.split_once(TOO_MANY_STEPS).and_then(|it| it.1.split(' ').next());
+            let steps = steps.and_then(|it| it.parse().ok()).unwrap_or(u64::MAX);
+            request.limits = Some(Limits { steps, is_full: self.may_be_full });
         }
         Due::Answer(Work::of(request), answer.to_vec())
     }
@@ -178,9 +249,11 @@ impl Session {
         let (has_resharded, watches) =
             (partitionings.len() > 1, !std::mem::take(&mut self.watched).is_empty());
         let is_aborted = is_error(answer, &["EXECABORT"]) && (has_failed || has_resharded);
-        let reason = answer.strip_prefix(b"-EXECABORT Transaction discarded because of: ");
-        let error = reason.map_or(answer.to_vec(), |reason| [b"-", reason].concat());
-        if is_aborted || is_error(&error, &REFUSALS) {
+        if is_error(&reason_of(answer), &REFUSALS) {
+            return Due::Refused(queued);
+        }
+        if is_aborted {
+            Excuse::TransactionResharded.count_if(!has_failed);
             return Due::Refused(queued);
         }
         let requests: Vec<_> = queued.iter().filter(|it| may_join(it.spec)).cloned().collect();
@@ -190,6 +263,7 @@ impl Session {
             _ if has_failed => return Due::Wrong(Answer::Error("EXECABORT")),
             Ok(Some((Value::Array(answers), _))) if answers.len() == queued.len() => answers,
             Ok(Some((Value::Null, _))) if watches && (has_resharded || !is_modelled) => {
+                Excuse::TransactionResharded.count_if(is_modelled);
                 return Due::Nothing;
             }
             _ if !is_modelled => {
@@ -211,12 +285,24 @@ impl Session {
     }
 
     fn expect(&self, right: Answer, answer: &[u8]) -> Due {
+        Excuse::ReplyOfNode.count_if(right.is_open());
         let fits = decode(answer)
             .ok()
             .flatten()
             .is_some_and(|(got, _)| Way::Direct(self.proto).fits(&right, &got));
         if fits { Due::Nothing } else { Due::Wrong(right) }
     }
+}
+
+fn excused(reason: Excuse) -> Due {
+    reason.count();
+    Due::Nothing
+}
+
+/// The error that has aborted an EXEC, or else the reply itself.
+fn reason_of(answer: &[u8]) -> Bytes {
+    let reason = answer.strip_prefix(b"-EXECABORT Transaction discarded because of: ");
+    reason.map_or_else(|| answer.to_vec(), |reason| [b"-", reason].concat())
 }
 
 /// Whether a command runs at once within a transaction.

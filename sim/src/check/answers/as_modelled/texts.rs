@@ -1,18 +1,28 @@
-//! The model of SCRIPT and FUNCTION. It knows only the script and the library of the generator.
+//! The model of SCRIPT and FUNCTION. It knows only the scripts and the library of the generator.
+
+use std::rc::Rc;
 
 use super::request::Request;
 use crate::check::model::database::{Answer, Order, Shape};
+use crate::generate::body::{BODIES, Body};
 use crate::generate::script::{self, LIBRARY, READER};
 
 /// Whether a partition has each text; `None` if that is not known.
-#[derive(Clone, Copy, Debug, Default)]
+#[derive(Clone, Debug, Default)]
 pub(super) struct Texts {
-    pub(super) script: Option<bool>,
+    /// By the numbers of their bodies.
+    scripts: Rc<Vec<Option<bool>>>,
     pub(super) library: Option<bool>,
 }
 
 impl Texts {
-    pub(super) const EMPTY: Self = Self { script: Some(false), library: Some(false) };
+    pub(super) fn empty() -> Self {
+        Self { scripts: Rc::new(vec![Some(false); BODIES.len()]), library: Some(false) }
+    }
+
+    pub(super) fn has(&self, body: &Body) -> Option<bool> {
+        *self.scripts.get(body.number)?
+    }
 
     /// Whether a command is a subcommand of SCRIPT or FUNCTION that the partitions answer.
     pub(super) fn concern(request: &Request) -> bool {
@@ -21,9 +31,10 @@ impl Texts {
     }
 
     /// What two partitions agree on.
-    pub(super) fn common(self, other: Self) -> Self {
+    pub(super) fn common(&self, other: &Self) -> Self {
+        let both = |body| self.has(body).filter(|_| self.has(body) == other.has(body));
         Self {
-            script: self.script.filter(|_| self.script == other.script),
+            scripts: Rc::new(BODIES.iter().map(both).collect()),
             library: self.library.filter(|_| self.library == other.library),
         }
     }
@@ -31,17 +42,21 @@ impl Texts {
     pub(super) fn run(&mut self, request: &Request) -> Answer {
         let has = |text: &str| request.args().iter().any(|word| word == text.as_bytes());
         match request.spec.name {
-            "script|load" | "script|cache" if has(script::text()) => {
-                self.script = Some(true);
-                Answer::bulk(script::sha())
+            "script|load" | "script|cache" if let Some(body) = Body::named(&request.args()[0]) => {
+                let scripts = Rc::make_mut(&mut self.scripts);
+                scripts.resize(BODIES.len(), None);
+                scripts[body.number] = Some(true);
+                Answer::bulk(&body.sha)
             }
             "script|flush" => {
-                self.script = Some(false);
+                self.scripts = Self::empty().scripts;
                 Answer::OK
             }
-            "script|exists" => Answer::array(request.args().iter().map(|sha| match self.script {
-                Some(has) if *sha == script::sha().as_bytes() => Answer::Integer(has.into()),
-                _ => Answer::Between(0, (sha.len() == 40).into()),
+            "script|exists" => Answer::array(request.args().iter().map(|sha| {
+                match Body::named(sha).and_then(|body| self.has(body)) {
+                    Some(has) => Answer::Integer(has.into()),
+                    None => Answer::Between(0, (sha.len() == 40).into()),
+                }
             })),
             "function|flush" => {
                 self.library = Some(false);

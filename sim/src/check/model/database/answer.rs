@@ -127,6 +127,23 @@ impl Answer {
         if all.is_empty() { Self::Null } else { Self::OneOf(all) }
     }
 
+    /// Whether it allows an error.
+    pub(crate) fn may_be_error(&self) -> bool {
+        match self {
+            Self::OneOf(all) => all.iter().any(Self::may_be_error),
+            _ => matches!(self, Self::Any | Self::Error(_)),
+        }
+    }
+
+    /// Whether it allows anything in some place.
+    pub(crate) fn is_open(&self) -> bool {
+        match self {
+            Self::Rows(rows, ..) => rows.iter().flatten().any(Self::is_open),
+            Self::Scripted(answer) => answer.is_open(),
+            _ => *self == Self::Any,
+        }
+    }
+
     /// Random rows. With a negative count, they may repeat.
     pub(super) fn sample(rows: Vec<Vec<Self>>, count: i64, shape: Shape) -> Self {
         let wanted = count.unsigned_abs() as usize;
@@ -156,7 +173,9 @@ impl fmt::Display for Answer {
             Self::Verbatim(text) => write!(out, "{text:?}"),
             Self::Help => write!(out, "lines of help"),
             Self::Double(number) | Self::Near(number, _) => write!(out, "\"{number}\""),
-            Self::Dump(value) => write!(out, "a payload of {value:?}"),
+            Self::Dump(value) => {
+                write!(out, "a payload of {}", super::Item { value: value.clone(), deadline: None })
+            }
             Self::Rows(rows, Order::Fixed, _) => {
                 write!(out, "[{}]", list(&mut rows.iter().flatten()))
             }

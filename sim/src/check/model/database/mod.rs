@@ -32,6 +32,8 @@ use std::rc::Rc;
 
 pub use answer::{Answer, Order, Shape};
 use args::Args;
+pub(crate) use scans::is_match;
+pub(crate) use sort::sorts_by_pattern;
 pub use value::{Bytes, Consumer, ConsumerGroup, Field, Id, Item, Pending, Stream, Value};
 use value::{Type, WRONG_TYPE};
 
@@ -249,6 +251,21 @@ mod tests {
             20 hgetall h -> 1 of ["g", "3"]
             20 hpexpire h 0 FIELDS 2 f g -> [-2, 2]
             20 exists a b h -> 0"#,
+        );
+    }
+
+    /// RESTORE can bring such entries from a node whose clock was ahead.
+    #[test]
+    fn an_entry_that_was_delivered_in_the_future_has_no_idle_time() {
+        check(
+            r#"9 xadd x 1 f v -> "1-0"
+            9 xgroup|create x g 0 -> +OK
+            9 xreadgroup GROUP g ann STREAMS x > -> ["x", [["1-0", ["f", "v"]]]]
+            5 xpending x g IDLE 0 - + 9 -> [["1-0", "ann", 0, 1]]
+            5 xinfo|consumers x g -> [["name", "ann", "pending", 1, "idle", 0, "inactive", 0]]
+            5 xclaim x g bob 1 1 JUSTID -> []
+            5 xclaim x g bob 0 1 JUSTID -> ["1-0"]
+            3 xautoclaim x g ann 0 - JUSTID -> ["0-0", ["1-0"], []]"#,
         );
     }
 

@@ -82,7 +82,7 @@ fn scan_value<T: Type>(
 }
 
 /// Whether a name matches a pattern with `*`, `?`, `[a-c]`, `[^a]` and `\`.
-pub(super) fn is_match(pattern: &[u8], name: &[u8]) -> bool {
+pub(crate) fn is_match(pattern: &[u8], name: &[u8]) -> bool {
     match (pattern, name) {
         ([], _) => name.is_empty(),
         ([b'*', rest @ ..], _) => (0..=name.len()).any(|skip| is_match(rest, &name[skip..])),

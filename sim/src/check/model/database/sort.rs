@@ -62,6 +62,13 @@ impl<'a> Options<'a> {
     }
 }
 
+/// Whether a command is a valid SORT that looks up other keys.
+pub(crate) fn sorts_by_pattern(name: &str, args: &[Bytes]) -> bool {
+    name.starts_with("sort")
+        && Options::parse(Args::new(&args[1..]), name == "sort")
+            .is_ok_and(|it| it.by.iter().chain(&it.gets).any(|pattern| pattern.contains(&b'*')))
+}
+
 /// The string or the field that a pattern names for an element.
 fn look_up(pattern: &[u8], element: &[u8], keys: &Keys<'_>) -> Option<Bytes> {
     if pattern == b"#" {

@@ -1,0 +1,123 @@
+//! The model of [generated scripts](crate::generate::body): their replies, and which writes stay.
+
+use driftless_core::command::spec::flag;
+
+use super::request::Request;
+use super::state::{Site, State};
+use crate::check::model::database::{Answer, Bytes, Value};
+use crate::excuse::Excuse;
+use crate::generate::body::{Body, Calling, Ending, Shebang};
+use crate::generate::{script, spec_of};
+
+/// The start of the error at the step limit. The limit follows.
+pub(super) const TOO_MANY_STEPS: &str = "ERR the script took more than ";
+const NOT_ALLOWED: &str = "ERR This Redis command is not allowed from script";
+
+/// Carries out EVAL or one of its relatives.
+pub(super) fn run(state: &mut State, request: &Request, site: Site<'_>) -> Answer {
+    let Some((body, calls)) = script::parse(request.args()) else {
+        state.doubt(Excuse::ScriptUnknown, site);
+        return Answer::Any;
+    };
+    let (has_text, missing) = match request.spec.name.trim_end_matches("_ro") {
+        "evalsha" => (state.texts.has(body), "NOSCRIPT"),
+        "fcall" => (state.texts.library, "ERR Function not found"),
+        _ => (Some(true), ""),
+    };
+    match has_text {
+        None => state.doubt(Excuse::ScriptUnknown, site),
+        Some(false) => return Answer::Error(missing),
+        Some(true) => {}
+    }
+    if request.spec.has(flag::READONLY) && body.shebang == Shebang::MayWrite {
+        return Answer::Error("ERR Can not execute a script with write flag");
+    }
+    let (before, effects) = (state.database.clone(), state.effects.len());
+    let grows = |words: &&[Bytes]| spec_of(words).is_some_and(|spec| spec.has(flag::DENYOOM));
+    let needs_room = body.shebang == Shebang::MayWrite || calls.iter().any(grows);
+    let size_before = size(state, request);
+    let replies: Result<Vec<_>, _> =
+        calls.into_iter().map(|words| call(state, (request, body), words, site)).collect();
+    // The model counts neither steps nor memory. A script may lack either.
+    if let Some(limits) = request.limits
+        && (limits.is_full && needs_room
+            || 100 * size_before.max(size(state, request)) as u64 > limits.steps)
+    {
+        state.doubt(Excuse::ScriptNearLimit, site);
+    }
+    let scripted = |answer| Answer::Scripted(Box::new(answer));
+    match (replies, body.ending()) {
+        (Err(error), _) => Answer::Error(error),
+        (Ok(all), Ending::AllReplies) => scripted(Answer::array(all)),
+        (Ok(mut all), Ending::LastReply) => all.pop().map_or(Answer::Null, scripted),
+        (Ok(_), Ending::With(answer)) => answer(),
+        (Ok(_), Ending::Never) => {
+            state.database = before;
+            state.effects.truncate(effects);
+            Answer::Error(TOO_MANY_STEPS)
+        }
+    }
+}
+
+/// What a script keeps of one command. `Err` ends the script.
+fn call(
+    state: &mut State,
+    (script, body): (&Request, &Body),
+    words: &[Bytes],
+    site: Site<'_>,
+) -> Result<Answer, &'static str> {
+    const ARITY: &str = "ERR Wrong number of args";
+    let only_reads = script.spec.has(flag::READONLY) || body.shebang == Shebang::NoWrites;
+    let answer = match (script.call(words), body.calling()) {
+        (None, Calling::Checked) => return Err(ARITY),
+        (None, _) => Answer::Error(ARITY),
+        (Some(call), Calling::Checked) if call.denial().is_some() => Answer::Null,
+        (Some(call), _) => match refusal(&call, only_reads, site) {
+            Some(error) => Answer::Error(error),
+            None if call.spec.has(flag::PUBSUB) => Answer::Integer(0),
+            None => state.run_one(&call, site, state.skew),
+        },
+    };
+    match (body.calling(), answer) {
+        (Calling::Raising, Answer::Error(error)) => Err(error),
+        (Calling::Raising, answer) if answer.may_be_error() => {
+            state.doubt(Excuse::EffectUnspecified, site);
+            Ok(answer)
+        }
+        (Calling::Caught, Answer::Error(error)) => Ok(Answer::Text(vec![error.into()])),
+        (Calling::Caught, answer) if answer.may_be_error() => Ok(Answer::Any),
+        (_, answer) => Ok(answer),
+    }
+}
+
+/// The error of a command that a script may not call.
+fn refusal(call: &Request, only_reads: bool, site: Site<'_>) -> Option<&'static str> {
+    let Request { spec, .. } = call;
+    let is_of_one_replica = ["memory|usage", "object|freq", "object|idletime"].contains(&spec.name);
+    if is_of_one_replica || spec.has(flag::ADMIN) {
+        Some(NOT_ALLOWED)
+    } else if call.denial().is_some() {
+        Some("ERR ACL failure in script")
+    } else if only_reads && (spec.has(flag::WRITE) || spec.has(flag::PUBSUB)) {
+        Some("ERR Write commands are not allowed from read-only scripts.")
+    } else if spec.has(flag::PUBSUB) {
+        None
+    } else if spec.keys.is_empty() && spec.has(flag::WRITE) {
+        Some(NOT_ALLOWED)
+    } else if call.homes(site.partitioning).iter().any(|home| *home != site.partition) {
+        Some("CROSSSLOT")
+    } else {
+        call.strays(site.partition, site.partitioning).then_some("ERR")
+    }
+}
+
+/// A bound of the work of a script: its words, and the sizes of the keys among them.
+fn size(state: &State, request: &Request) -> usize {
+    let size = |word: &Bytes| match state.database.get(&(request.keyspace, word.clone())) {
+        // These commands visit all registers.
+        _ if word.to_ascii_uppercase().starts_with(b"PF") => 60,
+        Some(item) if let Value::String(bytes) = &item.value => 1 + bytes.len(),
+        item => 1 + item.map_or(0, |item| item.value.elements()),
+    };
+    request.words.iter().map(size).sum()
+}

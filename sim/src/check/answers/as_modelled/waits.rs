@@ -1,0 +1,115 @@
+//! Blocking commands. One may return nil only at its timeout, and only if its keys had nothing for
+//! it while their leader could have served it.
+
+use std::collections::VecDeque;
+
+use driftless_core::placement::Partitioning;
+use driftless_core::{Index, NodeId, PartitionId, ReplicaView, Role, Term};
+
+use super::log::Log;
+use super::request::{Request, Work};
+use super::state::State;
+use crate::check::model::database::{Answer, Bytes, Value};
+use crate::check::observe::Moment;
+
+/// A leader that needs longer to apply an entry is stalled.
+const APPLIES_MS: u64 = 60;
+/// How long a leader may remember a client that waits no more, if messages are lost.
+const LINGERS_MS: u64 = 4_000;
+
+/// A blocking command has returned nil, although its keys have something for it.
+#[derive(Debug)]
+pub(crate) struct Missed {
+    pub(crate) partition: PartitionId,
+    /// When the command began to wait.
+    pub(crate) began: Moment,
+    /// From then on, it has waited and could have had a reply.
+    pub(crate) ready: Moment,
+    /// When the partition last had no leader, or a stalled one.
+    pub(crate) stalled: Moment,
+    /// The number of other commands to which the leader may have offered its element.
+    pub(crate) rivals: u64,
+    /// The reply that it could have had.
+    pub(crate) right: Answer,
+}
+
+/// The keys of the latest blocking commands, each with the time at which it was sent.
+#[derive(Debug, Default)]
+pub(super) struct Waits(VecDeque<(Moment, Vec<Bytes>)>);
+
+impl Waits {
+    pub(super) fn sent(&mut self, at: Moment, request: &Request) {
+        while self.0.pop_front_if(|(sent, _)| sent.plus_ms(LINGERS_MS) < at).is_some() {}
+        self.0.push_back((at, request.keys()));
+    }
+
+    /// What a command has missed that has waited since `began`, and gets nil now.
+    pub(super) fn missed(
+        &self,
+        request: &Request,
+        [began, now]: [Moment; 2],
+        (log, partitioning): (&Log, &Partitioning),
+    ) -> Option<Missed> {
+        let (work, site, keys) =
+            (Work::of(request.clone()), log.site(partitioning), request.keys());
+        let reply = |(at, state): &(Moment, State)| {
+            // A leader may see a key expire before its log does.
+            let mut state = state.clone();
+            state.database.expire(i64::MAX);
+            let answer = state.run(&work, site);
+            (has_element(&answer) && !state.is_sealed).then_some((began.max(*at), answer))
+        };
+        let (ready, right) =
+            log.steps[log.steps_since(began)].iter().rev().map_while(reply).last()?;
+        let rivals = self.0.iter().filter(|(_, others)| others.iter().any(|it| keys.contains(it)));
+        let rivals = rivals.skip(1).count() as u64;
+        let (partition, stalled) = (site.partition, log.pace.stalled(now));
+        Some(Missed { partition, began, ready, stalled, rivals, right })
+    }
+}
+
+/// Whether the reply of a blocking command delivers something.
+pub(super) fn has_element(answer: &Answer) -> bool {
+    matches!(answer, Answer::Bulk(_) | Answer::Rows(..))
+}
+
+/// The command that a blocking XREAD becomes if it begins in this state: `$` is the last id then.
+pub(super) fn with_last_ids(request: &Request, state: &State) -> Option<Request> {
+    request.timeout().filter(|_| request.spec.name == "xread")?;
+    let (mut fixed, keys) = (request.clone(), request.keys());
+    let ids = fixed.words.iter_mut().rev().zip(keys.into_iter().rev());
+    for (id, key) in ids.filter(|(id, _)| **id == b"$") {
+        *id = match state.database.get(&(request.keyspace, key)).map(|item| &item.value) {
+            Some(Value::Stream(stream)) => format!("{}-{}", stream.last.0, stream.last.1).into(),
+            _ => "0-0".into(),
+        };
+    }
+    (fixed.words != request.words).then_some(fixed)
+}
+
+/// Watches whether the replicas of a partition follow one leader that keeps up with its log.
+#[derive(Debug, Default)]
+pub(super) struct Pace {
+    leader: (Term, Option<NodeId>),
+    /// An entry that the leader has yet to apply, and since when.
+    due: Option<(Index, Moment)>,
+    stalled: Moment,
+}
+
+impl Pace {
+    pub(super) fn follow(&mut self, at: Moment, view: &ReplicaView<'_>) {
+        let leader = (view.term, view.leader);
+        if leader != self.leader || view.leader.is_none() || view.corrupt {
+            *self = Self { leader, due: None, stalled: at };
+        }
+        if view.role == Role::Leader && self.due.is_none_or(|(index, _)| index <= view.applied) {
+            self.stalled = self.stalled(at);
+            self.due = (view.applied < view.last).then_some((view.last, at));
+        }
+    }
+
+    fn stalled(&self, now: Moment) -> Moment {
+        let is_late = self.due.is_some_and(|(_, since)| since.plus_ms(APPLIES_MS) < now);
+        if is_late { now } else { self.stalled }
+    }
+}

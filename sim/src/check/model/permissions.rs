@@ -1,0 +1,189 @@
+//! The model of ACL rules, as Redis documents them.
+//!
+//! From the core it takes only the command table, which `tests/` compares with that of Redis.
+
+use driftless_core::command::Spec;
+use driftless_core::command::spec::{KeySpec, access, category};
+use driftless_core::resp::ArgsBuffer;
+
+use super::database::{Bytes, is_match, sorts_by_pattern};
+
+/// What a user lacks. If selectors lack different things, the error names the last of this list.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) enum Denial {
+    Command,
+    Key,
+    Channel,
+    /// SORT with a pattern may read any key.
+    AllKeys,
+}
+
+impl Denial {
+    /// The start of the error for a client.
+    pub(crate) fn error(self) -> &'static str {
+        match self {
+            Self::Command => "NOPERM User ",
+            Self::Key => "NOPERM No permissions to access a key",
+            Self::Channel => "NOPERM No permissions to access a channel",
+            Self::AllKeys => "ERR ",
+        }
+    }
+}
+
+/// The rules of a user: its own, and then those of each selector.
+#[derive(Debug, PartialEq, Eq)]
+pub(crate) struct User(Vec<Rules>);
+
+#[derive(Debug, Default, PartialEq, Eq)]
+struct Rules {
+    /// Names of commands and categories, each with whether it is allowed. The last match decides.
+    commands: Vec<(String, bool)>,
+    readable: Vec<String>,
+    writable: Vec<String>,
+    channels: Vec<String>,
+}
+
+impl User {
+    /// Applies rules, with spaces between them, to a new user. Those for logins are ignored.
+    pub(crate) fn new(rules: &[u8]) -> Self {
+        let (mut all, mut at) = (vec![Rules::default()], 0);
+        let text = String::from_utf8_lossy(rules).replace('(', " ( ").replace(')', " ) ");
+        for rule in text.split_whitespace() {
+            match rule {
+                "(" => {
+                    at = all.len();
+                    all.push(Rules::default());
+                }
+                ")" => at = 0,
+                "reset" if at == 0 => all = vec![Rules::default()],
+                "clearselectors" if at == 0 => all.truncate(1),
+                _ => all[at].add(rule),
+            }
+        }
+        Self(all)
+    }
+
+    /// Why the user may not run a command. One set of rules must allow all of it.
+    pub(crate) fn denial(&self, spec: &Spec, words: &[Bytes]) -> Option<Denial> {
+        // Unlike Redis, Driftless lets every user ask for help.
+        if ["auth", "hello", "quit", "reset"].contains(&spec.name) || spec.name.ends_with("|help") {
+            return None;
+        }
+        self.0.iter().try_fold(Denial::Command, |most, it| Some(most.max(it.denial(spec, words)?)))
+    }
+}
+
+impl Rules {
+    fn add(&mut self, rule: &str) {
+        match rule {
+            "allcommands" => self.add("+@all"),
+            "nocommands" => self.add("-@all"),
+            "allkeys" => self.add("~*"),
+            "allchannels" => self.add("&*"),
+            "resetkeys" => (self.readable, self.writable) = (Vec::new(), Vec::new()),
+            "resetchannels" => self.channels.clear(),
+            _ if let Some(name) = rule.strip_prefix(['+', '-']) => {
+                self.commands.push((name.to_lowercase(), rule.starts_with('+')));
+            }
+            _ if let Some(pattern) = rule.strip_prefix('&') => self.channels.push(pattern.into()),
+            _ if let Some((ways, pattern)) = rule.split_once('~') => {
+                self.readable.extend((!ways.eq_ignore_ascii_case("%W")).then(|| pattern.into()));
+                self.writable.extend((!ways.eq_ignore_ascii_case("%R")).then(|| pattern.into()));
+            }
+            _ => {}
+        }
+    }
+
+    fn denial(&self, spec: &Spec, words: &[Bytes]) -> Option<Denial> {
+        if !self.commands.iter().rfind(|(name, _)| covers(name, spec)).is_some_and(|it| it.1) {
+            return Some(Denial::Command);
+        }
+        let channels = match spec.name {
+            "publish" | "spublish" => &words[1..2],
+            "subscribe" | "ssubscribe" | "psubscribe" => &words[1..],
+            _ => &[],
+        };
+        let has_channel = |name: &Bytes| {
+            self.channels.iter().map(String::as_bytes).any(|pattern| match spec.name {
+                "psubscribe" => pattern == b"*" || pattern == name,
+                _ => is_match(pattern, name),
+            })
+        };
+        if !channels.iter().all(has_channel) {
+            return Some(Denial::Channel);
+        }
+        let (mut buffer, mut bytes) = (ArgsBuffer::default(), Vec::new());
+        let args = buffer.compose(&mut bytes, &words.iter().map(Vec::as_slice).collect::<Vec<_>>());
+        if !spec.keys_in(&args).all(|(at, key)| self.has_key(&words[at], needs(spec, key, words))) {
+            return Some(Denial::Key);
+        }
+        let reads_all = self.readable.iter().any(|pattern| pattern == "*");
+        (!reads_all && sorts_by_pattern(spec.name, &words[1..])).then_some(Denial::AllKeys)
+    }
+
+    /// One pattern must give all the access that a key needs.
+    fn has_key(&self, name: &[u8], (reads, writes): (bool, bool)) -> bool {
+        self.readable.iter().chain(&self.writable).any(|pattern| {
+            is_match(pattern.as_bytes(), name)
+                && (!reads || self.readable.contains(pattern))
+                && (!writes || self.writable.contains(pattern))
+        })
+    }
+}
+
+/// Whether the name of a category, a command or a subcommand covers a row.
+fn covers(name: &str, spec: &Spec) -> bool {
+    match category::NAMES.iter().position(|known| *known == name) {
+        Some(bit) => spec.all_categories() & (1 << bit) != 0,
+        None => name == "@all" || name == spec.name || spec.name.split('|').next() == Some(name),
+    }
+}
+
+/// Whether a command needs to read a key, and whether to write it.
+fn needs(spec: &Spec, key: &KeySpec, words: &[Bytes]) -> (bool, bool) {
+    let has = |flags| key.access & flags != 0;
+    match spec.name {
+        "set" => (words[3..].iter().any(|word| word.eq_ignore_ascii_case(b"GET")), true),
+        "bitfield" => (true, !only_gets(&words[2..])),
+        _ => (has(access::ACCESS), has(access::INSERT | access::UPDATE | access::DELETE)),
+    }
+}
+
+fn only_gets(operations: &[Bytes]) -> bool {
+    match operations {
+        [name, _, _, rest @ ..] if name.eq_ignore_ascii_case(b"GET") => only_gets(rest),
+        [name, _, rest @ ..] if name.eq_ignore_ascii_case(b"OVERFLOW") => only_gets(rest),
+        rest => rest.is_empty(),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::generate::spec_of;
+
+    #[test]
+    fn rules_deny_what_redis_denies() {
+        for (rules, command, right) in [
+            ("~* +@all -@write +set", "SET a 1", None),
+            ("~* +set -@string", "SET a 1", Some(Denial::Command)),
+            ("+client -client|id", "CLIENT ID", Some(Denial::Command)),
+            ("+@all %W~a*", "STRLEN a", None),
+            ("+@all %W~a*", "SET a 1 GET", Some(Denial::Key)),
+            ("+@all %W~a* %R~a*", "GETDEL a", None),
+            ("+@all %W~a* %R~a", "GETDEL a", Some(Denial::Key)),
+            ("+@all ~a (+@all ~b)", "DEL b", None),
+            ("+@all ~a (+@all ~b)", "DEL a b", Some(Denial::Key)),
+            ("+@all &a*", "PSUBSCRIBE ab*", Some(Denial::Channel)),
+            ("+@all ~a*", "SORT a BY a*", Some(Denial::AllKeys)),
+        ] {
+            let words: Vec<_> = command.split(' ').map(Bytes::from).collect();
+            let spec = spec_of(&words).expect("a command");
+            assert_eq!(
+                User::new(rules.as_bytes()).denial(spec, &words),
+                right,
+                "{rules}: {command}"
+            );
+        }
+    }
+}
