@@ -19,7 +19,7 @@ const LAST_RELEASE: Level = Level(11);
 pub(crate) struct Releases(BTreeMap<(usize, usize), OlderEngine>);
 
 impl Releases {
-    /// The remainders of the seed choose the level and the nodes, so a scenario can choose them too.
+    /// The remainders of the seed choose the level and the nodes, so scenarios can choose too.
     pub(super) fn new(options: &Options) -> Self {
         let level = match options.seed % 5 {
             1 => Level::FIRST,

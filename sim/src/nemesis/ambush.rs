@@ -32,12 +32,14 @@ impl Draw<'_> {
         }
         let Some(leader) = self.any_leader() else { return };
         let links = Links::of(leader, self.target.machines().nodes.len());
+        // A leader that is cut off steps down by itself, so mostly a pause leaves one deposed.
         let mut faults = [
+            (Fault::Pause, Action::Node(leader, NodeFault::Pause(election))),
             (Fault::PauseLeader, Action::Node(leader, NodeFault::Pause(election))),
             (Fault::IsolateLeader, Action::Links(links, LinkFault::Cut, election)),
             (Fault::CrashLeader, Action::Node(leader, NodeFault::Crash(election / 2))),
         ];
-        faults.rotate_left(self.target.chances().plan.up_to(2) as usize);
+        faults.rotate_left(self.target.chances().plan.up_to(3) as usize);
         let allowed = faults.into_iter().find(|(fault, _)| self.target.options().may(*fault));
         let Some((fault, action)) = allowed else { return };
         self.target.context().counts.faults += 1;

@@ -64,8 +64,9 @@ const SIM_LAYERS: [(&str, &[&str]); 6] = [
     (
         "shared",
         &[
-            "check", "clock", "coverage", "disk", "draw", "fault", "generate", "hash", "meetings",
-            "network", "options", "planted", "pool", "queue", "rows", "settings", "trace",
+            "check", "clock", "coverage", "disk", "draw", "excuse", "fault", "generate", "hash",
+            "meetings", "network", "options", "planted", "pool", "queue", "rare", "rows",
+            "settings", "tally", "trace",
         ],
     ),
     ("machines", &["machines"]),

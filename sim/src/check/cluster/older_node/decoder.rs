@@ -159,7 +159,7 @@ impl Decoder {
         let &(name, level) = COMMANDS
             .get(&code)
             .ok_or_else(|| Unreadable(format!("no level has command {code:#x}")))?;
-        // The log holds only well-formed commands, so an option that begins with IF is a comparison.
+        // Logged commands are well-formed, so an option that begins with IF is a comparison.
         let compares = |word: &&[u8]| word.to_ascii_lowercase().starts_with(b"if");
         if name == "set" && args.iter().skip(2).any(compares) {
             self.knows(Some(7), format_args!("SET with a comparison"))?;
