@@ -73,7 +73,7 @@ const ENDINGS: [(&str, Ending); 24] = {
     use Ending::With;
     [
         ("return all", Ending::AllReplies),
-        ("return all[#all]", Ending::LastReply),
+        ("return table.remove(all)", Ending::LastReply),
         ("while true do end", Ending::Never),
         ("pcall(function() while true do end end)", Ending::Never),
         ("", With(|| Null)),
@@ -150,10 +150,11 @@ pub(super) fn any_body() -> String {
     format!("local number, calls, ends = table.remove(ARGV, 1), {{{calls}}}, {{{ends}}} {rest}")
 }
 
+/// It has no `#`, so that a scenario can state it.
 fn source(call: &str, end: &str) -> String {
     let call = call.replace("...", "unpack(ARGV, at + 1, last)");
     format!(
-        "local all, at = {{}}, 1 while at <= #ARGV do local last = at + ARGV[at] \
-         all[#all + 1] = {call} at = last + 1 for _ = 1, 300 do end end {end}"
+        "local all, at = {{}}, 1 while ARGV[at] do local last = at + ARGV[at] \
+         table.insert(all, {call}) at = last + 1 for _ = 1, 300 do end end {end}"
     )
 }

@@ -43,6 +43,9 @@ const WITNESSES: &[Witness] = &[
     witness!(PassedReadRepeated, "AsModelled", "reads_keep_their_order_at_a_former_leader"),
     witness!(OperationAboveLevel, "OlderNodeReads", "an_older_node_reads_all_until_its_upgrade"),
     witness!(MessageAboveLevel, "OlderNodeReads", "an_older_node_reads_all_until_its_upgrade"),
+    witness!(ScriptIgnoresKeyPatterns, "AsModelled", "a_script_has_the_key_patterns_of_its_user"),
+    witness!(FailedScriptUndone, "AsModelled", "a_failed_script_keeps_its_writes"),
+    witness!(OnlyFirstStreamAwaited, "AsModelled", "any_of_its_streams_wakes_a_reader"),
 ];
 
 thread_local! {

@@ -7,7 +7,7 @@ use super::state::{Site, State};
 use crate::check::model::database::{Answer, Bytes, Value};
 use crate::excuse::Excuse;
 use crate::generate::body::{Body, Calling, Ending, Shebang};
-use crate::generate::{script, spec_of};
+use crate::generate::script;
 
 /// The start of the error at the step limit. The limit follows.
 pub(super) const TOO_MANY_STEPS: &str = "ERR the script took more than ";
@@ -32,17 +32,20 @@ pub(super) fn run(state: &mut State, request: &Request, site: Site<'_>) -> Answe
     if request.spec.has(flag::READONLY) && body.shebang == Shebang::MayWrite {
         return Answer::Error("ERR Can not execute a script with write flag");
     }
+    let is_full = request.limits.is_some_and(|limits| limits.is_full);
+    if is_full && body.shebang == Shebang::MayWrite && site.version.is_some() {
+        return Answer::Error("OOM");
+    }
+    let lacks_room = &mut (is_full && body.shebang == Shebang::Missing);
     let (before, effects) = (state.database.clone(), state.effects.len());
-    let grows = |words: &&[Bytes]| spec_of(words).is_some_and(|spec| spec.has(flag::DENYOOM));
-    let needs_room = body.shebang == Shebang::MayWrite || calls.iter().any(grows);
     let size_before = size(state, request);
-    let replies: Result<Vec<_>, _> =
-        calls.into_iter().map(|words| call(state, (request, body), words, site)).collect();
-    // The model counts neither steps nor memory. A script may lack either.
-    if let Some(limits) = request.limits
-        && (limits.is_full && needs_room
-            || 100 * size_before.max(size(state, request)) as u64 > limits.steps)
-    {
+    let replies: Result<Vec<_>, _> = calls
+        .into_iter()
+        .map(|words| call(state, (request, body), words, lacks_room, site))
+        .collect();
+    // The model does not count steps.
+    let most_steps = 100 * size_before.max(size(state, request)) as u64;
+    if request.limits.is_some_and(|limits| most_steps > limits.steps) {
         state.doubt(Excuse::ScriptNearLimit, site);
     }
     let scripted = |answer| Answer::Scripted(Box::new(answer));
@@ -59,11 +62,13 @@ pub(super) fn run(state: &mut State, request: &Request, site: Site<'_>) -> Answe
     }
 }
 
-/// What a script keeps of one command. `Err` ends the script.
+/// What a script keeps of one command. `Err` ends the script. After its first write, a script may
+/// go on even on a full node.
 fn call(
     state: &mut State,
     (script, body): (&Request, &Body),
     words: &[Bytes],
+    lacks_room: &mut bool,
     site: Site<'_>,
 ) -> Result<Answer, &'static str> {
     const ARITY: &str = "ERR Wrong number of args";
@@ -75,7 +80,11 @@ fn call(
         (Some(call), _) => match refusal(&call, only_reads, site) {
             Some(error) => Answer::Error(error),
             None if call.spec.has(flag::PUBSUB) => Answer::Integer(0),
-            None => state.run_one(&call, site, state.skew),
+            None if *lacks_room && call.spec.has(flag::DENYOOM) => Answer::Error("OOM"),
+            None => {
+                *lacks_room &= !call.spec.has(flag::WRITE);
+                state.run_one(&call, site, state.skew)
+            }
         },
     };
     match (body.calling(), answer) {
