@@ -179,6 +179,8 @@ fn take_place(reader: &mut Reader<'_>) -> Result<(Instant, Option<u64>), Malform
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct UserList<'a> {
     pub(crate) as_of: Index,
+    /// The term of that entry. Below [`crate::ring::Level::RELEASE_0_3`], other nodes get none.
+    pub(crate) term: Option<Term>,
     pub(crate) digest: u128,
     /// Whether it comes from a replica, and not from a copy of another engine.
     pub(crate) confirmed: bool,
@@ -291,8 +293,11 @@ pub(super) fn put_query_reply(buffer: &mut Vec<u8>, reply: &QueryReply<'_>) -> u
             put_u64(buffer, asked.0);
             put_u64(buffer, index.0);
         }
-        Finding::Users(UserList { as_of, digest, confirmed, users }) => {
-            put_u8(buffer, 2);
+        Finding::Users(UserList { as_of, term, digest, confirmed, users }) => {
+            put_u8(buffer, if term.is_some() { 10 } else { 2 });
+            if let Some(term) = term {
+                put_u64(buffer, term.0);
+            }
             put_u64(buffer, as_of.0);
             put_u128(buffer, digest);
             put_u8(buffer, u8::from(confirmed));
@@ -355,11 +360,12 @@ pub(super) fn take_query_reply<'a>(reader: &mut Reader<'a>) -> Result<QueryReply
             leader: take_leader(reader)?,
         },
         1 => Finding::LastChange { asked: Instant(reader.u64()?), index: Index(reader.u64()?) },
-        2 => {
+        kind @ (2 | 10) => {
+            let term = if kind == 10 { Some(Term(reader.u64()?)) } else { None };
             let (as_of, digest) = (Index(reader.u64()?), reader.u128()?);
             let (confirmed, has_users) = (flag(reader.u8()?)?, flag(reader.u8()?)?);
             let users = Some(reader.bytes()?).filter(|_| has_users);
-            Finding::Users(UserList { as_of, digest, confirmed, users })
+            Finding::Users(UserList { as_of, term, digest, confirmed, users })
         }
         3 => {
             Finding::Replicas { ticket: take_ticket(reader)?, reached: reader.u64()?.cast_signed() }

@@ -201,7 +201,9 @@ fn queries_and_their_answers_come_back() {
     check_reply(Finding::Received { series, sent: 7, received: 6, answered: 5 });
     for users in [None, Some(b"".as_slice()), Some(b"names and rules")] {
         let (as_of, digest, confirmed) = (Index(8), 1 << 100, users.is_some());
-        check_reply(Finding::Users(UserList { as_of, digest, confirmed, users }));
+        for term in [None, Some(Term(3))] {
+            check_reply(Finding::Users(UserList { as_of, term, digest, confirmed, users }));
+        }
     }
 }
 

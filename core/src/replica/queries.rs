@@ -8,10 +8,11 @@ use crate::bytes::put_bytes;
 use crate::command::kept_users;
 use crate::config::{Reads, planted};
 use crate::context::Context;
-use crate::ids::{Index, Keyspace, NodeId};
+use crate::ids::{Index, Keyspace, NodeId, Term};
 use crate::message::{Finding, Query, Question, UserList};
 use crate::replica::changes::index_of;
 use crate::replica::{CHANGES_HOLD, Replica};
+use crate::ring::Level;
 use crate::time::{Instant, Span};
 
 /// The longest time that a query may wait here. Its sender repeats it anyway.
@@ -159,6 +160,11 @@ impl Replica {
         leading.matched.iter().filter(has).fold(0, |count, _| count + 1)
     }
 
+    /// The term of the last applied entry, or 0 while a snapshot replaces it.
+    pub(crate) fn applied_term(&self) -> Term {
+        self.raft.log.term(self.applied).unwrap_or_default()
+    }
+
     /// Sends the users that this replica has applied.
     fn list_users(&self, to: NodeId, query: &Query<'_>, context: &mut Context<'_>) {
         let question = query.question;
@@ -169,7 +175,9 @@ impl Replica {
             put_users(&kept_users(&self.store), &mut bytes);
         }
         let users = (!known).then_some(bytes.as_slice());
-        let list = UserList { as_of: self.applied, digest, confirmed: true, users };
+        let reads_term = to == context.config.node || context.ring.level() >= Level::RELEASE_0_3;
+        let term = reads_term.then(|| self.applied_term());
+        let list = UserList { as_of: self.applied, term, digest, confirmed: true, users };
         let finding = Finding::Users(list);
         context.answer_query(to, &query.reply(finding));
     }

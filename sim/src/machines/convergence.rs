@@ -1,7 +1,7 @@
 //! Why the partitions and the ring of a healed cluster have not come to rest.
 
 use driftless_core::ring::{NodeRole, Row, Settings, Silent, State};
-use driftless_core::{NodeId, PartitionId};
+use driftless_core::{Engine, Keyspace, NodeId, PartitionId};
 
 use crate::check::eventual::handed_over;
 use crate::check::liveness::{CONVERGED, LIVENESS};
@@ -125,7 +125,23 @@ impl Machines {
                 }
             }
         }
-        None
+        let may_have_lost_users =
+            partition == self.partitioning().first() && checkers.losses().has_lost_any();
+        may_have_lost_users.then(|| self.other_users(best.store().digest_of(Keyspace::USERS)))?
+    }
+
+    /// A node whose users are not those with this digest. `UsersKnown` cannot tell at an index that
+    /// was given out twice. Nor can the nodes themselves, below the level that sends its term.
+    fn other_users(&self, digest: u128) -> Option<String> {
+        let differs = |node: &usize| {
+            let mut threads = self.nodes[*node].threads.iter();
+            threads.any(|it| {
+                it.engine.as_ref().and_then(Engine::users_known).is_some_and(|it| it.1 != digest)
+            })
+        };
+        let node = self.core().find(differs)? + 1;
+        (!self.releases.were_mixed())
+            .then(|| format!("node {node} keeps the users of lost entries"))
     }
 
     pub(crate) fn changes_apart(

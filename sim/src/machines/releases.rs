@@ -34,6 +34,11 @@ impl Releases {
         Self(places.map(|place| (place, OlderEngine::new(id_of(place.0), level))).collect())
     }
 
+    /// Whether the run has had older nodes.
+    pub(crate) fn were_mixed(&self) -> bool {
+        !self.0.is_empty()
+    }
+
     /// The level that a node announces.
     pub(crate) fn level_of(&self, node: NodeId) -> Level {
         self.0.get(&(node.0 as usize - 1, 0)).map_or(Level::SPOKEN, OlderEngine::level)

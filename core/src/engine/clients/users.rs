@@ -26,11 +26,11 @@ use crate::engine::partitions::{Partition, Partitions};
 use crate::engine::peers::neighbours;
 use crate::event::Event;
 use crate::eventual::is_founded;
-use crate::ids::{Index, Keyspace, NodeId, PartitionId};
+use crate::ids::{Index, Keyspace, NodeId, PartitionId, Term};
 use crate::message::{self, Finding, Message, Query, Question, Ticket, UserList};
 use crate::replica::{Replica, put_users};
 use crate::resp::{Args, ArgsBuffer, Reply};
-use crate::ring::{Change, Ring};
+use crate::ring::{Change, Level, Ring};
 use crate::session::Client;
 use crate::time::{Instant, Span};
 
@@ -84,6 +84,8 @@ pub(in crate::engine) struct Users {
     /// The digest of the users, and the partition and log index that the copy is of.
     digest: u128,
     as_of: (PartitionId, Index),
+    /// The term of that entry, unless the copy is from a disk or an older node.
+    term: Option<Term>,
     /// Whether a leader has confirmed the copy since the engine began.
     known: bool,
     /// No leader can be asked: the engine uses the copy of another node, or assumes no users.
@@ -124,6 +126,7 @@ impl Users {
             kept: Vec::new(),
             digest: 0,
             as_of: (PartitionId(0), Index(0)),
+            term: None,
             known: planted!(false, config.bug, UsersGuessed => true),
             hearsay: false,
             hearsay_at: now,
@@ -160,6 +163,13 @@ impl Users {
     /// partition may not have all users yet.
     fn follows(&self, keeper: PartitionId) -> bool {
         self.known && self.as_of.0 == keeper
+    }
+
+    /// Whether the copy is from later than an entry. A log that has lost its end goes on at lower
+    /// indexes, so the terms decide first.
+    fn is_after(&self, (keeper, index): (PartitionId, Index), term: Option<Term>) -> bool {
+        let (own, other) = self.term.zip(term).unwrap_or_default();
+        (self.as_of.0, own, self.as_of.1) > (keeper, other, index)
     }
 
     /// Whether clients can log in.
@@ -344,9 +354,12 @@ impl Users {
         {
             let (as_of, digest) =
                 ((keeper, replica.applied()), replica.store.digest_of(Keyspace::USERS));
-            if digest != self.digest && as_of >= self.as_of {
-                self.load(as_of, digest, kept_users(&replica.store));
+            let term = || Some(replica.applied_term());
+            if digest != self.digest && !self.is_after(as_of, term()) {
+                self.load(as_of, term(), digest, kept_users(&replica.store));
                 self.follow(context);
+            } else if self.term.is_none() && as_of >= self.as_of {
+                (self.as_of, self.term) = (as_of, term());
             }
         }
         // Only the engine with the first partition asks other nodes; it tells the engines here.
@@ -377,7 +390,7 @@ impl Users {
             {
                 // An assumption that there are no users may have been wrong.
                 self.hearsay &= self.has_copy() || stored.kept.is_empty();
-                self.load(stored.as_of, stored.digest, stored.kept);
+                self.load(stored.as_of, None, stored.digest, stored.kept);
                 self.follow(context);
                 (self.uses_stored, self.urgent) = (true, true);
             }
@@ -446,7 +459,8 @@ impl Users {
         let mut bytes = Vec::new();
         put_users(&self.kept, &mut bytes);
         let ((partition, as_of), digest, users) = (self.as_of, self.digest, Some(bytes.as_slice()));
-        let finding = Finding::Users(UserList { as_of, digest, confirmed: false, users });
+        let term = self.term.filter(|_| context.ring.level() >= Level::RELEASE_0_3);
+        let finding = Finding::Users(UserList { as_of, term, digest, confirmed: false, users });
         context.answer_query(to, &Query { partition, ..*query }.reply(finding));
     }
 
@@ -474,12 +488,12 @@ impl Users {
             self.hearsay = true;
         }
         let as_of = (keeper, list.as_of);
-        if as_of >= self.as_of {
+        if !self.is_after(as_of, list.term) {
             // The same users have another digest in another partition.
             if list.digest == self.digest || users.as_ref() == Some(&self.kept) {
-                (self.as_of, self.digest) = (as_of, list.digest);
+                (self.as_of, self.term, self.digest) = (as_of, list.term, list.digest);
             } else if let Some(users) = users {
-                self.load(as_of, list.digest, users);
+                self.load(as_of, list.term, list.digest, users);
                 self.follow(context);
             }
         }
@@ -488,7 +502,7 @@ impl Users {
     }
 
     #[cold]
-    fn load(&mut self, as_of: (PartitionId, Index), digest: u128, kept: Kept) {
+    fn load(&mut self, as_of: (PartitionId, Index), term: Option<Term>, digest: u128, kept: Kept) {
         // A user with unreadable rules cannot log in: a later version may have written them.
         let user = |rules: &[u8]| User::parse(rules).unwrap_or_else(|_| User::nobody());
         let users = kept.iter().map(|(name, rules)| (name.clone(), user(rules)));
@@ -497,7 +511,7 @@ impl Users {
         self.default_changed |= !has_same_login(&before.user, &after.user);
         self.accounts = accounts;
         self.kept = kept;
-        (self.as_of, self.digest) = (as_of, digest);
+        (self.as_of, self.term, self.digest) = (as_of, term, digest);
     }
 
     /// Gives every connection the present rights of its user. Connections of removed users close.

@@ -115,6 +115,7 @@ const FINDINGS: &[Variant] = &[
     ([7, 7], 10, &[Fixed(32)]), // Forwarded
     ([8, 8], 10, &[Fixed(34)]), // Written
     ([9, 9], 11, &[Fixed(20), OneOf("backup outcome", BACKUP_OUTCOMES)]),
+    ([10, 10], 12, &[Fixed(34), Bytes]), // Users, with a term
 ];
 
 const CHANGED_KEYS: &[Variant] = &[
