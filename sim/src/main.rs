@@ -79,7 +79,7 @@ enum Command {
         #[command(flatten)]
         view: View,
     },
-    /// Writes a short scenario that fails with the same checker as a seed.
+    /// Writes a short scenario that fails in the same way as a seed.
     Shrink(Shrink),
     /// Brings `sim/planted.txt` up to date: a scenario or a seed that shows each planted bug.
     RefreshPlanted(Refresh),

@@ -129,7 +129,9 @@ impl Checkers {
 
     /// The winner of an unclean election has given up these committed entries, of any age.
     pub(super) fn accept_lost(&mut self, id: PartitionId, lost: (Index, Index), term: Term) {
-        self.cluster.partition_mut(id).expect("it has a leader").forgotten.accepted_in = Some(term);
+        let forgotten = &mut self.cluster.partition_mut(id).expect("it has a leader").forgotten;
+        forgotten.accepted_in = Some(term);
+        forgotten.given_up.push((lost.0, term));
         self.void_since(id, lost, (Moment(0), Excuse::AcceptedLoss));
         self.forget_entries(id, lost.0);
     }

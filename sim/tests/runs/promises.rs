@@ -4,6 +4,8 @@ use std::collections::BTreeSet;
 use std::fs;
 use std::path::Path;
 
+use driftless_sim::excuse::Excuse;
+
 /// The text of all source files in a folder.
 fn sources(folder: &Path) -> String {
     let paths = fs::read_dir(folder).expect("it exists").map(|it| it.expect("it is listed").path());
@@ -24,6 +26,22 @@ fn is_name(word: &str) -> bool {
 fn names_after<'t>(text: &'t str, start: &'t str) -> impl Iterator<Item = &'t str> {
     let string = |rest: &'t str| rest.trim_start().strip_prefix('"')?.split('"').next();
     text.split(start).skip(1).filter_map(string).filter(|word| is_name(word))
+}
+
+#[test]
+fn each_excuse_has_one_row_and_is_used() {
+    let root = Path::new(env!("CARGO_MANIFEST_DIR"));
+    let page = fs::read_to_string(root.join("PROMISES.md")).expect("it exists");
+    let (_, excuses) = page.split_once("## What excuses").expect("it has this section");
+    let mut rows: Vec<_> =
+        excuses.lines().filter_map(|line| line.strip_prefix("| `")?.split('`').next()).collect();
+    let mut reasons: Vec<_> = Excuse::ALL.iter().map(|reason| format!("{reason:?}")).collect();
+    rows.sort_unstable();
+    reasons.sort_unstable();
+    assert_eq!(rows, reasons);
+    let code = sources(&root.join("src"));
+    reasons.retain(|reason| !code.contains(&format!("Excuse::{reason}")));
+    assert!(reasons.is_empty(), "no checker uses {reasons:?}");
 }
 
 #[test]
