@@ -73,7 +73,7 @@ impl Clients<'_> {
                 Rare::PendingEntryDeleted.count_if(has_items(2));
             }
             "xreadgroup" => {
-                _ = Rare::DeliveredInResharding.count_if(ring.reshard().is_some() && has_items(0))
+                Rare::DeliveredInResharding.count_if(ring.reshard().is_some() && has_items(0));
             }
             "backup|next" => {
                 Rare::BackupInResharding.count_if(ring.reshard().is_some());

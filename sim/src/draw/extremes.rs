@@ -1,5 +1,4 @@
-//! Draws legal settings that no operator would choose. They make rare paths common, like `BUGGIFY`
-//! in FoundationDB.
+//! Draws legal settings that no operator would choose. They make rare paths common.
 
 use driftless_core::rng::Chance;
 use driftless_core::time::Span;

@@ -29,7 +29,7 @@ macro_rules! witness {
 
 const WITNESSES: &[Witness] = &[
     // In the order of their declaration.
-    witness!(FoundedAboveAFounder, "RingAgreement", "an_older_founder_keeps_the_level_low"),
+    witness!(FoundedAboveAFounder, "OlderNodeReads", "an_older_founder_keeps_the_level_low"),
     witness!(EndBuriesUnseen, "NothingLost", "eventual_stale_write_keeps_unseen_increments"),
     witness!(LaggingReplicaEndsKeys, "expect", "eventual_returning_node_ends_no_session"),
     witness!(SweptWithoutAbsentee, "expect", "eventual_replaced_node_keeps_its_extensions"),

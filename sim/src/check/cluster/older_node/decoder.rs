@@ -94,7 +94,7 @@ impl Decoder {
             }
             Field::IfAny(item) => self.items(usize::from(!reader.is_empty()), item, reader)?,
             Field::IfSet(width, item) => {
-                self.items(number(reader.take(width)?).min(1), item, reader)?
+                self.items(number(reader.take(width)?).min(1), item, reader)?;
             }
             Field::List(width, item) => self.items(number(reader.take(width)?), item, reader)?,
             Field::OneOf(name, variants) => {
