@@ -1,6 +1,7 @@
 //! Former names, so that programs for earlier releases compile. Each module here is exported by the
 //! module that had the names. Nothing else in this crate may use them.
 
+pub(crate) mod cached_counters;
 pub mod collection_model;
 pub mod partition_model;
 pub mod replay;

@@ -65,5 +65,13 @@ crate::tally::counted! {
         ElementCameLate,
         /// A blocked client got nil while its node, the leader or a link between them had a fault.
         WaitDisturbed,
+        /// The model does not know all notifications between two markers.
+        UnknownNotifications,
+        /// The model was unsure of a partition at the moment of a backup.
+        UnknownBackup,
+        /// The keys of a leader changed in the turn in which it chose victims.
+        EvictedAmidWrites,
+        /// A leader chose victims among more keys than it compares.
+        EvictedFromSample,
     }
 }

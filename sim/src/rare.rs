@@ -67,6 +67,14 @@ crate::tally::counted! {
         OlderNodeRepaired,
         /// The cluster rises to the newest level while faults go on.
         UpgradedAmidFaults,
+        /// The notifications between two markers are compared with the model.
+        NotificationsCompared,
+        /// Those markers are of different leaders.
+        NotificationsAcrossFailover,
+        /// A backup with keys of the model is compared with it.
+        BackupCompared,
+        /// A leader evicts by LRU or LFU, and keeps a hot key and a cold one.
+        HotKeySpared,
     }
 }
 

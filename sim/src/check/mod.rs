@@ -57,13 +57,13 @@ use wait_is_true::WaitIsTrue;
 use watch_guarantees::WatchedChanges;
 
 pub use crate::compat::check::*;
-pub(crate) use answers::retry_is_safe;
 pub use answers::{
     acl_enforced, appended_once, as_documented, as_modelled, bounded, cache_is_fresh, delivered,
     error_fits, evicts_by_policy, exactly_once, heard, linearizable, one_holder, one_moment,
     popped, reply_matches_commit, search, ttl_bounds, unix_time_kept, users_known, wait_is_true,
     waiter_first, watch_guarantees, whole_answer, whole_transaction,
 };
+pub(crate) use answers::{retry_is_safe, victims};
 pub(crate) use cluster::older_node;
 pub use cluster::{
     false_suspicion, life_grows, liveness, members_converged, membership_lattice, message_loop,

@@ -46,9 +46,10 @@ impl Clients<'_> {
     ) {
         self.counts.commands += 1;
         self.note_generated(client, parts);
-        self.connections.caches.sent(parts);
         let sent = self.connections.model.sent(Moment(self.machines.now), client as u32, parts);
         self.note_request(client, sent.spec);
+        self.connections.observed.may_be_flushed |=
+            sent.spec.is_some_and(|it| matches!(it.name, "flushall" | "flushdb" | "swapdb"));
         let bytes = self.encode(parts);
         let mut text = text;
         if self.trace.enabled() && text.is_empty() {

@@ -20,9 +20,10 @@ use driftless_core::{ClientId, Keyspace};
 
 use crate::check::appended_once::AppendedOnce;
 use crate::check::as_modelled::AsModelled;
-use crate::check::cache_is_fresh::CacheIsFresh;
+use crate::check::as_modelled::observers::Observed;
 use crate::check::heard::Heard;
 use crate::check::retry_is_safe::RetryIsSafe;
+use crate::check::victims::Victims;
 use crate::check::{Checkers, Moment, OperationId, Violation};
 use crate::connections::ambush::Ambush;
 use crate::connections::client::{Client, Hangup, Known, Tag, Transaction, role};
@@ -50,14 +51,15 @@ pub(crate) struct Connections {
     /// The commands of generated clients, if shrinking wants them.
     pub(crate) generated: Option<Vec<Generated>>,
     pub(crate) heard: Heard,
-    pub(crate) caches: CacheIsFresh,
+    pub(crate) observed: Observed,
+    pub(crate) victims: Victims,
     pub(crate) journals: AppendedOnce,
     followed: Followed,
     ambush: Ambush,
     features: Features,
-    model: AsModelled,
+    pub(crate) model: AsModelled,
     /// Whether the model follows the logs.
-    follows_logs: bool,
+    pub(crate) follows_logs: bool,
 }
 
 /// The handle through which a workload connects, sends and reports violations.
@@ -218,7 +220,7 @@ impl Clients<'_> {
         self.connections.heard.gone(client);
         self.connections.features.gone(client);
         self.connections.journals.gone(client);
-        self.connections.caches.drop(client, None);
+        self.connections.observed.gone(client);
         if self.machines.nodes[node].boot == boot {
             self.machines.input(node, thread, Input::Gone(ClientId(client as u32)));
         }
@@ -259,14 +261,17 @@ impl Connections {
             tokens: 0,
             generated: None,
             heard: Heard::default(),
-            caches: CacheIsFresh::default(),
+            observed: Observed::default(),
+            victims: Victims::default(),
             journals: AppendedOnce::default(),
             followed: Followed::default(),
             ambush: Ambush::default(),
             features: Features::default(),
             model: AsModelled::new(*placement.partitioning()),
             // A run without a workload is a scenario, whose clients may select those keyspaces.
-            follows_logs: workload.modelled > 0 || workload.mixed_commands || workload.clients == 0,
+            follows_logs: workload.modelled + workload.caches > 0
+                || workload.mixed_commands
+                || workload.clients == 0,
         }
     }
 

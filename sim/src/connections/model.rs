@@ -2,8 +2,8 @@
 
 use driftless_core::NodeId;
 
-use crate::check::Moment;
 use crate::check::as_modelled::{self, Finding, Missed, Reader};
+use crate::check::{Moment, evicts_by_policy};
 use crate::connections::Clients;
 use crate::connections::client::{Pending, role};
 use crate::excuse::Excuse;
@@ -76,6 +76,11 @@ impl Clients<'_> {
     /// An engine has finished a turn.
     pub(crate) fn follow_logs(&mut self, node: usize, thread: usize, is_thorough: bool) {
         let engine = self.machines.nodes[node].threads[thread].engine.as_ref();
+        if let Some(engine) = engine.filter(|it| it.room().is_some())
+            && let Err(what) = self.connections.victims.after_turn(engine)
+        {
+            return self.report_violation(evicts_by_policy::NAME, what);
+        }
         let Some(engine) = engine.filter(|_| self.connections.follows_logs) else { return };
         let busy_until = self.machines.nodes[node].threads[thread].busy_until;
         if busy_until > self.machines.now + 5 * MS
@@ -86,6 +91,9 @@ impl Clients<'_> {
         let (at, checker) = (Moment(self.machines.now), &mut self.connections.model);
         checker.clock_shows(at, NodeId(node as u32 + 1), engine.wall());
         let verdict = checker.after_turn(at, engine, is_thorough, &mut self.counts.rows);
+        if self.options.workload.caches > 0 {
+            self.connections.observed.after_turn(at, engine, &self.connections.model);
+        }
         self.report_finding(verdict);
     }
 

@@ -1,12 +1,12 @@
-//! Draws whether a seed has clients that cache keys with CLIENT TRACKING.
+//! Draws whether a seed has clients that track the keys of the model, and hear their notifications.
 
 use driftless_core::rng::Chance;
 
 use crate::options::Options;
 
-/// Their counters must never fall, so no other client clears keyspaces.
+/// Two of five seeds with modelled clients have them.
 pub(super) fn draw(chance: &mut Chance, options: &mut Options) {
-    if !super::clears_all(&options.workload) && chance.chance(1, 7) {
-        options.workload.caches = chance.between(2, 5) as usize;
+    if options.workload.modelled > 0 && chance.chance(2, 5) {
+        options.workload.caches = chance.between(1, 3) as usize;
     }
 }

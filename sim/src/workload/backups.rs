@@ -10,8 +10,9 @@ use driftless_core::ids::KEYSPACES;
 use driftless_core::resp::{Value, decode};
 use driftless_core::store::{Kind, Store};
 
-use crate::check::Moment;
+use crate::check::model::database::Database;
 use crate::check::one_moment::{self, Backup, OneMoment};
+use crate::check::{Moment, as_modelled};
 use crate::connections::Clients;
 use crate::connections::client::role;
 use crate::coverage::Situation;
@@ -49,6 +50,10 @@ struct Reading {
     /// The pages since the last whole key.
     pages: Store,
     keys: BTreeSet<(Keyspace, Vec<u8>)>,
+    /// Its keys in the keyspaces of the model.
+    modelled: Database,
+    /// When BACKUP BEGIN was sent, and when it was answered.
+    begun: [Moment; 2],
 }
 
 /// The meaning of an answer to such a client.
@@ -79,6 +84,9 @@ impl Reading {
                     self.backup.add(number_in(write));
                 }
             });
+        }
+        for (place, item) in as_modelled::keys_in(&pages, 0).iter() {
+            self.modelled.put(place.clone(), Some(item.clone()));
         }
         outcome
     }
@@ -139,8 +147,13 @@ impl Workload for Backups {
             (BankAnswer::LastWrite, Value::Bulk(text)) => {
                 return self.one_moment.known(number_in(text));
             }
-            (BankAnswer::Written(_) | BankAnswer::LastWrite, _)
-            | (BankAnswer::Begun, Value::Array(_)) => return,
+            (BankAnswer::Written(_) | BankAnswer::LastWrite, _) => return,
+            (BankAnswer::Begun, Value::Array(_)) => {
+                if let Some(Banker::Reader(Some(reading))) = &mut self.bankers[client] {
+                    reading.begun[1] = Moment(clients.machines.now);
+                }
+                return;
+            }
             (BankAnswer::Page, Value::Array(mut parts)) => {
                 match (&mut self.bankers[client], parts.nth(2)) {
                     (Some(Banker::Reader(Some(reading))), Some(Value::Bulk(chunk))) => {
@@ -248,7 +261,8 @@ impl Backups {
             ["BACKUP", "BEGIN"] => {
                 // The reader of a backup knows no secret of the cluster.
                 let (backup, pages) = (self.one_moment.begin(), Store::new(0));
-                let reading = Reading { backup, pages, keys: BTreeSet::new() };
+                let (modelled, begun) = (Database::default(), [Moment(clients.machines.now); 2]);
+                let reading = Reading { backup, pages, keys: BTreeSet::new(), modelled, begun };
                 clients.connections[client].tasks |= role::BANKS;
                 self.bankers[client] = Some(Banker::Reader(Some(Box::new(reading))));
                 BankAnswer::Begun
@@ -270,6 +284,9 @@ impl Backups {
             .note(clients.machines.now, format_args!("a backup has {} keys", reading.keys.len()));
         if !reading.pages.is_loaded() {
             return Err("a backup ends within a value".into());
+        }
+        if clients.connections.follows_logs {
+            clients.connections.model.judge_backup(&reading.modelled, reading.begun)?;
         }
         let is_lost = |number| clients.checkers.losses().excuses(PREFIX, self.flights[&number]);
         self.one_moment.judge_except(&reading.backup, is_lost)

@@ -2,11 +2,11 @@
 
 mod answers;
 mod backups;
-pub(crate) mod caches;
 pub(crate) mod eventual;
 pub(crate) mod mixed;
 mod modelled;
 mod notices;
+pub(crate) mod observers;
 mod per_client;
 pub(crate) mod queues;
 mod subscribers;
@@ -117,7 +117,7 @@ workloads! {
     mixed: Mixed = empty,
     eventual: Eventual = empty,
     subscribers: Subscribers = empty,
-    caches: Caches = empty,
+    observers: Observers = observers::Observers::new,
     queues: Queues = empty,
     notices: Notices = empty,
     backups: Backups = empty,
@@ -129,7 +129,7 @@ impl Workloads {
     pub(crate) fn act(&mut self, client: usize, clients: &mut Clients<'_>) {
         let has_acted = clients.steer(client, |clients| self.act_now(client, clients));
         if !has_acted && clients.connections[client].has(role::CACHES) {
-            caches::check_cache(client, clients);
+            observers::check_cache(client, clients);
         }
     }
 

@@ -14,6 +14,8 @@ use crate::excuse::Excuse;
 
 /// The name in violations.
 pub const NAME: &str = "Heard";
+/// The name of the checker that compares keyspace notifications with the model.
+pub(crate) const NOTIFIED: &str = "Notified";
 
 /// A message in a channel. It contains its own number.
 #[derive(Debug)]
@@ -244,6 +246,17 @@ impl Heard {
             one.until.get_or_insert(at);
             one.crashed = true;
         }
+    }
+
+    /// Whether a node that led a partition between two moments has crashed.
+    pub(crate) fn has_leader_crashed(
+        &self,
+        partition: PartitionId,
+        [from, until]: [Moment; 2],
+    ) -> bool {
+        let mut crashed =
+            self.leaderships.iter().filter(|it| it.crashed && it.partition == partition);
+        crashed.any(|it| it.from <= until && it.until >= Some(from))
     }
 
     /// At the end of a run: a message that a subscriber should have, and does not.

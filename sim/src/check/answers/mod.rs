@@ -21,6 +21,7 @@ pub mod search;
 pub mod ttl_bounds;
 pub mod unix_time_kept;
 pub mod users_known;
+pub(crate) mod victims;
 pub mod wait_is_true;
 pub mod waiter_first;
 pub mod watch_guarantees;

@@ -3,6 +3,7 @@
 pub mod batch;
 pub mod connection;
 pub mod database;
+pub(crate) mod notifications;
 pub(crate) mod permissions;
 pub mod register_model;
 pub mod wall_clocks;

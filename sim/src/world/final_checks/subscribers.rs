@@ -1,12 +1,14 @@
 //! Subscribers get all messages.
 
 use crate::check::{Moment, heard};
+use crate::excuse::Excuse;
 use crate::queue::SECOND;
 use crate::world::World;
 
 /// Once the cluster has settled, subscribers have every message.
 pub(in crate::world) fn check_subscribers(world: &mut World) {
-    if world.options.workload.subscribers == 0 || world.violation().is_some() {
+    let has_gap = world.connections.observed.subscriptions.values().any(|it| !it.gaps.is_empty());
+    if world.options.workload.subscribers == 0 && !has_gap || world.violation().is_some() {
         return;
     }
     // A node learns of lost messages by the next heartbeat.
@@ -20,5 +22,13 @@ pub(in crate::world) fn check_subscribers(world: &mut World) {
     world.connections.heard.forget_lost(world.checkers.losses());
     if let Some(what) = world.connections.heard.missing() {
         world.report_violation(heard::NAME, what);
+    }
+    for (client, subscription) in std::mem::take(&mut world.connections.observed.subscriptions) {
+        for gap in subscription.gaps {
+            let has_crashed = world.connections.heard.has_leader_crashed(gap.partition, gap.during);
+            if !Excuse::LeaderCrashed.count_if(has_crashed) {
+                world.report_violation(heard::NOTIFIED, format!("client {client} {}", gap.what));
+            }
+        }
     }
 }

@@ -10,7 +10,7 @@ use std::rc::Rc;
 use driftless_core::engine::{part_of_batch, stamp_of};
 use driftless_core::placement::Partitioning;
 use driftless_core::store::Store;
-use driftless_core::{Index, PartitionId, ReplicaView, Role, Term};
+use driftless_core::{Index, Keyspace, PartitionId, ReplicaView, Role, Term};
 
 use super::request::{Fingerprint, Operation, Request, Watched, Work};
 use super::state::{Effect, Site, State};
@@ -42,20 +42,30 @@ pub(super) struct Applied {
     pub(super) is_unsure: bool,
 }
 
+/// What has led to a step, unless it is time.
+#[derive(Debug)]
+pub(super) enum Cause {
+    Writes(Vec<Effect>),
+    /// With the keys that it names.
+    Eviction(Vec<Place>),
+    /// The model has gone back, or taken the keys of a replica or of old partitions.
+    Replacement,
+}
+
 /// The log of one partition.
 #[derive(Debug)]
 pub(super) struct Log {
     id: PartitionId,
     /// The partitions that it serves with. A new partition has none while it is filled.
-    partitioning: Option<Partitioning>,
+    pub(super) partitioning: Option<Partitioning>,
     /// By index.
     links: Vec<Link>,
     /// Each state, with the moment at which it was known to be committed.
     pub(super) steps: Vec<(Moment, State)>,
     /// The step and the answer of each time that a write took effect.
     pub(super) answers: BTreeMap<Fingerprint, Vec<(usize, Answer)>>,
-    /// By step: the writes that have led to it.
-    pub(super) effects: BTreeMap<usize, Vec<Effect>>,
+    /// By step.
+    pub(super) causes: BTreeMap<usize, Cause>,
     /// The writes that concern the model, each with its index.
     writes: Vec<(usize, Work)>,
     /// Those that were lost with their entries, until the checker takes them.
@@ -92,7 +102,7 @@ impl Log {
             links: vec![Link { state: state.clone(), ..Link::default() }],
             steps: Vec::from_iter((!is_unsure).then_some((Moment(0), state))),
             answers: BTreeMap::new(),
-            effects: BTreeMap::new(),
+            causes: BTreeMap::new(),
             writes: Vec::new(),
             undone: Vec::new(),
             replaced_at: None,
@@ -110,6 +120,20 @@ impl Log {
 
     pub(super) fn state(&self) -> &State {
         &self.links[self.links.len() - 1].state
+    }
+
+    /// The term of the last committed entry.
+    pub(super) fn term(&self) -> Term {
+        self.links[self.links.len() - 1].term
+    }
+
+    /// Whether a replica has applied all entries, and removed the keys that have expired by them.
+    pub(super) fn is_applied_by(&self, view: &ReplicaView<'_>) -> bool {
+        let mut deadlines =
+            KEYSPACES.into_iter().filter_map(|it| view.store().next_deadline_in(Keyspace(it)));
+        view.term == self.term()
+            && view.applied.0 + 1 == self.links.len() as u64
+            && deadlines.all(|at| at.0.cast_signed() > self.state().now)
     }
 
     /// The steps that were the latest one at some moment from `since` on.
@@ -148,6 +172,7 @@ impl Log {
     }
 
     fn replace_state(&mut self, at: Moment, state: State) {
+        self.causes.insert(self.steps.len(), Cause::Replacement);
         self.versions.forget((self.links.len() as u64) << 16);
         self.steps.push((at, state.clone()));
         self.links.last_mut().expect("index 0 stays").state = state;
@@ -167,7 +192,7 @@ impl Log {
             let Some((term, bytes)) = entry else { break };
             self.proposed.insert((view.term, index), (term, bytes.to_vec()));
         }
-        let latest = self.links[self.links.len() - 1].term;
+        let latest = self.term();
         match view.entry(Index(commit)) {
             Some((term, _)) if term < latest => return applied,
             Some((term, _)) if term > latest => self.go_back_to(at, view),
@@ -267,7 +292,13 @@ impl Log {
             Operation::Skew(skew) => state.skew = skew,
             Operation::Other => return None,
             _ if state.is_sealed => return None,
-            Operation::Evict(keys) => keys.iter().for_each(|key| self.evict(key, state)),
+            Operation::Evict(keys) => {
+                for key in &keys {
+                    self.evict(key, state);
+                }
+                let named = keys.into_iter().map(|(place, _)| place).collect();
+                self.causes.insert(self.steps.len(), Cause::Eviction(named));
+            }
             Operation::Write(work, watched) => {
                 let concerns_model = work.requests.iter().any(|it| {
                     KEYSPACES.contains(&it.keyspace)
@@ -279,7 +310,8 @@ impl Log {
                     let site =
                         Site { partition, partitioning: &partitioning, witness, dumps, version };
                     let answer = self.write(&work, &watched, site, state);
-                    self.effects.insert(self.steps.len(), std::mem::take(&mut state.effects));
+                    let effects = std::mem::take(&mut state.effects);
+                    self.causes.insert(self.steps.len(), Cause::Writes(effects));
                     self.answers
                         .entry(work.fingerprint())
                         .or_default()

@@ -17,6 +17,7 @@
 mod fits;
 mod judge;
 mod log;
+pub(crate) mod observers;
 mod request;
 mod scans;
 mod scripts;
