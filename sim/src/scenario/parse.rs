@@ -8,10 +8,10 @@ use super::dialog::step;
 use super::faults::damage;
 use super::syntax::{Action, Expectation, Line, Side, Target};
 use super::{Error, settings};
-use crate::network::MOST_NODES;
+use crate::network::{Links, MOST_NODES, NetworkSettings};
 use crate::queue::{MS, SECOND, Time};
 use crate::settings::Value as _;
-use crate::world::{NodeFault, Stock};
+use crate::world::{self, NodeFault, Stock, Stop, World};
 
 pub(super) type Parsed<T> = Result<T, String>;
 
@@ -103,13 +103,13 @@ impl Parser<'_> {
             }
             "partition" => Action::Partition(self.sides()?),
             "expect" => self.expectation()?,
-            "heal" => Action::Heal,
+            "heal" => Action::Apply(world::Action::Heal),
             "run" => Action::Run(span(&self.word()?)?),
-            "background-faults" => Action::Faults { are_drawn: false },
-            "drawn-faults" => Action::Faults { are_drawn: true },
+            "background-faults" => on_world(World::let_background_faults_in),
+            "drawn-faults" => on_world(World::let_faults_in),
             "end" => Action::Run(0),
             "finish" => Action::Finish,
-            "upgrade" => Action::Apply(crate::world::Action::Upgrade),
+            "upgrade" => Action::Apply(world::Action::Upgrade),
             "visit" => self.visit()?,
             _ if lasts => {
                 self.words = tokens(&text.replace(',', " , "));
@@ -124,44 +124,53 @@ impl Parser<'_> {
     /// Lines about links, processes, clocks and disks.
     fn fault(&mut self, verb: &str) -> Parsed<Action> {
         Ok(match verb {
-            "cut" => Action::Cut { from: self.target()?, to: self.arrow("->")? },
-            "hold" => Action::Hold { from: self.target()?, to: self.arrow("->")? },
+            "cut" => self.on_link("->", |world, (from, to)| world.cut(Links::one(from, to)))?,
+            "hold" => self.on_link("->", |world, (from, to)| world.hold(Links::one(from, to)))?,
             "echo" => {
                 let (from, to) = (self.target()?, self.arrow("->")?);
                 let kind = if self.optional("only") { Some(self.word()?) } else { None };
                 Action::Echo { from, to, kind }
             }
-            "bridge" => Action::Bridge(self.target()?),
+            "bridge" => on_node(self.target()?, World::cut_bridge),
             "flap" => {
-                let (a, b) = (self.target()?, self.arrow("<->")?);
-                Action::Flap { a, b, span: span(&self.word()?)? }
+                let (a, b, span) = (self.target()?, self.arrow("<->")?, span(&self.word()?)?);
+                Action::OnLink(a, b, Box::new(move |it, (a, b)| it.flap(Links::both(a, b), span)))
             }
-            "slow" => Action::SlowLink(self.target()?),
-            "reset" => Action::Reset { a: self.target()?, b: self.arrow("<->")? },
-            "loss" => Action::Loss(percent(&self.word()?)?),
-            "duplication" => Action::Duplication(percent(&self.word()?)?),
-            "reordering" => Action::Reordering(bool::read(&self.word()?)?),
-            "lose" => Action::Lose(self.word()?),
-            "crash" => Action::Crash(self.targets()?),
-            "power-cut" => Action::PowerCut(self.targets()?),
-            "start" | "restart" => Action::Start(self.targets()?),
-            "start-alone" => Action::StartAlone(self.target()?),
-            "accept-loss" => Action::AcceptLoss(self.targets()?),
-            "pause" => Action::Pause(self.target()?),
-            "resume" => Action::Resume(self.target()?),
+            "slow" => on_node(self.target()?, |world, node| {
+                world.slow_down(Links::of(node, world.options.nodes));
+            }),
+            "reset" => self.on_link("<->", |world, (a, b)| world.break_connection(a, b))?,
+            "loss" => set_network(percent(&self.word()?)?, |it| &mut it.loss),
+            "duplication" => set_network(percent(&self.word()?)?, |it| &mut it.duplication),
+            "reordering" => set_network(bool::read(&self.word()?)?, |it| &mut it.reordering),
+            "lose" => self.word().map(|kind| on_world(move |world| world.lose_kind(&kind)))?,
+            "crash" => on_each(self.targets()?, |world, node| world.stop(node, Stop::Killed)),
+            "power-cut" => on_each(self.targets()?, |world, node| world.stop(node, Stop::PowerCut)),
+            "start" | "restart" => on_each(self.targets()?, applying(NodeFault::Start)),
+            "start-alone" => on_each([self.target()?], World::start_alone),
+            "accept-loss" => on_each(self.targets()?, World::start_accepting_loss),
+            "pause" => on_each([self.target()?], World::pause),
+            "resume" => on_each([self.target()?], World::resume),
             "graceful-restart" => Action::OnNodes(vec![self.target()?], NodeFault::GracefulRestart),
             "foreign-datagram" => Action::OnNodes(self.targets()?, NodeFault::ForeignDatagram),
-            "corrupt-memory" => Action::CorruptMemory(self.target()?),
+            "corrupt-memory" => on_each([self.target()?], applying(NodeFault::CorruptMemory)),
             "limit-memory" => {
                 let (target, bytes) = (self.target()?, number(&self.word()?)?);
                 let policy = self.word().map_or(Ok(Policy::NoEviction), |it| Policy::read(&it))?;
-                Action::LimitMemory(target, bytes, policy)
+                on_each([target], move |world, node| world.limit_memory(node, bytes, policy))
             }
             "clock" => self.clock()?,
-            "drift" => Action::Drift { target: self.target()?, ppm: drift(&self.word()?)? },
+            "drift" => {
+                let (target, ppm) = (self.target()?, drift(&self.word()?)?);
+                on_node(target, move |world, node| world.drift(node, ppm))
+            }
             "disk" => self.disk()?,
             other => return Err(format!("unknown action `{other}`")),
         })
+    }
+
+    fn on_link(&mut self, arrow: &str, effect: fn(&mut World, (usize, usize))) -> Parsed<Action> {
+        Ok(Action::OnLink(self.target()?, self.arrow(arrow)?, Box::new(effect)))
     }
 
     fn command(mut self, text: &str, waits: bool) -> Parsed<Action> {
@@ -232,12 +241,13 @@ impl Parser<'_> {
         let target = self.target()?;
         let word = self.word()?;
         Ok(match word.as_str() {
-            "freeze" => Action::Freeze(target),
-            "thaw" => Action::Thaw(target),
+            "freeze" => on_node(target, |world, node| world.freeze_clock(node, true)),
+            "thaw" => on_node(target, |world, node| world.freeze_clock(node, false)),
             "off" => Action::OnNodes(vec![target], self.clock_error()?),
             other => {
                 let wrong = format!("expected +5s, -5s, freeze or thaw instead of `{other}`");
-                Action::Step { target, milliseconds: step(other)?.ok_or(wrong)? }
+                let milliseconds = step(other)?.ok_or(wrong)?;
+                on_node(target, move |world, node| world.step_clock(node, milliseconds))
             }
         })
     }
@@ -377,6 +387,26 @@ impl Parser<'_> {
     }
 }
 
+fn on_world(effect: impl Fn(&mut World) + 'static) -> Action {
+    Action::OnWorld(Box::new(effect))
+}
+
+fn on_node(target: Target, effect: impl Fn(&mut World, usize) + 'static) -> Action {
+    Action::OnNode(target, Box::new(effect))
+}
+
+fn on_each(all: impl Into<Vec<Target>>, effect: impl Fn(&mut World, usize) + 'static) -> Action {
+    Action::OnProcesses(all.into(), Box::new(effect))
+}
+
+fn applying(fault: NodeFault) -> impl Fn(&mut World, usize) {
+    move |world, node| world.apply(&world::Action::Node(node, fault))
+}
+
+fn set_network<T: Copy + 'static>(value: T, field: fn(&mut NetworkSettings) -> &mut T) -> Action {
+    on_world(move |world| *field(world.network_settings()) = value)
+}
+
 /// The words of a command. Double quotes keep words together.
 pub(super) fn command_words(command: &str) -> Parsed<Vec<String>> {
     let mut words = Vec::new();
@@ -449,7 +479,7 @@ mod tests {
     #[test]
     fn errors_name_the_line_and_the_mistake() {
         let check = |text: &str, line: usize, what: &str| {
-            let error = parse(text).expect_err(text);
+            let error = parse(text).err().expect(text);
             assert_eq!((error.line, error.what.as_str()), (line, what), "{text}");
         };
         check("", 1, "the scenario is empty");

@@ -13,7 +13,7 @@ use crate::network::Links;
 use crate::options::Options;
 use crate::queue::{MS, SECOND, Time};
 use crate::trace::{Kind, Party, Trace};
-use crate::world::{self, NodeFault, Stock, Stop, World};
+use crate::world::{self, Stock, World};
 
 /// The longest wait for the answer to a `client` line. After it the scenario goes on.
 const ANSWER_WAIT: Time = SECOND;
@@ -120,8 +120,16 @@ impl Runner<'_> {
                 }
             }
             Action::Apply(action) => self.world.apply(action),
-            Action::Faults { are_drawn: true } => self.world.let_faults_in(),
-            Action::Faults { are_drawn: false } => self.world.let_background_faults_in(),
+            Action::OnWorld(effect) => effect(self.world),
+            Action::OnNode(target, effect) => {
+                let node = self.node(target)?;
+                effect(self.world, node);
+            }
+            Action::OnLink(from, to, effect) => {
+                let link = (self.node(from)?, self.node(to)?);
+                effect(self.world, link);
+            }
+            Action::OnProcesses(targets, effect) => self.each(targets, effect)?,
             Action::Finish => self.world.finish(),
             Action::Ask { client, at, words } => self.ask(client, at.as_ref(), words, true)?,
             Action::Send { client, at, words } => self.ask(client, at.as_ref(), words, false)?,
@@ -149,47 +157,19 @@ impl Runner<'_> {
             }
             Action::Run(span) => self.world.run_until(self.world.now() + span),
             Action::Expect { what, within } => return self.expect(what, *within),
-            Action::Heal => self.world.heal_links(),
-            Action::Crash(_)
-            | Action::PowerCut(_)
-            | Action::Start(_)
-            | Action::StartAlone(_)
-            | Action::AcceptLoss(_)
-            | Action::Pause(_)
-            | Action::Resume(_)
-            | Action::LimitMemory(..)
-            | Action::CorruptMemory(_) => self.processes(action)?,
-            Action::Step { .. } | Action::Freeze(_) | Action::Thaw(_) | Action::Drift { .. } => {
-                self.clocks(action)?;
-            }
             Action::Damage { target, how } => self.damage(target, *how)?,
-            _ => self.links(action)?,
+            Action::Partition(_) | Action::CopyMessages(..) | Action::Echo { .. } => {
+                self.links(action)?
+            }
         }
         Ok(None)
     }
 
     fn links(&mut self, action: &Action) -> Result<(), String> {
-        let nodes = self.world.options.nodes;
         match action {
             Action::Partition(sides) => {
                 let links = self.sides(sides)?;
                 self.world.cut(links);
-            }
-            Action::Cut { from, to } => {
-                let links = Links::one(self.node(from)?, self.node(to)?);
-                self.world.cut(links);
-            }
-            Action::Bridge(middle) => {
-                let middle = self.node(middle)?;
-                self.world.cut_bridge(middle);
-            }
-            Action::Flap { a, b, span } => {
-                let links = Links::both(self.node(a)?, self.node(b)?);
-                self.world.flap(links, *span);
-            }
-            Action::Hold { from, to } => {
-                let links = Links::one(self.node(from)?, self.node(to)?);
-                self.world.hold(links);
             }
             Action::CopyMessages(arrows, span) => {
                 let links = self.arrows(arrows)?;
@@ -201,73 +181,8 @@ impl Runner<'_> {
                     return Err("no such message of this link was copied".into());
                 }
             }
-            Action::SlowLink(target) => {
-                let links = Links::of(self.node(target)?, nodes);
-                self.world.slow_down(links);
-            }
-            Action::Reset { a, b } => {
-                let (a, b) = (self.node(a)?, self.node(b)?);
-                self.world.break_connection(a, b);
-            }
-            Action::Lose(kind) => self.world.lose_kind(kind),
-            Action::Loss(parts) => self.world.network_settings().loss = *parts,
-            Action::Duplication(parts) => self.world.network_settings().duplication = *parts,
-            Action::Reordering(on) => self.world.network_settings().reordering = *on,
+
             _ => unreachable!("only actions on links come here"),
-        }
-        Ok(())
-    }
-
-    fn processes(&mut self, action: &Action) -> Result<(), String> {
-        match action {
-            Action::Crash(targets) => {
-                self.each(targets, |world, node| world.stop(node, Stop::Killed))
-            }
-            Action::PowerCut(targets) => {
-                self.each(targets, |world, node| world.stop(node, Stop::PowerCut))
-            }
-            Action::Start(targets) => self.each(targets, |world, node| {
-                world.apply(&world::Action::Node(node, NodeFault::Start));
-            }),
-            Action::StartAlone(target) => {
-                self.each(std::slice::from_ref(target), World::start_alone)
-            }
-            Action::AcceptLoss(targets) => self.each(targets, World::start_accepting_loss),
-            Action::Pause(target) => self.each(std::slice::from_ref(target), World::pause),
-            Action::Resume(target) => self.each(std::slice::from_ref(target), World::resume),
-            Action::CorruptMemory(target) => {
-                self.each(std::slice::from_ref(target), |world, node| {
-                    world.apply(&world::Action::Node(node, NodeFault::CorruptMemory));
-                })
-            }
-            Action::LimitMemory(target, bytes, policy) => {
-                self.each(std::slice::from_ref(target), |world, node| {
-                    world.limit_memory(node, *bytes, *policy);
-                })
-            }
-            _ => unreachable!("only actions on processes come here"),
-        }
-    }
-
-    fn clocks(&mut self, action: &Action) -> Result<(), String> {
-        match action {
-            Action::Step { target, milliseconds } => {
-                let node = self.node(target)?;
-                self.world.step_clock(node, *milliseconds);
-            }
-            Action::Freeze(target) => {
-                let node = self.node(target)?;
-                self.world.freeze_clock(node, true);
-            }
-            Action::Thaw(target) => {
-                let node = self.node(target)?;
-                self.world.freeze_clock(node, false);
-            }
-            Action::Drift { target, ppm } => {
-                let node = self.node(target)?;
-                self.world.drift(node, *ppm);
-            }
-            _ => unreachable!("only actions on clocks come here"),
         }
         Ok(())
     }

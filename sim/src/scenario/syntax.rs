@@ -1,16 +1,14 @@
 //! The syntax tree of a scenario.
 
 use driftless_core::Liveness;
-use driftless_core::room::Policy;
 
 use super::dialog::step::Step;
 use crate::disk::Damage;
 use crate::options::Options;
 use crate::queue::Time;
-use crate::world::{self, LinkFault, NodeFault, Stock};
+use crate::world::{self, LinkFault, NodeFault, Stock, World};
 
 /// A line that does something.
-#[derive(Clone, Debug)]
 pub(super) struct Line {
     /// The line number, from 1 on.
     pub(super) number: usize,
@@ -53,8 +51,10 @@ pub(super) struct Arrow {
     pub(super) both: bool,
 }
 
+/// What a line does to the world, given its node or nodes.
+pub(super) type Effect<Nodes> = Box<dyn Fn(&mut World, Nodes)>;
+
 /// The action of a line.
-#[derive(Clone, Debug)]
 pub(super) enum Action {
     /// A cluster with a timeline has keyed random numbers, and nothing waits for its leaders.
     Cluster {
@@ -71,10 +71,12 @@ pub(super) enum Action {
     OnNodes(Vec<Target>, NodeFault),
     /// An action that names no node.
     Apply(world::Action),
-    /// Background faults begin, and perhaps those that the nemesis draws.
-    Faults {
-        are_drawn: bool,
-    },
+    /// Any other change that names no node.
+    OnWorld(Box<dyn Fn(&mut World)>),
+    OnNode(Target, Effect<usize>),
+    OnLink(Target, Target, Effect<(usize, usize)>),
+    /// Changes processes, which take a turn before the next line.
+    OnProcesses(Vec<Target>, Effect<usize>),
     /// The phases and checks that end the run of a seed.
     Finish,
     /// Sends a command and waits a while for the answer.
@@ -130,20 +132,6 @@ pub(super) enum Action {
         target: Target,
     },
     Partition(Vec<Side>),
-    Cut {
-        from: Target,
-        to: Target,
-    },
-    Bridge(Target),
-    Flap {
-        a: Target,
-        b: Target,
-        span: Time,
-    },
-    Hold {
-        from: Target,
-        to: Target,
-    },
     /// The messages of these links are copied for some time.
     CopyMessages(Vec<Arrow>, Time),
     /// The copies of a link arrive, or those of one kind.
@@ -152,36 +140,7 @@ pub(super) enum Action {
         to: Target,
         kind: Option<String>,
     },
-    SlowLink(Target),
-    Reset {
-        a: Target,
-        b: Target,
-    },
-    Loss(u64),
-    Duplication(u64),
-    Reordering(bool),
-    Lose(String),
-    Heal,
     Run(Time),
-    Crash(Vec<Target>),
-    PowerCut(Vec<Target>),
-    Start(Vec<Target>),
-    StartAlone(Target),
-    AcceptLoss(Vec<Target>),
-    Pause(Target),
-    Resume(Target),
-    CorruptMemory(Target),
-    LimitMemory(Target, u64, Policy),
-    Step {
-        target: Target,
-        milliseconds: i64,
-    },
-    Freeze(Target),
-    Thaw(Target),
-    Drift {
-        target: Target,
-        ppm: i64,
-    },
     Damage {
         target: Target,
         how: Damage,
