@@ -121,7 +121,7 @@ pub enum Situation {
     ThirdSilent,
     /// Messages arrive again after a change of term, process, voters or partitions.
     MessagesEchoed,
-    /// A drill has come to its end.
+    /// No run reaches this. It remains for programs that name it.
     Drilled,
 }
 

@@ -38,7 +38,7 @@ use crate::machines::findings::Findings;
 use crate::machines::node::Input;
 use crate::options::Options;
 use crate::queue::Time;
-use crate::trace::{self, Party, Trace};
+use crate::trace::{self, Party, Trace, tell};
 
 /// All clients, whichever workload they belong to.
 #[derive(Debug)]
@@ -170,6 +170,13 @@ impl Clients<'_> {
         true
     }
 
+    /// A client hangs up if it has waited too long for the reply to a command of that moment.
+    pub(crate) fn time_out(&mut self, client: usize, since: Time) {
+        if self.machines.now >= since + self.options.workload.patience {
+            self.disconnect_client(client);
+        }
+    }
+
     /// Schedules the next act of a client.
     pub(crate) fn act_after(&mut self, client: usize, pause: Time) {
         let pause = self.connections.ambush.pause(pause);
@@ -201,12 +208,7 @@ impl Clients<'_> {
         (state.connected, state.user, state.keyspace) = (false, None, Keyspace(0));
         if state.name.is_some() || self.trace.is_detailed() {
             let kind = if state.name.is_some() { trace::Kind::Note } else { trace::Kind::Hangup };
-            self.trace.tell(
-                self.machines.now,
-                Party::client(client),
-                kind,
-                format_args!("is disconnected"),
-            );
+            tell!(self, Party::client(client), kind, "is disconnected");
         }
         let unanswered = std::mem::take(&mut state.pending);
         self.connections.hangups.push(Hangup { node: state.node, boot: state.boot, unanswered });

@@ -74,7 +74,7 @@ pub const TOGETHER: u64 = 80;
 pub const RESTRAINT: u64 = 81;
 /// Whether there are echoes, few peers, or an older node.
 pub const UNKIND: u64 = 82;
-/// Which drill ends a run, and its choices.
+/// Unused. It remains for programs that name it.
 pub const DRILLS: u64 = 83;
 /// Which settings are extreme.
 pub const EXTREMES: u64 = 87;

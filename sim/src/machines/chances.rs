@@ -9,6 +9,18 @@ use crate::draw::stream;
 use crate::machines::Machines;
 use crate::network::MOST_NODES;
 
+/// Draws places in lists.
+pub(crate) trait Indices {
+    /// Any number below `count`, which is not 0.
+    fn index(&mut self, count: usize) -> usize;
+}
+
+impl Indices for Chance {
+    fn index(&mut self, count: usize) -> usize {
+        self.up_to(count as u64 - 1) as usize
+    }
+}
+
 /// A part of the simulated world that draws from a stream of its own. Nodes count from 0.
 #[derive(Clone, Copy, Debug)]
 pub(crate) enum Concern {
@@ -180,7 +192,7 @@ impl Machines {
     }
 
     pub(crate) fn any_node(&mut self) -> usize {
-        self.chances.plan.up_to(self.nodes.len() as u64 - 1) as usize
+        self.chances.plan.index(self.nodes.len())
     }
 }
 

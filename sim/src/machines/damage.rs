@@ -8,7 +8,7 @@ use crate::machines::chances::Concern;
 use crate::machines::node::{Node, Thread};
 use crate::machines::{Context, Machines};
 use crate::options::Options;
-use crate::trace::{Kind, Party};
+use crate::trace::{Kind, Party, tell};
 
 impl Context<'_> {
     /// A node may have lost bytes that it had reported as durable.
@@ -49,12 +49,7 @@ impl Context<'_> {
         }
         self.eventual_disk_lost(node);
         self.machines.nodes[node].damaged = true;
-        self.trace.tell(
-            self.machines.now,
-            Party::node(node),
-            Kind::Harm,
-            format_args!("disk: {}", how.name()),
-        );
+        tell!(self, Party::node(node), Kind::Harm, "disk: {}", how.name());
     }
 
     /// Marks nodes as repaired that vote again and have all committed entries.

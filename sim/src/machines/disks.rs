@@ -17,7 +17,7 @@ use crate::machines::wake_ups::{SOONEST, tag};
 use crate::machines::{Context, Machines};
 use crate::pool::Pool;
 use crate::queue::{MS, Time};
-use crate::trace::{Kind, Party};
+use crate::trace::{Kind, Party, tell};
 
 /// The thread of one disk.
 #[derive(Debug, Default)]
@@ -197,12 +197,7 @@ impl Context<'_> {
     /// A write or sync has returned an error.
     pub(crate) fn disk_error(&mut self, node: usize, thread: usize, boot: u32) {
         if self.machines.nodes[node].boot == boot {
-            self.trace.tell(
-                self.machines.now,
-                Party::node(node),
-                Kind::Harm,
-                format_args!("disk error"),
-            );
+            tell!(self, Party::node(node), Kind::Harm, "disk error");
             self.machines.input(node, thread, Input::Failed);
         }
     }

@@ -13,7 +13,7 @@ use crate::machines::node::Input;
 use crate::machines::{Context, Machines};
 use crate::options::Options;
 use crate::queue::Time;
-use crate::trace::{Kind, Party, Process};
+use crate::trace::{Kind, Party, Process, tell};
 
 impl Context<'_> {
     pub(crate) fn resume_machine(&mut self, node: usize, since: Time) {
@@ -27,12 +27,7 @@ impl Context<'_> {
     /// Pauses a process.
     pub(crate) fn pause(&mut self, node: usize) {
         if self.machines.nodes[node].runs() {
-            self.trace.tell(
-                self.machines.now,
-                Party::node(node),
-                Kind::Process(Process::Paused),
-                format_args!("is paused"),
-            );
+            tell!(self, Party::node(node), Kind::Process(Process::Paused), "is paused");
             self.machines.nodes[node].paused = true;
         }
     }
@@ -42,12 +37,7 @@ impl Context<'_> {
         if !self.machines.nodes[node].paused {
             return;
         }
-        self.trace.tell(
-            self.machines.now,
-            Party::node(node),
-            Kind::Process(Process::Up),
-            format_args!("resumes"),
-        );
+        tell!(self, Party::node(node), Kind::Process(Process::Up), "resumes");
         self.machines.nodes[node].paused = false;
         self.machines.network.hinder((node, node), self.machines.now);
         for thread in 0..self.options.engines as usize {
@@ -63,12 +53,7 @@ impl Context<'_> {
         if !self.machines.nodes[node].runs() {
             return;
         }
-        self.trace.tell(
-            self.machines.now,
-            Party::node(node),
-            Kind::Process(Process::Up),
-            format_args!("shuts down"),
-        );
+        tell!(self, Party::node(node), Kind::Process(Process::Up), "shuts down");
         self.machines.nodes[node].retiring = true;
         self.machines.nodes[node].gossip.leaving = true;
         for thread in 0..self.options.engines as usize {

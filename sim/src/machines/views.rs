@@ -96,6 +96,11 @@ impl Machines {
         there > replicas.len() / 2 && (!row.is_moving() || self.survives_move(partition, checkers))
     }
 
+    /// Whether no node and no link stays broken.
+    pub(crate) fn is_whole(&self) -> bool {
+        self.core().count() == self.nodes.len() && self.network.cut.is_empty()
+    }
+
     pub(crate) fn core(&self) -> impl Iterator<Item = usize> {
         (0..self.nodes.len()).filter(|&node| !self.nodes[node].abandoned)
     }

@@ -8,6 +8,7 @@ use driftless_core::rng::{Chance, Seed};
 use crate::coverage::Situation;
 use crate::draw::stream;
 use crate::machines::Context;
+use crate::machines::chances::Indices as _;
 use crate::machines::links::Message;
 use crate::network::Links;
 use crate::queue::{MS, Time};
@@ -101,7 +102,7 @@ impl Echoes {
         }
         let mut due = Vec::new();
         for _ in 0..chance.between(1, 8) {
-            let message = &kept[chance.up_to(kept.len() as u64 - 1) as usize];
+            let message = &kept[chance.index(kept.len())];
             let longest = [MS / 10, 5 * MS, 100 * MS][chance.up_to(2) as usize];
             due.push((chance.between(1, longest), message.with_bytes(message.bytes.clone())));
         }

@@ -2,6 +2,7 @@
 
 use driftless_core::{NodeId, PartitionId};
 
+use crate::machines::chances::Indices as _;
 use crate::nemesis::Draw;
 use crate::nemesis::action::{Action, LinkFault, NodeFault};
 use crate::nemesis::triggers::FaultStep;
@@ -51,7 +52,7 @@ impl Draw<'_> {
         if replicas.len() < 5 || !self.target.may_damage() {
             return;
         }
-        let first = self.target.chances().triggers.up_to(others.len() as u64 - 1) as usize;
+        let first = self.target.chances().triggers.index(others.len());
         others.rotate_left(first);
         let (voter, late) = (others[0], &others[1..lacks]);
 

@@ -10,7 +10,7 @@ use crate::fault::Fault;
 use crate::machines::Context;
 use crate::machines::chances::Concern;
 use crate::machines::links::Message;
-use crate::trace::{Kind, Party};
+use crate::trace::{Kind, Party, tell};
 
 /// How many messages are duplicated each time a node leaves a partition.
 const MESSAGES: usize = 8;
@@ -69,12 +69,7 @@ impl LateReplies {
         }
         let Some(messages) = self.kept.remove(&(node, partition)) else { return };
         context.counts.faults += 1;
-        context.trace.tell(
-            context.machines.now,
-            Party::node(node),
-            Kind::Harm,
-            format_args!("has its old replies delivered again"),
-        );
+        tell!(context, Party::node(node), Kind::Harm, "has its old replies delivered again");
         let round_trip = 2 * (context.options.network.latency + context.options.network.spread);
         for message in messages.into_iter().filter(|message| !message.bytes.is_empty()) {
             let link = Concern::Link(node, message.to.into());

@@ -1,5 +1,6 @@
 //! Permanent loss of nodes, while faults go on among the others.
 
+use crate::machines::chances::Indices as _;
 use crate::nemesis::Draw;
 use crate::nemesis::action::NodeFault;
 use crate::nemesis::triggers::FaultStep;
@@ -26,7 +27,7 @@ impl Draw<'_> {
             return self.later(TRY_AGAIN, FaultStep::LoseNodes);
         }
         let nodes = self.target.machines().nodes.len();
-        let first = self.target.chances().extras.up_to(nodes as u64 - 1) as usize;
+        let first = self.target.chances().extras.index(nodes);
         for node in (first..first + nodes).map(|node| node % nodes) {
             if !self.target.can_do_without(node) {
                 return;

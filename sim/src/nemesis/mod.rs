@@ -76,7 +76,7 @@ pub(crate) struct Nemesis {
     forgets_next_vote: bool,
     /// The next leader retires at once.
     next_leader_retires: bool,
-    /// The limit of memory that a drill has set.
+    /// The limit of memory that a scenario has set.
     limit: Option<Limit>,
     /// After this number of messages, the kind of the next one is lost for this long.
     loses_kind: Option<(u64, Time)>,

@@ -4,6 +4,7 @@ use driftless_core::rng::{Chance, Seed};
 use driftless_core::room::{Capacity, Policy, Usage};
 
 use crate::draw::stream;
+use crate::machines::chances::Indices as _;
 use crate::machines::{Context, Machines};
 use crate::nemesis::Nemesis;
 use crate::options::Options;
@@ -43,20 +44,20 @@ impl Nemesis {
         options: &Options,
         machines: &Machines,
     ) -> Option<Capacity> {
-        let drilled = self.limit;
-        let policy = drilled.map(|it| it.policy).or(options.pressure.map(|it| it.policy))?;
+        let stated = self.limit;
+        let policy = stated.map(|it| it.policy).or(options.pressure.map(|it| it.policy))?;
         let others =
             machines.nodes[node].threads.iter().enumerate().filter(|(at, _)| *at != thread);
         let usages = others.filter_map(|(_, other)| Some(other.engine.as_ref()?.usage()));
         let elsewhere = usages.fold(Usage::default(), Usage::plus);
-        let memory = drilled.filter(|it| it.node == node).map_or(u64::MAX, |it| it.memory);
+        let memory = stated.filter(|it| it.node == node).map_or(u64::MAX, |it| it.memory);
         let ample = Capacity { memory, policy, disk: u64::MAX, elsewhere };
         let Some(pressure) = options.pressure.filter(|_| machines.faulty) else {
             return Some(ample);
         };
         let period = (machines.now / pressure.period) << 8 | node as u64;
         let chance = &mut Chance::new(Seed::from_number(options.seed), stream::LIMITS + period);
-        let mut pick = |from: &[u64]| from[chance.up_to(from.len() as u64 - 1) as usize];
+        let mut pick = |from: &[u64]| from[chance.index(from.len())];
         let (memory, disk) = (pick(&MEMORY), pick(&DISK));
         // A refusal holds up the clients of all nodes, and an eviction holds up none.
         let rarely = if policy == Policy::NoEviction { 2 * machines.nodes.len() as u64 } else { 2 };

@@ -27,6 +27,14 @@ pub use keys::{Keys, show_value};
 use record::Names;
 pub use record::{Delivery, Kind, Party, Process, Record};
 
+/// [`Trace::tell`] at the present moment, for a part that has a `trace` and `machines`.
+macro_rules! tell {
+    ($part:expr, $party:expr, $kind:expr, $($text:tt)+) => {
+        $part.trace.tell($part.machines.now, $party, $kind, format_args!($($text)+))
+    };
+}
+pub(crate) use tell;
+
 /// The records of a run, if the trace is enabled.
 #[derive(Debug, Default)]
 pub struct Trace {

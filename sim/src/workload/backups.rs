@@ -16,6 +16,7 @@ use crate::check::{Moment, as_modelled};
 use crate::connections::Clients;
 use crate::connections::client::role;
 use crate::coverage::Situation;
+use crate::machines::chances::Indices as _;
 use crate::queue::{MS, Time};
 use crate::workload::Workload;
 use crate::workload::per_client::PerClient;
@@ -111,9 +112,7 @@ impl Workload for Backups {
     fn act(&mut self, client: usize, clients: &mut Clients<'_>) {
         let (now, mut pause) = (clients.machines.now, MS);
         if let Some(since) = clients.connections[client].oldest_pending() {
-            if now >= since + clients.options.workload.patience {
-                clients.disconnect_client(client);
-            }
+            clients.time_out(client, since);
             // Most answers come soon.
             pause = pause.max((now - since) / 4);
         } else if clients.machines.settling {
@@ -192,8 +191,7 @@ impl Workload for Backups {
 
 impl Backups {
     fn connect_banker(&mut self, client: usize, clients: &mut Clients<'_>) {
-        let node = clients.machines.chances.backups.up_to(clients.machines.nodes.len() as u64 - 1)
-            as usize;
+        let node = clients.machines.chances.backups.index(clients.machines.nodes.len());
         if clients.machines.now >= clients.machines.quiet_until
             && clients.machines.nodes[node].takes_clients()
         {

@@ -11,6 +11,7 @@ use crate::connections::Clients;
 use crate::connections::client::Pending;
 use crate::draw::stream;
 use crate::generate::{Command, Generator, KEYSPACES};
+use crate::machines::chances::Indices as _;
 use crate::options::Options;
 use crate::queue::MS;
 use crate::workload::Workload;
@@ -123,7 +124,7 @@ impl Modelled {
         let node = clients.connections[client].node;
         let now = clients.machines.nodes[node].clock.read(clients.machines.now).wall.0;
         let commands = if !self.users.is_empty() && chance.chance(1, 6) {
-            let define = &self.users[chance.up_to(self.users.len() as u64 - 1) as usize];
+            let define = &self.users[chance.index(self.users.len())];
             let log_in = |name: &[u8]| vec!["AUTH".into(), name.to_vec(), "any".into()];
             let dry_run = vec!["ACL".into(), "DRYRUN".into(), define[2].clone()];
             let dry_run = [dry_run, generator.on_keys(chance, now)].concat();

@@ -17,6 +17,7 @@ use crate::coverage::Situation;
 use crate::draw::stream;
 use crate::excuse::Excuse;
 use crate::generate::{Command, Generator, KEYSPACES, spec_of};
+use crate::machines::chances::Indices as _;
 use crate::options::Options;
 use crate::queue::MS;
 use crate::workload::Workload;
@@ -93,9 +94,7 @@ impl Workload for Observers {
         check_cache(client, clients);
         let (now, state) = (clients.machines.now, &clients.connections[client]);
         if let Some(since) = state.oldest_pending() {
-            if now >= since + clients.options.workload.patience {
-                clients.disconnect_client(client);
-            }
+            clients.time_out(client, since);
         } else if clients.machines.settling {
             return;
         } else if now < clients.machines.quiet_until {
@@ -208,7 +207,7 @@ impl Observers {
     fn connect(&mut self, client: usize, clients: &mut Clients<'_>) {
         clients.disconnect_client(client);
         let (state, chance) = (self.state(client), &mut clients.machines.chances.caches);
-        let node = chance.up_to(clients.machines.nodes.len() as u64 - 1) as usize;
+        let node = chance.index(clients.machines.nodes.len());
         let select = format!("SELECT {}", KEYSPACES[0]);
         let setup = match &mut state.task {
             Task::Tracks(mode) => {
@@ -333,5 +332,5 @@ fn words_of(line: &str) -> Vec<&[u8]> {
 }
 
 fn pick<T: Copy>(chance: &mut Chance, from: &[T]) -> T {
-    from[chance.up_to(from.len() as u64 - 1) as usize]
+    from[chance.index(from.len())]
 }

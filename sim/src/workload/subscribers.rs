@@ -5,6 +5,7 @@ use driftless_core::resp::{Value, decode};
 use crate::check::{Moment, heard};
 use crate::connections::Clients;
 use crate::coverage::Situation;
+use crate::machines::chances::Indices as _;
 use crate::queue::MS;
 use crate::trace::{Kind, Party};
 use crate::workload::Workload;
@@ -102,7 +103,7 @@ fn change_subscriptions(client: usize, clients: &mut Clients<'_>) {
     if !chance.chance(1, 12) {
         return;
     }
-    let name = NAMES[chance.up_to(NAMES.len() as u64 - 1) as usize];
+    let name = NAMES[chance.index(NAMES.len())];
     let joins = !clients.connections.heard.has_subscribed(client, name);
     let word: &[u8] = match (joins, name.ends_with('*')) {
         (true, true) => b"PSUBSCRIBE",
@@ -155,15 +156,13 @@ pub(super) fn listen(
 ) {
     let machines = &mut *clients.machines;
     if let Some(since) = clients.connections[client].oldest_pending() {
-        if machines.now >= since + clients.options.workload.patience {
-            clients.disconnect_client(client);
-        }
+        clients.time_out(client, since);
     } else if machines.settling {
         return;
     } else if clients.connections.connection(client).is_some() {
         send(client, clients);
     } else if machines.now >= machines.quiet_until {
-        let node = machines.chances.channels.up_to(machines.nodes.len() as u64 - 1) as usize;
+        let node = machines.chances.channels.index(machines.nodes.len());
         if machines.nodes[node].takes_clients() && clients.open(client, node) {
             workload.connected(client, clients);
         }

@@ -10,7 +10,7 @@ use crate::machines::links::DropKind;
 use crate::machines::node::Node;
 use crate::nemesis::Draw;
 use crate::queue::{MS, SECOND, Time};
-use crate::trace::{Kind, Party};
+use crate::trace::{Kind, Party, tell};
 use crate::workload::mixed::not_served;
 use crate::workload::queues::waits_until_end;
 use crate::world::World;
@@ -84,7 +84,7 @@ impl World {
 
     /// Ends all faults: everywhere, or in a core with a majority while the rest stays broken.
     pub fn heal(&mut self) {
-        self.trace.tell(self.machines.now, Party::Cluster, Kind::Harm, format_args!("heal"));
+        tell!(self, Party::Cluster, Kind::Harm, "heal");
         self.end_faults();
         self.nemesis.late_messages.end_late_messages();
         self.upgrade_older_node();
@@ -165,12 +165,7 @@ impl World {
             return false;
         }
         self.machines.nodes[node].abandoned = true;
-        self.trace.tell(
-            self.machines.now,
-            Party::node(node),
-            Kind::Harm,
-            format_args!("stays broken"),
-        );
+        tell!(self, Party::node(node), Kind::Harm, "stays broken");
         for client in 0..self.connections.clients.len() {
             if self.connection(client) == Some(node) {
                 clients!(self).disconnect_client(client);
@@ -212,10 +207,7 @@ impl World {
             self.report_violation(liveness::LOG_GROWTH, what);
         } else if let Some(what) = self.await_silence() {
             self.report_violation(rings::SILENT, what);
-        } else if self.options.phases.datagram_loss
-            && self.machines.core().count() == self.machines.nodes.len()
-            && self.machines.network.cut.is_empty()
-        {
+        } else if self.options.phases.datagram_loss && self.machines.is_whole() {
             lose_datagrams(self);
         }
         if let Some(what) = self

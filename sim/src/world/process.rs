@@ -13,7 +13,7 @@ use crate::machines::chances::Concern;
 use crate::machines::node::Input;
 use crate::machines::setup::placement_of;
 use crate::queue::SECOND;
-use crate::trace::{Kind, Party, Process};
+use crate::trace::{Kind, Party, Process, tell};
 use crate::world::World;
 
 /// The stream of random numbers for the pieces of files.
@@ -36,12 +36,7 @@ impl World {
         if self.machines.nodes[node].up || self.machines.nodes[node].abandoned {
             return;
         }
-        self.trace.tell(
-            self.machines.now,
-            Party::node(node),
-            Kind::Process(Process::Up),
-            format_args!("starts"),
-        );
+        tell!(self, Party::node(node), Kind::Process(Process::Up), "starts");
         let machine = &mut self.machines.nodes[node];
         machine.up = true;
         machine.paused = false;
@@ -147,12 +142,7 @@ impl World {
             Stop::PowerCut => "loses power",
             Stop::DiskFailed => "stops after a disk error",
         };
-        self.trace.tell(
-            self.machines.now,
-            Party::node(node),
-            Kind::Process(Process::Down),
-            format_args!("{word}"),
-        );
+        tell!(self, Party::node(node), Kind::Process(Process::Down), "{word}");
         self.connections.heard.crashed(Moment(self.machines.now), node);
         let keeps_unsynced = self.options.disk.keeps_unsynced && how != Stop::Killed;
         if keeps_unsynced {

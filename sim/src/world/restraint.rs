@@ -10,6 +10,7 @@ use crate::check::liveness::LIVENESS;
 use crate::check::restraint::{self, LeaderStays};
 use crate::coverage::Situation;
 use crate::draw::stream;
+use crate::machines::chances::Indices as _;
 use crate::network::Links;
 use crate::queue::{SECOND, Time};
 use crate::world::World;
@@ -41,7 +42,7 @@ pub(super) fn check_restraint(world: &mut World) {
 fn trouble_follower(world: &mut World, chance: &mut Chance) -> bool {
     let (nodes, first) = (world.machines.nodes.len(), world.machines.partitioning().first());
     let voters = world.machines.rings.newest().row(first).voters();
-    let node = voters[chance.up_to(voters.len() as u64 - 1) as usize].0 as usize - 1;
+    let node = voters[chance.index(voters.len())].0 as usize - 1;
     let leader = world.leader(first).filter(|leader| *leader != node && voters.len() > 2);
     let Some(leader) = leader.filter(|_| chance.chance(1, 2)) else { return false };
     // Nodes may vary their timeouts by a factor of two.
@@ -95,7 +96,7 @@ fn silence_nodes(world: &mut World, chance: &mut Chance) -> bool {
     let hears_all = world.machines.nodes.len() <= world.options.limits.mesh_nodes;
     let is_third = count / 3 + 1 + ring.factor() <= count && count > 3 && hears_all;
     while silent.len() > if is_third { count / 3 + 1 } else { 1 } {
-        silent.swap_remove(chance.up_to(silent.len() as u64 - 1) as usize);
+        silent.swap_remove(chance.index(silent.len()));
     }
     for node in &silent {
         world.stop(*node, Stop::Killed);

@@ -8,7 +8,7 @@ use crate::check::{Moment, rings};
 use crate::coverage::Situation;
 use crate::options::Options;
 use crate::rare::Rare;
-use crate::trace::{Kind, Party};
+use crate::trace::{Kind, Party, tell};
 use crate::world::World;
 
 impl World {
@@ -46,12 +46,7 @@ impl World {
             }
         }
         if let Some(reshard) = ring.reshard().filter(|it| before.reshard() != Some(it)) {
-            self.trace.tell(
-                self.machines.now,
-                Party::Cluster,
-                Kind::Ring,
-                format_args!("{}", reshard.phase.name()),
-            );
+            tell!(self, Party::Cluster, Kind::Ring, "{}", reshard.phase.name());
             if ring.pause().is_some() {
                 self.nemesis.trigger_on_pause(node, reshard.longest_pause().0, &mut context!(self));
             } else if before.pause().is_some() {
@@ -60,12 +55,7 @@ impl World {
         }
         if ring.partitioning() != before.partitioning() {
             let (first, end) = (ring.partitioning().first().0, ring.partitioning().end().0);
-            self.trace.tell(
-                self.machines.now,
-                Party::Cluster,
-                Kind::Ring,
-                format_args!("p{first} to p{} take over", end - 1),
-            );
+            tell!(self, Party::Cluster, Kind::Ring, "p{first} to p{} take over", end - 1);
             self.counts.coverage.reach(Situation::Resharded);
             self.connections.heard.resharded();
             self.checkers.resharded(Moment(self.machines.now));
@@ -92,8 +82,7 @@ impl World {
     pub(super) fn await_silence(&mut self) -> Option<String> {
         let Options { workload, limits, .. } = &self.options;
         let idle = workload.subscribers + workload.caches + workload.workers == 0;
-        let whole = self.machines.core().count() == self.machines.nodes.len()
-            && self.machines.network.cut.is_empty();
+        let whole = self.machines.is_whole();
         if !idle || !whole || self.machines.nodes.len() <= limits.mesh_nodes {
             return None;
         }

@@ -11,6 +11,7 @@ use crate::check::{Moment, Reply};
 use crate::connections::client::role;
 use crate::connections::reply::{self, Answer};
 use crate::connections::{Clients, Connections};
+use crate::machines::chances::Indices as _;
 use crate::options::EventualWorkload;
 use crate::queue::{MS, Time};
 use crate::workload::Workload;
@@ -91,14 +92,10 @@ impl Workload for Eventual {
         let mut longest = if task == Task::Works { workload.think } else { CHANGE_EVERY };
         let roams = clients.machines.chances.eventual.chance(clients.options.workload.roaming, 300);
         if let Some(since) = clients.connections[client].oldest_pending() {
-            if clients.machines.now >= since + clients.options.workload.patience {
-                clients.disconnect_client(client);
-            }
+            clients.time_out(client, since);
         } else if is_spoiled || roams || clients.connections.connection(client).is_none() {
             clients.disconnect_client(client);
-            let node =
-                clients.machines.chances.eventual.up_to(clients.machines.nodes.len() as u64 - 1)
-                    as usize;
+            let node = clients.machines.chances.eventual.index(clients.machines.nodes.len());
             if !clients.machines.nodes[node].retiring
                 && !clients.machines.nodes[node].abandoned
                 && clients.open(client, node)

@@ -5,6 +5,7 @@
 use crate::check::Moment;
 use crate::check::appended_once::{self, JOURNALS};
 use crate::connections::Clients;
+use crate::machines::chances::Indices as _;
 use crate::workload::mixed::other_commands::OnAnswer;
 use crate::workload::mixed::scripts::{idle, send_texts};
 use crate::workload::mixed::transactions::is_counting;
@@ -24,7 +25,7 @@ pub(super) fn wants_journal(clients: &mut Clients<'_>) -> bool {
 
 /// Appends to a journal, reads it, or changes it in a way that leaves its elements.
 pub(super) fn use_journal(client: usize, clients: &mut Clients<'_>) {
-    let journal = clients.machines.chances.extras.up_to(JOURNALS.len() as u64 - 1) as usize;
+    let journal = clients.machines.chances.extras.index(JOURNALS.len());
     let (key, number, idle) =
         (JOURNALS[journal], clients.connections.journals.next_number(), idle(clients));
     let element = &number.to_string();

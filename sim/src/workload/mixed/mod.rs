@@ -20,6 +20,7 @@ use crate::check::{Kind, Moment};
 use crate::connections::Clients;
 use crate::connections::client::Client;
 use crate::machines::Machines;
+use crate::machines::chances::Indices as _;
 use crate::queue::{MS, Time};
 use crate::workload::Workload;
 use crate::workload::mixed::collections::{check_bounded, check_field};
@@ -73,9 +74,7 @@ impl Workload for Mixed {
         let mut pause = 1 + clients.machines.chances.workload.up_to(clients.options.workload.think);
         let state = &clients.connections[client];
         if let Some(oldest) = state.pending.front() {
-            if now >= oldest.since + clients.options.workload.patience {
-                clients.disconnect_client(client);
-            }
+            clients.time_out(client, oldest.since);
         } else if now < clients.machines.quiet_until
             || !self.ensure_connected(client, clients)
             || clients.machines.settling && self.stop_watching(client, clients)
@@ -180,8 +179,7 @@ impl Mixed {
         let was_read_only = std::mem::take(&mut clients.connections[client].was_read_only);
         clients.connections[client].read_only |= was_read_only;
         if roams || !clients.machines.nodes[node].takes_clients() {
-            node = clients.machines.chances.workload.up_to(clients.machines.nodes.len() as u64 - 1)
-                as usize;
+            node = clients.machines.chances.workload.index(clients.machines.nodes.len());
         }
         if !clients.machines.nodes[node].takes_clients() {
             return false;

@@ -13,6 +13,7 @@ use crate::connections::client::Hangup;
 use crate::connections::{Clients, Connections, reply};
 use crate::coverage::Situation;
 use crate::machines::Machines;
+use crate::machines::chances::Indices as _;
 use crate::queue::MS;
 use crate::workload::Workload;
 
@@ -80,9 +81,7 @@ impl Workload for Queues {
         } else if clients.connections.connection(client).is_some() {
             self.use_queue(client, clients);
         } else if now >= clients.machines.quiet_until {
-            let node =
-                clients.machines.chances.queues.up_to(clients.machines.nodes.len() as u64 - 1)
-                    as usize;
+            let node = clients.machines.chances.queues.index(clients.machines.nodes.len());
             if clients.machines.nodes[node].takes_clients() {
                 clients.open(client, node);
             }

@@ -8,6 +8,7 @@ use driftless_core::{FileId, Index, PartitionId};
 use crate::check::planted::RECOVERED_STAYS;
 use crate::check::{Checkers, Setup};
 use crate::disk::Damage;
+use crate::machines::chances::Indices as _;
 use crate::machines::setup::{first_rings, setup};
 use crate::options::Workload;
 use crate::queue::{SECOND, Time};
@@ -37,7 +38,7 @@ pub(in crate::world) fn accept_loss(world: &mut World) {
     world.checkers.accepts_loss();
     let ring = Arc::clone(world.machines.rings.newest());
     world.machines.rings = first_rings(&world.options, &world.machines.placement);
-    let how = Damage::ALL[world.machines.chances.plan.up_to(Damage::ALL.len() as u64 - 1) as usize];
+    let how = Damage::ALL[world.machines.chances.plan.index(Damage::ALL.len())];
     world.damage_disk(0, how);
     damage_eventual_snapshot(world, &ring);
     world.machines.nodes[0].accepts_loss = true;

@@ -5,7 +5,7 @@ use crate::machines::event::SimEvent;
 use crate::machines::links::DropKind;
 use crate::network::Links;
 use crate::queue::{MS, Time};
-use crate::trace::{Kind, Party};
+use crate::trace::{Kind, Party, tell};
 use crate::world::World;
 use crate::world::process::Stop;
 
@@ -184,12 +184,7 @@ impl World {
 
     pub(super) fn suspend_machine(&mut self, node: usize, span: Time) {
         if self.machines.nodes[node].runs() {
-            self.trace.tell(
-                self.machines.now,
-                Party::node(node),
-                Kind::Harm,
-                format_args!("is suspended"),
-            );
+            tell!(self, Party::node(node), Kind::Harm, "is suspended");
             self.pause(node);
             self.begin(Effect::Suspended(node, self.machines.now), span);
         }

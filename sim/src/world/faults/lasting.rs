@@ -1,5 +1,6 @@
 //! Faults that stay after the heal. The cluster has to converge in spite of them.
 
+use crate::machines::chances::Indices as _;
 use crate::network::Links;
 use crate::trace::{Kind, Party};
 use crate::world::World;
@@ -38,7 +39,7 @@ fn break_for_good(world: &mut World, node: usize) {
 pub(in crate::world) fn leave_links_broken(world: &mut World) {
     let core: Vec<usize> = world.machines.core().collect();
     let chance = &mut world.machines.chances.plan;
-    let middle = core[chance.up_to(core.len() as u64 - 1) as usize];
+    let middle = core[chance.index(core.len())];
     let ends: Vec<usize> = core.into_iter().filter(|&node| node != middle).collect();
     let all = chance.chance(1, 4);
     for (at, &one) in ends.iter().enumerate() {

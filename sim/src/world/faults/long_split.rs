@@ -9,7 +9,7 @@ use crate::check::planted::AVAILABLE;
 use crate::coverage::Situation;
 use crate::network::Links;
 use crate::queue::{MS, SECOND, Time};
-use crate::trace::{Kind, Party};
+use crate::trace::{Kind, Party, tell};
 use crate::workload::eventual::commands::unique_value;
 use crate::world::faults::effects::Effect;
 use crate::world::process::Stop;
@@ -40,12 +40,7 @@ pub(in crate::world) fn split_for_long(world: &mut World) {
     let stores_users: Vec<bool> =
         (0..world.machines.nodes.len()).map(|it| may_stand_in(world, it)).collect();
     world.run_until(world.machines.now + CALM / 4);
-    world.trace.tell(
-        world.machines.now,
-        Party::Cluster,
-        Kind::Harm,
-        format_args!("a long split begins"),
-    );
+    tell!(world, Party::Cluster, Kind::Harm, "a long split begins");
     for _ in 0..2 {
         let links = Links::between(
             world.machines.chances.eventual.bits() as u8,

@@ -6,6 +6,7 @@ use driftless_core::{NodeId, PartitionId};
 use crate::check::liveness;
 use crate::disk::Damage;
 use crate::draw::stream;
+use crate::machines::chances::Indices as _;
 use crate::network::Links;
 use crate::queue::{MS, SECOND};
 use crate::world::World;
@@ -18,7 +19,7 @@ const LAST_WRITES: u64 = 12;
 /// by one, and some crash again. Then every partition has to serve.
 pub(in crate::world) fn lose_majority(world: &mut World) {
     let nodes = world.machines.nodes.len();
-    let is_whole = world.machines.core().count() == nodes && world.machines.network.cut.is_empty();
+    let is_whole = world.machines.is_whole();
     if !world.options.phases.accepts_loss || !is_whole || world.violation().is_some() {
         return;
     }
@@ -26,7 +27,7 @@ pub(in crate::world) fn lose_majority(world: &mut World) {
     // If all first keepers of the ring were empty, they might found another cluster.
     let founders = world.machines.rings.first().row(PartitionId::RING).target;
     let founders = if world.options.elastic.is_some() { founders } else { &[NodeId(1)] };
-    let survivor = founders[chance.up_to(founders.len() as u64 - 1) as usize].0 as usize - 1;
+    let survivor = founders[chance.index(founders.len())].0 as usize - 1;
     write_while_nodes_drop_out(world, chance);
     let mut lost = Vec::new();
     for node in 0..nodes {
@@ -42,7 +43,7 @@ pub(in crate::world) fn lose_majority(world: &mut World) {
         world.run_until(world.machines.now + chance.up_to(SECOND));
     }
     for _ in 0..chance.up_to(3) {
-        let node = chance.up_to(nodes as u64 - 1) as usize;
+        let node = chance.index(nodes);
         world.run_until(world.machines.now + chance.up_to(SECOND));
         world.stop(node, Stop::PowerCut);
         world.start(node);
@@ -67,7 +68,7 @@ fn has_last_copy(world: &World, node: usize, lost: &[usize]) -> bool {
 fn write_while_nodes_drop_out(world: &mut World, chance: &mut Chance) {
     let (nodes, client) = (world.machines.nodes.len(), world.named_client("last writer"));
     world.connections[client].read_only = false;
-    let at = chance.up_to(nodes as u64 - 1) as usize;
+    let at = chance.index(nodes);
     for number in 0..LAST_WRITES {
         if world.connect(client, at) {
             let key = format!("last{number}");
@@ -75,7 +76,7 @@ fn write_while_nodes_drop_out(world: &mut World, chance: &mut Chance) {
         }
         world.run_until(world.machines.now + chance.up_to(20 * MS));
         if chance.chance(1, 6) {
-            world.cut(Links::of(chance.up_to(nodes as u64 - 1) as usize, nodes));
+            world.cut(Links::of(chance.index(nodes), nodes));
         }
     }
     clients!(world).disconnect_client(client);

@@ -16,9 +16,7 @@ pub(in crate::world) fn restore_disk(world: &mut World) {
     let Some(node) = world.effects.copied.filter(|_| world.options.phases.restores_disk) else {
         return;
     };
-    if world.machines.core().count() < world.machines.nodes.len()
-        || !world.machines.network.cut.is_empty()
-    {
+    if !world.machines.is_whole() {
         return;
     }
     world.run_until(world.machines.now + SECOND);

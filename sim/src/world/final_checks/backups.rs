@@ -7,8 +7,7 @@ use crate::world::World;
 /// Once a whole cluster has settled, a backup can take its moment.
 pub(in crate::world) fn check_backups(world: &mut World) {
     let Some(client) = world.workloads.backups.first_reader() else { return };
-    let is_whole = world.machines.core().count() == world.machines.nodes.len()
-        && world.machines.network.cut.is_empty();
+    let is_whole = world.machines.is_whole();
     if !is_whole || world.violation().is_some() {
         return;
     }

@@ -4,6 +4,7 @@ use driftless_core::{PartitionId, Term};
 
 use crate::check::waiter_first::{self, HANDOVERS, Handover, QUEUE, WaiterFirst};
 use crate::coverage::Situation;
+use crate::machines::chances::Indices as _;
 use crate::queue::{MS, SECOND, Time};
 use crate::workload::queues::QueueAnswer;
 use crate::world::World;
@@ -20,7 +21,7 @@ pub(super) fn check_handover(world: &mut World) {
 }
 
 fn play_handover(world: &mut World) {
-    let chosen = world.machines.chances.queues.up_to(HANDOVERS.len() as u64 - 1) as usize;
+    let chosen = world.machines.chances.queues.index(HANDOVERS.len());
     let Handover { waiters, pipeline } = HANDOVERS[chosen];
     let partition = world.machines.partitioning().partition_of(b"{h}");
     let Some((term, before)) = waiting_at_leader(world, partition) else { return };
@@ -90,7 +91,7 @@ pub(super) fn check_order_of_waiters(world: &mut World) {
 /// Connects a new client to any node, and sends its commands.
 fn start_with(world: &mut World, commands: &[(&str, &str)]) -> usize {
     let core: Vec<usize> = world.machines.core().collect();
-    let node = core[world.machines.chances.queues.up_to(core.len() as u64 - 1) as usize];
+    let node = core[world.machines.chances.queues.index(core.len())];
     let client = clients!(world).add_client();
     world.connections.start_working(client);
     if world.connect(client, node) {
