@@ -64,11 +64,12 @@ impl Clients<'_> {
             let is_near = |other: usize| {
                 machines.nodes[other].runs() && machines.network.is_prompt(leader, other, since.0)
             };
-            let has_no_rival = (0..machines.nodes.len()).all(is_near);
+            let are_all_near = (0..machines.nodes.len()).all(is_near);
+            let outlasts_rivals = has_had(WAKES_MS + missed.rivals * OFFER_MS);
             missed.stalled < since
                 && is_near(leader)
                 && is_near(node)
-                && (has_no_rival || has_had(WAKES_MS + missed.rivals * OFFER_MS))
+                && (are_all_near || outlasts_rivals && !missed.needs_majority)
         });
         (!is_undisturbed).then_some(Excuse::WaitDisturbed)
     }

@@ -14,6 +14,8 @@ use crate::check::observe::Moment;
 
 /// A leader that needs longer to apply an entry is stalled.
 const APPLIES_MS: u64 = 60;
+/// The time in which an undisturbed cluster serves a read.
+const READS_MS: u64 = 250;
 /// How long a leader may remember a client that waits no more, if messages are lost.
 const LINGERS_MS: u64 = 4_000;
 
@@ -29,6 +31,8 @@ pub(crate) struct Missed {
     pub(crate) stalled: Moment,
     /// The number of other commands to which the leader may have offered its element.
     pub(crate) rivals: u64,
+    /// Whether it has begun with a read of the last ids, which any slow link may delay.
+    pub(crate) needs_majority: bool,
     /// The reply that it could have had.
     pub(crate) right: Answer,
 }
@@ -50,21 +54,28 @@ impl Waits {
         [began, now]: [Moment; 2],
         (log, partitioning): (&Log, &Partitioning),
     ) -> Option<Missed> {
-        let (work, site, keys) =
-            (Work::of(request.clone()), log.site(partitioning), request.keys());
+        let (site, keys) = (log.site(partitioning), request.keys());
+        let steps = &log.steps[log.steps_since(began)];
+        // An entry counts only if it comes after each id that `$` may stand for.
+        let first = steps.iter().take_while(|(at, _)| *at <= began.plus_ms(READS_MS));
+        let mut forms: Vec<_> = first.filter_map(|it| with_last_ids(request, &it.1)).collect();
+        forms.dedup_by(|one, other| one.words == other.words);
+        let needs_majority = !forms.is_empty();
+        forms.extend((!needs_majority).then(|| request.clone()));
+        let forms: Vec<_> = forms.into_iter().map(Work::of).collect();
         let reply = |(at, state): &(Moment, State)| {
             // A leader may see a key expire before its log does.
             let mut state = state.clone();
             state.database.expire(i64::MAX);
-            let answer = state.run(&work, site);
-            (has_element(&answer) && !state.is_sealed).then_some((began.max(*at), answer))
+            let answers = forms.iter().map(|work| Some(state.run(work, site)).filter(has_element));
+            let answer = answers.reduce(Option::and).flatten()?;
+            (!state.is_sealed).then_some((began.max(*at), answer))
         };
-        let (ready, right) =
-            log.steps[log.steps_since(began)].iter().rev().map_while(reply).last()?;
+        let (ready, right) = steps.iter().rev().map_while(reply).last()?;
         let rivals = self.0.iter().filter(|(_, others)| others.iter().any(|it| keys.contains(it)));
         let rivals = rivals.skip(1).count() as u64;
         let (partition, stalled) = (site.partition, log.pace.stalled(now));
-        Some(Missed { partition, began, ready, stalled, rivals, right })
+        Some(Missed { partition, began, ready, stalled, rivals, needs_majority, right })
     }
 }
 
