@@ -134,7 +134,7 @@ impl Runner<'_> {
             Action::Ask { client, at, words } => self.ask(client, at.as_ref(), words, true)?,
             Action::Send { client, at, words } => self.ask(client, at.as_ref(), words, false)?,
             Action::Open { names, at, in_cluster_mode } => {
-                self.open(names, at, *in_cluster_mode)?
+                self.open(names, at, *in_cluster_mode)?;
             }
             Action::Dialog { name, step, within } => {
                 let wrong = self.dialogs.play(self.world, name, step, *within);
@@ -159,7 +159,7 @@ impl Runner<'_> {
             Action::Expect { what, within } => return self.expect(what, *within),
             Action::Damage { target, how } => self.damage(target, *how)?,
             Action::Partition(_) | Action::CopyMessages(..) | Action::Echo { .. } => {
-                self.links(action)?
+                self.links(action)?;
             }
         }
         Ok(None)
