@@ -30,6 +30,8 @@ pub(super) fn draw(chance: &mut Chance, options: &mut Options) {
         };
         add(chance, policies, options);
         if evicts {
+            // These clients bring hot and cold keys, and hear of evictions.
+            options.workload.caches = options.workload.caches.max(1);
             // The checkers need a corrupted key to stay. Its removal would change the digest.
             options.faults.weights[Fault::MemoryCorruption as usize] = 0;
         }
