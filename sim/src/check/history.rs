@@ -270,7 +270,9 @@ impl History {
     pub(super) fn show_contradiction(&self, stuck: &Operation) -> String {
         let on_key = self.by_key[stuck.key.0 as usize].iter().map(|id| self.operation(*id));
         let matters = |it: &&Operation| {
-            Some(it.invoked_at) <= stuck.completed_at && !it.refused() && !std::ptr::eq(*it, stuck)
+            Some(it.invoked_at) <= stuck.completed_at
+                && (it.is_known() || !it.kind.is_read())
+                && !std::ptr::eq(*it, stuck)
         };
         let show = |it: &Operation| {
             format!("{} (sent at {} us)", self.show_answered(it), it.invoked_at.0 / 1_000)

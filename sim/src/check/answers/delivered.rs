@@ -50,7 +50,7 @@ pub struct Delivered {
     ids: BTreeMap<Vec<u8>, StreamId>,
     has_group: bool,
     /// The entries that a void reply has delivered. Their `XACK` may have taken effect.
-    perhaps_delivered: BTreeSet<StreamId>,
+    in_doubt: BTreeSet<StreamId>,
 }
 
 impl Delivered {
@@ -106,7 +106,7 @@ impl Delivered {
         {
             let mut entries = Vec::new();
             collect(answer, &mut entries);
-            self.perhaps_delivered.extend(entries.iter().map(|(id, _)| *id));
+            self.in_doubt.extend(entries.iter().map(|(id, _)| *id));
         }
     }
 
@@ -173,7 +173,7 @@ impl Delivered {
     pub fn missing(&self) -> Option<StreamId> {
         self.entries
             .iter()
-            .find(|(id, entry)| !entry.is_delivered && !self.perhaps_delivered.contains(id))
+            .find(|(id, entry)| !entry.is_delivered && !self.in_doubt.contains(id))
             .map(|(id, _)| *id)
     }
 }

@@ -135,10 +135,10 @@ mod tests {
     #[test]
     fn a_gap_a_repeat_and_a_stranger_are_reported() {
         for (writes, what) in [
-            (&[][..], "a backup lacks write 0, which came before it began"),
-            (&[0, 2, 3], "a backup has write 3, but not write 1, which came before it"),
-            (&[0, 1, 1], "a backup has write 1 twice"),
-            (&[0, 9], "a backup has the unsent write 9"),
+            (&[][..], "a backup lacks the `RPUSH` of 0, which came before it"),
+            (&[0, 2, 3], "a backup has the `RPUSH` of 3, but not the earlier one of 1"),
+            (&[0, 1, 1], "a backup has element 1 twice"),
+            (&[0, 9], "a backup has the unsent element 9"),
         ] {
             assert_eq!(judge(writes), Err(what.into()));
         }

@@ -100,7 +100,7 @@ impl Popped {
             self.elements.iter().enumerate().filter(lost).map(|(number, _)| number).collect();
         let most = stopped + if self.may_lack_replies { self.in_doubt } else { 0 };
         (lost.len() > most).then(|| {
-            format!("`RPUSH` of {lost:?} was acknowledged, but they are gone; {most} may be")
+            format!("{lost:?} are lost after an acknowledged `RPUSH`; at most {most} may be")
         })
     }
 }

@@ -304,8 +304,9 @@ impl TtlBounds {
                     Some(done) => latest = latest.max(done.plus_ms(ttl(other))),
                     // Without a reply, it may have run at the last moment of the key.
                     None => {
-                        extension =
-                            extension.saturating_add(ttl(other)).saturating_add(self.errors.wall_ms)
+                        extension = extension
+                            .saturating_add(ttl(other))
+                            .saturating_add(self.errors.wall_ms);
                     }
                 }
             }

@@ -89,7 +89,9 @@ impl WaiterFirst {
     pub fn check(&self, client: usize, commands: &[(&str, &str)]) -> Result<(), String> {
         let answers = self.answers.get(&client).into_iter().flatten();
         match commands.iter().zip(answers).find(|((_, wanted), got)| wanted != got) {
-            Some(((command, wanted), got)) => Err(format!("{command} gave {got}, not {wanted}")),
+            Some(((command, wanted), got)) => {
+                Err(format!("`{command}` gets `{got}` instead of `{wanted}`"))
+            }
             None => Ok(()),
         }
     }
@@ -107,6 +109,9 @@ mod tests {
         }
         let pipeline = HANDOVERS[0].pipeline;
         assert_eq!(checker.check(1, pipeline), Ok(()));
-        assert_eq!(checker.check(2, pipeline), Err("LPOP {h} gave x, not nil".to_owned()));
+        assert_eq!(
+            checker.check(2, pipeline),
+            Err("`LPOP {h}` gets `x` instead of `nil`".to_owned())
+        );
     }
 }

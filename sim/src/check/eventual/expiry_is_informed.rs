@@ -28,7 +28,7 @@ pub(super) fn check(
         match sweep.may_miss(partition, unknown.writer, unknown.at) {
             Some(excuse) => excuse.count(),
             None => {
-                found.report(NAME, || format!("{}: sweeps without {unknown}", partition.who(node)))
+                found.report(NAME, || format!("{}: sweeps without {unknown}", partition.who(node)));
             }
         }
     }

@@ -28,7 +28,9 @@ pub(super) fn answered(partition: &Partition, place: &Place, sent: Moment, found
         |it: &Written| it.at >= sent && it.is_floor() && Some(it.record.time) >= earliest;
     if !partition.ledger.at(place).any(is_its_own) {
         let (id, name) = (partition.id.0, place.name.as_deref().unwrap_or(b"*").escape_ascii());
-        found.report(NAME, || format!("partition {id}: a write of \"{name}\" has left no floor"));
+        found.report(NAME, || {
+            format!("partition {id}: a write of \"{name}\" has left no value or tombstone")
+        });
     }
 }
 
@@ -67,7 +69,7 @@ pub(super) fn at_end(partition: &Partition, end: &State, found: &mut Violations)
             match ledger.rivals(left).find_map(|rival| excuse(partition, left, rival)) {
                 Some(excuse) => excuse.count(),
                 None => {
-                    found.report(NAME, || format!("partition {id}: {left} has outlived {floor}"))
+                    found.report(NAME, || format!("partition {id}: {left} has outlived {floor}"));
                 }
             }
         }

@@ -32,10 +32,8 @@ pub(super) fn check(partition: &Partition, place: &Place, sent: Moment, found: &
     });
     if !may_miss {
         let (id, name) = (partition.id.0, place.name.as_deref().unwrap_or_default().escape_ascii());
-        let held = values().last().map_or("a value".into(), ToString::to_string);
-        found.report(NAME, || {
-            format!("partition {id}: `GET {name}` gets nil instead of a value such as {held}")
-        });
+        let held = values().last().map_or("an error".into(), ToString::to_string);
+        found.report(NAME, || format!("partition {id}: `GET {name}` gets nil instead of {held}"));
     }
 }
 

@@ -131,7 +131,8 @@ impl fmt::Display for Described<'_> {
         write!(formatter, "a {}{}", shown.kind.name(), until(shown.deadline).unwrap_or_default())?;
         for (name, Element { value, deadline }) in &shown.elements {
             let (name, value) = (name.escape_ascii(), value[..value.len().min(24)].escape_ascii());
-            write!(formatter, " [{name}={value}{}]", until(*deadline).unwrap_or_default())?;
+            let sign = if matches!(shown.kind, Kind::String | Kind::Set) { "" } else { "=" };
+            write!(formatter, " [{name}{sign}{value}{}]", until(*deadline).unwrap_or_default())?;
         }
         Ok(())
     }

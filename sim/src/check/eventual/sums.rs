@@ -54,7 +54,7 @@ impl Sums {
         (0..self.increments.len().div_ceil(DIGITS)).map(|counter| format!("{PREFIX}{counter}"))
     }
 
-    /// Checks a key, if it is a counter. `may_lack`: whether the increment of a digit may be missing.
+    /// Checks a key, if it is a counter. `may_lack`: whether a digit's increment may be missing.
     pub(super) fn check(
         &self,
         (name, shown): (&[u8], Option<&Shown>),

@@ -28,7 +28,7 @@ impl Line {
     fn tell(&mut self, checker: &mut Delivered, losses: &Losses) -> Result<(), String> {
         match self {
             Self::Command(words) => {
-                _ = checker.sent(&words.iter().map(String::as_str).collect::<Vec<_>>())
+                _ = checker.sent(&words.iter().map(String::as_str).collect::<Vec<_>>());
             }
             Self::Reply { number, bytes, flight, is_void } => {
                 *is_void = *is_void || losses.excuses(STREAM, *flight);
