@@ -79,9 +79,9 @@ mod tests {
 
     #[test]
     fn a_violation_is_reported_instead_of_the_line_that_it_stops() {
-        let text = "cluster nodes=3 bug=QuorumIsHalf\npartition n1 | n2 | n3\n\
-                    send c1 at leader: SET a 1\nexpect seen never";
+        let text = "cluster nodes=3 bug=LeaderCountsUndurable\ndisk leader stall 1s\n\
+                    crash follower\nsend c1 at leader: SET a 1\nexpect seen never";
         let failed = replay(text).expect("it parses").failed.expect("it fails");
-        assert!(!failed.starts_with("line"), "{failed}");
+        assert!(failed.starts_with("DurableQuorum"), "{failed}");
     }
 }
