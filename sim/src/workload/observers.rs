@@ -130,6 +130,10 @@ impl Workload for Observers {
             (Meaning::Setup(true), _) if let Task::Tracks(mode) = state.task => {
                 observed.caches.insert(client, Cache::new(mode));
             }
+            (Meaning::Setup(true), _) if let Task::Subscribes = state.task => {
+                observed.subscriptions.entry(client).or_default().since =
+                    Some(Moment(clients.machines.now));
+            }
             (Meaning::Tracked { sent, in_transaction }, reply) => {
                 let words = state.reads.pop_front().expect("it was sent");
                 let reply = match reply {

@@ -1,5 +1,6 @@
 //! Subscribers get all messages.
 
+use crate::check::as_modelled::observers::Gap;
 use crate::check::{Moment, heard};
 use crate::excuse::Excuse;
 use crate::queue::SECOND;
@@ -7,7 +8,7 @@ use crate::world::World;
 
 /// Once the cluster has settled, subscribers have every message.
 pub(in crate::world) fn check_subscribers(world: &mut World) {
-    let has_gap = world.connections.observed.subscriptions.values().any(|it| !it.gaps.is_empty());
+    let has_gap = !gaps(world).is_empty();
     if world.options.workload.subscribers == 0 && !has_gap || world.violation().is_some() {
         return;
     }
@@ -23,12 +24,18 @@ pub(in crate::world) fn check_subscribers(world: &mut World) {
     if let Some(what) = world.connections.heard.missing() {
         world.report_violation(heard::NAME, what);
     }
-    for (client, subscription) in std::mem::take(&mut world.connections.observed.subscriptions) {
-        for gap in subscription.gaps {
-            let has_crashed = world.connections.heard.has_leader_crashed(gap.partition, gap.during);
-            if !Excuse::LeaderCrashed.count_if(has_crashed) {
-                world.report_violation(heard::NOTIFIED, format!("client {client} {}", gap.what));
-            }
+    for (client, gap) in gaps(world) {
+        let has_crashed = world.connections.heard.has_leader_crashed(gap.partition, gap.during);
+        if !Excuse::LeaderCrashed.count_if(has_crashed) {
+            world.report_violation(heard::NOTIFIED, format!("client {client} {}", gap.what));
         }
     }
+}
+
+/// The keyspace notifications that connected clients lack.
+fn gaps(world: &World) -> Vec<(usize, Gap)> {
+    let (at, observed) = (Moment(world.machines.now), &world.connections.observed);
+    let all = observed.subscriptions.iter();
+    all.flat_map(|(client, it)| it.gaps(at, &observed.timelines).map(|gap| (*client, gap)))
+        .collect()
 }

@@ -16,7 +16,7 @@ use driftless_core::{Engine, Key, Keyspace, PartitionId, Role};
 use super::AsModelled;
 use crate::check::model::database::{Database, Place};
 use crate::check::observe::Moment;
-pub(crate) use subscription::Subscription;
+pub(crate) use subscription::{Gap, Subscription};
 use timeline::Timeline;
 pub(crate) use tracking::Cache;
 

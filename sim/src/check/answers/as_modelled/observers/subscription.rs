@@ -25,14 +25,16 @@ type Heard = (Place, String);
 /// One connection that subscribes to `__keyspace@*` or to `__keyevent@*`.
 #[derive(Debug, Default)]
 pub(crate) struct Subscription {
+    /// When PSUBSCRIBE was answered.
+    pub(crate) since: Option<Moment>,
     heard: Vec<Heard>,
     /// The last marker of each partition, and the number of notifications before it.
     last: BTreeMap<PartitionId, (Marker, usize)>,
-    pub(crate) gaps: Vec<Gap>,
+    gaps: Vec<Gap>,
 }
 
 /// Missing notifications, for which the connection has to end.
-#[derive(Debug)]
+#[derive(Clone, Debug)]
 pub(crate) struct Gap {
     pub(crate) partition: PartitionId,
     pub(crate) during: [Moment; 2],
@@ -89,6 +91,23 @@ impl Subscription {
         let is_evident = log.term() == start.term;
         self.gaps.push(Gap { partition: id, during: [start.at, at], what, is_evident });
         compare(&expected, &heard, true, log)
+    }
+
+    /// All that is missing by now, with the last marker of each partition.
+    pub(crate) fn gaps(&self, at: Moment, timelines: &Timelines) -> impl Iterator<Item = Gap> {
+        let ends = timelines.0.values().filter_map(move |timeline| {
+            let name = timeline.last_notified.as_ref()?;
+            let (partition, marker) = timelines.marker(name)?;
+            let is_heard = self.last.get(&partition).is_some_and(|it| it.0.step >= marker.step);
+            let what = format!("gets no notification of `SET {}`", name.escape_ascii());
+            (self.since? < marker.at && !is_heard).then_some(Gap {
+                partition,
+                during: [marker.at, at],
+                what,
+                is_evident: false,
+            })
+        });
+        self.gaps.iter().cloned().chain(ends)
     }
 }
 

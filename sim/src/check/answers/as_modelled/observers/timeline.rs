@@ -23,6 +23,8 @@ pub(super) struct Timeline {
     pub(super) events: Vec<Expected>,
     /// A marker that tells no exact place has `None`.
     markers: BTreeMap<Bytes, Option<Marker>>,
+    /// The last marker that the setting has sent to both kinds of channels.
+    pub(super) last_notified: Option<Bytes>,
     /// The number of steps that it has followed, and of those with unknown events.
     steps: usize,
     unknown: usize,
@@ -128,6 +130,11 @@ impl Timeline {
         let marker =
             |partitioning| Marker { at, term: log.term(), partitioning, step, events, unknown };
         self.markers.insert(name.clone(), log.partitioning.filter(|_| is_exact).map(marker));
+        if is_exact
+            && self.setting.as_ref().is_some_and(|it| b"KE$".iter().all(|one| it.contains(one)))
+        {
+            self.last_notified = Some(name.clone());
+        }
     }
 
     fn write(&mut self, Effect { request, answer, before, after }: &Effect) {
