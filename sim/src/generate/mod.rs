@@ -52,8 +52,8 @@ pub struct Generator {
     many: u64,
     /// The scripts of this run. They are few, so that engines and partitions get to know them.
     bodies: Vec<&'static Body>,
-    /// The rule for commands that wake blocked clients, and one of how many commands follows it.
-    feeding: Option<(&'static str, u64)>,
+    /// The rule for commands that wake blocked clients.
+    feeding: Option<&'static str>,
     heard: Heard,
 }
 
@@ -99,8 +99,19 @@ impl Generator {
             ("feeding_stream", "awaiting_stream"),
         ];
         let (feeding, awaiting) = pick(chance, &rules);
-        self.feeding = Some((feeding, pick(chance, &[15, 40, 100])));
+        self.feeding = Some(feeding);
         awaiting
+    }
+
+    /// A command that feeds a queue: alone, in a transaction, or in a script.
+    pub(crate) fn feed(&self, chance: &mut Chance, unix_millis: u64) -> Vec<Command> {
+        let Some(rule) = self.feeding else { return Vec::new() };
+        let command = self.of_rule(rule, chance, unix_millis);
+        match chance.up_to(3) {
+            0 => vec![vec!["MULTI".into()], command, vec!["EXEC".into()]],
+            1 => vec![script::wrap("EVAL", pick(chance, &self.bodies), b"{a}", &[command])],
+            _ => vec![command],
+        }
     }
 
     /// The words that a rule of the grammar makes.
@@ -147,8 +158,8 @@ impl Generator {
 
 impl Words<'_> {
     fn on_keys(&mut self) -> Command {
-        if let Some((rule, rarity)) = self.generator.feeding
-            && self.chance.chance(1, rarity)
+        if let Some(rule) = self.generator.feeding
+            && self.chance.chance(1, 30)
         {
             return self.rule(rule);
         }

@@ -27,9 +27,10 @@ pub(crate) struct Modelled {
     stages: PerClient<Stage>,
     /// The ACL SETUSER of each user. Its rules never change, so all nodes that know it agree.
     users: Vec<Command>,
-    /// The rule of the grammar for clients that only block, and those clients.
+    /// The rule of the grammar for commands that block.
     awaiting: Option<&'static str>,
-    waiters: Vec<usize>,
+    /// The clients that only use queues. The first one feeds them, and the others block.
+    of_queues: Vec<usize>,
 }
 
 /// The state of such a client's connection.
@@ -49,9 +50,9 @@ impl Workload for Modelled {
     fn add_clients(&mut self, clients: &mut Clients<'_>) {
         let workload = &clients.options.workload;
         let count = workload.modelled.max(workload.mixed_commands.into());
-        for at in 0..count + self.awaiting.map_or(0, |_| count.min(2)) {
+        for at in 0..count + self.awaiting.map_or(0, |_| 3 * count.min(1)) {
             let client = clients.add_modelled_client();
-            self.waiters.extend((at >= count).then_some(client));
+            self.of_queues.extend((at >= count).then_some(client));
             self.stages[client] = Some(Stage::New);
         }
     }
@@ -62,8 +63,8 @@ impl Workload for Modelled {
         let mut pause = clients.machines.chances.workload.between(1, 150) * MS;
         if let Some(since) = state.oldest_pending() {
             // Such a client may block without a timeout.
-            let leaves = self.waiters.contains(&client)
-                && (clients.machines.settling || now >= since + 1_500 * MS);
+            let leaves = self.of_queues.contains(&client)
+                && (clients.machines.settling || now >= since + 1_200 * MS);
             if leaves || now >= since + clients.options.workload.patience {
                 clients.disconnect_client(client);
             }
@@ -100,7 +101,7 @@ impl Modelled {
             [head.map(Vec::from).to_vec(), generator.of_rule("user", chance, 0)].concat()
         });
         let users = users.collect();
-        Self { generator, stages: PerClient::default(), users, awaiting, waiters: Vec::new() }
+        Self { generator, stages: PerClient::default(), users, awaiting, of_queues: Vec::new() }
     }
 
     /// A client in cluster mode stays with the node that MOVED has named, unless that is gone.
@@ -129,7 +130,9 @@ impl Modelled {
             let dry_run = vec!["ACL".into(), "DRYRUN".into(), define[2].clone()];
             let dry_run = [dry_run, generator.on_keys(chance, now)].concat();
             vec![log_in(b"default"), define.clone(), dry_run, log_in(&define[2])]
-        } else if let Some(rule) = self.awaiting.filter(|_| self.waiters.contains(&client)) {
+        } else if self.of_queues.first() == Some(&client) {
+            if chance.chance(1, 2) { generator.feed(chance, now) } else { Vec::new() }
+        } else if let Some(rule) = self.awaiting.filter(|_| self.of_queues.contains(&client)) {
             let words = generator.of_rule(rule, chance, now);
             words.split(|word| word == b",").map(<[_]>::to_vec).collect()
         } else {
