@@ -1,4 +1,4 @@
-//! The bodies of generated scripts. Each has a first line, a way to call commands, and a way to end.
+//! Generated script bodies. Each has a first line, a way to call commands, and a way to end.
 //!
 //! The arguments of a script are its commands, each behind the number of its words. It collects
 //! their replies in `all`. It idles after each command, so it may span turns.
