@@ -1,8 +1,9 @@
 //! A cluster that is started by `cluster start` and observed by `cluster status`, as users do it.
 //! Dropping it stops the nodes.
 
+use std::collections::VecDeque;
 use std::fs;
-use std::net::{Ipv4Addr, TcpListener, UdpSocket};
+use std::net::{Ipv4Addr, TcpStream, UdpSocket};
 use std::ops::Range;
 use std::path::{Path, PathBuf};
 use std::process::{Command, Output};
@@ -11,10 +12,15 @@ use std::sync::{Mutex, PoisonError};
 
 use rustix::process::{Pid, Signal, kill_process};
 
-use crate::cluster::{SEVERAL, binary, free_port};
+use crate::cluster::{SEVERAL, binary};
 
-/// The highest possible first port of a cluster: the ports between nodes are 10,000 higher.
-const LAST_FIRST_PORT: u16 = 40_000;
+/// The distances of a node's ports from its port for Redis clients.
+const DISTANCES: [u16; 6] = [0, 622, 1_000, 1_622, 10_000, 43_672];
+/// The ports for Redis clients. At no distance do they meet each other, those of `free_port`, or
+/// the ephemeral ports of Linux.
+const PORTS: Range<u16> = 20_000..20_378;
+/// The most of these ports that a process keeps reserved.
+const KEPT: usize = 100;
 
 /// A cluster in a directory of its own.
 #[derive(Debug)]
@@ -174,29 +180,23 @@ fn columns(line: &str) -> Vec<&str> {
     line.split("  ").map(str::trim).filter(|cell| !cell.is_empty()).collect()
 }
 
-/// The first of `count` consecutive ports that are free for clients, while those 10,000 above are
-/// free for nodes. Each call returns another range.
+/// A `--first-port` at which all ports of `count` nodes are free. Each call returns another range,
+/// also in other processes: UDP sockets at the ports for Redis clients reserve it.
 pub fn ports_in_a_row(count: usize) -> u16 {
-    static GIVEN: Mutex<Vec<Range<u16>>> = Mutex::new(Vec::new());
-    let mut given = GIVEN.lock().unwrap_or_else(PoisonError::into_inner);
-    let free = |port: u16| {
-        let (clients, nodes) = ((Ipv4Addr::LOCALHOST, port), (Ipv4Addr::LOCALHOST, port + 10_000));
-        TcpListener::bind(clients).is_ok()
-            && TcpListener::bind(nodes).is_ok()
-            && UdpSocket::bind(nodes).is_ok()
+    static RESERVED: Mutex<VecDeque<UdpSocket>> = Mutex::new(VecDeque::new());
+    let mut reserved = RESERVED.lock().unwrap_or_else(PoisonError::into_inner);
+    let reserve = |port: u16| {
+        let socket = UdpSocket::bind((Ipv4Addr::LOCALHOST, port)).ok()?;
+        let is_free = |far: &u16| TcpStream::connect((Ipv4Addr::LOCALHOST, port + far)).is_err();
+        (PORTS.contains(&port) && DISTANCES.iter().all(is_free)).then_some(socket)
     };
-    // The ports are reserved, so that other tests do not get them.
-    let in_a_row = || {
-        let first = free_port();
-        (1..count as u16).all(|offset| free_port() == first + offset).then_some(first)
-    };
-    let fits = |&first: &u16| {
-        let range = first..first.saturating_add(count as u16);
-        let is_new = given.iter().all(|other| range.end <= other.start || other.end <= range.start);
-        first < LAST_FIRST_PORT && is_new && range.clone().all(free)
-    };
-    let first =
-        (0..1_000).filter_map(|_| in_a_row()).find(fits).expect("the machine has free ports");
-    given.push(first..first + count as u16);
-    first
+    for first in PORTS {
+        if let Some(sockets) = (first..).take(count).map(reserve).collect::<Option<Vec<_>>>() {
+            let surplus = reserved.len().saturating_sub(KEPT);
+            reserved.drain(..surplus);
+            reserved.extend(sockets);
+            return first;
+        }
+    }
+    panic!("the machine has no free ports for {count} nodes");
 }
