@@ -38,7 +38,7 @@ pub fn build(name: &str) -> PathBuf {
         build.args(["--release", "-p", name]);
     } else {
         // With any test, the features are those of `cargo test --workspace`. Other features would
-        // compile most dependencies a second time.
+        // compile most dependencies a second time. This test is empty outside of `cargo madsim`.
         build.args(["--workspace", "--test", "madsim"]);
     }
     assert!(build.status().expect("cargo starts").success(), "{name} builds");

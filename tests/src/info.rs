@@ -42,8 +42,10 @@ pub fn leader(cluster: &Cluster) -> usize {
 
 /// A connection with timeouts.
 pub fn connect(url: &str) -> RedisResult<Connection> {
+    // A new connection waits for replies too, and a node gives none while it starts.
+    const TIMEOUT: Duration = Duration::from_secs(10);
     let client = redis::Client::open(url)?;
-    let connection = client.get_connection_with_timeout(Duration::from_secs(1))?;
-    connection.set_read_timeout(Some(Duration::from_secs(10)))?;
+    let connection = client.get_connection_with_timeout(TIMEOUT)?;
+    connection.set_read_timeout(Some(TIMEOUT))?;
     Ok(connection)
 }

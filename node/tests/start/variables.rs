@@ -88,6 +88,7 @@ fn nodes_find_each_other_by_their_grpc_ports() {
         let mut said = String::new();
         while begun.elapsed() < Duration::from_secs(30) && said.matches("\"alive\"").count() < 3 {
             said = get(port, "/membership");
+            std::thread::park_timeout(Duration::from_millis(20));
         }
         for (at, grpc) in (1..).zip(grpc) {
             let member = format!("\"node-{at}\":{{\"addr\":\"127.0.0.1:{grpc}\"");
@@ -157,6 +158,7 @@ fn an_interactive_start_asks_for_the_missing_settings() {
             .contains("\"nodes_alive\":3,\"slots\":16384,\"replication_factor\":2")
         {
             assert!(begun.elapsed() < Duration::from_secs(30), "{}", get(port, "/ring/status"));
+            std::thread::park_timeout(Duration::from_millis(20));
         }
     }
 }
@@ -183,6 +185,7 @@ fn a_peer_may_start_later() {
     let begun = Instant::now();
     while !get(http, "/membership").contains("\"node-2\"") {
         assert!(begun.elapsed() < Duration::from_secs(30), "the first finds the second");
+        std::thread::park_timeout(Duration::from_millis(20));
     }
 }
 

@@ -247,5 +247,6 @@ fn a_drained_node_waits_several_seconds_for_its_clients() {
     let begun = Instant::now();
     while begun.elapsed() < Duration::from_secs(4) {
         redis::cmd("PING").exec(&mut client).expect("the node waits");
+        std::thread::park_timeout(Duration::from_millis(20));
     }
 }

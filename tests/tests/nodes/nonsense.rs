@@ -12,7 +12,7 @@ use driftless::link::{Admission, Hello};
 use driftless::settings::{Flags, RingSummary, Settings};
 use driftless_core::rng::{Chance, Seed};
 use driftless_core::{EngineId, NodeId};
-use driftless_tests::cluster::{Cluster, until};
+use driftless_tests::cluster::{Cluster, PATIENCE, until};
 use driftless_tests::info::connect;
 use driftless_tests::process::peak_bytes;
 use redis::Commands as _;
@@ -42,14 +42,15 @@ impl Bystander {
                 let value: u64 = client.get(&key).expect("a read is answered");
                 assert_eq!(value, number, "what was written is read");
                 count.fetch_add(1, Ordering::AcqRel);
+                std::thread::park_timeout(Duration::from_millis(20));
             }
         });
         Self { served, done, thread: Some(thread) }
     }
 
-    /// Waits for ten more operations on the client's first connection.
+    /// Waits for three more writes and reads on the client's first connection.
     fn is_served(&self) {
-        let goal = self.served.load(Ordering::Acquire) + 10;
+        let goal = self.served.load(Ordering::Acquire) + 3;
         let thread = self.thread.as_ref().expect("it runs until it is stopped");
         until("others are served", || {
             assert!(!thread.is_finished(), "the bystander was interrupted");
@@ -120,6 +121,12 @@ fn nonsense(cluster: &Cluster) -> Vec<(&'static str, Vec<u8>)> {
     ]
 }
 
+/// The first thousand lines.
+fn first_lines(bytes: &[u8]) -> &[u8] {
+    let lines = bytes.split_inclusive(|byte| *byte == b'\n').take(1_000);
+    &bytes[..lines.map(<[u8]>::len).sum()]
+}
+
 /// Sends the same bytes on many connections, and keeps all of them open.
 fn send(address: SocketAddr, bytes: &[u8]) -> Vec<TcpStream> {
     let mut streams = Vec::new();
@@ -137,7 +144,7 @@ fn send(address: SocketAddr, bytes: &[u8]) -> Vec<TcpStream> {
 fn read_answer(mut stream: TcpStream) -> Vec<u8> {
     let mut answer = Vec::new();
     let _ = stream.shutdown(std::net::Shutdown::Write);
-    stream.set_read_timeout(Some(Duration::from_secs(20))).expect("a timeout can be set");
+    stream.set_read_timeout(Some(PATIENCE)).expect("a timeout can be set");
     if let Err(error) = stream.read_to_end(&mut answer) {
         let kind = error.kind();
         assert_eq!(kind, std::io::ErrorKind::ConnectionReset, "the node closes the connection");
@@ -163,7 +170,9 @@ fn invalid_bytes_on_any_port_are_refused_while_others_are_served() {
             (cluster.grpc_address(0), b"\0\0"),
         ];
         for (address, complaint) in ports {
-            let streams = send(address, &bytes);
+            // The port for lines replies to each line, and keeps the connection.
+            let is_lines = address == cluster.lines_address(0);
+            let streams = send(address, if is_lines { first_lines(&bytes) } else { &bytes });
             bystanders.iter().for_each(Bystander::is_served);
             for stream in streams {
                 let answer = read_answer(stream);

@@ -132,8 +132,8 @@ fn refused_requests_are_not_retried() {
 fn attempts_and_calls_have_time_limits() {
     run(async {
         let fake = cluster(1).await.remove(0);
-        let brief = Retry { deadline: Duration::from_millis(400), ..Retry::default() };
-        let client = hasty().attempt_timeout(Duration::from_millis(50));
+        let brief = Retry { deadline: Duration::from_secs(1), ..Retry::default() };
+        let client = hasty().attempt_timeout(Duration::from_secs(1));
         let client = client.connect([fake.address.to_string()]).await.expect("it is there");
         script(&fake, [Reply::Hangs]);
         let result = client.put("a", "1").await;

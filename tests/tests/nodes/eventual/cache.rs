@@ -9,7 +9,7 @@ use redis::{Commands as _, Connection};
 use crate::eventual::{answer, await_equal_digests, await_healthy, open, urls};
 
 const MAXMEMORY: u64 = 4 << 20;
-const VALUE: [u8; 2_048] = [b'x'; _];
+const VALUE: [u8; 4_096] = [b'x'; _];
 /// The values of this many keys are ten times the limit.
 const KEYS: u64 = 10 * MAXMEMORY / VALUE.len() as u64;
 const PIPELINE: usize = 32;

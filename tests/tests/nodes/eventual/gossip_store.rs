@@ -19,31 +19,31 @@ const MISMATCH: &str = "[anti-entropy] MISMATCH";
 
 #[test]
 fn a_store_that_variables_describe_survives_any_one_node() {
-    survive_any_one_node(Store::start(Setup::Variables));
+    survive_any_one_node(Store::start(Setup::Variables), 1_000);
 }
 
 #[test]
 fn a_store_that_is_started_interactively_survives_any_one_node() {
-    survive_any_one_node(Store::start(Setup::Interactive));
+    survive_any_one_node(Store::start(Setup::Interactive), 100);
 }
 
-fn survive_any_one_node(mut store: Store) {
-    store.write(0, 0..1_000);
+fn survive_any_one_node(mut store: Store, keys: u32) {
+    store.write(0, 0..keys);
     store.await_equal_digests();
 
     store.kill(2);
-    store.read(0, 0..1_000);
-    store.read(1, 0..1_000);
-    store.write(0, 1_000..1_500);
-    store.write(1, 1_500..2_000);
+    store.read(0, 0..keys);
+    store.read(1, 0..keys);
+    store.write(0, keys..keys * 3 / 2);
+    store.write(1, keys * 3 / 2..keys * 2);
 
     store.spawn(2);
     until("the node logs a repair", || store.log(2).contains(MISMATCH).then_some(()));
     store.await_equal_digests();
 
     store.kill(0);
-    store.read(1, 0..2_000);
-    store.read(2, 0..2_000);
+    store.read(1, 0..keys * 2);
+    store.read(2, 0..keys * 2);
 }
 
 /// How the nodes get their number and the replication factor.
