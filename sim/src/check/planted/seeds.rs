@@ -198,9 +198,9 @@ pub(super) const GENERAL: &[Planted] = table! {
     CopyForgetsDeadline: AsModelled, "copies of keys with a time to live";
     MSetNxSetsSome: AsModelled, "MSETNX on several keys, some of which exist";
     FlushMissesKeyspace: AsModelled, "clients of several keyspaces";
-    UnansweredHasNoSubscribers: Heard, "subscribers, and changes of leaders";
-    LostMessageUnnoticed: Heard, "subscribers, and broken links";
-    EventsRepeated: Heard, "subscribers to events, and changes of leaders";
+    UnansweredHasNoSubscribers: Heard Notified, "subscribers, and changes of leaders";
+    LostMessageUnnoticed: Heard Notified, "subscribers, and broken links";
+    EventsRepeated: Heard Notified, "subscribers to events, and changes of leaders";
     TimeOverWhileTaking: Popped, "clients that wait for elements for a short time";
     TakenForNobody: Popped, "clients that hang up while they wait for elements";
     WaiterOvertaken: WaiterFirst, "clients that wait for elements";
