@@ -160,21 +160,42 @@ impl Held {
     /// Returns the origin of that write, or `None` if the node would not change the order.
     fn return_from(&mut self, at: usize, last: Origin) -> Option<Origin> {
         let Command { origin, since, .. } = self.commands[at];
-        let Origin::Peer { node, life, attempt, id } = origin else { return None };
-        // One refusal ends one attempt.
-        let same_attempt = matches!(last, Origin::Peer { life: its, attempt: own, .. } if (its, own) == (life, attempt));
+        let Origin::Peer { node, life, id, .. } = origin else { return None };
         let repeated = self.returned.get(&node).is_some_and(|before| before.name == (life, id));
-        if !same_attempt || repeated {
+        // One refusal ends one attempt.
+        if !is_same_attempt(origin, last) || repeated {
             return None;
         }
         self.returned.insert(node, Returned { name: (life, id), since, away: true });
+        Some(self.drop_from(at))
+    }
+
+    /// A command of a node is refused, which ends its attempt. No later refusal could return the
+    /// writes of that attempt, so they go back now. Returns the first command that is not taken.
+    pub(super) fn return_before(&mut self, refused: Origin) -> Origin {
+        let first = self.first_write(Sender::of(refused));
+        let first = first.filter(|at| is_same_attempt(self.commands[*at].origin, refused));
+        first.map_or(refused, |at| self.drop_from(at))
+    }
+
+    /// Drops a command and all later ones of its sender. Returns its origin.
+    fn drop_from(&mut self, at: usize) -> Origin {
+        let origin = self.commands[at].origin;
         for later in (at..self.commands.len()).rev() {
-            if Sender::of(self.commands[later].origin) == Sender::Node(node) {
+            if Sender::of(self.commands[later].origin) == Sender::of(origin) {
                 self.remove(later);
             }
         }
-        Some(origin)
+        origin
     }
+}
+
+fn is_same_attempt(one: Origin, other: Origin) -> bool {
+    let attempt_of = |origin| match origin {
+        Origin::Peer { node, life, attempt, .. } => Some((node, life, attempt)),
+        Origin::None | Origin::Client(_) | Origin::Engine(..) => None,
+    };
+    attempt_of(one) == attempt_of(other)
 }
 
 impl Replica {

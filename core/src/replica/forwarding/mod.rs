@@ -132,7 +132,9 @@ pub(crate) fn receive(
         Arrival::Next if fate == Fate::Done => receiver.take(id),
         Arrival::Next => {
             receiver.refuse();
-            context.not_taken(partition, origin, fate, term, leader);
+            let first =
+                if fate == Fate::Busy { replica.held.return_before(origin) } else { origin };
+            context.not_taken(partition, first, fate, term, leader);
             return Ok(false);
         }
         Arrival::Gap(first) => {
