@@ -253,9 +253,10 @@ pub(super) fn is_spoken_by(node: NodeId, context: &Context<'_>) -> bool {
 
 /// The error that names a running member which is too old. It may come to lead any partition.
 fn older_node(context: &Context<'_>) -> Option<String> {
-    let runs = |node| context.peers.level(node).is_some() && context.seems_alive(node);
-    let mut others = context.ring.nodes().filter(|node| *node != context.config.node);
-    let NodeId(older) = others.find(|node| runs(*node) && !is_spoken_by(*node, context))?;
+    let is_up = |node| node == context.config.node || context.seems_alive(node);
+    let runs = |node| context.peers.level(node).is_some() && is_up(node);
+    let mut nodes = context.ring.nodes().chain([context.config.node]);
+    let NodeId(older) = nodes.find(|node| runs(*node) && !is_spoken_by(*node, context))?;
     Some(format!("ERR node {older} is too old for {}: upgrade it", Level::BACKUPS.feature()))
 }
 
