@@ -27,6 +27,11 @@ const VALUE: [u8; 64] = [b'v'; 64];
 const TURN: usize = 64;
 
 fn main() {
+    if cfg!(feature = "planted") {
+        eprintln!("planted bugs are compiled in: measure with `cargo bench -p driftless-core`");
+        // `cargo test --all-targets` starts benchmarks too, and wants no figures.
+        std::process::exit(i32::from(!cfg!(debug_assertions)));
+    }
     let count = std::env::args().find_map(|word| word.parse().ok()).unwrap_or(1_000_000);
     let config = EngineConfig::new(ClusterId(1), NodeId(1));
     let names: Vec<_> = (0..count).map(|at| format!("key:{at:012}").into_bytes()).collect();

@@ -39,6 +39,11 @@ struct Measured {
 }
 
 fn main() {
+    if cfg!(feature = "planted") {
+        eprintln!("planted bugs are compiled in: measure with `cargo bench -p driftless-core`");
+        // `cargo test --all-targets` starts benchmarks too, and wants no figures.
+        std::process::exit(i32::from(!cfg!(debug_assertions)));
+    }
     let words: Vec<String> = std::env::args().skip(1).filter(|word| word != "--bench").collect();
     if let [kind, partitions, count, rounds] = &words[..] {
         let number =

@@ -37,6 +37,23 @@ fn a_node_with_planted_bugs_says_so() {
     assert_eq!(version.contains("planted bugs"), cfg!(debug_assertions), "{version}");
 }
 
+#[cfg(debug_assertions)]
+#[test]
+fn a_node_with_planted_bugs_is_not_measured() {
+    let refusal = format!("failed: {} has planted bugs compiled in", binary().display());
+    let measure = |name: &str| {
+        // The node is built already, so cargo has nothing to do.
+        let mut command = Command::new(env!("CARGO_BIN_EXE_measure"));
+        command.arg(name).env("CARGO", "true").output().expect("the program starts")
+    };
+    for name in ["beside-redis", "crashes", "doors", "eviction", "idle", "restart", "types"] {
+        let output = measure(name);
+        assert!(output.stderr.starts_with(refusal.as_bytes()), "{name}: {output:?}");
+        assert!(!output.status.success() && output.stdout.is_empty(), "{name}: {output:?}");
+    }
+    assert!(measure("pauses").status.success(), "a command that measures nothing runs");
+}
+
 #[test]
 fn the_simulator_can_plant_bugs_and_has_no_runtime() {
     let features = tree(&["-p", "driftless-sim", "-e", "features,normal", "--prefix", "none"]);

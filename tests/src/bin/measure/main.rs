@@ -33,6 +33,7 @@ mod upgrade;
 use std::process::ExitCode;
 
 use clap::{Parser, Subcommand};
+use driftless_tests::cluster::binary;
 
 /// Measures real nodes of Driftless on this machine. A command fails on a wrong answer or count.
 /// It prints times beside their goals.
@@ -109,11 +110,44 @@ enum Command {
     Hold(idle::Hold),
 }
 
+impl Command {
+    /// Whether it reports speed or memory. The others check results, with any build.
+    fn measures(&self) -> bool {
+        match self {
+            Self::Upgrade(_)
+            | Self::PowerCuts(_)
+            | Self::Ipv6
+            | Self::Certificates
+            | Self::DumpRestore(_)
+            | Self::Pauses { .. }
+            | Self::SameAsRedis(_)
+            | Self::SameLua(_)
+            | Self::Hold(_) => false,
+            #[cfg(not(madsim))]
+            Self::Hollow(_) => false,
+            _ => true,
+        }
+    }
+}
+
 /// Why a measurement failed, in one line.
 type Failure = Box<dyn std::error::Error>;
 
 fn main() -> ExitCode {
-    let outcome = match Arguments::parse().command {
+    match run(Arguments::parse().command) {
+        Ok(()) => ExitCode::SUCCESS,
+        Err(error) => {
+            eprintln!("failed: {error}");
+            ExitCode::FAILURE
+        }
+    }
+}
+
+fn run(command: Command) -> Result<(), Failure> {
+    if command.measures() {
+        refuse_planted_bugs()?;
+    }
+    match command {
         Command::Crashes(arguments) => crashes::run(&arguments),
         Command::Counters(arguments) => counters::run(&arguments),
         Command::Elastic(arguments) => elastic::run(&arguments),
@@ -145,12 +179,15 @@ fn main() -> ExitCode {
         Command::Hollow(arguments) => hollow::run(&arguments),
         Command::Idle(arguments) => idle::run(&arguments),
         Command::Hold(arguments) => idle::hold(&arguments),
-    };
-    match outcome {
-        Ok(()) => ExitCode::SUCCESS,
-        Err(error) => {
-            eprintln!("failed: {error}");
-            ExitCode::FAILURE
-        }
     }
+}
+
+/// No node turns a planted bug on, but their checks cost time and memory.
+fn refuse_planted_bugs() -> Result<(), Failure> {
+    let version = std::process::Command::new(binary()).arg("--version").output()?.stdout;
+    if String::from_utf8_lossy(&version).contains("planted bugs") {
+        let advice = "measure with `cargo run --release -p driftless-tests`";
+        return Err(format!("{} has planted bugs compiled in: {advice}", binary().display()).into());
+    }
+    Ok(())
 }
