@@ -12,6 +12,7 @@ use std::time::{Duration, Instant};
 use rustix::process::{Pid, Signal, kill_process};
 
 use crate::cargo::build;
+use crate::http::get;
 
 /// The time limit of every wait. It is generous, because test machines are busy.
 pub const PATIENCE: Duration = Duration::from_mins(1);
@@ -70,6 +71,22 @@ impl Cluster {
     /// The same, with data directories in an existing directory.
     pub fn start_on(data: Option<&Path>, nodes: usize, arguments: &[&str]) -> Self {
         Self::found(None, data, nodes, arguments)
+    }
+
+    /// Like [`Cluster::start`], for tests that rely on who leads. It waits until each partition has
+    /// its preferred leader, and a pause of the machine starts no election.
+    pub fn start_steady(nodes: usize, arguments: &[&str]) -> Self {
+        let patient = ["--election-timeout-ms=20s", "--lease-ms=400", "--patience-ms=30s"];
+        let cluster = Self::start(nodes, &[&patient, arguments].concat());
+        for at in 0..nodes {
+            until("the preferred nodes lead", || {
+                let ring = get(cluster.http_address(at), "/ring/status").json();
+                let mut partitions = ring["partitions"].as_array()?.iter();
+                let is_whole = ring["state"] == "settled" && ring["nodes_alive"] == nodes;
+                (is_whole && partitions.all(|it| it["leader"] == it["replicas"][0])).then_some(())
+            });
+        }
+        cluster
     }
 
     /// Like [`Cluster::start`], with another program, such as that of an older release.

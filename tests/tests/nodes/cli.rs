@@ -8,6 +8,7 @@ use std::net::TcpListener;
 use std::path::Path;
 use std::process::{Command, Stdio};
 use std::sync::atomic::{AtomicU32, Ordering};
+use std::time::Instant;
 
 use driftless::answer::Answer;
 use driftless_tests::cluster::{Cluster, SEVERAL, binary, until};
@@ -42,13 +43,18 @@ fn numberless(text: &str) -> String {
 
 #[test]
 fn a_session_prints_answers_for_people() {
-    let cluster = Cluster::start(3, SEVERAL);
+    let cluster = Cluster::start_steady(3, SEVERAL);
     let servers: Vec<_> = (0..3).map(|at| cluster.lines_address(at).to_string()).collect();
     let servers = servers.join(",");
     let arguments = ["--servers", servers.as_str()];
     let lines = "set user:alice Alice\nget user:alice\nexpire user:alice 300\nget user:alice\n\
                  set user:bob Bob B.\ndel user:bob\nget user:bob\nfly\nset a\nexit\n";
-    let (said, well) = session(&arguments, lines);
+    let begun = Instant::now();
+    let (mut said, well) = session(&arguments, lines);
+    // The TTL falls with each whole second that the session has taken.
+    for passed in 1..=begun.elapsed().as_secs() {
+        said = said.replace(&format!("Alice\n  TTL: {}", 300 - passed), "Alice\n  TTL: 300");
+    }
     let expected = "\
 ✓ SUCCESS (Server N)
   Key set successfully

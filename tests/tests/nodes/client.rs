@@ -199,7 +199,7 @@ async fn settled(client: &Client) {
 
 #[test]
 fn commands_go_to_the_leader() {
-    let cluster = Cluster::start(3, SEVERAL);
+    let cluster = Cluster::start_steady(3, SEVERAL);
     run(async {
         let client = connect(&cluster, 2).await;
         for at in 0..cluster.len() {

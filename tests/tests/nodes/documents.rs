@@ -34,7 +34,7 @@ fn thousands_of_clients_are_served_at_the_same_time() {
     let mut limit = getrlimit(Resource::Nofile);
     limit.current = limit.maximum;
     setrlimit(Resource::Nofile, limit).expect("a limit can be raised up to the highest");
-    let cluster = Cluster::start(3, &[]);
+    let cluster = Cluster::start_steady(3, &[]);
     let mut clients: Vec<_> = (0..CLIENTS).map(|at| client(&cluster, at % 3)).collect();
     let key = |at: usize| format!("caller:{at}");
     // All requests are sent before any answer is read.

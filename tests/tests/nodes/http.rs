@@ -19,7 +19,7 @@ fn put(address: SocketAddr, key: &str, value: &Value) {
 
 #[test]
 fn the_examples_get_the_documented_answers() {
-    let cluster = Cluster::start(3, SEVERAL);
+    let cluster = Cluster::start_steady(3, SEVERAL);
     all_are_known(&cluster);
     for example in examples(include_str!("examples/d.txt")) {
         let address = cluster.http_address(example.node);

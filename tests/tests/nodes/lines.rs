@@ -2,6 +2,7 @@
 
 use std::io::{BufRead as _, BufReader, Write as _};
 use std::net::{Shutdown, SocketAddr, TcpStream};
+use std::time::Instant;
 
 use driftless_tests::cluster::{Cluster, PATIENCE, SEVERAL, until};
 use driftless_tests::examples::{examples, matches};
@@ -39,14 +40,21 @@ impl Client {
 
 #[test]
 fn the_examples_get_the_documented_answers() {
-    let cluster = Cluster::start(3, SEVERAL);
+    let cluster = Cluster::start_steady(3, SEVERAL);
     let mut clients: Vec<_> = (0..3).map(|at| Client::new(cluster.lines_address(at))).collect();
     let files =
         [("b.txt", include_str!("examples/b.txt")), ("c.txt", include_str!("examples/c.txt"))];
     for (file, text) in files {
+        let begun = Instant::now();
         for example in examples(text) {
-            let answer = clients[example.node].ask(example.asked);
-            let expected = serde_json::from_str(example.answer).expect("an answer is JSON");
+            let mut answer = clients[example.node].ask(example.asked);
+            let expected: Value = serde_json::from_str(example.answer).expect("an answer is JSON");
+            // A TTL falls with each whole second that the examples have taken.
+            if let (Some(left), Some(set)) = (answer["ttl"].as_u64(), expected["ttl"].as_u64())
+                && (left..=left + begun.elapsed().as_secs()).contains(&set)
+            {
+                answer["ttl"] = set.into();
+            }
             let (line, asked) = (example.line, example.asked);
             assert!(matches(&answer, &expected), "{file}:{line}: {asked}: {answer}");
         }

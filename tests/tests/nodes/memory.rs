@@ -41,7 +41,7 @@ fn the_memory_of_removed_keys_returns_to_the_system() {
 
 #[test]
 fn a_client_that_does_not_read_uses_bounded_memory() {
-    let cluster = Cluster::start(3, &["--partitions", "1"]);
+    let cluster = Cluster::start_steady(3, &["--partitions", "1"]);
     let mut others: Vec<Connection> = (0..3).map(|at| connect(&cluster, at)).collect();
     let value = "x".repeat(VALUE);
     for other in &mut others {

@@ -199,7 +199,7 @@ fn each_policy_evicts_the_keys_that_it_should() {
 
 #[test]
 fn a_full_follower_makes_the_leader_evict_and_subscribers_hear_of_it() {
-    let cluster = Cluster::start(3, &[]);
+    let cluster = Cluster::start_steady(3, &[]);
     let leader = driftless_tests::info::leader(&cluster);
     let (mut client, mut follower) = (open(&cluster, leader), open(&cluster, (leader + 1) % 3));
     run(&mut client, "CONFIG SET notify-keyspace-events Ee");
