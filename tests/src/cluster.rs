@@ -120,6 +120,11 @@ impl Cluster {
         }
         for at in 0..nodes {
             cluster.spawn(at);
+            // The others adopt the secret of the first. A founder that draws its own starts again
+            // later, and closes the connections of the test.
+            if at == 0 && data.is_none() {
+                cluster.wait_until_listening(at);
+            }
         }
         for at in 0..nodes {
             cluster.wait_until_listening(at);

@@ -28,7 +28,8 @@ fn run(test: impl Future<Output = ()>) {
 
 /// A client that retries as long as an election may take on a busy machine.
 fn patient() -> driftless_client::Builder {
-    Client::builder().retry(Retry { times: 20, deadline: PATIENCE, ..Retry::default() })
+    let retry = Retry { times: 20, deadline: PATIENCE, ..Retry::default() };
+    Client::builder().attempt_timeout(PATIENCE / 2).retry(retry)
 }
 
 /// Connects to one node, and waits until the client has found the others.

@@ -41,7 +41,6 @@ fn the_examples_get_the_documented_answers() {
     invalid_requests_are_refused(&cluster);
     a_write_names_its_acknowledgement_level(&cluster);
     gossip_is_not_believed(&cluster);
-    the_ring_changes(&cluster);
 }
 
 fn a_write_names_its_acknowledgement_level(cluster: &Cluster) {
@@ -73,7 +72,11 @@ fn gossip_is_not_believed(cluster: &Cluster) {
     }
 }
 
-fn the_ring_changes(cluster: &Cluster) {
+#[test]
+fn the_ring_changes() {
+    let cluster = &Cluster::start(3, SEVERAL);
+    all_are_known(cluster);
+    driftless_tests::ring::settled(cluster, 1);
     let post =
         |path, body: &str| request(cluster.http_address(0), "POST", path, &[JSON], body.as_bytes());
     assert_eq!(post("/ring/remove/3", "").status, 400, "it runs");

@@ -78,7 +78,10 @@ impl Store {
             Node { process: None, redis, gossip, grpc, http }
         });
         let mut store = Self { setup, directory, nodes };
-        (0..3).for_each(|at| store.spawn(at));
+        // An interactive founder ends if it has begun apart from the others.
+        store.spawn(0);
+        until("the first node runs", || store.get(0, "/health/live"));
+        (1..3).for_each(|at| store.spawn(at));
         for at in 0..3 {
             until("the node is healthy", || store.get(at, "/health").filter(|it| it.status == 200));
         }

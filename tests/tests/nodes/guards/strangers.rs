@@ -1,5 +1,7 @@
 //! Two clusters with the same name and settings.
 
+use std::net::TcpListener;
+
 use driftless_tests::cluster::{Cluster, until};
 use driftless_tests::http::get;
 use driftless_tests::ring;
@@ -20,8 +22,11 @@ fn gossip_does_not_mix_two_clusters() {
     own.restart(0);
     ring::settled(&own, 1);
     (0..2).for_each(|at| other.kill(at));
+    // A peer that never replies draws the start out, so the other cluster calls meanwhile.
+    let mute = TcpListener::bind(other.nodes_address(0)).unwrap();
     other.restart(stranger);
     await_log(&other, stranger, "dropped gossip that is not labelled as this cluster's");
+    drop(mute);
     (0..2).for_each(|at| other.restart(at));
     for cluster in [&own, &other] {
         for at in cluster.running() {
