@@ -69,13 +69,15 @@ impl Links {
 
     /// Fails if a peer has the ring of another cluster. Call it once the ring here is read, and
     /// before the gossip starts. Gossip without labels cannot tell the two clusters apart.
+    /// Nodes that have only called do not count: any cluster may have an outdated address.
     pub fn check_rings(&self) -> Result<(), NodeError> {
-        let (own, peers) = (self.status.ring().id(), lock(&self.known_peers));
-        let Some(other) = peers.values().find(|peer| differ(own, peer.ring)) else { return Ok(()) };
+        let (own, peers) = (self.status.ring().id(), lock(&self.discovered_rings));
+        let Some((other, _)) = peers.iter().find(|(_, ring)| differ(own, **ring)) else {
+            return Ok(());
+        };
         let problem = format!(
-            "the node at {} belongs to another cluster than this data directory: name other peers, \
-             or choose another data-dir",
-            other.address
+            "the node at {other} belongs to another cluster than this data directory: name other \
+             peers, or choose another data-dir"
         );
         Err(NodeError::setting("peers", problem))
     }

@@ -30,9 +30,6 @@ const DUPLICATE_TRIES: u32 = 10;
 /// The settings that another node has sent.
 #[derive(Debug)]
 pub(super) struct KnownPeer {
-    pub(super) address: SocketAddr,
-    /// The id of its ring.
-    pub(super) ring: u64,
     shared: Shared,
     /// Whether the other node was there before this one.
     was_first: bool,
@@ -64,6 +61,7 @@ impl Links {
                     // The expected node may return to that address.
                     Ok((address, Ok(theirs))) if self.is_stranger(&theirs) => silent.push(address),
                     Ok((_, Ok(theirs))) => {
+                        lock(&self.discovered_rings).insert(theirs.address, theirs.ring.id);
                         next.extend(theirs.heard_at);
                         found.push(theirs.address);
                     }
@@ -148,12 +146,7 @@ impl Links {
             return false;
         }
         let was_first = self.is_newcomer(theirs);
-        let known = KnownPeer {
-            address: theirs.address,
-            ring: theirs.ring.id,
-            shared: theirs.shared.clone(),
-            was_first,
-        };
+        let known = KnownPeer { shared: theirs.shared.clone(), was_first };
         lock(&self.known_peers).insert(theirs.node, known);
         if let Some((name, ours, other)) = self.shared.difference(&theirs.shared) {
             tracing::warn!(node = peer, setting = name, ours, theirs = other, "refused a node");

@@ -69,6 +69,8 @@ pub struct Links {
     used: bool,
     /// The settings that other nodes have sent, by node.
     known_peers: Mutex<BTreeMap<NodeId, KnownPeer>>,
+    /// The ids of the rings of the peers that this node has asked.
+    discovered_rings: Mutex<BTreeMap<SocketAddr, u64>>,
     /// The nodes of other clusters that the log names.
     strangers: Mutex<BTreeSet<SocketAddr>>,
     advertised: SocketAddr,
@@ -117,6 +119,7 @@ impl Links {
             instance: found.instance,
             used: found.used,
             known_peers: Mutex::default(),
+            discovered_rings: Mutex::default(),
             strangers: Mutex::default(),
             advertised: settings.advertised,
             shared: settings.shared.clone(),
