@@ -2,6 +2,7 @@
 
 use std::fs;
 use std::path::{Path, PathBuf};
+use std::sync::LazyLock;
 
 use crate::cargo::root;
 
@@ -16,6 +17,8 @@ pub struct Source {
     pub code: String,
     /// `code` without everything that is compiled only for tests.
     pub shipped: String,
+    /// The offsets of the line breaks, which are the same in all three.
+    breaks: Vec<usize>,
 }
 
 /// A function and its length.
@@ -29,15 +32,25 @@ pub struct Function {
     pub lines: usize,
 }
 
-/// All source files of some members of the workspace, in order.
-pub fn sources(members: &[&str]) -> Vec<Source> {
-    let mut paths = Vec::new();
-    for member in members {
-        collect(&root().join(member), &mut paths);
-    }
-    paths.sort();
-    assert!(!paths.is_empty(), "there is source to check");
-    paths.iter().map(|path| Source::read(path)).collect()
+/// The folders with the members of the workspace.
+pub const ALL: [&str; 4] = ["core", "node", "sim", "tests"];
+
+/// All source files below some folders, in order. Each file is read only once.
+pub fn sources(folders: &[&str]) -> Vec<&'static Source> {
+    static SOURCES: LazyLock<Vec<Source>> = LazyLock::new(|| {
+        let mut paths = Vec::new();
+        for folder in ALL {
+            collect(&root().join(folder), &mut paths);
+        }
+        paths.sort();
+        paths.iter().map(|path| Source::read(path)).collect()
+    });
+    let below = |folder: &&str| {
+        let found: Vec<_> = SOURCES.iter().filter(|it| it.path.starts_with(folder)).collect();
+        assert!(!found.is_empty(), "{folder} has source to check");
+        found
+    };
+    folders.iter().flat_map(below).collect()
 }
 
 fn collect(directory: &Path, paths: &mut Vec<PathBuf>) {
@@ -69,7 +82,12 @@ impl Source {
             .any(|part| part.as_os_str() == "tests" || part.as_os_str() == "benches");
         let is_test = in_tests || name == "tests.rs" || name.ends_with("_tests.rs");
         let shipped = if is_test { String::new() } else { blank_tests(&code) };
-        Self { path, text, code, shipped }
+        let breaks = text.match_indices('\n').map(|(at, _)| at).collect();
+        Self { path, text, code, shipped, breaks }
+    }
+
+    fn line_of(&self, at: usize) -> usize {
+        self.breaks.partition_point(|end| *end < at) + 1
     }
 
     /// The functions with a body, tests included.
@@ -85,8 +103,8 @@ impl Source {
             // `fn(u8)` is a type, not a function.
             let Some(open) = body_start(bytes, at).filter(|_| !name.is_empty()) else { continue };
             let end = matching_brace(bytes, open);
-            let line = line_of(bytes, at);
-            functions.push(Function { name, line, lines: line_of(bytes, end) - line + 1 });
+            let line = self.line_of(at);
+            functions.push(Function { name, line, lines: self.line_of(end) - line + 1 });
         }
         functions
     }
@@ -95,7 +113,7 @@ impl Source {
     pub fn shipped_uses(&self, word: &str) -> Vec<(usize, &str)> {
         let place = |at: usize| {
             let rest = self.shipped[at..].lines().next().unwrap_or_default();
-            (line_of(self.shipped.as_bytes(), at), rest)
+            (self.line_of(at), rest)
         };
         words(&self.shipped, word).map(place).collect()
     }
@@ -106,7 +124,7 @@ impl Source {
         let mut paths = Vec::new();
         for at in words(&self.shipped, "crate") {
             let Some(rest) = self.shipped[at + 5..].strip_prefix("::") else { continue };
-            let line = line_of(self.shipped.as_bytes(), at);
+            let line = self.line_of(at);
             if let Some(partition) = rest.strip_prefix('{') {
                 paths.extend(heads_in_braces(partition).into_iter().map(|head| (line, head)));
             } else {
@@ -151,10 +169,6 @@ fn words<'a>(text: &'a str, word: &'a str) -> impl Iterator<Item = usize> + 'a {
             end == bytes.len() || !part(bytes[end]) || !part(word.as_bytes()[word.len() - 1]);
         before && after
     })
-}
-
-fn line_of(bytes: &[u8], at: usize) -> usize {
-    bytes[..at].split(|&byte| byte == b'\n').count()
 }
 
 /// The start of a function's body; `None` if it has none.

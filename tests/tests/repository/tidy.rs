@@ -1,10 +1,6 @@
 //! Rules for the source: imports, lengths, banned calls and banned words.
 
-use std::collections::BTreeMap;
-
-use driftless_tests::source::{Source, sources};
-
-const ALL: [&str; 4] = ["core", "node", "sim", "tests"];
+use driftless_tests::source::{ALL, Source, sources};
 
 /// Longest file, in lines.
 const FILE_LINES: usize = 600;
@@ -159,7 +155,7 @@ impl ImportRule {
     fn violations(&self) -> Vec<String> {
         let mut wrong = Vec::new();
         for source in sources(&[self.folder]) {
-            let Some(module) = self.module_of(&source) else { continue };
+            let Some(module) = self.module_of(source) else { continue };
             let path = source.path.display();
             if self.layer_of(&module).is_none() {
                 wrong.push(format!("{path}: `{module}` has no layer"));
@@ -289,9 +285,9 @@ fn no_test_is_skipped_or_sleeps() {
     let words = [concat!("#[ign", "ore"), concat!("thread::", "sleep"), concat!("time::", "sleep")];
     let mut wrong = Vec::new();
     for source in sources(&ALL) {
-        let shipped: BTreeMap<usize, &str> = source.shipped.lines().enumerate().collect();
+        let shipped: Vec<&str> = source.shipped.lines().collect();
         for (at, line) in source.code.lines().enumerate() {
-            let is_test = shipped.get(&at).is_none_or(|kept| kept.trim().is_empty());
+            let is_test = shipped.get(at).is_none_or(|kept| kept.trim().is_empty());
             for word in words.iter().filter(|word| is_test && line.contains(**word)) {
                 wrong.push(format!("{}:{}: `{word}`", source.path.display(), at + 1));
             }
@@ -386,24 +382,31 @@ const OLD_WORDS: &[(&str, &str, &[&str])] = &[
 const OLD_TYPES: &[&str] =
     &["Appended", "Behind", "Group", "Io", "Lanes", "Met", "Room", "TakeOver", "Vote"];
 
-/// The words of a line, in lower case. `GroupId` has the words `group` and `id`.
-fn words(line: &str) -> Vec<String> {
-    let mut words = vec![String::new()];
-    let mut before = ' ';
-    for letter in line.chars() {
-        if !letter.is_ascii_alphabetic() || (letter.is_uppercase() && before.is_lowercase()) {
-            words.push(String::new());
+/// The words of a line. `GroupId` has the words `Group` and `Id`.
+fn words(line: &str) -> Vec<&str> {
+    let (bytes, mut words, mut start) = (line.as_bytes(), Vec::new(), 0);
+    for at in 0..=bytes.len() {
+        let next = match if at < bytes.len() { bytes[at] } else { b' ' } {
+            b'A'..=b'Z' if at > 0 && bytes[at - 1].is_ascii_lowercase() => at,
+            b'A'..=b'Z' | b'a'..=b'z' => continue,
+            _ => at + 1,
+        };
+        if start < at {
+            words.push(&line[start..at]);
         }
-        if letter.is_ascii_alphabetic() {
-            words.last_mut().expect("there is one").push(letter.to_ascii_lowercase());
-        }
-        before = letter;
+        start = next;
     }
     words
 }
 
 #[test]
+fn names_are_split_into_words() {
+    assert_eq!(words("  GroupId::OLD_lane2é x"), ["Group", "Id", "OLD", "lane", "x"]);
+}
+
+#[test]
 fn old_words_are_gone() {
+    assert!(OLD_WORDS.is_sorted(), "OLD_WORDS is in alphabetical order");
     let mut wrong = Vec::new();
     for source in sources(&ALL) {
         let path = source.path.display().to_string();
@@ -412,23 +415,22 @@ fn old_words_are_gone() {
         }
         for (at, line) in source.text.lines().enumerate() {
             for word in words(line) {
+                let word = word.to_ascii_lowercase();
                 let word = word.strip_suffix('s').unwrap_or(&word);
-                let old = OLD_WORDS.iter().find(|(old, ..)| *old == word);
-                if let Some((old, new, except)) = old
+                let old =
+                    OLD_WORDS.binary_search_by_key(&word, |row| row.0).map(|at| OLD_WORDS[at]);
+                if let Ok((old, new, except)) = old
                     && !except.iter().any(|start| path.starts_with(start))
                 {
                     wrong.push(format!("{path}:{}: `{old}`: say {new}", at + 1));
                 }
             }
         }
-        for kind in ["struct", "enum", "type"] {
-            for name in OLD_TYPES {
-                let declares = |line: &str| {
-                    let mut parts = line.split(|letter: char| !letter.is_alphanumeric());
-                    parts.find(|part| *part == kind).is_some_and(|_| parts.next() == Some(name))
-                };
-                if source.code.lines().any(declares) {
-                    wrong.push(format!("{path}: `{kind} {name}`"));
+        for kind in ["struct ", "enum ", "type "] {
+            for rest in source.code.split(kind).skip(1) {
+                let name = rest.split(|letter: char| !letter.is_alphanumeric()).next();
+                if let Some(name) = name.filter(|name| OLD_TYPES.contains(name)) {
+                    wrong.push(format!("{path}: `{kind}{name}`"));
                 }
             }
         }
@@ -453,7 +455,8 @@ const UNSAFE: [&str; 2] = ["node/src/app/memory.rs", "sim/src/memory.rs"];
 fn only_the_allocator_needs_unsafe_code() {
     let mut wrong = Vec::new();
     for source in sources(&ALL) {
-        if UNSAFE.iter().any(|file| source.path.ends_with(file)) {
+        if !source.code.contains("unsafe") || UNSAFE.iter().any(|file| source.path.ends_with(file))
+        {
             continue;
         }
         let path = source.path.display().to_string();
@@ -466,4 +469,18 @@ fn only_the_allocator_needs_unsafe_code() {
         }
     }
     report("unsafe", &wrong);
+}
+
+/// Cargo skips the kinds of tests that a crate has switched off, because it has none.
+#[test]
+fn no_test_is_in_a_target_without_tests() {
+    for source in sources(&["core/lua/src", "core/recording/src", "tests/src/bin/page"]) {
+        let path = source.path.display();
+        assert!(!source.code.contains("#[test]"), "{path}: remove `test = false` from its crate");
+    }
+    for source in sources(&["core/src", "core/recording/src", "node/src", "sim/src", "tests/src"]) {
+        let mut blocks = source.text.split("```").skip(1).step_by(2);
+        let has_example = blocks.any(|block| !block.starts_with("text"));
+        assert!(!has_example, "{}: remove `doctest = false` from its crate", source.path.display());
+    }
 }

@@ -6,11 +6,10 @@ mod doors;
 mod requests;
 mod restart;
 
-use std::fs;
 use std::io::{Read as _, Write as _};
 use std::net::{SocketAddr, TcpStream};
-use std::os::unix::fs::PermissionsExt as _;
 use std::path::{Path, PathBuf};
+use std::process::Command;
 use std::sync::OnceLock;
 
 use driftless::answer::{Answer, put_command};
@@ -36,8 +35,11 @@ fn capped() -> &'static Path {
             CAP >> 10,
             program.display()
         );
-        fs::write(&path, text).expect("the directory can be written to");
-        fs::set_permissions(&path, fs::Permissions::from_mode(0o755)).expect("the file is ours");
+        // A file that is open for writing cannot be run, and a process that another test starts
+        // would inherit it from this one.
+        let mut write = Command::new("sh");
+        write.args(["-c", r#"printf %s "$1" >"$0" && chmod +x "$0""#]).arg(&path).arg(text);
+        assert!(write.status().expect("there is a shell").success(), "the script is written");
         path
     })
 }
