@@ -31,7 +31,7 @@ ROOT = Path(__file__).resolve().parent.parent
 COPY = ROOT / "target/mutants"
 PARTS = ["raft", "replica", "engine", "command", "eventual", "crdt"]
 # A mutant may loop or allocate for ever. A seed takes a fraction of these.
-MOST_SECONDS, MOST_BYTES = 30, 4 << 30
+MOST_SECONDS, MOST_BYTES = 20, 4 << 30
 
 COMPARISONS = {"==": "!=", "!=": "==", "<": "== > <=", ">": "== < >=", "<=": ">", ">=": "<"}
 OPERATORS = {
@@ -192,7 +192,7 @@ def build(chosen: list[Mutant]) -> dict[int, Mutant]:
     mutants = dict(enumerate(chosen))
     while True:
         places = write(mutants, {it.path for it in chosen})
-        command = ["cargo", "build", "-q", "-p", "driftless-sim", "--message-format=json"]
+        command = ["cargo", "build", "-qr", "-p", "driftless-sim", "--message-format=json"]
         done = subprocess.run(command, cwd=COPY, stdout=subprocess.PIPE, text=True, check=False)
         if done.returncode == 0:
             return mutants
@@ -219,7 +219,7 @@ class Run:
 
 
 def play(arguments: str, mutant: int | None = None) -> Run:
-    command = [str(COPY / "target/debug/driftless-sim"), *arguments.split()]
+    command = [str(COPY / "target/release/driftless-sim"), *arguments.split()]
     environment, pipe = os.environ | {"MUTANT": str(mutant)}, subprocess.PIPE
     with subprocess.Popen(command, cwd=COPY, env=environment, stdout=pipe, stderr=pipe) as process:
         resource.prlimit(process.pid, resource.RLIMIT_CPU, (MOST_SECONDS, MOST_SECONDS))
