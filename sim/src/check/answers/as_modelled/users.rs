@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::rc::Rc;
 
 use crate::check::model::database::{Answer, Bytes};
-use crate::check::model::permissions::User;
+use crate::check::model::permissions::{Denial, User};
 use crate::generate::spec_of;
 
 /// What the model knows of the permissions of a user.
@@ -36,7 +36,8 @@ impl Users {
         let Some(spec) = spec_of(command) else { return Answer::Error("ERR") };
         let right = match self.rights(name) {
             Rights::Changed => return Answer::Any,
-            Rights::Of(user) if user.denial(spec, command).is_some() => {
+            // As in Redis, only a real SORT checks its patterns.
+            Rights::Of(user) if user.denial(spec, command).is_some_and(|it| it != Denial::AllKeys) => {
                 Answer::Text(vec!["permissions".into()])
             }
             Rights::All | Rights::Of(_) => Answer::OK,
