@@ -37,7 +37,7 @@ crate::tally::counted! {
         ReplicaGone,
         /// The wall clock of a writer has fallen behind its own past.
         ClockWentBack,
-        /// Redis does not specify the effect of a write, or the log does not show its random choice.
+        /// Redis does not specify the effect of a write, or the log lacks its random choice.
         EffectUnspecified,
         /// A write has named a watched or evicted key without changing it.
         VersionUnknown,
@@ -61,7 +61,7 @@ crate::tally::counted! {
         TransactionResharded,
         /// An engine has put back an element that it took for a client that has left.
         ElementPutBack,
-        /// A blocked client got nil, and its element had been there for less than 350 ms of its wait.
+        /// A blocked client got nil, and its element had been there for under 350 ms of its wait.
         ElementCameLate,
         /// A blocked client got nil while its node, the leader or a link between them had a fault.
         WaitDisturbed,

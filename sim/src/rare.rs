@@ -21,7 +21,7 @@ crate::tally::counted! {
         PendingEntryClaimed,
         /// XAUTOCLAIM finds that a pending entry was deleted.
         PendingEntryDeleted,
-        /// A group gets an entry during a resharding.
+        /// A consumer gets an entry during a resharding.
         DeliveredInResharding,
         /// A backup fails because a partition does not reply.
         BackupTimedOut,

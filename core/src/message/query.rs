@@ -281,7 +281,12 @@ pub(super) fn put_query_reply(buffer: &mut Vec<u8>, reply: &QueryReply<'_>) -> u
     put_u32(buffer, reply.partition.0);
     put_u8(buffer, reply.engine.0);
     put_u64(buffer, reply.life.0);
-    match reply.finding {
+    put_finding(buffer, &reply.finding);
+    start
+}
+
+fn put_finding(buffer: &mut Vec<u8>, finding: &Finding<'_>) {
+    match *finding {
         Finding::NotLeader { question, term, leader } => {
             put_u8(buffer, 0);
             put_question(buffer, &question);
@@ -347,7 +352,6 @@ pub(super) fn put_query_reply(buffer: &mut Vec<u8>, reply: &QueryReply<'_>) -> u
             answer.put(buffer);
         }
     }
-    start
 }
 
 pub(super) fn take_query_reply<'a>(reader: &mut Reader<'a>) -> Result<QueryReply<'a>, Malformed> {

@@ -23,6 +23,7 @@ pub mod hash;
 #[doc(hidden)]
 pub mod model;
 mod replica_events;
+pub(crate) mod resp;
 
 use std::collections::BTreeMap;
 use std::fmt;

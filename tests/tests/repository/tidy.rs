@@ -351,6 +351,7 @@ const OLD_WORDS: &[(&str, &str, &[&str])] = &[
             "core/src/store/stream/",
             "node/src/backup/script/stream.rs",
             "sim/src/check/answers/as_modelled/stored.rs",
+            "sim/src/check/model/notifications.rs",
             "sim/src/check/answers/delivered.rs",
             "sim/src/check/model/database/",
             "sim/src/generate/",

@@ -278,7 +278,7 @@ impl Wait {
         if !self.is_for_all() && !context.sessions.is_first(ticket) {
             return Some(now.plus(CHECK_EVERY));
         }
-        // A count below the wanted one comes at the end of the hold, and must beat the timeout.
+        // A count below the wanted one comes at the end of the hold, before the timeout.
         let half = |until: Instant| Span(until.since(now).0 / 2).clamp(LEAST_HOLD, HOLD);
         let hold = self.until.map_or(HOLD, half);
         let hold = if self.is_for_all() { context.config.timing.patience } else { hold };

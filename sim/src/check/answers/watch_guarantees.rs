@@ -14,7 +14,7 @@ use driftless_core::resp::{Value, decode};
 use driftless_core::store::{Change, ChangeKind, Store, Version};
 use driftless_core::{Index, Keyspace, NodeId, PartitionId};
 
-use crate::connections::reply;
+use crate::check::resp;
 use crate::trace::show_bytes;
 
 /// The name in violations.
@@ -139,7 +139,7 @@ impl WatchedChanges {
         for at in 0..count.max(wanted.len()) {
             let pair = [changes.next_encoded(), wanted.get(at).map(|(_, change)| &change[..])];
             if pair[0] != pair[1] {
-                let [seen, wanted] = pair.map(|it| it.map_or("nothing".into(), reply::show));
+                let [seen, wanted] = pair.map(|it| it.map_or("nothing".into(), resp::show));
                 return Err(format!("`CHANGES` lists `{seen}` instead of `{wanted}`"));
             }
         }

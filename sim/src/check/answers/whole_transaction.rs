@@ -7,7 +7,7 @@
 
 use driftless_core::resp::{Value, decode};
 
-use crate::connections::reply;
+use crate::check::resp;
 
 /// The name in violations.
 pub const NAME: &str = "WholeTransaction";
@@ -21,7 +21,7 @@ pub fn judge(answer: &[u8]) -> Option<String> {
     let values: Vec<_> = values.collect();
     let differ = values.windows(2).any(|pair| pair[0] != pair[1]);
     differ.then(|| {
-        format!("keys that are written together should be equal, but are {}", reply::show(answer))
+        format!("keys that are written together should be equal, but are {}", resp::show(answer))
     })
 }
 

@@ -264,7 +264,7 @@ impl Events<'_> {
     fn of_streams(&mut self, key: &[u8]) {
         let write @ Write { name, args, .. } = self.write;
         let consumers = |value: Option<&Value>| match value {
-            Some(Value::Stream(it)) => it.groups.values().map(|group| group.consumers.len()).sum(),
+            Some(Value::Stream(it)) => it.groups.values().map(|it| it.consumers.len()).sum(),
             _ => 0,
         };
         match name {

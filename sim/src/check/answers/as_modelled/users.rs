@@ -37,7 +37,9 @@ impl Users {
         let right = match self.rights(name) {
             Rights::Changed => return Answer::Any,
             // As in Redis, only a real SORT checks its patterns.
-            Rights::Of(user) if user.denial(spec, command).is_some_and(|it| it != Denial::AllKeys) => {
+            Rights::Of(user)
+                if user.denial(spec, command).is_some_and(|it| it != Denial::AllKeys) =>
+            {
                 Answer::Text(vec!["permissions".into()])
             }
             Rights::All | Rights::Of(_) => Answer::OK,
