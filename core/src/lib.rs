@@ -4,6 +4,7 @@
 extern crate alloc;
 
 mod answer_budget;
+pub mod budget;
 pub mod bytes;
 pub mod cluster;
 pub mod command;

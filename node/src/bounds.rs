@@ -1,14 +1,13 @@
 //! The largest request and the largest result of a node. Each is copied several times on its way,
 //! so both follow from the memory of the process.
 
+use driftless_core::budget::Budget;
 use driftless_core::config::Limits;
 use driftless_core::resp::Size;
 
 use crate::machine;
 use crate::settings::Settings;
 
-/// The process has memory for at least half this many results.
-const RESULTS: u64 = 24;
 /// The bound on a machine with very little memory.
 const LEAST: u64 = 1 << 20;
 
@@ -37,7 +36,7 @@ impl Bounds {
     }
 
     fn for_memory(bytes: u64) -> Self {
-        Self::with_result((bytes / RESULTS).next_power_of_two())
+        Self::with_result(Budget::of_process(bytes).largest_item().map_or(u64::MAX, |it| it as u64))
     }
 
     fn with_result(bytes: u64) -> Self {

@@ -3,13 +3,11 @@
 use std::sync::{Mutex, MutexGuard, PoisonError};
 
 use driftless_core::EngineId;
+use driftless_core::budget::{Budget, Holder};
 use driftless_core::room::{Capacity, Policy, Usage};
 
 use crate::machine::{self, Bound};
 use crate::settings::Settings;
-
-/// Memory that a node needs without any key: its code, its threads and its buffers.
-const BASE_BYTES: u64 = 64 << 20;
 
 /// The limits of a node, shared by its engines.
 #[derive(Debug)]
@@ -92,27 +90,16 @@ impl Capacities {
         }
     }
 
+    /// The shares of the whole node.
+    pub(crate) fn budget(&self) -> Budget {
+        self.bound.map_or_else(Budget::default, |bound| Budget::of_process(bound.bytes))
+    }
+
     fn derived(&self) -> u64 {
-        self.bound.map_or(u64::MAX, |bound| limit_within(bound.bytes))
+        self.budget().share(Holder::Keys) as u64
     }
 
     fn state(&self) -> MutexGuard<'_, State> {
         self.state.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-}
-
-/// The limit for keys in a process with this much memory. It is half of the rest, because a replica
-/// holds its old keys until a snapshot from its leader is complete.
-fn limit_within(bytes: u64) -> u64 {
-    (bytes.saturating_sub(BASE_BYTES) / 2).max(bytes / 8)
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn keys_get_half_of_the_memory_beside_the_base() {
-        assert_eq!([64, 300, 8_256].map(|mb| limit_within(mb << 20) >> 20), [8, 118, 4_096]);
     }
 }

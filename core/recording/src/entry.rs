@@ -3,6 +3,7 @@
 use std::sync::Arc;
 
 use bincode::config::{self, Config};
+use driftless_core::budget::Budget;
 use driftless_core::bytes::Malformed;
 use driftless_core::cluster::ClusterConfig;
 use driftless_core::config::EngineConfig;
@@ -112,6 +113,7 @@ impl<'a> Entry<'a> {
 pub struct EngineStart {
     pub(crate) now: Now,
     pub(crate) config: EngineConfig,
+    budget: Budget,
     /// The settings of the server. The configuration has names that serde cannot restore.
     settings: Vec<(String, String)>,
     placement: Placement,
@@ -138,6 +140,7 @@ impl EngineStart {
         Self {
             now,
             config: config.clone(),
+            budget: Budget::default(),
             settings: settings.map(|(name, value)| ((*name).to_owned(), value.clone())).collect(),
             placement: placement.clone(),
             ring: first.encode(),
@@ -150,6 +153,12 @@ impl EngineStart {
         }
     }
 
+    /// Takes the argument of [`Recovery::with_budget`].
+    #[must_use]
+    pub fn with_budget(self, budget: Budget) -> Self {
+        Self { budget, ..self }
+    }
+
     /// Begins the same recovery. The names of the settings are never freed.
     pub(crate) fn recovery(self) -> Result<Recovery, Malformed> {
         let Self { mut config, settings, placement, ring, is_newcomer, me, seed, listing, .. } =
@@ -160,7 +169,8 @@ impl EngineStart {
         let ring = if is_wanted { ring.with_third_replica() } else { ring };
         config.server.settings =
             settings.into_iter().map(|(name, value)| (&*name.leak(), value)).collect();
-        Ok(Recovery::new(config, &Arc::new(placement), seed, &listing).with_ring(ring, me))
+        let recovery = Recovery::new(config, &Arc::new(placement), seed, &listing);
+        Ok(recovery.with_ring(ring, me).with_budget(self.budget))
     }
 
     pub(crate) fn settings(&self) -> &[(String, String)] {

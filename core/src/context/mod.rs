@@ -13,6 +13,7 @@ use alloc::sync::Arc;
 use alloc::vec::Vec;
 use core::cell::Cell;
 
+use crate::budget::Books;
 use crate::bytes::BufferPool;
 use crate::command::connection::EventualCounts;
 use crate::command::{Found, Interpreter, Publication};
@@ -52,6 +53,7 @@ pub(crate) struct Context<'a> {
     pub(crate) begun: bool,
     pub(crate) config: &'a EngineConfig,
     pub(crate) flaw: Flaw,
+    pub(crate) books: &'a Books,
     pub(crate) partitioning: &'a Partitioning,
     pub(crate) ring: &'a Arc<Ring>,
     pub(crate) peers: &'a mut Peers,

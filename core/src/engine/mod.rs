@@ -21,6 +21,7 @@ use alloc::sync::Arc;
 use alloc::vec::Vec;
 use core::cell::Cell;
 
+use crate::budget::Books;
 use crate::bytes::BufferPool;
 use crate::command::{Interpreter, Publication};
 use crate::config::{EngineConfig, Flaw};
@@ -84,6 +85,7 @@ pub struct Engine {
 struct Shared {
     config: EngineConfig,
     flaw: Flaw,
+    books: Books,
     ring: Arc<Ring>,
     life: Life,
     /// Whether the number of this life is on disk. Before that, no message may bear it.
@@ -122,6 +124,7 @@ impl Shared {
             begun: self.begun,
             config: &self.config,
             flaw: self.flaw,
+            books: &self.books,
             partitioning: self.ring.partitioning(),
             ring: &self.ring,
             peers: &mut self.peers,
@@ -193,6 +196,11 @@ impl Engine {
     /// The counters since the engine began.
     pub fn counts(&self) -> Counts {
         self.shared.counts
+    }
+
+    /// The shares of this engine's holders of memory, and what they hold.
+    pub fn books(&self) -> &Books {
+        &self.shared.books
     }
 
     /// Clients connected to this engine.

@@ -7,6 +7,7 @@ use alloc::vec::Vec;
 use core::cell::Cell;
 use core::task::Poll;
 
+use crate::budget::{Books, Budget};
 use crate::bytes::BufferPool;
 use crate::command::Interpreter;
 use crate::command::connection::Settings;
@@ -45,6 +46,7 @@ use crate::wal::{
 #[derive(Debug)]
 pub struct Recovery {
     config: EngineConfig,
+    budget: Budget,
     placement: Arc<Placement>,
     ring: Option<(Ring, Member)>,
     seed: Seed,
@@ -74,7 +76,17 @@ impl Recovery {
         let wal = if config.accept_loss { wal.salvaging() } else { wal };
         let (placement, loaded) = (Arc::clone(placement), Loaded::default());
         let salvages_all = config.accept_loss;
-        Self { config, placement, ring: None, seed, wal, begins_with: None, loaded, salvages_all }
+        Self {
+            config,
+            budget: Budget::default(),
+            placement,
+            ring: None,
+            seed,
+            wal,
+            begins_with: None,
+            loaded,
+            salvages_all,
+        }
     }
 
     /// Lets nodes join and leave. The engine follows the ring on its disk, or else `first`. It
@@ -82,6 +94,13 @@ impl Recovery {
     #[must_use]
     pub fn with_ring(self, first: Ring, me: Member) -> Self {
         Self { ring: Some((first, me)), ..self }
+    }
+
+    /// Keeps the recovery and the engine within a budget: see [`Budget::of_engine`]. Without this
+    /// call, only the limits of the configuration hold.
+    #[must_use]
+    pub fn with_budget(self, budget: Budget) -> Self {
+        Self { budget, ..self }
     }
 
     /// Reads only terms and votes, for [`Recovery::hard_states`]. `earlier`: the result of an
@@ -166,7 +185,7 @@ impl Recovery {
     pub fn finish(mut self, now: Now, out: &mut Outputs) -> Result<Engine, WalError> {
         let ring =
             self.begins_with.take().or_else(|| self.first_ring()).expect("all files are fed");
-        let Self { config, placement, ring: given, seed, wal, mut loaded, .. } = self;
+        let Self { config, budget, placement, ring: given, seed, wal, mut loaded, .. } = self;
         let me = given.map_or_else(|| Member::new(config.node), |(_, me)| me);
         let mut chance = Chance::new(seed, 1);
         let begin = Beginning {
@@ -214,7 +233,7 @@ impl Recovery {
         if config.accept_loss && ring.epoch() > Epoch(0) {
             follower.save_again(ring.clone());
         }
-        Ok(assemble(config, (ring, follower, users), chance, partitions, wal, now))
+        Ok(assemble(config, budget, (ring, follower, users), chance, partitions, wal, now))
     }
 }
 
@@ -244,6 +263,7 @@ fn has_data(own: &RecoveredPartition) -> bool {
 
 fn assemble(
     config: EngineConfig,
+    budget: Budget,
     (ring, follower, users): (Ring, RingFollower, UsersCopy),
     chance: Chance,
     partitions: Vec<Partition>,
@@ -290,6 +310,7 @@ fn assemble(
             interpreter: Interpreter::default(),
             published: Vec::new(),
             flaw: <_>::default(),
+            books: Books::new(budget),
             config,
         },
     }

@@ -2,6 +2,7 @@
 
 use std::sync::Arc;
 
+use driftless_core::budget::Budget;
 use driftless_core::config::EngineConfig;
 use driftless_core::placement::Placement;
 use driftless_core::ring::{Member, Ring};
@@ -31,12 +32,13 @@ pub fn recover(
     disk: &mut dyn Disk,
     clock: &mut Clock,
 ) -> Result<(Engine, Outputs), String> {
+    let config = (config, Budget::default());
     recover_recorded(config, placement, ring, seed, disk, clock, &mut Recorder::default())
 }
 
-/// Like [`recover`], and gives the recorder all that is read.
+/// Like [`recover`], but within a budget. Gives the recorder all that is read.
 pub(crate) fn recover_recorded(
-    mut config: EngineConfig,
+    (mut config, budget): (EngineConfig, Budget),
     placement: &Arc<Placement>,
     (first, me): (Ring, Member),
     seed: Seed,
@@ -55,9 +57,10 @@ pub(crate) fn recover_recorded(
     recorder.start(|| {
         let start =
             EngineStart::new(clock.now(), &config, placement, (&first, &me), seed, &listing);
-        Entry::Engine(Box::new(start))
+        Entry::Engine(Box::new(start.with_budget(budget)))
     });
-    let mut recovery = Recovery::new(config, placement, seed, &listing).with_ring(first, me);
+    let mut recovery =
+        Recovery::new(config, placement, seed, &listing).with_ring(first, me).with_budget(budget);
     // Recovery reads each segment twice.
     let times = |file: &FileId| if matches!(file, FileId::Segment(_)) { 2 } else { 1 };
     let about: u64 = listing.iter().map(|(file, bytes)| times(file) * bytes).sum();

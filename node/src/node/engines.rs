@@ -135,16 +135,17 @@ impl StartingEngine {
         let id = self.config.engine;
         let inbox = inboxes[usize::from(id.0)].clone();
         self.config.limits.volume_bytes = runtime_settings.capacities.disk(u64::MAX);
+        let config = (self.config, runtime_settings.capacities.budget().of_engine(inboxes.len()));
         let mut clock = Clock::new();
         let ring = (config::first_ring(&settings, &self.placement), config::member(&settings));
         let (placement, disk, recorder) = (&self.placement, self.disk.as_mut(), &mut self.recorder);
         let (engine, outputs) =
-            recover_recorded(self.config, placement, ring, self.seed, disk, &mut clock, recorder)
+            recover_recorded(config, placement, ring, self.seed, disk, &mut clock, recorder)
                 .map_err(|problem| NodeError::Log {
-                path: settings.own.data_dir.clone(),
-                engine: id.0,
-                problem,
-            })?;
+                    path: settings.own.data_dir.clone(),
+                    engine: id.0,
+                    problem,
+                })?;
         status.update_ring(engine.ring());
         links.check_alone(engine.ring())?;
         links.check_member(id, engine.ring())?;

@@ -18,6 +18,7 @@ const LAYERS: [(&str, &[&str]); 6] = [
         "leaf",
         &[
             "answer_budget",
+            "budget",
             "bytes",
             "config",
             "event",
