@@ -19,6 +19,8 @@ const RESERVE_PART: u64 = 8;
 /// A write or a moving replica may overfill a node by this part. Otherwise no node could replace a
 /// full one of the same size.
 const TOLERANCE_PART: u64 = 8;
+/// The hard limit is at least this far above the memory limit. Every process has room for that.
+const LEAST_OVERSHOOT: u64 = 8 << 20;
 
 /// What a node can run out of.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -209,6 +211,11 @@ impl Occupancy {
     /// Bytes of keys at which the disk counts as full.
     pub fn data_limit(&self) -> u64 {
         self.disk / DATA_PART
+    }
+
+    /// Bytes of memory at which even writes in flight and anti-entropy store no more.
+    pub fn hard_limit(&self) -> u64 {
+        self.memory.saturating_add((self.memory / TOLERANCE_PART).max(LEAST_OVERSHOOT))
     }
 
     pub(crate) fn lack(&self) -> Option<Lack> {

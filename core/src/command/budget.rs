@@ -11,6 +11,7 @@
 use core::cell::Cell;
 
 use crate::command::numbers::parse_integer;
+use crate::command::quota::{Built, OOM};
 use crate::command::run::{Keys, Stop};
 use crate::command::scope::Scope;
 use crate::command::sort;
@@ -18,7 +19,8 @@ use crate::command::spec::Spec;
 use crate::command::table::CommandId;
 use crate::command::transaction::Transaction;
 use crate::resp::Args;
-use crate::store::{Collection, Kind};
+use crate::store::{Collection, Kind, Store, Version};
+use crate::time::WallTime;
 
 /// Bytes that an element claims besides its own, for its place in a page or an answer.
 pub(super) const ELEMENT_BYTES: usize = 16;
@@ -28,6 +30,11 @@ pub(super) const ELEMENT_BYTES: usize = 16;
 pub(crate) struct Budget {
     most: usize,
     claimed: Cell<usize>,
+    /// The bytes that its quota still lets it store. It is counted for the last `counted` of them.
+    room: Cell<usize>,
+    counted: usize,
+    /// Whether the present claims are for bytes that are stored, not only returned.
+    stores: Cell<bool>,
 }
 
 impl Budget {
@@ -37,7 +44,32 @@ impl Budget {
     /// A budget of `most` bytes.
     #[inline]
     pub(crate) fn new(most: usize) -> Self {
-        Self { most, claimed: Cell::new(0) }
+        Self::with_room(most, (usize::MAX, 0))
+    }
+
+    /// The same, with the room that a [`super::Quota`] leaves.
+    #[inline]
+    pub(super) fn with_room(most: usize, (room, counted): (usize, usize)) -> Self {
+        Self {
+            most,
+            claimed: Cell::new(0),
+            room: Cell::new(room),
+            counted,
+            stores: Cell::new(true),
+        }
+    }
+
+    /// Says whether the next claims need room.
+    pub(super) fn set_stores(&self, stores: bool) {
+        self.stores.set(stores);
+    }
+
+    /// Adds what the write has stored to the count of its partition.
+    #[inline]
+    pub(super) fn settle(&self, now: WallTime, version: Version, store: &mut Store) {
+        if self.room.get() < self.counted {
+            Built::add((self.counted - self.room.get()) as u64, now, version, store);
+        }
     }
 
     /// The bytes that are claimed.
@@ -50,7 +82,13 @@ impl Budget {
     pub(super) fn claim(&self, bytes: usize) -> Result<(), Stop<'static>> {
         let claimed = self.claimed.get().saturating_add(bytes);
         self.claimed.set(claimed.min(self.most));
-        if claimed > self.most { Err(Stop::OverBudget(self.most)) } else { Ok(()) }
+        if claimed > self.most {
+            return Err(Stop::OverBudget(self.most));
+        }
+        if self.stores.get() {
+            self.room.set(self.room.get().checked_sub(bytes).ok_or(OOM)?);
+        }
+        Ok(())
     }
 
     /// Claims the bytes of elements. `elements` is called only if the budget has a bound.

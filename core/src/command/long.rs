@@ -64,7 +64,7 @@ const STOPPED: &str = "the write was read before it stopped";
 #[derive(Clone, Copy, Debug)]
 enum State {
     Read { log: WallTime, clock: WallTime, chance: u64, bug: Bug },
-    Write { now: WallTime, version: Version, budget: usize, bug: Bug },
+    Write { now: WallTime, version: Version, budget: usize, room: (usize, usize), bug: Bug },
 }
 
 /// The result of a [`LongCommand`].
@@ -127,9 +127,9 @@ impl LongCommand {
         Applying { now, version, bug, .. }: Applying<'_>,
         store: &Store,
     ) -> Self {
-        let Command { spec, keyspace, budget, .. } =
+        let command @ Command { spec, keyspace, budget, .. } =
             command_of(&batch[operation.clone()]).expect(STOPPED);
-        let state = State::Write { now, version, budget, bug };
+        let state = State::Write { now, version, budget, room: command.room(store), bug };
         Self::new(spec, keyspace, proto, OwnedArgs::Write { batch, operation }, state, store)
     }
 
@@ -172,14 +172,15 @@ impl LongCommand {
                 let reading = Reading { log, clock, chance, found: &found, steps, bug };
                 read(spec, keyspace, &words, reading, &store, reply)
             }
-            State::Write { now, version, budget, bug } => {
+            State::Write { now, version, budget, room, bug } => {
                 let (steps, visited) = (usize::MAX, &Cell::new(0));
                 let applying = Applying { now, version, steps, visited, bug };
                 let Run::Write(run) = spec.run else { unreachable!("it was applied before") };
-                let (store, budget) = (&mut store, &Budget::new(budget));
+                let (store, budget) = (&mut store, &Budget::with_room(budget, room));
                 let keys = Keys { store, keyspace, applying, spec, budget, notes: None };
-                if let Err(stop) = run(&words, Apply::to(keys), reply) {
-                    Refusal { spec, stop }.put(reply);
+                match run(&words, Apply::to(keys), reply) {
+                    Ok(()) => budget.settle(now, version, store),
+                    Err(stop) => Refusal { spec, stop }.put(reply),
                 }
                 Outcome::Done
             }

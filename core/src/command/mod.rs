@@ -38,6 +38,7 @@ mod notes;
 mod numbers;
 mod operation;
 mod planted;
+mod quota;
 mod restore;
 mod ring;
 mod run;
@@ -81,6 +82,7 @@ pub use merge::merge;
 pub(crate) use moments::{may_name_moment, shift_moments, shows_moment};
 pub(crate) use notes::{Note, Notes};
 pub(crate) use numbers::{decimal, parse_integer};
+pub(crate) use operation::encode_quota;
 pub use operation::{
     Applied, SEALED, apply, check, encode, encode_bounded, encode_close, encode_expire,
     encode_seal, is_import, items_for, verify, writes_users, written,
@@ -88,6 +90,7 @@ pub use operation::{
 pub(crate) use operation::{consulted, encode_offset, encode_trace_removals, offset_in};
 pub(crate) use operation::{first_key, is_transaction};
 pub use planted::{half_of, spoil};
+pub(crate) use quota::{Built, OOM, Quota, builds, needs_memory};
 pub use ring::{RING_APPLY, named_node, needs_its_level, stored_ring};
 pub(crate) use run::read_with_skew;
 pub use run::{Applying, Found, Outcome, Reading, Refusal, read};

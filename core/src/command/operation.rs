@@ -9,6 +9,7 @@
 //! | `5`, then keys with their versions | evict them: see [`evict`] |
 //! | `32`, node u32, milliseconds i64 | the offset of the log's clock, from its level on |
 //! | `33` | let removed keys leave traces for WATCH, from the level of 0.3 on |
+//! | `34`, quota u64, then as below | a command with a [`Quota`], from the level of 0.3 on |
 //! | `64 + n`, then as after `1` | a command with a [`Budget`] of 2^n bytes; needs its level |
 //!
 //! The log holds the arguments as the client sent them, without the name: the code stands for it
@@ -22,6 +23,7 @@ use crate::command::RING_IMPORT;
 use crate::command::budget::Budget;
 use crate::command::closed::{CLOSED, meets_closed};
 use crate::command::evict;
+use crate::command::quota::Quota;
 use crate::command::run::{Apply, Applying, Keys, Refusal, Run, Stop};
 use crate::command::scope::Scope;
 use crate::command::scripts::has_script;
@@ -46,6 +48,7 @@ const CLOSE: u8 = 4;
 pub(super) const EVICT: u8 = 5;
 const OFFSET: u8 = 32;
 const TRACE_REMOVALS: u8 = 33;
+const QUOTA: u8 = 34;
 const BOUNDED: u8 = 64;
 const BOUNDED_LAST: u8 = BOUNDED + 31;
 
@@ -72,6 +75,7 @@ pub(super) struct Command<'a> {
     pub(super) keyspace: Keyspace,
     /// The size of its [`Budget`].
     pub(super) budget: usize,
+    quota: Option<Quota>,
     /// The whole operation, and the place of the first argument in it.
     bytes: &'a [u8],
     start: usize,
@@ -118,6 +122,12 @@ pub fn encode_bounded(
     let start = op.len();
     encode(spec, keyspace, args, op);
     op[start] = BOUNDED_LAST.min(BOUNDED + most.ilog2() as u8);
+}
+
+/// Appends a quota to `op`. The write that it holds for follows, from [`encode_bounded`].
+pub(crate) fn encode_quota(quota: Quota, op: &mut Vec<u8>) {
+    put_u8(op, QUOTA);
+    put_u64(op, quota.0);
 }
 
 /// Appends the operation of background expiry to `op`. It removes at most `most` keys that end at
@@ -316,13 +326,13 @@ pub fn apply(
         return Ok(Applied::Whole(0));
     }
     let Run::Write(run) = spec.run else { unreachable!("only writes have a code") };
-    let budget = &Budget::new(command.budget);
+    let budget = &Budget::with_room(command.budget, command.room(store));
     let keys = Keys { store, keyspace, applying, spec, budget, notes: None };
     let before = applying.visited.get();
     let affords = keys.afford(items_in(&args, op));
     let long = affords.is_err() && names_its_keys(spec, &args);
     match if long { affords } else { run(&args, Apply::to(keys), reply) } {
-        Ok(()) => {}
+        Ok(()) => budget.settle(applying.now, applying.version, store),
         Err(Stop::Long) if has_script(spec, &args) => {
             applying.visited.set(before);
             return Ok(Applied::Script);
@@ -348,6 +358,12 @@ impl<'a> Operation<'a> {
                 let budget =
                     kind.checked_sub(BOUNDED).map_or(Budget::UNBOUNDED, |power| 1 << power);
                 Command::take(bytes, reader, budget).map(Self::Command)
+            }
+            QUOTA => {
+                let quota = Some(Quota(reader.u64()?));
+                let kind @ BOUNDED..=BOUNDED_LAST = reader.u8()? else { return Err(Malformed) };
+                let command = Command::take(bytes, reader, 1 << (kind - BOUNDED))?;
+                Ok(Self::Command(Command { quota, ..command }))
             }
             EXPIRE => {
                 let most = reader.u32()?;
@@ -387,7 +403,17 @@ impl<'a> Command<'a> {
             _ => keyspace.0 < KEYSPACES,
         };
         let start = bytes.len() - reader.len();
-        if known { Ok(Self { spec, keyspace, budget, bytes, start }) } else { Err(Malformed) }
+        if known {
+            Ok(Self { spec, keyspace, budget, quota: None, bytes, start })
+        } else {
+            Err(Malformed)
+        }
+    }
+
+    /// See [`Quota::room`].
+    #[inline]
+    pub(super) fn room(&self, store: &Store) -> (usize, usize) {
+        self.quota.map_or((usize::MAX, 0), |quota| quota.room(self.bytes.len(), store))
     }
 
     /// The arguments, the first of them empty.

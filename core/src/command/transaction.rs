@@ -21,6 +21,7 @@ use crate::command::eventual::{Merging, Reason};
 use crate::command::long::keys_of;
 use crate::command::notes::Notes;
 use crate::command::operation::names_its_keys;
+use crate::command::quota::builds;
 use crate::command::run::{Apply, Applying, Done, Found, Keys, Reading, Refusal, Run, Stop, View};
 use crate::command::scope::Scope;
 use crate::command::spec::access::RO;
@@ -415,6 +416,7 @@ impl Queued<'_> {
         let Self { spec, keyspace, ref args } = *self;
         let done = match spec.run {
             Run::Write(run) => {
+                budget.set_stores(builds(spec));
                 run(args, Apply::to(Keys { store, keyspace, applying, spec, budget, notes }), reply)
             }
             Run::Read(run) => {

@@ -2,6 +2,7 @@
 
 mod accesses;
 mod channels;
+pub(crate) mod portion;
 mod receiver;
 mod request;
 mod scan;

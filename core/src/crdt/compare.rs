@@ -18,6 +18,7 @@
 //! The first and the last range of a piece may be incomplete. Empty ranges cost nothing, so small
 //! replicas need one request.
 
+use alloc::collections::BTreeSet;
 use alloc::vec::Vec;
 use core::ops::Range;
 
@@ -31,6 +32,7 @@ use crate::crdt::record::{Record, Records};
 use crate::crdt::rules::{Source, State};
 use crate::crdt::shelf::Shelf;
 use crate::dots::Seen;
+use crate::ids::Key;
 
 /// The most sums in a request.
 const SUMS: usize = 64;
@@ -173,6 +175,8 @@ fn list(
 pub(super) struct Piece<'a> {
     span: Range<Position>,
     lists: Vec<List<'a>>,
+    /// The keys that it must not change.
+    skipped: BTreeSet<Key<'a>>,
 }
 
 /// All records that the source has within one range of a piece.
@@ -203,11 +207,18 @@ impl<'a> Piece<'a> {
             }
             lists.push(List { span, hashes, deltas });
         }
-        Ok(Self { span, lists })
+        Ok(Self { span, lists, skipped: BTreeSet::new() })
     }
 
     pub(super) fn start(&self) -> Position {
         self.span.start
+    }
+
+    /// Leaves out the keys for which it brings data (R19). Returns whether there are any.
+    pub(super) fn skip_data(&mut self) -> bool {
+        let deltas = self.lists.iter().flat_map(|list| list.deltas);
+        self.skipped = deltas.filter(|it| it.stores()).filter_map(|it| it.cell.key()).collect();
+        !self.skipped.is_empty()
     }
 
     /// Applies it. If it changes anything, appends the entry that does the same.
@@ -222,6 +233,15 @@ impl<'a> Piece<'a> {
             if reached < list.span.end || room == 0 {
                 end = reached;
                 break;
+            }
+        }
+        if !self.skipped.is_empty() {
+            for delta in Deltas::trusted(&entry.split_off(deltas)) {
+                if delta.cell.key().is_some_and(|key| self.skipped.contains(&key)) {
+                    removed -= delta.removed.count() as u64;
+                } else {
+                    delta.put(entry);
+                }
             }
         }
         let effect = state.apply(Deltas::trusted(&entry[deltas..]), Source::Piece);

@@ -14,7 +14,7 @@
 use alloc::vec::Vec;
 
 use crate::bytes::{Malformed, Reader, put_short};
-use crate::crdt::record::{Cell, Record, Records};
+use crate::crdt::record::{Cell, Form, Record, Records};
 use crate::dots::Dot;
 use crate::ids::{KEYSPACES, Key, Keyspace};
 
@@ -30,6 +30,11 @@ impl<'a> Delta<'a> {
     pub(super) fn put(self, out: &mut Vec<u8>) {
         Self::put_start(self.cell, self.removed, out);
         put_short(out, self.added.0);
+    }
+
+    /// Whether it brings data, and not only removals, tombstones or deadlines.
+    pub(super) fn stores(mut self) -> bool {
+        self.added.any(|record| matches!(record.form(), Form::Value | Form::Slot))
     }
 
     /// Appends all that comes before the new records.

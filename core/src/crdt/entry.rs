@@ -83,6 +83,11 @@ pub fn actor_of_batch(batch: &[u8]) -> Result<Actor, Malformed> {
     take_header(&mut Reader::new(batch)).map(|(first, _)| first.actor)
 }
 
+/// Whether a batch brings data, and not only removals, tombstones or deadlines.
+pub(crate) fn batch_stores(batch: &[u8]) -> Result<bool, Malformed> {
+    Ok(Batch::decode(batch)?.deltas.any(Delta::stores))
+}
+
 fn take_header(reader: &mut Reader<'_>) -> Result<(Dot, u64), Malformed> {
     let (kind, first, last) = (reader.take(2)?, Dot::take(reader)?, reader.u64()?);
     let is_sound = kind == [VERSION, BATCH] && (first.sequence..=Dot::MOST).contains(&last);

@@ -72,6 +72,7 @@ use core::ops::Range;
 
 pub use compare::Taken;
 pub use entry::actor_of_batch;
+pub(crate) use entry::batch_stores;
 pub use inspect::{BatchView, RecordContent, RecordView};
 pub use position::Position;
 pub(crate) use snapshot::Loading;
@@ -247,6 +248,11 @@ impl Crdt {
     /// The same for the records and the view alone. It falls with each removal.
     pub fn live_memory(&self) -> usize {
         self.state.shelf.live_memory() + self.view().live_memory()
+    }
+
+    /// Bytes of the old records that its snapshot keeps.
+    pub(crate) fn snapshot_memory(&self) -> usize {
+        self.state.shelf.stores().into_iter().map(Store::snapshot_memory).sum()
     }
 
     /// Whether a string or tombstone of the key, or a tombstone of its keyspace, hides all earlier
@@ -442,12 +448,25 @@ impl Crdt {
         summary: &Seen,
         entry: &mut Vec<u8>,
     ) -> Result<Option<Taken>, Malformed> {
-        let piece = Piece::decode(piece)?;
+        Ok(self.take_piece_within(at, piece, summary, true, entry)?.map(|(taken, _)| taken))
+    }
+
+    /// The same, but takes data only if the node `has_memory`. Also returns whether it left any out.
+    pub(crate) fn take_piece_within(
+        &mut self,
+        at: &Position,
+        piece: &[u8],
+        summary: &Seen,
+        has_memory: bool,
+        entry: &mut Vec<u8>,
+    ) -> Result<Option<(Taken, bool)>, Malformed> {
+        let mut piece = Piece::decode(piece)?;
         if piece.start() != *at {
             return Ok(None);
         }
         self.finish_change();
-        Ok(Some(piece.apply(&mut self.state, summary, entry)))
+        let has_skipped = !has_memory && piece.skip_data();
+        Ok(Some((piece.apply(&mut self.state, summary, entry), has_skipped)))
     }
 
     /// Adds the `seen` of a summary whose records it has (R12). Appends an entry for the log if

@@ -30,6 +30,14 @@ pub(super) enum Cell<'a> {
 }
 
 impl<'a> Cell<'a> {
+    /// The key that it belongs to.
+    pub(super) fn key(self) -> Option<Key<'a>> {
+        match self {
+            Self::Keyspace(_) => None,
+            Self::Key(key) | Self::Element(key, _) => Some(key),
+        }
+    }
+
     /// The cell of a key, or of one of its elements.
     pub(super) fn of(key: Key<'a>, element: Option<&'a [u8]>) -> Self {
         element.map_or(Self::Key(key), |element| Self::Element(key, element))

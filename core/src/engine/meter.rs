@@ -6,6 +6,7 @@ use alloc::collections::BTreeMap;
 
 use crate::config::planted;
 use crate::context::Context;
+use crate::engine::holdings::Holdings;
 use crate::engine::partitions::{Partition, Partitions};
 use crate::engine::{Engine, Turn};
 use crate::event::Event;
@@ -34,6 +35,7 @@ const SPARE_PART: u64 = 32;
 pub(super) struct Meter {
     capacity: Option<Capacity>,
     usage: Usage,
+    holdings: Holdings,
     /// No measurement comes before this time.
     next: Instant,
     /// Whether a partition or a report has changed since the last measurement.
@@ -66,6 +68,7 @@ impl Default for Meter {
         Self {
             capacity,
             usage,
+            holdings: Holdings::default(),
             next,
             is_stale,
             is_urgent,
@@ -154,7 +157,17 @@ impl Engine {
             room = meter.report(partitions, context);
         }
         let held = partitions.with_keys(context.partitioning).count().max(1) as u64;
-        let spare = room.memory / SPARE_PART / (held * u64::from(context.config.engines));
+        let replicas = held * u64::from(context.config.engines);
+        let spare = room.memory / SPARE_PART / replicas;
+        if has_budget(context) {
+            let portion = meter.holdings.portion(&room, replicas, context);
+            partitions.each(context, |partition, context| {
+                if let Some(replica) = eventual_replica(partition) {
+                    return replica.fit(portion);
+                }
+                partition.replica.as_mut().is_some_and(|replica| replica.fit(portion, context))
+            });
+        }
         let mut evicts = false;
         partitions.each(context, |partition, context| {
             if let Some(replica) = eventual_replica(partition) {
@@ -175,6 +188,10 @@ impl Engine {
         // Writes that have waited for room need another turn.
         meter.is_stale = was_tight && !context.peers.rooms.is_tight();
     }
+}
+
+fn has_budget(context: &Context<'_>) -> bool {
+    context.books.budget().process().is_some()
 }
 
 /// Lets eventual replicas sweep early. Returns whether any did.
@@ -208,12 +225,17 @@ impl Meter {
         let (now, me) = (context.now.mono, context.config.node);
         (self.usage, self.growth) = (usage_of(partitions, capacity.policy, context), 0);
         note_peak(partitions, context);
+        if has_budget(context) {
+            self.holdings.book(partitions, &mut self.usage, context);
+        }
         let mut room = Occupancy::new(capacity, self.usage);
         if now < self.trims_until {
             room.used.memory = room.used.data;
         }
         self.most_growth = room.tolerance().clamp(1, GROWTH_BETWEEN_REPORTS);
         context.peers.rooms.note(me, room, now);
+        context.peers.rooms.storable =
+            has_budget(context).then(|| room.hard_limit().saturating_sub(room.used.memory));
         context.peers.rooms.forget_before(Instant(now.0.saturating_sub(VALID_FOR.0)));
         self.note_fullness(context);
         self.tell(room, context);
@@ -260,12 +282,16 @@ impl Meter {
     /// Sends the room of this node to the nodes in contact that can read it.
     fn tell(&mut self, room: Occupancy, context: &mut Context<'_>) {
         let (now, peers) = (context.now.mono, &*context.peers);
+        // Leaders derive quotas from the free memory.
+        let step =
+            peers.rooms.storable.map_or(u64::MAX, |free| (free / 8).max(GROWTH_BETWEEN_REPORTS));
         let reads = |node| peers.level(node) >= Some(Level::EVICTION);
         for peer in peers.peers().iter().filter(|peer| peer.alive && peer.contact.is_open()) {
             let knows = |told: &Told| {
                 told.life == peer.life
                     && now.since(told.at) < REPEAT_EVERY
                     && !is_news(&room, &told.room)
+                    && room.used.memory.abs_diff(told.room.used.memory) < step
             };
             if context.begun && reads(peer.node) && !self.told.get(&peer.node).is_some_and(knows) {
                 self.told.insert(peer.node, Told { room, life: peer.life, at: now });

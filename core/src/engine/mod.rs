@@ -7,6 +7,7 @@ mod clients;
 mod disk;
 mod eventual;
 mod finish;
+mod holdings;
 mod loading;
 mod meter;
 mod partitions;

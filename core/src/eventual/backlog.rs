@@ -23,6 +23,10 @@ impl Backlog {
         self.batches.is_empty()
     }
 
+    pub(super) fn bytes(&self) -> usize {
+        self.bytes
+    }
+
     /// Keeps a batch, unless `most` bytes wait already. Anti-entropy replaces a dropped one.
     pub(super) fn push(&mut self, from: NodeId, batch: &[u8], most: usize) {
         if self.bytes < most {

@@ -16,6 +16,7 @@ use crate::eventual::log::Log;
 use crate::eventual::rounds::Offer;
 use crate::ids::{NodeId, PartitionId};
 use crate::message::Eventual;
+use crate::room::{Lack, Resource};
 use crate::time::Instant;
 
 /// A comparison with the replica that sent a summary.
@@ -29,6 +30,8 @@ pub(super) struct Comparison {
     ask_at: Instant,
     /// It asks before that time, once the disk has room.
     awaits_disk: bool,
+    /// It has left out data for lack of memory, so its summary is not merged (R19).
+    has_skipped: bool,
     /// It ends then, unless the source answers first.
     until: Instant,
     /// Records that it has added and removed, and bytes of all requests and pieces.
@@ -47,6 +50,7 @@ impl Comparison {
             position: Some(Position::default()),
             ask_at: now,
             awaits_disk: false,
+            has_skipped: false,
             until: now.plus(context.config.timing.patience),
             added: 0,
             removed: 0,
@@ -61,6 +65,10 @@ impl Comparison {
 
     pub(super) fn is_complete(&self) -> bool {
         self.position.is_none()
+    }
+
+    pub(super) fn has_skipped(&self) -> bool {
+        self.has_skipped
     }
 
     /// Whether the source is gone, or has not answered for too long.
@@ -88,7 +96,11 @@ impl Comparison {
         self.ask_at = now.plus(config.timing.resend_every);
         let pauses = planted!(self.offer.is_routine, config.bug, RepairPausesForDisk => true);
         self.awaits_disk = !has_room && !pauses;
-        if !has_room {
+        let rooms = &context.peers.rooms;
+        let awaits_eviction = rooms.is_overfull()
+            && rooms.lack(config.node, now, config.timing.patience)
+                == Some(Lack::ForNow(Resource::Memory));
+        if !has_room || awaits_eviction {
             return self.wait_longer(context);
         }
         let mut ask = Vec::new();
@@ -123,9 +135,12 @@ impl Comparison {
     ) -> Result<(), Malformed> {
         let Some(position) = &self.position else { return Ok(()) };
         let mut entry = Vec::new();
-        let Some(taken) = crdt.take_piece(position, piece, &self.offer.seen, &mut entry)? else {
-            return Ok(());
-        };
+        let has_memory = !context.peers.rooms.is_overfull();
+        let taken =
+            crdt.take_piece_within(position, piece, &self.offer.seen, has_memory, &mut entry)?;
+        let Some((taken, has_skipped)) = taken else { return Ok(()) };
+        self.has_skipped |= has_skipped;
+        context.peers.rooms.note_stored(entry.len());
         if !entry.is_empty() {
             log.append(&entry, context);
         }
@@ -148,6 +163,7 @@ impl Comparison {
     /// Ends a complete comparison. Returns its summary, and whether it has changed records.
     pub(super) fn end(self, partition: PartitionId, context: &mut Context<'_>) -> (Offer, bool) {
         assert!(self.is_complete(), "`seen` is added only behind the last piece");
+        assert!(!self.has_skipped, "`seen` would call the skipped records removed");
         let Self { offer, added, removed, bytes, .. } = self;
         let has_changed = added + removed > 0;
         if has_changed && !offer.is_routine {

@@ -49,7 +49,12 @@ impl Log {
 
     /// Whether fewer than `most` bytes wait for the disk.
     pub(super) fn has_room(&self, most: usize) -> bool {
-        self.bytes - self.durable_bytes < most as u64
+        self.unsynced() < most
+    }
+
+    /// Bytes that wait for the disk.
+    pub(super) fn unsynced(&self) -> usize {
+        (self.bytes - self.durable_bytes) as usize
     }
 
     pub(super) fn append(&mut self, entry: &[u8], context: &mut Context<'_>) {

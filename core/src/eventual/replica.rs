@@ -2,6 +2,7 @@
 //! commands that wait for them.
 
 mod memory;
+mod write;
 
 use alloc::boxed::Box;
 use alloc::vec::Vec;
@@ -12,7 +13,7 @@ use crate::command::LongCommand;
 use crate::command::connection::{EventualFacts, EventualState};
 use crate::config::{EngineConfig, planted};
 use crate::context::{Context, Origin, Request, writes};
-use crate::crdt::{Crdt, Verified, Writing, actor_of_batch};
+use crate::crdt::{Crdt, Verified, actor_of_batch, batch_stores};
 use crate::dots::{Actor, Seen};
 use crate::event::Event;
 use crate::eventual::backlog::Backlog;
@@ -29,7 +30,6 @@ use crate::eventual::sweep::{Sweeper, end_orphans};
 use crate::eventual::waiters::{Wait, Waiters};
 use crate::ids::{Key, NodeId, PartitionId};
 use crate::message::{Eventual, Query, Question, Receipt, Summary, SummaryHead};
-use crate::resp::Reply;
 use crate::ring::Ack;
 use crate::time::{Instant, Span};
 use crate::wal::Durable;
@@ -49,6 +49,8 @@ pub(crate) struct EventualReplica {
     /// When all peers get a summary again.
     round_at: Instant,
     backlog: Backlog,
+    /// Its part of the share of logs, for the backlog and for entries that wait for the disk.
+    open_log: usize,
     waiters: Waiters,
     /// Cells that the writes of this turn have changed.
     visited: Cell<usize>,
@@ -73,6 +75,7 @@ impl EventualReplica {
             rounds: Rounds::default(),
             round_at: Instant(0),
             backlog: Backlog::default(),
+            open_log: usize::MAX,
             waiters: Waiters::default(),
             visited: Cell::new(0),
             sweeper: Sweeper::default(),
@@ -124,7 +127,7 @@ impl EventualReplica {
     pub(super) fn has_room(&self, config: &EngineConfig) -> bool {
         !self.crdt.is_busy()
             && !self.snapshots.is_salvage()
-            && self.log.has_room(config.limits.uncommitted_bytes)
+            && self.log.has_room(config.limits.uncommitted_bytes.min(self.open_log))
     }
 
     /// Whether this turn may also run a command of this node's clients.
@@ -174,24 +177,6 @@ impl EventualReplica {
             self.write(request, level, context);
         }
         None
-    }
-
-    fn write(&mut self, request: &Request<'_>, level: Ack, context: &mut Context<'_>) {
-        let Request { origin, spec, keyspace, proto, ref args, .. } = *request;
-        let (now, keyspaces) =
-            (context.now.wall, context.ring.eventual_keyspaces().with(keyspace).0);
-        let steps = steps_of(context.config);
-        let writing = Writing { now, keyspaces, visited: &self.visited, steps };
-        self.crdt.write(
-            spec,
-            keyspace,
-            args,
-            writing,
-            &mut Reply::new(self.waiters.answers(), proto)
-                .within(context.config.limits.result_bytes),
-        );
-        self.eviction.note(request, &self.crdt, context);
-        self.waiters.add(origin, level);
     }
 
     /// Whether the levels `majority` and `all` count this replica.
@@ -246,7 +231,7 @@ impl EventualReplica {
         if self.backlog.is_empty() && self.has_room(context.config) {
             return self.take_batch(from, batch, context);
         }
-        self.backlog.push(from, batch, context.config.limits.uncommitted_bytes);
+        self.backlog.push(from, batch, context.config.limits.uncommitted_bytes.min(self.open_log));
         Ok(())
     }
 
@@ -256,12 +241,17 @@ impl EventualReplica {
         batch: &[u8],
         context: &mut Context<'_>,
     ) -> Result<(), Malformed> {
+        if context.peers.rooms.is_overfull() && batch_stores(batch)? {
+            // R19: anti-entropy brings its removals, and its data once there is memory.
+            return Ok(());
+        }
         // The log has the changes in the order in which the records got them.
         self.close_batch(context);
         let compared = self.rounds.compared().map(|offer| &offer.seen);
         let compared = planted!(compared, context.config.bug, LateBatchTaken => None);
         if self.crdt.take_batch(batch, compared)? {
             self.log.append(batch, context);
+            context.peers.rooms.note_stored(batch.len());
             end_orphans(&mut self.crdt, context);
         }
         self.backlog.report(from, actor_of_batch(batch)?);

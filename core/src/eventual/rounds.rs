@@ -27,6 +27,8 @@ pub(super) struct Rounds {
     offers: Vec<Offer>,
     /// A replica runs one comparison at a time.
     comparison: Option<Comparison>,
+    /// The nodes whose data found no memory here, and until when they are not compared again.
+    paused: Vec<(NodeId, Instant)>,
 }
 
 /// A summary that has arrived.
@@ -151,6 +153,10 @@ impl Rounds {
     }
 
     fn end_comparison(&mut self, id: PartitionId, context: &mut Context<'_>) -> Option<Outcome> {
+        if let Some(partial) = self.comparison.take_if(|it| it.is_complete() && it.has_skipped()) {
+            let until = context.now.mono.plus(context.config.timing.scrub_every);
+            self.paused.push((partial.offer().from, until));
+        }
         let (mut offer, has_changed) =
             self.comparison.take_if(|it| it.is_complete())?.end(id, context);
         if planted!(SeenTakenFromEnd, context.config.bug)
@@ -183,7 +189,10 @@ impl Rounds {
         context: &mut Context<'_>,
     ) {
         self.comparison.take_if(|comparison| comparison.has_failed(context));
-        self.offers.retain(|offer| context.peers.connected(offer.from));
+        self.paused
+            .retain(|(_, until)| context.peers.rooms.is_overfull() && context.now.mono < *until);
+        let is_paused = |from| self.paused.iter().any(|(node, _)| *node == from);
+        self.offers.retain(|offer| context.peers.connected(offer.from) && !is_paused(offer.from));
         if self.comparison.is_none()
             && let Some(at) = self.offers.iter().position(|it| it.compare_at <= context.now.mono)
         {

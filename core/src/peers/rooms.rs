@@ -2,7 +2,7 @@
 
 use alloc::collections::BTreeMap;
 
-use crate::ids::NodeId;
+use crate::ids::{NodeId, PartitionId};
 use crate::room::{Lack, Occupancy, Resource};
 use crate::time::{Instant, Span};
 
@@ -14,6 +14,10 @@ pub(crate) struct Rooms {
     surely_fits: u64,
     /// What this node has run out of.
     pub(crate) full: Option<Resource>,
+    /// Bytes that this engine may still store below the hard limit. Without a budget it has none.
+    pub(crate) storable: Option<u64>,
+    /// The partition whose quota has room for a result of the largest size, and until when.
+    pub(crate) favoured: Option<(PartitionId, Instant)>,
 }
 
 #[derive(Clone, Copy, Debug)]
@@ -26,7 +30,13 @@ struct Report {
 
 impl Default for Rooms {
     fn default() -> Self {
-        Self { reports: BTreeMap::new(), surely_fits: u64::MAX, full: None }
+        Self {
+            reports: BTreeMap::new(),
+            surely_fits: u64::MAX,
+            full: None,
+            storable: None,
+            favoured: None,
+        }
     }
 }
 
@@ -41,6 +51,17 @@ impl Rooms {
     #[inline]
     pub(crate) fn is_tight(&self) -> bool {
         self.surely_fits == 0
+    }
+
+    /// Whether this node has reached its hard limit.
+    #[inline]
+    pub(crate) fn is_overfull(&self) -> bool {
+        self.storable == Some(0)
+    }
+
+    /// Counts bytes that this engine has stored since its last measurement.
+    pub(crate) fn note_stored(&mut self, bytes: usize) {
+        self.storable = self.storable.map(|rest| rest.saturating_sub(bytes as u64));
     }
 
     pub(crate) fn of(&self, node: NodeId) -> Option<&Occupancy> {

@@ -147,6 +147,7 @@ impl Replica {
         self.applied < self.raft.commit()
             && !self.long_commands.has_write()
             && !self.scripts.holds_store()
+            && !self.scrub.has_dropped_keys()
     }
 
     /// Whether a part of the entry behind the last one applied is applied.

@@ -15,6 +15,7 @@ pub(crate) mod forwarding;
 mod freshness;
 mod held;
 mod hold;
+mod memory;
 mod moves;
 pub(crate) mod offline;
 mod propose;
@@ -74,6 +75,7 @@ pub(crate) struct Replica {
     changes_bytes: usize,
     /// Bytes that this history may take at most, and so may the log of a follower.
     spare_bytes: usize,
+    memory: memory::Memory,
     eviction: eviction::Eviction,
     pub(crate) answers: Answers,
     /// By node that forwards commands here.
@@ -133,6 +135,7 @@ impl Replica {
             applied: raft.commit(),
             changes_bytes: 0,
             spare_bytes: usize::MAX,
+            memory: memory::Memory::default(),
             eviction: eviction::Eviction::default(),
             raft,
             store: snapshot.store,
@@ -210,7 +213,9 @@ impl Replica {
     /// Whether its limits are reached. It takes no writes while it proposes a large batch.
     pub(crate) fn busy(&self, config: &EngineConfig, writes: bool) -> bool {
         let open = self.raft.log.bytes_after(self.raft.commit());
-        (writes && self.batch.is_cut())
+        let takes_no_write = self.batch.is_cut()
+            || open as usize + self.batch.bytes() > self.memory.portion.open_log;
+        (writes && takes_no_write)
             || open as usize + self.batch.bytes() + self.held.bytes()
                 > config.limits.uncommitted_bytes
             || self.reads.len() + self.channels.len() + self.held.len()
@@ -292,6 +297,7 @@ impl Replica {
         self.mark_damage(context);
         self.raft.advance_commit(&mut context.raft());
         self.apply(outbox, context);
+        self.return_quota(context);
         self.resume_script_read(context);
         self.answer_local_writes(context);
         self.serve_reads(outbox, context);
@@ -376,7 +382,7 @@ impl Replica {
     fn release_log(&mut self, context: &Context<'_>) {
         let Context { config, ref peers, .. } = *context;
         let done = self.settled().0.min(self.raft.durable()).min(self.snapshot.hold());
-        let most = config.limits.log_bytes as u64;
+        let most = config.limits.log_bytes.min(self.memory.portion.kept_log) as u64;
         if !self.raft.leads() {
             // If this replica leads next, other replicas may need these entries.
             let most = most.min(self.spare_bytes as u64);
@@ -396,7 +402,8 @@ impl Replica {
         }
         let needed = self.raft.needed_from().min(done);
         // A few entries more than needed spare a follower that was just replaced a snapshot.
-        self.raft.log.release(Index(needed.0.saturating_sub(64)));
+        let spare = if self.memory.portion.keeps_spare_log { 64 } else { 0 };
+        self.raft.log.release(Index(needed.0.saturating_sub(spare)));
     }
 
     /// Panics if an invariant is broken.

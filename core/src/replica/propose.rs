@@ -110,11 +110,15 @@ impl Replica {
         }
         let is_dated = command::may_name_moment(spec, args);
         let translated = if is_dated { self.translate(request, context) } else { None };
+        let quota = if command::builds(spec) { self.grant_quota(context) } else { None };
         let entry = &mut self.batch.entry;
         if self.batch.waiters.is_empty() {
             entry::begin(entry, Kind::Batch, Stamp(0));
         }
         let start = entry::begin_operation(entry, request.forwarded);
+        if let Some(quota) = quota {
+            command::encode_quota(quota, entry);
+        }
         match translated {
             None => encode_write(spec, *keyspace, args, entry, context),
             Some(operation) => entry.extend_from_slice(&operation),

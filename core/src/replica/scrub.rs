@@ -44,6 +44,9 @@ pub(crate) struct Scrub {
     urgent: bool,
     /// The keys of this replica are wrong.
     corrupt: bool,
+    /// Since when they are missing, because a snapshot needed their memory. The disk still has
+    /// them. Until a snapshot is installed, the replica applies nothing and passes no keys on.
+    dropped_at: Option<Instant>,
     /// When this replica last sought repair.
     sought_at: Option<Instant>,
 }
@@ -57,6 +60,10 @@ impl Scrub {
     /// The keys of this replica are known to be wrong.
     pub(crate) fn is_corrupt(&self) -> bool {
         self.corrupt
+    }
+
+    pub(super) fn has_dropped_keys(&self) -> bool {
+        self.dropped_at.is_some()
     }
 
     /// Whether keys may have changed since the last comparison, by this or another leader.
@@ -177,7 +184,11 @@ impl Replica {
             context.counts.diverged += 1;
         }
         self.scrub.sought_at = Some(context.now.mono);
-        if self.raft.has_no_successor(context.peers) {
+        let has_keys = !self.scrub.has_dropped_keys();
+        if !has_keys && self.snapshot.received().is_some() {
+            return;
+        }
+        if has_keys && self.raft.has_no_successor(context.peers) {
             // No replica within reach has better keys.
             context.out.events.push(Event::CorruptionKept { partition: self.id });
             self.accept_keys();
@@ -205,7 +216,14 @@ impl Replica {
         self.raft.barred = corrupt;
     }
 
+    /// The keys have made room for a snapshot. If that fails, the replica asks for a repair.
+    pub(super) fn note_keys_dropped(&mut self, now: Instant) {
+        self.set_corrupt(true);
+        (self.scrub.dropped_at, self.scrub.sought_at) = (Some(now), Some(now));
+    }
+
     pub(super) fn accept_keys(&mut self) {
+        assert!(!self.scrub.has_dropped_keys(), "missing keys never count as the right ones");
         self.store.accept_keys();
         self.set_corrupt(false);
         self.scrub.again = true;

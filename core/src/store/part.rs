@@ -7,7 +7,7 @@ use crate::store::events::EVENTS_SETTING;
 use crate::store::offset::OFFSET;
 use crate::store::removals::{TRACING, hidden, witnesses};
 use crate::store::segment::Entry;
-use crate::store::{SEGMENT_ENTRIES, Store, Text, Version};
+use crate::store::{BUILT, SEGMENT_ENTRIES, Store, Text, Version};
 use crate::time::WallTime;
 
 impl Store {
@@ -18,7 +18,7 @@ impl Store {
         part.changes = Changes::begin(self.changes.most(), self.changes.last());
         let traces = self.traces_removals();
         // The setting decides which writes leave events, and the offset translates Unix times.
-        for key in keys.chain([EVENTS_SETTING, OFFSET, TRACING]) {
+        for key in keys.chain([EVENTS_SETTING, OFFSET, TRACING, BUILT]) {
             if let Some(entry) = self.entry(key) {
                 part.put_entry(key, entry);
             }
@@ -49,6 +49,9 @@ impl Store {
             }
             // The history of the part may have no room for all changes.
             self.changes.note_dirty(key);
+        }
+        if let Some(built) = part.entry(BUILT).filter(|entry| entry.version == version) {
+            self.put_entry(BUILT, built);
         }
         self.changes.append(&part.changes);
         self.events.append(&mut part.events);

@@ -48,6 +48,11 @@ impl Store {
         }
     }
 
+    /// Bytes of the old values that the snapshot keeps until they are written.
+    pub(crate) fn snapshot_memory(&self) -> usize {
+        self.snapshots_of(Owner::Replica).map(|it| it.memory() + it.large_bytes()).sum()
+    }
+
     /// Whether a snapshot is in progress.
     pub fn snapshot_in_progress(&self) -> bool {
         self.snapshots_of(Owner::Replica).next().is_some()

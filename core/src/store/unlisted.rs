@@ -7,10 +7,12 @@ use crate::store::{Store, Version};
 
 /// The last time that a script of the log has seen.
 pub(crate) const SCRIPT_TIME: Key<'_> = hidden(b"script time");
+/// What writes have stored beyond their arguments.
+pub(crate) const BUILT: Key<'_> = hidden(b"bytes built");
 
 fn is_unlisted(key: Key<'_>) -> bool {
     let is_of_traces = key.keyspace == Keyspace::IMPORTS && key.name.len() == size_of::<Name>();
-    is_of_traces || key == TRACING || key == SCRIPT_TIME
+    is_of_traces || key == TRACING || key == SCRIPT_TIME || key == BUILT
 }
 
 impl Store {

@@ -16,6 +16,7 @@ use crate::command::closed::{CLOSED, meets_closed};
 use crate::command::connection::{put_denied, selected};
 use crate::command::long::keys_of;
 use crate::command::moments::{may_name_moment, shift_moments};
+use crate::command::quota::OOM;
 use crate::command::run::{self, Apply, Applying, Found, Keys, Outcome, Reading, Refusal, Stop};
 use crate::command::scan::work_of_scan;
 use crate::command::scope::Scope;
@@ -45,7 +46,6 @@ const STEP_BYTES: usize = 8;
 /// A read of up to this many items counts only its answer.
 const FEW_ITEMS: usize = 64;
 
-pub(super) const OOM: &str = "OOM command not allowed when used memory > 'maxmemory'.";
 const NO_ARGUMENT: &str = "ERR Please specify at least one argument for this redis lib call";
 const NO_STRING: &str = "ERR Lua redis lib command arguments must be strings or integers";
 const UNKNOWN: &str = "ERR Unknown Redis command called from script";
@@ -89,6 +89,8 @@ pub(super) enum Halt {
     Memory,
     /// The write would build more than this many bytes.
     Budget(usize),
+    /// It would store more than its quota allows.
+    Quota,
     Overdue,
     Retry(Retry),
 }
@@ -376,7 +378,7 @@ impl Caller {
         access: &mut Access<'_>,
         reply: &mut Reply<'_>,
     ) -> Result<usize, Halt> {
-        access.claim(args.bytes_len() + args.len() * VALUE_BYTES)?;
+        access.claim_for(args.bytes_len() + args.len() * VALUE_BYTES, spec.has(DENYOOM))?;
         let Access::Write { store, applying, budget, .. } = access else {
             return Err(Halt::Retry(Retry::AsWrite));
         };
@@ -399,6 +401,7 @@ impl Caller {
         match run(args, Apply::to(keys), reply) {
             Ok(()) => {}
             Err(Stop::OverBudget(most)) => return Err(Halt::Budget(most)),
+            Err(Stop::Error(OOM)) => return Err(Halt::Quota),
             Err(stop) => Refusal { spec, stop }.put(reply),
         }
         Ok(visited.get())
@@ -423,12 +426,16 @@ impl Access<'_> {
 
     /// Claims bytes that the script has made, if it is a write.
     pub(super) fn claim(&self, bytes: usize) -> Result<(), Halt> {
-        match self {
-            Self::Write { budget, .. } if let Err(Stop::OverBudget(most)) = budget.claim(bytes) => {
-                Err(Halt::Budget(most))
-            }
-            Self::Read { .. } | Self::Write { .. } => Ok(()),
-        }
+        self.claim_for(bytes, false)
+    }
+
+    /// The same for the arguments of a call. If that `stores` data, all its claims need room.
+    fn claim_for(&self, bytes: usize, stores: bool) -> Result<(), Halt> {
+        let Self::Write { budget, .. } = self else { return Ok(()) };
+        budget.set_stores(stores);
+        budget.claim(bytes).map_err(|stop| {
+            if let Stop::OverBudget(most) = stop { Halt::Budget(most) } else { Halt::Quota }
+        })
     }
 }
 

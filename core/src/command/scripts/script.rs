@@ -7,7 +7,8 @@ use alloc::vec::Vec;
 use driftless_lua::{Inputs, Limit, Limits, Position, Run, Stop, Value};
 
 use crate::command::numbers::parse_integer;
-use crate::command::scripts::calls::{Access, Caller, Halt, OOM};
+use crate::command::quota::OOM;
+use crate::command::scripts::calls::{Access, Caller, Halt};
 use crate::command::scripts::clock::{Clock, Micros};
 use crate::command::scripts::envelope::{Envelope, Retry};
 use crate::command::scripts::functions::Described;
@@ -221,6 +222,10 @@ impl Script {
             Halt::Retry(retry) => {
                 Retry::put(retry, reply);
                 return Progress::Ended;
+            }
+            Halt::Quota => {
+                self.put_error(OOM.as_bytes(), self.run.position(), reply);
+                return Progress::Aborted;
             }
             Halt::Steps => format!("took more than {} steps", self.caller.most_steps()),
             Halt::Memory => format!("needed more than {}", Size(MOST_MEMORY)),

@@ -83,7 +83,9 @@ impl ScriptWrite {
         let command = command_of(op).expect(APPLIED);
         let (spec, keyspace, args) = (command.spec, command.keyspace, command.args(buffer));
         let (args, most) = (args.expect(APPLIED), steps_of_turn(applying.steps));
-        self.budget.get_or_insert_with(|| Budget::new(command.budget.min(MOST_BUDGET)));
+        self.budget.get_or_insert_with(|| {
+            Budget::with_room(command.budget.min(MOST_BUDGET), command.room(store))
+        });
         let turn = &mut Turn { applying, stamp, steps: most, store, interpreter };
         if spec.scope == Scope::Exec {
             self.run_transaction(&Transaction::parse(&args).expect(APPLIED), turn, reply);
@@ -94,6 +96,8 @@ impl ScriptWrite {
             // These steps do not count, or the other partitions would never get theirs.
             return None;
         }
+        let budget = self.budget.as_ref().expect("the operation has begun");
+        budget.settle(applying.now, applying.version, turn.store);
         let items = 1 + ((most - turn.steps) / STEPS_AN_ITEM) as usize;
         applying.visited.update(|visited| visited.saturating_add(items));
         Some(core::mem::take(self).effects)

@@ -25,9 +25,7 @@ impl FullNode {
     /// Replies with the error.
     pub(super) fn put(self, reply: &mut Reply<'_>) {
         match self {
-            Self(_, Resource::Memory) => {
-                reply.error("OOM command not allowed when used memory > 'maxmemory'.");
-            }
+            Self(_, Resource::Memory) => reply.error(command::OOM),
             Self(NodeId(node), Resource::Disk) => reply.error_format(format_args!(
                 "OOM command not allowed when the disk of node {node} is full: delete keys, or \
                  add space"

@@ -7,7 +7,6 @@ use alloc::vec::Vec;
 use crate::command::connection::{NodeAddress, is_of_sentinel};
 use crate::command::spec::flag;
 use crate::command::{self, Merge, Scope, Spec, Unresolved};
-use crate::config::EngineConfig;
 use crate::context::{
     Context, Origin, Request, cursor_of, is_within_partition, partition_of_cursor, writes,
 };
@@ -425,18 +424,24 @@ pub(super) fn is_busy(
     context: &Context<'_>,
 ) -> bool {
     match home {
-        Some(home) if spec.is_plain => is_full(home, spec, partitions, context.config),
+        Some(home) if spec.is_plain => is_full(home, spec, partitions, context),
         _ => is_any_full(spec, args, (keyspace, partitioning, home), partitions, context),
     }
 }
 
 /// Whether the queues of a partition have no room for a command.
 #[inline(always)]
-fn is_full(id: PartitionId, spec: &Spec, partitions: &Partitions, config: &EngineConfig) -> bool {
+fn is_full(id: PartitionId, spec: &Spec, partitions: &Partitions, context: &Context<'_>) -> bool {
+    let config = context.config;
     let Some(partition) = partitions.get(id) else { return false };
     partition.outbox.busy(config)
         || match &partition.replica {
-            Some(replica) => replica.busy(config, writes(spec)),
+            Some(replica) => {
+                replica.busy(config, writes(spec))
+                    || writes(spec)
+                        && command::builds(spec)
+                        && replica.awaits_quota(&partition.outbox, context)
+            }
             None => partition.eventual.as_ref().is_some_and(|it| it.is_full(config)),
         }
 }
@@ -450,7 +455,7 @@ fn is_any_full(
     partitions: &Partitions,
     context: &Context<'_>,
 ) -> bool {
-    let full = |id| is_full(id, spec, partitions, context.config);
+    let full = |id| is_full(id, spec, partitions, context);
     match spec.scope {
         Scope::Connection | Scope::Wait => false,
         Scope::Publish => full(partitioning.partition_of(args.at(1))),

@@ -1,6 +1,7 @@
 //! What a replica does when its engine has measured the memory of the node.
 
 use crate::context::Context;
+use crate::context::portion::{Footprint, Portion};
 use crate::eventual::lag::lags;
 use crate::eventual::{EventualReplica, Relief};
 use crate::room::{Occupancy, Policy, Usage};
@@ -9,6 +10,17 @@ impl EventualReplica {
     /// What it uses in memory, at a node with this policy.
     pub(crate) fn usage(&self, policy: Policy, context: &Context<'_>) -> Usage {
         self.eviction.usage(&self.crdt, policy, context.now.wall)
+    }
+
+    pub(crate) fn footprint(&self) -> Footprint {
+        let log = self.log.unsynced() + self.backlog.bytes();
+        Footprint { log, kept: self.crdt.snapshot_memory(), ..Footprint::default() }
+    }
+
+    /// Takes new limits. Returns whether they let waiting commands or batches go on.
+    pub(crate) fn fit(&mut self, portion: Portion) -> bool {
+        let before = core::mem::replace(&mut self.open_log, portion.open_log.max(1));
+        !self.log.has_room(before) && self.log.has_room(self.open_log)
     }
 
     /// Sweeps expired keys and tombstones early. Returns whether there were any.

@@ -108,7 +108,7 @@ impl Queue {
         self.first
     }
 
-    pub(super) fn len(&self) -> usize {
+    pub(in crate::replica) fn len(&self) -> usize {
         self.items.len()
     }
 

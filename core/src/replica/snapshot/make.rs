@@ -74,7 +74,7 @@ impl Replica {
         // A snapshot has whole entries only.
         let within = self.is_within_entry();
         let within = planted!(within, context.config.bug, SnapshotWithinEntry => false);
-        if within || self.store.snapshot_in_progress() {
+        if within || self.store.snapshot_in_progress() || self.scrub.has_dropped_keys() {
             return;
         }
         let (index, _) = self.settled();

@@ -119,6 +119,11 @@ impl Snapshots {
             || making.is_some_and(|making| making.force && making.to == Some(node))
     }
 
+    /// Bytes of the keys of the snapshot on its way in, if there is one.
+    pub(crate) fn received(&self) -> Option<usize> {
+        Some(self.taking.as_ref()?.snapshot.store.live_memory())
+    }
+
     /// The follower that a snapshot is on its way to.
     pub(crate) fn receiver(&self) -> Option<NodeId> {
         self.making.as_ref()?.to

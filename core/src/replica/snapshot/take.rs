@@ -48,6 +48,10 @@ impl Replica {
         }
         let taking = self.snapshot.taking.as_mut().expect("it takes this snapshot");
         taking.heard_at = context.now.mono;
+        if self.memory.portion.lacks_snapshot_room {
+            // The leader sends the chunk again, and later a new snapshot, which may be smaller.
+            return Ok(());
+        }
         if chunk.number > taking.next {
             taking.keep(chunk, context.config.limits.snapshot_bytes);
         } else if chunk.number == taking.next && !taking.complete {

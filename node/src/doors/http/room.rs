@@ -15,6 +15,7 @@ pub(super) fn own_stats(engines: &[EngineFacts]) -> Value {
         json!({
             "memory_bytes": room.used.memory,
             "memory_limit": room.memory,
+            "memory_hard_limit": room.hard_limit(),
             "data_bytes": room.used.data,
             "data_limit": room.data_limit(),
             "disk_bytes": room.used.files(),
@@ -27,5 +28,11 @@ pub(super) fn own_stats(engines: &[EngineFacts]) -> Value {
 /// The problem of a node, by the statistics that it has told.
 pub(super) fn problem(node: u32, stats: &Value) -> Option<String> {
     let resource = stats["room"]["full"].as_str()?;
-    Some(format!("the {resource} of node {node} is full: its partitions refuse growing writes"))
+    let bytes = |name: &str| stats["room"][name].as_u64();
+    let is_overfull =
+        bytes("memory_hard_limit").is_some_and(|limit| bytes("memory_bytes") >= Some(limit));
+    let paused = if is_overfull { ", and anti-entropy brings it only deletes" } else { "" };
+    Some(format!(
+        "the {resource} of node {node} is full: its partitions refuse growing writes{paused}"
+    ))
 }

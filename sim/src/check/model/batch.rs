@@ -33,6 +33,7 @@ pub fn each(
     body: &[u8],
     mut visit: impl FnMut(Option<Forwarded>, &[u8], usize),
 ) -> Result<(), Malformed> {
+    const QUOTA: u8 = 34;
     let mut reader = Reader::new(body);
     while !reader.is_empty() {
         let mut forwarded = None;
@@ -41,7 +42,11 @@ pub fn each(
             let (settled, _protocol) = (reader.u64()?, reader.u8()?);
             forwarded = Some(Forwarded { node, life, number, settled });
         }
-        let operation = reader.bytes()?;
+        let operation = match reader.bytes()? {
+            // A quota has megabytes, so it refuses no write that the model follows.
+            [QUOTA, rest @ ..] => rest.get(size_of::<u64>()..).ok_or(Malformed)?,
+            operation => operation,
+        };
         visit(forwarded, operation, body.len() - reader.len());
     }
     Ok(())

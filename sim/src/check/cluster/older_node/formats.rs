@@ -155,13 +155,14 @@ const OPERATION: Field = OneOf(
     "operation",
     &[
         ([1, 1], 0, &[KEYSPACE, Logged]),
-        ([2, 2], 0, &[Fixed(4)]),                 // Expire
-        ([3, 3], 0, &[Fixed(9)]),                 // Seal
-        ([4, 4], 1, &[Fixed(10)]),                // Close
-        ([5, 5], 5, &[Each(&[Fixed(9), Short])]), // Evict
-        ([32, 32], 6, &[Fixed(12)]),              // Offset
-        ([33, 33], 12, &[]),                      // TraceRemovals
-        ([64, 95], 2, &[KEYSPACE, Logged]),       // A command with a budget
+        ([2, 2], 0, &[Fixed(4)]),                      // Expire
+        ([3, 3], 0, &[Fixed(9)]),                      // Seal
+        ([4, 4], 1, &[Fixed(10)]),                     // Close
+        ([5, 5], 5, &[Each(&[Fixed(9), Short])]),      // Evict
+        ([32, 32], 6, &[Fixed(12)]),                   // Offset
+        ([33, 33], 12, &[]),                           // TraceRemovals
+        ([34, 34], 12, &[Fixed(9), KEYSPACE, Logged]), // A command with a quota and a budget
+        ([64, 95], 2, &[KEYSPACE, Logged]),            // A command with a budget
     ],
 );
 

@@ -1,0 +1,75 @@
+//! Books the logs and snapshots of all replicas of an engine, and splits their shares.
+//!
+//! Neither can refuse an item: a follower takes what its leader sends, and a snapshot keeps what a
+//! write replaces.
+//!
+//! **Invariant: what they hold beyond their shares is borrowed from the keys.** It counts as
+//! pending, so growing writes wait at every node once the keys have nothing left to lend.
+
+use crate::budget::Holder;
+use crate::context::Context;
+use crate::context::portion::{Footprint, Portion};
+use crate::engine::partitions::{Partition, Partitions};
+use crate::replica::Replica;
+use crate::room::{Occupancy, Usage};
+
+/// What the replicas of an engine held at the last measurement.
+#[derive(Debug, Default)]
+pub(super) struct Holdings {
+    sum: Footprint,
+    replicas: usize,
+}
+
+impl Holdings {
+    /// Measures again, and adds the borrowed bytes to `usage`.
+    pub(super) fn book(
+        &mut self,
+        partitions: &Partitions,
+        usage: &mut Usage,
+        context: &Context<'_>,
+    ) {
+        let (books, before) = (context.books, core::mem::take(self).sum);
+        for footprint in partitions.iter().filter_map(footprint_of) {
+            (self.sum, self.replicas) = (self.sum.plus(footprint), self.replicas + 1);
+        }
+        let Footprint { log, kept, received, gained } = self.sum;
+        books.set(Holder::Log, log);
+        books.release(Holder::Snapshots, before.kept + before.received);
+        books.add(Holder::Snapshots, kept + received);
+        let beyond =
+            |bytes: usize, holder| bytes.saturating_sub(books.budget().share(holder)) as u64;
+        let old_values = beyond(kept, Holder::Snapshots);
+        usage.pending = usage.pending.max(beyond(log, Holder::Log)) + old_values + gained as u64;
+        if old_values > 0 {
+            // An eviction would only move values from the keys to the snapshot.
+            usage.evictable = 0;
+        }
+    }
+
+    /// The part of each replica, at a node with this many consensus replicas.
+    pub(super) fn portion(
+        &self,
+        room: &Occupancy,
+        replicas: u64,
+        context: &Context<'_>,
+    ) -> Portion {
+        let (budget, free_log) = (context.books.budget(), context.books.room(Holder::Log));
+        let fair = budget.share(Holder::Log) / self.replicas.max(1);
+        // A cache with a low limit has to load all keys before its leaders can evict any for it.
+        let limit = room.hard_limit().max(budget.share(Holder::Keys) as u64);
+        let free = limit.saturating_sub(room.used.memory) / u64::from(context.config.engines);
+        let borrowed = self.sum.received.saturating_sub(budget.share(Holder::Snapshots));
+        Portion {
+            replicas,
+            open_log: fair.max(free_log / 2),
+            kept_log: if free_log == 0 && room.shortage() > 0 { fair } else { usize::MAX },
+            keeps_spare_log: free_log > self.sum.log,
+            lacks_snapshot_room: borrowed as u64 > free,
+        }
+    }
+}
+
+fn footprint_of(partition: &Partition) -> Option<Footprint> {
+    let eventual = || Some(partition.eventual.as_ref()?.replica()?.footprint());
+    partition.replica.as_ref().map(Replica::footprint).or_else(eventual)
+}

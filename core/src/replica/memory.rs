@@ -1,0 +1,120 @@
+//! Keeps a replica within its part of the memory: its writes in flight, its log and its snapshots.
+//!
+//! **Invariant: the quotas of all partitions add up to the memory that is free below the hard
+//! limit, plus one result for each engine that leads.**
+
+use crate::command::{Built, Quota};
+use crate::context::Context;
+use crate::context::portion::{Footprint, Portion};
+use crate::ids::Index;
+use crate::replica::changes::{index_of, version_of};
+use crate::replica::{Outbox, Replica};
+use crate::ring::Level;
+
+/// The size of a write predicts that of the next ones for this many entries and milliseconds.
+const PREDICTS_ENTRIES: u64 = 64;
+const PREDICTS_MS: u64 = 1_000;
+/// Fewer bytes of keys stay until a snapshot has replaced them.
+const WORTH_DROPPING: usize = 64 << 10;
+
+/// The limits of one replica.
+#[derive(Debug, Default)]
+pub(super) struct Memory {
+    pub(super) portion: Portion,
+    /// The last entry with the quota of the favoured partition, until it is applied.
+    favoured_until: Option<Index>,
+}
+
+impl Replica {
+    pub(crate) fn footprint(&self) -> Footprint {
+        let received = self.snapshot.received().unwrap_or(0);
+        Footprint {
+            log: self.raft.log.bytes() as usize + self.batch.bytes(),
+            kept: self.store.snapshot_memory(),
+            received,
+            gained: received.saturating_sub(self.store.live_memory()),
+        }
+    }
+
+    /// Takes new limits, and frees what exceeds them. Returns whether it has to finish this turn.
+    pub(crate) fn fit(&mut self, portion: Portion, context: &Context<'_>) -> bool {
+        self.memory.portion = portion;
+        if !portion.keeps_spare_log && self.raft.leads() {
+            self.release_log(context);
+        }
+        let drops = portion.lacks_snapshot_room && self.may_drop_keys();
+        if drops {
+            self.store.clear(None, version_of(self.applied, u16::MAX.into()));
+            self.store.take_events();
+            self.remember_changes(self.applied);
+            self.note_keys_dropped(context.now.mono);
+            self.memory.portion.lacks_snapshot_room = false;
+        }
+        drops
+    }
+
+    /// Whether it has keys that nothing uses, and that a snapshot is about to replace.
+    fn may_drop_keys(&self) -> bool {
+        let is_used = self.raft.leads() || self.is_within_entry() || self.scripts.has_reads();
+        self.snapshot.received().is_some()
+            && self.store.live_memory() >= WORTH_DROPPING
+            && !is_used
+            && !self.scrub.has_dropped_keys()
+    }
+
+    /// The quota of a write that joins the batch now, if it gets one.
+    #[inline(never)]
+    pub(super) fn grant_quota(&mut self, context: &mut Context<'_>) -> Option<Quota> {
+        let free = self.free_memory(context)?;
+        let (now, config) = (context.now.mono, context.config);
+        let mut bytes = free.div_ceil(self.memory.portion.replicas);
+        let favoured = &mut context.peers.rooms.favoured;
+        if favoured.is_none_or(|(id, until)| id == self.id || until <= now) {
+            // The time matters only if this replica is deleted first.
+            *favoured = Some((self.id, now.plus(config.timing.patience)));
+            self.memory.favoured_until = Some(self.batch_index());
+            bytes = bytes.max(free.min(config.limits.result_bytes as u64));
+        }
+        Some(Quota::new(&self.store, bytes))
+    }
+
+    /// Lets another partition have the large quota, once the writes here need it no longer.
+    #[inline]
+    pub(super) fn return_quota(&mut self, context: &mut Context<'_>) {
+        let is_over = |last| last <= self.settled().0 || !self.raft.leads();
+        if self.memory.favoured_until.is_some_and(is_over) {
+            self.memory.favoured_until = None;
+            context.peers.rooms.favoured.take_if(|(id, _)| *id == self.id);
+        }
+    }
+
+    /// Whether the open commands of this node are likely to use up its part of the quota. Then the
+    /// next one waits, so that it does not fail while there is memory.
+    #[inline(never)]
+    pub(crate) fn awaits_quota(&self, outbox: &Outbox, context: &Context<'_>) -> bool {
+        let open = (outbox.commands().len() + self.waiters.len() + self.batch.len()) as u64;
+        let built = Built::of(&self.store);
+        let predicts = open > 0
+            && built.last > 0
+            && self.applied.0 <= index_of(built.version).0 + PREDICTS_ENTRIES
+            && self.clock(context).0 <= built.at.0 + PREDICTS_MS;
+        predicts
+            && self.free_memory(context).is_some_and(|free| {
+                let senders = context.ring.row(self.id).nodes().count() as u64;
+                (open + 1) * built.last * senders > free / self.memory.portion.replicas
+            })
+    }
+
+    /// The least memory that a node of the partition has below its hard limit. `None` if writes get
+    /// no quotas.
+    fn free_memory(&self, context: &Context<'_>) -> Option<u64> {
+        let (ring, rooms) = (context.ring, &context.peers.rooms);
+        let has_quotas = ring.level() >= Level::RELEASE_0_3 && ring.has(self.id);
+        let own = rooms.storable.filter(|_| has_quotas)?;
+        // A follower that lags will have at least the keys that are here.
+        let keys = self.store.live_memory() as u64;
+        let reports = ring.row(self.id).nodes().filter_map(|node| rooms.of(node));
+        let free = reports.map(|room| room.hard_limit().saturating_sub(room.used.memory.max(keys)));
+        Some(free.fold(own, u64::min))
+    }
+}
