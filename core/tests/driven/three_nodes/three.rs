@@ -3,6 +3,7 @@
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
 
+use driftless_core::budget::Budget;
 use driftless_core::config::{EngineConfig, Limits};
 use driftless_core::engine::describe_frames;
 use driftless_core::outputs::{DiskOp, FileId};
@@ -63,6 +64,8 @@ pub(crate) struct Three {
     pub(crate) sync_takes: u64,
     /// The duration of a long command.
     pub(crate) work_takes: u64,
+    /// The budget of the nodes that start from now on.
+    pub(crate) budget: Budget,
     limits: Limits,
     eventual: KeyspaceSet,
 }
@@ -93,10 +96,21 @@ impl Three {
             (1..=count as u32).map(|id| Site { node: NodeId(id), weight: 100, zone: 0 }).collect();
         let placement = Placement::first(&sites, partitions, factor).with_whole(KeyspaceSet(!1));
         let placement = Arc::new(placement);
-        let start = |at| Node::start(at, BTreeMap::new(), (&placement, eventual), &limits, (1, 0));
+        let budget = Budget::default();
+        let start = |at| {
+            Node::start(at, BTreeMap::new(), (&placement, eventual), (&limits, budget), (1, 0))
+        };
         let nodes = (0..count).map(start).collect();
-        let mut three =
-            Self { now: MS, nodes, placement, sync_takes: 0, work_takes: 0, limits, eventual };
+        let mut three = Self {
+            now: MS,
+            nodes,
+            placement,
+            sync_takes: 0,
+            work_takes: 0,
+            budget,
+            limits,
+            eventual,
+        };
         for at in 0..count {
             three.turn(at, |turn| turn.client_opened(ClientId(0)));
         }
@@ -116,7 +130,7 @@ impl Three {
             at,
             files,
             (&self.placement, self.eventual),
-            &self.limits,
+            (&self.limits, self.budget),
             (self.now, wall_ahead),
         );
         self.turn(at, |turn| turn.client_opened(ClientId(0)));
@@ -277,7 +291,7 @@ impl Node {
         at: usize,
         files: Files,
         (placement, eventual): (&Arc<Placement>, KeyspaceSet),
-        limits: &Limits,
+        (limits, budget): (&Limits, Budget),
         (mono, wall_ahead): (u64, i64),
     ) -> Self {
         let id = at as u32 + 1;
@@ -288,7 +302,8 @@ impl Node {
             files.iter().map(|(file, bytes)| (*file, bytes.len() as u64)).collect();
         let ring = Ring::fixed(placement).with_eventual(eventual);
         let mut recovery = Recovery::new(config, placement, seed, &listing)
-            .with_ring(ring, Member::new(NodeId(id)));
+            .with_ring(ring, Member::new(NodeId(id)))
+            .with_budget(budget);
         while let Some(file) = recovery.wants() {
             recovery.feed(files[&file].as_slice()).expect("the files belong to the node");
         }
