@@ -13,14 +13,17 @@ use crate::command::budget::Budget;
 use crate::command::keys::target_keyspace;
 use crate::command::keyspaces::{MOVE, keyspace_in};
 use crate::command::operation::{Command, command_of};
-use crate::command::run::{Apply, Applying, Found, Keys, Outcome, Reading, Refusal, Run, read};
+use crate::command::run::{
+    Apply, Applying, Found, Keys, Outcome, Reading, Refusal, Run, read_with_skew,
+};
 use crate::command::scope::Scope;
+use crate::command::sort::patterns;
 use crate::command::spec::Spec;
 use crate::command::transaction::Transaction;
 use crate::config::Bug;
 use crate::ids::{Key, Keyspace};
 use crate::resp::{Args, ArgsBuffer, Proto, Reply};
-use crate::store::{Store, Version};
+use crate::store::{Content, Store, Text, Value, Version};
 use crate::time::WallTime;
 
 /// A command with everything that it needs.
@@ -35,6 +38,8 @@ pub struct LongCommand {
     state: State,
     /// The bound of its reply.
     most: usize,
+    /// Milliseconds by which the time of the log is ahead of Unix time.
+    skew: i64,
 }
 
 /// The arguments of a command.
@@ -57,6 +62,26 @@ impl OwnedArgs {
         }
     }
 }
+
+/// The reads whose replies hold each named value at most once, and that need no other memory.
+const COPYING: [&str; 12] = [
+    "get",
+    "getrange",
+    "hget",
+    "hgetall",
+    "hkeys",
+    "hvals",
+    "lindex",
+    "lrange",
+    "mget",
+    "smembers",
+    "zrange",
+    "zrevrange",
+];
+/// Bytes of such a reply for each element, besides its content.
+const FRAMING_BYTES: usize = 32;
+/// Bytes of a store with few keys, and of the places of its command in queues.
+const PART_BYTES: usize = 2 << 10;
 
 const STOPPED: &str = "the write was read before it stopped";
 
@@ -143,13 +168,70 @@ impl LongCommand {
     ) -> Self {
         let mut buffer = ArgsBuffer::default();
         let store = store.part(needed_by(spec, &args.decode(&mut buffer), keyspace).into_iter());
-        Self { spec, keyspace, proto, args, store, state, most: usize::MAX }
+        Self { spec, keyspace, proto, args, store, state, most: usize::MAX, skew: 0 }
     }
 
     /// Bounds its reply, as [`Reply::within`] does.
     #[must_use]
     pub fn within(self, most: usize) -> Self {
         Self { most, ..self }
+    }
+
+    /// Lets a read translate the times of the log to Unix times.
+    pub(crate) fn with_skew(self, skew: i64) -> Self {
+        Self { skew, ..self }
+    }
+
+    /// Its memory, without the values that it shares with its partition.
+    pub(crate) fn own_memory(&self) -> usize {
+        let (OwnedArgs::Read(args) | OwnedArgs::Write { batch: args, .. }) = &self.args;
+        let mut bytes = PART_BYTES + 3 * args.len();
+        self.each_value(|_, value| {
+            bytes += if is_shared(value) { 0 } else { value.content.bytes() }
+        });
+        bytes
+    }
+
+    /// The size of a reply with all its values, and whether its own reply is at most that large.
+    pub(crate) fn reply_size(&self) -> (usize, bool) {
+        let mut bytes = 0;
+        self.each_value(|_, Value { content, .. }| {
+            let elements = if let Content::Items(items) = content { items.len() } else { 1 };
+            bytes += content.bytes() + elements * FRAMING_BYTES;
+        });
+        (bytes.min(self.most), COPYING.contains(&self.spec.name))
+    }
+
+    /// Visits the version and size of each shared value that has changed in its partition.
+    pub(crate) fn each_outdated(&self, now: Option<&Store>, mut visit: impl FnMut(Version, usize)) {
+        self.each_value(|key, value| {
+            let version = || Some(now?.get(key)?.version);
+            if is_shared(value) && version() != Some(value.version) {
+                visit(value.version, value.content.bytes());
+            }
+        });
+    }
+
+    fn each_value(&self, mut visit: impl FnMut(Key<'_>, Value<'_>)) {
+        let mut buffer = ArgsBuffer::default();
+        for key in keys_of(self.spec, &self.args.decode(&mut buffer), self.keyspace) {
+            self.store.get(key).into_iter().for_each(|value| visit(key, value));
+        }
+    }
+
+    /// Ends a read with an error.
+    pub(crate) fn refuse(self, error: &str) -> LongResult {
+        assert!(matches!(self.state, State::Read { .. }), "a write of the log has to run");
+        let (Self { spec, keyspace, proto, args, .. }, mut bytes) = (self, Vec::new());
+        Reply::new(&mut bytes, proto).error(error);
+        LongResult {
+            spec,
+            keyspace,
+            args,
+            written: None,
+            reply: Some(bytes),
+            found: <_>::default(),
+        }
     }
 
     /// Another store with its keys, which shares their pages.
@@ -161,7 +243,7 @@ impl LongCommand {
 
     /// Runs the command.
     pub fn run(self) -> LongResult {
-        let Self { spec, keyspace, proto, args, mut store, state, most } = self;
+        let Self { spec, keyspace, proto, args, mut store, state, most, skew } = self;
         let (mut buffer, mut bytes) = (ArgsBuffer::default(), Vec::new());
         let words = args.decode(&mut buffer);
         let found = Cell::new(Found::default());
@@ -170,7 +252,7 @@ impl LongCommand {
             State::Read { log, clock, chance, bug } => {
                 let steps = usize::MAX;
                 let reading = Reading { log, clock, chance, found: &found, steps, bug };
-                read(spec, keyspace, &words, reading, &store, reply)
+                read_with_skew(spec, keyspace, &words, (reading, skew), &store, reply)
             }
             State::Write { now, version, budget, room, bug } => {
                 let (steps, visited) = (usize::MAX, &Cell::new(0));
@@ -185,6 +267,7 @@ impl LongCommand {
                 Outcome::Done
             }
         };
+        bytes.shrink_to(bytes.len() + bytes.len() / 8);
         let reply = (outcome == Outcome::Done).then_some(bytes);
         // The keys of a read are dropped here. That may free many pages.
         let written = match state {
@@ -193,6 +276,20 @@ impl LongCommand {
         };
         LongResult { spec, keyspace, args, written, reply, found: found.get() }
     }
+}
+
+/// Whether a read needs only the keys that it names, so that it can become a [`LongCommand`].
+pub(crate) fn can_run_later(spec: &Spec, args: &Args<'_>) -> bool {
+    matches!(spec.scope, Scope::Read | Scope::SplitRead(_))
+        && !spec.keys.is_empty()
+        && !spec.runs_script()
+        && spec.name != "watch"
+        && patterns(spec, args).is_empty()
+}
+
+/// Whether a part of a store shares a value. It may copy shorter ones.
+fn is_shared(value: Value<'_>) -> bool {
+    value.content.bytes() > Text::WHOLE_MOST / 4
 }
 
 /// The keys that a command needs.

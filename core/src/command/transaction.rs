@@ -89,6 +89,20 @@ impl Default for Collected {
 }
 
 impl Collected {
+    /// The memory that it takes.
+    pub(crate) fn memory(&self) -> usize {
+        self.bytes.capacity()
+    }
+
+    /// Makes room for a command. Doubling would waste half of a large transaction's memory.
+    pub(crate) fn reserve(&mut self, command: usize) {
+        /// Enough for the head of a command, and for a few short ones.
+        const SPARE: usize = 128;
+        if self.bytes.capacity() < self.bytes.len() + command + SPARE / 2 {
+            self.bytes.reserve_exact(command + SPARE + self.bytes.len() / 4);
+        }
+    }
+
     /// Its length as it travels.
     pub fn bytes_len(&self) -> usize {
         self.bytes.len()

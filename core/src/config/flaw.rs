@@ -48,6 +48,10 @@ pub enum Flaw {
     FailedScriptUndone,
     /// A client that waits for several streams is woken only by the first.
     OnlyFirstStreamAwaited,
+    /// The room that a read of another node has reserved for its reply is never released.
+    ForwardedReadKeepsRoom,
+    /// The commands of open transactions do not count towards the memory of clients.
+    TransactionsNotCounted,
 }
 
 impl Flaw {

@@ -3,6 +3,7 @@
 mod accesses;
 mod channels;
 pub(crate) mod portion;
+pub(crate) mod read_queue;
 mod receiver;
 mod request;
 mod scan;
@@ -31,7 +32,7 @@ use crate::raft::{self, Journal};
 use crate::resp::{Proto, Reply};
 use crate::ring::{Level, Ring};
 use crate::rng::Chance;
-use crate::session::Sessions;
+use crate::session::{ENGINE, Sessions};
 use crate::time::{Instant, Now, Span};
 use crate::wal::Wal;
 
@@ -61,6 +62,7 @@ pub(crate) struct Context<'a> {
     pub(crate) chance: &'a mut Chance,
     pub(crate) wal: &'a mut Wal,
     pub(crate) sessions: &'a mut Sessions,
+    pub(crate) read_queue: &'a mut read_queue::ReadQueue,
     pub(crate) out: &'a mut Outputs,
     pub(crate) counts: &'a mut Counts,
     /// The latest known life of this node; see [`Fate::Outlived`].
@@ -264,6 +266,32 @@ impl Context<'_> {
         self.peers.unsent(node) + waiting > self.config.limits.peer_bytes
     }
 
+    /// Whether the reply to a write is too large for the backlog of its node. That node finds it in
+    /// its own replica, or asks again.
+    #[inline]
+    pub(crate) fn withholds(&self, origin: Origin, bytes: usize) -> bool {
+        let (Origin::Peer { node, .. }, room) = (origin, &self.sessions.room) else { return false };
+        bytes > room.small() && self.lines.unsent_answers(node) > room.share() / 2
+    }
+
+    /// The size by which the reply to a forwarded read limits the next commands. Nodes of earlier
+    /// levels hold no replies back.
+    #[inline]
+    pub(crate) fn paced_reply(&self, bytes: usize) -> usize {
+        let paced = self.sessions.room.expected(bytes);
+        if paced < bytes && self.ring.level() >= Level::RELEASE_0_3 { paced } else { bytes }
+    }
+
+    /// Whether a command is that of a client here who has disconnected.
+    pub(crate) fn has_left(&self, origin: Origin) -> bool {
+        matches!(origin, Origin::Client(it) if it.client != ENGINE && !self.sessions.is_open(it))
+    }
+
+    /// Another engine or node says whether its large replies have to wait.
+    pub(crate) fn hear_pause(&mut self, way: read_queue::Way, wants_pause: bool) {
+        self.read_queue.hear(way, wants_pause, self.now.mono);
+    }
+
     /// Sends two pieces of long messages to each node that few bytes wait for. Short messages pass
     /// between the pieces.
     pub(crate) fn send_long_messages(&mut self) {
@@ -401,6 +429,9 @@ impl Context<'_> {
             Origin::None => {}
             Origin::Client(ticket) => self.sessions.answer_long(ticket, bytes, self.out),
             Origin::Engine(engine, ticket) => {
+                if self.sessions.room.is_limited() {
+                    self.read_queue.note_passed(engine, bytes.len());
+                }
                 let answer = WorkDone::new(Done::Answer { ticket, bytes });
                 self.out.passed.push((engine, answer));
             }

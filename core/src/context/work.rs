@@ -5,7 +5,7 @@ use alloc::vec::Vec;
 
 use crate::bytes::{Malformed, Reader, put_bytes, put_u16, put_u32, put_u64};
 use crate::command::{LongCommand, LongResult};
-use crate::context::{Context, Origin};
+use crate::context::{Context, Origin, read_queue};
 use crate::ids::{ClientId, NodeId, PartitionId};
 use crate::message::{Answer, Ticket, open_answer};
 use crate::outputs::{Work, WorkDone};
@@ -57,8 +57,35 @@ impl WorkDone {
     }
 }
 
-/// Lets another thread run a command and prepare the answer. The result bears `number`.
+/// Lets another thread run a command and prepare the answer. The result bears `name`. A read waits
+/// until its reply has room.
 pub(crate) fn command_apart(
+    command: Box<LongCommand>,
+    origin: Origin,
+    name: (PartitionId, u64),
+    context: &mut Context<'_>,
+) {
+    if origin == Origin::None || !context.sessions.room.is_limited() {
+        start_apart(command, origin, name, context);
+    } else {
+        read_queue::push(command, origin, name, context);
+    }
+}
+
+/// Brings the error for a read to its partition, as if the read had run.
+pub(super) fn refuse_apart(
+    mut result: LongResult,
+    origin: Origin,
+    (partition, number): (PartitionId, u64),
+    context: &mut Context<'_>,
+) {
+    result.reply = result.reply.map(|reply| origin.prepare(partition, reply));
+    let done = Done::Command { partition, number, result: Box::new(result) };
+    context.out.work.push(Work::new(move || done));
+}
+
+/// Lets another thread run a command now.
+pub(super) fn start_apart(
     command: Box<LongCommand>,
     origin: Origin,
     (partition, number): (PartitionId, u64),

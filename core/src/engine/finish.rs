@@ -86,6 +86,7 @@ impl Engine {
         clients.router.send_notices(context);
         clients.tracking.end_turn(context);
         clients.delays.end_turn(context);
+        clients.review_memory(partitions, context);
         self.meter.end_turn(partitions, context);
     }
 
@@ -114,6 +115,7 @@ impl Engine {
         sooner(stalls_at.map(|at| heartbeats.judges_at(at)), "disk");
         sooner(shared.wal.flush_due(), "log");
         sooner(self.meter.wake(shared.peers.rooms.is_tight()), "room");
+        sooner(clients.memory.wake, "memory");
         sooner(clients.idle.wake(), "silence");
         sooner(clients.users.wake(now), "users");
         sooner(shared.lines.wake(now), "long message");

@@ -27,6 +27,7 @@ use crate::bytes::BufferPool;
 use crate::command::{Interpreter, Publication};
 use crate::config::{EngineConfig, Flaw};
 use crate::context::Context;
+use crate::context::read_queue::ReadQueue;
 use crate::event::Event;
 use crate::ids::{ClientId, Index, Life, PartitionId};
 use crate::message::Lines;
@@ -98,6 +99,7 @@ struct Shared {
     peers: Peers,
     wal: Wal,
     sessions: Sessions,
+    read_queue: ReadQueue,
     chance: Chance,
     counts: Counts,
     scratch: Vec<u8>,
@@ -132,6 +134,7 @@ impl Shared {
             chance: &mut self.chance,
             wal: &mut self.wal,
             sessions: &mut self.sessions,
+            read_queue: &mut self.read_queue,
             out,
             counts: &mut self.counts,
             outlived: &mut self.outlived,

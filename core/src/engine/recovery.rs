@@ -309,6 +309,7 @@ fn assemble(
             inbox: Vec::new(),
             interpreter: Interpreter::default(),
             published: Vec::new(),
+            read_queue: <_>::default(),
             flaw: <_>::default(),
             books: Books::new(budget),
             config,

@@ -5,7 +5,7 @@ use alloc::vec::Vec;
 use crate::bytes::Malformed;
 use crate::command;
 use crate::command::connection::{Buffered, LatencyEvent, Measured, NodeAddress, Saves};
-use crate::context::{Done, Origin, Request, open_apart};
+use crate::context::{Done, Origin, Request, open_apart, read_queue::Way};
 use crate::engine::clients::node_wide::NO_PARTITION;
 use crate::engine::clients::{self, Asked};
 use crate::engine::partitions::{Partition, leads};
@@ -242,6 +242,7 @@ impl Turn<'_> {
             }
             Message::Heartbeat(heartbeat) => self.on_heartbeat(from, heartbeat),
             Message::Room(room) => self.on_room(from, room),
+            Message::PauseReplies(on) => context.hear_pause(Way::Node(from), on),
             Message::AskLeads => leads::list(from, partitions, context),
             Message::Leads { life, pairs } => {
                 heartbeats.leads.answered(from);
@@ -317,12 +318,14 @@ impl Turn<'_> {
 impl Turn<'_> {
     /// A piece of [`Outputs::work`] is done.
     pub fn work_done(&mut self, done: WorkDone) {
-        let Engine { shared, partitions, planner, failed: false, .. } = &mut *self.engine else {
+        let Engine { shared, partitions, planner, clients, failed: false, .. } = &mut *self.engine
+        else {
             return;
         };
         let context = &mut shared.context(self.out);
         match done.result() {
             Done::Command { partition: id, number, result } => {
+                context.read_queue.end((id, number), context.flaw);
                 if let Some(eventual) = partitions.touch_eventual(id) {
                     eventual.on_done(number, *result, context);
                 } else if let Some(partition) = partitions.get_mut(id)
@@ -333,6 +336,7 @@ impl Turn<'_> {
                 }
             }
             Done::Answer { ticket, bytes } => {
+                clients.memory.owes_receipt = context.sessions.room.is_limited();
                 context.answer_long(Origin::Client(ticket), bytes);
             }
             Done::Opened { answer: Ok((answer, bytes)), .. } => {
@@ -391,15 +395,14 @@ impl Turn<'_> {
                 Message::Handback(Handback { ticket, bytes }) => {
                     shared.context(self.out).reply_bytes(ticket, bytes);
                 }
-                Message::Published(published) => {
-                    shared.context(self.out).deliver(&published);
-                }
+                Message::Published(published) => shared.context(self.out).deliver(&published),
                 Message::Eventual(id, Eventual::WriterLost) => {
                     clients.waits.lose_writer(id, &mut shared.context(self.out));
                 }
                 Message::Memo(memo) => clients.on_memo(from, memo, &mut shared.context(self.out)),
-                Message::MessagesLost => {
-                    shared.context(self.out).close_subscribers();
+                Message::MessagesLost => shared.context(self.out).close_subscribers(),
+                Message::PauseReplies(on) => {
+                    shared.context(self.out).hear_pause(Way::Engine(from), on)
                 }
                 other => unreachable!("engines of one node do not send {other:?}"),
             }

@@ -133,16 +133,22 @@ impl Outbox {
         self.items.is_empty()
     }
 
+    /// The memory of its commands.
+    pub(super) fn memory(&self) -> usize {
+        self.bytes + self.items.len() * size_of::<Item>()
+    }
+
     /// Whether its limits are reached.
     pub(super) fn is_full(&self, config: &EngineConfig) -> bool {
         self.items.len() >= config.limits.outbox || self.bytes >= config.limits.outbox_bytes
     }
 
-    pub(super) fn push(&mut self, request: &Request<'_>, level: Ack, context: &Context<'_>) {
+    pub(super) fn push(&mut self, request: &Request<'_>, level: Ack, context: &mut Context<'_>) {
         let Request { origin, spec, keyspace, proto, .. } = *request;
         let mut args = Vec::with_capacity(request.args.encoded_len());
         request.args.put(&mut args);
         self.bytes += args.len();
+        context.sessions.room.take(args.len());
         let until = context.now.mono.plus(context.config.timing.patience);
         let is_harmless = level == Ack::Local && always_answers_ok(spec, &request.args);
         let (is_in_doubt, is_done) = (false, false);
@@ -245,6 +251,7 @@ impl Outbox {
             |item: &&mut Item| is_current || (answer.life == context.life && !writes(item.spec));
         let item = self.items.get_mut(at).filter(|item| !item.is_done).filter(counts)?;
         let origin = item.origin;
+        let length = if writes(item.spec) { length } else { context.paced_reply(length) };
         (item.is_done, self.is_alone) = (true, false);
         self.flying -= usize::from(is_flying);
         if at == 0 {

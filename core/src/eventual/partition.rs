@@ -90,6 +90,11 @@ impl EventualPartition {
         !self.outbox.is_empty()
     }
 
+    /// The memory of these commands.
+    pub(crate) fn command_memory(&self) -> usize {
+        self.outbox.memory()
+    }
+
     fn run_own(&mut self, request: &Request<'_>, level: Ack, context: &mut Context<'_>) {
         if writes(request.spec) {
             self.writer.note((context.config.node, context.life));

@@ -5,6 +5,7 @@ use alloc::vec::Vec;
 use core::cell::Cell;
 
 use crate::command::{self, Found, LongCommand, LongResult, Outcome, Reading, Scope};
+use crate::context::read_queue::{awaits_room, room_for_reply};
 use crate::context::{Context, Origin, Request, command_apart, scan};
 use crate::ids::PartitionId;
 use crate::resp::Reply;
@@ -25,21 +26,23 @@ pub(super) fn read(
     let mut bytes = core::mem::take(context.scratch);
     bytes.clear();
     let most = context.config.limits.result_bytes;
-    let reply = &mut Reply::new(&mut bytes, proto).within(most);
+    let reply = &mut Reply::new(&mut bytes, proto).within(room_for_reply(request, 0, context));
     let outcome = if spec.scope == Scope::Scan {
         scan(id, view, keyspace, args, reading, context.ring.partitioning_of(id), reply)
     } else {
         command::read(spec, keyspace, args, reading, view, reply)
     };
     assert_ne!(outcome, Outcome::Overdue, "there is only one clock");
-    if outcome == Outcome::Done {
+    let waits =
+        outcome == Outcome::Long || (reply.is_spent() && awaits_room(request, reply, context));
+    if !waits {
         count(found.get(), context);
         context.answer_bytes(id, origin, &bytes);
     }
     *context.scratch = bytes;
     let long =
         || Box::new(LongCommand::read(spec, keyspace, proto, args, reading, view).within(most));
-    (outcome == Outcome::Long).then(long)
+    waits.then(long)
 }
 
 fn count(found: Found, context: &mut Context<'_>) {

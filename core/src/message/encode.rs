@@ -7,9 +7,10 @@ use super::{
     ASK_USERS, Agreed, Answer, AppendEntries, AppendRefused, AppendReply, BLANK, DIGEST, FORWARD,
     Fate, Forward, HANDBACK, HANDOFF, HEADER, HEARTBEAT, Handoff, Heartbeat, INSTALL_SNAPSHOT,
     INSTALL_SNAPSHOT_REPLY, InstallSnapshot, InstallSnapshotReply, LEADS, LED, MESSAGES_LOST,
-    Message, PIECE, PUBLISHED, Piece, Published, RELAY, REQUEST_VOTE, REQUEST_VOTE_REPLY, RESIGNED,
-    RING, RING_CHANGES, ROOM, Relay, RequestVote, RequestVoteReply, STORED_USERS, SUBSCRIBERS,
-    Sequence, SubscriberList, TIMEOUT_NOW, Ticket, check, eventual, memo, query, room,
+    Message, PAUSE_REPLIES, PIECE, PUBLISHED, Piece, Published, RELAY, REQUEST_VOTE,
+    REQUEST_VOTE_REPLY, RESIGNED, RING, RING_CHANGES, ROOM, Relay, RequestVote, RequestVoteReply,
+    STORED_USERS, SUBSCRIBERS, Sequence, SubscriberList, TIMEOUT_NOW, Ticket, check, eventual,
+    memo, query, room,
 };
 use crate::bytes::{patch_u32, put_bytes, put_u8, put_u16, put_u32, put_u64, put_u128};
 use crate::ids::{Index, NodeId, PartitionId, Term};
@@ -65,6 +66,12 @@ fn put_room(buffer: &mut Vec<u8>, report: &Occupancy) -> usize {
     start
 }
 
+fn put_pause(buffer: &mut Vec<u8>, is_on: bool) -> usize {
+    let start = begin(buffer, PAUSE_REPLIES);
+    put_u8(buffer, is_on.into());
+    start
+}
+
 fn put_digest(
     buffer: &mut Vec<u8>,
     partition: PartitionId,
@@ -107,6 +114,7 @@ pub(crate) fn put(buffer: &mut Vec<u8>, message: &Message<'_>) {
         Message::RingChanges(bytes) => put_opaque(buffer, RING_CHANGES, bytes),
         Message::Room(report) => put_room(buffer, report),
         Message::AskLeads => begin(buffer, ASK_LEADS),
+        Message::PauseReplies(is_on) => put_pause(buffer, *is_on),
         Message::AskUsers => begin(buffer, ASK_USERS),
         Message::StoredUsers(bytes) => put_opaque(buffer, STORED_USERS, bytes),
         Message::Eventual(partition, message) => eventual::put(buffer, *partition, message),

@@ -62,6 +62,8 @@ pub(crate) enum Message<'a> {
     AskLeads,
     /// Asks for the receiver's copy of the users, because the sender reaches no leader.
     AskUsers,
+    /// Whether the receiver should hold back large replies to the sender's reads for a while.
+    PauseReplies(bool),
     /// The copy of the users on the sender's disk. No leader has confirmed it lately.
     StoredUsers(&'a [u8]),
     /// Asks for [`Message::Ring`]: the receiver has a later epoch.
@@ -491,6 +493,7 @@ const EVENTUAL: u8 = 32;
 const STORED_USERS: u8 = 33;
 const ROOM: u8 = 34;
 const MEMO: u8 = 35;
+const PAUSE_REPLIES: u8 = 36;
 
 /// Splits whole frames between engines.
 pub fn frames(mut bytes: &[u8]) -> impl Iterator<Item = &[u8]> {

@@ -62,6 +62,7 @@ fn messages_between_engines_come_back() {
     }));
     check(&Message::AskLeads);
     check(&Message::AskUsers);
+    check(&Message::PauseReplies(true));
     check(&Message::Leads { life: Life(1), pairs: b"123456789012" });
     check(&Message::TimeoutNow { partition: PARTITION, term: TERM, last: Index(9) });
     check(&Message::Resigned { partition: PARTITION, term: TERM });

@@ -12,12 +12,13 @@ use alloc::boxed::Box;
 use alloc::vec::Vec;
 use core::hint::cold_path;
 
-use crate::command::{LongCommand, LongResult};
-use crate::context::{Context, Origin, command_apart};
+use crate::command::{self, LongCommand, LongResult, Reading};
+use crate::context::{Context, Origin, Request, command_apart};
 use crate::entry::Forwarded;
 use crate::ids::Term;
 use crate::message::Fate;
 use crate::replica::apply::Place;
+use crate::replica::reads::Found;
 use crate::replica::{Outbox, Replica, Waiter};
 use crate::time::Instant;
 
@@ -73,6 +74,24 @@ struct Running {
 }
 
 impl Replica {
+    /// A read takes longer than a turn may, or its reply has no room yet.
+    #[cold]
+    pub(super) fn read_later(
+        &mut self,
+        request: &Request<'_>,
+        reading: Reading<'_>,
+        context: &mut Context<'_>,
+    ) -> Found {
+        let Request { spec, keyspace, proto, ref args, .. } = *request;
+        self.note_accesses(request, context);
+        if spec.runs_script() {
+            return Found::Script;
+        }
+        let skew = if command::shows_moment(spec) { self.skew(context) } else { 0 };
+        let command = LongCommand::read(spec, keyspace, proto, args, reading, &self.store);
+        Found::Long(Box::new(command.with_skew(skew).within(context.config.limits.result_bytes)))
+    }
+
     /// Lets another thread run a command and prepare the answer. Returns the number of its result.
     pub(super) fn run_apart(
         &mut self,

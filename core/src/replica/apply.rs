@@ -273,6 +273,7 @@ impl Replica {
     ) {
         if let Some(Forwarded { node, sequence, .. }) = forwarded {
             self.answers.record(node, sequence, answer);
+            context.sessions.room.take(answer.len());
         } else if matches!(waiter.origin, Origin::None) {
             return;
         }
@@ -289,7 +290,7 @@ impl Replica {
         outbox: &mut Outbox,
         context: &mut Context<'_>,
     ) {
-        if waiter.origin != Origin::None {
+        if waiter.origin != Origin::None && !context.withholds(waiter.origin, answer.len()) {
             context.answer_bytes(self.id, waiter.origin, answer);
         }
         let Some(Forwarded { node, sequence, .. }) = forwarded else { return };

@@ -63,6 +63,11 @@ struct Known {
 }
 
 impl Channels {
+    /// The memory of the commands that wait.
+    pub(super) fn memory(&self) -> usize {
+        self.waiting.iter().map(WaitingRead::memory).sum()
+    }
+
     pub(super) fn len(&self) -> usize {
         self.waiting.len()
     }

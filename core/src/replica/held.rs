@@ -24,6 +24,7 @@ use crate::ids::{ClientId, EngineId, Keyspace, Life, NodeId};
 use crate::message::Fate;
 use crate::replica::{Outbox, Replica};
 use crate::resp::{ArgsBuffer, Proto};
+use crate::session::Holding;
 use crate::time::{Instant, Span};
 
 /// The longest time that a command waits for woken clients.
@@ -178,6 +179,13 @@ impl Held {
 }
 
 impl Replica {
+    /// The commands and replies that wait here, outside of the log.
+    pub(crate) fn holding(&self) -> Holding {
+        let mut held = self.reads.holding();
+        held.commands += self.held.bytes + self.channels.memory();
+        held
+    }
+
     /// Holds a command back if it has to wait for a woken client, or behind an earlier command of
     /// its sender. `is_next`: nothing else keeps this replica from taking it now.
     #[inline]
@@ -202,6 +210,7 @@ impl Replica {
         let waits = self.held.senders.contains_key(&sender)
             || (is_next && self.must_wait(request, since, is_first, context));
         if waits {
+            context.sessions.room.take(request.args.encoded_len());
             self.held.add(Command::new(request, since), again.is_some());
         }
         waits

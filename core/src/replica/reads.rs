@@ -9,6 +9,7 @@ use crate::answer_budget::AnswerBudget;
 use crate::command::spec::flag;
 use crate::command::{self, LongCommand, LongResult, Outcome, Reading, Scope, Spec};
 use crate::config::{self, Flaw, planted};
+use crate::context::read_queue::{awaits_room, room_for_reply};
 use crate::context::{Context, Origin, Request, scan};
 use crate::ids::{Index, Keyspace};
 use crate::message::Fate;
@@ -18,6 +19,7 @@ use crate::replica::forwarding::{OVERTAKEN, Outbox};
 use crate::replica::read_order::{LatestReads, PASSED};
 use crate::resp::{Args, ArgsBuffer, Proto};
 use crate::ring::Level;
+use crate::session::Holding;
 use crate::time::{Span, WallTime};
 
 /// The expected size of the first reads, in bytes.
@@ -82,6 +84,10 @@ pub(super) enum Found {
 }
 
 impl WaitingRead {
+    pub(super) fn memory(&self) -> usize {
+        size_of::<Self>() + self.args.capacity()
+    }
+
     /// Whether it has not read the store yet, or its round is not confirmed.
     pub(super) fn needs_leader(&self) -> bool {
         self.round > 0 || matches!(self.state, State::Waits)
@@ -134,6 +140,25 @@ impl Reads {
         self.finds.fits(self.len(), self.found_bytes, budget)
     }
 
+    /// What the reads hold.
+    pub(super) fn holding(&self) -> Holding {
+        let commands = self.waiting.iter().map(WaitingRead::memory).sum();
+        Holding { commands, replies: self.found_bytes, ..Holding::default() }
+    }
+
+    /// Keeps the answer of a read that has to wait.
+    fn keep(
+        &mut self,
+        mut bytes: Vec<u8>,
+        found: command::Found,
+        context: &mut Context<'_>,
+    ) -> State {
+        bytes.shrink_to(FIRST_FIND + bytes.len());
+        self.found_bytes += bytes.len();
+        context.sessions.room.take(bytes.len());
+        State::Found(bytes, found)
+    }
+
     /// Whether any read still needs this replica to lead.
     pub(super) fn needs_leader(&self) -> bool {
         self.waiting.iter().any(WaitingRead::needs_leader)
@@ -167,9 +192,9 @@ impl Reads {
         // The replica may have lost its leadership since, and returned its reads.
         let read = reads.find(|read| matches!(read.state, State::Runs(run) if run == number));
         let Some(read) = read else { return };
-        context.counts.hits += result.found.hits;
-        context.counts.misses += result.found.misses;
+        context.counts.add_lookups((result.found.hits, result.found.misses));
         self.found_bytes += result.reply.as_ref().map_or(0, Vec::len);
+        context.sessions.room.take(result.reply.as_ref().map_or(0, Vec::len));
         read.state = result.reply.map_or(State::Waits, State::Ran);
     }
 
@@ -227,6 +252,7 @@ impl Replica {
         if request.spec.has(flag::PUBSUB) {
             let at = (Position::after(self.applied), self.applied_at());
             let command = WaitingRead::new(request, at, State::Waits, 0);
+            context.sessions.room.take(command.memory());
             return self.accept_channel_command(command);
         }
         if request.spec.keys.is_empty() && self.kills_scripts(request, context) {
@@ -259,10 +285,7 @@ impl Replica {
     ) {
         let state = match found {
             None => State::Waits,
-            Some(Found::Answer(bytes, lookups)) => {
-                self.reads.found_bytes += bytes.len();
-                State::Found(bytes, lookups)
-            }
+            Some(Found::Answer(bytes, lookups)) => self.reads.keep(bytes, lookups, context),
             Some(Found::Long(command)) => {
                 State::Runs(self.run_apart(command, request.origin, context))
             }
@@ -278,6 +301,7 @@ impl Replica {
         position = waiting.map_or(position, |read| position.max(read.position));
         self.batch.awaited |= position == Position::after(self.batch_index());
         let at = (position, self.clock(context));
+        context.sessions.room.take(request.args.encoded_len());
         self.reads.waiting.push(WaitingRead::new(request, at, state, round));
     }
 
@@ -390,7 +414,7 @@ impl Replica {
         };
         let mut bytes = core::mem::take(context.scratch);
         bytes.clear();
-        let most = context.config.limits.result_bytes;
+        let most = room_for_reply(request, self.reads.found_bytes, context);
         let mut reply = crate::resp::Reply::new(&mut bytes, *proto).within(most);
         let outcome = if self.store.is_sealed() && spec.scope != Scope::Changes {
             reply.error(command::SEALED);
@@ -411,22 +435,19 @@ impl Replica {
             }
             outcome => outcome,
         };
-        if outcome != Outcome::Done {
+        if outcome != Outcome::Done
+            || (reply.is_spent() && awaits_room(request, &mut reply, context))
+        {
             *context.scratch = bytes;
             if outcome == Outcome::Overdue {
                 return Found::Overdue;
             }
-            self.note_accesses(request, context);
-            if spec.runs_script() {
-                return Found::Script;
-            }
-            let command = LongCommand::read(spec, *keyspace, *proto, args, reading, &self.store);
-            return Found::Long(Box::new(command.within(most)));
+            return self.read_later(request, reading, context);
         }
         if self.eviction.tracks_accesses() && found.get().hits > 0 {
             self.note_hit(request, &mut bytes, context);
         }
-        self.reads.finds.note(bytes.len());
+        self.reads.finds.note(context.sessions.room.expected(bytes.len()));
         Found::Answer(bytes, found.get())
     }
 
@@ -445,10 +466,7 @@ impl Replica {
             let request =
                 Request { origin, spec, keyspace, proto, args, forwarded: None, local: false };
             read.state = match self.look(&request, Some(arrived), context) {
-                Found::Answer(bytes, lookups) => {
-                    self.reads.found_bytes += bytes.len();
-                    State::Found(bytes, lookups)
-                }
+                Found::Answer(bytes, lookups) => self.reads.keep(bytes, lookups, context),
                 Found::Long(command) => State::Runs(self.run_apart(command, origin, context)),
                 Found::Script => State::Runs(self.run_script_later(context)),
                 Found::Overdue => State::Waits,
@@ -563,18 +581,9 @@ impl Replica {
                         context.answer(self.id, origin, proto, |reply| reply.error(text));
                         continue;
                     }
-                    outbox.push(
-                        &Request {
-                            origin,
-                            spec,
-                            keyspace,
-                            proto,
-                            args,
-                            forwarded: None,
-                            local: false,
-                        },
-                        context,
-                    );
+                    let (forwarded, local) = (None, false);
+                    let request = Request { origin, spec, keyspace, proto, args, forwarded, local };
+                    outbox.push(&request, context);
                 }
             }
         }

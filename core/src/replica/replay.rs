@@ -13,10 +13,13 @@ use crate::ids::Index;
 use crate::raft::Log;
 use crate::replica::apply::prefetch;
 use crate::replica::changes::version_of;
-use crate::replica::forwarding::Verdict;
+use crate::replica::forwarding::{LARGE_ANSWER, Verdict};
 use crate::replica::state::Snapshot;
 use crate::replica::verify_batch;
 use crate::resp::{ArgsBuffer, Reply};
+
+/// Bytes of answers to forwarded writes that a partition may always keep.
+const KEPT_BYTES: usize = 2 << 20;
 
 const READABLE: &str = "entries are read before they enter the log";
 
@@ -80,6 +83,9 @@ fn apply_batch(
         }
         if let Some(forwarded) = forwarded {
             answers.record(forwarded.node, forwarded.sequence, &answer);
+            if answer.len() > LARGE_ANSWER {
+                answers.shed((config.limits.result_bytes / 8).max(KEPT_BYTES));
+            }
         }
     }
     store.take_events();

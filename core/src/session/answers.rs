@@ -4,7 +4,7 @@ use alloc::vec::Vec;
 
 use crate::outputs::Buffers;
 use crate::session::tally::Tally;
-use crate::session::{Client, Kind, Slot, State};
+use crate::session::{Client, Kind, Room, Slot, State};
 
 /// The capacity that an empty buffer may keep.
 const KEEP_BYTES: usize = 4 << 10;
@@ -31,7 +31,7 @@ impl Client {
         at: usize,
         buffers: &mut Buffers,
         lost: &mut Vec<u8>,
-        tally: &mut Tally,
+        (tally, room): (&mut Tally, &mut Room),
         write: impl FnOnce(&mut Vec<u8>),
     ) {
         let number = self.number;
@@ -48,6 +48,7 @@ impl Client {
             self.joined.admit(kind, out, start);
         }
         let answer = &out[start..];
+        room.take(answer.len());
         self.answer_budget.note(answer.len());
         self.sent.has_slow |= tally.note(number, slot, answer);
         let is_retried = self.pipeline.note(slot, answer, tally.now());
@@ -85,6 +86,7 @@ impl Client {
         self.answer_budget.note(answer.len());
         self.sent.has_slow |= tally.note(self.number, &self.slots[at], &answer);
         let is_retried = self.pipeline.note(&self.slots[at], &answer, tally.now());
+        self.long_bytes += if is_retried { 0 } else { answer.len() };
         self.slots[at].state =
             if is_retried { State::Refused(answer) } else { State::Long(answer) };
         self.reads -= usize::from(kind == Kind::Read);
@@ -103,6 +105,7 @@ impl Client {
                     }
                 }
                 State::Long(answer) if buffers.len(number) == 0 => {
+                    self.long_bytes -= answer.len();
                     core::mem::swap(buffers.buffer(number), answer);
                 }
                 State::Long(_)
@@ -119,6 +122,8 @@ impl Client {
             }
         }
         if self.stashed == 0 {
+            // Some long answers may have been discarded.
+            self.long_bytes = 0;
             self.stash.clear();
             self.stash.shrink_to(KEEP_BYTES);
         }

@@ -13,13 +13,15 @@ use crate::message::{EventPlace, Published, Ticket};
 use crate::outputs::{Buffers, Outputs};
 use crate::placement::Partitioning;
 use crate::resp::{Proto, Reply};
-use crate::session::{Client, Sessions};
+use crate::session::{Client, NAME_BYTES, Sessions};
 
 /// The subscriptions that an engine knows of.
 #[derive(Debug, Default)]
 pub(crate) struct Channels {
     /// Bytes of the messages that this turn has delivered.
     pub(super) delivered: usize,
+    /// The number of partitions that the sizes of subscriptions go by. It is fixed while any exist.
+    spread: usize,
     /// The clients of this engine.
     clients: ByChannel<BTreeSet<ClientId>>,
     /// By partition of this engine.
@@ -45,6 +47,19 @@ pub(crate) struct Listeners {
 }
 
 impl Channels {
+    /// Bytes of a subscription: in two tables for its client, and two for each of its partitions.
+    fn bytes_of(&self, kind: ChannelKind, name: &[u8]) -> usize {
+        let is_everywhere = kind == ChannelKind::Pattern || is_of_events(name);
+        (2 * name.len() + NAME_BYTES) * (1 + if is_everywhere { self.spread } else { 1 })
+    }
+
+    /// A client is about to subscribe, in a cluster with this many partitions.
+    pub(crate) fn note_partitions(&mut self, partitions: usize) {
+        if !self.has_clients() {
+            self.spread = partitions;
+        }
+    }
+
     pub(crate) fn listeners(&mut self, partition: PartitionId) -> &mut Listeners {
         self.partitions.entry(partition).or_default()
     }
@@ -104,20 +119,25 @@ impl Client {
 impl Sessions {
     /// Subscribes the client of a command. Returns whether that is new.
     pub(crate) fn subscribe(&mut self, ticket: Ticket, kind: ChannelKind, name: &[u8]) -> bool {
+        let bytes = self.channels.bytes_of(kind, name);
         let Some(client) = self.client_mut(ticket.client) else { return false };
         let names = client.connection.subscriptions.of_mut(kind);
         if names.contains_key(name) {
             return false;
         }
         names.insert(name.to_vec(), ticket.sequence);
+        client.elsewhere.subscribed += bytes;
+        self.room.take(bytes);
         let all = self.channels.clients.of_mut(kind);
         all.entry(name.to_vec()).or_default().insert(ticket.client)
     }
 
     /// Ends a subscription. Returns whether there was one.
     pub(crate) fn unsubscribe(&mut self, id: ClientId, kind: ChannelKind, name: &[u8]) -> bool {
+        let bytes = self.channels.bytes_of(kind, name);
         let Some(client) = self.client_mut(id) else { return false };
         let ended = client.connection.subscriptions.of_mut(kind).remove(name).is_some();
+        client.elsewhere.subscribed -= if ended { bytes } else { 0 };
         let all = self.channels.clients.of_mut(kind);
         if let Some(clients) = all.get_mut(name).filter(|_| ended) {
             clients.remove(&id);
@@ -153,6 +173,7 @@ impl Sessions {
         let Some(client) = self.client_mut(id).filter(|client| !client.closing) else { return };
         if has_room {
             client.push(id, &mut out.replies, |_, reply| reply.raw(bytes));
+            self.room.take(bytes.len());
             self.channels.delivered += bytes.len();
         } else {
             client.killed = true;
@@ -188,6 +209,7 @@ impl Sessions {
                     *bytes = encode_message(proto, pattern, shard, [channel, message]);
                 }
                 self.channels.delivered += bytes.len();
+                self.room.take(bytes.len());
                 if client.is_within_answer() {
                     client.messages.extend_from_slice(bytes);
                 } else {

@@ -7,6 +7,7 @@ mod gather;
 mod joined;
 mod pause;
 mod retries;
+mod room;
 mod sent;
 mod standing;
 mod tally;
@@ -26,6 +27,8 @@ use crate::resp::Proto;
 use crate::session::gather::Gather;
 use crate::time::Instant;
 
+pub(crate) use retries::LOST;
+pub(crate) use room::{COMMAND_BYTES, Holding, NAME_BYTES, Room};
 pub use standing::Standing;
 pub(crate) use tally::Slow;
 
@@ -64,6 +67,7 @@ pub(crate) struct Sessions {
     pub(crate) tally: Tally,
     pub(crate) channels: Channels,
     pub(crate) pause: Pause,
+    pub(crate) room: Room,
     bug: Bug,
 }
 
@@ -105,6 +109,9 @@ pub(crate) struct Client {
     reads: usize,
     /// Bytes in the answers to parts of split commands.
     gathered: usize,
+    /// Bytes in the long answers that wait.
+    long_bytes: usize,
+    pub(crate) elsewhere: room::Elsewhere,
     answer_budget: AnswerBudget,
     sent: Sent,
     pipeline: Pipeline,
@@ -190,6 +197,8 @@ impl Sessions {
             stashed: 0,
             reads: 0,
             gathered: 0,
+            long_bytes: 0,
+            elsewhere: room::Elsewhere::default(),
             answer_budget: AnswerBudget::new(budget, FIRST_OPEN),
             sent: Sent::default(),
             pipeline: Pipeline::default(),
@@ -375,6 +384,7 @@ impl Sessions {
         let Some(client) = current else {
             write(&mut self.lost);
             if ticket.client == ENGINE {
+                self.room.take(self.lost.len());
                 self.caught.push((ticket, core::mem::take(&mut self.lost)));
                 self.urgent = true;
             }
@@ -388,12 +398,15 @@ impl Sessions {
             slot.state = State::Waiting;
             let mut bytes = Vec::new();
             write(&mut bytes);
+            self.room.take(bytes.len());
             self.caught.push((ticket, bytes));
             self.urgent = true;
             return;
         }
         if let State::Split(gather) = &mut slot.state {
-            client.gathered += gather.add(ticket.part, write);
+            let bytes = gather.add(ticket.part, write);
+            client.gathered += bytes;
+            self.room.take(bytes);
             if !gather.complete() {
                 return;
             }
@@ -403,9 +416,10 @@ impl Sessions {
             client.gathered -= gather.bytes();
             // Without the answer of a leader, a client would not know what it is subscribed to.
             client.closing |= gather.lacks_leader();
-            client.put(at, buffers, &mut self.lost, &mut self.tally, |out| gather.merge(bug, out));
+            let counts = (&mut self.tally, &mut self.room);
+            client.put(at, buffers, &mut self.lost, counts, |out| gather.merge(bug, out));
         } else {
-            client.put(at, buffers, &mut self.lost, &mut self.tally, write);
+            client.put(at, buffers, &mut self.lost, (&mut self.tally, &mut self.room), write);
         }
         if client.closing || client.stashed > 0 {
             self.after_answer(ticket.client, closes);
@@ -417,6 +431,9 @@ impl Sessions {
         let plain = self.slot(ticket).is_some_and(|slot| {
             !slot.mute && !slot.continues && matches!(slot.state, State::Waiting)
         });
+        if ticket.client != ENGINE && !self.is_open(ticket) {
+            return;
+        }
         if !plain {
             let write = |bytes: &mut Vec<u8>| bytes.extend_from_slice(&answer);
             return self.answer(ticket, &mut out.replies, &mut out.closes, write);
@@ -424,6 +441,7 @@ impl Sessions {
         let at = ticket.client.0 as usize;
         let client = self.clients[at].as_mut().expect("it has the slot");
         let place = (ticket.sequence - client.first) as usize;
+        self.room.take(answer.len());
         client.put_long(place, answer, &mut out.replies, &mut self.tally);
         self.after_answer(ticket.client, &mut out.closes);
     }

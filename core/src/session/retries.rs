@@ -26,7 +26,8 @@ const RETRIED: [&[u8]; 4] = [b"-TRYAGAIN ", b"-CLUSTERDOWN ", b"-LOADING ", b"-N
 const WITHOUT_EFFECT: [&[u8]; 2] = [b"-EXECABORT ", b"-MOVED "];
 
 const NO_RETRY: &[u8] = b"-NORETRY Other commands of the pipeline may be applied; this one got: ";
-pub(super) const LOST: &[u8] =
+/// The reply to a command whose outcome is lost.
+pub(crate) const LOST: &[u8] =
     b"-UNKNOWN The outcome of the command is lost: it may be applied\r\n";
 
 /// The commands of a client since it last had none in flight.
@@ -109,6 +110,14 @@ impl Client {
         // The node's own connections retry no pipelines.
         let is_library = !self.connection.within && !self.connection.is_of_node;
         is_library && (self.pipeline.has_backlog || self.may_have_written())
+    }
+
+    /// Closes a client at once because of its memory, and drops its replies.
+    pub(crate) fn evict(&mut self, out: &mut Outputs) {
+        self.slots.iter_mut().for_each(Slot::discard_reply);
+        (self.stash, self.messages) = (Vec::new(), Vec::new());
+        drop(out.replies.take(self.number));
+        self.kill(&mut out.closes);
     }
 
     /// Closes a client at once, so that it notices lost messages. If it has written, its open

@@ -27,6 +27,8 @@ pub(super) struct Sent {
     /// The number of those that the driver has handed over.
     handed_over: u64,
     batches: VecDeque<Batch>,
+    /// The bytes of these batches.
+    pub(super) bytes: usize,
     /// Whether one of them was slow in this turn, and is not in the slow log yet.
     pub(super) has_slow: bool,
 }
@@ -67,6 +69,7 @@ impl Sessions {
         let is_shortened = bytes.len() > COPIED_BYTES * count;
         let bytes: Box<[u8]> =
             if is_shortened { shortened(bytes, count).into() } else { bytes.into() };
+        client.sent.bytes += bytes.len();
         let is_large = bytes.len() > IDLE_BYTES;
         client.sent.batches.push_back(Batch {
             first,
@@ -124,8 +127,10 @@ impl Client {
     #[inline]
     fn drop_answered(&mut self) {
         let oldest = self.slots.front().map_or(u64::MAX, |slot| slot.request);
-        let Sent { batches, has_slow, .. } = &mut self.sent;
-        while batches.pop_front_if(|batch| !*has_slow && batch.last < oldest).is_some() {}
+        let Sent { batches, has_slow, bytes, .. } = &mut self.sent;
+        while let Some(batch) = batches.pop_front_if(|batch| !*has_slow && batch.last < oldest) {
+            *bytes -= batch.bytes.len();
+        }
     }
 }
 

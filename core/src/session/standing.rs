@@ -66,7 +66,8 @@ impl Sessions {
         if buffered.input > 0 {
             client.pipeline.offer(client.slots.is_empty(), false, now);
         }
-        client.connection.buffered = buffered;
+        let before = core::mem::replace(&mut client.connection.buffered, buffered);
+        self.room.take(buffered.output_capacity.saturating_sub(before.output_capacity));
     }
 
     /// Ends a pause. The next turn takes the commands that it has held back.

@@ -78,6 +78,11 @@ impl Transaction {
         self.collected.bytes_len() + self.others_bytes
     }
 
+    /// The memory that it takes.
+    pub(crate) fn memory(&self) -> usize {
+        self.collected.memory() + self.others_bytes + self.others.capacity() * size_of::<Other>()
+    }
+
     /// Adds a command. `Err` is the error to reply with.
     pub fn add(&mut self, spec: &'static Spec, args: &Args<'_>) -> Result<(), &'static str> {
         if self.failed {
@@ -93,6 +98,7 @@ impl Transaction {
         self.has_script |= spec.runs_script();
         if may_join(spec) {
             self.growth = self.growth.and(Growth::of(spec, args));
+            self.collected.reserve(args.encoded_len());
             self.collected.add(self.keyspace, args);
             return Ok(());
         }

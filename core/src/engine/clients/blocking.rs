@@ -215,6 +215,7 @@ impl Clients {
                 reply.error_format(format_args!("ERR {MOST} clients wait for an element already"));
             });
         }
+        context.sessions.note_blocked(ticket, args);
         let client = context.sessions.client_mut(ticket.client).expect("it has just asked");
         client.held = true;
         client.connection.blocked = true;

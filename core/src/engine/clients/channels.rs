@@ -44,6 +44,7 @@ impl Clients {
         // As in Redis, confirmations count as messages, which CLIENT REPLY does not turn off.
         context.sessions.unmute(ticket);
         let every = context.partitioning.partitions() as usize;
+        context.sessions.channels.note_partitions(every);
         if joins
             && refuses_copies(asked, if kind == ChannelKind::Pattern { every } else { 1 }, context)
         {

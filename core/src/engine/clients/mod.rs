@@ -13,6 +13,7 @@ mod facts;
 mod full;
 mod idle;
 mod login;
+mod memory;
 mod monitors;
 pub(super) mod node_wide;
 pub(super) mod notices;
@@ -113,6 +114,7 @@ pub(super) struct Clients {
     pub(super) raising: Raising,
     removals: Removals,
     room_check: RoomCheck,
+    pub(super) memory: memory::Memory,
     scripts: Scripts,
     pub(super) idle: Idle,
     pub(super) router: Router,
@@ -154,6 +156,7 @@ impl Clients {
             raising: Raising::default(),
             removals: Removals::default(),
             room_check: RoomCheck::default(),
+            memory: memory::Memory::default(),
             scripts: Scripts::default(),
             idle: Idle::new(&settings, now),
             router: Router::default(),
@@ -217,6 +220,10 @@ impl Clients {
         partitions: &mut Partitions,
         context: &mut Context<'_>,
     ) -> Admission {
+        if context.sessions.room.is_tight() && self.lacks_memory(client, args, partitions, context)
+        {
+            return Admission::Busy;
+        }
         let (limits, now, pause) = (&context.config.limits, context.now, context.sessions.pause);
         let Some(state) = context.sessions.client_mut(client) else {
             return Admission::Taken;
@@ -379,7 +386,10 @@ impl Clients {
             Scope::Connection if names_shared_setting(asked.spec, &asked.args) => {
                 self.ask_for_shared_setting(asked, partitions, context);
             }
-            Scope::Connection => self.on_connection(asked, &Looked::NotYet, partitions, context),
+            Scope::Connection => {
+                context.sessions.room.take(asked.args.bytes_len());
+                self.on_connection(asked, &Looked::NotYet, partitions, context);
+            }
             Scope::Wait => self.waits.begin(asked, context),
             Scope::WriteRing => self.change_ring(asked, partitions, context),
             Scope::Exec => self.exec(asked, partitions, context),

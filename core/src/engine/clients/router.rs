@@ -284,6 +284,7 @@ impl Router {
         let mut bytes = core::mem::take(context.scratch);
         bytes.clear();
         args.put(&mut bytes);
+        context.sessions.note_handed(ticket, bytes.len());
         let handoff = Handoff { partition: id, ticket, proto, keyspace, agreed, args: &bytes };
         message::send(&mut context.out.handoffs, engine.0.into(), &Message::Handoff(handoff));
         *context.scratch = bytes;

@@ -60,10 +60,13 @@ impl Clients {
         }
         let transaction = connection(ticket, context).transaction.as_mut();
         let transaction = transaction.expect("the command belongs to it");
+        let before = transaction.memory();
         let added = home.and_then(|home| home.join(keyspace, transaction));
         let added = added.and_then(|()| transaction.add(spec, args));
         transaction.failed |= added.is_err();
-        if !transaction.failed {
+        let (has_failed, grown) = (transaction.failed, transaction.memory() - before);
+        context.sessions.room.take(grown);
+        if !has_failed {
             self.spread_queued(asked, partitions, context);
         }
         context.reply(ticket, proto, |reply| match added {

@@ -9,6 +9,7 @@ use crate::engine::partitions::leads::Leadership;
 use crate::eventual::EventualPartition;
 use crate::ids::{Epoch, NodeId, PartitionId};
 use crate::replica::{Outbox, Replica};
+use crate::session::Holding;
 use crate::store::Store;
 use crate::time::{Instant, Span};
 
@@ -99,6 +100,24 @@ impl Partition {
         let consensus = self.replica.as_ref().map(|replica| replica.store.live_memory());
         let now = consensus.or_else(eventual).unwrap_or(0);
         now.saturating_sub(core::mem::replace(&mut self.memory, now)) as u64
+    }
+
+    /// Counts what it holds for clients. The answers to forwarded writes take of `kept`.
+    pub(in crate::engine) fn count_for_clients(&mut self, kept: &mut usize) -> Holding {
+        let mut held = self.replica.as_ref().map(Replica::holding).unwrap_or_default();
+        held.commands += self.outbox.commands().memory();
+        held.commands += self.eventual.as_ref().map_or(0, |it| it.command_memory());
+        if let Some(Replica { answers, .. }) = &mut self.replica {
+            answers.shed(*kept);
+            *kept = kept.saturating_sub(answers.bytes());
+            held.replies += answers.bytes();
+        }
+        held
+    }
+
+    /// The keys of its replica, of either kind.
+    pub(in crate::engine) fn store(&self) -> Option<&Store> {
+        self.replica.as_ref().map(|replica| &replica.store).or_else(|| self.view())
     }
 
     /// The keys of its eventual replica, if that serves.

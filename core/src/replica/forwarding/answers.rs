@@ -1,5 +1,6 @@
 //! The answers to forwarded writes, so that a repeated write is applied once. They are replicated
-//! state: equal on every replica, and part of snapshots.
+//! state, and part of snapshots. A replica that is short of memory keeps `UNKNOWN` in place of large
+//! answers, which changes no decision.
 
 use alloc::collections::{BTreeMap, VecDeque};
 use alloc::vec::Vec;
@@ -7,6 +8,10 @@ use alloc::vec::Vec;
 use crate::bytes::{Malformed, Reader, put_bytes, put_u32, put_u64};
 use crate::ids::{Life, NodeId};
 use crate::message::Sequence;
+use crate::session::LOST;
+
+/// Answers up to this size are always kept.
+pub(crate) const LARGE_ANSWER: usize = 1 << 10;
 
 /// The answers of one partition, by forwarding node.
 #[derive(Debug, Default)]
@@ -86,6 +91,28 @@ impl Answers {
     /// The length of all answers that are kept.
     pub(crate) fn bytes(&self) -> usize {
         self.streams.values().map(|stream| stream.bytes.len()).sum()
+    }
+
+    /// Frees unused memory. Beyond `most` bytes, gives up large answers, the oldest first, until
+    /// half as many are left.
+    pub(crate) fn shed(&mut self, most: usize) {
+        let mut excess = if self.bytes() > most { self.bytes() - most / 2 } else { 0 };
+        for Stream { lengths, bytes, .. } in self.streams.values_mut() {
+            if excess > 0 && lengths.iter().any(|length| *length as usize > LARGE_ANSWER) {
+                let mut old = core::mem::take(bytes);
+                for length in lengths {
+                    let answer = old.drain(..*length as usize);
+                    if excess > 0 && answer.len() > LARGE_ANSWER {
+                        excess = excess.saturating_sub(answer.len());
+                        *length = LOST.len() as u32;
+                        bytes.extend(LOST);
+                    } else {
+                        bytes.extend(answer);
+                    }
+                }
+            }
+            bytes.shrink_to(2 * bytes.len() + 4 * LARGE_ANSWER);
+        }
     }
 
     pub(crate) fn put(&self, buffer: &mut Vec<u8>) {

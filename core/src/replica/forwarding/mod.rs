@@ -38,7 +38,7 @@ use crate::resp::{Args, ArgsBuffer};
 use crate::ring::Level;
 use crate::session::ENGINE;
 
-pub(crate) use answers::{Answers, Verdict};
+pub(crate) use answers::{Answers, LARGE_ANSWER, Verdict};
 pub(crate) use former::FormerReceivers;
 pub(crate) use outbox::Outbox;
 pub(crate) use queue::OVERTAKEN;

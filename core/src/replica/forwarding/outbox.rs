@@ -102,7 +102,9 @@ impl Outbox {
         let (patience, bug) = (context.config.timing.patience, context.config.bug);
         let patience = planted!(patience, bug, GivesUpEarly => Span(patience.0 / 10));
         let deadline = context.now.mono.plus(patience);
+        let before = self.queue.bytes();
         self.queue.push(request, deadline, context.pool);
+        context.sessions.room.take(self.queue.bytes() - before);
         self.is_unordered = false;
     }
 
@@ -119,7 +121,7 @@ impl Outbox {
         self.is_empty() || self.is_unordered
     }
 
-    pub(in crate::replica) fn commands(&self) -> &Queue {
+    pub(crate) fn commands(&self) -> &Queue {
         &self.queue
     }
 
@@ -474,7 +476,7 @@ impl Outbox {
 
     /// A command has an answer of `length` bytes. Returns its origin unless it was done before.
     fn complete(&mut self, id: u64, length: usize, context: &mut Context<'_>) -> Option<Origin> {
-        let oldest = self.queue.first();
+        let (oldest, length) = (self.queue.first(), self.queue.weight(id, length, context));
         let origin = self.queue.finish(id)?;
         self.alone = false;
         if self.queue.first() != oldest {

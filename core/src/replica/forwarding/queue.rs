@@ -23,6 +23,8 @@ const PERHAPS_PUBLISHED: &str =
 /// Buffers kept for later, at most, and their largest capacity.
 const SPARE: usize = 64;
 const SPARE_BYTES: usize = 4 << 10;
+/// An empty queue keeps room for this many commands.
+const KEPT_ITEMS: usize = 1 << 10;
 
 /// A command on its way to a leader.
 #[derive(Debug)]
@@ -68,7 +70,7 @@ impl Item {
 
 /// Commands in the order of their arrival, with consecutive ids.
 #[derive(Debug, Default)]
-pub(in crate::replica) struct Queue {
+pub(crate) struct Queue {
     items: VecDeque<Item>,
     /// The id of the first item, which is not done.
     first: u64,
@@ -114,6 +116,18 @@ impl Queue {
 
     pub(super) fn bytes(&self) -> usize {
         self.bytes
+    }
+
+    /// The memory of its commands.
+    pub(crate) fn memory(&self) -> usize {
+        self.bytes + self.items.len() * size_of::<Item>()
+    }
+
+    /// The size by which the answer to a command limits the next ones.
+    #[inline]
+    pub(super) fn weight(&self, id: u64, answer: usize, context: &Context<'_>) -> usize {
+        let paced = context.paced_reply(answer);
+        if paced < answer && self.item(id).is_some_and(|it| !it.writes) { paced } else { answer }
     }
 
     /// Whether a command is on its way.
@@ -280,6 +294,9 @@ impl Queue {
             } else if self.spare.len() < SPARE {
                 self.spare.push(args);
             }
+        }
+        if self.items.is_empty() && self.items.capacity() > KEPT_ITEMS {
+            self.items.shrink_to(KEPT_ITEMS);
         }
         self.next = self.next.max(self.first);
         self.reached = self.reached.max(self.first);

@@ -85,6 +85,11 @@ impl Tracking {
         self.trackers.is_empty() && self.joining.is_empty()
     }
 
+    /// The memory of its tables.
+    pub(super) fn bytes(&self) -> usize {
+        self.bytes
+    }
+
     /// Runs CLIENT TRACKING ON. Later commands of the client wait for its answer.
     pub(super) fn join(
         &mut self,
@@ -243,7 +248,7 @@ impl Tracking {
     /// Forgets keys as if they had changed, while the tables are too large. The neighbours of the
     /// newest key go first, so no range of names is preferred.
     fn make_room(&mut self, id: Option<PartitionId>, newest: &[u8], context: &mut Context<'_>) {
-        while self.bytes > TABLE_BYTES
+        while self.bytes > TABLE_BYTES.min(context.sessions.room.portion())
             && let Some((id, name)) =
                 id.and_then(|id| Some((id, self.feeds.get(&id)?.key_after(newest)?)))
         {

@@ -83,6 +83,7 @@ const MESSAGES: &[Variant] = &[
     ([32, 32], 1, &[VERSION, Fixed(4), OneOf("eventual message", EVENTUAL)]),
     ([33, 33], 1, &[Bytes]), // StoredUsers
     ([34, 34], 5, &[OneOf("policy", &[([0, 7], 5, &[])]), Fixed(72)]), // Room
+    ([36, 36], 12, &[Fixed(1)]), // PauseReplies
 ];
 
 const VERSION: Field = OneOf("version", &[([1, 1], 0, &[])]);

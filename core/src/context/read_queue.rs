@@ -1,0 +1,324 @@
+//! Reads that wait until their replies have room, here and at their receivers.
+//!
+//! A read sees the store when it is due, and builds as much of its reply as there is room for. If
+//! that is too little, it keeps its keys as a [`LongCommand`] and waits here, like each long read.
+//! Receivers take turns by bytes, as in fair queueing.
+
+use alloc::boxed::Box;
+use alloc::collections::{BTreeMap, BTreeSet, VecDeque};
+use alloc::vec::Vec;
+
+use crate::command::{LongCommand, Scope, can_run_later};
+use crate::config::Flaw;
+use crate::context::work::{refuse_apart, start_apart};
+use crate::context::{Context, Origin, Request};
+use crate::ids::{ClientId, EngineId, NodeId, PartitionId};
+use crate::resp::Reply;
+use crate::session::{ENGINE, Holding};
+use crate::store::Store;
+use crate::time::{Instant, Span};
+
+const NO_ROOM: &str = "TRYAGAIN The node has no memory for the reply now";
+
+/// How long a node's request for a pause holds, unless the node repeats it.
+pub(crate) const PAUSE_LASTS: Span = Span::millis(600);
+
+/// Where a reply leaves this engine.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) enum Way {
+    Here,
+    Engine(EngineId),
+    Node(NodeId),
+}
+
+impl Way {
+    fn of(origin: Origin) -> Self {
+        match origin {
+            Origin::None | Origin::Client(_) => Self::Here,
+            Origin::Engine(engine, _) => Self::Engine(engine),
+            Origin::Peer { node, .. } => Self::Node(node),
+        }
+    }
+}
+
+/// A way and a client. The clients of another node are unknown, so sizes stand in for them.
+type LaneId = (Way, ClientId, u32);
+
+#[derive(Debug)]
+struct Read {
+    command: Box<LongCommand>,
+    origin: Origin,
+    name: (PartitionId, u64),
+    /// Its place among the commands of its client.
+    place: u64,
+    /// The most bytes of its reply, if its keys show that.
+    reply: Option<usize>,
+    /// Its weight in the order of turns.
+    cost: usize,
+    memory: usize,
+}
+
+#[derive(Debug)]
+struct Lane {
+    reads: VecDeque<Read>,
+    /// The lane with the lowest turn goes next.
+    turn: usize,
+    memory: usize,
+}
+
+/// The long and large reads of an engine with a limited share.
+#[derive(Debug, Default)]
+pub(crate) struct ReadQueue {
+    lanes: BTreeMap<LaneId, Lane>,
+    /// The turn of the read that started last.
+    turn: usize,
+    /// Bytes of the waiting reads, and of the overwritten values that only they still hold.
+    memory: usize,
+    outdated: usize,
+    running: BTreeMap<(PartitionId, u64), (Way, Option<usize>)>,
+    /// Bytes for the replies of running reads, and the number of those with unknown sizes.
+    reserved: BTreeMap<Way, usize>,
+    unsized_reads: usize,
+    /// The receivers that want no large replies, and until when.
+    paused: BTreeMap<Way, Instant>,
+    /// Bytes of long replies that other engines have not confirmed.
+    passed: BTreeMap<Way, usize>,
+}
+
+impl ReadQueue {
+    #[inline]
+    pub(crate) fn has_waiting(&self) -> bool {
+        !self.lanes.is_empty()
+    }
+
+    /// What the reads hold and have reserved.
+    pub(crate) fn holding(&self) -> Holding {
+        let commands = if self.has_waiting() { self.memory + self.outdated } else { 0 };
+        Holding { commands, replies: self.reserved.values().sum(), ..Holding::default() }
+    }
+
+    /// A receiver says whether it wants a pause. An engine thereby confirms the replies so far.
+    pub(crate) fn hear(&mut self, way: Way, wants_pause: bool, now: Instant) {
+        self.passed.remove(&way);
+        self.paused.retain(|other, until| *other != way && *until > now);
+        self.paused.extend(wants_pause.then(|| (way, now.plus(PAUSE_LASTS))));
+    }
+
+    /// A long reply goes to another engine.
+    pub(super) fn note_passed(&mut self, engine: EngineId, bytes: usize) {
+        *self.passed.entry(Way::Engine(engine)).or_default() += bytes;
+    }
+
+    /// Whether another engine lacks room for the replies that other nodes send it through this one.
+    #[inline]
+    pub(crate) fn is_sibling_behind(&self, window: usize, now: Instant) -> bool {
+        !(self.paused.is_empty() && self.passed.is_empty())
+            && (self.paused.iter().any(|(way, end)| matches!(way, Way::Engine(_)) && *end > now)
+                || self.passed.values().any(|bytes| *bytes > window))
+    }
+
+    /// A command has run outside of turns.
+    pub(crate) fn end(&mut self, name: (PartitionId, u64), flaw: Flaw) {
+        match self.running.remove(&name) {
+            Some((Way::Node(_), Some(_))) if Flaw::ForwardedReadKeepsRoom.active(flaw) => {}
+            Some((way, Some(bytes))) => *self.reserved.entry(way).or_default() -= bytes,
+            Some((_, None)) => self.unsized_reads -= 1,
+            None => {}
+        }
+    }
+
+    fn insert(&mut self, id: LaneId, read: Read) {
+        let turn = self.turn + read.cost;
+        let lane = self.lanes.entry(id).or_insert(Lane { reads: VecDeque::new(), turn, memory: 0 });
+        lane.memory += read.memory;
+        self.memory += read.memory;
+        lane.reads.insert(lane.reads.partition_point(|it| it.place <= read.place), read);
+    }
+
+    fn remove(&mut self, id: LaneId, at: usize) -> Read {
+        let lane = self.lanes.get_mut(&id).expect("the caller has seen the lane");
+        let read = lane.reads.remove(at).expect("the caller has seen the read");
+        lane.memory -= read.memory;
+        self.memory -= read.memory;
+        match lane.reads.front() {
+            None => drop(self.lanes.remove(&id)),
+            // The parts of a split command are of use only together.
+            Some(next) if at > 0 || next.place == read.place => {}
+            Some(next) => lane.turn = lane.turn.max(self.turn) + next.cost,
+        }
+        read
+    }
+}
+
+/// The bytes that a read may build now. `found`: its partition holds this much for earlier reads.
+#[inline(always)]
+pub(crate) fn room_for_reply(request: &Request<'_>, found: usize, context: &Context<'_>) -> usize {
+    let most = context.config.limits.result_bytes;
+    if matches!(request.origin, Origin::Client(_)) && context.sessions.room.has(most) {
+        return most;
+    }
+    scarce_room(request, found, context).min(most)
+}
+
+fn scarce_room(request: &Request<'_>, found: usize, context: &Context<'_>) -> usize {
+    let (Request { spec, args, origin, .. }, room) = (request, &context.sessions.room);
+    if !room.is_limited() {
+        return usize::MAX;
+    }
+    if spec.is_plain || can_run_later(spec, args) {
+        return room.for_reply(window(Way::of(*origin), context).saturating_sub(found));
+    }
+    // Watchers and the engine itself ask for one page at a time.
+    let is_paged = spec.scope == Scope::Changes || matches!(origin.client(), Some((_, ENGINE, _)));
+    if room.used() > room.most() && !is_paged { room.for_reply(0) } else { usize::MAX }
+}
+
+/// A reply has outgrown [`room_for_reply`]. Returns whether its read waits for more room. If not,
+/// the reply is an error.
+#[cold]
+pub(crate) fn awaits_room(
+    Request { spec, args, .. }: &Request<'_>,
+    reply: &mut Reply<'_>,
+    context: &Context<'_>,
+) -> bool {
+    if reply.most() == context.config.limits.result_bytes {
+        return false;
+    }
+    reply.truncate(0);
+    reply.error(NO_ROOM);
+    can_run_later(spec, args)
+}
+
+/// The bytes of replies that a way takes now.
+fn window(way: Way, context: &Context<'_>) -> usize {
+    let (queue, out) = (&*context.read_queue, &*context.out);
+    let unsent = match way {
+        Way::Here => return usize::MAX,
+        Way::Engine(to) => out.handoffs.len(to.0.into()) + queue.passed.get(&way).unwrap_or(&0),
+        Way::Node(to) => context.lines.unsent_answers(to) + out.sends.len(to.0),
+    };
+    if queue.paused.get(&way).is_some_and(|until| *until > context.now.mono) {
+        return 0;
+    }
+    // Half of the limit leaves the way open for the small replies of other clients.
+    let most = context.sessions.room.portion().min(context.config.limits.peer_bytes / 2);
+    most.saturating_sub(unsent + queue.reserved.get(&way).unwrap_or(&0))
+}
+
+/// Lets a read wait for its turn. If too many wait, the receiver with most loses its last ones.
+pub(super) fn push(
+    command: Box<LongCommand>,
+    origin: Origin,
+    name: (PartitionId, u64),
+    context: &mut Context<'_>,
+) {
+    let (memory, (cost, is_bound)) = (command.own_memory(), command.reply_size());
+    let (id, place) = match origin {
+        Origin::Client(it) | Origin::Engine(_, it) => {
+            ((Way::of(origin), it.client, it.generation), it.sequence)
+        }
+        Origin::None | Origin::Peer { .. } => {
+            ((Way::of(origin), ENGINE, cost.max(1).ilog2() / 2), context.counts.long)
+        }
+    };
+    if let Origin::Client(ticket) = origin {
+        context.sessions.expect_reply(ticket, cost);
+    }
+    context.sessions.room.take(memory);
+    let reply = is_bound.then_some(cost);
+    context.read_queue.insert(id, Read { command, origin, name, place, reply, cost, memory });
+    while context.read_queue.memory > 2 * context.sessions.room.portion() + memory {
+        let lanes = context.read_queue.lanes.iter();
+        let (id, lane) = lanes.max_by_key(|(_, lane)| lane.memory).expect("some reads wait");
+        refuse(*id, lane.reads.len() - 1, context);
+    }
+}
+
+fn refuse(id: LaneId, at: usize, context: &mut Context<'_>) {
+    let Read { command, origin, name, .. } = context.read_queue.remove(id, at);
+    refuse_apart(command.refuse(NO_ROOM), origin, name, context);
+}
+
+/// Starts the reads that have room. `held` is the last count of all that clients hold.
+pub(crate) fn start_reads(held: Holding, context: &mut Context<'_>) {
+    let lanes = context.read_queue.lanes.iter();
+    let mut turns: BTreeSet<(usize, LaneId)> = lanes.map(|(id, lane)| (lane.turn, *id)).collect();
+    let mut lacks_room = false;
+    while let Some((turn, id)) = turns.pop_first() {
+        let read = &context.read_queue.lanes[&id].reads[0];
+        if context.has_left(read.origin) {
+            refuse(id, 0, context);
+        } else if !is_wanted(read, context) {
+            continue;
+        } else if has_room(read, held, context) {
+            let queue = &mut *context.read_queue;
+            queue.turn = queue.turn.max(turn);
+            let Read { command, origin, name, reply, .. } = queue.remove(id, 0);
+            // A partition that was made anew may repeat a number.
+            queue.end(name, Flaw::None);
+            queue.running.insert(name, (id.0, reply));
+            *queue.reserved.entry(id.0).or_default() += reply.unwrap_or(0);
+            queue.unsized_reads += usize::from(reply.is_none());
+            context.sessions.room.take(reply.unwrap_or(0));
+            start_apart(command, origin, name, context);
+        } else {
+            lacks_room |= context.sessions.room.is_tight();
+            continue;
+        }
+        turns.extend(context.read_queue.lanes.get(&id).map(|lane| (lane.turn, id)));
+    }
+    context.sessions.room.keep_for_waiting(lacks_room);
+}
+
+/// Whether the reply to a read could leave soon.
+fn is_wanted(read: &Read, context: &Context<'_>) -> bool {
+    let sessions = &*context.sessions;
+    let Origin::Client(ticket) = read.origin else {
+        return read.cost <= sessions.room.small() || window(Way::of(read.origin), context) > 0;
+    };
+    let most = sessions.room.portion();
+    sessions.is_first(ticket)
+        || sessions.client(ticket.client).is_none_or(|it| it.stashed_bytes() < most)
+}
+
+fn has_room(read: &Read, held: Holding, context: &Context<'_>) -> bool {
+    let (queue, sessions, room) = (&context.read_queue, &context.sessions, &context.sessions.room);
+    let unknown = queue.unsized_reads.saturating_mul(context.config.limits.result_bytes);
+    let frees_others = || match read.origin {
+        Origin::Client(ticket) if sessions.is_first(ticket) && !room.is_full() => {
+            held.unread < room.portion()
+        }
+        _ => false,
+    };
+    // Without unread replies, waiting would make no room.
+    let is_only_way = || held.replies + held.output <= 2 * room.portion() || frees_others();
+    unknown < room.left() || (queue.running.is_empty() && is_only_way())
+}
+
+/// Counts the values that have changed since their reads began to wait. Refuses the reads whose old
+/// values exceed their part of the share.
+pub(crate) fn shed_outdated<'s>(
+    store_of: impl Fn(PartitionId) -> Option<&'s Store>,
+    context: &mut Context<'_>,
+) {
+    let (most, item) = (2 * context.sessions.room.portion(), context.config.limits.result_bytes);
+    let (mut counted, mut sum, mut refused) = (BTreeSet::new(), 0, Vec::new());
+    for (id, lane) in &context.read_queue.lanes {
+        for (at, read) in lane.reads.iter().enumerate() {
+            let (partition, mut fits) = (read.name.0, true);
+            read.command.each_outdated(store_of(partition), |version, bytes| {
+                let value = (partition, version, bytes);
+                if sum < most && counted.insert(value) {
+                    sum += bytes.min(item);
+                }
+                fits &= counted.contains(&value);
+            });
+            refused.extend((!fits).then_some((*id, at)));
+        }
+    }
+    context.sessions.room.take(sum.saturating_sub(context.read_queue.outdated));
+    context.read_queue.outdated = sum;
+    for (id, at) in refused.into_iter().rev() {
+        refuse(id, at, context);
+    }
+}

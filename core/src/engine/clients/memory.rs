@@ -1,0 +1,266 @@
+//! Keeps all that clients make an engine hold within one share: `maxmemory-clients`.
+//!
+//! **Invariant: after each turn, clients hold at most their share and one item.** Once the share is
+//! tight, only modest clients are served, large reads wait, and other nodes hold their large replies
+//! back. If that brings no relief, the clients that hold most are closed.
+
+use alloc::vec::Vec;
+use core::cmp::Reverse;
+
+use crate::budget::Holder;
+use crate::command::{self, Scope, can_run_later};
+use crate::config::Flaw;
+use crate::context::Context;
+use crate::context::read_queue::{PAUSE_LASTS, shed_outdated, start_reads};
+use crate::engine::clients::{Clients, kind_of};
+use crate::engine::partitions::Partitions;
+use crate::ids::ClientId;
+use crate::message::{self, Message};
+use crate::resp::Args;
+use crate::ring::Level;
+use crate::session::{COMMAND_BYTES, Holding, Kind, NAME_BYTES, Room};
+use crate::time::{Instant, Span};
+
+/// The holders that draw on the share.
+const HOLDERS: [Holder; 4] = [Holder::Commands, Holder::Replies, Holder::Sessions, Holder::Output];
+/// How long commands wait for clients that make no room.
+const PATIENCE: Span = Span::millis(1_000);
+/// The time between two counts while there is much room.
+const COUNT_EVERY: Span = Span::millis(500);
+/// The time between two turns while anything waits. A client that reads causes no turn.
+const POLL_EVERY: Span = Span::millis(10);
+
+/// The last count of what clients hold, and its consequences.
+#[derive(Debug, Default)]
+pub(in crate::engine) struct Memory {
+    held: Holding,
+    counted_at: Instant,
+    /// The next count is due at this time, or at this use.
+    due: (Instant, usize),
+    /// The commands that the room has counted.
+    commands: u64,
+    /// Whether a command was refused in this turn.
+    has_refused: bool,
+    /// Since when commands wait without relief, and the most unread bytes since.
+    waiting: Option<(Instant, usize)>,
+    /// Whether the other engines and the other nodes were asked to pause, and when to repeat it.
+    paused: (bool, bool),
+    repeat_at: Instant,
+    /// Whether another engine has passed a long reply in this turn.
+    pub(in crate::engine) owes_receipt: bool,
+    shed_at: Instant,
+    pub(in crate::engine) wake: Option<Instant>,
+    /// The clients that were closed for their memory.
+    pub(in crate::engine) evicted: u64,
+}
+
+impl Clients {
+    /// Whether a command has to wait, now that the room seems tight.
+    #[cold]
+    pub(super) fn lacks_memory(
+        &mut self,
+        client: ClientId,
+        args: &Args<'_>,
+        partitions: &mut Partitions,
+        context: &mut Context<'_>,
+    ) -> bool {
+        if self.memory.counted_at < context.now.mono {
+            self.count_memory(partitions, context);
+        }
+        let waits = context.sessions.room.is_tight() && !self.memory.spares(client, args, context);
+        self.memory.has_refused |= waits;
+        waits
+    }
+
+    /// Ends a turn: closes clients, starts reads, and tells others whether to pause.
+    #[inline]
+    pub(in crate::engine) fn review_memory(
+        &mut self,
+        partitions: &mut Partitions,
+        context: &mut Context<'_>,
+    ) {
+        let (memory, room, now) = (&mut self.memory, &mut context.sessions.room, context.now.mono);
+        let before = core::mem::replace(&mut memory.commands, context.counts.commands);
+        room.take(memory.commands.saturating_sub(before) as usize * COMMAND_BYTES);
+        let is_due = now >= memory.due.0 || room.used() >= memory.due.1;
+        if is_due
+            || memory.wake.is_some()
+            || memory.owes_receipt
+            || context.read_queue.has_waiting()
+            || context.read_queue.is_sibling_behind(room.portion(), now)
+        {
+            self.relieve(is_due, partitions, context);
+        }
+    }
+
+    #[cold]
+    fn relieve(&mut self, is_due: bool, partitions: &mut Partitions, context: &mut Context<'_>) {
+        let now = context.now.mono;
+        if context.read_queue.has_waiting() && self.memory.shed_at <= now {
+            self.memory.shed_at = now.plus(POLL_EVERY);
+            shed_outdated(|id| partitions.get(id)?.store(), context);
+        }
+        if is_due {
+            self.count_memory(partitions, context);
+        }
+        let has_closed = self.memory.close_greedy(context);
+        if has_closed {
+            self.count_memory(partitions, context);
+        }
+        let memory = &mut self.memory;
+        start_reads(memory.held, context);
+        memory.announce(context);
+        let waits = core::mem::take(&mut memory.has_refused) || context.read_queue.has_waiting();
+        let may_go_on = has_closed || context.out.replies.filled().next().is_some();
+        let pause = if may_go_on { Span(0) } else { POLL_EVERY };
+        memory.wake = (waits || memory.paused.1).then(|| now.plus(pause));
+    }
+
+    /// Counts what clients hold, here and in all partitions.
+    fn count_memory(&mut self, partitions: &mut Partitions, context: &mut Context<'_>) {
+        let (mut held, mut spared) = (context.read_queue.holding(), 0);
+        for (_, client) in context.sessions.iter_mut() {
+            let mut own = client.holding(&context.out.replies);
+            if Flaw::TransactionsNotCounted.active(context.flaw) {
+                own.commands = 0;
+            }
+            own.commands += client.tidy();
+            spared += if client.connection.no_evict { own.total() } else { 0 };
+            held.add(own);
+        }
+        let mut kept = context.sessions.room.portion();
+        partitions.each(context, |partition, _| {
+            held.add(partition.count_for_clients(&mut kept));
+            false
+        });
+        held.sessions += self.tracking.bytes();
+        let counts = [held.commands, held.replies, held.sessions, held.output];
+        let mut share = 0_usize;
+        for (holder, bytes) in HOLDERS.into_iter().zip(counts) {
+            context.books.set(holder, bytes);
+            share = share.saturating_add(context.books.budget().share(holder));
+        }
+        let engines = u64::from(context.config.engines);
+        let setting = (self.settings.number("maxmemory-clients") / engines) as usize;
+        if setting > 0 {
+            // Clients with NO-EVICT may exceed the setting, but not the memory of the node.
+            share = setting.saturating_add(2 * spared).min(share.max(setting));
+        }
+        let (room, now) = (&mut context.sessions.room, context.now.mono);
+        // Only the budget of a whole process has room for an item that is larger than the share.
+        let is_derived = setting == 0 && context.books.budget().process().is_some();
+        let item = context.config.limits.result_bytes;
+        *room = Room::new(share, if is_derived { item } else { item.min(share) }, held.total());
+        room.keep_for_waiting(self.memory.waiting.is_some() && context.read_queue.has_waiting());
+        // Beyond half of the share, each turn counts.
+        let mark = if room.used() < share / 2 { room.used() + share / 8 } else { 0 };
+        (self.memory.held, self.memory.counted_at) = (held, now);
+        self.memory.due = (now.plus(COUNT_EVERY), mark);
+    }
+}
+
+impl Memory {
+    /// Whether a command runs although the room is tight.
+    fn spares(&self, client: ClientId, args: &Args<'_>, context: &Context<'_>) -> bool {
+        let room = &context.sessions.room;
+        let Some(client) = context.sessions.client(client).filter(|it| !it.closing) else {
+            return true;
+        };
+        let spec = (!args.is_empty()).then(|| command::resolve(args).ok()).flatten();
+        let frees = spec.is_some_and(|spec| {
+            matches!(spec.scope, Scope::Exec | Scope::Unsubscribe(_))
+                || matches!(spec.name, "discard" | "unwatch" | "reset" | "quit")
+        });
+        let is_unbounded =
+            spec.is_some_and(|spec| kind_of(spec) == Kind::Read && !can_run_later(spec, args));
+        let own = client.holding(&context.out.replies);
+        let holds = if frees { own.unread } else { own.total() };
+        let is_modest = client.pending() == 0
+            && holds + args.bytes_len() + args.len() * NAME_BYTES <= room.small()
+            && !(is_unbounded && room.is_full());
+        // Small commands can have large replies, so each turn takes only so much beyond the share.
+        let has_room = !room.is_full() || room.used() < self.held.total() + room.portion();
+        client.connection.is_of_node || (is_modest && has_room)
+    }
+
+    /// Whether other engines and nodes should hold their large replies back.
+    fn wants_pause(&self, room: &Room) -> bool {
+        self.held.unread >= room.portion()
+            && self.held.replies + self.held.output >= room.share() / 2
+    }
+
+    /// Whether commands have waited too long, while clients have read too little.
+    fn has_lost_patience(&mut self, context: &Context<'_>) -> bool {
+        let (room, now, unread) = (&context.sessions.room, context.now.mono, self.held.unread);
+        let reads = || context.sessions.iter().any(|(_, client)| client.has_open_reads());
+        let waits = self.has_refused || context.read_queue.has_waiting();
+        if !((room.is_tight() && waits) || (self.wants_pause(room) && reads())) {
+            self.waiting = None;
+            return false;
+        }
+        let (since, most) = self.waiting.get_or_insert((now, unread));
+        if unread + room.portion() / 2 < *most {
+            (*since, *most) = (now, unread);
+        }
+        *most = unread.max(*most);
+        self.waiting.take_if(|(since, _)| now.since(*since) >= PATIENCE).is_some()
+    }
+
+    /// Closes the clients that hold most, if that is due. Returns whether there were any.
+    fn close_greedy(&mut self, context: &mut Context<'_>) -> bool {
+        let (is_overdue, room) = (self.has_lost_patience(context), &context.sessions.room);
+        if !is_overdue && self.held.total() <= room.most() {
+            return false;
+        }
+        let (share, small, most) = (room.share(), room.small(), room.most());
+        let closable = context.sessions.iter().filter(|(_, it)| !it.connection.is_of_node);
+        let mut clients: Vec<(bool, Reverse<usize>, ClientId)> = closable
+            .map(|(id, it)| {
+                let bytes = it.holding(&context.out.replies).total();
+                (it.connection.no_evict || bytes <= small, Reverse(bytes), id)
+            })
+            .collect();
+        let (mut used, before) = (self.held.total(), self.evicted);
+        clients.sort_unstable();
+        let mut theirs: usize = clients.iter().map(|(_, bytes, _)| bytes.0).sum();
+        for (is_spared, Reverse(bytes), id) in clients {
+            // Waiting commands get much room at once, or each would have to wait as long again.
+            let is_enough = match (is_overdue, is_spared) {
+                (true, false) => theirs <= share / 4,
+                (true, true) => theirs <= share / 2 || !Room::new(share, 0, used).is_tight(),
+                (false, false) => used <= most,
+                (false, true) => used <= most || theirs <= share / 2,
+            };
+            if is_enough {
+                break;
+            }
+            context.sessions.client_mut(id).expect("it was just seen").evict(context.out);
+            (used, theirs) = (used.saturating_sub(bytes), theirs - bytes);
+            self.evicted += 1;
+        }
+        self.evicted > before
+    }
+
+    /// Tells the other engines and nodes whether to hold their large replies back.
+    fn announce(&mut self, context: &mut Context<'_>) {
+        let (room, now, config) = (&context.sessions.room, context.now.mono, context.config);
+        let own = self.wants_pause(room);
+        let any = own || context.read_queue.is_sibling_behind(room.portion(), now);
+        let before = core::mem::replace(&mut self.paused, (own, any));
+        let repeats = self.repeat_at <= now;
+        if repeats {
+            self.repeat_at = now.plus(Span(PAUSE_LASTS.0 / 3));
+        }
+        if core::mem::take(&mut self.owes_receipt) || own != before.0 || (own && repeats) {
+            for to in (0..config.engines).filter(|to| *to != config.engine.0) {
+                message::send(&mut context.out.handoffs, to.into(), &Message::PauseReplies(own));
+            }
+        }
+        let is_understood = context.begun && context.ring.level() >= Level::RELEASE_0_3;
+        if is_understood && (any != before.1 || (any && repeats)) {
+            for peer in context.peers.peers().iter().filter(|peer| peer.alive) {
+                message::send(&mut context.out.sends, peer.node.0, &Message::PauseReplies(any));
+            }
+        }
+    }
+}
