@@ -19,6 +19,8 @@ const RESERVE_PART: u64 = 8;
 /// A write or a moving replica may overfill a node by this part. Otherwise no node could replace a
 /// full one of the same size.
 const TOLERANCE_PART: u64 = 8;
+/// Histories of changes take at most this part of the memory, and so do the logs of followers.
+pub(crate) const SPARE_PART: u64 = 32;
 /// The hard limit is at least this far above the memory limit. Every process has room for that.
 const LEAST_OVERSHOOT: u64 = 8 << 20;
 

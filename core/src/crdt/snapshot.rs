@@ -80,6 +80,12 @@ pub(crate) struct Loading {
 }
 
 impl Loading {
+    /// Bytes of the records so far, and of their view.
+    pub(crate) fn memory(&self) -> usize {
+        let stores = self.stores.iter().chain([&self.state.view.store]);
+        self.state.shelf.live_memory() + stores.map(Store::live_memory).sum::<usize>()
+    }
+
     /// Begins with the header. Unless the snapshot `is_whole`, some chunks are empty. Then the
     /// state has the other records, and has seen nothing.
     pub(crate) fn begin(

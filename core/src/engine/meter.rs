@@ -15,7 +15,7 @@ use crate::ids::{EngineId, Life, NodeId};
 use crate::message::{self, Memo, Message};
 use crate::outputs::Outputs;
 use crate::ring::Level;
-use crate::room::{Capacity, Lack, Occupancy, Policy, Resource, Usage};
+use crate::room::{Capacity, Lack, Occupancy, Policy, Resource, SPARE_PART, Usage};
 use crate::time::{Instant, Span};
 
 /// The least time between two measurements: a few megabytes at 10 Gbit/s.
@@ -27,8 +27,6 @@ const GROWTH_BETWEEN_REPORTS: u64 = 1 << 20;
 const REPEAT_EVERY: Span = Span::millis(1_000);
 /// A report counts for this long.
 const VALID_FOR: Span = Span::millis(3_000);
-/// Histories of changes take at most this part of the memory, and so do the logs of followers.
-const SPARE_PART: u64 = 32;
 
 /// The measurements of one engine.
 #[derive(Debug)]

@@ -117,6 +117,22 @@ impl Recovery {
         Self { wal: self.wal.outlines_only(earlier), ..self }
     }
 
+    /// Stops building keys once they take more than `bytes`. The driver then feeds the remaining
+    /// files, and reports [`Recovery::needed_for_keys`] instead of calling [`Recovery::finish`].
+    pub fn limit_keys(&mut self, bytes: usize) {
+        self.loaded.gauge.limit = Some(bytes);
+    }
+
+    /// Bytes of the keys that are built so far.
+    pub fn key_bytes(&self) -> usize {
+        self.loaded.gauge.keys
+    }
+
+    /// An estimate of the bytes of all keys, if they exceed [`Recovery::limit_keys`].
+    pub fn needed_for_keys(&self) -> Option<usize> {
+        self.loaded.gauge.needed()
+    }
+
     /// The next file to feed, if any.
     pub fn wants(&self) -> Option<FileId> {
         self.wal.wants()
@@ -138,8 +154,8 @@ impl Recovery {
         if self.begins_with.is_none() && self.wal.may_load() {
             self.begins_with = self.first_ring();
         }
-        let Self { config, wal, begins_with, loaded, .. } = self;
-        let loading = &mut Loading { config, ring: begins_with.as_ref(), loaded };
+        let Self { config, budget, wal, begins_with, loaded, .. } = self;
+        let loading = &mut Loading { config, budget, ring: begins_with.as_ref(), loaded };
         wal.feed_piece(&piece.into(), is_last, loading)?;
         if self.salvages_all {
             self.spare_shared_partitions();
@@ -183,6 +199,7 @@ impl Recovery {
     /// Makes the engine. `out` gets its first writes and events. The driver takes the first turn at
     /// once.
     pub fn finish(mut self, now: Now, out: &mut Outputs) -> Result<Engine, WalError> {
+        assert!(self.needed_for_keys().is_none(), "an engine has all its keys");
         let ring =
             self.begins_with.take().or_else(|| self.first_ring()).expect("all files are fed");
         let Self { config, budget, placement, ring: given, seed, wal, mut loaded, .. } = self;

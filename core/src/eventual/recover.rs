@@ -76,6 +76,12 @@ impl Restore {
         restore
     }
 
+    /// Bytes of the records so far.
+    pub(crate) fn memory(&self) -> usize {
+        self.read.crdt.live_memory()
+            + self.loading.iter().flatten().map(Loading::memory).sum::<usize>()
+    }
+
     pub(crate) fn add_chunk(&mut self, chunk: &[u8], config: &EngineConfig) {
         self.loading = Some(match self.loading.take() {
             None => Loading::begin(config, chunk, self.is_whole),

@@ -10,7 +10,7 @@ use crate::resp::Args;
 use crate::store::{Store, Version};
 
 /// The shortest history that is of use.
-const LEAST_BYTES: usize = 4 << 10;
+pub(super) const LEAST_BYTES: usize = 4 << 10;
 
 /// The partition that CHANGES names.
 pub(crate) fn partition_of_changes(args: &Args<'_>) -> Option<PartitionId> {

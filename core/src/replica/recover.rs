@@ -4,6 +4,7 @@
 use alloc::vec::Vec;
 
 use super::{Replica, changes, replay, state::Snapshot, verify};
+use crate::budget::{Budget, Holder};
 use crate::bytes::Malformed;
 use crate::command::Interpreter;
 use crate::config::{Bug, EngineConfig, planted};
@@ -12,6 +13,7 @@ use crate::ids::{Epoch, Index, NodeId, PartitionId, Term};
 use crate::quorum::{Config, Configs};
 use crate::raft::{Log, Raft, Start};
 use crate::ring::Ring;
+use crate::room::SPARE_PART;
 use crate::time::{Now, Stamp};
 use crate::wal::{Entries, LoggedEntry, RecoveredPartition};
 
@@ -87,6 +89,8 @@ pub(crate) struct Restore {
     /// Bytes of entries that stay in memory, and of the history of changes.
     log_bytes: u64,
     changes_bytes: usize,
+    /// See [`Replica::limit_spare_memory`].
+    spare_bytes: usize,
     /// Whether bytes with the right checksum made no sense, or entries are missing.
     damaged: bool,
     corrupt: bool,
@@ -116,10 +120,28 @@ impl Restore {
             snapshot: Index(0),
             log_bytes: log_bytes as u64,
             changes_bytes: config.limits.changes_bytes / beside,
+            spare_bytes: usize::MAX,
             damaged: false,
             corrupt: false,
             loss: Loss::default(),
         }
+    }
+
+    /// Keeps no more entries and changes than a follower does while it serves within a budget.
+    pub(crate) fn within(mut self, budget: &Budget, config: &EngineConfig, ring: &Ring) -> Self {
+        if budget.process().is_some() {
+            let all = ring.partitioning_of(self.id).partitions() as usize;
+            let copies = all * ring.row(self.id).nodes().count();
+            let here = copies.div_ceil(ring.nodes().count().max(1)).max(config.engines.into());
+            self.spare_bytes = budget.share(Holder::Keys) / SPARE_PART as usize / here.max(1);
+            self.log_bytes = self.log_bytes.min(self.spare_bytes as u64);
+        }
+        self
+    }
+
+    /// Bytes of the keys so far.
+    pub(crate) fn memory(&self) -> usize {
+        self.state.store.live_memory()
     }
 
     /// Takes the next chunk of the snapshot. An unreadable one is empty.
@@ -158,6 +180,7 @@ impl Restore {
         while reading.log.bytes() > self.log_bytes {
             if reading.log.before() == self.snapshot {
                 changes::remember_after(self.snapshot, self.changes_bytes, &mut state.store);
+                state.store.limit_changes(self.spare_bytes.max(changes::LEAST_BYTES));
             }
             if !replay::advance((state, interpreter), &mut reading.log, entry.committed, config) {
                 break;
@@ -192,6 +215,7 @@ impl Restore {
         let mut replica = Replica::with(id, raft, state, now);
         replica.log_clock.replace(replica.last_stamp(), now);
         replica.changes_bytes = self.changes_bytes;
+        replica.spare_bytes = self.spare_bytes;
         if applied == snapshot {
             replica.remember_changes(snapshot);
         } else {

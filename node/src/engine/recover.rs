@@ -1,8 +1,9 @@
 //! Recovery of an engine from its files.
 
 use std::sync::Arc;
+use std::sync::atomic::{AtomicUsize, Ordering};
 
-use driftless_core::budget::Budget;
+use driftless_core::budget::{Budget, Holder};
 use driftless_core::config::EngineConfig;
 use driftless_core::placement::Placement;
 use driftless_core::ring::{Member, Ring};
@@ -19,6 +20,9 @@ const LEAST_SEGMENTS: u64 = 32;
 const SMALLEST_SEGMENT: u64 = 64 << 10;
 /// Bytes of a snapshot that are read at a time.
 const PIECE_BYTES: usize = 1 << 20;
+/// Memory that a process needs beside its keys to recover and serve, unless it has less than twice
+/// as much.
+const BESIDE_KEYS: usize = 88 << 20;
 /// Time between two lines on the progress of a long recovery.
 const TELL_EVERY: Span = Span::millis(5_000);
 
@@ -32,13 +36,14 @@ pub fn recover(
     disk: &mut dyn Disk,
     clock: &mut Clock,
 ) -> Result<(Engine, Outputs), String> {
-    let config = (config, Budget::default());
+    let config = (config, Budget::default(), &AtomicUsize::new(0));
     recover_recorded(config, placement, ring, seed, disk, clock, &mut Recorder::default())
 }
 
-/// Like [`recover`], but within a budget. Gives the recorder all that is read.
+/// Like [`recover`], but within a budget. Gives the recorder all that is read. The engines of a
+/// node add up the bytes of their keys in `all_keys`.
 pub(crate) fn recover_recorded(
-    (mut config, budget): (EngineConfig, Budget),
+    (mut config, budget, all_keys): (EngineConfig, Budget, &AtomicUsize),
     placement: &Arc<Placement>,
     (first, me): (Ring, Member),
     seed: Seed,
@@ -51,6 +56,9 @@ pub(crate) fn recover_recorded(
         disk.room().map_err(|error| format!("cannot read the size of its volume: {error}"))?;
     let limits = &mut config.limits;
     limits.volume_bytes = limits.volume_bytes.min(room) / u64::from(config.engines.max(1));
+    // Recovery reads a segment at once.
+    limits.segment_bytes =
+        limits.segment_bytes.min((budget.share(Holder::Log) as u64 / 2).max(SMALLEST_SEGMENT));
     // The log shrinks by whole segments, so a small volume needs small ones.
     limits.segment_bytes =
         (limits.volume_bytes / LEAST_SEGMENTS).clamp(SMALLEST_SEGMENT, limits.segment_bytes);
@@ -65,7 +73,12 @@ pub(crate) fn recover_recorded(
     let times = |file: &FileId| if matches!(file, FileId::Segment(_)) { 2 } else { 1 };
     let about: u64 = listing.iter().map(|(file, bytes)| times(file) * bytes).sum();
     let (mut read, mut told_at) = (0, clock.now().mono);
-    let mut note_progress = |bytes: usize| {
+    let process = budget.process().unwrap_or(usize::MAX);
+    let (most_keys, mut counted) = (process - BESIDE_KEYS.min(process / 2), 0);
+    let mut note_progress = |bytes: usize, recovery: &mut Recovery| {
+        let before = std::mem::replace(&mut counted, recovery.key_bytes());
+        let others = all_keys.fetch_add(counted.wrapping_sub(before), Ordering::Relaxed) - before;
+        recovery.limit_keys(most_keys.saturating_sub(others));
         read += bytes as u64;
         let now = clock.now().mono;
         if now.since(told_at) >= TELL_EVERY {
@@ -76,6 +89,13 @@ pub(crate) fn recover_recorded(
     while let Some(file) = recovery.wants() {
         feed(file, disk, &mut recovery, recorder, &mut note_progress)
             .map_err(|error| explain(&error))?;
+    }
+    if let Some(own) = recovery.needed_for_keys() {
+        let others = all_keys.load(Ordering::Relaxed) - counted;
+        // The other engines are assumed to have come as far through their files.
+        let all =
+            own + (others as u128 * own as u128 / recovery.key_bytes().max(1) as u128) as usize;
+        return Err(too_large(all, process));
     }
     let mut outputs = Outputs::default();
     let engine = recorder
@@ -90,7 +110,7 @@ fn feed(
     disk: &mut dyn Disk,
     recovery: &mut Recovery,
     recorder: &mut Recorder,
-    note_progress: &mut impl FnMut(usize),
+    note_progress: &mut impl FnMut(usize, &mut Recovery),
 ) -> Result<(), WalError> {
     let most = if matches!(file, FileId::Segment(_)) { usize::MAX } else { PIECE_BYTES };
     let mut from = 0;
@@ -99,13 +119,22 @@ fn feed(
             tracing::warn!(?file, %error, "cannot read a file");
             (FileContent::from(None), true)
         });
-        note_progress(piece.bytes.len());
+        note_progress(piece.bytes.len(), recovery);
         from += piece.bytes.len() as u64;
         recorder.feed_piece(recovery, piece, is_last)?;
         if is_last {
             return Ok(());
         }
     }
+}
+
+fn too_large(keys: usize, process: usize) -> String {
+    let [keys, process, needed] =
+        [keys, process, Budget::process_for_keys(keys)].map(|bytes| bytes.div_ceil(1 << 20));
+    format!(
+        "its keys take about {keys} MB, too much for a process with {process} MB of memory: start \
+         it with at least {needed} MB"
+    )
 }
 
 pub(crate) fn explain(error: &WalError) -> String {

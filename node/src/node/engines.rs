@@ -2,6 +2,7 @@
 
 use std::io;
 use std::sync::Arc;
+use std::sync::atomic::AtomicUsize;
 use std::time::{Duration, Instant};
 
 use driftless_core::config::EngineConfig;
@@ -57,7 +58,7 @@ impl Node {
         let placement = Arc::new(config::placement(&self.settings.shared));
         let server = config::server(&self.settings, &self.extras, seed);
         self.links.allow_rejoin(self.extras.rejoin);
-        let mut starting = Vec::new();
+        let (mut starting, all_keys) = (Vec::new(), Arc::default());
         for (id, port) in (0..).map(EngineId).zip(ports) {
             let engine = StartingEngine {
                 node: self.clone(),
@@ -65,6 +66,7 @@ impl Node {
                 placement: placement.clone(),
                 seed: config::engine_seed(seed, id),
                 port,
+                all_keys: Arc::clone(&all_keys),
                 disk: disks.open(id)?,
                 recorder: recording.of_engine(id),
                 passwords: passwords.clone(),
@@ -120,6 +122,8 @@ struct StartingEngine {
     placement: Arc<Placement>,
     seed: Seed,
     port: Option<BoundPort>,
+    /// Bytes of the keys that all engines have recovered.
+    all_keys: Arc<AtomicUsize>,
     disk: Box<dyn Disk>,
     recorder: Recorder,
     passwords: Passwords,
@@ -135,7 +139,11 @@ impl StartingEngine {
         let id = self.config.engine;
         let inbox = inboxes[usize::from(id.0)].clone();
         self.config.limits.volume_bytes = runtime_settings.capacities.disk(u64::MAX);
-        let config = (self.config, runtime_settings.capacities.budget().of_engine(inboxes.len()));
+        let config = (
+            self.config,
+            runtime_settings.capacities.budget().of_engine(inboxes.len()),
+            &*self.all_keys,
+        );
         let mut clock = Clock::new();
         let ring = (config::first_ring(&settings, &self.placement), config::member(&settings));
         let (placement, disk, recorder) = (&self.placement, self.disk.as_mut(), &mut self.recorder);

@@ -5,6 +5,7 @@ mod channels;
 mod cluster_mode;
 mod events;
 mod eventual;
+mod hard_limit;
 mod histories;
 mod large;
 mod leaders;

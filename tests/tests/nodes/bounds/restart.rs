@@ -1,9 +1,9 @@
 //! The memory of a restart.
 
 use driftless::answer::Answer;
-use driftless_tests::cluster::Cluster;
+use driftless_tests::cluster::{Cluster, binary};
 
-use crate::bounds::{Client, serves};
+use crate::bounds::{Client, capped, serves};
 
 const KEYS: usize = 200;
 const VALUE: usize = 500_000;
@@ -36,4 +36,20 @@ fn a_restart_needs_little_more_memory_than_the_keys() {
 #[test]
 fn a_restart_needs_little_more_memory_than_the_eventual_keys() {
     check(&["--eventual", "0"]);
+}
+
+#[test]
+fn a_directory_that_is_too_large_names_the_memory_that_it_needs() {
+    let mut cluster = Cluster::start(1, &["--fsync", "never"]);
+    serves(&cluster, 0);
+    let (mut client, value) = (Client::to(cluster.address(0)), "x".repeat(VALUE));
+    (0..2 * KEYS).for_each(|key| client.run(&["SET", &key.to_string(), &value]));
+    cluster.kill(0);
+    cluster.set_program(0, capped());
+    let line = cluster.refusal(0);
+    assert!(line.contains("with 256 MB of memory: start it with at least 4"), "{line}");
+    cluster.set_program(0, binary());
+    cluster.restart(0);
+    serves(&cluster, 0);
+    assert_eq!(Client::to(cluster.address(0)).call(&["DBSIZE"]), Answer::Integer(400));
 }

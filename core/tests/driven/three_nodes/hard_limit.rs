@@ -1,0 +1,174 @@
+//! Writes in flight, logs, snapshots and anti-entropy stay below the hard limit of memory.
+
+use driftless_core::budget::{Budget, Holder};
+use driftless_core::config::Limits;
+use driftless_core::placement::KeyspaceSet;
+use driftless_core::room::{Capacity, Policy, Usage};
+use driftless_core::{ClientId, Event, PartitionId};
+
+use crate::three_nodes::three::{MS, Three};
+
+const MB: usize = 1 << 20;
+const MAXMEMORY: usize = 12 * MB;
+const HARD_LIMIT: usize = 20 * MB;
+const VALUE: usize = MB / 2;
+const COPIES: &str = "return redis.call('COPY', KEYS[1], KEYS[2])";
+
+fn start(partitions: u32, eventual: u16) -> Three {
+    let limits = Limits { result_bytes: MB, command_bytes: MB, ..Limits::default() };
+    let mut three = Three::with_eventual(partitions, limits, 3, KeyspaceSet(eventual));
+    let shares = [(Holder::Keys, MAXMEMORY), (Holder::Log, MB), (Holder::Snapshots, MB)];
+    let share = |budget: Budget, (holder, bytes)| budget.with_share(holder, bytes);
+    three.budget = shares.into_iter().fold(Budget::of_process(8 << 30), share);
+    (0..3).for_each(|at| restart(&mut three, at));
+    three.run(3_000 * MS);
+    three
+}
+
+fn restart(three: &mut Three, at: usize) {
+    three.start(at);
+    set_maxmemory(three, at, MAXMEMORY);
+}
+
+fn set_maxmemory(three: &mut Three, at: usize, bytes: usize) {
+    let (memory, policy, elsewhere) = (bytes as u64, Policy::NoEviction, Usage::default());
+    three.turn(at, |turn| turn.capacity(Capacity { memory, policy, disk: u64::MAX, elsewhere }));
+}
+
+fn used(three: &Three, at: usize) -> usize {
+    three.nodes[at].engine.usage().data as usize
+}
+
+fn leader(three: &Three) -> usize {
+    three.nodes.iter().position(|node| node.engine.leads()).expect("one leads")
+}
+
+/// Stores `count` large values.
+fn fill(three: &mut Three, at: usize, count: usize) {
+    for number in 0..count {
+        three.command(at, &["SET", &format!("{at}:{number}"), &"x".repeat(VALUE)]);
+        three.run(20 * MS);
+    }
+    three.run(1_000 * MS);
+    assert_eq!(three.answers(at), "+OK\r\n".repeat(count));
+}
+
+fn assert_equal(three: &Three, partitions: u32) {
+    for id in (1..=partitions).map(PartitionId) {
+        let digests = [0, 1, 2].map(|at| three.nodes[at].engine.view(id).unwrap().digest);
+        assert_eq!(digests, [digests[0]; 3]);
+    }
+}
+
+#[test]
+fn writes_in_flight_get_oom_on_all_replicas_alike() {
+    for (partitions, kind) in [(1, "script"), (1, "copy"), (16, "transaction")] {
+        let mut three = start(partitions, 0);
+        let keys = |number| {
+            [format!("{{{}}}", number % partitions), format!("{{{}}}{number}", number % partitions)]
+        };
+        for number in 0..partitions {
+            three.command(0, &["SETRANGE", &keys(number)[0], &VALUE.to_string(), "x"]);
+            three.run(20 * MS);
+        }
+        three.run(2_000 * MS);
+        for number in 1..=90 {
+            let (at, client, [from, to]) = (number as usize % 3, ClientId(number), keys(number));
+            three.turn(at, |turn| turn.client_opened(client));
+            let (copy, script) = (["COPY", &from, &to], ["EVAL", COPIES, "2", &from, &to]);
+            let commands: &[&[&str]] = match kind {
+                "script" => &[&script],
+                "copy" => &[&copy],
+                _ => &[&["MULTI"], &copy, &["EXEC"]],
+            };
+            for words in commands {
+                three.request(at, client, words);
+            }
+        }
+        three.run(2_000 * MS);
+        let replies = [0, 1, 2].map(|at| three.answers(at)).concat();
+        let [copied, refused] = [":1\r\n", "-OOM"].map(|reply| replies.matches(reply).count());
+        assert_eq!(copied + refused, 90, "{replies}");
+        assert!((MAXMEMORY..HARD_LIMIT + MB).contains(&used(&three, 0)), "{kind}: {copied} copies");
+        restart(&mut three, 2);
+        three.run(2_000 * MS);
+        assert_equal(&three, partitions);
+        assert_eq!(three.ask(0, &["DBSIZE"]), format!(":{}\r\n", copied + partitions as usize));
+        assert_eq!(
+            three.ask(0, &["EVAL", "return redis.call('DEL', KEYS[1])", "1", "{0}"]),
+            ":1\r\n"
+        );
+    }
+}
+
+#[test]
+fn small_scripts_stay_pipelined_and_large_ones_wait_for_their_quota() {
+    let mut three = start(1, 0);
+    fill(&mut three, 0, 1);
+    three.sync_takes = 10 * MS;
+    let large = "return redis.call('COPY', KEYS[1], KEYS[2], 'REPLACE')";
+    for (script, millis) in [("return redis.call('SETBIT', KEYS[2], 0, 1)", 50), (large, 900)] {
+        let words = ["EVAL", script, "2", "0:0", "k"];
+        three.command(0, &words);
+        three.run(100 * MS);
+        three.answers(0);
+        (0..100).for_each(|_| three.command(0, &words));
+        three.run(millis * MS);
+        assert_eq!(three.answers(0), ":1\r\n".repeat(100));
+    }
+}
+
+#[test]
+fn the_logs_of_all_partitions_have_one_share() {
+    let mut three = start(16, 0);
+    fill(&mut three, 0, 16);
+    for node in &three.nodes {
+        let logs = (1..=16).map(|id| node.engine.view(PartitionId(id)).unwrap().log_bytes as usize);
+        assert_eq!(logs.sum::<usize>(), node.engine.books().held(Holder::Log));
+        assert!(node.engine.books().held(Holder::Log) <= MB);
+    }
+}
+
+#[test]
+fn a_full_follower_drops_its_keys_for_a_snapshot_and_survives_a_failover() {
+    let mut three = start(1, 0);
+    let (first, away) = (leader(&three), (leader(&three) + 1) % 3);
+    fill(&mut three, first, 23);
+    three.stop(away);
+    three.run(2_000 * MS);
+    fill(&mut three, first, 6);
+    three.go_on(away);
+    three.sync_takes = 10 * MS;
+    three.run_while(10_000 * MS, |three| used(three, away) > MB);
+    assert!(used(&three, away) < MB, "it has kept two copies");
+    three.stop(first);
+    three.run(5_000 * MS);
+    assert_eq!(three.ask(away, &["DBSIZE"]), ":23\r\n");
+    three.go_on(first);
+    three.run(2_000 * MS);
+    assert_equal(&three, 1);
+    assert!(!three.nodes[away].events.iter().any(|event| matches!(event, Event::Corrupt { .. })));
+}
+
+#[test]
+fn full_eventual_replicas_exchange_deletes_and_converge_once_there_is_memory() {
+    let mut three = start(1, 1);
+    assert_eq!(three.ask(0, &["MSET", "early", "1", "late", "1"]), "+OK\r\n");
+    for at in 0..3 {
+        (0..3).for_each(|other| three.stop(other));
+        three.go_on(at);
+        three.run(4_000 * MS);
+        fill(&mut three, at, 16);
+    }
+    assert_eq!(three.ask(2, &["DEL", "early"]), ":1\r\n");
+    (0..3).for_each(|at| three.go_on(at));
+    three.run(15_000 * MS);
+    assert_eq!(three.ask(2, &["DEL", "late"]), ":1\r\n");
+    for at in 0..3 {
+        assert!(used(&three, at) < HARD_LIMIT + MB, "{} bytes", used(&three, at));
+        assert_eq!(three.ask(at, &["EXISTS", "early", "late"]), ":0\r\n");
+    }
+    (0..3).for_each(|at| set_maxmemory(&mut three, at, 40 * MB));
+    three.run(15_000 * MS);
+    (0..3).for_each(|at| assert_eq!(three.ask(at, &["DBSIZE"]), ":48\r\n"));
+}
