@@ -157,6 +157,12 @@ impl Cluster {
         (0..self.len()).filter(|at| self.nodes[*at].process.is_some()).collect()
     }
 
+    /// Whether the process of a node has ended by itself.
+    pub fn has_ended(&mut self, at: usize) -> bool {
+        let process = self.nodes[at].process.as_mut();
+        process.is_some_and(|it| it.try_wait().expect("a child can be asked").is_some())
+    }
+
     /// The data directory of a node.
     pub fn data_dir(&self, at: usize) -> PathBuf {
         self.data.join(format!("node{}", at + 1))

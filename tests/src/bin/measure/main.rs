@@ -15,6 +15,8 @@ mod elastic;
 mod engines;
 mod eviction;
 #[cfg(not(madsim))]
+mod greedy;
+#[cfg(not(madsim))]
 mod hollow;
 mod idle;
 mod machine;
@@ -75,6 +77,10 @@ enum Command {
     Engines(engines::Engines),
     /// Uses three nodes as a cache: measures their memory, and compares the hit rate with Redis.
     Eviction(eviction::Eviction),
+    /// Sends greedy clients to three nodes with 256 MB each. No node may end, stop serving a modest
+    /// client, lose a write or fail to restart.
+    #[cfg(not(madsim))]
+    Greedy(greedy::Greedy),
     /// Carries values of each type to redis-server and back, by DUMP and RESTORE.
     DumpRestore(dump_restore::DumpRestore),
     /// Carries keys of all types from redis-server into three nodes and back, by RDB files.
@@ -125,6 +131,8 @@ fn main() -> ExitCode {
         Command::Restart(arguments) => restart::run(&arguments),
         Command::Engines(arguments) => engines::run(&arguments),
         Command::Eviction(arguments) => eviction::run(&arguments),
+        #[cfg(not(madsim))]
+        Command::Greedy(arguments) => greedy::run(&arguments),
         Command::DumpRestore(arguments) => dump_restore::run(&arguments),
         Command::RdbFiles(arguments) => rdb_files::run(&arguments),
         Command::BigKey(arguments) => big_key::run(&arguments),

@@ -1,0 +1,122 @@
+//! What greedy clients do. Each holder of memory has at least one row.
+//!
+//! In a request, `#` stands for a unique name, `<n>` for n KB of filler, and `;` separates commands.
+
+/// The listener that a client uses, and its protocol there.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Door {
+    Redis,
+    ClusterMode,
+    /// The Redis port, with requests that are encoded already.
+    RawRedis,
+    Http,
+    Lines,
+    Grpc,
+    Peers,
+}
+
+/// One way to make a node hold memory.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct Behaviour {
+    pub(super) name: &'static str,
+    pub(super) door: Door,
+    /// What each client sends first.
+    pub(super) opening: &'static str,
+    /// What the clients then repeat without waiting for replies, and how often in all.
+    pub(super) request: &'static str,
+    pub(super) times: usize,
+    pub(super) reads: bool,
+    /// Commands that one further client repeats meanwhile.
+    pub(super) feed: &'static str,
+    /// Whether it leaves the nodes full.
+    pub(super) fills: bool,
+}
+
+const fn row(name: &'static str, door: Door, request: &'static str, times: usize) -> Behaviour {
+    Behaviour { name, door, opening: "", request, times, reads: true, feed: "", fills: false }
+}
+
+const fn redis(name: &'static str, request: &'static str, times: usize) -> Behaviour {
+    row(name, Door::Redis, request, times)
+}
+
+impl Behaviour {
+    /// The further client, if it has one.
+    pub(super) fn feeder(self) -> Option<Self> {
+        (!self.feed.is_empty()).then_some(redis(self.name, self.feed, 5_000))
+    }
+
+    const fn after(self, opening: &'static str) -> Self {
+        Self { opening, ..self }
+    }
+
+    const fn unread(self) -> Self {
+        Self { reads: false, ..self }
+    }
+
+    const fn fed_by(self, feed: &'static str) -> Self {
+        Self { feed, ..self.unread() }
+    }
+
+    const fn filling(self) -> Self {
+        Self { fills: true, ..self }
+    }
+}
+
+/// Keyspace 0 has either kind, and this one always uses consensus.
+const CONSENSUS: &str = "SELECT 2";
+
+const COPYING_SCRIPT: &str =
+    "EVAL redis.call('SET',KEYS[2],redis.call('GET',KEYS[1]),'EX',900) 2 page {page}#";
+const HUNGRY_SCRIPT: &str =
+    "EVAL local\tt={}for\ti=1,50\tdo\tt[i]=redis.sha1hex(i):rep(25000)end 1 #";
+const HTTP_GET: &str = "GET /get/page HTTP/1.1\r\nhost: localhost\r\n\r\n";
+const HTTP_LIVE: &str = "GET /live HTTP/1.1\r\nhost: localhost\r\n\r\n";
+const HTTP_PUT: &str = "POST /put HTTP/1.1\r\nhost: localhost\r\ncontent-type: application/json\r\n\
+                        content-length: 2097174\r\n\r\n{\"key\":\"k\",\"value\":\"<2048>\"}";
+const HTTP_HALF: &str = HTTP_PUT.split_at(HTTP_PUT.len() - 1).0;
+
+/// The nodes have a string `page` of 1 MB, and a hash `fields` that takes a long command to read.
+pub(super) const ALL: &[Behaviour] = &[
+    redis("writers", "SET k <4096>", 200),
+    redis("small-writers", "SET k <1>", 500_000).unread(),
+    redis("oversized", "SET k <8192><8192><8192>", 20),
+    row("half-requests", Door::RawRedis, "*2\r\n$4\r\nECHO\r\n$8000000\r\n<4096>", 1),
+    row("many-arguments", Door::RawRedis, "$1024\r\n<1>\r\n", 500_000).after("*900000\r\n"),
+    redis("readers", "GET page", 3_000),
+    redis("slow-readers", "GET page", 5_000).unread(),
+    redis("sudden-readers", "GET #;GET #;GET #;MGET page page page page #", 2_000).unread(),
+    redis("long-reads", "HGETALL fields", 2_000).after(CONSENSUS).unread(),
+    redis("replies-of-writes", "GETEX page PERSIST", 2_000).after(CONSENSUS).unread(),
+    redis("transactions", "SET k <256>", 4_000).after("SELECT 2;MULTI"),
+    redis("watches", "WATCH {k}#<16>", 40_000).after(CONSENSUS),
+    redis("blocked", "BLPOP #<512> 0", 1_000).after(CONSENSUS),
+    redis("names", "CLIENT SETNAME <1024>", 1),
+    redis("subscriptions", "SUBSCRIBE #<16>;PSUBSCRIBE #<16>", 20_000),
+    redis("subscribers", "SUBSCRIBE news", 1).fed_by("PUBLISH news <128>"),
+    redis("monitors", "MONITOR", 1).fed_by("EXISTS <128>"),
+    redis("tracked-keys", "GET #<16>", 40_000).after("HELLO 3;SELECT 2;CLIENT TRACKING ON"),
+    redis("invalidations", "HELLO 3;CLIENT TRACKING ON BCAST", 1).fed_by("SELECT 2;SET <32> #"),
+    redis("script-texts", "EVAL return'#'--<64> 0;SCRIPT LOAD --#<64>", 2_000).after(CONSENSUS),
+    redis("script-heaps", HUNGRY_SCRIPT, 50).after(CONSENSUS),
+    redis("capped-stream", "XADD s MAXLEN ~ 3 * f <1024>", 400).after(CONSENSUS),
+    row("cluster-writers", Door::ClusterMode, "SET k <4096>", 200),
+    row("cluster-readers", Door::ClusterMode, "GET page", 5_000).after("READONLY").unread(),
+    row("http-writers", Door::Http, HTTP_PUT, 400),
+    row("http-half-bodies", Door::Http, HTTP_HALF, 1),
+    row("http-half-heads", Door::Http, "GET / HTTP/1.1\r\nx-long: <380>", 1),
+    row("http-readers", Door::Http, HTTP_GET, 5_000).unread(),
+    row("http-dashboards", Door::Http, HTTP_LIVE, 1).unread(),
+    row("line-writers", Door::Lines, "SET k <2048>\n", 400),
+    row("half-lines", Door::Lines, "SET k <2048>", 1),
+    row("line-readers", Door::Lines, "GET page\n", 5_000).unread(),
+    row("grpc-writers", Door::Grpc, "SET k <1024>", 300),
+    row("grpc-readers", Door::Grpc, "GET page", 1_000).unread(),
+    row("grpc-watchers", Door::Grpc, "WATCH", 1_000).fed_by("SET k <128>"),
+    row("strangers", Door::Peers, "<1024>", 1),
+    redis("large-keys", "SET # <512> EX 900", 1_000).filling(),
+    redis("small-keys", "SET # <2> EX 900", 200_000).filling(),
+    redis("copies", "COPY page {page}#;SETRANGE # 1000000 x", 400).after(CONSENSUS).filling(),
+    redis("copying-scripts", COPYING_SCRIPT, 600).after(CONSENSUS).filling(),
+    redis("backups", "BACKUP BEGIN;BACKUP NEXT", 1).fed_by("SET # <128> EX 900").filling(),
+];
