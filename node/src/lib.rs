@@ -19,6 +19,7 @@ pub mod local_client;
 pub mod log;
 pub mod long_commands;
 mod machine;
+mod memory;
 pub mod net;
 pub mod node;
 pub mod offline;

@@ -205,6 +205,7 @@ impl Node {
             status.clone(),
         );
         let runtime_settings = Arc::new(RuntimeSettings::new(&settings));
+        runtime_settings.memory.limit_clients(extras.maxmemory_clients.0);
         Self { settings, extras, inboxes, links, tls, status, runtime_settings, fatal }
     }
 

@@ -10,6 +10,7 @@ use tokio::sync::Semaphore;
 
 use crate::bounds::Bounds;
 use crate::capacity::Capacities;
+use crate::memory::Memory;
 use crate::settings::Settings;
 use crate::{log, net};
 
@@ -29,6 +30,7 @@ pub struct ClientLimits {
 pub struct RuntimeSettings {
     /// The limits of memory and disk.
     pub capacities: Capacities,
+    pub(crate) memory: Memory,
     engines: usize,
     bounds: Bounds,
     most_clients: AtomicUsize,
@@ -51,10 +53,13 @@ impl RuntimeSettings {
     /// The values that the node starts with.
     pub fn new(settings: &Settings) -> Self {
         let most = settings.own.max_clients as usize;
+        let (capacities, bounds) = (Capacities::new(settings), Bounds::of(settings));
+        let engines = usize::from(settings.shared.engines);
         Self {
-            capacities: Capacities::new(settings),
-            engines: settings.shared.engines as usize,
-            bounds: Bounds::of(settings),
+            memory: Memory::new(capacities.budget(), engines, bounds.request),
+            capacities,
+            engines,
+            bounds,
             most_clients: most.into(),
             client_output_bytes: settings.own.client_output_bytes.into(),
             client_timeout: u64::from(settings.own.client_timeout).into(),
@@ -75,6 +80,7 @@ impl RuntimeSettings {
                 self.client_output_bytes.store(number as usize, Ordering::Relaxed);
             }
             "maxmemory" => self.capacities.set_memory(number),
+            "maxmemory-clients" => self.memory.limit_clients(number),
             "maxmemory-policy" => {
                 self.capacities.set_policy(Policy::parse(value).unwrap_or_default());
             }

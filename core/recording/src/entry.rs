@@ -20,7 +20,7 @@ use crate::input::{Input, MembershipInput};
 /// nodes and partitions.
 const FIELD_BYTES: usize = 16 << 20;
 
-fn encoding() -> impl Config {
+pub(crate) fn encoding() -> impl Config {
     config::standard().with_limit::<FIELD_BYTES>()
 }
 

@@ -10,6 +10,11 @@ use driftless_core::room::Capacity;
 use driftless_core::{ClientId, EngineId, Liveness, NodeId, SecretOutcome, SyncToken, Turn};
 use serde::{Deserialize, Serialize};
 
+use crate::entry::encoding;
+
+/// No engine has this number. A hand-off from it holds the argument of [`Turn::memory_report`].
+pub(crate) const DRIVER: EngineId = EngineId(u8::MAX);
+
 /// An input of an engine. Most variants stand for the method of [`Turn`] with their name.
 ///
 /// Borrowed bytes do not pass through serde: see [`crate::Entry::put`].
@@ -66,6 +71,11 @@ impl Input<'_> {
             Self::PeerUnsent(node, bytes) => turn.peer_unsent(node, bytes),
             Self::PeerReset(node) => turn.peer_reset(node),
             Self::Receive(from, bytes) => _ = turn.receive(from, bytes),
+            Self::Handoff(DRIVER, bytes) => {
+                if let Ok((report, _)) = bincode::serde::decode_from_slice(bytes, encoding()) {
+                    turn.memory_report(&report);
+                }
+            }
             Self::Handoff(from, bytes) => turn.handoff(from, bytes),
             Self::Addresses(ref addresses) => turn.addresses(addresses),
             Self::Saves(ref saves) => turn.saves(saves),

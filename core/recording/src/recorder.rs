@@ -3,6 +3,7 @@
 use std::fmt::Debug;
 use std::panic::{AssertUnwindSafe, catch_unwind, resume_unwind};
 
+use driftless_core::budget::Report;
 use driftless_core::cluster::{Cluster, ClusterOutputs};
 use driftless_core::wal::WalError;
 use driftless_core::{
@@ -10,8 +11,8 @@ use driftless_core::{
 };
 
 use crate::digest::Digest;
-use crate::entry::Entry;
-use crate::input::{Input, MembershipInput};
+use crate::entry::{Entry, encoding};
+use crate::input::{DRIVER, Input, MembershipInput};
 
 /// A block ends with the turn that reaches this size, or this age.
 const BLOCK_BYTES: usize = 256 << 10;
@@ -189,6 +190,15 @@ impl<'t> RecordedTurn<'t> {
     pub fn give(&mut self, input: &Input<'_>) {
         self.recorder.note(|| Entry::Input(input.clone()));
         input.give(&mut self.turn);
+    }
+
+    /// [`Turn::memory_report`].
+    pub fn memory_report(&mut self, report: &Report) {
+        if let Some(active) = &mut self.recorder.0 {
+            let bytes = bincode::serde::encode_to_vec(report, encoding()).expect("numbers encode");
+            Entry::Input(Input::Handoff(DRIVER, &bytes)).put(&mut active.block);
+        }
+        self.turn.memory_report(report);
     }
 
     /// [`Turn::work_done`].

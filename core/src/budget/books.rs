@@ -15,6 +15,13 @@ impl Held {
         self.0[holder as usize]
     }
 
+    /// The same with other bytes for one holder.
+    #[must_use]
+    pub fn with(mut self, holder: Holder, bytes: usize) -> Self {
+        self.0[holder as usize] = bytes;
+        self
+    }
+
     /// What both hold together.
     #[must_use]
     pub fn plus(self, other: Self) -> Self {

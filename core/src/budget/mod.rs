@@ -7,8 +7,10 @@
 //! by more than one item of bounded size.**
 
 mod books;
+mod report;
 
 pub use books::{Books, Held};
+pub use report::Report;
 
 /// Memory that a node needs without keys and clients: its code, the stacks of its threads, and the
 /// pages that the allocator maps for each thread and size class.
@@ -29,6 +31,8 @@ pub enum Holder {
     Input,
     /// The driver's buffers for replies that clients have not read yet.
     Output,
+    /// The driver's buffers for replies that it translates into another protocol.
+    Responses,
     /// The driver's buffers for messages to and from other nodes.
     Links,
     /// Commands that an engine has taken, until they are answered. Includes transactions.
@@ -46,10 +50,11 @@ pub enum Holder {
 }
 
 /// Each holder with its name and its parts of [`PARTS`], in the order of the variants.
-const TABLE: [(Holder, &str, usize); 10] = [
+const TABLE: [(Holder, &str, usize); 11] = [
     (Holder::Keys, "keys", PARTS),
     (Holder::Input, "input", 3),
     (Holder::Output, "output", 4),
+    (Holder::Responses, "responses", 2),
     (Holder::Links, "links", 2),
     (Holder::Commands, "commands", 2),
     (Holder::Replies, "replies", 3),

@@ -4,6 +4,7 @@ mod cluster;
 mod health;
 mod kv;
 mod request;
+mod response;
 mod ring;
 mod watch;
 
@@ -27,6 +28,7 @@ use super::context::{Connection, Context};
 use super::session::Sessions;
 use super::start_timeout::StartTimeout;
 use crate::local_client::CommandError;
+use crate::memory::Metered;
 use crate::net;
 use crate::proto::DESCRIPTION;
 use crate::proto::cluster_server::ClusterServer;
@@ -84,6 +86,7 @@ async fn only_grpc(request: Request) -> Result<Request, StatusCode> {
 pub(super) async fn serve(context: Arc<Context>, router: Router, connection: Connection) {
     let Connection { stream, peer, local, place: _place } = connection;
     let sessions = Arc::new(Sessions::new(context, peer, local));
+    let meter = sessions.meter.clone();
     let service = TowerToHyperService::new(router.layer(Extension(sessions)));
     let mut builder = http2::Builder::new(Tasks);
     builder.max_concurrent_streams(MOST_STREAMS);
@@ -93,8 +96,9 @@ pub(super) async fn serve(context: Arc<Context>, router: Router, connection: Con
         .timer(hyper_util::rt::TokioTimer::new())
         .keep_alive_interval(PING_EVERY)
         .keep_alive_timeout(PING_TIMEOUT);
-    let stream = StartTimeout::new(stream, PREFACE, PREFACE_TIMEOUT);
-    if let Err(error) = builder.serve_connection(TokioIo::new(stream), service).await {
+    let stream = StartTimeout::new(Metered::new(stream, meter.clone()), PREFACE, PREFACE_TIMEOUT);
+    let serve = builder.serve_connection(TokioIo::new(stream), service);
+    if let Some(Err(error)) = meter.unless_evicted(serve).await {
         tracing::debug!(%peer, %error, "a connection failed");
     }
 }

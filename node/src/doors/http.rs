@@ -33,6 +33,8 @@ use hyper_util::service::TowerToHyperService;
 use super::context::{Connection, Context};
 use super::hang_up::Draining;
 use super::session::Sessions;
+use crate::memory::Metered;
+use crate::net;
 use problem::Problem;
 
 /// Largest head of a request.
@@ -94,9 +96,9 @@ impl<S: Sync> FromRequestParts<S> for Authenticated {
 
 /// Serves a connection until the client closes it.
 pub(super) async fn serve(context: Arc<Context>, router: Router, connection: Connection) {
-    let Connection { stream, peer, local, place: _place } = connection;
+    let Connection { stream, peer, local, place } = connection;
     let sessions = Arc::new(Sessions::new(context, peer, local));
-    let stream = Draining::new(stream);
+    let (mut stream, meter) = (Draining::new(stream), sessions.meter.clone());
     let router = router.layer((Extension(sessions), Extension(stream.hang_up())));
     let service = TowerToHyperService::new(router);
     let mut builder = http1::Builder::new();
@@ -105,7 +107,14 @@ pub(super) async fn serve(context: Arc<Context>, router: Router, connection: Con
     // A simulated network has no such timer.
     #[cfg(not(madsim))]
     builder.timer(hyper_util::rt::TokioTimer::new()).header_read_timeout(HEAD_TIMEOUT);
-    if let Err(error) = builder.serve_connection(TokioIo::new(stream), service).await {
+    let metered = TokioIo::new(Metered::new(&mut stream, meter.clone()));
+    let Some(served) = meter.unless_evicted(builder.serve_connection(metered, service)).await
+    else {
+        return;
+    };
+    if let Err(error) = served {
         tracing::debug!(%peer, %error, "a connection failed");
     }
+    drop((meter, place));
+    net::linger(stream).await;
 }

@@ -18,8 +18,9 @@ use tokio::time::timeout;
 use super::context::{Connection, Context};
 use super::hang_up::Draining;
 use crate::local_client::{CommandError, Session};
+use crate::memory::{Meter, Metered};
 use crate::settings::Followers;
-use crate::unicode;
+use crate::{net, unicode};
 
 /// Longest line.
 const MOST_BYTES: u64 = 8 << 20;
@@ -51,20 +52,34 @@ impl From<String> for Reply {
 
 /// Answers each line until the client closes the connection.
 pub(super) async fn serve(context: Arc<Context>, connection: Connection) {
-    let Connection { stream, peer, local, place: _place } = connection;
+    let Connection { stream, peer, local, place } = connection;
     let session = context.local_clients.open(peer.to_string(), local.to_string());
-    let mut client = Client { context, session, peer };
-    let mut stream = BufReader::new(Draining::new(stream));
-    let mut line = Vec::new();
+    let (mut stream, meter) = (Draining::new(stream), Meter::new(&context.runtime_settings.memory));
+    let client = Client { context, session, peer };
+    if meter.unless_evicted(answer_lines(client, &mut stream, &meter)).await.is_some() {
+        drop((meter, place));
+        net::linger(stream).await;
+    }
+}
+
+async fn answer_lines(mut client: Client, stream: &mut Draining, meter: &Arc<Meter>) {
+    let mut stream = BufReader::new(Metered::new(stream, meter.clone()));
     while client.has_line(&mut stream).await {
-        line.clear();
-        line.shrink_to(STRANGER_BYTES as usize);
+        let mut line = Vec::new();
         let reply = match timeout(LINE_TIMEOUT, client.read_line(&mut stream, &mut line)).await {
             Ok(Ok(true)) => match unicode::strip_mark(&line).map(<[u8]>::trim_ascii) {
                 None => Ok(words::error("a line must be UTF-8, not UTF-16").into()),
-                Some([] | [b'#', ..]) => continue,
+                Some([] | [b'#', ..]) => {
+                    meter.release_requests();
+                    continue;
+                }
                 Some(text) if is_http(text) => Err("this port does not speak HTTP".to_owned()),
-                Some(text) => Ok(client.answer(text).await),
+                Some(text) => {
+                    client.session.begin_response(meter);
+                    let reply = client.answer(text).await;
+                    client.session.end_response(meter);
+                    Ok(reply)
+                }
             },
             Ok(Ok(false)) => return,
             Ok(Err(what)) => Err(what),
@@ -72,6 +87,7 @@ pub(super) async fn serve(context: Arc<Context>, connection: Connection) {
         };
         let broken = reply.is_err();
         let reply = reply.unwrap_or_else(|what| client.error_line(&line, &what).into());
+        drop(line);
         let Reply { mut line, stop } = reply;
         line.push('\n');
         let sent = stream.write_all(line.as_bytes()).await;

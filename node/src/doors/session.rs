@@ -11,6 +11,7 @@ use base64::prelude::BASE64_STANDARD;
 use super::context::Context;
 use crate::bounds::Bounds;
 use crate::local_client::{CommandError, Login, Session};
+use crate::memory::Meter;
 use crate::status::NodeStatus;
 
 /// The header, or metadata of gRPC, with the acknowledgement level of a request.
@@ -23,6 +24,7 @@ const MOST_IDLE: usize = 16;
 pub(super) struct Sessions {
     context: Arc<Context>,
     addresses: (String, String),
+    pub(super) meter: Arc<Meter>,
     /// Sessions that no request uses, each with its login.
     idle: Mutex<Vec<(Option<Login>, Session)>>,
 }
@@ -38,7 +40,8 @@ pub(super) struct SessionGuard<'a> {
 impl Sessions {
     pub(super) fn new(context: Arc<Context>, peer: SocketAddr, local: SocketAddr) -> Self {
         let addresses = (peer.to_string(), local.to_string());
-        Self { context, addresses, idle: Mutex::default() }
+        let meter = Meter::new(&context.runtime_settings.memory);
+        Self { context, addresses, meter, idle: Mutex::default() }
     }
 
     /// The status of the node.
@@ -59,10 +62,11 @@ impl Sessions {
     async fn with_login(&self, headers: &HeaderMap) -> Result<SessionGuard<'_>, CommandError> {
         let login = login(headers)?;
         let known = self.take(login.as_ref());
-        let session = match known {
+        let mut session = match known {
             Some(session) => session,
             None => self.open(login.as_ref()).await?,
         };
+        session.begin_response(&self.meter);
         Ok(SessionGuard { sessions: self, login, session: Some(session) })
     }
 
@@ -118,6 +122,8 @@ impl DerefMut for SessionGuard<'_> {
 
 impl Drop for SessionGuard<'_> {
     fn drop(&mut self) {
+        let meter = &self.sessions.meter;
+        self.end_response(meter);
         let session = self.session.take().filter(Session::is_in_step);
         let mut idle = self.sessions.idle.lock().unwrap_or_else(PoisonError::into_inner);
         if let Some(session) = session

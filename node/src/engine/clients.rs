@@ -12,19 +12,19 @@ use tokio::sync::OwnedSemaphorePermit;
 use super::arena::Arena;
 use super::backlog::{Backlog, Stall};
 use super::connection::{Connection, READ_BYTES, ReadOutcome, State, Stream};
+use super::intake::Intake;
 use super::requests::{Halt, request_all, resume};
 use crate::inbox::{ReadyQueue, Token};
+use crate::memory::Pool;
 use crate::net::{self, Claimant};
 use crate::runtime_settings::ClientLimits;
 
-/// While commands of a client wait, this many bytes of them are read, to notice a disconnect.
-const HALTED_BYTES: usize = 64 << 10;
 /// For a larger command the parser's progress is kept, so that no byte is parsed twice.
 const PARTIAL_BYTES: usize = 64 << 10;
 /// A client whose commands have this many bytes is read in larger pieces.
 const LARGE_COMMAND: usize = 1 << 10;
 /// A client keeps no larger buffer for answers.
-pub(super) const KEEP_REPLY_BYTES: usize = 16 << 10;
+pub(super) const KEEP_REPLY_BYTES: usize = 4 << 10;
 /// Time between two searches for clients that have stalled.
 const STALLS_EVERY: Span = Span::millis(1_000);
 
@@ -35,6 +35,8 @@ const MOST_BYTES: usize = 1 << 20;
 #[derive(Debug)]
 pub(super) struct Clients {
     limits: ClientLimits,
+    /// The node's memory for requests.
+    pool: Arc<Pool>,
     open: Slab<Client>,
     args: ArgsBuffer,
     /// New clients, each with whether it is in cluster mode. The engine learns of them in the next
@@ -83,6 +85,9 @@ impl NewClient {
 struct Client {
     /// `None` once the connection is lost. The engine learns of that in the next turn.
     connection: Option<Connection>,
+    intake: Intake,
+    /// It has broken the protocol, and may still be sending that command.
+    is_refused: bool,
     /// Some of its commands wait for a later turn.
     halted: bool,
     /// It sends no more, or it has broken the protocol.
@@ -109,8 +114,10 @@ enum Source {
 }
 
 impl Client {
-    fn new(connection: Connection, place: Option<OwnedSemaphorePermit>) -> Self {
+    fn new(connection: Connection, place: Option<OwnedSemaphorePermit>, pool: &Arc<Pool>) -> Self {
         Self {
+            intake: Intake::new(pool, &connection),
+            is_refused: false,
             connection: Some(connection),
             halted: false,
             ended: false,
@@ -155,8 +162,9 @@ impl Client {
 
 impl Clients {
     /// An engine without clients.
-    pub(super) fn new(limits: ClientLimits) -> Self {
+    pub(super) fn new(limits: ClientLimits, pool: Arc<Pool>) -> Self {
         Self {
+            pool,
             limits,
             open: Slab::new(),
             args: ArgsBuffer::default(),
@@ -207,7 +215,7 @@ impl Clients {
             connection.close();
             return;
         }
-        entry.insert(Client::new(connection, place));
+        entry.insert(Client::new(connection, place, &self.pool));
         self.opened.push((id, in_cluster_mode));
         // Its first command may be waiting already.
         waker.notify();
@@ -225,6 +233,10 @@ impl Clients {
         let Some(client) = self.open.get_mut(id as usize) else { return false };
         let Some(connection) = &mut client.connection else { return false };
         connection.ready().reset();
+        if client.intake.owner().is_evicted() {
+            self.lose(id);
+            return false;
+        }
         if connection.unsent_len() > 0 {
             if connection.flush().is_err() {
                 self.hang_up(id, State::Unwritable);
@@ -243,7 +255,8 @@ impl Clients {
         self.resume |= client.halted && !is_behind;
         // Without unused bytes, a halted client goes on in the next turn.
         let kept = connection.unused.len();
-        let has_enough = is_behind || (client.halted && !(1..HALTED_BYTES).contains(&kept));
+        let has_enough =
+            is_behind || (client.halted && !(1..client.intake.halted_bytes()).contains(&kept));
         // Only further reads show whether a client that waits has hung up.
         let reads_ahead = (is_behind || client.standing == Standing::Waiting) && backlog.has_room();
         if client.ended || (has_enough && !reads_ahead) {
@@ -252,8 +265,13 @@ impl Clients {
         if !arena.has_room(READ_BYTES) {
             return true;
         }
-        let (arrived, more) =
-            if has_enough { connection.read_ahead(arena) } else { connection.read(arena) };
+        let read = if has_enough {
+            client.intake.room_ahead(connection).map(|()| connection.read_ahead(arena))
+        } else {
+            let room = client.intake.room(connection, client.needs, self.limits.command_bytes);
+            room.map(|most| connection.read(arena, most))
+        };
+        let Some((arrived, more)) = read else { return false };
         match arrived {
             ReadOutcome::Nothing => (),
             ReadOutcome::InArena(start) => {
@@ -283,7 +301,12 @@ impl Clients {
     /// Notes whether the buffers of a client differ from those that the engine knows.
     fn note_buffers(&mut self, id: u32) {
         let Some(client) = self.open.get_mut(id as usize) else { return };
-        let Some(buffered) = client.connection.as_ref().map(Connection::buffered) else { return };
+        let Some(connection) = &mut client.connection else { return };
+        if client.intake.counts(connection) {
+            let is_own_wait = client.standing == Standing::Waiting || connection.unsent_len() > 0;
+            client.intake.count(connection, client.needs, client.halted && !is_own_wait);
+        }
+        let buffered = connection.buffered();
         if client.reported.take_if(|reported| *reported != buffered).is_some() {
             self.resized.push(id);
         }
@@ -456,6 +479,9 @@ impl Clients {
                 connection.ready().notify();
             }
         }
+        if !connection.unused.is_empty() {
+            client.intake.owner().protect(turn.ask().is_protected(client_id));
+        }
         // The engine must know in this turn that the pipeline goes on. `Busy` has told it.
         if !connection.unused.is_empty() && !matches!(halt, Halt::Busy(_)) {
             let buffered = *client.reported.insert(connection.buffered());
@@ -465,14 +491,11 @@ impl Clients {
             Halt::Incomplete(at_least) => {
                 client.needs = at_least;
                 connection.has_large_commands |= at_least >= LARGE_COMMAND;
-                if at_least > PARTIAL_BYTES {
-                    connection.expect(at_least);
-                }
             }
             Halt::Busy(_) => (),
             Halt::Enough => self.resume = true,
             Halt::Broken(ref error) => {
-                client.ended = true;
+                (client.ended, client.is_refused) = (true, true);
                 turn.give(&Input::ClientEnded(client_id, Some(error.to_string())));
             }
         }
@@ -542,7 +565,11 @@ impl Clients {
     fn lose(&mut self, id: u32) {
         let client = &mut self.open[id as usize];
         if let Some(connection) = client.connection.take() {
-            connection.close();
+            if client.is_refused && connection.unsent_len() == 0 {
+                connection.linger();
+            } else {
+                connection.close();
+            }
             self.gone.push(id);
         }
         self.ended.retain(|&ended| ended != id);

@@ -1,7 +1,6 @@
 //! A non-blocking connection. It keeps bytes that cannot be used or sent yet, and no buffer while
 //! it is idle.
 
-use std::collections::VecDeque;
 use std::io;
 use std::net::SocketAddr;
 use std::pin::Pin;
@@ -12,6 +11,7 @@ use driftless_core::command::connection::Buffered;
 use tokio::io::{AsyncWrite as _, DuplexStream};
 
 use super::arena::Arena;
+use super::pieces::Pieces;
 use crate::inbox::ReadyWaker;
 use crate::net;
 
@@ -21,12 +21,14 @@ pub(super) const READ_BYTES: usize = 16 << 10;
 const LARGE_READ_BYTES: usize = 256 << 10;
 /// Bytes that a connection sends at once, so that others are served too.
 const SENT_AT_ONCE: usize = 1 << 20;
-/// Bytes that may move or be freed within a turn: about a millisecond.
+/// Bytes that may be copied within a turn: about a millisecond.
 const MOVED_AT_ONCE: usize = 4 << 20;
 /// A larger buffer of a client is freed once it is empty: there may be many clients.
 const KEEP_BYTES: usize = 4 << 10;
-/// The most memory that is reserved for an announced command before its bytes arrive.
-const RESERVED_BYTES: usize = 4 << 20;
+/// Another thread frees more bytes than these.
+const FREED_AT_ONCE: usize = 32 << 20;
+/// Unsent bytes lie in pieces of this size.
+const PIECE_BYTES: usize = 64 << 10;
 
 /// The transport of a connection.
 #[derive(Debug)]
@@ -47,7 +49,8 @@ pub(super) enum Stream {
 #[derive(Debug)]
 pub(super) struct Connection {
     stream: Stream,
-    ahead: Ahead,
+    /// Received bytes behind the unused ones.
+    ahead: Pieces<READ_BYTES>,
     state: State,
     ready: Arc<ReadyWaker>,
     /// The same as a waker of the standard library.
@@ -55,10 +58,13 @@ pub(super) struct Connection {
     /// Received bytes that could not be used yet: an incomplete command, or commands that were
     /// refused.
     pub(super) unused: Vec<u8>,
-    unsent: Vec<u8>,
+    unsent: Pieces<PIECE_BYTES>,
+    /// Bytes of its first piece that are sent.
     sent: usize,
     /// Bytes that were ever sent out of `unsent`.
     drained: u64,
+    /// Bytes that were ever received, except into the arena.
+    stored: u64,
     /// Bytes that were received since `unsent` was empty.
     received_behind: usize,
     /// Larger buffers are freed once they are empty.
@@ -75,13 +81,6 @@ pub(super) enum State {
     Unwritable,
     /// Only the bytes that were read ahead are left.
     Unreadable,
-}
-
-/// Received bytes behind the unused ones. They lie in pieces, so that many of them never move.
-#[derive(Debug, Default)]
-struct Ahead {
-    pieces: VecDeque<Vec<u8>>,
-    len: usize,
 }
 
 /// The result of reading.
@@ -117,6 +116,7 @@ impl Connection {
             unsent,
             sent,
             drained,
+            stored: 0,
             received_behind,
             keeps,
             has_large_commands,
@@ -163,12 +163,12 @@ impl Connection {
     pub(super) fn degrade(&mut self, state: State) {
         self.state = self.state.max(state);
         (self.sent, self.received_behind) = (0, 0);
-        free(std::mem::take(&mut self.unsent));
+        free(self.unsent.len(), std::mem::take(&mut self.unsent));
     }
 
     /// Bytes that [`Self::read_ahead`] has kept.
     pub(super) fn ahead_len(&self) -> usize {
-        self.ahead.len
+        self.ahead.len()
     }
 
     /// Bytes that were received since no bytes waited to be sent.
@@ -176,13 +176,28 @@ impl Connection {
         self.received_behind
     }
 
+    /// Makes this connection ready.
+    pub(super) fn waker(&self) -> &Waker {
+        &self.waker
+    }
+
+    /// The memory for received bytes.
+    pub(super) fn input_capacity(&self) -> usize {
+        self.unused.capacity() + self.ahead.len()
+    }
+
+    /// The bytes that have ever passed through its buffers, in both directions.
+    pub(super) fn moved(&self) -> u64 {
+        self.stored + self.drained
+    }
+
     /// The sizes of all buffers.
     pub(super) fn buffered(&self) -> Buffered {
         Buffered {
-            input: self.unused.len() + self.ahead.len,
+            input: self.unused.len() + self.ahead.len(),
             input_free: self.unused.capacity() - self.unused.len(),
             output: self.unsent.len() - self.sent,
-            output_capacity: self.unsent.capacity(),
+            output_capacity: self.unsent.len(),
             drained: self.drained,
         }
     }
@@ -192,14 +207,22 @@ impl Connection {
         if let Stream::Socket(socket) = &mut self.stream {
             socket.close_notify();
         }
-        free(self.unsent);
+        free(self.unsent.len(), self.unsent);
     }
 
-    /// Reads once: into `arena`, or behind the unused bytes. Also returns whether there may be
-    /// more. If not, the connection becomes ready again once more bytes arrive.
-    pub(super) fn read(&mut self, arena: &mut Arena) -> (ReadOutcome, bool) {
-        if let Some(piece) = self.ahead.pieces.pop_front() {
-            self.ahead.len -= piece.len();
+    /// Closes the connection once the other side has sent the rest of a refused command.
+    pub(super) fn linger(self) {
+        if let Stream::Socket(socket) = self.stream {
+            net::spawn(net::linger(socket));
+        }
+    }
+
+    /// Reads once, about `most` bytes at most: into `arena`, or behind the unused bytes. Also returns
+    /// whether there may be more. If not, the connection becomes ready again once more bytes arrive.
+    pub(super) fn read(&mut self, arena: &mut Arena, most: usize) -> (ReadOutcome, bool) {
+        if let Some(piece) = self.ahead.pop() {
+            self.stored += piece.len() as u64;
+            self.unused.reserve_exact(piece.len());
             arena.read_elsewhere(piece.len());
             self.unused.extend_from_slice(&piece);
             return (ReadOutcome::InUnused, true);
@@ -208,7 +231,7 @@ impl Connection {
             return (ReadOutcome::Ended, false);
         }
         let before = arena.len() + self.unused.len();
-        let read = self.read_stream(arena);
+        let read = self.read_stream(arena, most);
         if !self.unsent.is_empty() {
             self.received_behind += arena.len() + self.unused.len() - before;
         }
@@ -227,6 +250,7 @@ impl Connection {
             Poll::Ready(Err(_)) => (ReadOutcome::Lost, false),
             Poll::Ready(Ok(count)) => {
                 self.ahead.push(&room[..count]);
+                self.stored += count as u64;
                 arena.read_elsewhere(count);
                 self.received_behind += if self.unsent.is_empty() { 0 } else { count };
                 (ReadOutcome::Ahead(count), true)
@@ -234,17 +258,19 @@ impl Connection {
         }
     }
 
-    fn read_stream(&mut self, arena: &mut Arena) -> (ReadOutcome, bool) {
+    fn read_stream(&mut self, arena: &mut Arena, most: usize) -> (ReadOutcome, bool) {
         let mut context = Context::from_waker(&self.waker);
         let carried = self.unused.len();
-        if carried > if self.has_large_commands { READ_BYTES / 2 } else { 0 } {
+        let is_large = self.has_large_commands && most == usize::MAX;
+        if carried > if is_large { READ_BYTES / 2 } else { 0 } {
             let before = self.unused.len();
-            let read = read_behind(&mut self.stream, &mut context, &mut self.unused);
+            let read = read_behind(&mut self.stream, &mut context, &mut self.unused, most);
+            self.stored += (self.unused.len() - before) as u64;
             arena.read_elsewhere(self.unused.len() - before);
             return read;
         }
         let start = arena.len();
-        let wanted = if self.has_large_commands { LARGE_READ_BYTES } else { READ_BYTES };
+        let wanted = if is_large { LARGE_READ_BYTES } else { READ_BYTES.min(most) };
         let (before, room) =
             arena.room(wanted.min(arena.free() - READ_BYTES)).split_at_mut(carried);
         let asked = room.len();
@@ -278,7 +304,7 @@ impl Connection {
     /// Sends `bytes` after all waiting ones, and keeps the part that does not fit yet.
     pub(super) fn send(&mut self, bytes: &[u8]) -> io::Result<()> {
         if !self.unsent.is_empty() {
-            self.unsent.extend_from_slice(bytes);
+            self.unsent.push(bytes);
             return Ok(());
         }
         let mut rest = bytes;
@@ -288,7 +314,7 @@ impl Connection {
                 Poll::Ready(0) => return Err(io::ErrorKind::WriteZero.into()),
                 Poll::Ready(count) => rest = &rest[count..],
                 Poll::Pending => {
-                    self.unsent.extend_from_slice(rest);
+                    self.unsent.push(rest);
                     break;
                 }
             }
@@ -301,10 +327,10 @@ impl Connection {
         if self.is_broken() {
             return Ok(());
         }
-        if bytes.len() < SENT_AT_ONCE || !self.unsent.is_empty() {
+        if bytes.len() < MOVED_AT_ONCE {
             return self.send(bytes);
         }
-        std::mem::swap(&mut self.unsent, bytes);
+        self.unsent.push_whole(std::mem::take(bytes));
         self.flush()
     }
 
@@ -312,49 +338,29 @@ impl Connection {
     /// again for the rest.
     pub(super) fn flush(&mut self) -> io::Result<()> {
         let mut context = Context::from_waker(&self.waker);
-        let most = self.sent + SENT_AT_ONCE;
-        while self.sent < self.unsent.len() {
-            if self.sent >= most {
-                self.remove_sent();
+        let mut left = SENT_AT_ONCE;
+        while let Some(piece) = self.unsent.first() {
+            if left == 0 {
                 self.ready.notify();
                 return Ok(());
             }
-            let end = self.unsent.len().min(most);
-            match self.stream.poll_write(&mut context, &self.unsent[self.sent..end])? {
+            let length = piece.len();
+            let bytes = &piece[self.sent..length.min(self.sent + left)];
+            let count = match self.stream.poll_write(&mut context, bytes)? {
                 Poll::Ready(0) => return Err(io::ErrorKind::WriteZero.into()),
-                Poll::Ready(count) => {
-                    self.sent += count;
-                    self.drained += count as u64;
-                }
-                Poll::Pending => {
-                    self.remove_sent();
-                    return Ok(());
-                }
+                Poll::Ready(count) => count,
+                Poll::Pending => return Ok(()),
+            };
+            left -= count;
+            self.sent += count;
+            self.drained += count as u64;
+            if self.sent == length {
+                self.sent = 0;
+                free(length, self.unsent.pop());
             }
         }
-        self.unsent.clear();
-        (self.sent, self.received_behind) = (0, 0);
-        if self.unsent.capacity() > self.keeps {
-            free(std::mem::take(&mut self.unsent));
-        }
+        self.received_behind = 0;
         self.stream.flush(&mut context)
-    }
-
-    /// Removes the sent bytes once they are the larger part, so that each byte moves at most once.
-    /// Many bytes move only once they are few beside the sent ones.
-    fn remove_sent(&mut self) {
-        let left = self.unsent.len() - self.sent;
-        let few = left <= MOVED_AT_ONCE || left < self.sent / 4;
-        if few && self.sent > left {
-            self.unsent.drain(..self.sent);
-            self.sent = 0;
-        }
-    }
-
-    /// The unused bytes will grow to `count`. A buffer that grows step by step is copied each time.
-    pub(super) fn expect(&mut self, count: usize) {
-        let more = count.min(RESERVED_BYTES).saturating_sub(self.unused.len());
-        self.unused.reserve_exact(more);
     }
 
     /// Removes the first `count` unused bytes.
@@ -366,17 +372,6 @@ impl Connection {
             }
         } else {
             self.unused.drain(..count);
-        }
-    }
-}
-
-impl Ahead {
-    /// Adds bytes. Few of them join the last piece.
-    fn push(&mut self, bytes: &[u8]) {
-        self.len += bytes.len();
-        match self.pieces.back_mut() {
-            Some(last) if last.len() + bytes.len() <= READ_BYTES => last.extend_from_slice(bytes),
-            _ => self.pieces.push_back(bytes.to_vec()),
         }
     }
 }
@@ -419,8 +414,8 @@ impl Stream {
 }
 
 /// Frees a buffer. Another thread does so if it takes long.
-fn free(buffer: Vec<u8>) {
-    if buffer.capacity() > MOVED_AT_ONCE {
+fn free(bytes: usize, buffer: impl Send + 'static) {
+    if bytes > FREED_AT_ONCE {
         tokio::task::spawn_blocking(|| drop(buffer));
     }
 }
@@ -429,9 +424,13 @@ fn read_behind(
     stream: &mut Stream,
     context: &mut Context<'_>,
     unused: &mut Vec<u8>,
+    most: usize,
 ) -> (ReadOutcome, bool) {
     let start = unused.len();
-    let asked = start.clamp(READ_BYTES, LARGE_READ_BYTES / 2);
+    let asked = start.clamp(READ_BYTES, LARGE_READ_BYTES / 2).min(most);
+    if most < usize::MAX {
+        unused.reserve_exact(asked);
+    }
     unused.resize(start + asked, 0);
     let (arrived, filled) = match stream.poll_read(context, &mut unused[start..]) {
         Poll::Pending => (ReadOutcome::Nothing, 0),

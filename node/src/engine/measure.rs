@@ -1,5 +1,6 @@
 //! What the driver measures for its engine: the process, and the capacity of the node.
 
+use driftless_core::budget::{Holder, Report};
 use driftless_core::command::connection::Measured;
 use driftless_core::room::Capacity;
 use driftless_core::{Instant, Span};
@@ -26,6 +27,16 @@ impl Driver {
             datagrams: self.inbox.datagrams(),
             process: self.process,
         }
+    }
+
+    /// Publishes what this engine holds. Returns what the node holds, if that has changed.
+    pub(super) fn memory_report(&mut self, max_memory: u64) -> Option<Box<Report>> {
+        let (memory, engine) = (&self.runtime_settings.memory, &self.engine);
+        let held = engine.books().all_held().with(Holder::Keys, engine.usage().memory as usize);
+        let held = held.with(Holder::Links, self.peers.bytes());
+        memory.note_engine(self.id, held, engine.evicted_clients());
+        let report = memory.report(max_memory);
+        (std::mem::replace(&mut self.memory, report) != report).then(|| Box::new(report))
     }
 
     /// The capacity for the next turn, if a new one is due.

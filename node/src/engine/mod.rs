@@ -7,8 +7,10 @@ mod backlog;
 mod clients;
 mod connection;
 mod inputs;
+mod intake;
 mod measure;
 mod peers;
+mod pieces;
 mod recover;
 mod requests;
 
@@ -19,6 +21,7 @@ use std::sync::Arc;
 use std::task::{Context, Poll, Waker};
 use std::time::Duration;
 
+use driftless_core::budget::{Holder, Report};
 use driftless_core::command::connection::Process;
 use driftless_core::{
     ClientId, Engine, EngineId, Event, Instant as Moment, Liveness, NodeId, Now, Outputs, Span,
@@ -195,10 +198,15 @@ struct Driver {
     process_due: Moment,
     /// When the engine gets its capacity again.
     capacity_due: Moment,
+    /// The memory of the node, as the engine knows it.
+    memory: Report,
 }
 
 impl Driver {
     fn new(parts: EngineParts, recorder: Recorder) -> Self {
+        let settings = &parts.runtime_settings;
+        let links = parts.engine.books().budget().share(Holder::Links);
+        let peers = Peers::new(links, settings.bounds().result);
         Self {
             id: parts.id,
             engine: parts.engine,
@@ -211,9 +219,9 @@ impl Driver {
             disk: parts.disk,
             disk_error: None,
             disk_stopped: false,
-            clients: Clients::new(parts.runtime_settings.client_limits()),
+            clients: Clients::new(settings.client_limits(), settings.memory.input.clone()),
             runtime_settings: parts.runtime_settings,
-            peers: Peers::default(),
+            peers,
             links: parts.links,
             peer_silence: parts.peer_silence,
             silence_due: Moment(0),
@@ -240,6 +248,7 @@ impl Driver {
             process: None,
             process_due: Moment(0),
             capacity_due: Moment(0),
+            memory: Report::default(),
         }
     }
 
@@ -407,10 +416,14 @@ impl Driver {
         }
         self.clients.close_stalled(now.mono);
         let (measured, capacity) = (self.measure(now.mono), self.capacity(now.mono));
+        let memory = capacity.and_then(|capacity| self.memory_report(capacity.memory));
         self.recorder.turn(&mut self.engine, now, &mut self.out, |turn| {
             turn.give(&Input::Measured(measured));
             if let Some(capacity) = capacity {
                 turn.give(&Input::Capacity(capacity));
+            }
+            if let Some(report) = &memory {
+                turn.memory_report(report);
             }
             for token in self.inputs.synced.drain(..) {
                 turn.give(&Input::DiskSynced(token));

@@ -12,15 +12,19 @@ use super::connection::{Connection, READ_BYTES, ReadOutcome, Stream};
 use crate::inbox::{ReadyQueue, Token};
 use crate::net;
 
-/// Unsent bytes at which a connection is closed. The protocol repeats lost messages, and a
-/// connection that is so far behind is useless.
+/// A connection that is this far behind is useless, however much memory there is.
 const UNSENT_BYTES: usize = 128 << 20;
+/// A turn may add this many bytes to the share, or the largest result if that is more.
+const BURST_BYTES: usize = 16 << 20;
 /// A larger buffer is freed after use.
 const KEEP_BYTES: usize = 1 << 20;
 
 /// Connections to other nodes, by node.
-#[derive(Debug, Default)]
+#[derive(Debug)]
 pub(super) struct Peers {
+    /// Unsent bytes of all connections at which the one with the most is closed. The protocol
+    /// repeats lost messages.
+    most_unsent: usize,
     by_node: BTreeMap<u32, Peer>,
     arrived: Vec<(u32, Source)>,
     resets: Vec<NodeId>,
@@ -42,6 +46,23 @@ enum Source {
 }
 
 impl Peers {
+    /// Connections whose buffers have `share` bytes.
+    pub(super) fn new(share: usize, result_bytes: usize) -> Self {
+        let (by_node, arrived, resets) = Default::default();
+        Self {
+            most_unsent: share.saturating_add(result_bytes.max(BURST_BYTES)),
+            by_node,
+            arrived,
+            resets,
+        }
+    }
+
+    /// The memory of all buffers.
+    pub(super) fn bytes(&self) -> usize {
+        let bytes = |peer: &Peer| peer.connection.input_capacity() + peer.connection.unsent_len();
+        self.by_node.values().map(bytes).sum()
+    }
+
     /// Whether the next turn has input from other nodes.
     pub(super) fn has_input(&self) -> bool {
         !(self.arrived.is_empty() && self.resets.is_empty())
@@ -76,7 +97,7 @@ impl Peers {
         if !arena.has_room(READ_BYTES) {
             return true;
         }
-        let (arrived, more) = peer.connection.read(arena);
+        let (arrived, more) = peer.connection.read(arena, usize::MAX);
         peer.heard |= arrived != ReadOutcome::Nothing;
         match arrived {
             ReadOutcome::Nothing | ReadOutcome::Ahead(_) => (),
@@ -128,7 +149,18 @@ impl Peers {
         }
         if sent.is_err() {
             self.lose(NodeId(node));
-        } else if peer.connection.unsent_len() > UNSENT_BYTES {
+        } else if peer.connection.unsent_len() > KEEP_BYTES {
+            self.close_slowest();
+        }
+    }
+
+    /// Closes the connection with the most unsent bytes, if there are too many.
+    fn close_slowest(&mut self) {
+        let unsent = self.by_node.iter().map(|(node, peer)| (peer.connection.unsent_len(), *node));
+        let all: usize = unsent.clone().map(|(bytes, _)| bytes).sum();
+        if let Some((bytes, node)) = unsent.max()
+            && (all > self.most_unsent || bytes > UNSENT_BYTES)
+        {
             tracing::warn!(node, "closed a connection that does not keep up");
             self.lose(NodeId(node));
         }

@@ -6,6 +6,7 @@
 mod commands;
 mod watch;
 
+use std::future::poll_fn;
 use std::io;
 use std::pin::Pin;
 use std::sync::Arc;
@@ -22,13 +23,10 @@ pub use watch::{ChangeKind, KeyChange, Update, Watch, WatchedKeys};
 use crate::answer::{Answer, put_command};
 use crate::bounds::Bounds;
 use crate::inbox::{Inbox, Note};
+use crate::memory::{Claim, MODEST_BYTES, Meter, Need};
 
-/// Capacity of a pipe in each direction.
-const PIPE_BYTES: usize = 64 << 10;
-/// Least free space for a read.
-const READ_BYTES: usize = 16 << 10;
-/// A larger buffer is freed once it is empty.
-const KEEP_BYTES: usize = 64 << 10;
+/// Capacity of a pipe in each direction. It keeps that memory once it has needed it.
+const PIPE_BYTES: usize = 16 << 10;
 
 /// Opens sessions with the engines, in turn.
 #[derive(Debug)]
@@ -54,6 +52,8 @@ pub struct Session {
     bounds: Bounds,
     /// Whether its client is known to need no further login.
     admitted: bool,
+    /// While it serves a request of a door: the claim of the response, and the bytes of its replies.
+    response: Option<(Claim, usize)>,
 }
 
 impl LocalClients {
@@ -83,7 +83,16 @@ impl LocalClients {
         let (pipe, theirs) = tokio::io::duplex(PIPE_BYTES);
         self.engines[at].push(note(theirs));
         let (commands, arrived, bounds) = (Vec::new(), Vec::new(), self.bounds);
-        Session { pipe, commands, arrived, pending: 0, ack: None, bounds, admitted: false }
+        Session {
+            pipe,
+            commands,
+            arrived,
+            pending: 0,
+            ack: None,
+            bounds,
+            admitted: false,
+            response: None,
+        }
     }
 
     /// Updates the status of all engines.
@@ -101,6 +110,19 @@ impl LocalClients {
 }
 
 impl Session {
+    /// Counts the next replies as a response of this connection. They are read only if there is room.
+    pub(crate) fn begin_response(&mut self, meter: &Meter) {
+        self.response = Some((meter.begin(), 0));
+    }
+
+    /// Leaves the claim of the response to its connection.
+    pub(crate) fn end_response(&mut self, meter: &Meter) {
+        if let Some((mut claim, bytes)) = self.response.take() {
+            claim.set(bytes);
+            meter.end(claim);
+        }
+    }
+
     /// Runs a command. After an error its outcome is unknown.
     pub async fn call<A: AsRef<[u8]>>(&mut self, command: &[A]) -> io::Result<Answer> {
         self.put(command);
@@ -127,7 +149,7 @@ impl Session {
     pub async fn send(&mut self) -> io::Result<()> {
         self.pipe.write_all(&self.commands).await?;
         self.commands.clear();
-        if self.commands.capacity() > KEEP_BYTES {
+        if self.commands.capacity() > MODEST_BYTES {
             self.commands = Vec::new();
         }
         Ok(())
@@ -145,7 +167,7 @@ impl Session {
         let used = loop {
             match extent.advance(&self.arrived) {
                 Ok(Some(used)) => break used,
-                Ok(None) => self.arrived.reserve(READ_BYTES),
+                Ok(None) => self.make_room().await,
                 Err(_) => return Err(io::ErrorKind::InvalidData.into()),
             }
             if self.pipe.read_buf(&mut self.arrived).await? == 0 {
@@ -154,11 +176,31 @@ impl Session {
         };
         let answer = if extent.values() > most { None } else { Answer::parse(&self.arrived)? };
         self.pending -= 1;
+        if let Some((_, bytes)) = &mut self.response {
+            *bytes += used;
+        }
         self.arrived.drain(..used);
-        if self.arrived.capacity() > KEEP_BYTES {
+        if self.arrived.capacity() > MODEST_BYTES {
             self.arrived.shrink_to_fit();
         }
         Ok(answer.map(|(answer, _)| answer))
+    }
+
+    /// Grows the buffer for replies if it is full.
+    async fn make_room(&mut self) {
+        let length = self.arrived.len();
+        let more = if length < self.arrived.capacity() {
+            0
+        } else if length < MODEST_BYTES {
+            MODEST_BYTES - length
+        } else {
+            length / 2
+        };
+        if let Some((claim, before)) = &mut self.response {
+            let bytes = *before + if length < MODEST_BYTES { 0 } else { length + more };
+            poll_fn(|context| claim.poll_grow(bytes, Need::Part, context.waker())).await;
+        }
+        self.arrived.reserve_exact(more);
     }
 
     /// The largest request and the largest result.

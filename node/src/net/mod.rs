@@ -5,6 +5,7 @@
 mod files;
 #[cfg(not(madsim))]
 mod late;
+mod linger;
 #[cfg(not(madsim))]
 mod real;
 #[cfg(madsim)]
@@ -41,6 +42,7 @@ use sim::{DetachedSocket, attach_socket, detach_socket};
 pub use sim::{bind_door, dial, may_connect, may_keep, refused_connections, reserve_files};
 
 pub use crate::compat::net::*;
+pub(crate) use linger::linger;
 pub use stream::{Detached, Stream, TlsStream, accept, attach, connect, detach, read_hello};
 
 /// The first bytes of every connection between nodes.

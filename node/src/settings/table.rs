@@ -338,5 +338,8 @@ Extras {
     /// Join again with this data directory after `driftless ring remove`
     rejoin: bool = false,
         env "DRIFTLESS_REJOIN", value "BOOL";
+    /// Bytes of memory for the commands and replies of all clients; 0: by memory
+    maxmemory_clients: Bytes = Bytes(0),
+        env "DRIFTLESS_MAXMEMORY_CLIENTS", value "BYTES";
 }
 }

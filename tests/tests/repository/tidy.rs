@@ -53,7 +53,10 @@ const NODE_LAYERS: [(&str, &[&str]); 8] = [
     ),
     ("data", &["inbox", "log", "status", "usage", "value"]),
     ("settings", &["settings"]),
-    ("service", &["bounds", "capacity", "disk", "history", "long_commands", "passwords", "tls"]),
+    (
+        "service",
+        &["bounds", "capacity", "disk", "history", "long_commands", "memory", "passwords", "tls"],
+    ),
     ("connection", &["backup", "events", "link", "local_client", "recording", "runtime_settings"]),
     ("task", &["doors", "engine", "gossip", "saves"]),
     ("boundary", &["node"]),

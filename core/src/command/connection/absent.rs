@@ -13,7 +13,6 @@ const FIELDS: &[(&str, &[&str])] = &[
             "sync_full:0",
             "sync_partial_ok:0",
             "sync_partial_err:0",
-            "evicted_clients:0",
             "latest_fork_usec:0",
             "total_forks:0",
             "migrate_cached_sockets:0",

@@ -57,6 +57,7 @@ static PARAMETERS: &[Parameter] = &[
     row("loglevel", "notice", Kind::Choice(&["debug", "verbose", "notice", "warning", "nothing"])),
     row("maxclients", "", Kind::Number(1)),
     row("maxmemory", "0", Kind::Memory(0)),
+    row("maxmemory-clients", "0", Kind::Memory(0)),
     row("maxmemory-policy", "noeviction", Kind::Choice(&Policy::NAMES)),
     row("min-replicas-max-lag", "0", Kind::Without),
     row("min-replicas-to-write", "0", Kind::Without),

@@ -3,6 +3,7 @@
 use alloc::string::String;
 use core::fmt::{self, Write as _};
 
+use crate::budget::{Holder, Report};
 use crate::command::connection::facts::ReplicaFacts;
 use crate::command::connection::{Caller, Facts, Saves, VERSION, absent, eventual};
 use crate::command::run::Run;
@@ -74,10 +75,15 @@ fn memory_stats(_: &Args<'_>, caller: &mut Caller<'_, '_>, reply: &mut Reply<'_>
         ("keys.bytes-per-key", facts.memory / keys.max(1)),
         ("dataset.bytes", facts.memory),
     ];
-    reply.map(rows.len());
+    reply.map(rows.len() + caller.memory.map_or(0, |_| Holder::all().count()));
     for (name, value) in rows {
         reply.bulk(name.as_bytes());
         reply.count(value);
+    }
+    let Some(report) = caller.memory else { return };
+    for holder in Holder::all() {
+        reply.bulk(alloc::format!("held.{}", holder.name()).as_bytes());
+        reply.count(report.held.by(holder) as u64);
     }
 }
 
@@ -96,6 +102,7 @@ fn info(args: &Args<'_>, caller: &mut Caller<'_, '_>, reply: &mut Reply<'_>) {
             if let Some(write) = write {
                 written = written.and_then(|()| write(caller.facts, &mut text));
             }
+            written = written.and_then(|()| budget(name, caller.memory, &mut text));
             written.expect("writing to memory does not fail");
             absent::put(name, &mut text);
         }
@@ -191,6 +198,19 @@ fn memory(facts: &Facts<'_>, out: &mut String) -> fmt::Result {
         "driftless_data_limit": room.data_limit(),
         "driftless_full": facts.full.map_or("no", Resource::name),
     )
+}
+
+/// The fields of a section on the memory budget. They cover all engines.
+fn budget(section: &str, report: Option<&Report>, out: &mut String) -> fmt::Result {
+    match (section, report) {
+        ("memory", Some(report)) => Holder::all().try_for_each(|holder| {
+            let (name, share) = (holder.name(), report.budget.share(holder));
+            write!(out, "driftless_held_{name}:{}\r\n", report.held.by(holder))?;
+            write!(out, "driftless_share_{name}:{share}\r\n")
+        }),
+        ("stats", _) => fields!(out, "evicted_clients": report.map_or(0, |it| it.evicted_clients),),
+        _ => Ok(()),
+    }
 }
 
 fn persistence(facts: &Facts<'_>, out: &mut String) -> fmt::Result {

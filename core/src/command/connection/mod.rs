@@ -51,6 +51,7 @@ pub use slowlog::SlowLog;
 pub use spikes::{LatencyEvent, Spikes};
 pub use tracking::{TrackingMode, TrackingOptions};
 
+use crate::budget::Report;
 use crate::command::access::{self, Account, Users};
 use crate::command::channels::{ByChannel, ChannelKind};
 use crate::command::run::Run;
@@ -406,6 +407,8 @@ pub struct Caller<'c, 'f> {
     pub(super) connection: &'c mut Connection,
     pub(super) facts: &'c Facts<'f>,
     pub(super) now: Now,
+    /// The memory of the node, if its driver reports it.
+    pub(super) memory: Option<&'c Report>,
 }
 
 /// Carries out a command whose scope is [`Connection`](crate::command::Scope::Connection). The
@@ -418,7 +421,19 @@ pub fn execute(
     now: Now,
     reply: &mut Reply<'_>,
 ) -> Effect {
-    let caller = &mut Caller { spec, connection, facts, now };
+    execute_with(spec, args, connection, (facts, None), now, reply)
+}
+
+/// Like [`execute`], with the memory of the node among the facts.
+pub(crate) fn execute_with(
+    spec: &'static Spec,
+    args: &Args<'_>,
+    connection: &mut Connection,
+    (facts, memory): (&Facts<'_>, Option<&Report>),
+    now: Now,
+    reply: &mut Reply<'_>,
+) -> Effect {
+    let caller = &mut Caller { spec, connection, facts, now, memory };
     match spec.run {
         Run::Answer(run) => reply.bounded(|reply| run(args, caller, reply)),
         Run::Session(run) => return run(args, caller, reply),

@@ -22,6 +22,7 @@ mod queries;
 mod questions;
 mod raising;
 mod removal;
+mod report;
 mod reshard;
 mod router;
 mod saves;
@@ -135,6 +136,7 @@ pub(super) struct Clients {
     /// The driver's measurements, and those at the time when the counters began.
     pub(super) measured: Measured,
     pub(super) measured_before: Measured,
+    reported: report::Reported,
     pub(super) begun_at: Instant,
 }
 
@@ -172,6 +174,7 @@ impl Clients {
             calls: vec![0; CommandId::COUNT],
             measured: Measured::default(),
             measured_before: Measured::default(),
+            reported: <_>::default(),
             begun_at: now,
         }
     }

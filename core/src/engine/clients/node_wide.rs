@@ -156,7 +156,8 @@ impl Clients {
             }
         }
         let mut reply = Reply::new(bytes, proto).within(context.config.limits.result_bytes);
-        connection::execute(spec, args, connection, &facts, context.now, &mut reply)
+        let facts = (&facts, self.reported.shown.as_ref());
+        connection::execute_with(spec, args, connection, facts, context.now, &mut reply)
     }
 
     /// Carries out the effect of a command on this engine. `own` is its client, if that is here.
@@ -229,6 +230,7 @@ impl Clients {
         self.calls.fill(0);
         context.sessions.tally.reset();
         self.measured_before = self.measured;
+        self.reported.reset_counters();
     }
 
     /// Counts and logs a login with a wrong name or password.

@@ -12,10 +12,11 @@ use futures_util::StreamExt as _;
 use tonic::Status;
 use tonic::metadata::MetadataValue;
 
-use super::status;
+use super::{response, status};
 use crate::bounds::Bounds;
 use crate::doors::session::Sessions;
 use crate::local_client::CommandError;
+use crate::memory::Kept;
 
 /// Bytes before a message: whether it is compressed, and its length.
 const PREFIX: usize = 5;
@@ -29,8 +30,11 @@ pub(super) async fn check(
     request: Request,
     next: Next,
 ) -> Response {
-    match checked(&sessions, request).await {
-        Ok(request) => next.run(request).await,
+    let mut kept = sessions.meter.keep();
+    match checked(&sessions, request, &mut kept).await {
+        Ok(request) => {
+            next.run(request).await.map(|body| response::claimed(body, sessions.meter.clone()))
+        }
         Err(mut status) => {
             status
                 .metadata_mut()
@@ -40,7 +44,11 @@ pub(super) async fn check(
     }
 }
 
-async fn checked(sessions: &Sessions, request: Request) -> Result<Request, Status> {
+async fn checked(
+    sessions: &Sessions,
+    request: Request,
+    kept: &mut Kept<'_>,
+) -> Result<Request, Status> {
     // Health and reflection need no login, and take only short messages.
     let Some(method) = request.uri().path().strip_prefix("/driftless.v1.") else {
         return Ok(request);
@@ -51,9 +59,12 @@ async fn checked(sessions: &Sessions, request: Request) -> Result<Request, Statu
         _ => None,
     };
     sessions.admit(request.headers()).await.map_err(status)?;
-    let Some(path) = path else { return Ok(request) };
+    if !method.starts_with("Kv/") {
+        return Ok(request);
+    }
     let ((head, body), bounds) = (request.into_parts(), sessions.bounds());
-    let framed = read(body, bounds).await?;
+    let framed = read(body, bounds, kept).await?;
+    let Some(path) = path else { return Ok(Request::from_parts(head, framed.into())) };
     let most = bounds.values() / 4;
     match count(framed.get(PREFIX..).unwrap_or_default(), path) {
         Some(values) if values <= most => Ok(Request::from_parts(head, framed.into())),
@@ -63,10 +74,12 @@ async fn checked(sessions: &Sessions, request: Request) -> Result<Request, Statu
 }
 
 /// Reads the first message of a body, with its prefix.
-async fn read(body: Body, bounds: Bounds) -> Result<Vec<u8>, Status> {
+async fn read(body: Body, bounds: Bounds, kept: &mut Kept<'_>) -> Result<Vec<u8>, Status> {
     let (mut pieces, mut framed) = (body.into_data_stream(), Vec::new());
     while let Some(piece) = pieces.next().await {
-        framed.extend_from_slice(&piece.map_err(|error| Status::cancelled(error.to_string()))?);
+        let piece = piece.map_err(|error| Status::cancelled(error.to_string()))?;
+        kept.add(piece.len());
+        framed.extend_from_slice(&piece);
         let Some([_, length @ ..]) = framed.first_chunk::<PREFIX>() else { continue };
         let length = u32::from_be_bytes(*length) as usize;
         if length > bounds.request {

@@ -275,7 +275,7 @@ pub(super) fn own_stats(context: &Context) -> Value {
         "log_bytes": sum(|engine| engine.log_bytes),
         "partitions_led": leads.len(),
         "backup": context.status.backups.facts(),
-        "room": super::room::own_stats(&engines),
+        "room": super::room::own_stats(context, &engines),
         "partitions_held": replicas().count(),
         "partitions_damaged": replicas().filter(|replica| replica.damaged).count(),
         "damaged_partitions": engines.iter().flat_map(|it| &it.damaged).map(|id| id.0).collect::<Value>(),

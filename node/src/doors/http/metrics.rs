@@ -9,6 +9,7 @@ use axum::extract::{FromRequestParts, Query, State};
 use axum::http::header;
 use axum::http::request::Parts;
 use axum::response::{IntoResponse, Response};
+use driftless_core::budget::{Holder, Report};
 use driftless_core::command;
 use driftless_core::engine::{EventualFacts, EventualState, Kind};
 use driftless_core::latency::Histogram;
@@ -81,6 +82,7 @@ pub(super) async fn metrics(
     latency_metrics(&mut page, &engines);
     key_metrics(&mut page, &engines);
     room_metrics(&mut page, &engines);
+    holder_metrics(&mut page, &super::room::memory(&context, &engines));
     replica_metrics(&mut page, &engines);
     eventual_metrics(&mut page, &engines);
     if query.partitions.unwrap_or(true) {
@@ -218,6 +220,23 @@ fn key_metrics(page: &mut Page, engines: &[EngineFacts]) {
 }
 
 /// The limits of memory and disk.
+fn holder_metrics(page: &mut Page, report: &Report) {
+    page.family("memory_held_bytes", "gauge", "Bytes of memory in use, by holder.");
+    for holder in Holder::all() {
+        page.sample("memory_held_bytes", &[("holder", &holder.name())], report.held.by(holder));
+    }
+    page.family("memory_share_bytes", "gauge", "The share of the memory budget, by holder.");
+    for holder in Holder::all() {
+        page.sample(
+            "memory_share_bytes",
+            &[("holder", &holder.name())],
+            report.budget.share(holder),
+        );
+    }
+    let help = "Clients that were closed to free their memory.";
+    page.single("evicted_clients_total", "counter", help, report.evicted_clients);
+}
+
 fn room_metrics(page: &mut Page, engines: &[EngineFacts]) {
     let Some((room, full)) = super::room::own(engines) else { return };
     let help = "Bytes of memory that count towards the limit.";

@@ -1,8 +1,10 @@
 //! The memory and the disk of this node, for `GET /stats` and `GET /status`.
 
+use driftless_core::budget::{Holder, Report};
 use driftless_core::room::{Occupancy, Resource};
 use serde_json::{Value, json};
 
+use crate::doors::context::Context;
 use crate::status::EngineFacts;
 
 /// The limits of this node, and what it has run out of. All its engines report the same.
@@ -10,12 +12,24 @@ pub(super) fn own(engines: &[EngineFacts]) -> Option<(Occupancy, Option<Resource
     engines.iter().find_map(|engine| Some((engine.room?, engine.full)))
 }
 
-pub(super) fn own_stats(engines: &[EngineFacts]) -> Value {
+/// What this node holds, by holder.
+pub(super) fn memory(context: &Context, engines: &[EngineFacts]) -> Report {
+    context.runtime_settings.memory.report(own(engines).map_or(u64::MAX, |(room, _)| room.memory))
+}
+
+pub(super) fn own_stats(context: &Context, engines: &[EngineFacts]) -> Value {
+    let report = memory(context, engines);
+    let holder = |holder: Holder| {
+        let (bytes, share) = (report.held.by(holder), report.budget.share(holder));
+        (holder.name(), json!({"bytes": bytes, "share": share}))
+    };
     own(engines).map_or(Value::Null, |(room, full)| {
         json!({
             "memory_bytes": room.used.memory,
             "memory_limit": room.memory,
             "memory_hard_limit": room.hard_limit(),
+            "holders": Holder::all().map(holder).collect::<Value>(),
+            "evicted_clients": report.evicted_clients,
             "data_bytes": room.used.data,
             "data_limit": room.data_limit(),
             "disk_bytes": room.used.files(),

@@ -2,6 +2,7 @@
 //! with a cap on their memory, and the requests ask for more than that.
 
 mod commands;
+mod crowds;
 mod doors;
 mod requests;
 mod restart;

@@ -1,0 +1,83 @@
+//! The node's part of the memory budget: the shares of its own buffers, and the sum of all books.
+
+mod meter;
+mod pool;
+
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+
+use driftless_core::EngineId;
+use driftless_core::budget::{Budget, Held, Holder, Report};
+
+pub(crate) use meter::{Kept, Meter, Metered};
+pub(crate) use pool::{Claim, MODEST_BYTES, Need, Owner, Pool};
+
+/// The memory of a node, shared by its threads.
+#[derive(Debug)]
+pub(crate) struct Memory {
+    budget: Budget,
+    /// For requests at all ports.
+    pub(crate) input: Arc<Pool>,
+    /// For the responses of HTTP, gRPC and the line protocol.
+    responses: Arc<Pool>,
+    /// By engine: what it holds, and the clients that it has closed.
+    engines: Mutex<Vec<(Held, u64)>>,
+}
+
+impl Memory {
+    /// The memory of a node whose requests have at most `request_bytes`.
+    pub(crate) fn new(budget: Budget, engines: usize, request_bytes: usize) -> Self {
+        let share = budget.share(Holder::Input);
+        // The concurrent requests of a gRPC connection have one claim, so that needs a bound.
+        let most = share.saturating_add(meter::COPIES * request_bytes);
+        Self {
+            budget,
+            input: Pool::new(share, most),
+            responses: Pool::new(budget.share(Holder::Responses), usize::MAX),
+            engines: Mutex::new(vec![<_>::default(); engines]),
+        }
+    }
+
+    /// Applies `maxmemory-clients`; 0: the shares of the budget.
+    pub(crate) fn limit_clients(&self, bytes: u64) {
+        let most = usize::try_from(bytes).ok().filter(|bytes| *bytes > 0).unwrap_or(usize::MAX);
+        for (holder, pool) in self.pools() {
+            pool.set_share(self.budget.share(holder).min(most));
+        }
+    }
+
+    /// Takes the books of an engine.
+    pub(crate) fn note_engine(&self, engine: EngineId, held: Held, evicted_clients: u64) {
+        lock(&self.engines)[usize::from(engine.0)] = (held, evicted_clients);
+    }
+
+    /// What the whole node holds. `max_memory` is the limit in effect for keys.
+    pub(crate) fn report(&self, max_memory: u64) -> Report {
+        let mut report = Report::default();
+        report.budget = self.budget.with_share(Holder::Keys, max_memory as usize);
+        for &(held, evicted) in lock(&self.engines).iter() {
+            report.held = report.held.plus(held);
+            report.evicted_clients += evicted;
+        }
+        for (holder, pool) in self.pools() {
+            pool.add_to(&mut report, holder);
+        }
+        report
+    }
+
+    /// Closes stalled clients whose memory others wait for. Never returns.
+    pub(crate) async fn close_stalled(&self) {
+        loop {
+            tokio::time::sleep(pool::TICK).await;
+            self.input.tick();
+            self.responses.tick();
+        }
+    }
+
+    fn pools(&self) -> [(Holder, &Pool); 2] {
+        [(Holder::Input, &self.input), (Holder::Responses, &self.responses)]
+    }
+}
+
+fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
+    mutex.lock().unwrap_or_else(PoisonError::into_inner)
+}
