@@ -64,11 +64,11 @@ pub use answers::{
     waiter_first, watch_guarantees, whole_answer, whole_transaction,
 };
 pub(crate) use answers::{retry_is_safe, victims};
-pub(crate) use cluster::older_node;
 pub use cluster::{
     false_suspicion, life_grows, liveness, members_converged, membership_lattice, message_loop,
     one_owner, restraint, rings,
 };
+pub(crate) use cluster::{older_node, within_budget};
 pub use consensus::{
     applied_monotonic, best_copy_leads, commit_is_final, committed_immutable, config_overlap,
     damage_remembered, durable_quorum, election_safety, leader_completeness, learner_not_ahead,

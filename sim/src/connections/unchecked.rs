@@ -14,15 +14,21 @@ impl Clients<'_> {
         (node, thread): (usize, usize),
         in_cluster_mode: bool,
     ) -> usize {
-        let (client, boot) = (self.add_client(), self.machines.nodes[node].boot);
+        let client = self.add_client();
+        self.open_unchecked(client, (node, thread));
+        if in_cluster_mode {
+            self.machines.input(node, thread, Input::InClusterMode(ClientId(client as u32)));
+        }
+        client
+    }
+
+    /// Connects such a client.
+    pub(crate) fn open_unchecked(&mut self, client: usize, (node, thread): (usize, usize)) {
+        let boot = self.machines.nodes[node].boot;
         let (id, state) = (ClientId(client as u32), &mut self.connections.clients[client]);
         (state.node, state.thread, state.boot) = (node, thread, boot);
         (state.connected, state.listens, state.inbox) = (true, true, Some(Vec::new()));
         self.machines.input(node, thread, Input::Opened(id));
-        if in_cluster_mode {
-            self.machines.input(node, thread, Input::InClusterMode(id));
-        }
-        client
     }
 
     /// Such a client sends a command, unless its connection has ended.

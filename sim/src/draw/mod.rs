@@ -6,6 +6,7 @@ mod backups;
 mod caches;
 mod eventual;
 mod extremes;
+mod greedy;
 mod length;
 mod modelled;
 mod pressure;
@@ -107,6 +108,7 @@ fn draw_features(root: Seed, options: &mut Options) {
     together::draw(&mut Chance::new(root, stream::TOGETHER), options);
     unkind::draw(&mut Chance::new(root, stream::UNKIND), options);
     extremes::draw(&mut Chance::new(root, stream::EXTREMES), options);
+    greedy::draw(&mut Chance::new(root, stream::GREEDY), options);
 }
 
 /// The configuration of a seed with a planted bug. All else is as without it.

@@ -84,6 +84,10 @@ pub const ECHOES: u64 = 8_300;
 pub const ACCEPTED_LOSS: u64 = 90;
 /// Which disks are lost then.
 pub const LOST_DISKS: u64 = 91;
+/// Whether there are greedy clients.
+pub(crate) const GREEDY: u64 = 96;
+/// What they do.
+pub(crate) const GREEDS: u64 = 97;
 /// Whether a costly seed keeps its length.
 pub(crate) const LENGTH: u64 = 99;
 /// Settings of each run of a node, from this number on.

@@ -46,6 +46,8 @@ const WITNESSES: &[Witness] = &[
     witness!(ScriptIgnoresKeyPatterns, "AsModelled", "a_script_has_the_key_patterns_of_its_user"),
     witness!(FailedScriptUndone, "AsModelled", "a_failed_script_keeps_its_writes"),
     witness!(OnlyFirstStreamAwaited, "AsModelled", "any_of_its_streams_wakes_a_reader"),
+    witness!(ForwardedReadKeepsRoom, "MemoryReturned", "greedy_clients_stay_within_their_share"),
+    witness!(TransactionsNotCounted, "WithinBudget", "greedy_clients_stay_within_their_share"),
 ];
 
 thread_local! {

@@ -3,6 +3,7 @@
 mod answers;
 mod backups;
 pub(crate) mod eventual;
+mod greedy;
 pub(crate) mod mixed;
 mod modelled;
 mod notices;
@@ -122,6 +123,7 @@ workloads! {
     notices: Notices = empty,
     backups: Backups = empty,
     modelled: Modelled = modelled::Modelled::new,
+    greedy: Greedy = greedy::Greedy::new,
 }
 
 impl Workloads {

@@ -23,6 +23,7 @@ use crate::world::final_checks::backups::check_backups;
 use crate::world::final_checks::caches::check_caches;
 use crate::world::final_checks::journals::check_journals;
 use crate::world::final_checks::logs::await_truncation;
+use crate::world::final_checks::memory::check_memory;
 use crate::world::final_checks::queues::check_queues;
 use crate::world::final_checks::subscribers::check_subscribers;
 use crate::world::process::Stop;
@@ -59,6 +60,7 @@ impl World {
         });
         self.settle();
         check_restraint(self);
+        check_memory(self);
         accept_loss(self);
         lose_majority(self);
     }

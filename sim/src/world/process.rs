@@ -2,12 +2,14 @@
 
 use std::sync::Arc;
 
+use driftless_core::budget::Budget;
 use driftless_core::config::{Bug, Fsync};
 use driftless_core::rng::{Chance, Seed};
 use driftless_core::wal::WalError;
 use driftless_core::{EngineId, FileContent, NodeId, Now, Recovery};
 
 use crate::check::Moment;
+use crate::check::within_budget;
 use crate::disk::Cut;
 use crate::machines::chances::Concern;
 use crate::machines::node::Input;
@@ -71,7 +73,8 @@ impl World {
         state.disk.open(Bug::CacheTrusted.active(config.bug));
         let listing = state.disk.listing();
         let seed = Seed::from_number(number);
-        let mut recovery = Recovery::new(config, placement, seed, &listing);
+        let budget = within_budget::limit(Budget::default(), &self.options.limits);
+        let mut recovery = Recovery::new(config, placement, seed, &listing).with_budget(budget);
         if let Some(elastic) = &self.options.elastic {
             let first = self.machines.rings.first().clone();
             let first = if machine.joined { first.for_newcomer() } else { first };

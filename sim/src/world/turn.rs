@@ -12,7 +12,7 @@ use driftless_core::{Engine, EngineId, Event, NodeId, Outputs};
 use crate::check::message_loop::{self, Chain};
 use crate::check::older_node::OlderEngine;
 use crate::check::planted::MESSAGE_SIZE;
-use crate::check::{Moment, committed_immutable, state_equal};
+use crate::check::{Moment, committed_immutable, state_equal, within_budget};
 use crate::coverage::Situation;
 use crate::hash::ByteHash;
 use crate::machines::chances::Actor;
@@ -192,6 +192,11 @@ impl World {
             let changed = engine.finished().iter().copied();
             self.checkers.after_turn(at, place, engine, changed, out);
         }
+        if within_budget::applies(&self.options.limits)
+            && let Some(what) = within_budget::judge(node, within_budget::booked(engine.books()))
+        {
+            self.report_violation(within_budget::NAME, what);
+        }
         clients!(self).follow_logs(node, thread, turns.is_multiple_of(COMPARE_EVERY));
         if self.options.workload.collections > 0 && turns.is_multiple_of(COMPARE_EVERY) {
             count_pages(node, thread, &mut clients!(self));
@@ -327,7 +332,8 @@ impl World {
     /// Bytes leave a node for a client.
     pub(super) fn answer(&mut self, client: usize, bytes: &[u8]) {
         if let Some(inbox) = &mut self.connections[client].inbox {
-            return inbox.extend_from_slice(bytes);
+            inbox.extend_from_slice(bytes);
+            return self.workloads.greedy.note_inbox(client, &mut clients!(self));
         }
         self.act_as(Actor::Answer(self.connections.client_key(client)), |world| {
             world.workloads.receive(client, bytes, &mut clients!(world));

@@ -10,3 +10,4 @@ pub(crate) mod older_node;
 pub mod one_owner;
 pub mod restraint;
 pub mod rings;
+pub(crate) mod within_budget;

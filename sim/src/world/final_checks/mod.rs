@@ -5,6 +5,7 @@ pub(super) mod caches;
 mod handover;
 pub(super) mod journals;
 pub(super) mod logs;
+pub(super) mod memory;
 pub(super) mod queues;
 mod streams;
 pub(super) mod subscribers;

@@ -1,0 +1,149 @@
+//! Compares the books of engines with the real heap, under greedy clients.
+
+mod cluster;
+
+use std::alloc::System;
+use std::sync::{Mutex, MutexGuard, PoisonError};
+
+use cluster::{Cluster, ITEM, SHARE};
+use stats_alloc::{INSTRUMENTED_SYSTEM, StatsAlloc};
+
+#[global_allocator]
+static ALLOCATOR: &StatsAlloc<System> = &INSTRUMENTED_SYSTEM;
+
+/// The size of the key `large`, and of a reply with it.
+const VALUE: usize = 200_000;
+const REPLY: usize = "$200000\r\n\r\n".len() + VALUE;
+const OK: usize = "+OK\r\n".len();
+/// Bytes that a client reads in a millisecond.
+const FAST: usize = 1 << 30;
+const SLOW: usize = 10_000;
+
+/// The commands of a client by their numbers.
+type Commands = fn(usize) -> String;
+
+/// Ways to make a node hold more and more between commands.
+const HOARDS: [(&str, Commands); 6] = [
+    ("transaction", |at| if at == 0 { "MULTI".into() } else { format!("SET k {at:0500}") }),
+    ("keyless", |at| if at == 0 { "MULTI".into() } else { format!("ECHO {at:0500}") }),
+    ("watches", |at| format!("WATCH {at:04000}")),
+    ("channels", |at| format!("SUBSCRIBE {at:0100}")),
+    ("patterns", |at| format!("PSUBSCRIBE {at:0100}")),
+    ("blocked", |_| {
+        (0..50).fold("BLPOP".into(), |line: String, key| format!("{line} {key}")) + " 0"
+    }),
+];
+
+fn heap() -> usize {
+    let stats = ALLOCATOR.stats();
+    stats.bytes_allocated - stats.bytes_deallocated
+}
+
+/// A cluster with the key `large` in both kinds of keyspace. Tests take turns with the heap.
+fn start() -> (MutexGuard<'static, ()>, Cluster) {
+    static HEAP: Mutex<()> = Mutex::new(());
+    let (turn, mut cluster) = (HEAP.lock().unwrap_or_else(PoisonError::into_inner), Cluster::new());
+    let set = format!("SET large {}", "v".repeat(VALUE));
+    cluster.connect((0, FAST), move |at| [&set, "SELECT 1", &set].get(at).map(|it| (*it).into()));
+    cluster.run(500);
+    cluster.disconnect_all();
+    (turn, cluster)
+}
+
+/// Runs the cluster. Its heap may grow by what the engine of the clients and their leader may hold.
+fn run_within_budget(cluster: &mut Cluster, millis: u64, case: &str) {
+    let before = heap();
+    (cluster.peak, cluster.most_unread) = (before, 0);
+    cluster.run(millis);
+    let (grown, unread) = (cluster.peak - before, cluster.most_unread);
+    assert!(grown <= 2 * (SHARE + ITEM), "{case}: the heap grows by {grown}");
+    assert!(unread <= SHARE + ITEM, "{case}: {unread} bytes are unread");
+}
+
+#[test]
+fn the_books_follow_the_heap() {
+    let (_turn, mut cluster) = start();
+    for (name, command) in HOARDS {
+        cluster.run(600);
+        let (before, booked_before) = (heap(), cluster.booked());
+        let count = if name == "blocked" { 1 } else { 200 };
+        cluster.connect((0, FAST), move |at| (at < count).then(|| command(at)));
+        cluster.run(if name == "watches" { 7_000 } else { 1_500 });
+        let (real, booked) = (heap() - before, cluster.booked() - booked_before);
+        assert!(real < 2 * booked && booked < 2 * real, "{name}: {booked} stand for {real} bytes");
+        cluster.disconnect_all();
+        cluster.run(1_000);
+        assert_eq!(cluster.booked(), booked_before, "{name}");
+        assert!(heap() < before + real / 2, "{name}: {} of {real} bytes stay", heap() - before);
+    }
+}
+
+#[test]
+fn hoarders_are_closed_and_a_modest_client_is_served_meanwhile() {
+    let (_turn, mut cluster) = start();
+    for (name, command) in HOARDS {
+        for _ in 0..30 {
+            cluster.connect((0, FAST), move |at| (at < 1_000).then(|| command(at)));
+        }
+        run_within_budget(&mut cluster, 500, name);
+        let modest = cluster.connect((0, FAST), |at| (at < 3).then(|| "SET k v".into()));
+        cluster.run(300);
+        assert_eq!(cluster.clients[&modest].received, 3 * OK, "{name}");
+        run_within_budget(&mut cluster, 1_000, name);
+        assert!(cluster.clients.values().any(|it| it.is_closed), "{name}");
+        assert!(!cluster.clients[&modest].is_closed, "{name}");
+        cluster.disconnect_all();
+        cluster.run(600);
+    }
+}
+
+#[test]
+fn large_replies_after_small_ones_arrive_at_the_pace_of_their_reader() {
+    let (_turn, mut cluster) = start();
+    for (place, keyspace) in (0..cluster.places()).map(|it| (it, 0)).chain([(0, 1), (1, 1)]) {
+        let reader = cluster.connect((place, SLOW), move |at| match at {
+            0 => Some(format!("SELECT {keyspace}")),
+            1..=300 => Some("GET missing".into()),
+            _ => (at <= 360).then(|| "GET large".into()),
+        });
+        let case = format!("keyspace {keyspace} at engine {place}");
+        run_within_budget(&mut cluster, 3_000, &case);
+        assert_eq!(
+            cluster.clients[&reader].received,
+            OK + 300 * "$-1\r\n".len() + 60 * REPLY,
+            "{case}"
+        );
+    }
+}
+
+#[test]
+fn clients_that_never_read_make_way_for_one_that_does() {
+    let (_turn, mut cluster) = start();
+    for place in 0..cluster.places() {
+        for _ in 0..20 {
+            cluster.connect((place, 0), |at| (at < 3).then(|| "GET large".into()));
+        }
+        let case = format!("engine {place}");
+        run_within_budget(&mut cluster, 300, &case);
+        let modest = cluster.connect((place, FAST), |at| (at < 1).then(|| "STRLEN large".into()));
+        let reader = cluster.connect((place, FAST), |at| (at < 1).then(|| "GET large".into()));
+        cluster.run(100);
+        assert_eq!(cluster.clients[&modest].received, ":200000\r\n".len(), "{case}");
+        run_within_budget(&mut cluster, 15_000, &case);
+        assert_eq!(cluster.clients[&reader].received, REPLY, "{case}");
+        cluster.disconnect_all();
+        cluster.run(600);
+    }
+}
+
+#[test]
+fn replicas_do_not_keep_all_large_replies_to_forwarded_writes() {
+    let (_turn, mut cluster) = start();
+    for place in [0, 2] {
+        cluster.connect((place, FAST), |at| match at {
+            0..300 => Some("GETEX missing".into()),
+            _ => (at < 360).then(|| "GETEX large".into()),
+        });
+        run_within_budget(&mut cluster, 1_500, &format!("engine {place}"));
+    }
+}

@@ -1,0 +1,51 @@
+//! **`WithinBudget`**: clients make an engine hold at most their share and one item.
+//! **`MemoryReturned`**: once they have left, the engine holds nothing for them.
+//!
+//! The books may be wrong, so the first also goes by what clients know to be in the node.
+//!
+//! Finds: `TransactionsNotCounted`, `ForwardedReadKeepsRoom`.
+
+use driftless_core::Engine;
+use driftless_core::budget::{Books, Budget, Holder};
+use driftless_core::config::Limits;
+
+/// The name in reports of too much memory.
+pub(crate) const NAME: &str = "WithinBudget";
+/// The name in reports of a leak.
+pub(crate) const RETURNED: &str = "MemoryReturned";
+
+/// The share of an engine's clients, and the largest item. A run has it if its setting
+/// `waiting_bytes` is just as large.
+pub(crate) const SHARE: usize = 256 << 10;
+const HOLDERS: [Holder; 4] = [Holder::Commands, Holder::Replies, Holder::Sessions, Holder::Output];
+
+/// Whether a run has a share for clients, and greedy ones among them.
+pub(crate) fn applies(limits: &Limits) -> bool {
+    limits.waiting_bytes == SHARE
+}
+
+/// Adds the share of clients to a budget, if the run has one.
+pub(crate) fn limit(budget: Budget, limits: &Limits) -> Budget {
+    let holders = HOLDERS.into_iter().filter(|_| applies(limits));
+    holders.fold(budget, |budget, holder| budget.with_share(holder, SHARE / HOLDERS.len()))
+}
+
+/// What clients hold by the books.
+pub(crate) fn booked(books: &Books) -> usize {
+    HOLDERS.into_iter().map(|holder| books.held(holder)).sum()
+}
+
+/// What is wrong if the clients of an engine hold these bytes.
+pub(crate) fn judge(node: usize, bytes: usize) -> Option<String> {
+    (bytes > 2 * SHARE).then(|| {
+        format!("clients hold `{bytes}` bytes at `n{}`, with a share of {SHARE}", node + 1)
+    })
+}
+
+/// What an engine without clients still holds, besides the replies that it keeps for other nodes.
+pub(crate) fn leak(node: usize, engine: &Engine) -> Option<String> {
+    let views = engine.partitions().filter_map(|partition| engine.view(partition));
+    let kept: usize = views.map(|view| view.answer_bytes()).sum();
+    let bytes = booked(engine.books()).saturating_sub(kept);
+    (bytes > 0).then(|| format!("`n{}` holds `{bytes}` bytes for clients that have left", node + 1))
+}

@@ -1,0 +1,18 @@
+//! Draws whether the clients of each engine share little memory, and some of them are greedy.
+
+use driftless_core::rng::Chance;
+
+use crate::check::within_budget::SHARE;
+use crate::options::Options;
+
+/// About a seed of twelve gets them. They need a key of their own and a share that no other client
+/// fills, and they cause errors that a calm cluster must not give.
+pub(super) fn draw(chance: &mut Chance, options: &mut Options) {
+    let Options { workload, limits, pressure, .. } = &*options;
+    let has_room = workload.large_bytes == 0 && !workload.mixed_commands && pressure.is_none();
+    // Large replies would take hundreds of messages each.
+    let is_cheap = limits.chunk_bytes > 64;
+    if chance.chance(1, 5) && has_room && is_cheap && !options.is_calm() {
+        options.limits.waiting_bytes = SHARE;
+    }
+}
