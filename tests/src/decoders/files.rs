@@ -20,11 +20,11 @@ impl Target for Commands {
 
 pub(super) fn samples() -> Vec<Vec<u8>> {
     vec![
-        include_bytes!("../../tests/load/files/redis-6.2.rdb").to_vec(),
-        include_bytes!("../../tests/load/files/redis-8.8.rdb").to_vec(),
-        include_bytes!("../../tests/load/files/valkey-9.1.rdb").to_vec(),
-        include_bytes!("../../tests/load/files/backup-cut.resp").to_vec(),
-        include_bytes!("../../tests/load/files/users.acl").to_vec(),
-        include_bytes!("../../tests/load/files/utf16.txt").to_vec(),
+        include_bytes!("../../tests/nodes/load/files/redis-6.2.rdb").to_vec(),
+        include_bytes!("../../tests/nodes/load/files/redis-8.8.rdb").to_vec(),
+        include_bytes!("../../tests/nodes/load/files/valkey-9.1.rdb").to_vec(),
+        include_bytes!("../../tests/nodes/load/files/backup-cut.resp").to_vec(),
+        include_bytes!("../../tests/nodes/load/files/users.acl").to_vec(),
+        include_bytes!("../../tests/nodes/load/files/utf16.txt").to_vec(),
     ]
 }
