@@ -21,6 +21,7 @@ use crate::command::eventual::{Merging, Reason};
 use crate::command::long::keys_of;
 use crate::command::notes::Notes;
 use crate::command::operation::names_its_keys;
+use crate::command::quota::builds;
 use crate::command::run::{Apply, Applying, Done, Found, Keys, Reading, Refusal, Run, Stop, View};
 use crate::command::scope::Scope;
 use crate::command::spec::access::RO;
@@ -88,6 +89,20 @@ impl Default for Collected {
 }
 
 impl Collected {
+    /// The memory that it takes.
+    pub(crate) fn memory(&self) -> usize {
+        self.bytes.capacity()
+    }
+
+    /// Makes room for a command. Doubling would waste half of a large transaction's memory.
+    pub(crate) fn reserve(&mut self, command: usize) {
+        /// Enough for the head of a command, and for a few short ones.
+        const SPARE: usize = 128;
+        if self.bytes.capacity() < self.bytes.len() + command + SPARE / 2 {
+            self.bytes.reserve_exact(command + SPARE + self.bytes.len() / 4);
+        }
+    }
+
     /// Its length as it travels.
     pub fn bytes_len(&self) -> usize {
         self.bytes.len()
@@ -415,6 +430,7 @@ impl Queued<'_> {
         let Self { spec, keyspace, ref args } = *self;
         let done = match spec.run {
             Run::Write(run) => {
+                budget.set_stores(builds(spec));
                 run(args, Apply::to(Keys { store, keyspace, applying, spec, budget, notes }), reply)
             }
             Run::Read(run) => {

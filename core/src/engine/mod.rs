@@ -7,6 +7,7 @@ mod clients;
 mod disk;
 mod eventual;
 mod finish;
+mod holdings;
 mod loading;
 mod meter;
 mod partitions;
@@ -21,10 +22,12 @@ use alloc::sync::Arc;
 use alloc::vec::Vec;
 use core::cell::Cell;
 
+use crate::budget::Books;
 use crate::bytes::BufferPool;
 use crate::command::{Interpreter, Publication};
 use crate::config::{EngineConfig, Flaw};
 use crate::context::Context;
+use crate::context::read_queue::ReadQueue;
 use crate::event::Event;
 use crate::ids::{ClientId, Index, Life, PartitionId};
 use crate::message::Lines;
@@ -84,6 +87,7 @@ pub struct Engine {
 struct Shared {
     config: EngineConfig,
     flaw: Flaw,
+    books: Books,
     ring: Arc<Ring>,
     life: Life,
     /// Whether the number of this life is on disk. Before that, no message may bear it.
@@ -95,6 +99,7 @@ struct Shared {
     peers: Peers,
     wal: Wal,
     sessions: Sessions,
+    read_queue: ReadQueue,
     chance: Chance,
     counts: Counts,
     scratch: Vec<u8>,
@@ -122,12 +127,14 @@ impl Shared {
             begun: self.begun,
             config: &self.config,
             flaw: self.flaw,
+            books: &self.books,
             partitioning: self.ring.partitioning(),
             ring: &self.ring,
             peers: &mut self.peers,
             chance: &mut self.chance,
             wal: &mut self.wal,
             sessions: &mut self.sessions,
+            read_queue: &mut self.read_queue,
             out,
             counts: &mut self.counts,
             outlived: &mut self.outlived,
@@ -193,6 +200,11 @@ impl Engine {
     /// The counters since the engine began.
     pub fn counts(&self) -> Counts {
         self.shared.counts
+    }
+
+    /// The shares of this engine's holders of memory, and what they hold.
+    pub fn books(&self) -> &Books {
+        &self.shared.books
     }
 
     /// Clients connected to this engine.

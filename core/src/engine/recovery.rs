@@ -7,6 +7,7 @@ use alloc::vec::Vec;
 use core::cell::Cell;
 use core::task::Poll;
 
+use crate::budget::{Books, Budget};
 use crate::bytes::BufferPool;
 use crate::command::Interpreter;
 use crate::command::connection::Settings;
@@ -45,6 +46,7 @@ use crate::wal::{
 #[derive(Debug)]
 pub struct Recovery {
     config: EngineConfig,
+    budget: Budget,
     placement: Arc<Placement>,
     ring: Option<(Ring, Member)>,
     seed: Seed,
@@ -74,7 +76,17 @@ impl Recovery {
         let wal = if config.accept_loss { wal.salvaging() } else { wal };
         let (placement, loaded) = (Arc::clone(placement), Loaded::default());
         let salvages_all = config.accept_loss;
-        Self { config, placement, ring: None, seed, wal, begins_with: None, loaded, salvages_all }
+        Self {
+            config,
+            budget: Budget::default(),
+            placement,
+            ring: None,
+            seed,
+            wal,
+            begins_with: None,
+            loaded,
+            salvages_all,
+        }
     }
 
     /// Lets nodes join and leave. The engine follows the ring on its disk, or else `first`. It
@@ -82,6 +94,13 @@ impl Recovery {
     #[must_use]
     pub fn with_ring(self, first: Ring, me: Member) -> Self {
         Self { ring: Some((first, me)), ..self }
+    }
+
+    /// Keeps the recovery and the engine within a budget: see [`Budget::of_engine`]. Without this
+    /// call, only the limits of the configuration hold.
+    #[must_use]
+    pub fn with_budget(self, budget: Budget) -> Self {
+        Self { budget, ..self }
     }
 
     /// Reads only terms and votes, for [`Recovery::hard_states`]. `earlier`: the result of an
@@ -96,6 +115,22 @@ impl Recovery {
     #[must_use]
     pub fn outlines_only(self, earlier: Scans) -> Self {
         Self { wal: self.wal.outlines_only(earlier), ..self }
+    }
+
+    /// Stops building keys once they take more than `bytes`. The driver then feeds the remaining
+    /// files, and reports [`Recovery::needed_for_keys`] instead of calling [`Recovery::finish`].
+    pub fn limit_keys(&mut self, bytes: usize) {
+        self.loaded.gauge.limit = Some(bytes);
+    }
+
+    /// Bytes of the keys that are built so far.
+    pub fn key_bytes(&self) -> usize {
+        self.loaded.gauge.keys
+    }
+
+    /// An estimate of the bytes of all keys, if they exceed [`Recovery::limit_keys`].
+    pub fn needed_for_keys(&self) -> Option<usize> {
+        self.loaded.gauge.needed()
     }
 
     /// The next file to feed, if any.
@@ -119,8 +154,8 @@ impl Recovery {
         if self.begins_with.is_none() && self.wal.may_load() {
             self.begins_with = self.first_ring();
         }
-        let Self { config, wal, begins_with, loaded, .. } = self;
-        let loading = &mut Loading { config, ring: begins_with.as_ref(), loaded };
+        let Self { config, budget, wal, begins_with, loaded, .. } = self;
+        let loading = &mut Loading { config, budget, ring: begins_with.as_ref(), loaded };
         wal.feed_piece(&piece.into(), is_last, loading)?;
         if self.salvages_all {
             self.spare_shared_partitions();
@@ -164,9 +199,10 @@ impl Recovery {
     /// Makes the engine. `out` gets its first writes and events. The driver takes the first turn at
     /// once.
     pub fn finish(mut self, now: Now, out: &mut Outputs) -> Result<Engine, WalError> {
+        assert!(self.needed_for_keys().is_none(), "an engine has all its keys");
         let ring =
             self.begins_with.take().or_else(|| self.first_ring()).expect("all files are fed");
-        let Self { config, placement, ring: given, seed, wal, mut loaded, .. } = self;
+        let Self { config, budget, placement, ring: given, seed, wal, mut loaded, .. } = self;
         let me = given.map_or_else(|| Member::new(config.node), |(_, me)| me);
         let mut chance = Chance::new(seed, 1);
         let begin = Beginning {
@@ -214,7 +250,7 @@ impl Recovery {
         if config.accept_loss && ring.epoch() > Epoch(0) {
             follower.save_again(ring.clone());
         }
-        Ok(assemble(config, (ring, follower, users), chance, partitions, wal, now))
+        Ok(assemble(config, budget, (ring, follower, users), chance, partitions, wal, now))
     }
 }
 
@@ -244,6 +280,7 @@ fn has_data(own: &RecoveredPartition) -> bool {
 
 fn assemble(
     config: EngineConfig,
+    budget: Budget,
     (ring, follower, users): (Ring, RingFollower, UsersCopy),
     chance: Chance,
     partitions: Vec<Partition>,
@@ -289,7 +326,9 @@ fn assemble(
             inbox: Vec::new(),
             interpreter: Interpreter::default(),
             published: Vec::new(),
+            read_queue: <_>::default(),
             flaw: <_>::default(),
+            books: Books::new(budget),
             config,
         },
     }

@@ -14,6 +14,7 @@ const LAYERS: [(&str, &[&str]); 6] = [
         "leaf",
         &[
             "answer_budget",
+            "budget",
             "bytes",
             "config",
             "event",
@@ -48,7 +49,10 @@ const NODE_LAYERS: [(&str, &[&str]); 8] = [
     ),
     ("data", &["inbox", "log", "status", "usage", "value"]),
     ("settings", &["settings"]),
-    ("service", &["bounds", "capacity", "disk", "history", "long_commands", "passwords", "tls"]),
+    (
+        "service",
+        &["bounds", "capacity", "disk", "history", "long_commands", "memory", "passwords", "tls"],
+    ),
     ("connection", &["backup", "events", "link", "local_client", "recording", "runtime_settings"]),
     ("task", &["doors", "engine", "gossip", "saves"]),
     ("boundary", &["node"]),

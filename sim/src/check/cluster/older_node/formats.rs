@@ -83,6 +83,7 @@ const MESSAGES: &[Variant] = &[
     ([32, 32], 1, &[VERSION, Fixed(4), OneOf("eventual message", EVENTUAL)]),
     ([33, 33], 1, &[Bytes]), // StoredUsers
     ([34, 34], 5, &[OneOf("policy", &[([0, 7], 5, &[])]), Fixed(72)]), // Room
+    ([36, 36], 12, &[Fixed(1)]), // PauseReplies
 ];
 
 const VERSION: Field = OneOf("version", &[([1, 1], 0, &[])]);
@@ -155,13 +156,14 @@ const OPERATION: Field = OneOf(
     "operation",
     &[
         ([1, 1], 0, &[KEYSPACE, Logged]),
-        ([2, 2], 0, &[Fixed(4)]),                 // Expire
-        ([3, 3], 0, &[Fixed(9)]),                 // Seal
-        ([4, 4], 1, &[Fixed(10)]),                // Close
-        ([5, 5], 5, &[Each(&[Fixed(9), Short])]), // Evict
-        ([32, 32], 6, &[Fixed(12)]),              // Offset
-        ([33, 33], 12, &[]),                      // TraceRemovals
-        ([64, 95], 2, &[KEYSPACE, Logged]),       // A command with a budget
+        ([2, 2], 0, &[Fixed(4)]),                      // Expire
+        ([3, 3], 0, &[Fixed(9)]),                      // Seal
+        ([4, 4], 1, &[Fixed(10)]),                     // Close
+        ([5, 5], 5, &[Each(&[Fixed(9), Short])]),      // Evict
+        ([32, 32], 6, &[Fixed(12)]),                   // Offset
+        ([33, 33], 12, &[]),                           // TraceRemovals
+        ([34, 34], 12, &[Fixed(9), KEYSPACE, Logged]), // A command with a quota and a budget
+        ([64, 95], 2, &[KEYSPACE, Logged]),            // A command with a budget
     ],
 );
 
