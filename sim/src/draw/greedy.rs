@@ -2,7 +2,7 @@
 
 use driftless_core::rng::Chance;
 
-use crate::check::within_budget::SHARE;
+use crate::check::within_budget::{SHARE, WITH_PROCESS};
 use crate::options::Options;
 
 /// About a seed of twelve gets them. They need a key of their own and a share that no other client
@@ -14,5 +14,8 @@ pub(super) fn draw(chance: &mut Chance, options: &mut Options) {
     let is_cheap = limits.chunk_bytes > 64;
     if chance.chance(1, 5) && has_room && is_cheap && !options.is_calm() {
         options.limits.waiting_bytes = SHARE;
+    } else if pressure.is_some() && limits.waiting_bytes > WITH_PROCESS {
+        // Real nodes that fill up have a budget.
+        options.limits.waiting_bytes = WITH_PROCESS;
     }
 }

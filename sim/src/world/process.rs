@@ -2,7 +2,6 @@
 
 use std::sync::Arc;
 
-use driftless_core::budget::Budget;
 use driftless_core::config::{Bug, Fsync};
 use driftless_core::rng::{Chance, Seed};
 use driftless_core::wal::WalError;
@@ -73,7 +72,8 @@ impl World {
         state.disk.open(Bug::CacheTrusted.active(config.bug));
         let listing = state.disk.listing();
         let seed = Seed::from_number(number);
-        let budget = within_budget::limit(Budget::default(), &self.options.limits);
+        let limits = &self.options.limits;
+        let budget = within_budget::limit(within_budget::of_process(limits), limits);
         let mut recovery = Recovery::new(config, placement, seed, &listing).with_budget(budget);
         if let Some(elastic) = &self.options.elastic {
             let first = self.machines.rings.first().clone();

@@ -19,6 +19,18 @@ pub(crate) const RETURNED: &str = "MemoryReturned";
 pub(crate) const SHARE: usize = 256 << 10;
 const HOLDERS: [Holder; 4] = [Holder::Commands, Holder::Replies, Holder::Sessions, Holder::Output];
 
+/// The value of `waiting_bytes` with which a run has the budget of a whole process. Then writes get
+/// quotas, and logs and snapshots are booked.
+pub(crate) const WITH_PROCESS: usize = 15 << 20;
+
+/// The budget of a run, without the share of clients.
+pub(crate) fn of_process(limits: &Limits) -> Budget {
+    if limits.waiting_bytes != WITH_PROCESS {
+        return Budget::default();
+    }
+    Budget::of_process(8 << 30).with_share(Holder::Log, 1 << 20)
+}
+
 /// Whether a run has a share for clients, and greedy ones among them.
 pub(crate) fn applies(limits: &Limits) -> bool {
     limits.waiting_bytes == SHARE
