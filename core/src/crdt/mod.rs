@@ -451,7 +451,7 @@ impl Crdt {
         Ok(self.take_piece_within(at, piece, summary, true, entry)?.map(|(taken, _)| taken))
     }
 
-    /// The same, but takes data only if the node `has_memory`. Also returns whether it left any out.
+    /// The same, but takes data only if the node `has_memory`. Also says if it left any out.
     pub(crate) fn take_piece_within(
         &mut self,
         at: &Position,

@@ -20,8 +20,8 @@ const LEAST_SEGMENTS: u64 = 32;
 const SMALLEST_SEGMENT: u64 = 64 << 10;
 /// Bytes of a snapshot that are read at a time.
 const PIECE_BYTES: usize = 1 << 20;
-/// Memory that a process needs beside its keys to recover and serve, unless it has less than twice
-/// as much.
+/// Memory that a process needs beside its keys to recover and serve. Keys may always take three
+/// eighths of a small process, which is above their hard limit.
 const BESIDE_KEYS: usize = 88 << 20;
 /// Time between two lines on the progress of a long recovery.
 const TELL_EVERY: Span = Span::millis(5_000);
@@ -74,7 +74,7 @@ pub(crate) fn recover_recorded(
     let about: u64 = listing.iter().map(|(file, bytes)| times(file) * bytes).sum();
     let (mut read, mut told_at) = (0, clock.now().mono);
     let process = budget.process().unwrap_or(usize::MAX);
-    let (most_keys, mut counted) = (process - BESIDE_KEYS.min(process / 2), 0);
+    let (most_keys, mut counted) = (process - BESIDE_KEYS.min(process / 8 * 5), 0);
     let mut note_progress = |bytes: usize, recovery: &mut Recovery| {
         let before = std::mem::replace(&mut counted, recovery.key_bytes());
         let others = all_keys.fetch_add(counted.wrapping_sub(before), Ordering::Relaxed) - before;
