@@ -28,8 +28,15 @@ impl Context<'_> {
         }
     }
 
-    /// Takes a message in a channel from its leader. Returns whether a message was lost.
-    pub(crate) fn on_published(&mut self, from: NodeId, published: &Published<'_>) -> bool {
+    /// Takes a message in a channel from its leader.
+    pub(crate) fn on_published(&mut self, from: NodeId, published: &Published<'_>) {
+        if self.take_published(from, published) {
+            self.on_lost_messages(from);
+        }
+    }
+
+    /// Returns whether a message was lost.
+    fn take_published(&mut self, from: NodeId, published: &Published<'_>) -> bool {
         let listeners = self.sessions.channels.listeners(published.partition);
         let Some(peer) = self.peers.peer_mut(from) else { return false };
         // The numbers of a node begin anew when it restarts. Those within a term do not.

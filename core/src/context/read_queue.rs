@@ -239,6 +239,22 @@ fn refuse(id: LaneId, at: usize, context: &mut Context<'_>) {
     refuse_apart(command.refuse(NO_ROOM), origin, name, context);
 }
 
+/// Refuses some of the waiting reads.
+pub(crate) fn refuse_where(
+    is_chosen: impl Fn(PartitionId, Origin) -> bool,
+    context: &mut Context<'_>,
+) {
+    let mut refused = Vec::new();
+    for (id, lane) in &context.read_queue.lanes {
+        let chosen =
+            lane.reads.iter().enumerate().filter(|(_, it)| is_chosen(it.name.0, it.origin));
+        refused.extend(chosen.map(|(at, _)| (*id, at)));
+    }
+    for (id, at) in refused.into_iter().rev() {
+        refuse(id, at, context);
+    }
+}
+
 /// Starts the reads that have room. `held` is the last count of all that clients hold.
 pub(crate) fn start_reads(held: Holding, context: &mut Context<'_>) {
     let lanes = context.read_queue.lanes.iter();

@@ -23,6 +23,7 @@ impl Engine {
             self.ring.reports.extend(clients.raising.tick(context));
             clients.resharding.repeat_reports();
             clients.tick(context);
+            clients.departed.tick(partitions, context);
             partitions.review_shadows(context);
             self.planner.due = true;
         }

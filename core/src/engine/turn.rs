@@ -7,7 +7,7 @@ use crate::command;
 use crate::command::connection::{Buffered, LatencyEvent, Measured, NodeAddress, Saves};
 use crate::context::{Done, Origin, Request, open_apart, read_queue::Way};
 use crate::engine::clients::node_wide::NO_PARTITION;
-use crate::engine::clients::{self, Asked};
+use crate::engine::clients::{self, Asked, departed};
 use crate::engine::partitions::{Partition, leads};
 use crate::engine::peers::relay;
 use crate::engine::{Engine, ring};
@@ -243,6 +243,7 @@ impl Turn<'_> {
             Message::Heartbeat(heartbeat) => self.on_heartbeat(from, heartbeat),
             Message::Room(room) => self.on_room(from, room),
             Message::PauseReplies(on) => context.hear_pause(Way::Node(from), on),
+            Message::Withdrawn(id, reads) => departed::withdraw(from, id, reads, context),
             Message::AskLeads => leads::list(from, partitions, context),
             Message::Leads { life, pairs } => {
                 heartbeats.leads.answered(from);
@@ -268,12 +269,9 @@ impl Turn<'_> {
                     replica.on_subscribers(from, &list)
                 })?;
             }
-            Message::Published(published) => {
-                if context.on_published(from, &published) {
-                    context.on_lost_messages(from);
-                }
-            }
+            Message::Published(published) => context.on_published(from, &published),
             Message::MessagesLost
+            | Message::Departed(_)
             | Message::Memo(_)
             | Message::Relay(_)
             | Message::Handoff(_)
@@ -399,6 +397,7 @@ impl Turn<'_> {
                 Message::Eventual(id, Eventual::WriterLost) => {
                     clients.waits.lose_writer(id, &mut shared.context(self.out));
                 }
+                Message::Departed(generation) => clients.departed.add(Some(from), generation),
                 Message::Memo(memo) => clients.on_memo(from, memo, &mut shared.context(self.out)),
                 Message::MessagesLost => shared.context(self.out).close_subscribers(),
                 Message::PauseReplies(on) => {

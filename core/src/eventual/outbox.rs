@@ -133,6 +133,13 @@ impl Outbox {
         self.items.is_empty()
     }
 
+    /// Visits the id and origin of each read that is not done. Returns the node that gets them.
+    pub(super) fn each_read(&self, visit: &mut dyn FnMut(u64, Origin)) -> Option<NodeId> {
+        let open = (self.first..).zip(&self.items).filter(|(_, it)| !it.is_done);
+        open.filter(|(_, it)| !writes(it.spec)).for_each(|(id, item)| visit(id, item.origin));
+        self.attempt.map(|attempt| attempt.node)
+    }
+
     /// The memory of its commands.
     pub(super) fn memory(&self) -> usize {
         self.bytes + self.items.len() * size_of::<Item>()

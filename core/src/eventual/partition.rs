@@ -6,7 +6,7 @@ use alloc::vec::Vec;
 use crate::bytes::Malformed;
 use crate::command::{self, LongResult};
 use crate::config::EngineConfig;
-use crate::context::{Context, Request, writes};
+use crate::context::{Context, Origin, Request, writes};
 use crate::event::Event;
 use crate::eventual::choice::Choice;
 use crate::eventual::comparison::{Asked, SentPieces};
@@ -21,6 +21,7 @@ use crate::message::{self, Answer, Command, Eventual, Fate, Message, Query};
 use crate::resp::ArgsBuffer;
 use crate::ring::{Ack, Change};
 use crate::rng::Chance;
+use crate::session::Holding;
 use crate::store::Store;
 use crate::time::{Instant, Span};
 use crate::wal::{Durable, RecoveredPartition};
@@ -90,9 +91,15 @@ impl EventualPartition {
         !self.outbox.is_empty()
     }
 
-    /// The memory of these commands.
-    pub(crate) fn command_memory(&self) -> usize {
-        self.outbox.memory()
+    /// See [`Outbox::each_read`].
+    pub(crate) fn each_forwarded_read(&self, visit: &mut dyn FnMut(u64, Origin)) -> Option<NodeId> {
+        self.outbox.each_read(visit)
+    }
+
+    /// The commands and replies that wait here.
+    pub(crate) fn holding(&self) -> Holding {
+        let replies = self.replica.as_ref().map_or(0, EventualReplica::reply_bytes);
+        Holding { commands: self.outbox.memory(), replies, ..Holding::default() }
     }
 
     fn run_own(&mut self, request: &Request<'_>, level: Ack, context: &mut Context<'_>) {

@@ -72,9 +72,17 @@ impl Waiters {
         &mut self.open.answers
     }
 
-    /// Adds a write to the open batch. Its answer is in [`Self::answers`].
-    pub(super) fn add(&mut self, origin: Origin, level: Ack) {
+    /// Adds a write to the open batch. Its answer is in [`Self::answers`]. Returns the size of that.
+    pub(super) fn add(&mut self, origin: Origin, level: Ack) -> usize {
+        let start = self.open.writes.last().map_or(0, |(.., end)| *end);
         self.open.writes.push((origin, level, self.open.answers.len()));
+        self.open.answers.len() - start
+    }
+
+    /// Bytes of all answers.
+    pub(super) fn bytes(&self) -> usize {
+        let batches = self.syncing.iter().chain([&self.open]).map(|batch| batch.answers.len());
+        batches.chain(self.copying.iter().flatten().map(|write| write.answer.len())).sum()
     }
 
     /// The open batch has ended with this entry and dot.

@@ -4,13 +4,13 @@ use alloc::vec::Vec;
 
 use super::{
     ANSWER, APPEND_ENTRIES, APPEND_REFUSED, APPEND_REPLY, ASK_LEADS, ASK_RING, ASK_SUBSCRIBERS,
-    ASK_USERS, Agreed, Answer, AppendEntries, AppendRefused, AppendReply, BLANK, DIGEST, FORWARD,
-    Fate, Forward, HANDBACK, HANDOFF, HEADER, HEARTBEAT, Handoff, Heartbeat, INSTALL_SNAPSHOT,
-    INSTALL_SNAPSHOT_REPLY, InstallSnapshot, InstallSnapshotReply, LEADS, LED, MESSAGES_LOST,
-    Message, PAUSE_REPLIES, PIECE, PUBLISHED, Piece, Published, RELAY, REQUEST_VOTE,
+    ASK_USERS, Agreed, Answer, AppendEntries, AppendRefused, AppendReply, BLANK, DEPARTED, DIGEST,
+    FORWARD, Fate, Forward, HANDBACK, HANDOFF, HEADER, HEARTBEAT, Handoff, Heartbeat,
+    INSTALL_SNAPSHOT, INSTALL_SNAPSHOT_REPLY, InstallSnapshot, InstallSnapshotReply, LEADS, LED,
+    MESSAGES_LOST, Message, PAUSE_REPLIES, PIECE, PUBLISHED, Piece, Published, RELAY, REQUEST_VOTE,
     REQUEST_VOTE_REPLY, RESIGNED, RING, RING_CHANGES, ROOM, Relay, RequestVote, RequestVoteReply,
-    STORED_USERS, SUBSCRIBERS, Sequence, SubscriberList, TIMEOUT_NOW, Ticket, check, eventual,
-    memo, query, room,
+    STORED_USERS, SUBSCRIBERS, Sequence, SubscriberList, TIMEOUT_NOW, Ticket, WITHDRAWN, check,
+    eventual, memo, query, room,
 };
 use crate::bytes::{patch_u32, put_bytes, put_u8, put_u16, put_u32, put_u64, put_u128};
 use crate::ids::{Index, NodeId, PartitionId, Term};
@@ -66,9 +66,18 @@ fn put_room(buffer: &mut Vec<u8>, report: &Occupancy) -> usize {
     start
 }
 
-fn put_pause(buffer: &mut Vec<u8>, is_on: bool) -> usize {
-    let start = begin(buffer, PAUSE_REPLIES);
-    put_u8(buffer, is_on.into());
+/// Begins a frame with a field of a fixed size, and bytes up to its end.
+fn put_fields(buffer: &mut Vec<u8>, kind: u8, field: &[u8], rest: &[u8]) -> usize {
+    let start = begin(buffer, kind);
+    buffer.extend_from_slice(field);
+    buffer.extend_from_slice(rest);
+    start
+}
+
+fn put_leads(buffer: &mut Vec<u8>, life: u64, pairs: &[u8]) -> usize {
+    let start = begin(buffer, LEADS);
+    put_u64(buffer, life);
+    put_bytes(buffer, pairs);
     start
 }
 
@@ -114,18 +123,15 @@ pub(crate) fn put(buffer: &mut Vec<u8>, message: &Message<'_>) {
         Message::RingChanges(bytes) => put_opaque(buffer, RING_CHANGES, bytes),
         Message::Room(report) => put_room(buffer, report),
         Message::AskLeads => begin(buffer, ASK_LEADS),
-        Message::PauseReplies(is_on) => put_pause(buffer, *is_on),
+        Message::PauseReplies(is_on) => put_fields(buffer, PAUSE_REPLIES, &[(*is_on).into()], &[]),
+        Message::Withdrawn(id, reads) => put_fields(buffer, WITHDRAWN, &id.0.to_le_bytes(), reads),
+        Message::Departed(number) => put_fields(buffer, DEPARTED, &number.to_le_bytes(), &[]),
         Message::AskUsers => begin(buffer, ASK_USERS),
         Message::StoredUsers(bytes) => put_opaque(buffer, STORED_USERS, bytes),
         Message::Eventual(partition, message) => eventual::put(buffer, *partition, message),
         Message::Query(question) => query::put_query(buffer, question),
         Message::QueryReply(reply) => query::put_query_reply(buffer, reply),
-        Message::Leads { life, pairs } => {
-            let start = begin(buffer, LEADS);
-            put_u64(buffer, life.0);
-            put_bytes(buffer, pairs);
-            start
-        }
+        Message::Leads { life, pairs } => put_leads(buffer, life.0, pairs),
         Message::AppendEntries(append) => {
             let start = begin_append(buffer, append);
             buffer.extend_from_slice(append.entries);

@@ -64,6 +64,10 @@ pub(crate) enum Message<'a> {
     AskUsers,
     /// Whether the receiver should hold back large replies to the sender's reads for a while.
     PauseReplies(bool),
+    /// Nobody waits for these forwarded reads any more. Each id has eight bytes.
+    Withdrawn(PartitionId, &'a [u8]),
+    /// Between engines: the client with this generation has left open reads behind.
+    Departed(u32),
     /// The copy of the users on the sender's disk. No leader has confirmed it lately.
     StoredUsers(&'a [u8]),
     /// Asks for [`Message::Ring`]: the receiver has a later epoch.
@@ -494,6 +498,8 @@ const STORED_USERS: u8 = 33;
 const ROOM: u8 = 34;
 const MEMO: u8 = 35;
 const PAUSE_REPLIES: u8 = 36;
+const WITHDRAWN: u8 = 37;
+const DEPARTED: u8 = 38;
 
 /// Splits whole frames between engines.
 pub fn frames(mut bytes: &[u8]) -> impl Iterator<Item = &[u8]> {

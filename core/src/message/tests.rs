@@ -62,6 +62,8 @@ fn messages_between_engines_come_back() {
     }));
     check(&Message::AskLeads);
     check(&Message::AskUsers);
+    check(&Message::Departed(7));
+    check(&Message::Withdrawn(PartitionId(1), b"12345678"));
     check(&Message::PauseReplies(true));
     check(&Message::Leads { life: Life(1), pairs: b"123456789012" });
     check(&Message::TimeoutNow { partition: PARTITION, term: TERM, last: Index(9) });

@@ -447,7 +447,8 @@ impl Replica {
         if self.eviction.tracks_accesses() && found.get().hits > 0 {
             self.note_hit(request, &mut bytes, context);
         }
-        self.reads.finds.note(context.sessions.room.expected(bytes.len()));
+        // With a share, replies are bounded by their real sizes.
+        self.reads.finds.note(if context.sessions.room.is_limited() { 0 } else { bytes.len() });
         Found::Answer(bytes, found.get())
     }
 

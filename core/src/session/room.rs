@@ -120,7 +120,7 @@ impl Room {
     /// large replies wait by themselves, and must not hold up small ones.
     #[inline]
     pub(crate) fn expected(&self, reply: usize) -> usize {
-        if reply > TINY_BYTES && self.is_limited() { TINY_BYTES } else { reply }
+        if reply > self.small && self.is_limited() { 0 } else { reply }
     }
 }
 
@@ -201,6 +201,11 @@ impl Client {
     /// Bytes of its replies that wait for earlier ones, or for their other parts.
     pub(crate) fn stashed_bytes(&self) -> usize {
         self.stash.len() + self.long_bytes + self.gathered
+    }
+
+    /// The number of its connection among all that this engine has had.
+    pub(crate) fn generation(&self) -> u32 {
+        self.generation
     }
 
     pub(crate) fn has_open_reads(&self) -> bool {

@@ -44,6 +44,8 @@ pub(crate) struct Cluster {
     /// The most bytes of the heap after a turn, and the most that clients have left unread.
     pub(crate) peak: usize,
     pub(crate) most_unread: usize,
+    /// The bytes that nodes have sent each other.
+    pub(crate) traffic: usize,
 }
 
 impl Cluster {
@@ -54,7 +56,7 @@ impl Cluster {
         let share = |budget: Budget, holder| budget.with_share(holder, SHARE / HOLDERS.len());
         let budget = HOLDERS.into_iter().fold(Budget::default(), share);
         let (engines, clients) = (Vec::new(), BTreeMap::new());
-        let mut cluster = Self { millis: 1, engines, clients, peak: 0, most_unread: 0 };
+        let mut cluster = Self { millis: 1, engines, clients, peak: 0, most_unread: 0, traffic: 0 };
         for place in 0..sites.len() * ENGINES {
             let (node, engine) = names_of(place);
             let mut config = EngineConfig::new(ClusterId(7), node);
@@ -156,6 +158,7 @@ impl Cluster {
             }
         }
         out.sends.drain(|to, bytes| {
+            self.traffic += bytes.len();
             let (to, bytes) = ((to as usize - 1) * ENGINES + place % ENGINES, take(bytes));
             self.give(to, move |turn| assert_eq!(turn.receive(node, &bytes), bytes.len()));
         });

@@ -147,3 +147,18 @@ fn replicas_do_not_keep_all_large_replies_to_forwarded_writes() {
         run_within_budget(&mut cluster, 1_500, &format!("engine {place}"));
     }
 }
+
+#[test]
+fn a_leader_does_not_send_the_replies_of_clients_that_have_left() {
+    let (_turn, mut cluster) = start();
+    for place in 0..cluster.places() {
+        for _ in 0..10 {
+            cluster.connect((place, 0), |at| (at < 16).then(|| "GET large".into()));
+        }
+        cluster.run(500);
+        cluster.disconnect_all();
+        cluster.traffic = 0;
+        cluster.run(1_500);
+        assert!(cluster.traffic < 30 * REPLY, "engine {place}: {} bytes", cluster.traffic);
+    }
+}

@@ -8,6 +8,7 @@ mod change_ring;
 mod channels;
 mod cluster_mode;
 mod delays;
+pub(super) mod departed;
 mod eventual;
 mod facts;
 mod full;
@@ -116,6 +117,7 @@ pub(super) struct Clients {
     removals: Removals,
     room_check: RoomCheck,
     pub(super) memory: memory::Memory,
+    pub(super) departed: departed::Departed,
     scripts: Scripts,
     pub(super) idle: Idle,
     pub(super) router: Router,
@@ -159,6 +161,7 @@ impl Clients {
             removals: Removals::default(),
             room_check: RoomCheck::default(),
             memory: memory::Memory::default(),
+            departed: departed::Departed::default(),
             scripts: Scripts::default(),
             idle: Idle::new(&settings, now),
             router: Router::default(),
@@ -196,6 +199,10 @@ impl Clients {
     ) {
         self.leave_channels(client, partitions, context);
         self.forget_blocked(client, partitions, context);
+        let state = context.sessions.client(client).filter(|_| context.sessions.room.is_limited());
+        if let Some(state) = state.filter(|it| it.has_open_reads()) {
+            self.departed.add_own(state.generation(), context);
+        }
         context.sessions.close(client);
         self.review_observer(client, context);
         self.census.client_gone(client);

@@ -4,7 +4,7 @@
 use alloc::boxed::Box;
 
 use crate::config::planted;
-use crate::context::Context;
+use crate::context::{Context, Origin};
 use crate::engine::partitions::leads::Leadership;
 use crate::eventual::EventualPartition;
 use crate::ids::{Epoch, NodeId, PartitionId};
@@ -106,13 +106,25 @@ impl Partition {
     pub(in crate::engine) fn count_for_clients(&mut self, kept: &mut usize) -> Holding {
         let mut held = self.replica.as_ref().map(Replica::holding).unwrap_or_default();
         held.commands += self.outbox.commands().memory();
-        held.commands += self.eventual.as_ref().map_or(0, |it| it.command_memory());
+        held.add(self.eventual.as_ref().map(|it| it.holding()).unwrap_or_default());
         if let Some(Replica { answers, .. }) = &mut self.replica {
             answers.shed(*kept);
             *kept = kept.saturating_sub(answers.bytes());
             held.replies += answers.bytes();
         }
         held
+    }
+
+    /// Visits the id and origin of each open read in its outbox. Returns the node that gets them.
+    pub(in crate::engine) fn each_forwarded_read(
+        &self,
+        visit: &mut dyn FnMut(u64, Origin),
+    ) -> Option<NodeId> {
+        if let Some(eventual) = &self.eventual {
+            return eventual.each_forwarded_read(visit);
+        }
+        self.outbox.commands().each_read(visit);
+        self.leader().or(self.outbox.hint())
     }
 
     /// The keys of its replica, of either kind.

@@ -12,6 +12,11 @@ impl EventualReplica {
         self.eviction.usage(&self.crdt, policy, context.now.wall)
     }
 
+    /// Bytes of the replies that wait for the disk or for peers.
+    pub(crate) fn reply_bytes(&self) -> usize {
+        self.waiters.bytes()
+    }
+
     pub(crate) fn footprint(&self) -> Footprint {
         let log = self.log.unsynced() + self.backlog.bytes();
         Footprint { log, kept: self.crdt.snapshot_memory(), ..Footprint::default() }

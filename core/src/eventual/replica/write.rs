@@ -31,6 +31,6 @@ impl EventualReplica {
             context.peers.rooms.note_stored(self.crdt.live_memory().saturating_sub(before));
         }
         self.eviction.note(request, &self.crdt, context);
-        self.waiters.add(origin, level);
+        context.sessions.room.take(self.waiters.add(origin, level));
     }
 }

@@ -99,9 +99,10 @@ impl Answers {
         let mut excess = if self.bytes() > most { self.bytes() - most / 2 } else { 0 };
         for Stream { lengths, bytes, .. } in self.streams.values_mut() {
             if excess > 0 && lengths.iter().any(|length| *length as usize > LARGE_ANSWER) {
-                let mut old = core::mem::take(bytes);
+                let old = Vec::from(core::mem::take(bytes));
+                let mut rest = &old[..];
                 for length in lengths {
-                    let answer = old.drain(..*length as usize);
+                    let answer = rest.split_off(..*length as usize).expect("the lengths add up");
                     if excess > 0 && answer.len() > LARGE_ANSWER {
                         excess = excess.saturating_sub(answer.len());
                         *length = LOST.len() as u32;

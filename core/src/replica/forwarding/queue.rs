@@ -118,6 +118,12 @@ impl Queue {
         self.bytes
     }
 
+    /// Visits the id and origin of each read that is not done.
+    pub(crate) fn each_read(&self, visit: &mut dyn FnMut(u64, Origin)) {
+        let reads = (self.first..).zip(&self.items).filter(|(_, it)| !it.done && !it.writes);
+        reads.for_each(|(id, item)| visit(id, item.origin));
+    }
+
     /// The memory of its commands.
     pub(crate) fn memory(&self) -> usize {
         self.bytes + self.items.len() * size_of::<Item>()
