@@ -6,6 +6,7 @@ use alloc::vec::Vec;
 use crate::command::connection::is_of_sentinel;
 use crate::config::planted;
 use crate::context::Context;
+use crate::context::read_queue::is_swamped;
 use crate::event::Event;
 use crate::ids::{EngineId, NodeId, PartitionId, Term};
 use crate::message::{self, EventPlace, Message, Published, SubscriberList};
@@ -13,7 +14,7 @@ use crate::message::{self, EventPlace, Message, Published, SubscriberList};
 impl Context<'_> {
     /// Sends a message in a channel to a node with subscribers.
     pub(crate) fn publish(&mut self, node: NodeId, published: &Published<'_>) {
-        let reachable = self.peers.alive(node) && !self.clogged(node);
+        let reachable = self.peers.alive(node) && !is_swamped(node, self);
         let Some(peer) = self.peers.peer_mut(node) else { return };
         peer.published += 1;
         if !reachable {

@@ -42,7 +42,7 @@ impl Way {
 }
 
 /// A way and a client. The clients of another node are unknown, so sizes stand in for them.
-type LaneId = (Way, ClientId, u32);
+type FlowId = (Way, ClientId, u32);
 
 #[derive(Debug)]
 struct Read {
@@ -59,9 +59,9 @@ struct Read {
 }
 
 #[derive(Debug)]
-struct Lane {
+struct Flow {
     reads: VecDeque<Read>,
-    /// The lane with the lowest turn goes next.
+    /// The flow with the lowest turn goes next.
     turn: usize,
     memory: usize,
 }
@@ -69,7 +69,7 @@ struct Lane {
 /// The long and large reads of an engine with a limited share.
 #[derive(Debug, Default)]
 pub(crate) struct ReadQueue {
-    lanes: BTreeMap<LaneId, Lane>,
+    flows: BTreeMap<FlowId, Flow>,
     /// The turn of the read that started last.
     turn: usize,
     /// Bytes of the waiting reads, and of the overwritten values that only they still hold.
@@ -88,7 +88,7 @@ pub(crate) struct ReadQueue {
 impl ReadQueue {
     #[inline]
     pub(crate) fn has_waiting(&self) -> bool {
-        !self.lanes.is_empty()
+        !self.flows.is_empty()
     }
 
     /// What the reads hold and have reserved.
@@ -127,24 +127,24 @@ impl ReadQueue {
         }
     }
 
-    fn insert(&mut self, id: LaneId, read: Read) {
+    fn insert(&mut self, id: FlowId, read: Read) {
         let turn = self.turn + read.cost;
-        let lane = self.lanes.entry(id).or_insert(Lane { reads: VecDeque::new(), turn, memory: 0 });
-        lane.memory += read.memory;
+        let flow = self.flows.entry(id).or_insert(Flow { reads: VecDeque::new(), turn, memory: 0 });
+        flow.memory += read.memory;
         self.memory += read.memory;
-        lane.reads.insert(lane.reads.partition_point(|it| it.place <= read.place), read);
+        flow.reads.insert(flow.reads.partition_point(|it| it.place <= read.place), read);
     }
 
-    fn remove(&mut self, id: LaneId, at: usize) -> Read {
-        let lane = self.lanes.get_mut(&id).expect("the caller has seen the lane");
-        let read = lane.reads.remove(at).expect("the caller has seen the read");
-        lane.memory -= read.memory;
+    fn remove(&mut self, id: FlowId, at: usize) -> Read {
+        let flow = self.flows.get_mut(&id).expect("the caller has seen the flow");
+        let read = flow.reads.remove(at).expect("the caller has seen the read");
+        flow.memory -= read.memory;
         self.memory -= read.memory;
-        match lane.reads.front() {
-            None => drop(self.lanes.remove(&id)),
+        match flow.reads.front() {
+            None => drop(self.flows.remove(&id)),
             // The parts of a split command are of use only together.
             Some(next) if at > 0 || next.place == read.place => {}
-            Some(next) => lane.turn = lane.turn.max(self.turn) + next.cost,
+            Some(next) => flow.turn = flow.turn.max(self.turn) + next.cost,
         }
         read
     }
@@ -205,6 +205,19 @@ fn window(way: Way, context: &Context<'_>) -> usize {
     most.saturating_sub(unsent + queue.reserved.get(&way).unwrap_or(&0))
 }
 
+/// Whether so much waits for a node that its clients are not served. Large replies alone never get
+/// that far: they fill a window, and exceed it by one.
+#[inline]
+pub(crate) fn is_swamped(node: NodeId, context: &Context<'_>) -> bool {
+    context.clogged(node) && {
+        let (room, limits) = (&context.sessions.room, &context.config.limits);
+        let unsent = context.peers.unsent(node)
+            + context.lines.unsent_answers(node)
+            + context.out.sends.len(node.0);
+        !room.is_limited() || unsent > limits.peer_bytes.min(room.portion() + limits.result_bytes)
+    }
+}
+
 /// Lets a read wait for its turn. If too many wait, the receiver with most loses its last ones.
 pub(super) fn push(
     command: Box<LongCommand>,
@@ -228,13 +241,13 @@ pub(super) fn push(
     let reply = is_bound.then_some(cost);
     context.read_queue.insert(id, Read { command, origin, name, place, reply, cost, memory });
     while context.read_queue.memory > 2 * context.sessions.room.portion() + memory {
-        let lanes = context.read_queue.lanes.iter();
-        let (id, lane) = lanes.max_by_key(|(_, lane)| lane.memory).expect("some reads wait");
-        refuse(*id, lane.reads.len() - 1, context);
+        let flows = context.read_queue.flows.iter();
+        let (id, flow) = flows.max_by_key(|(_, flow)| flow.memory).expect("some reads wait");
+        refuse(*id, flow.reads.len() - 1, context);
     }
 }
 
-fn refuse(id: LaneId, at: usize, context: &mut Context<'_>) {
+fn refuse(id: FlowId, at: usize, context: &mut Context<'_>) {
     let Read { command, origin, name, .. } = context.read_queue.remove(id, at);
     refuse_apart(command.refuse(NO_ROOM), origin, name, context);
 }
@@ -245,9 +258,9 @@ pub(crate) fn refuse_where(
     context: &mut Context<'_>,
 ) {
     let mut refused = Vec::new();
-    for (id, lane) in &context.read_queue.lanes {
+    for (id, flow) in &context.read_queue.flows {
         let chosen =
-            lane.reads.iter().enumerate().filter(|(_, it)| is_chosen(it.name.0, it.origin));
+            flow.reads.iter().enumerate().filter(|(_, it)| is_chosen(it.name.0, it.origin));
         refused.extend(chosen.map(|(at, _)| (*id, at)));
     }
     for (id, at) in refused.into_iter().rev() {
@@ -257,11 +270,11 @@ pub(crate) fn refuse_where(
 
 /// Starts the reads that have room. `held` is the last count of all that clients hold.
 pub(crate) fn start_reads(held: Holding, context: &mut Context<'_>) {
-    let lanes = context.read_queue.lanes.iter();
-    let mut turns: BTreeSet<(usize, LaneId)> = lanes.map(|(id, lane)| (lane.turn, *id)).collect();
+    let flows = context.read_queue.flows.iter();
+    let mut turns: BTreeSet<(usize, FlowId)> = flows.map(|(id, flow)| (flow.turn, *id)).collect();
     let mut lacks_room = false;
     while let Some((turn, id)) = turns.pop_first() {
-        let read = &context.read_queue.lanes[&id].reads[0];
+        let read = &context.read_queue.flows[&id].reads[0];
         if context.has_left(read.origin) {
             refuse(id, 0, context);
         } else if !is_wanted(read, context) {
@@ -281,7 +294,7 @@ pub(crate) fn start_reads(held: Holding, context: &mut Context<'_>) {
             lacks_room |= context.sessions.room.is_tight();
             continue;
         }
-        turns.extend(context.read_queue.lanes.get(&id).map(|lane| (lane.turn, id)));
+        turns.extend(context.read_queue.flows.get(&id).map(|flow| (flow.turn, id)));
     }
     context.sessions.room.keep_for_waiting(lacks_room);
 }
@@ -319,8 +332,8 @@ pub(crate) fn shed_outdated<'s>(
 ) {
     let (most, item) = (2 * context.sessions.room.portion(), context.config.limits.result_bytes);
     let (mut counted, mut sum, mut refused) = (BTreeSet::new(), 0, Vec::new());
-    for (id, lane) in &context.read_queue.lanes {
-        for (at, read) in lane.reads.iter().enumerate() {
+    for (id, flow) in &context.read_queue.flows {
+        for (at, read) in flow.reads.iter().enumerate() {
             let (partition, mut fits) = (read.name.0, true);
             read.command.each_outdated(store_of(partition), |version, bytes| {
                 let value = (partition, version, bytes);

@@ -472,7 +472,7 @@ impl Turn<'_> {
         let Engine { shared, partitions, clients, failed: false, .. } = &mut *self.engine else {
             return Admission::Taken;
         };
-        let admission = clients.request(client, args, partitions, &mut shared.context(self.out));
+        let admission = clients.admit(client, args, partitions, &mut shared.context(self.out));
         if admission == Admission::Busy {
             shared.sessions.note_refused(client, shared.now.mono);
         }

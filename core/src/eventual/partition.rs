@@ -6,6 +6,7 @@ use alloc::vec::Vec;
 use crate::bytes::Malformed;
 use crate::command::{self, LongResult};
 use crate::config::EngineConfig;
+use crate::context::read_queue::is_swamped;
 use crate::context::{Context, Origin, Request, writes};
 use crate::event::Event;
 use crate::eventual::choice::Choice;
@@ -217,7 +218,7 @@ impl EventualPartition {
         let takes = |replica: &&mut EventualReplica| replica.serves(config) && !self.is_retiring;
         let fate = match self.replica.as_mut().filter(takes) {
             None => Fate::NotLeader,
-            Some(replica) if replica.has_room(config) && !context.clogged(from) => {
+            Some(replica) if replica.has_room(config) && !is_swamped(from, context) => {
                 if replica.holds(&request, context) { Fate::Busy } else { Fate::Done }
             }
             Some(_) => Fate::Busy,

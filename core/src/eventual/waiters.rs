@@ -72,7 +72,7 @@ impl Waiters {
         &mut self.open.answers
     }
 
-    /// Adds a write to the open batch. Its answer is in [`Self::answers`]. Returns the size of that.
+    /// Adds a write to the open batch. Its answer is in [`Self::answers`]. Returns its size.
     pub(super) fn add(&mut self, origin: Origin, level: Ack) -> usize {
         let start = self.open.writes.last().map_or(0, |(.., end)| *end);
         self.open.writes.push((origin, level, self.open.answers.len()));

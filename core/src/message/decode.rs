@@ -127,10 +127,7 @@ fn decode_body(kind: u8, reader: Reader<'_>) -> Result<Message<'_>, Malformed> {
         ANSWER => Message::Answer(take_answer(&mut reader)?),
         PIECE => Message::Piece(take_piece(&mut reader)?),
         HANDOFF => Message::Handoff(take_handoff(&mut reader)?),
-        HANDBACK => Message::Handback(Handback {
-            ticket: take_ticket(&mut reader)?,
-            bytes: reader.bytes()?,
-        }),
+        HANDBACK => Message::Handback(take_handback(&mut reader)?),
         LED => Message::Led {
             partition: PartitionId(reader.u32()?),
             leader: take_leader(&mut reader)?,
@@ -147,6 +144,10 @@ fn decode_body(kind: u8, reader: Reader<'_>) -> Result<Message<'_>, Malformed> {
     };
     reader.end()?;
     Ok(message)
+}
+
+fn take_handback<'a>(reader: &mut Reader<'a>) -> Result<Handback<'a>, Malformed> {
+    Ok(Handback { ticket: take_ticket(reader)?, bytes: reader.bytes()? })
 }
 
 fn take_subscribers<'a>(reader: &mut Reader<'a>) -> Result<SubscriberList<'a>, Malformed> {

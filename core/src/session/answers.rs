@@ -4,7 +4,7 @@ use alloc::vec::Vec;
 
 use crate::outputs::Buffers;
 use crate::session::tally::Tally;
-use crate::session::{Client, Kind, Room, Slot, State};
+use crate::session::{Client, ClientShare, Kind, Slot, State};
 
 /// The capacity that an empty buffer may keep.
 const KEEP_BYTES: usize = 4 << 10;
@@ -31,7 +31,7 @@ impl Client {
         at: usize,
         buffers: &mut Buffers,
         lost: &mut Vec<u8>,
-        (tally, room): (&mut Tally, &mut Room),
+        (tally, room): (&mut Tally, &mut ClientShare),
         write: impl FnOnce(&mut Vec<u8>),
     ) {
         let number = self.number;

@@ -28,7 +28,7 @@ use crate::session::gather::Gather;
 use crate::time::Instant;
 
 pub(crate) use retries::LOST;
-pub(crate) use room::{COMMAND_BYTES, Holding, NAME_BYTES, Room};
+pub(crate) use room::{COMMAND_BYTES, ClientShare, Holding, NAME_BYTES};
 pub use standing::Standing;
 pub(crate) use tally::Slow;
 
@@ -67,7 +67,7 @@ pub(crate) struct Sessions {
     pub(crate) tally: Tally,
     pub(crate) channels: Channels,
     pub(crate) pause: Pause,
-    pub(crate) room: Room,
+    pub(crate) room: ClientShare,
     bug: Bug,
 }
 

@@ -22,7 +22,7 @@ const KEPT_SLOTS: usize = 16;
 
 /// The share of all clients of an engine.
 #[derive(Debug)]
-pub(crate) struct Room {
+pub(crate) struct ClientShare {
     share: usize,
     /// The use from which clients wait. The rest of the share is for modest ones.
     tight: usize,
@@ -34,13 +34,13 @@ pub(crate) struct Room {
     item: usize,
 }
 
-impl Default for Room {
+impl Default for ClientShare {
     fn default() -> Self {
         Self::new(usize::MAX, 0, 0)
     }
 }
 
-impl Room {
+impl ClientShare {
     /// A share that may be exceeded by one `item`.
     pub(crate) fn new(share: usize, item: usize, used: usize) -> Self {
         let (tight, small) = (share / 4 * 3, (share / 128).clamp(TINY_BYTES, 16 << 10));

@@ -1,5 +1,5 @@
-//! Three nodes with two engines each. The driver keeps neither files nor replies, so the heap is that
-//! of the engines.
+//! Three nodes with two engines each. The driver keeps neither files nor replies, so the heap is
+//! that of the engines.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::mem::take;

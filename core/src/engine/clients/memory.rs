@@ -1,8 +1,8 @@
 //! Keeps all that clients make an engine hold within one share: `maxmemory-clients`.
 //!
 //! **Invariant: after each turn, clients hold at most their share and one item.** Once the share is
-//! tight, only modest clients are served, large reads wait, and other nodes hold their large replies
-//! back. If that brings no relief, the clients that hold most are closed.
+//! tight, only modest clients are served, large reads wait, and other nodes hold their large
+//! replies back. If that brings no relief, the clients that hold most are closed.
 
 use alloc::vec::Vec;
 use core::cmp::Reverse;
@@ -12,13 +12,14 @@ use crate::command::{self, Scope, can_run_later};
 use crate::config::Flaw;
 use crate::context::Context;
 use crate::context::read_queue::{PAUSE_LASTS, shed_outdated, start_reads};
+use crate::engine::Admission;
 use crate::engine::clients::{Clients, kind_of};
 use crate::engine::partitions::Partitions;
 use crate::ids::ClientId;
 use crate::message::{self, Message};
 use crate::resp::Args;
 use crate::ring::Level;
-use crate::session::{COMMAND_BYTES, Holding, Kind, NAME_BYTES, Room};
+use crate::session::{COMMAND_BYTES, ClientShare, Holding, Kind, NAME_BYTES};
 use crate::time::{Instant, Span};
 
 /// The holders that draw on the share.
@@ -55,9 +56,25 @@ pub(in crate::engine) struct Memory {
 }
 
 impl Clients {
+    /// Takes a command of a client, unless it has to wait for memory or for a queue.
+    #[inline(always)]
+    pub(in crate::engine) fn admit(
+        &mut self,
+        client: ClientId,
+        args: &Args<'_>,
+        partitions: &mut Partitions,
+        context: &mut Context<'_>,
+    ) -> Admission {
+        if context.sessions.room.is_tight() && self.lacks_memory(client, args, partitions, context)
+        {
+            return Admission::Busy;
+        }
+        self.request(client, args, partitions, context)
+    }
+
     /// Whether a command has to wait, now that the room seems tight.
     #[cold]
-    pub(super) fn lacks_memory(
+    fn lacks_memory(
         &mut self,
         client: ClientId,
         args: &Args<'_>,
@@ -150,7 +167,8 @@ impl Clients {
         // Only the budget of a whole process has room for an item that is larger than the share.
         let is_derived = setting == 0 && context.books.budget().process().is_some();
         let item = context.config.limits.result_bytes;
-        *room = Room::new(share, if is_derived { item } else { item.min(share) }, held.total());
+        *room =
+            ClientShare::new(share, if is_derived { item } else { item.min(share) }, held.total());
         room.keep_for_waiting(self.memory.waiting.is_some() && context.read_queue.has_waiting());
         // Beyond half of the share, each turn counts.
         let mark = if room.used() < share / 2 { room.used() + share / 8 } else { 0 };
@@ -184,7 +202,7 @@ impl Memory {
     }
 
     /// Whether other engines and nodes should hold their large replies back.
-    fn wants_pause(&self, room: &Room) -> bool {
+    fn wants_pause(&self, room: &ClientShare) -> bool {
         self.held.unread >= room.portion()
             && self.held.replies + self.held.output >= room.share() / 2
     }
@@ -227,7 +245,7 @@ impl Memory {
             // Waiting commands get much room at once, or each would have to wait as long again.
             let is_enough = match (is_overdue, is_spared) {
                 (true, false) => theirs <= share / 4,
-                (true, true) => theirs <= share / 2 || !Room::new(share, 0, used).is_tight(),
+                (true, true) => theirs <= share / 2 || !ClientShare::new(share, 0, used).is_tight(),
                 (false, false) => used <= most,
                 (false, true) => used <= most || theirs <= share / 2,
             };

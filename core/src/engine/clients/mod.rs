@@ -230,10 +230,6 @@ impl Clients {
         partitions: &mut Partitions,
         context: &mut Context<'_>,
     ) -> Admission {
-        if context.sessions.room.is_tight() && self.lacks_memory(client, args, partitions, context)
-        {
-            return Admission::Busy;
-        }
         let (limits, now, pause) = (&context.config.limits, context.now, context.sessions.pause);
         let Some(state) = context.sessions.client_mut(client) else {
             return Admission::Taken;

@@ -1,6 +1,6 @@
 //! The answers to forwarded writes, so that a repeated write is applied once. They are replicated
-//! state, and part of snapshots. A replica that is short of memory keeps `UNKNOWN` in place of large
-//! answers, which changes no decision.
+//! state, and part of snapshots. A replica that is short of memory keeps `UNKNOWN` in place of
+//! large answers, which changes no decision.
 
 use alloc::collections::{BTreeMap, VecDeque};
 use alloc::vec::Vec;

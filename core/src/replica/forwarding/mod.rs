@@ -29,6 +29,7 @@ use core::hint::cold_path;
 use crate::bytes::Malformed;
 use crate::command;
 use crate::config::{Flaw, planted};
+use crate::context::read_queue::is_swamped;
 use crate::context::{Arrival, Context, Origin, Request, writes};
 use crate::entry::Forwarded;
 use crate::ids::{NodeId, PartitionId, Term};
@@ -116,7 +117,7 @@ pub(crate) fn receive(
     let fate = if !replica.accepts() || replica.raft.term() != forward.term {
         Fate::NotLeader
     } else if replica.busy(context.config, writes(spec)) && !replica.awaits(from, spec)
-        || context.clogged(from)
+        || is_swamped(from, context)
         || replica.is_held() && writes(spec)
         || !replica.serves()
         // Its node has waited for the level, and this one has not heard of it yet.

@@ -84,6 +84,7 @@ const MESSAGES: &[Variant] = &[
     ([33, 33], 1, &[Bytes]), // StoredUsers
     ([34, 34], 5, &[OneOf("policy", &[([0, 7], 5, &[])]), Fixed(72)]), // Room
     ([36, 36], 12, &[Fixed(1)]), // PauseReplies
+    ([37, 37], 12, &[Fixed(4), Rest]), // Withdrawn
 ];
 
 const VERSION: Field = OneOf("version", &[([1, 1], 0, &[])]);
