@@ -85,9 +85,9 @@ impl Tracking {
         self.trackers.is_empty() && self.joining.is_empty()
     }
 
-    /// The memory of its tables.
-    pub(super) fn bytes(&self) -> usize {
-        self.bytes
+    /// The memory of its tables, and of the names in open reads.
+    pub(super) fn count_memory(&mut self, context: &Context<'_>) -> usize {
+        self.bytes + self.trackers.count_open_reads(context)
     }
 
     /// Runs CLIENT TRACKING ON. Later commands of the client wait for its answer.

@@ -15,6 +15,7 @@ use crate::context::Context;
 use crate::ids::{ClientId, EngineId};
 use crate::message::Memo;
 use crate::resp::{Proto, Reply};
+use crate::session::NAME_BYTES;
 
 /// Stands in for the encoded keys of an invalidation, if their names are not known.
 const UNKNOWN_KEYS: &[u8] = b"?";
@@ -162,6 +163,16 @@ impl Trackers {
         let options = self.listeners.iter().filter_map(|id| options_of(*id, context));
         let prefixes = options.map(|options| options.prefixes.len() as u64).sum();
         TrackingCounts { clients: self.clients.len() as u64, prefixes, keys: 0 }
+    }
+
+    /// Forgets the reads that are answered. Returns the memory of the open ones.
+    pub(super) fn count_open_reads(&mut self, context: &Context<'_>) -> usize {
+        let ids: Vec<ClientId> = self.clients.keys().copied().collect();
+        let bytes_of = |id| {
+            let reads = self.open_reads(id, context)?.reads.iter();
+            Some(reads.map(|(_, name)| name.len() + NAME_BYTES).sum::<usize>())
+        };
+        ids.into_iter().filter_map(bytes_of).sum()
     }
 
     /// The last command of a client reads a key.
