@@ -15,7 +15,7 @@ use alloc::sync::Arc;
 use alloc::vec::Vec;
 use core::cell::Cell;
 
-use crate::budget::Books;
+use crate::budget::{Books, Holder};
 use crate::bytes::BufferPool;
 use crate::command::connection::EventualCounts;
 use crate::command::{Found, Interpreter, Publication};
@@ -263,7 +263,13 @@ impl Context<'_> {
             lines.unsent(node)
         });
         let waiting = answers + self.out.sends.len(node.0);
-        self.peers.unsent(node) + waiting > self.config.limits.peer_bytes
+        self.peers.unsent(node) + waiting > self.peer_bytes()
+    }
+
+    /// The bytes that may wait for one node: its part of the share, or two windows of a snapshot.
+    pub(crate) fn peer_bytes(&self) -> usize {
+        let part = self.books.budget().share(Holder::Links) / self.peers.peers().len().max(1);
+        part.max(2 * self.config.limits.snapshot_bytes).min(self.config.limits.peer_bytes)
     }
 
     /// Whether the reply to a write is too large for the backlog of its node. That node finds it in

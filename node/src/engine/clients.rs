@@ -225,6 +225,9 @@ impl Clients {
     /// without waiting for readiness.
     pub(super) fn gather(&mut self, id: u32, arena: &mut Arena) -> bool {
         let more = self.exchange(id, arena);
+        if !more && let Some(client) = self.open.get(id as usize) {
+            client.intake.note_polled();
+        }
         self.note_buffers(id);
         more
     }

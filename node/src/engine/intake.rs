@@ -29,6 +29,14 @@ impl Intake {
         self.claim.owner()
     }
 
+    /// See [`Owner::note_polled`].
+    #[inline]
+    pub(super) fn note_polled(&self) {
+        if self.claim.is_open() {
+            self.owner().note_polled();
+        }
+    }
+
     /// While commands of the client wait, this many bytes of them are read, to notice a disconnect.
     pub(super) fn halted_bytes(&self) -> usize {
         if self.claim.is_tight() { MODEST_BYTES } else { UNASKED_BYTES }

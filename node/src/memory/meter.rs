@@ -62,6 +62,7 @@ impl Meter {
             if self.owner.is_evicted() {
                 return Poll::Ready(None);
             }
+            self.owner.note_polled();
             serve.as_mut().poll(context).map(Some)
         })
         .await

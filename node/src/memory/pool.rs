@@ -7,12 +7,11 @@
 use std::collections::VecDeque;
 use std::sync::atomic::Ordering::Relaxed;
 use std::sync::atomic::{AtomicBool, AtomicUsize};
-use std::sync::{Arc, Mutex};
+use std::sync::{Arc, Mutex, OnceLock};
 use std::task::{Poll, Waker};
 use std::time::Duration;
 
 use driftless_core::budget::{Holder, Report};
-use futures_util::task::AtomicWaker;
 use slab::Slab;
 
 use super::lock;
@@ -27,7 +26,7 @@ pub(super) const TICK: Duration = Duration::from_millis(250);
 const PROGRESS_BYTES: usize = 16 << 10;
 /// That patience in ticks: usually, while a crowd waits, and after `CLIENT NO-EVICT ON`.
 const PATIENCE: u32 = 8;
-const CROWDED_PATIENCE: u32 = 2;
+const CROWDED_PATIENCE: u32 = 4;
 const PROTECTED_PATIENCE: u32 = 80;
 const CROWD: usize = 16;
 
@@ -46,15 +45,22 @@ pub(crate) enum Need {
 #[derive(Debug, Default)]
 pub(crate) struct Owner {
     moved: AtomicUsize,
+    polls: AtomicUsize,
     is_protected: AtomicBool,
     is_evicted: AtomicBool,
-    waker: AtomicWaker,
+    waker: OnceLock<Waker>,
 }
 
 impl Owner {
-    /// Sets the task that closes the connection once it is evicted.
+    /// Sets the task of the connection, which closes it once it is evicted.
     pub(crate) fn register(&self, waker: &Waker) {
-        self.waker.register(waker);
+        self.waker.get_or_init(|| waker.clone());
+    }
+
+    fn wake(&self) {
+        if let Some(waker) = self.waker.get() {
+            waker.wake_by_ref();
+        }
     }
 
     pub(crate) fn is_evicted(&self) -> bool {
@@ -64,6 +70,12 @@ impl Owner {
     /// The client has sent or read bytes.
     pub(crate) fn note_progress(&self, bytes: usize) {
         self.moved.fetch_add(bytes, Relaxed);
+    }
+
+    /// The node has done all that it can for the client. Only ticks with such a moment count
+    /// against the client, so that a busy thread does not make it look stalled.
+    pub(crate) fn note_polled(&self) {
+        self.polls.fetch_add(1, Relaxed);
     }
 
     /// Follows `CLIENT NO-EVICT`.
@@ -102,6 +114,8 @@ struct Entry {
     is_excused: bool,
     /// The owner's count at its last progress, and the ticks since.
     progress: (usize, u32),
+    /// The owner's polls at the last tick.
+    polls: usize,
 }
 
 impl Pool {
@@ -222,7 +236,12 @@ impl State {
             let (moved, (before, ticks)) = (entry.owner.moved.load(Relaxed), entry.progress);
             let goes_on = moved.wrapping_sub(before) >= PROGRESS_BYTES;
             let is_blameless = goes_on || is_in_line || entry.is_excused || entry.bytes == 0;
-            entry.progress = if is_blameless { (moved, 0) } else { (before, ticks + 1) };
+            let polls = entry.owner.polls.load(Relaxed);
+            let ticks = ticks + u32::from(std::mem::replace(&mut entry.polls, polls) != polls);
+            entry.progress = if is_blameless { (moved, 0) } else { (before, ticks) };
+            if !is_blameless && !self.waiting.is_empty() {
+                entry.owner.wake();
+            }
             let is_protected = entry.owner.is_protected.load(Relaxed);
             if entry.progress.1 >= if is_protected { PROTECTED_PATIENCE } else { patience } {
                 stalled.push((!is_protected, entry.bytes, id));
@@ -233,7 +252,7 @@ impl State {
         while let Some((_, bytes, id)) = stalled.pop().filter(|_| wanted > 0) {
             let owner = &self.entries[id].owner;
             self.evicted += u64::from(!owner.is_evicted.swap(true, Relaxed));
-            owner.waker.wake();
+            owner.wake();
             wanted = wanted.saturating_sub(bytes);
         }
         self.evicted - before
@@ -313,7 +332,14 @@ impl Claim {
             let id = *self.id.get_or_insert_with(|| {
                 let (owner, is_excused) = (self.owner.clone(), self.is_excused);
                 let progress = (owner.moved.load(Relaxed), 0);
-                state.entries.insert(Entry { owner, bytes: 0, wish: None, is_excused, progress })
+                state.entries.insert(Entry {
+                    owner,
+                    bytes: 0,
+                    wish: None,
+                    is_excused,
+                    progress,
+                    polls: 0,
+                })
             });
             change(state, id)
         })
@@ -366,6 +392,9 @@ mod tests {
             assert_eq!(grows(&mut claims[4], if waits { 9 * MB } else { 1 }), !waits);
             for _ in 0..PATIENCE {
                 claims[3].owner().note_progress(PROGRESS_BYTES);
+                for claim in &claims {
+                    claim.owner().note_polled();
+                }
                 pool.tick();
             }
             let evicted = claims.each_ref().map(|claim| claim.owner().is_evicted());

@@ -21,6 +21,11 @@ impl Reported {
 }
 
 impl Engine {
+    /// The bytes of long messages for other nodes that the driver has not got yet.
+    pub fn unsent_bytes(&self) -> usize {
+        self.shared.peers.peers().iter().map(|peer| self.shared.lines.unsent(peer.node)).sum()
+    }
+
     /// The clients that this engine has ever closed for their memory.
     pub fn evicted_clients(&self) -> u64 {
         self.clients.memory.evicted
