@@ -9,6 +9,7 @@ use driftless::proto::kv_client::KvClient;
 use driftless::proto::{GetRequest, SetRequest};
 use driftless_tests::cluster::{Cluster, until};
 use driftless_tests::http::get;
+use tonic::transport::Channel;
 
 use crate::bounds::{BOUND, Client, LARGE, encoded, small_node};
 
@@ -71,7 +72,8 @@ fn large_requests_take_turns_at_all_ports() {
 #[tokio::test]
 async fn large_calls_of_one_grpc_connection_do_not_block_each_other() {
     let cluster = small_node(&["--maxmemory-clients", "4mb"]);
-    let kv = KvClient::connect(format!("http://{}", cluster.grpc_address(0))).await.unwrap();
+    let endpoint = Channel::from_shared(format!("http://{}", cluster.grpc_address(0))).unwrap();
+    let kv = KvClient::new(endpoint.connect().await.unwrap());
     let calls = [(); 5].map(|()| {
         let mut kv = kv.clone();
         tokio::spawn(async move {
