@@ -201,7 +201,7 @@ fn window(way: Way, context: &Context<'_>) -> usize {
         return 0;
     }
     // Half of the limit leaves the way open for the small replies of other clients.
-    let most = context.sessions.room.portion().min(context.config.limits.peer_bytes / 2);
+    let most = context.sessions.room.portion().min(context.peer_bytes() / 2);
     most.saturating_sub(unsent + queue.reserved.get(&way).unwrap_or(&0))
 }
 
