@@ -6,7 +6,8 @@ use alloc::vec::Vec;
 use crate::bytes::Malformed;
 use crate::command::{self, LongResult};
 use crate::config::EngineConfig;
-use crate::context::{Context, Request, writes};
+use crate::context::read_queue::is_swamped;
+use crate::context::{Context, Origin, Request, writes};
 use crate::event::Event;
 use crate::eventual::choice::Choice;
 use crate::eventual::comparison::{Asked, SentPieces};
@@ -21,6 +22,7 @@ use crate::message::{self, Answer, Command, Eventual, Fate, Message, Query};
 use crate::resp::ArgsBuffer;
 use crate::ring::{Ack, Change};
 use crate::rng::Chance;
+use crate::session::Holding;
 use crate::store::Store;
 use crate::time::{Instant, Span};
 use crate::wal::{Durable, RecoveredPartition};
@@ -90,9 +92,15 @@ impl EventualPartition {
         !self.outbox.is_empty()
     }
 
-    /// The memory of these commands.
-    pub(crate) fn command_memory(&self) -> usize {
-        self.outbox.memory()
+    /// See [`Outbox::each_read`].
+    pub(crate) fn each_forwarded_read(&self, visit: &mut dyn FnMut(u64, Origin)) -> Option<NodeId> {
+        self.outbox.each_read(visit)
+    }
+
+    /// The commands and replies that wait here.
+    pub(crate) fn holding(&self) -> Holding {
+        let replies = self.replica.as_ref().map_or(0, EventualReplica::reply_bytes);
+        Holding { commands: self.outbox.memory(), replies, ..Holding::default() }
     }
 
     fn run_own(&mut self, request: &Request<'_>, level: Ack, context: &mut Context<'_>) {
@@ -210,7 +218,7 @@ impl EventualPartition {
         let takes = |replica: &&mut EventualReplica| replica.serves(config) && !self.is_retiring;
         let fate = match self.replica.as_mut().filter(takes) {
             None => Fate::NotLeader,
-            Some(replica) if replica.has_room(config) && !context.clogged(from) => {
+            Some(replica) if replica.has_room(config) && !is_swamped(from, context) => {
                 if replica.holds(&request, context) { Fate::Busy } else { Fate::Done }
             }
             Some(_) => Fate::Busy,

@@ -22,7 +22,7 @@ const KEPT_SLOTS: usize = 16;
 
 /// The share of all clients of an engine.
 #[derive(Debug)]
-pub(crate) struct Room {
+pub(crate) struct ClientShare {
     share: usize,
     /// The use from which clients wait. The rest of the share is for modest ones.
     tight: usize,
@@ -34,13 +34,13 @@ pub(crate) struct Room {
     item: usize,
 }
 
-impl Default for Room {
+impl Default for ClientShare {
     fn default() -> Self {
         Self::new(usize::MAX, 0, 0)
     }
 }
 
-impl Room {
+impl ClientShare {
     /// A share that may be exceeded by one `item`.
     pub(crate) fn new(share: usize, item: usize, used: usize) -> Self {
         let (tight, small) = (share / 4 * 3, (share / 128).clamp(TINY_BYTES, 16 << 10));
@@ -120,7 +120,7 @@ impl Room {
     /// large replies wait by themselves, and must not hold up small ones.
     #[inline]
     pub(crate) fn expected(&self, reply: usize) -> usize {
-        if reply > TINY_BYTES && self.is_limited() { TINY_BYTES } else { reply }
+        if reply > self.small && self.is_limited() { 0 } else { reply }
     }
 }
 
@@ -201,6 +201,11 @@ impl Client {
     /// Bytes of its replies that wait for earlier ones, or for their other parts.
     pub(crate) fn stashed_bytes(&self) -> usize {
         self.stash.len() + self.long_bytes + self.gathered
+    }
+
+    /// The number of its connection among all that this engine has had.
+    pub(crate) fn generation(&self) -> u32 {
+        self.generation
     }
 
     pub(crate) fn has_open_reads(&self) -> bool {
