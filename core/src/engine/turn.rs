@@ -401,7 +401,7 @@ impl Turn<'_> {
                 Message::Memo(memo) => clients.on_memo(from, memo, &mut shared.context(self.out)),
                 Message::MessagesLost => shared.context(self.out).close_subscribers(),
                 Message::PauseReplies(on) => {
-                    shared.context(self.out).hear_pause(Way::Engine(from), on)
+                    shared.context(self.out).hear_pause(Way::Engine(from), on);
                 }
                 other => unreachable!("engines of one node do not send {other:?}"),
             }

@@ -125,7 +125,9 @@ impl Cluster {
         let (now, mut out) = (self.now(), Outputs::default());
         let (engine, inputs) = &mut self.engines[place];
         let mut turn = engine.turn(now, &mut out);
-        take(inputs).into_iter().for_each(|input| input(&mut turn));
+        for input in take(inputs) {
+            input(&mut turn);
+        }
         let is_here = |it: &(&ClientId, &mut Client)| it.1.place == place && !it.1.is_closed;
         let mut unread = 0;
         for (id, client) in self.clients.iter_mut().filter(is_here) {

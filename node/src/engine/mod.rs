@@ -104,7 +104,7 @@ pub struct EngineParts {
 
 /// Drives an engine until it has to stop or its disk fails.
 pub async fn drive(parts: EngineParts) -> Result<(), NodeError> {
-    drive_recorded(parts, Recorder::default()).await
+    Box::pin(drive_recorded(parts, Recorder::default())).await
 }
 
 /// Like [`drive`], with the recorder that has seen the recovery.

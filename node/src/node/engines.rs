@@ -182,7 +182,7 @@ impl StartingEngine {
             links,
             peer_silence: Span(2 * settings.timing.election_timeout.0),
         };
-        drive_recorded(parts, self.recorder).await
+        Box::pin(drive_recorded(parts, self.recorder)).await
     }
 }
 
