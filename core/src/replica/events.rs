@@ -26,7 +26,7 @@ use crate::replica::changes::index_of;
 use crate::time::Span;
 
 /// After a restart of all nodes, the first leader applies old entries again. Their events are no
-/// news if they are older than this.
+/// news if they are older than this. A leader's own entries are news at any age.
 const MOST_AGE: Span = Span::millis(10_000);
 
 impl Replica {
@@ -47,7 +47,7 @@ impl Replica {
             let entry = self.raft.log.entry(index_of(event.version));
             let (term, bytes) = entry.expect("entries are held until the end of the turn");
             let entry = entry::decode(bytes).expect("entries are read before they enter the log");
-            if entry.stamp.wall().0 < oldest {
+            if term < self.raft.term() && entry.stamp.wall().0 < oldest {
                 continue;
             }
             let place =
