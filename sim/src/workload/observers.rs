@@ -105,7 +105,7 @@ impl Workload for Observers {
             match self.state(client).task {
                 Task::Tracks(mode) => self.use_cache(client, mode, clients),
                 Task::Subscribes if clients.machines.chances.caches.chance(1, 20) => {
-                    choose_classes(client, clients)
+                    choose_classes(client, clients);
                 }
                 Task::Subscribes => {}
                 Task::Marks => self.mark(client, clients),
@@ -150,7 +150,7 @@ impl Workload for Observers {
                 }
             }
             (Meaning::Hot(number, read), Value::Bulk(_)) => {
-                victims.read_hit(read, (KEYSPACES[0], hot_key(number).into()))
+                victims.read_hit(read, (KEYSPACES[0], hot_key(number).into()));
             }
             _ => {}
         }

@@ -161,7 +161,6 @@ impl Events<'_> {
         match name {
             _ if !write.succeeds() => {}
             "del" | "unlink" => args.iter().for_each(|key| self.end(key, "del")),
-            "getdel" | "delex" => self.end(key, "del"),
             "expire" | "pexpire" | "expireat" | "pexpireat" => self.store(key, "expire"),
             "getex" if write.has(&UNITS) => self.store(key, "expire"),
             "getex" | "persist" if write.changes(key) => self.edit(key, &["persist"]),
@@ -181,7 +180,7 @@ impl Events<'_> {
                 self.add((keyspace, args[1].clone()), &["new", "copy_to"]);
             }
             "restore" if write.keeps(key) => self.add(write.place(key), &["new", "restore"]),
-            "restore" => self.end(key, "del"),
+            "getdel" | "delex" | "restore" => self.end(key, "del"),
             _ => {}
         }
     }
@@ -191,19 +190,19 @@ impl Events<'_> {
         let is_option = |word: &&Bytes| word.iter().all(u8::is_ascii_uppercase);
         match name {
             "lpush" | "lpushx" | "rpush" | "rpushx" if write.succeeds() => {
-                self.edit(key, &[&name[..5]])
+                self.edit(key, &[&name[..5]]);
             }
             "lset" | "ltrim" if write.values(key)[0].is_some() => self.edit(key, &[name]),
             "linsert" | "lrem" | "lpop" | "rpop" | "sadd" | "srem" | "spop" | "zrem"
             | "zpopmin" | "zpopmax" | "zremrangebylex" | "zremrangebyrank" | "zremrangebyscore" => {
-                self.edit_changed(name)
+                self.edit_changed(name);
             }
             "blpop" | "brpop" | "bzpopmin" | "bzpopmax" => self.edit_changed(&name[1..]),
             "lmpop" | "blmpop" => {
-                self.edit_changed(if write.has(&["LEFT"]) { "lpop" } else { "rpop" })
+                self.edit_changed(if write.has(&["LEFT"]) { "lpop" } else { "rpop" });
             }
             "zmpop" | "bzmpop" => {
-                self.edit_changed(if write.has(&["MIN"]) { "zpopmin" } else { "zpopmax" })
+                self.edit_changed(if write.has(&["MIN"]) { "zpopmin" } else { "zpopmax" });
             }
             "lmove" | "blmove" if write.succeeds() => {
                 self.edit(&args[1], &[if is(&args[3], "LEFT") { "lpush" } else { "rpush" }]);
@@ -221,7 +220,7 @@ impl Events<'_> {
             }
             "zincrby" => self.edit_changed("zincr"),
             "zadd" if args[1..].iter().take_while(is_option).any(|it| is(it, "INCR")) => {
-                self.edit_changed("zincr")
+                self.edit_changed("zincr");
             }
             // A member that is named twice may get its old score back.
             "zadd" | "geoadd" if write.changes(key) || write.keeps(key) && args.len() > 4 => {

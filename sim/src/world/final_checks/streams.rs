@@ -50,9 +50,16 @@ pub(super) fn check_stream(world: &mut World) {
     world.run_until(world.machines.now + SECOND / 10);
     for stream in [STREAM, LAST] {
         let add = format!("XADD {stream} * n last");
-        insist(world, writer, |world| {
-            world.workloads.queues.send_to_stream(writer, &add, &mut clients!(world));
-        });
+        // A client hangs up if the outcome is unknown, as at a node whose disk was restored.
+        for _ in 0..TRIES {
+            insist(world, writer, |world| {
+                world.workloads.queues.send_to_stream(writer, &add, &mut clients!(world));
+            });
+            if world.connection(writer).is_some() {
+                break;
+            }
+            world.connect(writer, core[core.len() - 1]);
+        }
     }
     let forgotten = |world: &World| {
         let mut clients = 0..world.connections.clients.len();
