@@ -12,7 +12,7 @@ use tokio::sync::OwnedSemaphorePermit;
 use super::arena::Arena;
 use super::backlog::{Backlog, Stall};
 use super::connection::{Connection, READ_BYTES, ReadOutcome, State, Stream};
-use super::intake::Intake;
+use super::input_claim::InputClaim;
 use super::requests::{Halt, request_all, resume};
 use crate::inbox::{ReadyQueue, Token};
 use crate::memory::Pool;
@@ -85,7 +85,7 @@ impl NewClient {
 struct Client {
     /// `None` once the connection is lost. The engine learns of that in the next turn.
     connection: Option<Connection>,
-    intake: Intake,
+    input: InputClaim,
     /// It has broken the protocol, and may still be sending that command.
     is_refused: bool,
     /// Some of its commands wait for a later turn.
@@ -116,7 +116,7 @@ enum Source {
 impl Client {
     fn new(connection: Connection, place: Option<OwnedSemaphorePermit>, pool: &Arc<Pool>) -> Self {
         Self {
-            intake: Intake::new(pool, &connection),
+            input: InputClaim::new(pool, &connection),
             is_refused: false,
             connection: Some(connection),
             halted: false,
@@ -226,7 +226,7 @@ impl Clients {
     pub(super) fn gather(&mut self, id: u32, arena: &mut Arena) -> bool {
         let more = self.exchange(id, arena);
         if !more && let Some(client) = self.open.get(id as usize) {
-            client.intake.note_polled();
+            client.input.note_polled();
         }
         self.note_buffers(id);
         more
@@ -236,7 +236,7 @@ impl Clients {
         let Some(client) = self.open.get_mut(id as usize) else { return false };
         let Some(connection) = &mut client.connection else { return false };
         connection.ready().reset();
-        if client.intake.owner().is_evicted() {
+        if client.input.owner().is_evicted() {
             self.lose(id);
             return false;
         }
@@ -259,7 +259,7 @@ impl Clients {
         // Without unused bytes, a halted client goes on in the next turn.
         let kept = connection.unused.len();
         let has_enough =
-            is_behind || (client.halted && !(1..client.intake.halted_bytes()).contains(&kept));
+            is_behind || (client.halted && !(1..client.input.halted_bytes()).contains(&kept));
         // Only further reads show whether a client that waits has hung up.
         let reads_ahead = (is_behind || client.standing == Standing::Waiting) && backlog.has_room();
         if client.ended || (has_enough && !reads_ahead) {
@@ -269,9 +269,9 @@ impl Clients {
             return true;
         }
         let read = if has_enough {
-            client.intake.room_ahead(connection).map(|()| connection.read_ahead(arena))
+            client.input.room_ahead(connection).map(|()| connection.read_ahead(arena))
         } else {
-            let room = client.intake.room(connection, client.needs, self.limits.command_bytes);
+            let room = client.input.room(connection, client.needs, self.limits.command_bytes);
             room.map(|most| connection.read(arena, most))
         };
         let Some((arrived, more)) = read else { return false };
@@ -305,9 +305,9 @@ impl Clients {
     fn note_buffers(&mut self, id: u32) {
         let Some(client) = self.open.get_mut(id as usize) else { return };
         let Some(connection) = &mut client.connection else { return };
-        if client.intake.counts(connection) {
+        if client.input.counts(connection) {
             let is_own_wait = client.standing == Standing::Waiting || connection.unsent_len() > 0;
-            client.intake.count(connection, client.needs, client.halted && !is_own_wait);
+            client.input.count(connection, client.needs, client.halted && !is_own_wait);
         }
         let buffered = connection.buffered();
         if client.reported.take_if(|reported| *reported != buffered).is_some() {
@@ -483,7 +483,7 @@ impl Clients {
             }
         }
         if !connection.unused.is_empty() {
-            client.intake.owner().protect(turn.ask().is_protected(client_id));
+            client.input.owner().protect(turn.ask().is_protected(client_id));
         }
         // The engine must know in this turn that the pipeline goes on. `Busy` has told it.
         if !connection.unused.is_empty() && !matches!(halt, Halt::Busy(_)) {

@@ -12,13 +12,13 @@ const SLACK_BYTES: usize = 1 << 10;
 
 /// The claim of a client on the memory for requests.
 #[derive(Debug)]
-pub(super) struct Intake {
+pub(super) struct InputClaim {
     claim: Claim,
     /// The bytes that the client had ever sent and read at the last count.
     moved: u64,
 }
 
-impl Intake {
+impl InputClaim {
     pub(super) fn new(pool: &Arc<Pool>, connection: &Connection) -> Self {
         let claim = pool.claim(Arc::default());
         claim.owner().register(connection.waker());
