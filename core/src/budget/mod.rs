@@ -15,8 +15,8 @@ pub use report::Report;
 /// Memory that a node needs without keys and clients: its code, the stacks of its threads, and the
 /// pages that the allocator maps for each thread and size class.
 const BASE_BYTES: usize = 64 << 20;
-/// The half of the memory that keys do not get is split into this many parts. Those without a holder
-/// take the items beyond the shares, and the gaps of the allocator.
+/// The half of the memory that keys do not get is split into this many parts. Those without a
+/// holder take the items beyond the shares, and the gaps of the allocator.
 const PARTS: usize = 32;
 /// The process has memory for at least half this many results, because each is copied on its way.
 const RESULTS: usize = 24;

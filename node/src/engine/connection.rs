@@ -217,8 +217,9 @@ impl Connection {
         }
     }
 
-    /// Reads once, about `most` bytes at most: into `arena`, or behind the unused bytes. Also returns
-    /// whether there may be more. If not, the connection becomes ready again once more bytes arrive.
+    /// Reads once, about `most` bytes at most: into `arena`, or behind the unused bytes. Also
+    /// returns whether there may be more. If not, the connection becomes ready again once more
+    /// bytes arrive.
     pub(super) fn read(&mut self, arena: &mut Arena, most: usize) -> (ReadOutcome, bool) {
         if let Some(piece) = self.ahead.pop() {
             self.stored += piece.len() as u64;

@@ -52,7 +52,8 @@ pub struct Session {
     bounds: Bounds,
     /// Whether its client is known to need no further login.
     admitted: bool,
-    /// While it serves a request of a door: the claim of the response, and the bytes of its replies.
+    /// While it serves a request of a door: the claim of the response, and the bytes of its
+    /// replies.
     response: Option<(Claim, usize)>,
 }
 
@@ -110,7 +111,8 @@ impl LocalClients {
 }
 
 impl Session {
-    /// Counts the next replies as a response of this connection. They are read only if there is room.
+    /// Counts the next replies as a response of this connection. They are read only if there is
+    /// room.
     pub(crate) fn begin_response(&mut self, meter: &Meter) {
         self.response = Some((meter.begin(), 0));
     }

@@ -1,8 +1,8 @@
 //! One share of the budget, on which the connections of all threads draw.
 //!
-//! A buffer grows only once its [`Claim`] has. One claim at a time, the *overdraft*, may grow beyond
-//! the share. So some request can always be completed, and half-read ones never deadlock. While
-//! claims wait, clients that hold memory and make no progress are closed, the largest first.
+//! A buffer grows only once its [`Claim`] has. One claim at a time, the *overdraft*, may grow
+//! beyond the share. So some request can always be completed, and half-read ones never deadlock.
+//! While claims wait, clients that hold memory and make no progress are closed, the largest first.
 
 use std::collections::VecDeque;
 use std::sync::atomic::Ordering::Relaxed;
