@@ -87,6 +87,14 @@ mod tests {
     }
 
     #[test]
+    fn the_systemd_unit_hides_no_limit() {
+        let unit = include_str!("../packaging/driftless.service");
+        for setting in ["ProcSubset=", "InaccessiblePaths=", "TemporaryFileSystem="] {
+            assert!(!unit.lines().any(|line| line.starts_with(setting)), "{setting}");
+        }
+    }
+
+    #[test]
     fn the_memory_of_the_machine_is_read_in_kilobytes() {
         let info = [("/proc/meminfo", "MemTotal:       2048 kB\nMemFree:  1 kB\n")];
         assert_eq!(of_machine(files(&info)), Some(2 << 20));

@@ -68,16 +68,21 @@ pub struct Volume {
     pub size: u64,
 }
 
-/// The file system of a directory, if known.
+/// The file system of a directory, if its size is known. Some report none, such as ramfs.
 pub fn volume(directory: &Path) -> Option<Volume> {
-    let found = rustix::fs::statvfs(directory).ok()?;
+    let found = rustix::fs::statvfs(directory).ok().filter(|it| it.f_blocks > 0)?;
     let bytes = |blocks: u64| blocks.saturating_mul(found.f_frsize);
     Some(Volume { free: bytes(found.f_bavail), size: bytes(found.f_blocks) })
 }
 
 #[cfg(all(test, target_os = "linux", not(madsim)))]
 mod tests {
-    use crate::usage::usage;
+    use crate::usage::{usage, volume};
+
+    #[test]
+    fn a_volume_without_a_size_is_not_full() {
+        assert!(volume("/proc".as_ref()).is_none());
+    }
 
     #[test]
     fn used_memory_is_measured() {

@@ -11,7 +11,6 @@ use std::sync::Arc;
 
 use driftless_core::ring::Level;
 use driftless_core::{FileContent, FileId};
-use rustix::fs::statvfs;
 use rustix::io::{Errno, pwritev, retry_on_intr};
 
 use super::Disk;
@@ -182,14 +181,14 @@ impl Disk for Directory {
     }
 
     fn room(&mut self) -> io::Result<u64> {
-        let volume = statvfs(&self.path)?;
+        let free = crate::usage::volume(&self.path).map_or(u64::MAX, |volume| volume.free);
         let mut used: u64 = self.list()?.iter().map(|(_, size)| size).sum();
         for other in self.other_engines()? {
             // That engine may remove a file meanwhile.
             let files = fs::read_dir(other)?.filter_map(|file| file.ok()?.metadata().ok());
             used += files.map(|file| file.len()).sum::<u64>();
         }
-        Ok(volume.f_bavail.saturating_mul(volume.f_frsize).saturating_add(used))
+        Ok(free.saturating_add(used))
     }
 
     fn sync_all(&mut self) -> io::Result<()> {
@@ -357,7 +356,7 @@ mod tests {
     fn the_room_is_at_most_the_size_of_the_volume() {
         let path = std::env::temp_dir().join(format!("driftless-room-{}", std::process::id()));
         let room = Directory::open(&path).unwrap().room().unwrap();
-        let volume = statvfs(&path).unwrap();
+        let volume = rustix::fs::statvfs(&path).unwrap();
         fs::remove_dir_all(&path).unwrap();
         assert!((1..=volume.f_blocks * volume.f_frsize).contains(&room), "{room} bytes");
     }

@@ -182,8 +182,7 @@ impl Saver {
 }
 
 fn check_room(folder: &Path, reserve: u64) -> io::Result<()> {
-    let volume = rustix::fs::statvfs(folder)?;
-    if volume.f_bavail.saturating_mul(volume.f_frsize) >= reserve {
+    if crate::usage::volume(folder).is_none_or(|volume| volume.free >= reserve) {
         return Ok(());
     }
     let text = format!("the node needs the last {} MB of this volume", reserve >> 20);
