@@ -10,6 +10,7 @@
 //! | `32`, node u32, milliseconds i64 | the offset of the log's clock, from its level on |
 //! | `33` | let removed keys leave traces for WATCH, from the level of 0.3 on |
 //! | `34`, quota u64, then as below | a command with a [`Quota`], from the level of 0.3 on |
+//! | `35`, bytes u32 | bound script caches and loosely trimmed streams, from the level of 0.3 on |
 //! | `64 + n`, then as after `1` | a command with a [`Budget`] of 2^n bytes; needs its level |
 //!
 //! The log holds the arguments as the client sent them, without the name: the code stands for it
@@ -49,6 +50,7 @@ pub(super) const EVICT: u8 = 5;
 const OFFSET: u8 = 32;
 const TRACE_REMOVALS: u8 = 33;
 const QUOTA: u8 = 34;
+const RETENTION: u8 = 35;
 const BOUNDED: u8 = 64;
 const BOUNDED_LAST: u8 = BOUNDED + 31;
 
@@ -63,6 +65,7 @@ enum Operation<'a> {
     Command(Command<'a>),
     Offset(Offset),
     TraceRemovals,
+    Retention(u32),
     Expire { most: u32 },
     Seal { epoch: Epoch, sealed: bool },
     Close { epoch: Epoch, keyspaces: KeyspaceSet },
@@ -162,6 +165,12 @@ pub(crate) fn encode_trace_removals(op: &mut Vec<u8>) {
     put_u8(op, TRACE_REMOVALS);
 }
 
+/// Appends the operation of [`Store::set_retention`] to `op`.
+pub(crate) fn encode_retention(cache_bytes: u32, op: &mut Vec<u8>) {
+    put_u8(op, RETENTION);
+    put_u32(op, cache_bytes);
+}
+
 /// The offset that an operation notes, if it is of that kind.
 pub(crate) fn offset_in(op: &[u8]) -> Option<Offset> {
     if let Ok(Operation::Offset(offset)) = Operation::take(op) { Some(offset) } else { None }
@@ -225,6 +234,7 @@ pub fn verify(op: &[u8]) -> Result<(), Malformed> {
         Operation::Evict(keys) => evict::each_key(keys, |_, _| ()),
         Operation::Offset(_)
         | Operation::TraceRemovals
+        | Operation::Retention(_)
         | Operation::Expire { .. }
         | Operation::Seal { .. }
         | Operation::Close { .. } => Ok(()),
@@ -306,6 +316,10 @@ pub fn apply(
             store.begin_tracing_removals(applying.version);
             return Ok(Applied::Whole(0));
         }
+        Operation::Retention(cache_bytes) => {
+            store.set_retention(cache_bytes, applying.version);
+            return Ok(Applied::Whole(0));
+        }
         Operation::Seal { epoch, sealed } => {
             store.set_seal(epoch, sealed, applying.version);
             return Ok(Applied::Whole(0));
@@ -376,6 +390,10 @@ impl<'a> Operation<'a> {
                 Ok(Self::Offset(offset))
             }
             TRACE_REMOVALS => reader.end().map(|()| Self::TraceRemovals),
+            RETENTION => {
+                let cache_bytes = reader.u32()?;
+                reader.end().map(|()| Self::Retention(cache_bytes))
+            }
             SEAL => {
                 let (epoch, sealed) = (Epoch(reader.u64()?), reader.u8()? != 0);
                 reader.end()?;

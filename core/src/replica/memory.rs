@@ -3,11 +3,12 @@
 //! **Invariant: the quotas of all partitions add up to the memory that is free below the hard
 //! limit, plus one result for each engine that leads.**
 
-use crate::command::{Built, Quota};
+use crate::command::{self, Built, Quota};
 use crate::context::Context;
 use crate::context::portion::{Footprint, Portion};
 use crate::ids::Index;
 use crate::replica::changes::{index_of, version_of};
+use crate::replica::retention::Retention;
 use crate::replica::{Outbox, Replica};
 use crate::ring::Level;
 
@@ -21,6 +22,7 @@ const WORTH_DROPPING: usize = 64 << 10;
 #[derive(Debug, Default)]
 pub(super) struct Memory {
     pub(super) portion: Portion,
+    retention: Retention,
     /// The last entry with the quota of the favoured partition, until it is applied.
     favoured_until: Option<Index>,
 }
@@ -60,6 +62,15 @@ impl Replica {
             && self.store.live_memory() >= WORTH_DROPPING
             && !is_used
             && !self.scrub.has_dropped_keys()
+    }
+
+    /// Lets the log have the present size of the script caches, before a write that depends on it.
+    #[inline(never)]
+    pub(super) fn update_retention(&mut self, context: &Context<'_>) {
+        let (leader, replicas) = ((self.id, self.raft.term()), self.memory.portion.replicas);
+        if let Some(bytes) = self.memory.retention.news(leader, replicas, &self.store, context) {
+            self.push_operation(|entry| command::encode_retention(bytes, entry));
+        }
     }
 
     /// The quota of a write that joins the batch now, if it gets one.

@@ -26,6 +26,7 @@ mod reads;
 mod recover;
 mod replay;
 mod reshard;
+mod retention;
 mod scripts;
 mod scrub;
 mod snapshot;

@@ -14,6 +14,7 @@ use crate::ids::{Index, Keyspace};
 use crate::message::Fate;
 use crate::quorum::Config;
 use crate::raft::Raft;
+use crate::replica::retention::Retention;
 use crate::replica::{Replica, Waiter};
 use crate::resp::{Args, Proto};
 use crate::ring::Level;
@@ -107,6 +108,9 @@ impl Replica {
         {
             context.answer(self.id, request.origin, request.proto, |reply| refusal.put(reply));
             return;
+        }
+        if Retention::concerns(spec) {
+            self.update_retention(context);
         }
         let is_dated = command::may_name_moment(spec, args);
         let translated = if is_dated { self.translate(request, context) } else { None };

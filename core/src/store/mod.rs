@@ -24,6 +24,7 @@ mod pieces;
 mod prefetch;
 mod record;
 mod removals;
+mod retention;
 mod scan;
 mod segment;
 mod shadow;

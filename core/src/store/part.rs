@@ -6,6 +6,7 @@ use crate::store::content::{Body, Content};
 use crate::store::events::EVENTS_SETTING;
 use crate::store::offset::OFFSET;
 use crate::store::removals::{TRACING, hidden, witnesses};
+use crate::store::retention::RETENTION;
 use crate::store::segment::Entry;
 use crate::store::{BUILT, SEGMENT_ENTRIES, Store, Text, Version};
 use crate::time::WallTime;
@@ -18,7 +19,7 @@ impl Store {
         part.changes = Changes::begin(self.changes.most(), self.changes.last());
         let traces = self.traces_removals();
         // The setting decides which writes leave events, and the offset translates Unix times.
-        for key in keys.chain([EVENTS_SETTING, OFFSET, TRACING, BUILT]) {
+        for key in keys.chain([EVENTS_SETTING, OFFSET, TRACING, BUILT, RETENTION]) {
             if let Some(entry) = self.entry(key) {
                 part.put_entry(key, entry);
             }

@@ -3,6 +3,7 @@
 
 use crate::ids::{Key, Keyspace};
 use crate::store::removals::{Name, TRACING, hidden};
+use crate::store::retention::RETENTION;
 use crate::store::{Store, Version};
 
 /// The last time that a script of the log has seen.
@@ -12,7 +13,7 @@ pub(crate) const BUILT: Key<'_> = hidden(b"bytes built");
 
 fn is_unlisted(key: Key<'_>) -> bool {
     let is_of_traces = key.keyspace == Keyspace::IMPORTS && key.name.len() == size_of::<Name>();
-    is_of_traces || key == TRACING || key == SCRIPT_TIME || key == BUILT
+    is_of_traces || [TRACING, SCRIPT_TIME, BUILT, RETENTION].contains(&key)
 }
 
 impl Store {

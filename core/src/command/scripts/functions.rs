@@ -188,7 +188,7 @@ fn add(codes: &[&[u8]], policy: Policy, keys: &mut Keys<'_>) -> Result<(), Compl
     }
     let encoded: Vec<Vec<u8>> = functions.iter().map(Described::encode).collect();
     let bytes = codes.iter().map(|code| code.len()).chain(encoded.iter().map(Vec::len)).sum();
-    make_room(codes.len() + encoded.len(), bytes, keys)?;
+    make_room(Shelf::Library, codes.len() + encoded.len(), bytes, keys)?;
     remove(goes, keys);
     for (library, code) in libraries.iter().zip(codes) {
         Shelf::Library.set(library, code, keys);

@@ -25,6 +25,10 @@ pub(super) const MOST_BYTES: usize = 16 << 20;
 pub(super) const KEY_BYTES: usize = 1 << 10;
 pub(super) const FULL: &str =
     "ERR all scripts and libraries together have at most 16 MB: remove some with SCRIPT FLUSH";
+/// One script, or all libraries, may take this many times the size of a cache.
+const OVERSIZE: usize = 4;
+const NO_MEMORY: &str = "OOM every partition keeps a copy of each script and library, and \
+                         'maxmemory' has no room for these copies";
 /// Texts of EVAL that are kept, as in Redis.
 const MOST_CACHED: usize = 500;
 
@@ -169,14 +173,52 @@ pub(in crate::command) fn clear_scripts(store: &mut Store, version: Version) {
     }
 }
 
-/// Removes the oldest texts of EVAL until `values` more values of `bytes` in all fit. Changes
-/// nothing if they cannot fit.
+/// Removes the oldest scripts until `values` more values of `bytes` in all fit on a shelf. Changes
+/// nothing if they cannot fit. Each kind of script has its own cache, so that a flood of EVAL
+/// displaces no loaded script.
 pub(super) fn make_room(
+    shelf: Shelf,
     values: usize,
     bytes: usize,
     keys: &mut Keys<'_>,
 ) -> Result<(), &'static str> {
-    let (mut used, mut cached) = (bytes + values * KEY_BYTES, Vec::new());
+    let (new, seen) = (bytes + values * KEY_BYTES, keys.store.len(Keyspace::SCRIPTS) as usize);
+    keys.applying.visited.update(|visited| visited + seen / 16);
+    let Some(cache_bytes) = keys.store.retention().map(|bytes| bytes as usize) else {
+        return make_room_among_cached(new, keys);
+    };
+    let mut total = new;
+    for kept in [Shelf::Library, Shelf::Function] {
+        kept.each(keys.store, |_, value| total += value.content.bytes() + KEY_BYTES);
+    }
+    if total > MOST_BYTES {
+        return Err(FULL);
+    }
+    if (if shelf == Shelf::Library { total } else { new }) > cache_bytes.saturating_mul(OVERSIZE) {
+        return Err(NO_MEMORY);
+    }
+    for (cache, most) in [(Shelf::Loaded, usize::MAX), (Shelf::Cached, MOST_CACHED)] {
+        let (mut used, mut texts) = (if cache == shelf { new } else { 0 }, Vec::new());
+        cache.each(keys.store, |name, value| {
+            texts.push((value.version, name.to_vec(), value.content.bytes() + KEY_BYTES));
+        });
+        texts.sort_unstable();
+        for (newer, (_, name, size)) in texts.iter().rev().enumerate() {
+            // The newest text of a cache may exceed it.
+            if (used > 0 && used + size > cache_bytes) || total + size > MOST_BYTES || newer >= most
+            {
+                cache.remove(name, keys);
+            } else {
+                (used, total) = (used + size, total + size);
+            }
+        }
+    }
+    Ok(())
+}
+
+/// The rule of a log without [`Store::retention`]: only texts of EVAL make room for `new` bytes.
+fn make_room_among_cached(new: usize, keys: &mut Keys<'_>) -> Result<(), &'static str> {
+    let (mut used, mut cached) = (new, Vec::new());
     keys.store.scan(Keyspace::SCRIPTS, 0, usize::MAX, &mut |key, value| {
         let size = value.content.bytes() + KEY_BYTES;
         match key.strip_prefix(&[Shelf::Cached as u8]) {
@@ -184,8 +226,6 @@ pub(super) fn make_room(
             None => used += size,
         }
     });
-    let seen = keys.store.len(Keyspace::SCRIPTS) as usize;
-    keys.applying.visited.update(|visited| visited + seen / 16);
     if used > MOST_BYTES {
         return Err(FULL);
     }
@@ -220,6 +260,7 @@ fn keep(shelf: Shelf, text: &[u8], apply: Apply<'_>, reply: &mut Reply<'_>) -> D
         return Err(TOO_LONG.into());
     }
     let (mut keys, sha) = (apply.keys()?, Sha::of(text));
+    let is_bounded_load = shelf == Shelf::Loaded && keys.store.retention().is_some();
     if Shelf::Loaded.get(&sha.0, keys.store).is_none() {
         if !Shelf::Cached.remove(&sha.0, &mut keys) {
             keys.applying.visited.update(|visited| visited + text.len() / 128);
@@ -227,9 +268,15 @@ fn keep(shelf: Shelf, text: &[u8], apply: Apply<'_>, reply: &mut Reply<'_>) -> D
                 reply.error_bytes(&[&complaint]);
                 return Ok(());
             }
-            make_room(1, text.len(), &mut keys)?;
+            make_room(shelf, 1, text.len(), &mut keys)?;
+        } else if is_bounded_load {
+            make_room(shelf, 1, text.len(), &mut keys)?;
         }
         shelf.set(&sha.0, text, &mut keys);
+    } else if is_bounded_load {
+        // It becomes the newest. Another text with the same SHA-1 does not replace it.
+        let known = text_of(sha, keys.store).expect("it is loaded").to_vec();
+        shelf.set(&sha.0, &known, &mut keys);
     }
     reply.bulk(&sha.digits());
     Ok(())

@@ -153,7 +153,7 @@ fn xadd<'a>(args: &Args<'a>, apply: Apply<'_>, reply: &mut Reply<'_>) -> Done<'a
         return Ok(());
     }
     let id = wanted.after(stream.map_or(StreamId::MIN, |it| it.head().last_id), &keys)?;
-    let removed = trim.count(stream, Some(id));
+    let removed = trim.count(stream, Some(id), keys.store);
     keys.afford(removed / REMOVED_IN_A_STEP)?;
     keys.edit_stream(name, |stream| {
         stream.add(id, (at + 1..args.len()).step_by(2).map(|at| [args.at(at), args.at(at + 1)]));
@@ -175,7 +175,7 @@ fn xtrim<'a>(args: &Args<'a>, apply: Apply<'_>, reply: &mut Reply<'_>) -> Done<'
     }
     trim.check(true)?;
     let mut keys = apply.keys()?;
-    let removed = trim.count(keys.stream(name)?, None);
+    let removed = trim.count(keys.stream(name)?, None, keys.store);
     keys.afford(removed / REMOVED_IN_A_STEP)?;
     if removed > 0 {
         keys.edit_stream(name, |stream| stream.trim(removed));

@@ -1,15 +1,18 @@
 //! The options of XADD and XTRIM that remove old entries.
 //!
 //! With `~`, Redis removes only whole nodes of its tree, which mostly have 100 entries. Here the
-//! answer must not depend on pages. So `~` removes whole hundreds of entries, or all of them.
+//! answer must not depend on pages. So `~` removes whole hundreds of entries, or all of them. With
+//! [`Store::retention`], it also removes the rest of the excess once that is large.
 
 use crate::command::numbers::integer;
 use crate::command::streams::{ids, is};
 use crate::resp::Args;
-use crate::store::{Stream, StreamId};
+use crate::store::{Store, Stream, StreamId};
 
 /// Entries that `~` removes together.
 pub(super) const BATCH: usize = 100;
+/// Bytes of fields and values that it does not spare: the size of a node in Redis.
+const BATCH_BYTES: usize = 4 << 10;
 /// Most entries that `~` removes without LIMIT.
 const LIMIT: usize = 100 * BATCH;
 
@@ -77,7 +80,12 @@ impl Trim {
     }
 
     /// The number of entries to remove from a stream, once it has the entry `added` too.
-    pub(super) fn count(&self, stream: Option<Stream<'_>>, added: Option<StreamId>) -> usize {
+    pub(super) fn count(
+        &self,
+        stream: Option<Stream<'_>>,
+        added: Option<StreamId>,
+        store: &Store,
+    ) -> usize {
         let Some(keep) = self.keep else { return 0 };
         let len = stream.map_or(0, Stream::len) + usize::from(added.is_some());
         let excess = match keep {
@@ -92,6 +100,13 @@ impl Trim {
             0 => excess,
             limit => excess.min(limit),
         };
-        if most == len { len } else { most - most % BATCH }
+        let rest = most % BATCH;
+        let Some(stream) = stream.filter(|_| most < len && rest > 0) else { return most };
+        // Under MAXLEN, each XADD adds one entry to the rest, which stands for the others.
+        let sample = if added.is_some() && matches!(keep, Keep::Last(_)) { 1 } else { rest };
+        let pairs = stream.entries(most - sample..most).flat_map(|entry| entry.pairs());
+        let bytes: usize = pairs.map(|[field, value]| field.size() + value.size()).sum();
+        let is_large = bytes * rest / sample >= BATCH_BYTES && store.retention().is_some();
+        if is_large { most } else { most - rest }
     }
 }

@@ -162,10 +162,10 @@ impl Log {
 
     /// A new partition begins to serve. It must have its share of the keys of the old ones.
     pub(super) fn take_over(&mut self, at: Moment, partitioning: Partitioning, share: State) {
-        let State { now, skew, is_sealed, .. } = *self.state();
+        let State { now, skew, is_sealed, trims_by_size, .. } = *self.state();
         let is_unsure = share.is_unsure || self.has_evicted_early || self.has_lost_writes;
         let texts = if self.has_lost_writes { Texts::default() } else { share.texts.clone() };
-        let mut state = State { now, skew, texts, is_sealed, is_unsure, ..share };
+        let mut state = State { now, skew, texts, is_sealed, is_unsure, trims_by_size, ..share };
         state.database.expire(now);
         self.partitioning = Some(partitioning);
         self.replace_state(at, state);
@@ -290,6 +290,10 @@ impl Log {
                 state.is_sealed = false;
             }
             Operation::Skew(skew) => state.skew = skew,
+            Operation::Retention(cache_bytes) => {
+                state.trims_by_size = true;
+                state.texts.limit(cache_bytes as usize);
+            }
             Operation::Other => return None,
             _ if state.is_sealed => return None,
             Operation::Evict(keys) => {

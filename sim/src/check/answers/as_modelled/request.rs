@@ -231,6 +231,8 @@ pub(super) enum Operation {
     Seal(bool),
     /// The log is this many milliseconds ahead of Unix time.
     Skew(i64),
+    /// The bytes of each script cache. From here on, `~` also trims by size.
+    Retention(u32),
     /// It changes nothing that the model has.
     Other,
 }
@@ -254,6 +256,7 @@ impl Operation {
             3 => Self::Seal(reader.u64().and_then(|_epoch| reader.u8())? != 0),
             5 => Self::Evict(crate::check::batch::evicted(bytes).ok_or(Malformed)?),
             32 => Self::Skew(reader.u32().and_then(|_node| reader.u64())?.cast_signed()),
+            35 => Self::Retention(reader.u32()?),
             _ => Self::Other,
         })
     }

@@ -19,6 +19,8 @@ pub(super) struct State {
     pub(super) now: i64,
     pub(super) skew: i64,
     pub(super) texts: Texts,
+    /// See [`Keys::trims_by_size`].
+    pub(super) trims_by_size: bool,
     /// Whether a resharding has stopped its writes.
     pub(super) is_sealed: bool,
     /// Whether the keys may differ from those of the replicas, for a reason that the manual allows.
@@ -71,7 +73,15 @@ impl State {
             let clock =
                 Clock { now: self.now, is_exact: version.is_some(), skew: self.skew, shift };
             let (database, keyspace, dumps) = (&mut self.database, *keyspace, site.dumps);
-            let mut keys = Keys { database, keyspace, clock, witness, dumps, is_unsure: false };
+            let mut keys = Keys {
+                database,
+                keyspace,
+                clock,
+                witness,
+                dumps,
+                trims_by_size: self.trims_by_size,
+                is_unsure: false,
+            };
             let answer = keys.run(spec.name, request.args());
             if keys.is_unsure {
                 self.doubt(Excuse::EffectUnspecified, site);

@@ -13,15 +13,26 @@ pub(super) struct Texts {
     /// By the numbers of their bodies.
     scripts: Rc<Vec<Option<bool>>>,
     pub(super) library: Option<bool>,
+    /// Whether a cache was ever too small for all scripts.
+    may_forget: bool,
 }
 
 impl Texts {
     pub(super) fn empty() -> Self {
-        Self { scripts: Rc::new(vec![Some(false); BODIES.len()]), library: Some(false) }
+        Self {
+            scripts: Rc::new(vec![Some(false); BODIES.len()]),
+            library: Some(false),
+            may_forget: false,
+        }
     }
 
     pub(super) fn has(&self, body: &Body) -> Option<bool> {
-        *self.scripts.get(body.number)?
+        self.scripts.get(body.number)?.filter(|has| !(*has && self.may_forget))
+    }
+
+    /// Takes the size of the caches, in which each script counts 1 KB more than its text.
+    pub(super) fn limit(&mut self, bytes: usize) {
+        self.may_forget |= BODIES.iter().map(|body| body.text.len() + 1_024).sum::<usize>() > bytes;
     }
 
     /// Whether a command is a subcommand of SCRIPT or FUNCTION that the partitions answer.
@@ -36,6 +47,7 @@ impl Texts {
         Self {
             scripts: Rc::new(BODIES.iter().map(both).collect()),
             library: self.library.filter(|_| self.library == other.library),
+            may_forget: self.may_forget || other.may_forget,
         }
     }
 

@@ -163,6 +163,7 @@ const OPERATION: Field = OneOf(
         ([32, 32], 6, &[Fixed(12)]),                   // Offset
         ([33, 33], 12, &[]),                           // TraceRemovals
         ([34, 34], 12, &[Fixed(9), KEYSPACE, Logged]), // A command with a quota and a budget
+        ([35, 35], 12, &[Fixed(4)]),                   // Retention
         ([64, 95], 2, &[KEYSPACE, Logged]),            // A command with a budget
     ],
 );
@@ -262,7 +263,7 @@ pub(super) fn level_of_hidden(name: &[u8]) -> Option<u8> {
         b"notify-keyspace-events" | [_, _, _, _] => Some(0),
         b"closed" => Some(1),
         b"offset" => Some(6),
-        b"removals" | b"script time" | [_, _, _] => Some(12),
+        b"removals" | b"retention" | b"script time" | [_, _, _] => Some(12),
         _ => None,
     }
 }

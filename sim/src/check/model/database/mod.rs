@@ -102,6 +102,8 @@ pub struct Keys<'a> {
     pub witness: Witness<'a>,
     /// The payloads that RESTORE knows besides the plain ones.
     pub dumps: &'a Dumps,
+    /// Whether trimming with `~` spares less than 4 KB.
+    pub trims_by_size: bool,
     /// Whether a write had an effect that the reference does not specify.
     pub is_unsure: bool,
 }
@@ -226,6 +228,7 @@ mod tests {
             database.expire(now);
             let clock = Clock { now, is_exact: true, ..Clock::default() };
             let mut keys = Keys {
+                trims_by_size: false,
                 database,
                 keyspace: 0,
                 clock,

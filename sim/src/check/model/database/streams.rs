@@ -108,14 +108,21 @@ impl Trim {
         require(self.is_rough || self.limit.is_none(), SYNTAX)
     }
 
-    /// With `~`, it removes whole hundreds of entries, or all. Returns their number.
-    fn run(&self, stream: &mut Stream) -> usize {
+    /// With `~`, it removes whole hundreds of entries, or all. `by_size`: also the rest, from 4 KB
+    /// on. Returns their number.
+    fn run(&self, stream: &mut Stream, by_size: bool, has_added: bool) -> usize {
         let len = stream.entries.len();
         let older = stream.entries.keys().filter(|id| Some(**id) < self.least).count();
         let mut count = self.most.map_or(older, |most| len.saturating_sub(most));
         if self.is_rough {
             count = count.min(self.limit.filter(|limit| *limit > 0).unwrap_or(usize::MAX));
-            count -= if count == len { 0 } else { count % 100 };
+            let sizes = stream.entries.values().map(|words| words.iter().map(Vec::len).sum());
+            let rest: Vec<usize> = sizes.take(count).skip(count - count % 100).collect();
+            let bytes = match rest.last() {
+                Some(newest) if has_added && self.most.is_some() => newest * rest.len(),
+                _ => rest.iter().sum(),
+            };
+            count -= if count == len || by_size && bytes >= 4_096 { 0 } else { rest.len() };
         }
         stream.entries = std::mem::take(&mut stream.entries).into_iter().skip(count).collect();
         count
@@ -151,7 +158,7 @@ fn add(mut args: Args<'_>, keys: &mut Keys<'_>) -> Outcome {
     require(id >= next, "ERR The ID specified in XADD is equal or smaller")?;
     stream.entries.insert(id, args.rest().to_vec());
     (stream.last, stream.added) = (id, stream.added + 1);
-    trim.run(&mut stream);
+    trim.run(&mut stream, keys.trims_by_size, true);
     keys.update(name, stream);
     Ok(shown(id))
 }
@@ -161,7 +168,7 @@ fn trim(mut args: Args<'_>, keys: &mut Keys<'_>) -> Outcome {
     while trim.take(&mut args)? {}
     args.end().and_then(|()| trim.check(true))?;
     let Some(mut stream) = keys.find(name)? else { return Ok(Answer::Integer(0)) };
-    let removed = trim.run(&mut stream);
+    let removed = trim.run(&mut stream, keys.trims_by_size, false);
     keys.update(name, stream);
     Ok(Answer::count(removed))
 }
