@@ -34,6 +34,7 @@ impl Holdings {
         }
         let Footprint { log, kept, received, gained } = self.sum;
         books.set(Holder::Log, log);
+        books.set(Holder::Scripts, context.interpreter.memory());
         books.release(Holder::Snapshots, before.kept + before.received);
         books.add(Holder::Snapshots, kept + received);
         let beyond =

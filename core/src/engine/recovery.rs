@@ -7,7 +7,7 @@ use alloc::vec::Vec;
 use core::cell::Cell;
 use core::task::Poll;
 
-use crate::budget::{Books, Budget};
+use crate::budget::{Books, Budget, Holder};
 use crate::bytes::BufferPool;
 use crate::command::Interpreter;
 use crate::command::connection::Settings;
@@ -324,7 +324,7 @@ fn assemble(
             visited: Cell::new(0),
             lines: Lines::default(),
             inbox: Vec::new(),
-            interpreter: Interpreter::default(),
+            interpreter: Interpreter::within(budget.share(Holder::Scripts)),
             published: Vec::new(),
             read_queue: <_>::default(),
             flaw: <_>::default(),

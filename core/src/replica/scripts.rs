@@ -12,6 +12,7 @@ use alloc::vec::Vec;
 use core::cell::Cell;
 use core::hint::cold_path;
 
+use crate::budget::Holder;
 use crate::command::{
     self, Applied, Applying, CommandId, Effects, Micros, NOT_BUSY, Outcome, Queued, Reading,
     ScriptRead, ScriptWrite, UNKILLABLE,
@@ -22,6 +23,9 @@ use crate::replica::Replica;
 use crate::replica::changes::index_of;
 use crate::resp::{ArgsBuffer, Reply};
 use crate::time::{Instant, LogClock};
+
+/// A script with a heap up to this size never holds up other partitions.
+const SMALL_HEAP: u64 = 256 << 10;
 
 const KILLS: [CommandId; 2] = [CommandId::named("script|kill"), CommandId::named("function|kill")];
 
@@ -75,10 +79,14 @@ impl Replica {
         reply: &mut Reply<'_>,
         context: &mut Context<'_>,
     ) -> Applied {
+        if !self.admits_script(self.scripts.write.is_unfinished(), context) {
+            return Applied::Later;
+        }
         let (state, buffer) =
             ((&mut self.store, &mut *context.interpreter), &mut self.applying.arguments);
         let effects =
             self.scripts.write.resume(op, (applying, self.applied_stamp), state, buffer, reply);
+        self.note_heap(self.scripts.write.heap(), context);
         let Some(Effects { changed, mut published }) = effects else { return Applied::Later };
         let index = index_of(applying.version);
         if !planted!(ScriptWakesNobody, context.config.bug) {
@@ -101,6 +109,9 @@ impl Replica {
         reply: &mut Reply<'_>,
         context: &mut Context<'_>,
     ) -> Outcome {
+        if !self.admits_script(false, context) {
+            return Outcome::Long;
+        }
         let (mut run, command) =
             (ScriptRead::new(reading, self.scripts.earliest), &Queued { spec, keyspace, args });
         let items = context.config.limits.write_steps;
@@ -122,7 +133,10 @@ impl Replica {
     pub(super) fn resume_script_read(&mut self, context: &mut Context<'_>) {
         let Some(&number) = self.scripts.reads.front() else { return };
         cold_path();
-        if self.store.has_open_journal() || self.long_commands.has_write() {
+        if self.store.has_open_journal()
+            || self.long_commands.has_write()
+            || !self.admits_script(self.scripts.holds_store(), context)
+        {
             return;
         }
         let mut run = self.scripts.running.take().unwrap_or_else(|| {
@@ -144,12 +158,27 @@ impl Replica {
                 run.resume(&command, limits.write_steps, &self.store, context.interpreter, reply);
             self.scripts.pass_time(&run, &mut self.log_clock, context.now.mono);
             match outcome {
-                Outcome::Long => return self.scripts.running = Some(run),
+                Outcome::Long => {
+                    self.note_heap(run.heap(), context);
+                    return self.scripts.running = Some(run);
+                }
                 Outcome::Done => self.reads.end_script(number, Some(bytes), run.found.get()),
                 Outcome::Overdue => self.reads.end_script(number, None, run.found.get()),
             }
         }
+        self.note_heap(0, context);
         self.scripts.reads.pop_front();
+    }
+
+    fn admits_script(&self, is_paused: bool, context: &mut Context<'_>) -> bool {
+        context.interpreter.heaps.admits(self.id, is_paused, context.now.mono)
+    }
+
+    /// Notes the heap that a script keeps until the next turn.
+    fn note_heap(&self, bytes: u64, context: &mut Context<'_>) {
+        let part =
+            context.books.budget().share(Holder::Scripts) as u64 / self.memory.portion.replicas;
+        context.interpreter.heaps.note(self.id, bytes > part.max(SMALL_HEAP), context.now.mono);
     }
 
     /// Answers a read if it is SCRIPT KILL or FUNCTION KILL. It must not wait, as other reads do.
@@ -163,6 +192,9 @@ impl Replica {
         }
         let (numbers, mut running) =
             (core::mem::take(&mut self.scripts.reads), self.scripts.running.take());
+        if running.is_some() {
+            self.note_heap(0, context);
+        }
         for number in &numbers {
             let Some(read) = self.reads.numbered(*number) else { continue };
             let mut bytes = Vec::new();

@@ -10,6 +10,7 @@ use alloc::vec::Vec;
 use driftless_lua::Program;
 
 use crate::command::access::User;
+use crate::command::scripts::heaps::Heaps;
 use crate::command::scripts::redis_table::Globals;
 use crate::command::scripts::shebang::{self, Complaint, Flags};
 use crate::command::scripts::texts::{MOST_TEXT, Sha, TOO_LONG};
@@ -18,6 +19,8 @@ use crate::store::Text;
 
 /// Bytes of the cached texts and programs. Beyond, the cache begins anew.
 const MOST_CACHED: u64 = 32 << 20;
+/// The same for a replay, in which each partition has its own cache.
+const CACHED_IN_REPLAY: u64 = 2 << 20;
 /// Users whose rights are cached.
 const MOST_USERS: usize = 64;
 
@@ -42,12 +45,25 @@ pub(crate) struct Interpreter {
     globals: Option<Globals>,
     programs: BTreeMap<(Source, Sha), (Vec<u8>, Compiled)>,
     bytes: u64,
+    /// `None` in a replay.
+    share: Option<u64>,
+    pub(crate) heaps: Heaps,
     /// By their rules.
     users: BTreeMap<Vec<u8>, Arc<User>>,
     pub(crate) flaw: Flaw,
 }
 
 impl Interpreter {
+    /// The caches of an engine with this share of memory.
+    pub(crate) fn within(share: usize) -> Self {
+        Self { share: Some(MOST_CACHED.min(share as u64)), ..Self::default() }
+    }
+
+    /// Bytes of the cached texts and programs.
+    pub(crate) fn memory(&self) -> usize {
+        self.bytes as usize
+    }
+
     pub(super) fn globals(&mut self) -> &Globals {
         self.globals.get_or_insert_with(Globals::new)
     }
@@ -65,7 +81,7 @@ impl Interpreter {
         }
         let text = text.to_vec();
         let compiled = compile(source, &text)?;
-        if self.bytes > MOST_CACHED {
+        if self.bytes > self.share.unwrap_or(CACHED_IN_REPLAY) {
             (self.programs, self.bytes) = (BTreeMap::new(), 0);
         }
         self.bytes += text.len() as u64 + compiled.program.memory();

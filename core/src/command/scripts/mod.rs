@@ -2,7 +2,7 @@
 //!
 //! * `envelope`: the argument that an engine adds to each command that runs a script.
 //! * `texts`, `functions`: the scripts and libraries that each partition keeps.
-//! * `interpreter`: the compiled texts of an engine.
+//! * `interpreter`: the compiled texts of an engine. `heaps` bounds its paused scripts.
 //! * `script`: one run of a script. `calls` and `redis_table` answer it, and `values` translates.
 //! * `clock`: the time that a run sees.
 //! * `read`, `write`: a run as a read, or as an operation of the log. Both may span turns.
@@ -14,6 +14,7 @@ mod calls;
 mod clock;
 mod envelope;
 pub(super) mod functions;
+mod heaps;
 mod interpreter;
 mod read;
 mod redis_table;

@@ -38,6 +38,11 @@ impl ScriptRead {
         Self { script: None, log, clock, chance, bug, earliest, found: Cell::default() }
     }
 
+    /// Bytes of its Lua heap.
+    pub(crate) fn heap(&self) -> u64 {
+        self.script.as_ref().map_or(0, Script::heap)
+    }
+
     /// Goes on for as long as it takes writes to visit `items`. [`Outcome::Long`]: it needs another
     /// turn.
     pub(crate) fn resume(

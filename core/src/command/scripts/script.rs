@@ -142,6 +142,11 @@ impl Script {
         Progress::Paused
     }
 
+    /// Bytes of its Lua heap.
+    pub(super) fn heap(&self) -> u64 {
+        self.run.memory()
+    }
+
     /// The time that it has got from TIME, if any.
     pub(super) fn time_seen(&self) -> Option<Micros> {
         self.caller.clock.seen()

@@ -67,6 +67,11 @@ impl ScriptWrite {
         self.paused.is_some()
     }
 
+    /// Bytes of the Lua heap of its paused script.
+    pub(crate) fn heap(&self) -> u64 {
+        self.paused.as_ref().map_or(0, |(script, _)| script.heap())
+    }
+
     /// Begins the operation, or goes on with it. `None`: nothing is answered yet, and the next turn
     /// has to pass the same operation.
     pub(crate) fn resume(

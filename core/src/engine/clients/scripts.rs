@@ -9,6 +9,7 @@ use alloc::vec::Vec;
 
 use xxhash_rust::xxh3::xxh3_64;
 
+use crate::budget::Holder;
 use crate::command::{self, CommandId, Envelope, MOST_TEXT, Retry, Sha, Spec};
 use crate::config::Flaw;
 use crate::context::{Context, writes};
@@ -267,7 +268,7 @@ impl Clients {
         let age = spread.get(&sha).map(|at| now.since(*at));
         let is_due =
             age.is_none_or(|age| age >= REFRESH_AFTER || age >= MISSING_AFTER && is_missing());
-        if is_due && text.len() <= MOST_TEXT {
+        if is_due && text.len() <= MOST_TEXT && !is_congested(partitions, context) {
             if spread.len() == MOST_REMEMBERED {
                 spread.clear();
             }
@@ -297,6 +298,13 @@ impl Clients {
             self.router.route(&unanswered(args), partitions, context);
         }
     }
+}
+
+/// Whether so many commands wait for their leaders that a text is not cached this time. No client
+/// waits for its copies, so nothing else would slow their senders down.
+fn is_congested(partitions: &Partitions, context: &Context<'_>) -> bool {
+    let waiting = partitions.iter().map(|partition| partition.outbox.commands().memory());
+    waiting.sum::<usize>() > context.books.budget().share(Holder::Scripts)
 }
 
 /// Whether the cluster has a member that is too old for scripts, and could not parse a question
