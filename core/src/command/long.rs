@@ -105,6 +105,8 @@ pub struct LongResult {
     pub reply: Option<Vec<u8>>,
     /// The keys that a read has looked up.
     pub found: Found,
+    /// The items that a write has visited.
+    pub(crate) visited: usize,
 }
 
 impl LongResult {
@@ -225,6 +227,7 @@ impl LongCommand {
         let (Self { spec, keyspace, proto, args, .. }, mut bytes) = (self, Vec::new());
         Reply::new(&mut bytes, proto).error(error);
         LongResult {
+            visited: 0,
             spec,
             keyspace,
             args,
@@ -246,7 +249,7 @@ impl LongCommand {
         let Self { spec, keyspace, proto, args, mut store, state, most, skew } = self;
         let (mut buffer, mut bytes) = (ArgsBuffer::default(), Vec::new());
         let words = args.decode(&mut buffer);
-        let found = Cell::new(Found::default());
+        let (found, visited) = (Cell::new(Found::default()), &Cell::new(0));
         let reply = &mut Reply::new(&mut bytes, proto).within(most);
         let outcome = match state {
             State::Read { log, clock, chance, bug } => {
@@ -255,7 +258,7 @@ impl LongCommand {
                 read_with_skew(spec, keyspace, &words, (reading, skew), &store, reply)
             }
             State::Write { now, version, budget, room, bug } => {
-                let (steps, visited) = (usize::MAX, &Cell::new(0));
+                let steps = usize::MAX;
                 let applying = Applying { now, version, steps, visited, bug };
                 let Run::Write(run) = spec.run else { unreachable!("it was applied before") };
                 let (store, budget) = (&mut store, &Budget::with_room(budget, room));
@@ -274,7 +277,15 @@ impl LongCommand {
             State::Read { .. } => None,
             State::Write { version, .. } => Some((store, version)),
         };
-        LongResult { spec, keyspace, args, written, reply, found: found.get() }
+        LongResult {
+            spec,
+            keyspace,
+            args,
+            written,
+            reply,
+            found: found.get(),
+            visited: visited.get(),
+        }
     }
 }
 

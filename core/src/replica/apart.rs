@@ -131,6 +131,7 @@ impl Replica {
         else {
             return self.reads.on_done(number, *result, context);
         };
+        self.snapshot.replay_items += result.visited as u64;
         let (answer, batch) = result.rejoin(&mut self.store);
         self.applying.resume(batch, running.next);
         self.answer_write(running.waiter, running.forwarded, &answer, outbox, context);

@@ -173,6 +173,7 @@ impl Replica {
         // A write takes longer if it has to copy pages that it shares with a snapshot.
         let weight = if self.store.snapshot_in_progress() { 2 } else { 1 };
         let mut answer = core::mem::take(context.scratch);
+        let begun = (place.start, context.visited.get());
         while !self.long_commands.has_write() {
             let body = shared.unwrap_or(&parts);
             let position = Position { index, place: place.number };
@@ -226,6 +227,8 @@ impl Replica {
         }
         (*context.scratch, self.applying.parts) = (answer, parts);
         self.applying.note_sizes(place);
+        let (bytes, items) = (place.start - begun.0, context.visited.get() - begun.1);
+        self.snapshot.replay_items += items.saturating_sub(bytes / ITEM_BYTES) as u64;
     }
 
     /// Applies one operation. `proposed`: this replica has put it into the log.
@@ -432,6 +435,8 @@ const NOBODY: Waiter = Waiter {
     local: false,
 };
 
+/// A write that visits only its own arguments has at least this many bytes for each item.
+const ITEM_BYTES: usize = 8;
 /// Bytes that the buffer for operations may keep.
 const PARTS_KEPT: usize = 64 << 10;
 /// The factor by which it grows for a large batch. Each step copies it, and unused room costs only

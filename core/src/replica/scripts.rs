@@ -87,6 +87,9 @@ impl Replica {
         let effects =
             self.scripts.write.resume(op, (applying, self.applied_stamp), state, buffer, reply);
         self.note_heap(self.scripts.write.heap(), context);
+        if self.scripts.write.is_unfinished() {
+            self.snapshot.replay_items += applying.steps as u64;
+        }
         let Some(Effects { changed, mut published }) = effects else { return Applied::Later };
         let index = index_of(applying.version);
         if !planted!(ScriptWakesNobody, context.config.bug) {

@@ -1,4 +1,5 @@
-//! When snapshots begin: early on a disk with little room, and late with large writes.
+//! When snapshots begin: early on a disk with little room or after costly writes, and
+//! late with large writes.
 
 use crate::context::Context;
 use crate::engine::partitions::{Partition, Partitions};
@@ -14,6 +15,10 @@ const LARGE_WRITE: usize = 1 << 10;
 /// Such a log may be this many times as large as the keys. Snapshots then add a third to the bytes
 /// that are written, and there are none while the keys only grow.
 const LOG_TO_KEYS: u64 = 3;
+/// The items that a restart may have to visit again: about a second of scripts.
+const REPLAY_ITEMS: u64 = 250_000;
+/// A snapshot writes this many bytes in a tenth of the time of an item.
+const BYTES_AN_ITEM: u64 = 64;
 
 impl Partitions {
     /// Keeps the files within the room on the disk.
@@ -24,6 +29,22 @@ impl Partitions {
         });
         self.cheap_log = LOG_TO_KEYS * with_large_writes.map(Partition::data).sum::<u64>();
         self.replace_outdated_snapshot(room, context);
+        if context.books.budget().process().is_some() && !context.wal.has_snapshot_under_way() {
+            self.shorten_replay(context);
+        }
+    }
+
+    /// Begins a snapshot of the partition whose log takes longest to apply again, for its size. A
+    /// script or SUNIONSTORE does much work for a few bytes of log.
+    fn shorten_replay(&mut self, context: &mut Context<'_>) {
+        let excess = |partition: &Partition| {
+            let items = partition.replica.as_ref()?.snapshot.replay_items;
+            Some((items.checked_sub(partition.data() / BYTES_AN_ITEM)?, partition.id))
+        };
+        if self.iter().filter_map(excess).map(|(items, _)| items).sum::<u64>() > REPLAY_ITEMS {
+            let (_, id) = self.iter().filter_map(excess).max().expect("the sum has a term");
+            self.begin_snapshot(id, context);
+        }
     }
 
     /// Begins a snapshot of a partition that has lost many keys since its last one. Deletions write

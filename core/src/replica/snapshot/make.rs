@@ -104,6 +104,7 @@ impl Replica {
         self.snapshot.wanted &= !own;
         if own {
             self.snapshot.newest = index;
+            self.snapshot.replay_items = 0;
         }
         let term = self.raft.term();
         match to {

@@ -27,6 +27,8 @@ pub(crate) struct Snapshots {
     /// The last entry in the disk's newest snapshot. Another one of the same index would free no
     /// log.
     newest: Index,
+    /// The items that writes have visited since then, beyond what their bytes in the log suggest.
+    pub(crate) replay_items: u64,
     /// The number of snapshots begun so far.
     runs: u32,
     /// The follower that the last one was begun for.
