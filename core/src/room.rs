@@ -24,6 +24,10 @@ pub(crate) const SPARE_PART: u64 = 32;
 /// The hard limit is at least this far above the memory limit. Every process has room for that.
 const LEAST_OVERSHOOT: u64 = 8 << 20;
 
+/// [`Usage::evictable`] of a node whose evictions would free nothing for now. Its writers wait,
+/// while 0 would refuse them.
+pub(crate) const EVICTION_PAUSED: u64 = 1;
+
 /// What a node can run out of.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Resource {
@@ -237,7 +241,11 @@ impl Occupancy {
 
     /// Bytes that leaders should evict.
     pub(crate) fn excess(&self) -> u64 {
-        self.shortage().min(self.used.evictable)
+        if self.used.evictable == EVICTION_PAUSED {
+            0
+        } else {
+            self.shortage().min(self.used.evictable)
+        }
     }
 
     /// Whether writes wait for memory.

@@ -5,7 +5,7 @@
 pub(crate) struct Footprint {
     /// Entries in memory, or on their way to the disk.
     pub(crate) log: usize,
-    /// Old values that its snapshot has not written yet.
+    /// Old values that its snapshot and its backups have not written yet.
     pub(crate) kept: usize,
     /// The keys of a snapshot on its way in, and those of them beyond the size of the present keys.
     pub(crate) received: usize,

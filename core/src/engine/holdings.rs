@@ -11,7 +11,7 @@ use crate::context::Context;
 use crate::context::portion::{Footprint, Portion};
 use crate::engine::partitions::{Partition, Partitions};
 use crate::replica::Replica;
-use crate::room::{Occupancy, Usage};
+use crate::room::{EVICTION_PAUSED, Occupancy, Usage};
 
 /// What the replicas of an engine held at the last measurement.
 #[derive(Debug, Default)]
@@ -43,7 +43,7 @@ impl Holdings {
         usage.pending = usage.pending.max(beyond(log, Holder::Log)) + old_values + gained as u64;
         if old_values > 0 {
             // An eviction would only move values from the keys to the snapshot.
-            usage.evictable = 0;
+            usage.evictable = usage.evictable.min(EVICTION_PAUSED);
         }
     }
 

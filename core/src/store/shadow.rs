@@ -66,6 +66,11 @@ impl Store {
         self.snapshots_of(Owner::Shadow(shadow)).map(|it| it.memory() + it.large_bytes()).sum()
     }
 
+    /// The same for all its shadows.
+    pub(crate) fn memory_of_shadows(&self) -> usize {
+        self.shadows.iter().map(|shadow| self.shadow_memory(*shadow)).sum()
+    }
+
     /// Drops a shadow, if it has that.
     pub(crate) fn end_shadow(&mut self, shadow: u64) {
         self.shadows.retain(|other| *other != shadow);

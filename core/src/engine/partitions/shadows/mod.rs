@@ -11,6 +11,7 @@ use alloc::collections::BTreeMap;
 use alloc::vec::Vec;
 use core::hint::cold_path;
 
+use crate::budget::Holder;
 use crate::context::Context;
 use crate::engine::partitions::Partitions;
 use crate::engine::partitions::partition::Partition;
@@ -19,6 +20,7 @@ use crate::message::{
     BackupAnswer, BackupFailure, BackupOutcome, BackupQuestion, BackupStep, Finding, Query,
     Question,
 };
+use crate::room::Occupancy;
 use crate::store::Store;
 use crate::time::{Instant, Span};
 
@@ -40,6 +42,8 @@ pub(in crate::engine) struct Shadows {
     due: Option<Instant>,
     /// The stores that a resharding or a snapshot has replaced, while backups still read them.
     remains: Vec<Store>,
+    /// Since when writes wait for the memory of shadows, of which no page was read.
+    stalled_since: Option<Instant>,
 }
 
 /// A shadow, and its last question.
@@ -105,6 +109,23 @@ impl Shadows {
         self.remains.extract_if(.., is_unread).for_each(|store| context.drop_apart(store));
     }
 
+    /// Whether backups may keep this many bytes. Beyond their share they borrow from the keys, which
+    /// slows writers down to the speed of the readers. A reader that stops then loses its backup,
+    /// before writers lose their patience.
+    fn may_keep(&mut self, bytes: u64, context: &Context<'_>) -> bool {
+        let (budget, config, now) = (context.books.budget(), context.config, context.now.mono);
+        if budget.process().is_none() {
+            return bytes <= memory_for_shadows(context);
+        }
+        let share = budget.share(Holder::Snapshots) as u64;
+        let is_at_limit = context.peers.rooms.of(config.node).is_some_and(Occupancy::is_at_limit);
+        self.stalled_since =
+            (bytes > share && is_at_limit).then(|| self.stalled_since.unwrap_or(now));
+        // Writes in flight, and deletions, go on while other writes wait.
+        bytes <= memory_for_shadows(context).saturating_add(share.saturating_mul(2))
+            && self.stalled_since.is_none_or(|at| now.since(at).0 < config.timing.patience.0 / 2)
+    }
+
     /// Answers a question before there is a shadow, or begins one.
     fn begin(
         &mut self,
@@ -147,6 +168,7 @@ impl Shadows {
         match (served, partition) {
             (Some(Served { shadow, asked_at, .. }), partition) => {
                 *asked_at = context.now.mono;
+                self.stalled_since.take_if(|_| matches!(step, BackupStep::Read(_)));
                 let id = shadow.id;
                 let outcome = match step {
                     _ if shadow.failure().is_some() => None,
@@ -254,8 +276,8 @@ impl Partitions {
         };
         shadows.drop_remains(context);
         let remains = shadows.remains.iter().map(|store| store.memory() as u64);
-        if shadows.all.iter().map(memory).chain(remains).sum::<u64>() > memory_for_shadows(context)
-        {
+        let bytes = shadows.all.iter().map(memory).chain(remains).sum();
+        if !shadows.may_keep(bytes, context) {
             for ((id, _), served) in &mut shadows.all {
                 served.fail(BackupFailure::Memory, self.touched_mut(*id), context);
             }
