@@ -20,6 +20,7 @@ mod disk;
 mod documents;
 mod doors;
 mod eventual;
+mod growth;
 mod grpc;
 mod guards;
 mod hostile;
