@@ -172,8 +172,7 @@ impl Replica {
         let (leads, by_index) = (u64::from(self.raft.leads()), planted!(WaiterByIndex, bug));
         // A write takes longer if it has to copy pages that it shares with a snapshot.
         let weight = if self.store.snapshot_in_progress() { 2 } else { 1 };
-        let mut answer = core::mem::take(context.scratch);
-        let begun = (place.start, context.visited.get());
+        let (mut answer, from) = (core::mem::take(context.scratch), (place, context.visited.get()));
         while !self.long_commands.has_write() {
             let body = shared.unwrap_or(&parts);
             let position = Position { index, place: place.number };
@@ -226,8 +225,14 @@ impl Replica {
             place = next;
         }
         (*context.scratch, self.applying.parts) = (answer, parts);
+        self.note_cost(from, place, context);
+    }
+
+    /// Operations are applied up to `place`. `from`: their first place, and the items before them.
+    #[inline]
+    fn note_cost(&mut self, from: (Place, usize), place: Place, context: &Context<'_>) {
         self.applying.note_sizes(place);
-        let (bytes, items) = (place.start - begun.0, context.visited.get() - begun.1);
+        let (bytes, items) = (place.start - from.0.start, context.visited.get() - from.1);
         self.snapshot.replay_items += items.saturating_sub(bytes / ITEM_BYTES) as u64;
     }
 

@@ -109,7 +109,7 @@ impl Shadows {
         self.remains.extract_if(.., is_unread).for_each(|store| context.drop_apart(store));
     }
 
-    /// Whether backups may keep this many bytes. Beyond their share they borrow from the keys, which
+    /// Whether backups may keep these bytes. Beyond their share they borrow from the keys, which
     /// slows writers down to the speed of the readers. A reader that stops then loses its backup,
     /// before writers lose their patience.
     fn may_keep(&mut self, bytes: u64, context: &Context<'_>) -> bool {

@@ -1,6 +1,6 @@
 //! What greedy clients do. Each holder of memory has at least one row.
 //!
-//! In a request, `#` stands for a unique name, `<n>` for n KB of filler, and `;` separates commands.
+//! In a request, `#` is a unique name, `<n>` is n KB of filler, and `;` separates commands.
 
 /// The listener that a client uses, and its protocol there.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

@@ -35,7 +35,7 @@ impl Crowd {
 
     /// Lets the clients work.
     pub(super) fn run_for(&self, time: Duration) {
-        self.0.block_on(async { tokio::time::sleep(time).await });
+        _ = self.0.block_on(async { tokio::time::timeout(time, pending::<()>()).await });
     }
 
     /// Connects clients to a node.
