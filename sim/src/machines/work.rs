@@ -15,8 +15,10 @@ impl Context<'_> {
     pub(crate) fn begin_work(&mut self, node: usize, thread: usize, work: Work) {
         let machine = &mut self.machines.nodes[node];
         machine.threads[thread].work.push_back(work);
+        // The final checks have time limits, which no fault may use up.
+        let may_be_slow = !self.options.is_calm() && !self.machines.settling;
         let chance = self.machines.streams.of(Concern::Work(node));
-        let slow = if chance.chance(1, SLOW) && !self.options.is_calm() { 250 } else { 1 };
+        let slow = if chance.chance(1, SLOW) && may_be_slow { 250 } else { 1 };
         let at = self.machines.now + chance.up_to(self.options.work_takes) * slow;
         let (node, thread, boot) = (node as u8, thread as u8, machine.boot);
         self.machines.queue.push(at, SimEvent::Worked { node, thread, boot });

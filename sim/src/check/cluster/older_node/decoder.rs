@@ -183,6 +183,8 @@ impl Decoder {
         self.knows(Some(level), format_args!("command {name}"))?;
         match (name, args) {
             ("exec", [watched, rest @ ..]) => self.transaction(number(watched), rest),
+            // The only options that are newer than their command. They came with DELEX.
+            ("set", [_, _, [b'I' | b'i', b'F' | b'f', ..], _]) => self.command(&[b"DELEX"]),
             ("acl|setuser", [_, _, rules @ ..]) => self.rules(rules),
             ("ring|import", [_, _, records]) => self.whole(formats::IMPORT, records),
             ("ring|apply", [_, ring, changes]) => {
