@@ -103,16 +103,17 @@ impl Replica {
     /// next one waits, so that it does not fail while there is memory.
     #[inline(never)]
     pub(crate) fn awaits_quota(&self, outbox: &Outbox, context: &Context<'_>) -> bool {
-        let open = (outbox.commands().len() + self.waiters.len() + self.batch.len()) as u64;
         let built = Built::of(&self.store);
-        let predicts = open > 0
-            && built.last > 0
+        let predicts = built.last > 0
             && self.applied.0 <= index_of(built.version).0 + PREDICTS_ENTRIES
             && self.clock(context).0 <= built.at.0 + PREDICTS_MS;
         predicts
             && self.free_memory(context).is_some_and(|free| {
                 let senders = context.ring.row(self.id).nodes().count() as u64;
-                (open + 1) * built.last * senders > free / self.memory.portion.replicas
+                let open = outbox.commands().open_writes() + self.waiters.len() + self.batch.len();
+                open > 0
+                    && (open as u64 + 1) * built.last * senders
+                        > free / self.memory.portion.replicas
             })
     }
 

@@ -4,6 +4,7 @@ use core::hint::cold_path;
 
 use crate::config::{EngineConfig, planted};
 use crate::context::Context;
+use crate::context::read_queue::refuse_where;
 use crate::event::Event;
 use crate::ids::{Epoch, Index, PartitionId};
 use crate::replica::Replica;
@@ -90,6 +91,8 @@ impl Replica {
 
     /// Deletes this replica from memory.
     pub(crate) fn delete(mut self, context: &mut Context<'_>) {
+        // The next replica here numbers its reads anew.
+        refuse_where(|partition, _| partition == self.id, context);
         self.lose_waiters(Index(u64::MAX), context);
         context.out.events.push(Event::ReplicaDeleted { partition: self.id });
         context.drop_apart(self);

@@ -499,6 +499,11 @@ impl Queue {
         }
     }
 
+    /// The number of commands from the oldest write on that is not done.
+    pub(crate) fn open_writes(&self) -> usize {
+        self.items.iter().position(|it| it.writes && !it.done).map_or(0, |at| self.items.len() - at)
+    }
+
     /// The next deadline.
     pub(super) fn deadline(&self) -> Option<Instant> {
         self.item(self.overdue.max(self.first)).map(|item| item.deadline)

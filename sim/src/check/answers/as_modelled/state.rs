@@ -19,7 +19,7 @@ pub(super) struct State {
     pub(super) now: i64,
     pub(super) skew: i64,
     pub(super) texts: Texts,
-    /// See [`Keys::trims_by_size`].
+    /// Whether trimming with `~` spares less than 4 KB.
     pub(super) trims_by_size: bool,
     /// Whether a resharding has stopped its writes.
     pub(super) is_sealed: bool,
@@ -73,16 +73,10 @@ impl State {
             let clock =
                 Clock { now: self.now, is_exact: version.is_some(), skew: self.skew, shift };
             let (database, keyspace, dumps) = (&mut self.database, *keyspace, site.dumps);
-            let mut keys = Keys {
-                database,
-                keyspace,
-                clock,
-                witness,
-                dumps,
-                trims_by_size: self.trims_by_size,
-                is_unsure: false,
-            };
+            let mut keys = Keys { database, keyspace, clock, witness, dumps, is_unsure: false };
+            keys.database.1 = self.trims_by_size;
             let answer = keys.run(spec.name, request.args());
+            keys.database.1 = false;
             if keys.is_unsure {
                 self.doubt(Excuse::EffectUnspecified, site);
             }

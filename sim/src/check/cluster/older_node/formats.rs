@@ -264,7 +264,7 @@ pub(super) fn level_of_hidden(name: &[u8]) -> Option<u8> {
         b"notify-keyspace-events" | [_, _, _, _] => Some(0),
         b"closed" => Some(1),
         b"offset" => Some(6),
-        b"removals" | b"retention" | b"script time" | [_, _, _] => Some(12),
+        b"bytes built" | b"removals" | b"retention" | b"script time" | [_, _, _] => Some(12),
         _ => None,
     }
 }

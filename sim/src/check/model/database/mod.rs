@@ -69,7 +69,11 @@ const FAMILIES: [Commands; 15] = [
 
 /// The keys of all keyspaces. A clone shares them until one of the two changes.
 #[derive(Clone, Debug, Default, PartialEq)]
-pub struct Database(Rc<BTreeMap<Place, Rc<Item>>>);
+pub struct Database(
+    Rc<BTreeMap<Place, Rc<Item>>>,
+    /// Set during a command whose trimming with `~` spares less than 4 KB. [`Keys`] is closed.
+    pub(crate) bool,
+);
 
 /// The time of a command, in milliseconds.
 #[derive(Clone, Copy, Debug, Default)]
@@ -102,8 +106,6 @@ pub struct Keys<'a> {
     pub witness: Witness<'a>,
     /// The payloads that RESTORE knows besides the plain ones.
     pub dumps: &'a Dumps,
-    /// Whether trimming with `~` spares less than 4 KB.
-    pub trims_by_size: bool,
     /// Whether a write had an effect that the reference does not specify.
     pub is_unsure: bool,
 }
@@ -228,7 +230,6 @@ mod tests {
             database.expire(now);
             let clock = Clock { now, is_exact: true, ..Clock::default() };
             let mut keys = Keys {
-                trims_by_size: false,
                 database,
                 keyspace: 0,
                 clock,
