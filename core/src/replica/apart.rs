@@ -41,7 +41,7 @@ impl LongCommands {
     /// A command begins that takes longer than a turn may. Returns its number.
     pub(super) fn begin(&mut self, context: &mut Context<'_>) -> u64 {
         context.counts.long += 1;
-        self.report_at.get_or_insert(context.now.mono.plus(context.config.timing.resend_every));
+        self.plan_report(context);
         self.number += 1;
         self.number
     }
@@ -54,6 +54,11 @@ impl LongCommands {
     /// Gives the next commands numbers above `number`.
     pub(super) fn number_from(&mut self, number: u64) {
         self.number = number;
+    }
+
+    /// A command will take long, so its node must hear that it is not lost.
+    pub(super) fn plan_report(&mut self, context: &Context<'_>) {
+        self.report_at.get_or_insert(context.now.mono.plus(context.config.timing.resend_every));
     }
 
     /// When the next report is due.
@@ -125,6 +130,10 @@ impl Replica {
         cold_path();
         let write = self.long_commands.running.as_ref().map(|running| running.waiter.origin);
         let mut running: Vec<Origin> = self.reads.running().chain(write).collect();
+        // A node cannot repeat a PUBLISH that waits here for the end of earlier leases.
+        if self.raft.lease_age(context.now.mono).is_none() {
+            running.extend(self.channels.origins());
+        }
         self.long_commands.report_at = (!running.is_empty())
             .then(|| context.now.mono.plus(context.config.timing.resend_every));
         running.retain(|origin| matches!(origin, Origin::Peer { .. }));

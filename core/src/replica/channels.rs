@@ -67,6 +67,11 @@ impl Channels {
         self.waiting.len()
     }
 
+    /// The senders of the commands that wait.
+    pub(super) fn origins(&self) -> impl Iterator<Item = Origin> {
+        self.waiting.iter().map(|command| command.origin)
+    }
+
     /// Takes the commands out, to give them to another leader.
     pub(super) fn take_waiting(&mut self) -> Vec<WaitingRead> {
         core::mem::take(&mut self.waiting)
@@ -182,6 +187,8 @@ impl Replica {
             if !self.channels.awaits_subscribers(now) {
                 self.publish_events(context);
             }
+        } else if !waiting.is_empty() {
+            self.long_commands.plan_report(context);
         }
         let lease = context.config.reads == Reads::Lease && self.raft.lease_holds(&context.raft());
         for mut command in waiting {

@@ -63,6 +63,8 @@ impl Replica {
     pub(super) fn end_events(&mut self, context: &mut Context<'_>) {
         if self.channels.knows_nodes() {
             self.publish_events(context);
+        } else if !self.channels.events.is_empty() {
+            lose_events(context);
         }
         self.channels.events.clear();
     }
