@@ -15,6 +15,9 @@ use crate::time::{Instant, Span, WallTime};
 /// How long a replica waits for a peer before it repeats its summary. Each repetition doubles it.
 const FIRST_REPEAT: Span = Span::millis(1_000);
 const MOST_DOUBLINGS: u32 = 3;
+/// How soon a long summary tries a busy line again. At its next round, the summary of another
+/// partition may be first once more.
+const RETRY_LINE: Span = Span::millis(50);
 /// One in this number of summaries is compared, even if `seen` shows no reason (R10).
 const THOROUGH_EVERY: u32 = 20;
 
@@ -45,6 +48,8 @@ pub(super) struct RowPeer {
     /// When to repeat the summary, and how often that was done in vain.
     repeat_at: Option<Instant>,
     repeats: u32,
+    /// When to look for an empty line again.
+    retry_at: Option<Instant>,
 }
 
 /// The last summary of a peer that is merged here.
@@ -69,6 +74,7 @@ impl RowPeer {
             is_owed: true,
             repeat_at,
             repeats: 0,
+            retry_at: None,
         }
     }
 
@@ -213,7 +219,7 @@ impl RowPeers {
     ) -> Option<NodeId> {
         let (peer, now) = (&mut self.list[at], context.now.mono);
         if !context.peers.connected(peer.node) {
-            peer.repeat_at = None;
+            (peer.repeat_at, peer.retry_at) = (None, None);
             return None;
         }
         if peer.repeat_at.take_if(|at| *at <= now).is_some() && awaits {
@@ -222,6 +228,7 @@ impl RowPeers {
         let queues = is_long && context.lines.unsent_answers(peer.node) > 0;
         let is_due = peer.is_owed && !context.clogged(peer.node) && !queues;
         peer.is_owed &= !is_due;
+        peer.retry_at = (peer.is_owed && queues).then(|| now.plus(RETRY_LINE));
         if awaits || peer.is_owed {
             peer.repeat_at.get_or_insert(now.plus(Span(FIRST_REPEAT.0 << peer.repeats)));
         } else {
@@ -232,7 +239,7 @@ impl RowPeers {
 
     /// When the next summary has to be repeated.
     pub(super) fn deadline(&self) -> Option<Instant> {
-        self.list.iter().filter_map(|peer| peer.repeat_at).min()
+        self.list.iter().flat_map(|peer| [peer.repeat_at, peer.retry_at]).flatten().min()
     }
 
     /// Whether all other nodes of the target have said that they are filled.
