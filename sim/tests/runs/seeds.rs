@@ -13,3 +13,10 @@ fn a_trace_changes_nothing() {
         assert!(plain.trace.is_empty() && !traced.trace.is_empty());
     }
 }
+
+/// The trace of this shrunk seed is too long for a snapshot.
+#[test]
+fn long_summaries_take_turns_on_a_link() {
+    let report = driftless_sim::scenario::replay(include_str!("long_summaries.scn"));
+    assert_eq!(report.map(|report| report.failed), Ok(None));
+}

@@ -141,14 +141,14 @@ mod tests {
     #[test]
     fn the_model_follows_the_command_reference() {
         for (lines, wanted) in [
-            (&["SET k 5 PX 9", "INCRBY k 2", "APPEND k 0"][..], "a string until 1009 [=70]"),
-            (&["SET k v PX 9", "SET k w", "INCRBY k 1", "SADD k m"], "a string [=w]"),
+            (&["SET k 5 PX 9", "INCRBY k 2", "APPEND k 0"][..], "a string until 1009 [70]"),
+            (&["SET k v PX 9", "SET k w", "INCRBY k 1", "SADD k m"], "a string [w]"),
             (
                 &["HSET k f 1", "HPEXPIRE k 5 FIELDS 1 f", "HINCRBY k f 1"],
                 "a hash [f=2 until 1005]",
             ),
             (&["HSET k f 1", "HPEXPIRE k 5 FIELDS 1 f", "HSET k f 3"], "a hash [f=3]"),
-            (&["SADD k a b", "PEXPIRE k 7", "SREM k a"], "a set until 1007 [b=]"),
+            (&["SADD k a b", "PEXPIRE k 7", "SREM k a"], "a set until 1007 [b]"),
             (&["ZADD k 1 m", "PEXPIRE k 7", "ZREM k m", "ZINCRBY k 4 m"], "a zset [m=4]"),
             (&["SET k v", "DEL k", "PERSIST k"], "nothing"),
         ] {
