@@ -130,7 +130,7 @@ impl Command {
             | Self::SameLua(_)
             | Self::Hold(_) => false,
             #[cfg(not(madsim))]
-            Self::Hollow(_) => false,
+            Self::Greedy(_) | Self::Hollow(_) => false,
             _ => true,
         }
     }
