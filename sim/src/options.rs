@@ -198,7 +198,8 @@ pub struct Workload {
     pub permanent_keys: u64,
     /// Commands in 100 that are WAIT or WAITAOF.
     pub waits: u64,
-    /// Commands in 100 that are transactions.
+    /// Commands in 100 that are transactions. The digits above the last three hold the settings
+    /// `crossing` and `atomic_multi_key`.
     pub transactions: u64,
     /// Commands in 100 on a few collections, which no model follows.
     pub collections: u64,
@@ -243,6 +244,18 @@ pub struct Workload {
     pub patience: Time,
     /// What further clients do in eventual keyspaces, if there are any.
     pub eventual: Option<EventualWorkload>,
+}
+
+/// The settings in [`Workload::transactions`]. Programs build a `Workload` field by field, so it
+/// cannot get further fields.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct TransactionMix {
+    /// Commands in 100 of the usual clients that are transactions within a partition.
+    pub(crate) share: u64,
+    /// Number of further clients whose transactions cross partitions.
+    pub(crate) crossing: u64,
+    /// Whether those expect MSET, MGET and DEL to be atomic outside MULTI too.
+    pub(crate) atomic_multi_key: bool,
 }
 
 /// The workload in eventual keyspaces.
@@ -430,6 +443,22 @@ impl Workload {
             patience: 8 * SECOND,
             eventual: None,
         }
+    }
+
+    pub(crate) fn transaction_mix(&self) -> TransactionMix {
+        TransactionMix {
+            share: self.transactions % 1_000,
+            crossing: self.transactions / 1_000 % 1_000,
+            atomic_multi_key: self.transactions >= 1_000_000,
+        }
+    }
+
+    pub(crate) fn change_transaction_mix(&mut self, change: impl FnOnce(&mut TransactionMix)) {
+        let mut mix = self.transaction_mix();
+        change(&mut mix);
+        self.transactions = mix.share.min(100)
+            + mix.crossing.min(999) * 1_000
+            + u64::from(mix.atomic_multi_key) * 1_000_000;
     }
 }
 

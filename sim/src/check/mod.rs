@@ -64,7 +64,7 @@ pub use answers::{
     popped, reply_matches_commit, search, ttl_bounds, unix_time_kept, users_known, wait_is_true,
     waiter_first, watch_guarantees, whole_answer, whole_transaction,
 };
-pub(crate) use answers::{retry_is_safe, victims};
+pub(crate) use answers::{retry_is_safe, strictly_serializable, victims};
 pub use cluster::{
     false_suspicion, life_grows, liveness, members_converged, membership_lattice, message_loop,
     one_owner, restraint, rings,

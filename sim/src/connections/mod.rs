@@ -23,6 +23,7 @@ use crate::check::as_modelled::observers::Observed;
 use crate::check::heard::Heard;
 pub(crate) use crate::check::resp as reply;
 use crate::check::retry_is_safe::RetryIsSafe;
+use crate::check::strictly_serializable::StrictlySerializable;
 use crate::check::victims::Victims;
 use crate::check::{Checkers, Moment, OperationId, Violation};
 use crate::connections::ambush::Ambush;
@@ -54,6 +55,7 @@ pub(crate) struct Connections {
     pub(crate) observed: Observed,
     pub(crate) victims: Victims,
     pub(crate) journals: AppendedOnce,
+    pub(crate) serializable: StrictlySerializable,
     followed: Followed,
     ambush: Ambush,
     features: Features,
@@ -266,6 +268,7 @@ impl Connections {
             observed: Observed::default(),
             victims: Victims::default(),
             journals: AppendedOnce::default(),
+            serializable: StrictlySerializable::default(),
             followed: Followed::default(),
             ambush: Ambush::default(),
             features: Features::default(),

@@ -3,7 +3,7 @@
 use driftless_core::NodeId;
 
 use crate::check::as_modelled::{self, Finding, Missed, Reader};
-use crate::check::{Moment, evicts_by_policy};
+use crate::check::{Moment, evicts_by_policy, strictly_serializable};
 use crate::connections::Clients;
 use crate::connections::client::{Pending, role};
 use crate::excuse::Excuse;
@@ -114,6 +114,12 @@ impl Clients<'_> {
         self.report_finding(verdict);
         // Disks are wiped from now on, so terms may be used again.
         self.connections.follows_logs = false;
+    }
+
+    /// Searches for a serial order of the requests on a group of keys.
+    pub(crate) fn check_serial_order(&mut self, group: usize) {
+        let verdict = self.connections.serializable.judge(group, self.checkers.losses());
+        self.report_finding(verdict.map_err(|what| (strictly_serializable::NAME, what)));
     }
 
     fn report_finding(&mut self, verdict: Result<(), Finding>) {

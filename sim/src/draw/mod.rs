@@ -4,6 +4,7 @@
 
 mod backups;
 mod caches;
+mod crossing;
 mod eventual;
 mod extremes;
 mod greedy;
@@ -109,6 +110,7 @@ fn draw_features(root: Seed, options: &mut Options) {
     unkind::draw(&mut Chance::new(root, stream::UNKIND), options);
     extremes::draw(&mut Chance::new(root, stream::EXTREMES), options);
     greedy::draw(&mut Chance::new(root, stream::GREEDY), options);
+    crossing::draw(&mut Chance::new(root, stream::CROSSING), options);
 }
 
 /// The configuration of a seed with a planted bug. All else is as without it.

@@ -74,6 +74,7 @@ fn play_lines(lines: &[Line], world: &mut World, has_timeline: bool) -> Result<F
     }
     if !lines.iter().any(|line| matches!(line.action, Action::Finish)) {
         world.checkers.at_end(Moment(world.now()));
+        world.check_serial_orders();
     }
     Ok(None)
 }

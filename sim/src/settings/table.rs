@@ -66,6 +66,21 @@ macro_rules! row {
     };
 }
 
+/// A row for a field of the transaction mix.
+macro_rules! mix_row {
+    ($name:literal, $field:ident) => {
+        special(
+            $name,
+            |options| Some(options.workload.transaction_mix().$field.show()),
+            |options, word| {
+                let value = Value::read(word)?;
+                options.workload.change_transaction_mix(|mix| mix.$field = value);
+                Ok(())
+            },
+        )
+    };
+}
+
 /// A row with code of its own.
 const fn special(
     name: &'static str,
@@ -245,7 +260,9 @@ const WORKLOAD: &[Row] = &[
     row!("users", workload.users),
     row!("permanent_keys", workload.permanent_keys),
     row!("waits", workload.waits),
-    row!("transactions", workload.transactions),
+    mix_row!("transactions", share),
+    mix_row!("crossing", crossing),
+    mix_row!("atomic_multi_key", atomic_multi_key),
     row!("collections", workload.collections),
     row!("watchers", workload.watchers),
     row!("subscribers", workload.subscribers),

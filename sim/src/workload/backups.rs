@@ -12,6 +12,7 @@ use driftless_core::store::{Kind, Store};
 
 use crate::check::model::database::Database;
 use crate::check::one_moment::{self, Backup, OneMoment};
+use crate::check::strictly_serializable::BackedUp;
 use crate::check::{Moment, as_modelled};
 use crate::connections::Clients;
 use crate::connections::client::role;
@@ -53,6 +54,7 @@ struct Reading {
     keys: BTreeSet<(Keyspace, Vec<u8>)>,
     /// Its keys in the keyspaces of the model.
     modelled: Database,
+    crossing: BackedUp,
     /// When BACKUP BEGIN was sent, and when it was answered.
     begun: [Moment; 2],
 }
@@ -79,6 +81,7 @@ impl Reading {
                 if !self.keys.insert((keyspace, name.to_vec())) {
                     outcome = Err(format!("a backup has {} twice", name.escape_ascii()));
                 }
+                self.crossing.add(name, value.content);
                 let account =
                     value.items(Kind::List).ok().filter(|_| name.starts_with(PREFIX.as_bytes()));
                 for write in account.iter().flat_map(|account| account.iter()) {
@@ -260,7 +263,8 @@ impl Backups {
                 // The reader of a backup knows no secret of the cluster.
                 let (backup, pages) = (self.one_moment.begin(), Store::new(0));
                 let (modelled, begun) = (Database::default(), [Moment(clients.machines.now); 2]);
-                let reading = Reading { backup, pages, keys: BTreeSet::new(), modelled, begun };
+                let (keys, crossing) = (BTreeSet::new(), BackedUp::default());
+                let reading = Reading { backup, pages, keys, modelled, crossing, begun };
                 clients.connections[client].tasks |= role::BANKS;
                 self.bankers[client] = Some(Banker::Reader(Some(Box::new(reading))));
                 BankAnswer::Begun
@@ -283,6 +287,7 @@ impl Backups {
         if !reading.pages.is_loaded() {
             return Err("a backup ends within a value".into());
         }
+        clients.connections.serializable.backed_up(&reading.crossing, reading.begun);
         if clients.connections.follows_logs {
             clients.connections.model.judge_backup(&reading.modelled, reading.begun)?;
         }

@@ -2,6 +2,7 @@
 
 mod answers;
 mod backups;
+pub(crate) mod crossing;
 pub(crate) mod eventual;
 mod greedy;
 pub(crate) mod mixed;
@@ -124,6 +125,7 @@ workloads! {
     backups: Backups = empty,
     modelled: Modelled = modelled::Modelled::new,
     greedy: Greedy = greedy::Greedy::new,
+    crossing: Crossing = empty,
 }
 
 impl Workloads {

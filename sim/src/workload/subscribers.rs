@@ -2,6 +2,7 @@
 
 use driftless_core::resp::{Value, decode};
 
+use crate::check::strictly_serializable::step::place_of;
 use crate::check::{Moment, heard};
 use crate::connections::Clients;
 use crate::coverage::Situation;
@@ -74,7 +75,7 @@ impl Workload for Subscribers {
             clients.trace.tell(clients.machines.now, Party::client(client), Kind::Note, what);
             return true;
         }
-        if message.starts_with(TAG) {
+        if message.starts_with(TAG) || place_of(message.as_bytes()).is_some() {
             // An event of a key that no checker follows.
             return true;
         }

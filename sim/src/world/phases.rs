@@ -22,6 +22,7 @@ use crate::world::faults::restored_disk::restore_disk;
 use crate::world::final_checks::backups::check_backups;
 use crate::world::final_checks::caches::check_caches;
 use crate::world::final_checks::journals::check_journals;
+use crate::world::final_checks::locks::check_locks;
 use crate::world::final_checks::logs::await_truncation;
 use crate::world::final_checks::memory::check_memory;
 use crate::world::final_checks::queues::check_queues;
@@ -225,6 +226,7 @@ impl World {
         check_queues(self);
         check_backups(self);
         check_journals(self);
+        check_locks(self);
         self.count_void_changes();
         self.counts.searched = self.checkers.searched();
     }

@@ -14,6 +14,13 @@ use crate::world::faults::effects::Effect;
 const FOR_GOOD: Time = Time::MAX / 4;
 
 impl World {
+    /// Judges the transactions across partitions of a scenario that does not settle.
+    pub(crate) fn check_serial_orders(&mut self) {
+        for group in 0..self.connections.serializable.groups() {
+            clients!(self).check_serial_order(group);
+        }
+    }
+
     /// Cuts links until the network is healed.
     pub fn cut(&mut self, links: Links) {
         self.begin(Effect::Cut(links), FOR_GOOD);

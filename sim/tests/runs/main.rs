@@ -1,5 +1,6 @@
 //! Whole runs of the simulator, its command line, and its list of promises.
 
+mod crossing;
 mod link_graphs;
 mod older_nodes;
 mod planted;

@@ -18,6 +18,7 @@ pub mod popped;
 pub mod reply_matches_commit;
 pub(crate) mod retry_is_safe;
 pub mod search;
+pub(crate) mod strictly_serializable;
 pub mod ttl_bounds;
 pub mod unix_time_kept;
 pub mod users_known;

@@ -4,6 +4,7 @@ pub(super) mod backups;
 pub(super) mod caches;
 mod handover;
 pub(super) mod journals;
+pub(super) mod locks;
 pub(super) mod logs;
 pub(super) mod memory;
 pub(super) mod queues;

@@ -1,0 +1,272 @@
+//! **`StrictlySerializable`**: all transactions, scripts, commands and backups on some keys fit one
+//! serial order, whichever partitions hold the keys. A request comes after each one that was
+//! answered before it was sent, and a refused one has no effect.
+//!
+//! Two pipelined requests keep their order if they share a key, or if one spans partitions.
+//!
+//! The checker sees only what clients see. Its search grows exponentially with the requests of
+//! unknown outcome, so clients move on to a new *group* of keys before there are many.
+
+mod order;
+pub(crate) mod step;
+#[cfg(test)]
+mod tests;
+
+use std::collections::BTreeMap;
+
+use driftless_core::resp::{Value, decode};
+use driftless_core::store::Content;
+
+use crate::check::losses::Losses;
+use crate::check::resp::{self, Answer};
+use crate::check::{Moment, Reply};
+use crate::excuse::Excuse;
+use order::Verdict;
+use step::{ERROR, KEYS, Numbers, SETS, Step};
+
+/// The name in violations.
+pub(crate) const NAME: &str = "StrictlySerializable";
+
+/// A group is full with this many requests, or with this many writes that have no reply.
+const MOST_REQUESTS: usize = 120;
+const MOST_UNKNOWN: usize = 7;
+const NEVER: Moment = Moment(u64::MAX);
+
+/// How the steps of a request are sent.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Form {
+    /// One command.
+    Plain,
+    Multi,
+    /// MULTI after a WATCH of two keys.
+    Watched([usize; 2]),
+    /// A script, which ends at its first error.
+    Script,
+    /// The share of one key in a WATCH. It has no steps.
+    Watch(usize),
+    Backup,
+    /// A node may return the element of a BLPOP whose client has left.
+    PutBack,
+}
+
+/// The group of a request, and its number.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct RequestId(usize, usize);
+
+/// Something that takes effect at one moment.
+#[derive(Clone, Debug)]
+struct Request {
+    connection: u64,
+    form: Form,
+    steps: Vec<Step>,
+    sent: Moment,
+    ended: Moment,
+    /// The reply to each step, if it is known.
+    reply: Option<Vec<Numbers>>,
+    /// Whether it has certainly run as a transaction across partitions.
+    spans: bool,
+}
+
+/// The requests on each group of keys by their numbers, without the refused ones.
+#[derive(Debug, Default)]
+pub(crate) struct StrictlySerializable {
+    groups: Vec<BTreeMap<usize, Request>>,
+    requests: usize,
+}
+
+/// The keys of all groups in a backup.
+#[derive(Debug, Default)]
+pub(crate) struct BackedUp(BTreeMap<(usize, usize), Numbers>);
+
+impl BackedUp {
+    /// A page has this key.
+    pub(crate) fn add(&mut self, name: &[u8], content: Content<'_>) {
+        let Some(place) = step::place_of(name) else { return };
+        let numbers = match content {
+            Content::Text(text) => vec![number_in(&text.to_vec())],
+            Content::Items(items) => items.iter().map(number_in).collect(),
+        };
+        self.0.insert(place, sorted_if_set(Step::Read(place.1), numbers));
+    }
+}
+
+impl StrictlySerializable {
+    /// The number of groups so far.
+    pub(crate) fn groups(&self) -> usize {
+        self.groups.len()
+    }
+
+    /// The group for new requests.
+    pub(crate) fn open_group(&mut self) -> usize {
+        let is_full = |group: &BTreeMap<usize, Request>| {
+            let unknown = group.values().filter(|it| it.reply.is_none() && it.writes());
+            group.len() >= MOST_REQUESTS || unknown.count() >= MOST_UNKNOWN
+        };
+        if self.groups.last().is_none_or(is_full) {
+            self.groups.push(BTreeMap::new());
+        }
+        self.groups.len() - 1
+    }
+
+    /// A client sends a request. No two connections have the same number.
+    pub(crate) fn sent(
+        &mut self,
+        sent: Moment,
+        (connection, group): (u64, usize),
+        form: Form,
+        steps: &[Step],
+    ) -> RequestId {
+        self.requests += 1;
+        let steps = steps.to_vec();
+        let request =
+            Request { connection, form, steps, sent, ended: NEVER, reply: None, spans: false };
+        self.groups[group].insert(self.requests, request);
+        RequestId(group, self.requests)
+    }
+
+    /// A reply leaves a node. `are_apart` tells whether some keys span partitions. Returns whether
+    /// the request is known to have run. `Err` describes a violation.
+    pub(crate) fn answered(
+        &mut self,
+        at: Moment,
+        RequestId(group, number): RequestId,
+        reply: &[u8],
+        are_apart: impl Fn(&[String]) -> bool,
+    ) -> Result<bool, String> {
+        let request = self.groups[group].get_mut(&number).expect("a request has one reply");
+        let Ok(Some((value, _))) = decode(reply) else { return Err("a reply is cut off".into()) };
+        let blocks = request.form == Form::Plain && request.steps[0].blocks();
+        let gives_up = value == Value::Null && (blocks || matches!(request.form, Form::Watched(_)));
+        let (meaning, ..) = resp::take(reply)?;
+        if gives_up || meaning == Answer::One(Reply::Refused) {
+            self.groups[group].remove(&number);
+            return Ok(false);
+        }
+        if Excuse::OutcomeUnknown.count_if(meaning == Answer::One(Reply::Unknown)) {
+            return Ok(false);
+        }
+        let values = match (request.form, value) {
+            (Form::Watch(_), Value::Simple(_)) => Vec::new(),
+            (form, Value::Array(values)) if form != Form::Plain => values.collect(),
+            (_, value) => vec![value],
+        };
+        let mut replies = values.into_iter().map(numbers_in).collect::<Result<Vec<_>, _>>()?;
+        for (step, reply) in request.steps.iter().zip(&mut replies) {
+            *reply = sorted_if_set(*step, std::mem::take(reply));
+        }
+        let names: Vec<_> = request.keys().map(|key| step::name(group, key)).collect();
+        // BLPOP may be an ordinary pop of its first key.
+        request.spans = !blocks && are_apart(&names);
+        (request.reply, request.ended) = (Some(replies), at);
+        Ok(true)
+    }
+
+    /// A backup is complete. It has read all groups between two moments.
+    pub(crate) fn backed_up(&mut self, backup: &BackedUp, [sent, ended]: [Moment; 2]) {
+        let steps: Vec<_> = (0..KEYS).map(Step::Read).collect();
+        for group in 0..self.groups.len() {
+            let RequestId(_, number) = self.sent(sent, (0, group), Form::Backup, &steps);
+            let request = self.groups[group].get_mut(&number).expect("it was just added");
+            let content = |key| backup.0.get(&(group, key)).cloned().unwrap_or_default();
+            (request.reply, request.ended) = (Some((0..KEYS).map(content).collect()), ended);
+        }
+    }
+
+    /// Judges the history of a group so far. `Err` describes a violation.
+    pub(crate) fn judge(&self, group: usize, losses: &Losses) -> Result<(), String> {
+        let (mut requests, prefix) = (Vec::new(), step::prefix(group));
+        for mut request in self.groups[group].values().cloned() {
+            if request.reply.is_none() && matches!(request.steps[..], [Step::Blpop(..)]) {
+                requests.push(Request {
+                    form: Form::PutBack,
+                    steps: Vec::new(),
+                    ..request.clone()
+                });
+            }
+            // A write across partitions is synced with all that it has read.
+            let stays = request.spans && request.writes() || request.steps.is_empty();
+            if !stays && losses.excuses(&prefix, (request.sent, request.ended)) {
+                request.reply = None;
+            }
+            if request.reply.is_some() || request.writes() {
+                requests.push(request);
+            }
+        }
+        requests.sort_by_key(|request| request.sent);
+        match order::search(&requests) {
+            Verdict::Ordered => {}
+            Verdict::TooLong => Excuse::SearchTooLong.count(),
+            Verdict::Stuck(at, keys) => {
+                let stuck = &requests[at];
+                let overlaps = |it: &Request| it.sent <= stuck.ended && stuck.sent <= it.ended;
+                let others = requests.iter().enumerate().filter(|it| it.0 != at && overlaps(it.1));
+                let others: Vec<_> = others.take(12).map(|(_, it)| it.show(group)).collect();
+                return Err(format!(
+                    "no serial order explains a reply; the longest one leaves {keys:?} in the keys \
+                     {prefix}*, and lacks {}; concurrent: [{}]",
+                    stuck.show(group),
+                    others.join(", ")
+                ));
+            }
+        }
+        Ok(())
+    }
+}
+
+impl Request {
+    fn keys(&self) -> impl Iterator<Item = usize> {
+        self.steps.iter().flat_map(|step| step.keys())
+    }
+
+    fn writes(&self) -> bool {
+        self.steps.iter().any(|step| !step.is_read())
+    }
+
+    /// Whether it leaves the keys and all watches as they are.
+    fn is_read(&self) -> bool {
+        !self.writes() && !matches!(self.form, Form::Watch(_) | Form::Watched(_) | Form::PutBack)
+    }
+
+    /// Whether a request that was sent later must wait for this one, even without its reply.
+    fn holds_back(&self, later: &Self) -> bool {
+        let shares_key = || self.keys().any(|key| later.keys().any(|other| key == other));
+        self.connection == later.connection
+            && self.form != Form::Backup
+            && (self.spans || later.spans || shares_key())
+    }
+
+    fn show(&self, group: usize) -> String {
+        let steps: Vec<_> = self.steps.iter().map(|step| step.text(group)).collect();
+        let reply = self.reply.as_ref().map(|it| format!("{it:?} at {} us", self.ended.0 / 1_000));
+        let (reply, sent) = (reply.as_deref().unwrap_or("unknown"), self.sent.0 / 1_000);
+        format!("{:?} `{}` at {sent} us -> {reply}", self.form, steps.join(", "))
+    }
+}
+
+/// The reply to one step, in the form of [`Step::run`].
+fn numbers_in(value: Value<'_>) -> Result<Numbers, String> {
+    const EXPECTED: [&[u8]; 2] = [b"ERR no such key", b"ERR index out of range"];
+    Ok(match value {
+        Value::Null | Value::Simple(b"OK") => Vec::new(),
+        Value::Integer(number) => vec![number],
+        Value::Bulk(text) => vec![number_in(text)],
+        Value::Array(values) => {
+            values.map(|it| if let Value::Bulk(text) = it { number_in(text) } else { 0 }).collect()
+        }
+        Value::Error(text) if EXPECTED.iter().any(|it| text.starts_with(it)) => vec![ERROR],
+        _ => return Err("a command gets a reply that no state of its keys explains".into()),
+    })
+}
+
+/// A value, or the place of a key. Any other text is a number that no reply should have.
+fn number_in(text: &[u8]) -> i64 {
+    let number = str::from_utf8(text).ok().and_then(|text| text.parse().ok());
+    number.or_else(|| Some(step::place_of(text)?.1 as i64)).unwrap_or(i64::MIN)
+}
+
+fn sorted_if_set(step: Step, mut reply: Numbers) -> Numbers {
+    if matches!(step, Step::Read(key) if SETS.contains(&key)) {
+        reply.sort_unstable();
+    }
+    reply
+}

@@ -1,0 +1,276 @@
+//! Clients whose transactions, scripts and commands cross partitions. `StrictlySerializable` judges
+//! their replies.
+
+use std::collections::BTreeSet;
+use std::ops::Range;
+
+use driftless_core::ring::Level;
+use driftless_core::rng::Chance;
+
+use crate::check::Moment;
+use crate::check::strictly_serializable::step::{KEYS, LISTS, SETS, STRINGS, Step, name};
+use crate::check::strictly_serializable::{Form, NAME, RequestId};
+use crate::connections::Clients;
+use crate::machines::chances::Indices as _;
+use crate::queue::MS;
+use crate::workload::Workload;
+use crate::workload::per_client::PerClient;
+
+/// Calls the commands in its arguments, each of which follows the number of its words.
+const SCRIPT: &str = "local r,i={},1 while ARGV[i] do local j=i+ARGV[i] \
+    table.insert(r,redis.call(unpack(ARGV,i+1,j))) i=j+1 end return r";
+/// Clients act within the first milliseconds of such a period, so that their requests overlap.
+const PERIOD_MS: u64 = 50;
+
+/// The state of these clients.
+#[derive(Debug, Default)]
+pub(crate) struct Crossing {
+    sessions: PerClient<Session>,
+    connections: u64,
+    /// The last unique value.
+    value: i64,
+    /// The last value that was added to a set.
+    member: i64,
+    /// The number of full groups of keys that have been judged.
+    judged: usize,
+}
+
+#[derive(Clone, Copy, Debug)]
+struct Session {
+    number: u64,
+    /// Whether a request was refused, or its outcome is unknown.
+    has_failed: bool,
+    /// Whether its node accepts MULTI. Otherwise the commands behind it would run one by one.
+    is_ready: bool,
+    /// The group and the keys of its WATCH.
+    watched: Option<(usize, [usize; 2])>,
+}
+
+/// The command that a reply belongs to.
+#[derive(Clone, Copy, Debug)]
+pub(crate) enum Awaited {
+    Greeting,
+    Queued,
+    Watch([RequestId; 2]),
+    Request(RequestId),
+}
+
+impl Workload for Crossing {
+    type Tag = Awaited;
+
+    fn add_clients(&mut self, clients: &mut Clients<'_>) {
+        for _ in 0..clients.options.workload.transaction_mix().crossing {
+            let client = clients.add_client();
+            clients.connections.start_listening(client);
+        }
+    }
+
+    fn act(&mut self, client: usize, clients: &mut Clients<'_>) {
+        let (now, state) = (clients.machines.now, &clients.connections[client]);
+        let session = self.sessions[client].filter(|it| it.is_ready && state.connected);
+        let chance = &mut clients.machines.chances.workload;
+        let pause = chance.between(1, 2) * PERIOD_MS * MS - now % (PERIOD_MS * MS);
+        let (pause, roams) = (pause + chance.up_to(6 * MS), chance.chance(1, 16));
+        if let Some(since) = state.oldest_pending() {
+            clients.time_out(client, since);
+        } else if clients.machines.settling {
+            return clients.disconnect_client(client);
+        } else if now < clients.machines.quiet_until {
+            // A fault of many steps is under way.
+        } else if session.is_none() || roams {
+            let node = chance.index(clients.machines.nodes.len());
+            self.connect(client, node, clients);
+        } else if let Some((group, keys)) = self.session(client).watched.take() {
+            let steps = self.draw_steps(chance);
+            self.send((client, group), Form::Watched(keys), &steps, clients);
+        } else {
+            self.send_pipeline(client, clients);
+        }
+        clients.act_after(client, pause);
+    }
+
+    fn replied(&mut self, client: usize, tag: Awaited, reply: &[u8], clients: &mut Clients<'_>) {
+        if reply.starts_with(b"-CROSSSLOT") && must_cross(clients) {
+            clients.report_violation(NAME, "keys of several partitions are refused".into());
+        }
+        let session = self.session(client);
+        match tag {
+            Awaited::Greeting => session.is_ready = reply[0] == b'+',
+            Awaited::Queued => {}
+            Awaited::Watch(ids) => {
+                session.is_ready = ids.map(|id| note_reply(id, reply, clients)) == [true; 2];
+            }
+            Awaited::Request(id) => session.has_failed |= !note_reply(id, reply, clients),
+        }
+    }
+}
+
+impl Crossing {
+    /// Gives a client a new connection, if the node takes it.
+    pub(crate) fn connect(&mut self, client: usize, node: usize, clients: &mut Clients<'_>) {
+        clients.disconnect_client(client);
+        self.connections += 1;
+        let number = self.connections;
+        self.sessions[client] =
+            Some(Session { number, has_failed: false, is_ready: false, watched: None });
+        if clients.machines.nodes[node].takes_clients() && clients.open(client, node) {
+            send_text(client, "MULTI", Awaited::Greeting, clients);
+            clients.send_untagged(client, &[b"DISCARD"]);
+        }
+    }
+
+    /// Whether all replies on the connection of a client say that their requests have run.
+    pub(crate) fn has_succeeded(&self, client: usize) -> bool {
+        self.sessions[client].is_some_and(|it| it.is_ready && !it.has_failed)
+    }
+
+    /// A write of a new value.
+    pub(crate) fn write(&mut self, key: usize) -> Step {
+        self.value += 1;
+        if SETS.contains(&key) {
+            self.member = self.value;
+        }
+        Step::Write(key, self.value)
+    }
+
+    /// Sends WATCH for two different keys.
+    pub(crate) fn watch(
+        &mut self,
+        (client, group): (usize, usize),
+        keys: [usize; 2],
+        clients: &mut Clients<'_>,
+    ) {
+        let (session, now) = (self.session(client), Moment(clients.machines.now));
+        let checker = &mut clients.connections.serializable;
+        let ids = keys.map(|key| checker.sent(now, (session.number, group), Form::Watch(key), &[]));
+        session.watched = Some((group, keys));
+        let text = format!("WATCH {}", keys.map(|key| name(group, key)).join(" "));
+        send_text(client, &text, Awaited::Watch(ids), clients);
+    }
+
+    /// Sends a command, a script or a transaction.
+    pub(crate) fn send(
+        &mut self,
+        (client, group): (usize, usize),
+        form: Form,
+        steps: &[Step],
+        clients: &mut Clients<'_>,
+    ) {
+        let (place, now) = ((self.session(client).number, group), Moment(clients.machines.now));
+        let tag = Awaited::Request(clients.connections.serializable.sent(now, place, form, steps));
+        let texts = steps.iter().map(|step| step.text(group));
+        if form == Form::Plain {
+            send_text(client, &steps[0].text(group), tag, clients);
+        } else if form == Form::Script {
+            let keys: BTreeSet<_> = steps.iter().flat_map(|step| step.keys()).collect();
+            let mut words = vec!["EVAL".into(), SCRIPT.into(), keys.len().to_string()];
+            words.extend(keys.into_iter().map(|key| name(group, key)));
+            for text in texts {
+                words.push(text.split(' ').count().to_string());
+                words.extend(text.split(' ').map(String::from));
+            }
+            let words: Vec<_> = words.iter().map(String::as_bytes).collect();
+            clients.send_unrecorded(client, &words, tag);
+        } else {
+            clients.send_untagged(client, &[b"MULTI"]);
+            texts.for_each(|text| send_text(client, &text, Awaited::Queued, clients));
+            send_text(client, "EXEC", tag, clients);
+        }
+    }
+
+    fn session(&mut self, client: usize) -> &mut Session {
+        self.sessions[client].as_mut().expect("it has connected")
+    }
+
+    fn send_pipeline(&mut self, client: usize, clients: &mut Clients<'_>) {
+        let group = clients.connections.serializable.open_group();
+        // By now, most requests on the group before the last one have their replies.
+        if self.judged + 1 < group {
+            clients.check_serial_order(self.judged);
+            self.judged += 1;
+        }
+        let is_atomic = clients.options.workload.transaction_mix().atomic_multi_key;
+        // Older releases miss a watched key that is created and removed again.
+        let watches = !clients.machines.releases.were_mixed()
+            || clients.machines.rings.newest().level() >= Level::RELEASE_0_3;
+        for _ in 0..[1, 1, 1, 2, 3][clients.machines.chances.workload.index(5)] {
+            let chance = &mut clients.machines.chances.workload;
+            let (keys, [from, to]) = (two_of(0..KEYS, chance), two_of(LISTS, chance));
+            let (form, steps) = match chance.up_to(23) {
+                _ if is_atomic && chance.chance(1, 3) => {
+                    let [one, other] = two_of(STRINGS, chance);
+                    self.value += 1;
+                    let both = [Step::Mget(one, other), Step::Mset(one, other, self.value)];
+                    (Form::Plain, vec![both[chance.index(2)]])
+                }
+                0 | 1 if watches => return self.watch((client, group), keys, clients),
+                0..=4 => (Form::Multi, self.draw_steps(chance)),
+                5..=7 => (Form::Script, self.draw_steps(chance)),
+                8 => (Form::Multi, keys.map(Step::Read).to_vec()),
+                9 | 10 => (Form::Multi, (0..KEYS).map(Step::Read).collect()),
+                11 => (Form::Plain, vec![Step::Blpop(from, to)]),
+                12 => (Form::Plain, vec![Step::Blmove(from, to)]),
+                13..=15 => (Form::Plain, vec![Step::Read(keys[0])]),
+                _ => {
+                    let step = self.draw_step(chance);
+                    let splits = matches!(step, Step::Mset(..) | Step::Mget(..) | Step::Del(..));
+                    (if splits && !is_atomic { Form::Multi } else { Form::Plain }, vec![step])
+                }
+            };
+            self.send((client, group), form, &steps, clients);
+        }
+    }
+
+    fn draw_steps(&mut self, chance: &mut Chance) -> Vec<Step> {
+        (0..chance.between(2, 4)).map(|_| self.draw_step(chance)).collect()
+    }
+
+    fn draw_step(&mut self, chance: &mut Chance) -> Step {
+        let pairs = [STRINGS, LISTS, SETS].map(|keys| two_of(keys, chance));
+        let ([strings, lists, sets], alike) = (pairs, pairs[chance.index(pairs.len())]);
+        self.value += 1;
+        match chance.up_to(23) {
+            0..=2 => Step::Read(alike[0]),
+            3 => Step::Lpop(lists[0]),
+            4 => Step::Fail(lists[0]),
+            5 => Step::Del(strings[0], alike[1]),
+            6 | 7 => Step::Mget(strings[0], strings[1]),
+            8 => Step::Mset(strings[0], strings[1], self.value),
+            9 => Step::Msetnx(strings[0], strings[1], self.value),
+            10 | 11 => Step::Rename(alike[0], alike[1]),
+            12 | 13 => Step::Lmove(lists[0], lists[1]),
+            14 | 15 => Step::Smove(sets[0], sets[1], self.member),
+            16 => Step::Sunionstore(sets[0], sets[1]),
+            _ => self.write(chance.index(KEYS)),
+        }
+    }
+}
+
+/// Whether the cluster has to accept transactions across partitions.
+pub(crate) fn must_cross(clients: &Clients<'_>) -> bool {
+    !clients.machines.rings.newest().is_fixed() && !clients.machines.releases.were_mixed()
+}
+
+/// Shows a reply to the checker. Returns whether the request is known to have run.
+fn note_reply(id: RequestId, reply: &[u8], clients: &mut Clients<'_>) -> bool {
+    let are_apart = |keys: &[String]| {
+        clients.machines.rings.all().all(|ring| {
+            let home = |key: &String| ring.partitioning().partition_of(key.as_bytes());
+            keys.iter().any(|key| home(key) != home(&keys[0]))
+        })
+    };
+    let now = Moment(clients.machines.now);
+    let verdict = clients.connections.serializable.answered(now, id, reply, are_apart);
+    verdict.map_err(|what| clients.report_violation(NAME, what)) == Ok(true)
+}
+
+fn send_text(client: usize, text: &str, tag: Awaited, clients: &mut Clients<'_>) {
+    let words: Vec<_> = text.split(' ').map(str::as_bytes).collect();
+    clients.send_unrecorded(client, &words, tag);
+}
+
+/// Two different keys.
+fn two_of(keys: Range<usize>, chance: &mut Chance) -> [usize; 2] {
+    let first = chance.index(keys.len());
+    [first, (first + 1 + chance.index(keys.len() - 1)) % keys.len()].map(|at| keys.start + at)
+}

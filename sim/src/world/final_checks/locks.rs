@@ -1,0 +1,60 @@
+//! A settled cluster has no locked keys.
+
+use crate::check::liveness::LIVENESS;
+use crate::check::strictly_serializable::Form;
+use crate::check::strictly_serializable::step::{KEYS, Step, name};
+use crate::queue::SECOND;
+use crate::workload::crossing::must_cross;
+use crate::world::World;
+
+/// Over broken links, a node may need longer than its patience to find a leader.
+const ATTEMPTS: usize = 4;
+
+/// Uses each key that transactions across partitions have used, and judges its whole history.
+pub(in crate::world) fn check_locks(world: &mut World) {
+    let groups = world.connections.serializable.groups();
+    if groups == 0 || world.violation().is_some() {
+        return;
+    }
+    let client = clients!(world).add_client();
+    world.connections.start_listening(client);
+    for group in 0..groups {
+        if !(0..ATTEMPTS).any(|_| use_all(world, (client, group)).is_some()) {
+            let (first, last) = (name(group, 0), name(group, KEYS - 1));
+            let what = format!("a settled cluster refuses keys; they are among {first} to {last}");
+            return world.report_violation(LIVENESS, what);
+        }
+        clients!(world).check_serial_order(group);
+    }
+    clients!(world).disconnect_client(client);
+}
+
+/// Reads each key of a group, writes all in a transaction, and then writes each. Returns `None`
+/// unless all of that succeeds.
+fn use_all(world: &mut World, place @ (client, _): (usize, usize)) -> Option<()> {
+    let node = world.machines.core().find(|node| world.machines.nodes[*node].takes_clients())?;
+    world.workloads.crossing.connect(client, node, &mut clients!(world));
+    await_success(world, client)?;
+    for step in (0..KEYS).map(Step::Read) {
+        world.workloads.crossing.send(place, Form::Plain, &[step], &mut clients!(world));
+    }
+    await_success(world, client)?;
+    if must_cross(&clients!(world)) {
+        let watched = [0, KEYS - 1];
+        world.workloads.crossing.watch(place, watched, &mut clients!(world));
+        await_success(world, client)?;
+        let steps: Vec<_> = (0..KEYS).map(|key| world.workloads.crossing.write(key)).collect();
+        world.workloads.crossing.send(place, Form::Watched(watched), &steps, &mut clients!(world));
+    }
+    for key in 0..KEYS {
+        let step = world.workloads.crossing.write(key);
+        world.workloads.crossing.send(place, Form::Plain, &[step], &mut clients!(world));
+    }
+    await_success(world, client)
+}
+
+fn await_success(world: &mut World, client: usize) -> Option<()> {
+    world.run_while(world.machines.now + 20 * SECOND, |world| !world.waits(client));
+    let is_answered = world.connection(client).is_some() && !world.waits(client);
+    (is_answered && world.workloads.crossing.has_succeeded(client)).then_some(())
+}
