@@ -9,12 +9,17 @@
 # Before all that, go-redis, redis-py and ioredis send pipelines across ten killed leaders. With the
 # argument `--failovers`, only this part runs.
 #
-# First run `tests/ordinary_clients.sh --install`, which installs the libraries in target/clients.
+# The queues and the batch calls of Django and redis-py also run on a cluster that grows from three
+# nodes and one partition to five and 16. There, each node is killed in turn, and so is the coordinator
+# of transactions. With the argument `--partitions`, only this part runs.
+#
+# First run `tests/ordinary_clients.sh --install`, which installs the libraries in target/clients,
+# or in the folder that CLIENTS names.
 # DRIFTLESS names a program to use instead of a release build. For a go-redis from a system package,
 # set GO111MODULE=off and GOPATH.
 set -euo pipefail
 cd "$(dirname "$0")/.."
-installed=$PWD/target/clients
+installed=${CLIENTS:-$PWD/target/clients}
 
 if [[ ${1:-} == --install ]]; then
     mkdir -p "$installed"
@@ -27,12 +32,12 @@ elif [[ ! -x $installed/python/bin/python || ! -d $installed/node_modules/bullmq
     exit 1
 fi
 
-if ! command -v go >/dev/null; then
+if [[ ${1:-} != --partitions ]] && ! command -v go >/dev/null; then
     echo "This needs Go 1.21 or later. On Debian and Ubuntu: apt install golang-go" >&2
     exit 1
 fi
 
-if [[ ${1:-} != --failovers ]] && ! command -v redis-server >/dev/null; then
+if [[ ${1:-} != --failovers && ${1:-} != --partitions ]] && ! command -v redis-server >/dev/null; then
     echo "This needs redis-server. On Debian and Ubuntu: apt install redis-server" >&2
     exit 1
 fi
@@ -41,15 +46,6 @@ if [[ ${1:-} != --failovers ]] && ! command -v sidekiq >/dev/null; then
     echo "This needs Sidekiq: gem install sidekiq. On Debian and Ubuntu: apt install ruby-sidekiq" >&2
     exit 1
 fi
-
-# Go finds version 9 of a system package only for a module within GOPATH.
-mkdir -p "$installed/go/src"
-cp -r tests/ordinary_clients/pipelines_go "$installed/go/src"
-(
-    cd "$installed/go/src/pipelines_go"
-    [[ ${GO111MODULE:-} == off ]] || go mod tidy
-    GOPATH=$(go env GOPATH):$installed/go go build -buildvcs=false -o "$installed/pipelines"
-)
 
 [[ -n ${DRIFTLESS:-} ]] || cargo build --release --bin driftless
 driftless=${DRIFTLESS:-target/release/driftless}
@@ -61,10 +57,31 @@ stop() {
     rm -rf "$data"
 }
 trap stop EXIT
+export NODE_PATH=$installed/node_modules PYTHONDONTWRITEBYTECODE=1 PYTHONUNBUFFERED=1
+
+if [[ ${1:-} != --failovers ]]; then
+    "$driftless" cluster start --nodes 3 --first-port "$port" --data-dir "$data" --detach >/dev/null
+    spread=("$installed/python/bin/python" tests/ordinary_clients/spread.py "$driftless" "$data" "$port")
+    "${spread[@]}" 2 grow
+    "${spread[@]}" 5 kill 1 2 3 4
+    "${spread[@]}" 1 kill 5
+    [[ ${1:-} != --partitions ]] || exit 0
+    stop
+    data=$(mktemp -d)
+fi
+
+# Go finds version 9 of a system package only for a module within GOPATH.
+mkdir -p "$installed/go/src"
+cp -r tests/ordinary_clients/pipelines_go "$installed/go/src"
+(
+    cd "$installed/go/src/pipelines_go"
+    [[ ${GO111MODULE:-} == off ]] || go mod tidy
+    GOPATH=$(go env GOPATH):$installed/go go build -buildvcs=false -o "$installed/pipelines"
+)
+
 start=("$driftless" cluster start --nodes 3 --first-port "$port" --data-dir "$data" --eventual 1 --detach)
 "${start[@]}" >/dev/null
 
-export NODE_PATH=$installed/node_modules PYTHONDONTWRITEBYTECODE=1 PYTHONUNBUFFERED=1
 "$installed/python/bin/python" tests/ordinary_clients/failovers.py "$installed/pipelines" "$port" "${start[@]}"
 [[ ${1:-} != --failovers ]] || exit 0
 "$installed/python/bin/python" tests/ordinary_clients/clients.py "$port"

@@ -1,4 +1,4 @@
-"""The three nodes that ordinary_clients.sh has started."""
+"""The nodes that ordinary_clients.sh has started."""
 
 import os
 import signal
@@ -29,8 +29,8 @@ def url(port: int, keyspace: int = 0) -> str:
 
 
 class Nodes:
-    def __init__(self, first_port: int, start_command: list[str]) -> None:
-        self.ports = [first_port + at for at in range(3)]
+    def __init__(self, first_port: int, start_command: list[str], count: int = 3) -> None:
+        self.ports = [first_port + at for at in range(count)]
         self.start_command = start_command
 
     def info(self, port: int) -> dict[str, Any]:
@@ -53,5 +53,5 @@ class Nodes:
         os.kill(self.info(port)["process_id"], signal.SIGKILL)
 
     def restart(self) -> None:
-        """Starts the node that was killed."""
+        """Starts the nodes that do not run."""
         subprocess.run(self.start_command, check=True, stdout=subprocess.DEVNULL)

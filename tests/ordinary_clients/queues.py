@@ -16,11 +16,14 @@ import rq
 from nodes import until, url
 
 JOBS = 1000
+# The workers of Celery, RQ and Sidekiq wait on both queues at once.
+QUEUES = ("default", "urgent")
 HERE = Path(__file__).parent
 
 
 class Celery:
     worker = (sys.executable, "-m", "celery", "-A", "celery_jobs", "worker", "--concurrency=2")
+    worker += ("--queues", ",".join(QUEUES))
 
     def __init__(self, _client):
         # The module reads the address when it is imported.
@@ -29,7 +32,7 @@ class Celery:
         self.task, self.open, self.done = echo, [], []
 
     def add(self, numbers):
-        self.open += [self.task.delay(number) for number in numbers]
+        self.open += [self.task.apply_async([it], queue=QUEUES[it % 2]) for it in numbers]
 
     def completed(self):
         while self.open and self.open[0].successful():
@@ -39,12 +42,14 @@ class Celery:
 
 class Rq:
     worker = (sys.executable, "-m", "rq.cli", "worker-pool", "--num-workers", "2", "--quiet")
+    worker += QUEUES
 
     def __init__(self, client):
-        self.queue, self.open, self.done = rq.Queue(connection=client), [], []
+        self.queues = [rq.Queue(name, connection=client) for name in QUEUES]
+        self.open, self.done = [], []
 
     def add(self, numbers):
-        self.open += [self.queue.enqueue("builtins.int", number) for number in numbers]
+        self.open += [self.queues[number % 2].enqueue("builtins.int", number) for number in numbers]
 
     def completed(self):
         while self.open and self.open[0].is_finished:
@@ -68,6 +73,7 @@ class BullMq:
 
 class Sidekiq:
     worker = ("sidekiq", "--require", "./sidekiq_jobs.rb", "--concurrency", "4")
+    worker += tuple(f"--queue={name}" for name in QUEUES)
 
     def __init__(self, client):
         self.client = client
@@ -77,6 +83,9 @@ class Sidekiq:
 
     def completed(self):
         return [int(number) for number in self.client.lrange("completed", 0, -1)]
+
+
+KINDS = (Celery, Rq, BullMq, Sidekiq)
 
 
 def run(*command):
@@ -123,5 +132,5 @@ def check(kind, keyspace, nodes):
 
 
 def check_all(nodes):
-    for keyspace, kind in enumerate([Celery, Rq, BullMq, Sidekiq], start=2):
+    for keyspace, kind in enumerate(KINDS, start=2):
         check(kind, keyspace, nodes)

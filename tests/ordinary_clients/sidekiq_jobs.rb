@@ -17,6 +17,8 @@ end
 if $PROGRAM_NAME == __FILE__
   from, to = ARGV.map { |word| Integer(word) }
   # The last job is scheduled. Only the script of the scheduler moves it into the queue.
-  (from...to - 1).each { |number| Echo.perform_async(number) }
+  (from...to - 1).each do |number|
+    Echo.set(queue: number.even? ? "default" : "urgent").perform_async(number)
+  end
   Echo.perform_in(1, to - 1)
 end

@@ -38,6 +38,7 @@ mod releases;
 mod room;
 mod settings;
 mod tls;
+mod transfers;
 mod two_keyspaces;
 mod users;
 mod watch;

@@ -1,6 +1,7 @@
 //! Measurements of real processes that take too long for a test: see `docs/measured.md`.
 #![allow(clippy::cast_precision_loss, reason = "times and counts stay far below 2^52")]
 
+mod across;
 mod beside_redis;
 mod big_key;
 mod channels;
@@ -29,6 +30,7 @@ mod restart;
 mod same_as_redis;
 mod same_lua;
 mod table;
+mod transfers;
 mod types;
 mod upgrade;
 
@@ -53,6 +55,13 @@ enum Command {
     Crashes(crashes::Crashes),
     /// Clients add to one key by transactions while its leaders are killed. The sum must be exact.
     Counters(counters::Counters),
+    /// Moves money across partitions during kills, pauses, moves and reshardings. Each transaction
+    /// and each backup must show the right sum.
+    Transfers(transfers::Transfers),
+    /// Compares transactions on two hot keys in one partition and in two.
+    HotKeys(across::Across),
+    /// Measures pipelines with and without `--ordered-pipelines`.
+    OrderedPipelines(across::Across),
     /// Nodes join, are drained and die while clients count. Planned changes may cause no error.
     Elastic(elastic::Elastic),
     /// Replaces three nodes of the last release one by one. Writers may get no error.
@@ -120,7 +129,9 @@ impl Command {
     /// Whether it reports speed or memory. The others check results, with any build.
     fn measures(&self) -> bool {
         match self {
+            Self::HotKeys(it) | Self::OrderedPipelines(it) => it.program.is_none(),
             Self::Upgrade(_)
+            | Self::Transfers(_)
             | Self::PowerCuts(_)
             | Self::Ipv6
             | Self::Certificates
@@ -156,6 +167,9 @@ fn run(command: Command) -> Result<(), Failure> {
     match command {
         Command::Crashes(arguments) => crashes::run(&arguments),
         Command::Counters(arguments) => counters::run(&arguments),
+        Command::Transfers(arguments) => transfers::run(&arguments),
+        Command::HotKeys(arguments) => across::hot_keys(&arguments),
+        Command::OrderedPipelines(arguments) => across::ordered_pipelines(&arguments),
         Command::Elastic(arguments) => elastic::run(&arguments),
         Command::Upgrade(arguments) => upgrade::run(&arguments),
         Command::Channels(arguments) => channels::run(&arguments),

@@ -8,6 +8,7 @@ mod commands;
 mod encoded;
 mod kills;
 mod meant;
+mod partitions;
 mod scripts;
 mod servers;
 mod spread;
@@ -17,10 +18,11 @@ mod waiters;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::SocketAddr;
+use std::path::PathBuf;
 use std::time::Duration;
 
 use driftless_core::rng::{Chance, Seed};
-use driftless_tests::cluster::{Cluster, until};
+use driftless_tests::cluster::{Cluster, binary, until};
 
 use crate::Failure;
 use crate::redis_server::{RedisServer, version_of};
@@ -48,6 +50,12 @@ pub(crate) struct SameAsRedis {
     /// Number of nodes
     #[arg(long, default_value_t = 1)]
     nodes: usize,
+    /// Number of partitions. The keys have no hash tags
+    #[arg(long, default_value_t = 1)]
+    partitions: u32,
+    /// The node's program [default: a build of this checkout]
+    #[arg(long)]
+    program: Option<PathBuf>,
     /// Time between two kills of the leader, such as 10s
     #[arg(long, value_parser = seconds)]
     kill_every: Option<Duration>,
@@ -59,13 +67,10 @@ fn seconds(text: &str) -> Result<Duration, String> {
 }
 
 pub(crate) fn run(arguments: &SameAsRedis) -> Result<(), Failure> {
-    if arguments.kill_every.is_some() && arguments.nodes < 3 {
-        return Err("--kill-every needs --nodes 3, or more".into());
-    }
     let version = version_of("redis-server")?;
     let mut redis = RedisServer::start()?;
     let beside = redis.address();
-    let cluster = Cluster::start(arguments.nodes, &["--fsync", "never"]);
+    let (cluster, is_whole) = (start(arguments)?, arguments.partitions == 1);
     let nodes: Vec<SocketAddr> = (0..arguments.nodes).map(|at| cluster.address(at)).collect();
     let mut next = nodes.iter().cycle();
     let mut connect = |resp3| {
@@ -76,9 +81,9 @@ pub(crate) fn run(arguments: &SameAsRedis) -> Result<(), Failure> {
     println!("nodes: {}; beside {version}, with RESP2 and RESP3 in turns", arguments.nodes);
     let episodes = arguments.commands.div_ceil(EPISODE);
     let seeds = (arguments.seed..).take(episodes as usize);
-    let others = spread::compare(&mut doors[0])?
-        + waiters::compare(beside, &nodes, seeds.clone().step_by(WAITS_EVERY))?;
-    if let [own] = nodes[..] {
+    let waiting = seeds.clone().step_by(WAITS_EVERY).filter(|_| is_whole);
+    let others = spread::compare(&mut doors[0])? + waiters::compare(beside, &nodes, waiting)?;
+    if let (&[own], true) = (&nodes[..], is_whole) {
         // The events of several leaders would have no common order.
         for both in &mut doors {
             both.hear_events(beside, own)?;
@@ -89,11 +94,14 @@ pub(crate) fn run(arguments: &SameAsRedis) -> Result<(), Failure> {
         Some(every) => (Some(Kills::begin(cluster, every)), None),
         None => (None, Some(cluster)),
     };
-    let mut outcome = Outcome::default();
+    let mut outcome = Outcome { partitions: arguments.partitions, ..Outcome::default() };
     let table = Table::new(&["command               ", "answers", "errors"], episodes);
     for seed in seeds {
         let chance = Chance::new(Seed::from_number(seed), 0);
-        let commands = Maker { chance, known: &known }.commands(EPISODE as usize);
+        let mut commands = Maker { chance, known: &known }.commands(EPISODE as usize);
+        if !is_whole {
+            partitions::adapt(&mut commands);
+        }
         let resp3 = seed % 2 == 1;
         let both = &mut doors[usize::from(resp3)];
         match both.play(&commands) {
@@ -126,6 +134,19 @@ pub(crate) fn run(arguments: &SameAsRedis) -> Result<(), Failure> {
     }
 }
 
+fn start(arguments: &SameAsRedis) -> Result<Cluster, Failure> {
+    if arguments.kill_every.is_some() && arguments.nodes < 3 {
+        return Err("--kill-every needs --nodes 3, or more".into());
+    }
+    let program = arguments.program.as_deref().unwrap_or_else(|| binary());
+    let flags = ["--fsync", "never", "--partitions", &arguments.partitions.to_string()];
+    let cluster = Cluster::start_program(program, arguments.nodes, &flags);
+    if arguments.partitions > 1 {
+        partitions::prepare(&cluster)?;
+    }
+    Ok(cluster)
+}
+
 /// Prints how often each command was compared, and why some answers may differ.
 fn show(table: &Table, doors: &[Both]) {
     let mut counts: BTreeMap<&str, [u64; 2]> = BTreeMap::new();
@@ -144,6 +165,7 @@ fn show(table: &Table, doors: &[Both]) {
 /// The results of the comparison.
 #[derive(Default)]
 struct Outcome {
+    partitions: u32,
     /// Differences that were printed. Similar ones count once.
     known: BTreeSet<(&'static str, Vec<u8>, Vec<u8>)>,
     /// Series of commands that ended early because a leader was killed.
@@ -174,7 +196,9 @@ impl Outcome {
             println!("  The same commands did not repeat the difference.");
         }
         println!(
-            "  cargo run --release -p driftless-tests -- same-as-redis --seed {seed} --commands {EPISODE}"
+            "  cargo run --release -p driftless-tests -- same-as-redis --seed {seed} --commands {EPISODE} \
+             --partitions {}",
+            self.partitions
         );
     }
 }
