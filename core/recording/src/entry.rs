@@ -7,7 +7,7 @@ use driftless_core::budget::Budget;
 use driftless_core::bytes::Malformed;
 use driftless_core::cluster::ClusterConfig;
 use driftless_core::config::EngineConfig;
-use driftless_core::placement::Placement;
+use driftless_core::placement::{Colocation, Placement};
 use driftless_core::ring::{Member, Ring};
 use driftless_core::rng::Seed;
 use driftless_core::{FileId, Now, Recovery};
@@ -118,9 +118,10 @@ pub struct EngineStart {
     settings: Vec<(String, String)>,
     placement: Placement,
     ring: Vec<u8>,
-    /// The encoding of a ring leaves these two out.
+    /// The encoding of a ring leaves these out.
     is_newcomer: bool,
     wants_third_replica: bool,
+    colocation: Colocation,
     me: Member,
     seed: Seed,
     listing: Vec<(FileId, u64)>,
@@ -147,6 +148,7 @@ impl EngineStart {
             is_newcomer: first.clone().for_newcomer() == *first,
             wants_third_replica: first.epoch().0 == 0
                 && first.clone().with_third_replica() == *first,
+            colocation: *first.wanted_colocation(),
             me: me.clone(),
             seed,
             listing: listing.to_vec(),
@@ -167,6 +169,7 @@ impl EngineStart {
         let ring = if is_newcomer { ring.for_newcomer() } else { ring };
         let is_wanted = self.wants_third_replica && ring.epoch().0 == 0;
         let ring = if is_wanted { ring.with_third_replica() } else { ring };
+        let ring = if ring.epoch().0 == 0 { ring.with_colocation(self.colocation) } else { ring };
         config.server.settings =
             settings.into_iter().map(|(name, value)| (&*name.leak(), value)).collect();
         let recovery = Recovery::new(config, &Arc::new(placement), seed, &listing);

@@ -215,10 +215,12 @@ fn status(_: &Args<'_>, caller: &mut Caller<'_, '_>, reply: &mut Reply<'_>) {
         let source = if row.source.is_empty() { "none".into() } else { list(row.source) };
         format!("{kind}partition {} from {source} to {}", id.0, list(row.target))
     });
-    let texts = [
+    let prefixes = ring.wanted_colocation().to_string();
+    let mut texts = alloc::vec![
         ("state", if ring.is_settled() { "settled" } else { "changing" }),
         ("leaders-zone", settings.leaders_zone.as_deref().unwrap_or("any")),
     ];
+    texts.extend((!ring.wanted_colocation().is_empty()).then_some(("colocate", &*prefixes)));
     let unusual = settings.ack.iter().enumerate().filter(|(_, ack)| **ack != Ack::Majority);
     let acks = unusual.map(|(keyspace, ack)| format!("ack.{keyspace} {}", ack.name()));
     let kinds = ring.eventual_keyspaces().iter().map(|it| format!("kind.{} eventual", it.0));

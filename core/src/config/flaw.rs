@@ -52,6 +52,10 @@ pub enum Flaw {
     ForwardedReadKeepsRoom,
     /// The commands of open transactions do not count towards the memory of clients.
     TransactionsNotCounted,
+    /// A resharding to another list of prefixes copies keys only to the partitions of their slots.
+    ColocatedKeysNotCopied,
+    /// A script that reaches a key of another partition keeps its earlier writes.
+    StrayScriptKept,
 }
 
 impl Flaw {

@@ -2,6 +2,7 @@
 
 mod balance;
 mod change;
+mod colocation;
 mod leaders;
 mod mix;
 mod partitioning;
@@ -18,6 +19,7 @@ use alloc::vec::Vec;
 use crate::ids::{NodeId, PartitionId};
 
 pub use change::next;
+pub use colocation::Colocation;
 pub use partitioning::{KeyspaceSet, Partitioning};
 pub use slot::{SLOTS, slot_of, tag_of};
 

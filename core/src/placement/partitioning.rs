@@ -1,6 +1,7 @@
 //! The partition of a key.
 
-use super::{SLOTS, slot_of};
+use super::slot::crc16;
+use super::{Colocation, SLOTS};
 use crate::bytes::{Malformed, Reader, put_u16, put_u32};
 use crate::ids::{KEYSPACES, Key, Keyspace, PartitionId};
 
@@ -12,6 +13,8 @@ pub struct Partitioning {
     first: u32,
     partitions: u32,
     whole: KeyspaceSet,
+    #[cfg_attr(feature = "serde", serde(default))]
+    colocation: Colocation,
 }
 
 /// A set of keyspaces, one bit each.
@@ -52,12 +55,32 @@ impl Partitioning {
     pub fn new(first: PartitionId, partitions: u32, whole: KeyspaceSet) -> Option<Self> {
         let fits = (1..=u32::from(SLOTS)).contains(&partitions)
             && (1..=PartitionId::MOST.0 + 1 - partitions).contains(&first.0);
-        fits.then_some(Self { first: first.0, partitions, whole: KeyspaceSet(whole.0 & !1) })
+        let (whole, colocation) = (KeyspaceSet(whole.0 & !1), Colocation::NONE);
+        fits.then_some(Self { first: first.0, partitions, whole, colocation })
     }
 
     /// Other partitions for the same keys.
     pub fn resized(&self, first: PartitionId, partitions: u32) -> Option<Self> {
-        Self::new(first, partitions, self.whole)
+        Some(Self::new(first, partitions, self.whole)?.colocating(self.colocation))
+    }
+
+    /// The same partitions, with the keys of each prefix in one of them. A single partition needs
+    /// no list, and keeps none.
+    #[must_use]
+    pub fn colocating(self, list: Colocation) -> Self {
+        Self { colocation: if self.partitions == 1 { Colocation::NONE } else { list }, ..self }
+    }
+
+    /// The prefixes whose keys share a partition.
+    #[inline]
+    pub fn colocation(&self) -> &Colocation {
+        &self.colocation
+    }
+
+    /// The part of a key that decides its partition: see [`Colocation::tag_of`].
+    #[inline]
+    pub fn tag_of<'a>(&self, name: &'a [u8]) -> &'a [u8] {
+        self.colocation.tag_of(name)
     }
 
     /// The first partition. It also keeps the users.
@@ -113,7 +136,7 @@ impl Partitioning {
     /// The partition of a key of the first keyspace.
     #[inline]
     pub fn partition_of(&self, name: &[u8]) -> PartitionId {
-        self.partition_of_slot(slot_of(name))
+        self.partition_of_slot(crc16(self.tag_of(name)) % SLOTS)
     }
 
     /// The partition of a slot.
@@ -136,16 +159,25 @@ impl Partitioning {
         if key.keyspace == Keyspace::USERS { self.first() } else { self.home_of(key) }
     }
 
-    /// Writes `first u32 | partitions u32 | whole u16`.
+    /// Writes `first u32 | partitions u32 | whole u16`. The first keyspace is never whole, so its
+    /// bit says whether a list of prefixes follows.
     pub(crate) fn put(&self, bytes: &mut alloc::vec::Vec<u8>) {
         put_u32(bytes, self.first);
         put_u32(bytes, self.partitions);
-        put_u16(bytes, self.whole.0);
+        put_u16(bytes, self.whole.0 | u16::from(!self.colocation.is_empty()));
+        if !self.colocation.is_empty() {
+            self.colocation.put(bytes);
+        }
     }
 
     pub(crate) fn take(reader: &mut Reader<'_>) -> Result<Self, Malformed> {
         let (first, partitions) = (PartitionId(reader.u32()?), reader.u32()?);
         let whole = KeyspaceSet(reader.u16()?);
-        Self::new(first, partitions, whole).filter(|it| it.whole == whole).ok_or(Malformed)
+        let plain = Self::new(first, partitions, whole).ok_or(Malformed)?;
+        match partitions {
+            _ if plain.whole == whole => Ok(plain),
+            1 => Err(Malformed),
+            _ => Ok(plain.colocating(Colocation::take(reader)?)),
+        }
     }
 }

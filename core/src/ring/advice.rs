@@ -47,7 +47,24 @@ impl Ring {
                  backup into a new cluster with more partitions"
             )
         });
-        [self.advice_on_replicas(), upgrade, spare].into_iter().flatten().collect()
+        [self.advice_on_replicas(), upgrade, spare, self.advice_on_empty_nodes()]
+            .into_iter()
+            .flatten()
+            .collect()
+    }
+
+    fn advice_on_empty_nodes(&self) -> Option<String> {
+        let stores = self.stores().count();
+        let empty =
+            stores.saturating_sub(self.consensus_factor() * self.wanted_partitions() as usize);
+        let hold = if empty == 1 { "holds" } else { "hold" };
+        let keys = if self.eventual_keyspaces().is_empty() { "keys" } else { "consensus keys" };
+        (empty > 0).then(|| {
+            format!(
+                "{empty} of {stores} nodes {hold} no {keys}: `driftless ring set partitions auto` \
+                 spreads them over all nodes"
+            )
+        })
     }
 
     fn advice_on_replicas(&self) -> Option<String> {

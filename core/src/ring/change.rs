@@ -4,6 +4,7 @@ use alloc::format;
 use alloc::string::String;
 use alloc::vec::Vec;
 
+use super::colocate::COLOCATE;
 use super::{Ack, Failure, Kind, Level, MOST_COPIES, Member, NodeRole, Ring, Row, State, Step};
 use crate::config::{Bug, planted};
 use crate::ids::{EngineId, Epoch, KEYSPACES, Keyspace, NodeId, PartitionId};
@@ -103,8 +104,8 @@ impl Setting {
             "partitions" if value == "auto" => Self::Partitions(None),
             "partitions" => Self::Partitions(Some(number(SLOTS.into())?)),
             _ => {
-                let known = "ack.0 to ack.15, factor, grace-s, kind.0 to kind.15, leaders-zone, \
-                             move-mb, partitions or third-replica";
+                let known = "ack.0 to ack.15, colocate, factor, grace-s, kind.0 to kind.15, \
+                             leaders-zone, move-mb, partitions or third-replica";
                 return Err(format!("unknown setting {name:?}: use {known}"));
             }
         })
@@ -143,6 +144,9 @@ impl Ring {
 
     /// Changes a setting as operators write it.
     pub(crate) fn set_by_name(&mut self, name: &str, value: &str) -> Result<(), String> {
+        if name == COLOCATE {
+            return self.set_colocation(value);
+        }
         if name != THIRD_REPLICA {
             return self.set(Setting::parse(name, value)?);
         }
@@ -251,7 +255,7 @@ impl Ring {
             Change::Voters(id, _, voters) => self.note_voters(*id, voters, false),
             Change::Ready(..) => unreachable!("it changes nothing"),
             Change::EndClosing(_, outcome) => self.end_closing(*outcome),
-            Change::Raise(_, level) => self.level = *level,
+            Change::Raise(_, level) => self.raise(*level),
             Change::Reshard(_, step) => self.take_step(step),
             Change::Plan { away, targets, .. } => {
                 if away.is_empty() && targets.is_empty() {

@@ -4,20 +4,23 @@ use alloc::format;
 use alloc::string::{String, ToString as _};
 use alloc::vec::Vec;
 
+use super::colocate::COLOCATE;
 use super::{Ring, Settings};
+use crate::placement::Colocation;
 
 impl Ring {
-    /// The settings that differ from their defaults, as [`Setting::parse`](super::Setting::parse)
-    /// reads them.
+    /// The settings that differ from their defaults, as RING SET reads them.
     pub fn chosen_settings(&self) -> Vec<(String, String)> {
         let Settings { factor, partitions, grace_s, leaders_zone, move_mb, ack } = self.settings();
         let usual = Settings::default();
+        let is_own_list = ![Colocation::NONE, Colocation::QUEUES].contains(&self.colocation);
         let single = [
             ("factor", factor.map(|it| it.to_string())),
             ("partitions", partitions.map(|it| it.to_string())),
             ("grace-s", (*grace_s != usual.grace_s).then(|| grace_s.to_string())),
             ("leaders-zone", leaders_zone.clone()),
             ("move-mb", (*move_mb != usual.move_mb).then(|| move_mb.to_string())),
+            (COLOCATE, is_own_list.then(|| self.colocation.to_string())),
         ];
         let single = single.into_iter().filter_map(|(name, value)| Some((name.into(), value?)));
         let kinds = self

@@ -4,7 +4,7 @@
 //! * ring: `id u64 | epoch u64 | settled u64 | moved u64 | users u128 | settings | partitions |
 //!   members | rows`. Above level 0, `level u8 | eventual | list of at most one closing` follows.
 //!   From [`Level::PATCHES`] on, so does a list of at most one `partitions u32 | source u32`.
-//!   [`Level::RELEASE_0_3`] adds `third replica u8`.
+//!   [`Level::RELEASE_0_3`] adds `flags u8`, and the prefixes if a flag says so.
 //! * eventual: `keyspaces u16`, and unless there are none, `partitioning | rows`
 //! * closing: `keyspace u8 | since u64 | failure u8`, with 0 for no failure
 //! * partitions: `partitioning | unused u32 | paused nodes | list of at most one resharding`
@@ -27,10 +27,15 @@ use super::{
 };
 use crate::bytes::{Malformed, Reader, put_bytes, put_u8, put_u16, put_u32, put_u64, put_u128};
 use crate::ids::{EngineId, Epoch, KEYSPACES, Keyspace, NodeId, PartitionId};
-use crate::placement::{KeyspaceSet, Partitioning, SLOTS, WEIGHT_MAX};
+use crate::placement::{Colocation, KeyspaceSet, Partitioning, SLOTS, WEIGHT_MAX};
 
 /// About as many bytes as a row or a member takes.
 const USUAL_BYTES: usize = 24;
+
+/// The flags of a ring.
+const THIRD_REPLICA: u8 = 1;
+const COLOCATES_QUEUES: u8 = 2;
+const PREFIXES_FOLLOW: u8 = 4;
 
 const JOIN: u8 = 1;
 const REACHED: u8 = 2;
@@ -91,7 +96,7 @@ impl Ring {
             });
         }
         if self.level >= Level::RELEASE_0_3 {
-            put_u8(&mut bytes, self.third_replica.into());
+            self.put_flags(&mut bytes);
         }
         bytes
     }
@@ -114,6 +119,7 @@ impl Ring {
             rows: Rows::take(reader)?,
             level: Level::FIRST,
             third_replica: false,
+            colocation: Colocation::NONE,
             eventual: Eventual::default(),
             closing: None,
             given_up: None,
@@ -130,7 +136,7 @@ impl Ring {
             })?;
         }
         if ring.level >= Level::RELEASE_0_3 {
-            ring.third_replica = take_one_of(reader, &[false, true])?;
+            ring.take_flags(reader)?;
         }
         let last = ring.members.iter().map(|(member, _)| member.node.0 as usize).max();
         let mut is_member = alloc::vec![false; last.map_or(0, |last| last + 1)];
@@ -157,6 +163,33 @@ impl Ring {
             require(failure.is_some() || (new.is_none() && has_ids.is_some()))?;
         }
         Ok(ring)
+    }
+
+    fn flags(&self) -> u8 {
+        let list = match self.colocation {
+            Colocation::NONE => 0,
+            Colocation::QUEUES => COLOCATES_QUEUES,
+            _ => PREFIXES_FOLLOW,
+        };
+        list | if self.third_replica { THIRD_REPLICA } else { 0 }
+    }
+
+    fn put_flags(&self, bytes: &mut Vec<u8>) {
+        put_u8(bytes, self.flags());
+        if self.flags() & PREFIXES_FOLLOW != 0 {
+            self.colocation.put(bytes);
+        }
+    }
+
+    fn take_flags(&mut self, reader: &mut Reader<'_>) -> Result<(), Malformed> {
+        let flags = reader.u8()?;
+        self.third_replica = flags & THIRD_REPLICA != 0;
+        if flags & PREFIXES_FOLLOW != 0 {
+            self.colocation = Colocation::take(reader)?;
+        } else if flags & COLOCATES_QUEUES != 0 {
+            self.colocation = Colocation::QUEUES;
+        }
+        require(flags == self.flags())
     }
 }
 

@@ -11,7 +11,7 @@ use alloc::vec::Vec;
 use super::rows::Rows;
 use super::{Ack, Level, Ring, Row, State};
 use crate::ids::{Epoch, Keyspace, NodeId, PartitionId};
-use crate::placement::{KeyspaceSet, Partitioning};
+use crate::placement::{Colocation, KeyspaceSet, Partitioning};
 
 /// The eventual keyspaces of a ring, and their partitions.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -98,6 +98,8 @@ impl Ring {
         if self.eventual.partitioning.is_none() {
             let count = self.partitioning.partitions();
             let partitioning = self.next_partitioning(count).expect("the ids were checked");
+            // These partitions are never replaced, so their list could not follow the setting.
+            let partitioning = partitioning.colocating(Colocation::NONE);
             for row in self.rows.iter().skip(1).take(count as usize) {
                 let row = Row { epoch: self.epoch, reached: true, ..Row::new(row.target) };
                 self.eventual.rows.push(row);

@@ -4,13 +4,15 @@
 //! Founders of several releases must compute the same ring, so it has the lowest level possible.
 //! The first leader of partition 0 knows what they speak, and adds the rest.
 //!
-//! **Invariant: the founding changes only rows on which no node has acted.**
+//! **Invariant: the founding changes only rows on which no node has acted, and the partitions only
+//! of keys that no node has routed.**
 
 use alloc::vec::Vec;
 
 use super::{Level, Ring, Row};
 use crate::config::Bug;
 use crate::ids::Epoch;
+use crate::placement::Colocation;
 
 impl Ring {
     /// The first ring of a cluster that begins without keys. With factor 2, its consensus
@@ -26,7 +28,10 @@ impl Ring {
         assert_eq!(self.epoch, Epoch(0), "a cluster is founded once");
         let level = level.max(self.level);
         let third_replica = self.third_replica && level >= Level::RELEASE_0_3;
-        let mut ring = Self { level, third_replica, ..self.clone() };
+        let colocation =
+            if level >= Level::RELEASE_0_3 { self.colocation } else { Colocation::NONE };
+        let partitioning = self.partitioning.colocating(colocation);
+        let mut ring = Self { partitioning, level, third_replica, colocation, ..self.clone() };
         if ring.consensus_factor() > ring.factor() {
             let ids = || self.partitioning.each_partition();
             let rows: Vec<_> = ids().map(|id| self.row(id)).collect();

@@ -10,6 +10,7 @@ mod advice;
 mod change;
 mod chosen;
 mod codec;
+mod colocate;
 mod eventual;
 mod founding;
 mod kind;
@@ -25,7 +26,7 @@ use alloc::string::String;
 use alloc::vec::Vec;
 
 use crate::ids::{Epoch, KEYSPACES, NodeId, PartitionId};
-use crate::placement::{Partitioning, Placement};
+use crate::placement::{Colocation, Partitioning, Placement};
 
 pub use change::{Change, Participant, Setting};
 pub use kind::{Closing, Failure, Kind};
@@ -66,6 +67,8 @@ pub struct Ring {
     level: Level,
     /// See [`Ring::consensus_factor`].
     third_replica: bool,
+    /// See [`Ring::wanted_colocation`].
+    colocation: Colocation,
     eventual: Eventual,
     closing: Option<Closing>,
     given_up: Option<reshard::GivenUp>,
@@ -178,6 +181,7 @@ impl Ring {
             rows,
             level: Level::SPOKEN,
             third_replica: false,
+            colocation: Colocation::NONE,
             eventual: Eventual::default(),
             closing: None,
             given_up: None,

@@ -83,7 +83,7 @@ impl Ring {
     pub(super) fn wants_reshard(&self) -> bool {
         let wanted = self.wanted_partitions();
         let possible = self.reshard.is_some() || self.next_partitioning(wanted).is_some();
-        wanted != self.partitioning.partitions() && possible
+        (wanted != self.partitioning.partitions() || self.awaits_colocation()) && possible
     }
 
     /// Begins or cancels a resharding. A new partition begins only if all its nodes take part, and
@@ -95,8 +95,9 @@ impl Ring {
                 row if row.is_new() => !self.are_in(row.target),
                 row => !self.has_majority(row.voters()),
             };
-            let useless =
-                reshard.to.partitions() != wanted || reshard.to.each_partition().any(stuck);
+            let useless = reshard.to.partitions() != wanted
+                || reshard.to.colocating(self.colocation) != reshard.to
+                || reshard.to.each_partition().any(stuck);
             return useless.then_some(Step::Cancel);
         }
         let all_heard =
@@ -130,10 +131,6 @@ impl Ring {
         notes.extend(self.closing.and_then(Closing::note));
         notes.extend(self.given_up.map(super::reshard::GivenUp::note));
         let wanted = self.wanted_partitions();
-        let spare = stores.saturating_sub(self.consensus_factor() * wanted as usize);
-        if spare > 0 {
-            notes.push(format!("{spare} of the nodes hold no keys: see `ring set partitions`"));
-        }
         if let Some(reshard) = self.reshard {
             let (count, phase) = (reshard.to.partitions(), reshard.phase.name());
             notes.push(format!("the keys move to {count} new partitions: {phase}"));

@@ -13,7 +13,8 @@ use crate::ids::{Epoch, NodeId, PartitionId};
 use crate::placement::{Partitioning, SLOTS};
 use crate::time::Span;
 
-/// With `partitions auto`: the fewest partitions, and the fewest that a node should lead.
+/// With `partitions auto`: the fewest partitions, and the fewest that a node leads after a
+/// resharding.
 const LEAST_PARTITIONS: u32 = 16;
 const LEAST_LED: u32 = 5;
 /// The limit of the first pause, and how often it may double.
@@ -133,17 +134,25 @@ impl Ring {
         partition != PartitionId::RING && partition < self.unused && !self.has(partition)
     }
 
-    /// The number of partitions that the settings ask for.
+    /// The number of partitions that the settings ask for. A resharding copies all keys, and a join
+    /// only its share. So `auto` keeps the partitions for as long as each node can lead one.
     pub fn wanted_partitions(&self) -> u32 {
         self.settings.partitions.unwrap_or_else(|| {
-            let needed = (self.stores().count() as u32 * LEAST_LED).next_power_of_two();
-            needed.clamp(LEAST_PARTITIONS, SLOTS.into()).max(self.partitioning.partitions())
+            let (present, stores) = (self.partitioning.partitions(), self.stores().count() as u32);
+            let ample =
+                (stores * LEAST_LED).next_power_of_two().clamp(LEAST_PARTITIONS, SLOTS.into());
+            let begun = self
+                .reshard()
+                .map(|it| it.to.partitions())
+                .filter(|it| (present..=ample).contains(it));
+            let suffices = |count: &u32| *count >= stores.max(LEAST_PARTITIONS);
+            begun.into_iter().chain([present]).find(suffices).unwrap_or(ample)
         })
     }
 
     /// The next partitioning, unless the ids are used up.
     pub(super) fn next_partitioning(&self, partitions: u32) -> Option<Partitioning> {
-        self.partitioning.resized(self.unused, partitions)
+        Some(self.partitioning.resized(self.unused, partitions)?.colocating(self.colocation))
     }
 
     pub(super) fn allows(&self, step: &Step) -> bool {
@@ -193,6 +202,9 @@ impl Ring {
             (Step::Cancel | Step::GiveUp(_), Some(it)) => {
                 if let Step::GiveUp(source) = *step {
                     self.settings.partitions = Some(old as u32);
+                    if self.awaits_colocation() {
+                        self.colocation = *self.partitioning.colocation();
+                    }
                     self.given_up = Some(GivenUp { partitions: it.to.partitions(), source });
                 }
                 self.rows.remove(1 + old..self.rows.len());

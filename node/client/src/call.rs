@@ -6,6 +6,7 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
 
+use driftless_core::placement::Colocation;
 use tokio::time::{sleep, timeout};
 use tonic::Status;
 use tonic::codegen::http::HeaderValue;
@@ -318,16 +319,21 @@ impl Shared {
 
     /// Reads the state of the cluster from the first node that answers, and remembers it.
     pub(crate) async fn status(&self) -> Result<StatusResponse, Error> {
-        let ask = |link: Link| async move { link.cluster().status(StatusRequest {}).await };
+        let ask = |link: Link| async move {
+            let response = link.cluster().status(StatusRequest {}).await?;
+            let list = response.metadata().get("colocate").and_then(|it| it.to_str().ok());
+            let list = list.and_then(|it| Colocation::parse(it).ok()).unwrap_or_default();
+            Ok(response.map(|status| (status, list)))
+        };
         let mut last = Error::NotDone("no node is known".to_owned());
         // The limit is shorter than for a command, which a node may hold back: another node may
         // answer sooner.
         for _ in 0..self.order(None).len() {
             let limit = self.settings.connect_timeout.min(self.settings.attempt_timeout);
             match self.attempt(None, RequestKind::Read, Via::Shared, limit, &ask).await {
-                Ok((status, _)) => {
+                Ok(((status, list), _)) => {
                     let mut known = self.known();
-                    let map = Map::of(&status, &known.map);
+                    let map = Map::of(&status, &known.map).colocating(list);
                     let lasts = map.is_whole() && status.settled;
                     known.gaps = if lasts { 0 } else { known.gaps.saturating_add(1) };
                     known.map = Arc::new(map);

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use driftless_core::PartitionId;
-use driftless_core::placement::{KeyspaceSet, Partitioning};
+use driftless_core::placement::{Colocation, KeyspaceSet, Partitioning};
 
 use crate::proto::StatusResponse;
 
@@ -49,6 +49,11 @@ impl Map {
         let first = PartitionId(partitions.first_key_value().map_or(0, |(first, _)| *first));
         let keys = Partitioning::new(first, partitions.len() as u32, KeyspaceSet::default());
         Self { nodes, partitions, keys }
+    }
+
+    /// The same, for a cluster that colocates these prefixes.
+    pub(crate) fn colocating(self, list: Colocation) -> Self {
+        Self { keys: self.keys.map(|keys| keys.colocating(list)), ..self }
     }
 
     /// Whether the addresses of all replicas are known.

@@ -58,8 +58,8 @@ enum Action {
     /// Finish an upgrade: turn on all features of this release, which rules out a downgrade
     Upgrade,
     /// Change factor (1 to 15, or auto), partitions (1 to 16384, or auto), grace-s, leaders-zone (a
-    /// zone, or any), move-mb, third-replica (on or off), ack.KEYSPACE (local, majority or all), or
-    /// kind.KEYSPACE (eventual, while it is empty)
+    /// zone, or any), move-mb, third-replica (on or off), ack.KEYSPACE (local, majority or all),
+    /// kind.KEYSPACE (eventual, while it is empty), or colocate (key prefixes with commas, or none)
     Set { name: String, value: String },
 }
 

@@ -5,7 +5,7 @@ use std::io;
 
 use driftless_core::cluster::ClusterConfig;
 use driftless_core::config::{Bug, EngineConfig, Limits, Reads, Server};
-use driftless_core::placement::{Placement, Site};
+use driftless_core::placement::{Colocation, Placement, Site};
 use driftless_core::ring::{self, Member, Ring};
 use driftless_core::rng::Seed;
 use driftless_core::{EngineId, NodeId};
@@ -131,7 +131,11 @@ pub(crate) fn first_ring(settings: &Settings, placement: &Placement) -> Ring {
     let first = first.with_eventual(settings.shared.eventual.0);
     // Migrated nodes found their ring around the replicas that they have.
     let is_migrated = settings.own.data_dir.join(disk::FORMAT_1_FOLDER).exists();
-    let first = if is_migrated { first } else { first.with_third_replica() };
+    let first = if is_migrated {
+        first
+    } else {
+        first.with_third_replica().with_colocation(Colocation::QUEUES)
+    };
     if settings.membership.joined { first.for_newcomer() } else { first }
 }
 

@@ -92,6 +92,8 @@ pub(crate) const GREEDS: u64 = 97;
 pub(crate) const LENGTH: u64 = 99;
 /// Whether transactions cross partitions.
 pub(crate) const CROSSING: u64 = 156;
+/// When the operator colocates which prefixes.
+pub(crate) const COLOCATION: u64 = 143;
 /// Settings of each run of a node, from this number on.
 pub const SETTINGS: u64 = 1 << 32;
 /// The limits of each node in each period, from this number on.

@@ -2,7 +2,9 @@
 
 use driftless_core::NodeId;
 use driftless_core::ring::State;
+use driftless_core::rng::{Chance, Seed};
 
+use crate::draw::stream;
 use crate::machines::Context;
 use crate::nemesis::Draw;
 use crate::nemesis::action::{Action, NodeFault};
@@ -15,6 +17,9 @@ impl Draw<'_> {
         let Some(elastic) = self.target.options().elastic.clone() else { return };
         if !elastic.only_joins && elastic.gap > 0 {
             self.later(1, FaultStep::Operate);
+            if elastic.reshards {
+                self.schedule_colocations();
+            }
         }
         for node in elastic.founders..self.target.machines().nodes.len() {
             let most = self.target.options().phases.faults / 2;
@@ -23,6 +28,25 @@ impl Draw<'_> {
         }
         if self.target.options().older_node && self.target.chances().operator.chance(1, 2) {
             self.schedule_upgrade();
+        }
+    }
+
+    /// In half of the seeds, changes the colocated prefixes a few times while faults go on.
+    fn schedule_colocations(&mut self) {
+        /// The workloads name their keys so. All partitions must keep some keys `s0`, `s1`, ...
+        const LISTS: [&str; 5] =
+            ["c,p,s1", "default,m,n,u,w", "c,c1,l,p,p1,s2", "c,l,n,p,u,w", "none"];
+        let options = self.target.options();
+        let (most, nodes) = (options.phases.faults, options.nodes as u64);
+        let mut chance = Chance::new(Seed::from_number(options.seed), stream::COLOCATION);
+        for _ in 0..chance.up_to(5).saturating_sub(2) {
+            let list = LISTS[chance.up_to(LISTS.len() as u64 - 1) as usize];
+            let words = ["RING", "SET", "colocate", list].map(String::from).into();
+            let (client, node) = ("operator".into(), chance.up_to(nodes - 1) as usize);
+            self.later(
+                1 + chance.up_to(most),
+                FaultStep::Emit(Action::Send { client, node, words }),
+            );
         }
     }
 

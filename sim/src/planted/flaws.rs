@@ -54,6 +54,8 @@ const WITNESSES: &[Witness] = &[
     witness!(OnlyFirstStreamAwaited, "AsModelled", "any_of_its_streams_wakes_a_reader"),
     witness!(ForwardedReadKeepsRoom, "MemoryReturned", "greedy_clients_stay_within_their_share"),
     witness!(TransactionsNotCounted, "WithinBudget", "greedy_clients_stay_within_their_share"),
+    witness!(ColocatedKeysNotCopied, "OneOwner", "colocation_brings_keys_together"),
+    witness!(StrayScriptKept, "AsModelled", "a_script_that_leaves_its_partition_is_undone"),
 ];
 
 thread_local! {

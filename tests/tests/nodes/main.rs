@@ -12,6 +12,7 @@ mod cli;
 mod client;
 mod clients;
 mod cluster_mode;
+mod colocation;
 mod compat;
 mod connections;
 mod crashes;

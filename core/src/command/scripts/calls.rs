@@ -3,7 +3,8 @@
 //! A call runs the same function as the command of a client, and counts steps for its work. These
 //! counts decide where a script passes its limit. So they are part of the format of the log.
 
-use alloc::string::ToString as _;
+use alloc::format;
+use alloc::string::{String, ToString as _};
 use alloc::sync::Arc;
 use alloc::vec::Vec;
 use core::cell::Cell;
@@ -35,6 +36,7 @@ use crate::command::transaction::may_join;
 use crate::command::{exceeds_level, read_with_skew};
 use crate::ids::Keyspace;
 use crate::resp::{self, Args, ArgsBuffer, Proto, Reply};
+use crate::ring::Level;
 use crate::store::Store;
 use crate::time::WallTime;
 
@@ -83,7 +85,7 @@ pub(super) enum Access<'a> {
 }
 
 /// Why a script ends in a way that it cannot catch.
-#[derive(Clone, Copy, Debug)]
+#[derive(Clone, Debug)]
 pub(super) enum Halt {
     Steps,
     Memory,
@@ -91,6 +93,8 @@ pub(super) enum Halt {
     Budget(usize),
     /// It would store more than its quota allows.
     Quota,
+    /// It needs keys of another partition, as this error says.
+    Stray(String),
     Overdue,
     Retry(Retry),
 }
@@ -131,6 +135,8 @@ pub(super) struct Caller {
     may_write: bool,
     /// Whether growing writes are refused. After its first write, a script may go on.
     lacks_room: bool,
+    /// The first key that it has declared or used, if there are several partitions.
+    first_key: Option<Vec<u8>>,
     /// Changes with each call.
     chance: u64,
     pub(super) clock: Clock,
@@ -156,11 +162,19 @@ impl Caller {
             proto: Proto::Resp2,
             may_write: !only_reads && !flags.is_some_and(Flags::forbid_writes),
             lacks_room: envelope.is_full && flags.is_none(),
+            first_key: None,
             chance,
             clock,
             places: ArgsBuffer::default(),
             words: Vec::new(),
             answer: Vec::new(),
+        }
+    }
+
+    /// Notes a key of its partition, for the advice in an error.
+    pub(super) fn note_key(&mut self, name: &[u8]) {
+        if self.first_key.is_none() && self.envelope.partitioning.partitions() > 1 {
+            self.first_key = Some(name.to_vec());
         }
     }
 
@@ -289,20 +303,41 @@ impl Caller {
         }
         let is_whole = partitioning.whole(self.keyspace) == Some(partition);
         if spec.keys.is_empty() && !is_whole {
-            return Err(CROSS_SLOT.into());
+            return Err(self.stray(CROSS_SLOT, None));
         }
         for key in keys_of(spec, args, self.keyspace) {
             match partitioning.home_of(key) {
                 _ if eventual.has(key.keyspace) => return Err(EVENTUAL.into()),
-                home if home == partition => may_move = false,
+                home if home == partition => {
+                    may_move = false;
+                    self.note_key(key.name);
+                }
                 home if may_move => return Err(Halt::Retry(Retry::At(home)).into()),
-                _ => return Err(CROSS_SLOT.into()),
+                _ => {
+                    let is_spread = partitioning.whole(key.keyspace).is_none();
+                    return Err(self.stray(CROSS_SLOT, is_spread.then_some(key.name)));
+                }
             }
         }
         if let Some(text) = strays(spec, args, partition, &partitioning).filter(|_| !is_whole) {
-            return Err(text.into());
+            return Err(self.stray(text, None));
         }
         if meets_closed(spec, self.keyspace, args, store) { Err(CLOSED.into()) } else { Ok(()) }
+    }
+
+    /// The failure of a call that needs another partition, for the key `name` if that is known. In
+    /// entries of earlier levels, the script goes on and keeps its writes.
+    #[cold]
+    fn stray(&self, error: &'static str, name: Option<&[u8]>) -> Failed {
+        if self.envelope.level < Level::RELEASE_0_3 {
+            return error.into();
+        }
+        let (list, keys) =
+            (self.envelope.partitioning.colocation(), self.first_key.as_ref().zip(name));
+        Failed::Halted(Halt::Stray(match keys.and_then(|(own, other)| list.joining(own, other)) {
+            Some(list) => format!("{error}, or run `driftless ring set colocate {list}`"),
+            None => error.into(),
+        }))
     }
 
     fn run_without_keys(

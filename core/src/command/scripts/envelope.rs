@@ -8,7 +8,7 @@
 //! | 1 | bit 0: a trial; bit 1: it may move; bit 2: a node is full |
 //! | 1 | the level of the cluster |
 //! | 8 | the most steps |
-//! | 10, 4 | the partitioning, and the partition |
+//! | 10 or more, 4 | the partitioning, and the partition |
 //! | 2 | the eventual keyspaces |
 //! | 3 strings | the SHA-1 of the text of EVAL; the user; its rules, unless it may do all |
 
@@ -48,7 +48,7 @@ impl<'a> Envelope<'a> {
     }
 
     pub(crate) fn encode(&self) -> Vec<u8> {
-        let mut bytes = Vec::with_capacity(64 + self.user.len() + self.rules.len());
+        let mut bytes = Vec::with_capacity(128 + self.user.len() + self.rules.len());
         let flags = [self.is_trial, self.may_move, self.is_full].map(u8::from);
         bytes.extend([flags[0] | flags[1] << 1 | flags[2] << 2, self.level.0]);
         put_u64(&mut bytes, self.steps);

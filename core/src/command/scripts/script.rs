@@ -119,7 +119,10 @@ impl Script {
             run.set_global("ARGV", arguments[1]);
         }
         let loading = Loading { callback: None, arguments, redis: globals.running };
-        let caller = Caller::new(envelope, user, *keyspace, (flags, only_reads), (seed, clock));
+        let mut caller = Caller::new(envelope, user, *keyspace, (flags, only_reads), (seed, clock));
+        if keys > 0 {
+            caller.note_key(args.at(3));
+        }
         let loading = is_function.then_some(loading);
         Ok(Self { run, name, loading, caller, flaw: interpreter.flaw })
     }
@@ -231,6 +234,12 @@ impl Script {
             Halt::Quota => {
                 self.put_error(OOM.as_bytes(), self.run.position(), reply);
                 return Progress::Aborted;
+            }
+            Halt::Stray(error) => {
+                let text = format!("{error}; nothing was changed");
+                self.put_error(text.as_bytes(), self.run.position(), reply);
+                let is_kept = Flaw::StrayScriptKept.active(self.flaw);
+                return if is_kept { Progress::Ended } else { Progress::Aborted };
             }
             Halt::Steps => format!("took more than {} steps", self.caller.most_steps()),
             Halt::Memory => format!("needed more than {}", Size(MOST_MEMORY)),

@@ -21,7 +21,7 @@ use crate::engine::partitions::Partitions;
 use crate::eventual::is_first;
 use crate::ids::{EngineId, Keyspace, NodeId, PartitionId};
 use crate::message::{self, Message, Query, Question};
-use crate::placement::slot_of;
+use crate::placement::{Partitioning, slot_of};
 use crate::resp::{Args, Reply};
 use crate::time::Span;
 
@@ -131,6 +131,9 @@ impl Router {
             context.reply(asked.ticket, asked.proto, |reply| reply.error(SEVERAL_SLOTS));
             return true;
         }
+        if context.partitioning.colocation().displaces(asked.args.at(1)) {
+            return false;
+        }
         let leader = self.leader(context.partitioning.partition_of(asked.args.at(1)));
         let Some(address) = self.elsewhere(leader, context) else { return false };
         let channel = asked.args.at(1);
@@ -232,6 +235,18 @@ impl Router {
 pub(super) fn routing_key<'a>(spec: &Spec, args: &Args<'a>) -> Option<&'a [u8]> {
     let first = spec.keys_in(args).next().map(|(at, _)| at);
     args.get(if spec.scope == Scope::Publish { 1 } else { first? })
+}
+
+/// Whether the slot that a client computes for a command names its partition. Otherwise `MOVED`
+/// would give the client a wrong node for the other keys of that slot.
+pub(super) fn goes_by_slot(
+    spec: &Spec,
+    args: &Args<'_>,
+    keyspace: Keyspace,
+    partitioning: &Partitioning,
+) -> bool {
+    (keyspace == Keyspace(0) || partitioning.whole(keyspace).is_none())
+        && !routing_key(spec, args).is_some_and(|key| partitioning.colocation().displaces(key))
 }
 
 fn put_moved(key: &[u8], address: &NodeAddress, reply: &mut Reply<'_>) {

@@ -11,6 +11,7 @@ mod delays;
 pub(super) mod departed;
 mod eventual;
 mod facts;
+mod founding;
 mod full;
 mod idle;
 mod login;
@@ -115,6 +116,7 @@ pub(super) struct Clients {
     pub(super) census: Census,
     pub(super) raising: Raising,
     removals: Removals,
+    founding: founding::Founding,
     room_check: RoomCheck,
     pub(super) memory: memory::Memory,
     pub(super) departed: departed::Departed,
@@ -159,6 +161,7 @@ impl Clients {
             census: Census::default(),
             raising: Raising::default(),
             removals: Removals::default(),
+            founding: <_>::default(),
             room_check: RoomCheck::default(),
             memory: memory::Memory::default(),
             departed: departed::Departed::default(),
@@ -263,7 +266,8 @@ impl Clients {
         if !state.connection.authenticated && bar.is_none() {
             self.users.keep_in(state, context.config);
         }
-        if bar.is_none() && pause.holds(spec, &mut state.connection, now.mono) {
+        let is_paused = bar.is_none() && pause.holds(spec, &mut state.connection, now.mono);
+        if is_paused || self.founding.holds(spec, args, &mut bar, context) {
             return Admission::Busy;
         }
         if raising::may_stop(spec, args, context.ring.level())
@@ -326,9 +330,8 @@ impl Clients {
             // Any node serves such keys, so no client is sent to another one.
             agreed = Agreed { eventual, ..Agreed::default() };
         }
-        // The slots of such keys say nothing about their partition.
-        if agreed.moves && keyspace != Keyspace(0) {
-            agreed.moves = context.partitioning.whole(keyspace).is_none();
+        if agreed.moves {
+            agreed.moves = cluster_mode::goes_by_slot(spec, args, keyspace, context.partitioning);
         }
         let notifies = agreed.moves && state.connection.wants_notices();
         let ack = state.connection.ack;

@@ -16,6 +16,7 @@ use crate::engine::ring::coordinator::Coordinator;
 use crate::engine::ring::{silent, space};
 use crate::ids::{Epoch, Index, Keyspace, NodeId, PartitionId};
 use crate::outputs::Work;
+use crate::placement::Colocation;
 use crate::replica::Replica;
 use crate::resp::{ArgsBuffer, Proto};
 use crate::ring::{Change, Level, Member, Ring, Silent, Space, State};
@@ -110,7 +111,7 @@ impl Planner {
         let mut founded = None;
         if stored.is_none() && context.ring.epoch() == Epoch(0) {
             let Some(level) = founding_level(context) else { return };
-            founded = Some(Arc::new(context.ring.founded_at(level)));
+            founded = Some(Arc::new(found(context.ring, level, partitions)));
         }
         let ring = stored.as_ref().or(founded.as_ref()).unwrap_or(context.ring);
         let mut changes = core::mem::take(&mut self.changes);
@@ -182,6 +183,16 @@ fn drop_raises_above_joiners(changes: &mut Vec<Change>, context: &Context<'_>) {
     if let Some(lowest) = levels.min() {
         changes.retain(|change| !matches!(change, Change::Raise(_, level) if *level > lowest));
     }
+}
+
+/// The first ring to store. A replica with a snapshot may have keys from before a migration, which
+/// lie in the partitions of their slots.
+fn found(first: &Ring, level: Level, partitions: &Partitions) -> Ring {
+    let mut replicas = partitions.with_keys(first.partitioning());
+    if first.awaits_colocation() && replicas.any(|it| it.raft().log.before() > Index(0)) {
+        return first.clone().with_colocation(Colocation::NONE).founded_at(level);
+    }
+    first.founded_at(level)
 }
 
 /// The highest level that all founders speak. `None`: a founder runs, and will announce its level.

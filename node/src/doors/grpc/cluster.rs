@@ -50,13 +50,16 @@ impl proto::cluster_server::Cluster for Cluster {
             all.map(|facts| partition(facts.partition, facts.leader)).collect()
         };
         partitions.sort_unstable_by_key(|partition| partition.partition);
-        Ok(Response::new(StatusResponse {
+        let mut response = Response::new(StatusResponse {
             node: context.node.0,
             replication_factor: ring.factor() as u32,
             nodes: nodes.collect(),
             partitions,
             epoch: ring.epoch().0,
             settled: ring.is_settled(),
-        }))
+        });
+        let prefixes = ring.partitioning_for(KEYSPACE_OF_DOORS).colocation().to_string();
+        response.metadata_mut().insert("colocate", prefixes.parse().expect("prefixes are ASCII"));
+        Ok(response)
     }
 }

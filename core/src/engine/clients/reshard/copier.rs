@@ -8,7 +8,7 @@ use alloc::collections::{BTreeMap, VecDeque};
 use alloc::vec::Vec;
 
 use crate::command::{self, Import, Imported};
-use crate::config::{Bug, planted};
+use crate::config::{Bug, Flaw, planted};
 use crate::context::Context;
 use crate::engine::clients::Asked;
 use crate::engine::clients::raising::Raising;
@@ -17,7 +17,7 @@ use crate::engine::clients::router::Router;
 use crate::engine::partitions::Partitions;
 use crate::ids::{Epoch, KEYSPACES, Key, Keyspace, PartitionId, Term};
 use crate::message::{Agreed, Ticket};
-use crate::placement::Partitioning;
+use crate::placement::{Partitioning, SLOTS};
 use crate::replica::Replica;
 use crate::resp::{ArgsBuffer, Proto};
 use crate::ring::{Level, Phase, Reshard};
@@ -93,7 +93,10 @@ impl Copier {
     /// Begins an attempt, once each of its new partitions has had a leader.
     pub(super) fn begin(number: u64, replica: &mut Replica, context: &Context<'_>) -> Option<Self> {
         let (source, from, to) = (replica.id, context.partitioning, context.ring.reshard()?.to);
-        let (first, last) = from.slots_of(source);
+        // Under another list of prefixes, a key may go to any partition.
+        let keeps_slots = from.colocation() == to.colocation()
+            || Flaw::ColocatedKeysNotCopied.active(context.flaw);
+        let (first, last) = if keeps_slots { from.slots_of(source) } else { (0, SLOTS - 1) };
         let by_slots =
             (to.partition_of_slot(first).0..=to.partition_of_slot(last).0).map(PartitionId);
         let whole = (0..KEYSPACES).map(Keyspace).filter(|it| from.whole(*it) == Some(source));

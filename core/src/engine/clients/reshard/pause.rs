@@ -68,7 +68,7 @@ impl Clients {
         context: &mut Context<'_>,
     ) {
         let (ring, earlier) = (context.ring, self.resharding.pause.take());
-        if before.is_some_and(|before| before.partitioning() != ring.partitioning()) {
+        if before.is_some_and(|it| it.partitioning().first() != ring.partitioning().first()) {
             let counted = |it: &Pause| it.reshard.to == *ring.partitioning() && it.uncounted == 0;
             if !earlier.as_ref().is_some_and(counted) || !ring.had_paused(context.config.node) {
                 context.close_subscribers();
@@ -76,7 +76,7 @@ impl Clients {
             self.switch(context);
         }
         // The next turn takes the commands that were held back.
-        context.sessions.urgent |= earlier.is_some();
+        context.sessions.urgent |= earlier.is_some() || before.is_some_and(Ring::awaits_colocation);
         let Some(&reshard) = ring.pause() else { return };
         let goes_on = |it: &Pause| {
             it.reshard == reshard

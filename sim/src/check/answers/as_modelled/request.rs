@@ -41,6 +41,8 @@ pub(super) struct Limits {
     pub(super) steps: u64,
     /// Whether a node has reached its memory limit.
     pub(super) is_full: bool,
+    /// Whether a key of another partition aborts it.
+    pub(super) aborts_astray: bool,
 }
 
 /// A command without what may differ between its client and the log.
@@ -146,10 +148,15 @@ impl Request {
     fn without_envelope(mut self) -> Result<Self, Malformed> {
         if let Some(envelope) = self.words.pop_if(|_| self.spec.runs_script()) {
             let mut reader = Reader::new(&envelope);
-            let (flags, _level, steps) = (reader.u8()?, reader.u8()?, reader.u64()?);
-            let _partitions = (reader.u64()?, reader.u64()?);
+            let (flags, level, steps) = (reader.u8()?, reader.u8()?, reader.u64()?);
+            let (_partitions, whole) = (reader.u64()?, reader.u16()?);
+            if whole & 1 == 1 {
+                let _prefixes = reader.short()?;
+            }
+            let (_partition, _eventual) = (reader.u32()?, reader.u16()?);
             let (_sha, _name, rules) = (reader.short()?, reader.short()?, reader.short()?);
-            self.limits = Some(Limits { steps, is_full: flags & 4 != 0 });
+            self.limits =
+                Some(Limits { steps, is_full: flags & 4 != 0, aborts_astray: level >= 12 });
             self.user = (!rules.is_empty()).then(|| Rc::new(User::new(rules)));
         }
         Ok(self)

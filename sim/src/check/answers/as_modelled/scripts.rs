@@ -11,6 +11,8 @@ use crate::generate::script;
 
 /// The start of the error at the step limit. The limit follows.
 pub(super) const TOO_MANY_STEPS: &str = "ERR the script took more than ";
+/// The errors for a key of another partition, and for a pattern of SORT that may name one.
+const ASTRAY: [&str; 2] = ["CROSSSLOT", "ERR"];
 const NOT_ALLOWED: &str = "ERR This Redis command is not allowed from script";
 
 /// Carries out EVAL or one of its relatives.
@@ -39,9 +41,14 @@ pub(super) fn run(state: &mut State, request: &Request, site: Site<'_>) -> Answe
     let lacks_room = &mut (is_full && body.shebang == Shebang::Missing);
     let (before, effects) = (state.database.clone(), state.effects.len());
     let size_before = size(state, request);
+    let mut is_aborted = false;
     let replies: Result<Vec<_>, _> = calls
         .into_iter()
-        .map(|words| call(state, (request, body), words, lacks_room, site))
+        .map(|words| {
+            let error = abort((request, body), words, site);
+            is_aborted = error.is_some();
+            error.map_or_else(|| call(state, (request, body), words, lacks_room, site), Err)
+        })
         .collect();
     // The model does not count steps.
     let most_steps = 100 * size_before.max(size(state, request)) as u64;
@@ -50,16 +57,30 @@ pub(super) fn run(state: &mut State, request: &Request, site: Site<'_>) -> Answe
     }
     let scripted = |answer| Answer::Scripted(Box::new(answer));
     match (replies, body.ending()) {
-        (Err(error), _) => Answer::Error(error),
+        (Err(error), _) if !is_aborted => Answer::Error(error),
         (Ok(all), Ending::AllReplies) => scripted(Answer::array(all)),
         (Ok(mut all), Ending::LastReply) => all.pop().map_or(Answer::Null, scripted),
         (Ok(_), Ending::With(answer)) => answer(),
-        (Ok(_), Ending::Never) => {
+        (replies @ Err(_), _) | (replies, Ending::Never) => {
             state.database = before;
             state.effects.truncate(effects);
-            Answer::Error(TOO_MANY_STEPS)
+            Answer::Error(replies.err().unwrap_or(TOO_MANY_STEPS))
         }
     }
+}
+
+/// The error of a command that aborts its script, however it is called.
+fn abort(
+    (script, body): (&Request, &Body),
+    words: &[Bytes],
+    site: Site<'_>,
+) -> Option<&'static str> {
+    let call = script.call(words).filter(|_| script.limits.is_some_and(|it| it.aborts_astray))?;
+    refusal(&call, only_reads(script, body), site).filter(|error| ASTRAY.contains(error))
+}
+
+fn only_reads(script: &Request, body: &Body) -> bool {
+    script.spec.has(flag::READONLY) || body.shebang == Shebang::NoWrites
 }
 
 /// What a script keeps of one command. `Err` ends the script. After its first write, a script may
@@ -72,12 +93,11 @@ fn call(
     site: Site<'_>,
 ) -> Result<Answer, &'static str> {
     const ARITY: &str = "ERR Wrong number of args";
-    let only_reads = script.spec.has(flag::READONLY) || body.shebang == Shebang::NoWrites;
     let answer = match (script.call(words), body.calling()) {
         (None, Calling::Checked) => return Err(ARITY),
         (None, _) => Answer::Error(ARITY),
         (Some(call), Calling::Checked) if call.denial().is_some() => Answer::Null,
-        (Some(call), _) => match refusal(&call, only_reads, site) {
+        (Some(call), _) => match refusal(&call, only_reads(script, body), site) {
             Some(error) => Answer::Error(error),
             None if call.spec.has(flag::PUBSUB) => Answer::Integer(0),
             None if *lacks_room && call.spec.has(flag::DENYOOM) => Answer::Error("OOM"),
@@ -114,9 +134,9 @@ fn refusal(call: &Request, only_reads: bool, site: Site<'_>) -> Option<&'static 
     } else if spec.keys.is_empty() && spec.has(flag::WRITE) {
         Some(NOT_ALLOWED)
     } else if call.homes(site.partitioning).iter().any(|home| *home != site.partition) {
-        Some("CROSSSLOT")
+        Some(ASTRAY[0])
     } else {
-        call.strays(site.partition, site.partitioning).then_some("ERR")
+        call.strays(site.partition, site.partitioning).then_some(ASTRAY[1])
     }
 }
 

@@ -206,7 +206,9 @@ impl Session {
             let text = String::from_utf8_lossy(answer);
             let steps = text.split_once(TOO_MANY_STEPS).and_then(|it| it.1.split(' ').next());
             let steps = steps.and_then(|it| it.parse().ok()).unwrap_or(u64::MAX);
-            request.limits = Some(Limits { steps, is_full: self.may_be_full });
+            let aborts_astray =
+                text.contains("; nothing was changed") && !text.contains("ERR the script ");
+            request.limits = Some(Limits { steps, is_full: self.may_be_full, aborts_astray });
         }
         Due::Answer(Work::of(request), answer.to_vec())
     }

@@ -105,6 +105,12 @@ impl Decoder {
                 self.fields(variant.expect("it is known").2, reader)?;
             }
             Field::Level => self.knows(Some(reader.u8()?), format_args!("the stated level"))?,
+            Field::Partitioning => {
+                if reader.take(10)?[8] & 1 == 1 {
+                    self.knows(Some(12), format_args!("a list of prefixes"))?;
+                    reader.short()?;
+                }
+            }
             Field::Rows => {
                 let count = reader.u32()? as usize;
                 let heads = reader.take(15 * count)?.chunks(15);
@@ -186,7 +192,10 @@ impl Decoder {
             // The only options that are newer than their command. They came with DELEX.
             ("set", [_, _, [b'I' | b'i', b'F' | b'f', ..], _]) => self.command(&[b"DELEX"]),
             ("acl|setuser", [_, _, rules @ ..]) => self.rules(rules),
-            ("ring|import", [_, _, records]) => self.whole(formats::IMPORT, records),
+            ("ring|import", [_, import, records]) => {
+                self.whole(&[Field::Partitioning, Field::Rest], import)?;
+                self.whole(formats::IMPORT, records)
+            }
             ("ring|apply", [_, ring, changes]) => {
                 self.whole(&[Field::IfAny(formats::RING)], ring)?;
                 self.whole(formats::RING_CHANGES, changes)

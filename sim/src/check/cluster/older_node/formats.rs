@@ -4,8 +4,8 @@
 //! changes. A new message, operation or field gets a new row, with the newest level.
 
 use Field::{
-    Bytes, Command, Each, Fixed, IfAny, IfSet, List, Logged, OneOf, Piece, Relayed, Rest, Rows,
-    Short, Within,
+    Bytes, Command, Each, Fixed, IfAny, IfSet, List, Logged, OneOf, Partitioning, Piece, Relayed,
+    Rest, Rows, Short, Within,
 };
 
 /// A part of a format. Numbers are little-endian.
@@ -33,6 +33,8 @@ pub(super) enum Field {
     OneOf(&'static str, &'static [Variant]),
     /// A level of the protocol, in one byte.
     Level,
+    /// A partitioning. From level 12 on, it may have a list of prefixes.
+    Partitioning,
     /// The rows of a ring.
     Rows,
     /// A command with its name.
@@ -179,8 +181,16 @@ pub(super) const QUEUED: Format =
 pub(super) const WATCHED: Format =
     &[Fixed(9), IfAny(&[OneOf("version of a missing key", &[([0, 255], 12, &[Fixed(7)])])])];
 /// The last argument of a script.
-pub(super) const ENVELOPE: Format =
-    &[OneOf("script flags", &[([0, 7], 9, &[])]), Field::Level, Fixed(24), Short, Short, Short];
+pub(super) const ENVELOPE: Format = &[
+    OneOf("script flags", &[([0, 7], 9, &[])]),
+    Field::Level,
+    Fixed(8),
+    Partitioning,
+    Fixed(6),
+    Short,
+    Short,
+    Short,
+];
 
 /// The keys that a resharding copies.
 pub(super) const IMPORT: Format = &[Each(&[OneOf(
@@ -195,9 +205,11 @@ const NODES: Field = List(2, &[Fixed(2)]);
 pub(super) const RING: Format = &[
     Fixed(61),
     List(4, &[Bytes]), // The zone of the leaders
-    Fixed(30),
+    Fixed(16),
+    Partitioning,
+    Fixed(4),
     NODES,
-    List(4, &[Fixed(20)]),                 // The resharding
+    List(4, &[Partitioning, Fixed(10)]),   // The resharding
     List(4, &[Fixed(2), Bytes, Fixed(6)]), // The members
     Rows,
     IfAny(&[OneOf("ring of level", RING_ENDS)]),
@@ -206,8 +218,9 @@ pub(super) const RING: Format = &[
 const RING_ENDS: &[Variant] = &[
     ([1, 3], 1, &[EVENTUAL_ROWS, CLOSING]),
     ([4, 11], 4, &[EVENTUAL_ROWS, CLOSING, GIVEN_UP]),
-    ([12, 12], 12, &[EVENTUAL_ROWS, CLOSING, GIVEN_UP, Fixed(1)]),
+    ([12, 12], 12, &[EVENTUAL_ROWS, CLOSING, GIVEN_UP, RING_FLAGS]),
 ];
+const RING_FLAGS: Field = OneOf("ring flags", &[([0, 3], 12, &[]), ([4, 5], 12, &[Short])]);
 const EVENTUAL_ROWS: Field = IfSet(2, &[Fixed(10), Rows]);
 const CLOSING: Field = List(4, &[Fixed(10)]);
 const GIVEN_UP: Field = List(4, &[Fixed(8)]);

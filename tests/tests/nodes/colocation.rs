@@ -1,0 +1,90 @@
+//! Keys of a prefix share a partition, so job queues survive the growth of a cluster.
+
+use driftless_core::placement::Colocation;
+use driftless_tests::cluster::{Cluster, until};
+use driftless_tests::info::connect;
+use driftless_tests::{http, ring};
+use redis::{Connection, RedisResult, cmd};
+
+/// Counts in its declared key, and then in twenty keys that it has not declared.
+const SCRIPT: &str = "redis.call('INCR', KEYS[1]) local sum = 0 \
+    for job = 1, 20 do sum = sum + redis.pcall('INCR', KEYS[1] .. job) end return sum";
+
+fn open(url: &str) -> Connection {
+    let mut connection = connect(url).expect("the node runs");
+    until("the node serves", || cmd("DBSIZE").exec(&mut connection).ok());
+    connection
+}
+
+fn count(client: &mut Connection, key: &str) -> RedisResult<u32> {
+    cmd("EVAL").arg(SCRIPT).arg(1).arg(key).query(client)
+}
+
+#[test]
+fn undeclared_keys_of_a_queue_survive_growth_and_the_error_helps_other_prefixes() {
+    let mut cluster = Cluster::start(1, &[]);
+    let client = &mut open(&cluster.url(0));
+    assert_eq!([count(client, "bull:mail:"), count(client, "jobs:mail:")], [Ok(20), Ok(20)]);
+    ring::change(&cluster, &["set", "partitions", "16"]);
+    assert_eq!(count(client, "bull:mail:"), Ok(40));
+
+    let error = count(client, "jobs:mail:").expect_err("its keys are apart").to_string();
+    assert_eq!(cmd("GET").arg("jobs:mail:").query(client), Ok(1), "{error}");
+    let advice: Vec<_> = error.split('`').nth(1).expect("it names a command").split(' ').collect();
+    assert_eq!(advice[4], "_kombu.,bull:,dramatiq:,jobs:,rq:,unacked");
+    ring::change(&cluster, &advice[2..]);
+    assert_eq!(count(client, "jobs:mail:"), Ok(40));
+
+    cluster.kill(0);
+    cluster.restart(0);
+    let client = &mut open(&cluster.url(0));
+    assert_eq!([count(client, "bull:mail:"), count(client, "jobs:mail:")], [Ok(60), Ok(60)]);
+    let (_, settings): (u32, Vec<String>) = cmd("BACKUP").arg("BEGIN").query(client).unwrap();
+    assert!(settings.chunks(2).any(|pair| pair == &advice[3..]), "{settings:?}");
+}
+
+#[test]
+fn a_new_cluster_colocates_from_its_first_command_and_sends_no_cluster_client_away() {
+    let cluster = Cluster::start(3, &["--partitions", "4"]);
+    assert_eq!(count(&mut connect(&cluster.url(2)).unwrap(), "rq:"), Ok(20));
+    for at in 0..3 {
+        let client = &mut open(&format!("redis://{}", cluster.cluster_address(at)));
+        for job in 1..=20 {
+            assert_eq!(cmd("GET").arg(format!("rq:{job}")).query(client), Ok(1));
+        }
+    }
+}
+
+#[test]
+fn the_status_names_empty_nodes_and_a_join_reshards_nothing() {
+    let mut cluster = Cluster::start(3, &["--replication-factor", "1", "--partitions", "1"]);
+    let notes = |it: &Cluster| http::get(it.http_address(0), "/status").json()["notes"].to_string();
+    ring::settled(&cluster, 0);
+    let advice = "2 of 3 nodes hold no keys: `driftless ring set partitions auto`";
+    assert!(notes(&cluster).contains(advice), "{}", notes(&cluster));
+    ring::change(&cluster, &["set", "partitions", "auto"]);
+    let joined = cluster.join(&[]);
+    assert_eq!(ring::settled(&cluster, 0).held(joined).len(), 4);
+    assert_eq!(["partitions", "moved"].map(|name| ring::number(&cluster, name)), [16, 4]);
+    assert_eq!(notes(&cluster), "[]");
+}
+
+#[test]
+fn a_key_takes_the_longest_prefix_of_its_hash_tag() {
+    let list = Colocation::parse("rq:job:,x,default").unwrap();
+    for (name, tag) in [
+        ("rq:job:7", "rq:job:"),
+        ("rq:queue", "rq:"),
+        ("rq", "rq"),
+        ("Rq:queue", "Rq:queue"),
+        ("rq:{mail}:7", "mail"),
+        ("lock:{rq:queue}", "rq:"),
+        ("xyz", "x"),
+        ("", ""),
+    ] {
+        assert_eq!(list.tag_of(name.as_bytes()), tag.as_bytes(), "{name}");
+    }
+    for wrong in ["", "a,", "a b", "{a}", "a*", "none,a", "\u{e4}", &"a".repeat(129)] {
+        assert!(Colocation::parse(wrong).is_err(), "{wrong}");
+    }
+}
