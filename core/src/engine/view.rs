@@ -252,6 +252,11 @@ impl Engine {
         ring.partitioning().each_partition().filter(|id| id.engine(config.engines) == config.engine)
     }
 
+    /// The reads and writes that each replica with keys has taken as a leader.
+    pub fn commands_by_partition(&self) -> impl Iterator<Item = (PartitionId, u64)> {
+        self.partitions.with_keys(self.shared.ring.partitioning()).map(|it| (it.id, it.commands))
+    }
+
     /// Keys in all replicas that are held here.
     pub fn keys(&self) -> u64 {
         let stores = self.partitions.with_keys(self.shared.ring.partitioning()).map(|it| &it.store);

@@ -4,11 +4,11 @@ use alloc::vec::Vec;
 
 use crate::config::{Bug, EngineConfig};
 use crate::ids::{Index, NodeId, PartitionId, Term};
-use crate::outputs::{DiskBatch, DiskOp};
+use crate::outputs::DiskBatch;
 use crate::quorum::Config;
 use crate::replica::offline::begin_snapshot;
 use crate::store::Store;
-use crate::time::{Instant, Stamp};
+use crate::time::Stamp;
 use crate::wal::{Beginning, Identity, Wal, WalRecovery};
 
 /// Carries out all operations of a batch, its syncs too, before it returns.
@@ -66,21 +66,6 @@ impl Installation {
 
     /// Writes and syncs until the log asks for nothing more.
     fn settle<E>(&mut self, perform: Perform<'_, E>) -> Result<(), E> {
-        loop {
-            self.wal.flush(Instant(0), &mut self.disk);
-            if self.disk.ops.is_empty() {
-                return Ok(());
-            }
-            perform(&self.disk)?;
-            let tokens = self.disk.ops.iter().filter_map(|op| match op {
-                DiskOp::Sync { token, .. } | DiskOp::Report { token } => Some(*token),
-                DiskOp::Write { .. } | DiskOp::Remove { .. } => None,
-            });
-            let tokens: Vec<_> = tokens.collect();
-            self.disk.clear();
-            for token in tokens {
-                self.wal.synced(token, &mut self.disk, &mut |_| ());
-            }
-        }
+        self.wal.settle(&mut self.disk, perform)
     }
 }

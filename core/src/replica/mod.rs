@@ -110,6 +110,8 @@ pub(crate) struct Replica {
     expiry: Index,
     /// The term and epoch of the last seal, or end of a seal, that was proposed here.
     seal_proposed: (Term, Epoch),
+    /// The reads and writes that it has taken as a leader.
+    pub(crate) commands: u64,
     /// The same for the last operation that closes keyspaces.
     close_proposed: (Term, Epoch),
     pub(crate) snapshot: snapshot::Snapshots,
@@ -162,6 +164,7 @@ impl Replica {
             touched: Touched::default(),
             expiry: Index(0),
             seal_proposed: (Term(0), Epoch(0)),
+            commands: 0,
             close_proposed: (Term(0), Epoch(0)),
             snapshot: snapshot::Snapshots::default(),
             scrub: scrub::Scrub::default(),

@@ -245,6 +245,7 @@ impl Replica {
     /// Answers a read, or keeps it until that is possible.
     pub(crate) fn accept_read(&mut self, request: &Request<'_>, context: &mut Context<'_>) {
         assert!(self.raft.leads(), "only a leader answers linearizable reads");
+        self.commands += 1;
         if anyone_tells(request) {
             return self.tell_changes(request, context);
         }

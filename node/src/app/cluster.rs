@@ -247,7 +247,8 @@ fn plan_nodes(nodes: u32, first_port: u16, dir: &Path) -> Result<Vec<LocalNode>,
     Ok(nodes.collect())
 }
 
-/// An existing cluster keeps its settings: given ones must be the same. It may get more nodes.
+/// An existing cluster keeps its settings: given ones must be the same. It may get more nodes, and
+/// another number of engines.
 fn agree(mut before: LocalCluster, wanted: &Start, dir: &Path) -> Result<LocalCluster, Failure> {
     let count = before.nodes.len();
     before.primary |= wanted.primary;
@@ -255,11 +256,16 @@ fn agree(mut before: LocalCluster, wanted: &Start, dir: &Path) -> Result<LocalCl
         let first_port = before.nodes.first().map_or(wanted.first_port, |node| node.port);
         before.nodes.extend(plan_nodes(nodes, first_port, dir)?.split_off(count));
     }
+    if let Some(engines) = wanted.engines.filter(|engines| *engines != before.engines) {
+        if before.nodes.iter().any(LocalNode::is_running) {
+            return Err("setting engines: stop the cluster before you change it".into());
+        }
+        before.engines = engines;
+    }
     let differences = [
         ("nodes", before.nodes.len() as u32, wanted.nodes),
         ("replication-factor", before.replication_factor, wanted.replication_factor),
         ("partitions", before.partitions, wanted.partitions),
-        ("engines", before.engines.into(), wanted.engines.map(u32::from)),
     ];
     for (name, before, wanted) in differences {
         if let Some(wanted) = wanted.filter(|wanted| *wanted != before) {

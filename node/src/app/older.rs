@@ -45,6 +45,7 @@ pub(super) fn nodes_in(dir: &Path) -> Option<(u32, Owner)> {
 }
 
 /// Like [`disk::recall`], after a migration if one is due. A mere `check` changes no file.
+/// The number of engines may differ from that of the directory.
 pub(super) fn recall(flags: &Flags, check: bool) -> Result<Option<(Flags, Membership)>, NodeError> {
     let path = flags.data_dir();
     if !check {
@@ -52,7 +53,9 @@ pub(super) fn recall(flags: &Flags, check: bool) -> Result<Option<(Flags, Member
     } else if Owner::in_format_1(&path).is_some() {
         return Ok(None);
     }
-    disk::recall(flags)
+    let kept = disk::recall(&Flags { engines: None, ..flags.clone() })?;
+    let with_engines = |kept: Flags| Flags { engines: flags.engines.or(kept.engines), ..kept };
+    Ok(kept.map(|(kept, membership)| (with_engines(kept), membership)))
 }
 
 /// Migrates the directories of format 1, if the cluster has any.

@@ -132,7 +132,7 @@ impl Newcomer {
             flags.node_num = Some(answer.hello.admission.number);
         }
         let membership = founding::follow(member, true);
-        Ok(Some(Settings { membership, ..Settings::check(&flags)? }))
+        Ok(Some(Settings { membership, ..Settings::check_founded(&flags)? }))
     }
 
     /// Refuses flags that contradict the cluster.

@@ -35,6 +35,16 @@ fn undeclared_keys_of_a_queue_survive_growth_and_the_error_helps_other_prefixes(
     ring::change(&cluster, &advice[2..]);
     assert_eq!(count(client, "jobs:mail:"), Ok(40));
 
+    let get = |path| http::get(cluster.http_address(0), path).json();
+    let commands = || {
+        let (stats, home) = (get("/stats"), get("/nodes/jobs:1"));
+        let own = stats["leads"].as_array()?.iter().find(|it| it["partition"] == home["partition"]);
+        own?["commands"].as_u64()
+    };
+    let before = commands().expect("the node leads the partition");
+    (0..50).for_each(|job| cmd("GET").arg(format!("jobs:{job}")).exec(client).unwrap());
+    until("it has counted the reads", || commands().filter(|now| *now == before + 50));
+
     cluster.kill(0);
     cluster.restart(0);
     let client = &mut open(&cluster.url(0));

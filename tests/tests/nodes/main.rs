@@ -20,6 +20,7 @@ mod demo;
 mod disk;
 mod documents;
 mod doors;
+mod engines;
 mod eventual;
 mod growth;
 mod grpc;
