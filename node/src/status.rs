@@ -54,6 +54,8 @@ pub struct NodeStatus {
     pub backups: Backups,
     ring: Mutex<Arc<Ring>>,
     engines: Vec<Mutex<EngineFacts>>,
+    /// See [`Engine::commands_by_partition`].
+    commands: Mutex<BTreeMap<EngineId, Vec<(PartitionId, u64)>>>,
     members: Mutex<BTreeMap<NodeId, MemberFacts>>,
     events: Mutex<VecDeque<RecentEvent>>,
     changes: watch::Sender<()>,
@@ -227,6 +229,7 @@ impl NodeStatus {
             backups: Backups::default(),
             ring: Mutex::new(Arc::new(ring)),
             engines,
+            commands: Mutex::default(),
             members: Mutex::default(),
             events: Mutex::default(),
             changes: watch::Sender::new(()),
@@ -278,8 +281,14 @@ impl NodeStatus {
         removed && lock(&self.members).get(&node).is_none_or(|it| it.liveness != Liveness::Alive)
     }
 
+    /// The reads and writes that each replica here has taken as a leader.
+    pub(crate) fn commands_by_partition(&self) -> BTreeMap<PartitionId, u64> {
+        lock(&self.commands).values().flatten().copied().collect()
+    }
+
     /// Copies the facts about an engine.
     pub fn update_engine(&self, id: EngineId, engine: &Engine, syncs: Histogram) {
+        lock(&self.commands).insert(id, engine.commands_by_partition().collect());
         let partitions: Vec<_> = engine
             .known_partitions()
             .map(|partition| facts_of(engine, partition, self.node))

@@ -221,6 +221,7 @@ fn status(_: &Args<'_>, caller: &mut Caller<'_, '_>, reply: &mut Reply<'_>) {
         ("leaders-zone", settings.leaders_zone.as_deref().unwrap_or("any")),
     ];
     texts.extend((!ring.wanted_colocation().is_empty()).then_some(("colocate", &*prefixes)));
+    texts.extend(ring.has_atomic_multi_key().then_some(("atomic-multi-key", "yes")));
     let unusual = settings.ack.iter().enumerate().filter(|(_, ack)| **ack != Ack::Majority);
     let acks = unusual.map(|(keyspace, ack)| format!("ack.{keyspace} {}", ack.name()));
     let kinds = ring.eventual_keyspaces().iter().map(|it| format!("kind.{} eventual", it.0));

@@ -1,7 +1,5 @@
 //! Writes the first files of an engine, with snapshots of keys that exist already.
 
-use alloc::vec::Vec;
-
 use crate::config::{Bug, EngineConfig};
 use crate::ids::{Index, NodeId, PartitionId, Term};
 use crate::outputs::DiskBatch;

@@ -93,6 +93,7 @@ impl Replica {
     /// Takes a write into this turn's batch.
     pub(crate) fn accept_write(&mut self, request: &Request<'_>, context: &mut Context<'_>) {
         assert!(self.raft.leads(), "only a leader takes writes");
+        self.commands += 1;
         assert!(!self.batch.is_cut(), "no write joins a batch that is being proposed");
         debug_assert!(!self.is_held(), "no write passes the hold of a backup");
         let Request { spec, keyspace, args, .. } = request;

@@ -13,6 +13,8 @@ use crate::quorum::same_nodes;
 
 /// The name of the setting of [`Ring::consensus_factor`].
 const THIRD_REPLICA: &str = "third-replica";
+/// The name of the setting of [`Ring::has_atomic_multi_key`].
+pub(super) const ATOMIC_MULTI_KEY: &str = "atomic-multi-key";
 
 /// A change that a node asks for. It has no effect if it comes late or twice.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -104,8 +106,8 @@ impl Setting {
             "partitions" if value == "auto" => Self::Partitions(None),
             "partitions" => Self::Partitions(Some(number(SLOTS.into())?)),
             _ => {
-                let known = "ack.0 to ack.15, colocate, factor, grace-s, kind.0 to kind.15, \
-                             leaders-zone, move-mb, partitions or third-replica";
+                let known = "ack.0 to ack.15, atomic-multi-key, colocate, factor, grace-s, kind.0 to \
+                             kind.15, leaders-zone, move-mb, partitions or third-replica";
                 return Err(format!("unknown setting {name:?}: use {known}"));
             }
         })
@@ -144,19 +146,19 @@ impl Ring {
 
     /// Changes a setting as operators write it.
     pub(crate) fn set_by_name(&mut self, name: &str, value: &str) -> Result<(), String> {
-        if name == COLOCATE {
-            return self.set_colocation(value);
-        }
-        if name != THIRD_REPLICA {
-            return self.set(Setting::parse(name, value)?);
-        }
-        self.third_replica = match value {
+        let (switch, values) = match name {
+            COLOCATE => return self.set_colocation(value),
+            THIRD_REPLICA => (&mut self.third_replica, "on or off"),
+            ATOMIC_MULTI_KEY => (&mut self.atomic_multi_key, "yes or no"),
+            _ => return self.set(Setting::parse(name, value)?),
+        };
+        *switch = match value {
             _ if self.level < Level::RELEASE_0_3 => {
                 return Err(format!("{name} needs `driftless ring upgrade` first"));
             }
-            "on" => true,
-            "off" => false,
-            _ => return Err(format!("{name} must be on or off")),
+            "on" | "yes" => true,
+            "off" | "no" => false,
+            _ => return Err(format!("{name} must be {values}")),
         };
         self.epoch.0 += 1;
         Ok(())

@@ -4,6 +4,7 @@ use alloc::format;
 use alloc::string::{String, ToString as _};
 use alloc::vec::Vec;
 
+use super::change::ATOMIC_MULTI_KEY;
 use super::colocate::COLOCATE;
 use super::{Ring, Settings};
 use crate::placement::Colocation;
@@ -20,6 +21,7 @@ impl Ring {
             ("grace-s", (*grace_s != usual.grace_s).then(|| grace_s.to_string())),
             ("leaders-zone", leaders_zone.clone()),
             ("move-mb", (*move_mb != usual.move_mb).then(|| move_mb.to_string())),
+            (ATOMIC_MULTI_KEY, self.atomic_multi_key.then(|| "yes".into())),
             (COLOCATE, is_own_list.then(|| self.colocation.to_string())),
         ];
         let single = single.into_iter().filter_map(|(name, value)| Some((name.into(), value?)));

@@ -34,8 +34,9 @@ const USUAL_BYTES: usize = 24;
 
 /// The flags of a ring.
 const THIRD_REPLICA: u8 = 1;
-const COLOCATES_QUEUES: u8 = 2;
-const PREFIXES_FOLLOW: u8 = 4;
+const ATOMIC_MULTI_KEY: u8 = 2;
+const COLOCATES_QUEUES: u8 = 4;
+const PREFIXES_FOLLOW: u8 = 8;
 
 const JOIN: u8 = 1;
 const REACHED: u8 = 2;
@@ -119,6 +120,7 @@ impl Ring {
             rows: Rows::take(reader)?,
             level: Level::FIRST,
             third_replica: false,
+            atomic_multi_key: false,
             colocation: Colocation::NONE,
             eventual: Eventual::default(),
             closing: None,
@@ -171,7 +173,9 @@ impl Ring {
             Colocation::QUEUES => COLOCATES_QUEUES,
             _ => PREFIXES_FOLLOW,
         };
-        list | if self.third_replica { THIRD_REPLICA } else { 0 }
+        let flag = |is_set, flag| if is_set { flag } else { 0 };
+        list | flag(self.third_replica, THIRD_REPLICA)
+            | flag(self.atomic_multi_key, ATOMIC_MULTI_KEY)
     }
 
     fn put_flags(&self, bytes: &mut Vec<u8>) {
@@ -184,6 +188,7 @@ impl Ring {
     fn take_flags(&mut self, reader: &mut Reader<'_>) -> Result<(), Malformed> {
         let flags = reader.u8()?;
         self.third_replica = flags & THIRD_REPLICA != 0;
+        self.atomic_multi_key = flags & ATOMIC_MULTI_KEY != 0;
         if flags & PREFIXES_FOLLOW != 0 {
             self.colocation = Colocation::take(reader)?;
         } else if flags & COLOCATES_QUEUES != 0 {

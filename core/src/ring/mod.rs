@@ -67,6 +67,8 @@ pub struct Ring {
     level: Level,
     /// See [`Ring::consensus_factor`].
     third_replica: bool,
+    /// See [`Ring::has_atomic_multi_key`].
+    atomic_multi_key: bool,
     /// See [`Ring::wanted_colocation`].
     colocation: Colocation,
     eventual: Eventual,
@@ -181,6 +183,7 @@ impl Ring {
             rows,
             level: Level::SPOKEN,
             third_replica: false,
+            atomic_multi_key: false,
             colocation: Colocation::NONE,
             eventual: Eventual::default(),
             closing: None,
@@ -239,6 +242,12 @@ impl Ring {
     /// The settings.
     pub fn settings(&self) -> &Settings {
         &self.settings
+    }
+
+    /// Whether `MSET`, `MGET` and `DEL` are atomic across partitions outside of transactions too.
+    #[inline]
+    pub fn has_atomic_multi_key(&self) -> bool {
+        self.atomic_multi_key
     }
 
     /// The number of replicas that were ever assigned to a new node, without those of partition 0.

@@ -8,7 +8,7 @@ use alloc::format;
 use alloc::string::String;
 use alloc::vec::Vec;
 
-use super::{Change, Closing, Member, PRIMARY_ZONE, Ring, Row, Space, State, Step};
+use super::{Change, Closing, Level, Member, PRIMARY_ZONE, Ring, Row, Space, State, Step};
 use crate::config::{Bug, planted};
 use crate::ids::{NodeId, PartitionId};
 use crate::placement::{self, Site};
@@ -232,8 +232,10 @@ impl Ring {
     pub(super) fn choose_voters(&self, silent: &Silent) -> Vec<NodeId> {
         let present = self.rows.at(0).target;
         let count = if self.members_in().count() >= LARGE_CLUSTER { 5 } else { 3 };
+        // It decides transactions, so it must survive as many failures as their partitions.
+        let least = if self.level >= Level::RELEASE_0_3 { self.consensus_factor() } else { 0 };
         let mut chosen: Vec<&Member> = Vec::new();
-        for _ in 0..count {
+        for _ in 0..least.max(count) {
             let rank = |member: &&Member| {
                 let new = !present.contains(&member.node);
                 let beside = chosen.iter().filter(|other| other.zone == member.zone).count();

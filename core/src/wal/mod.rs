@@ -7,6 +7,7 @@ mod load;
 mod partition;
 mod record;
 mod recover;
+mod regroup;
 mod replay;
 mod scan;
 mod snapshot;
@@ -21,6 +22,7 @@ mod tests;
 pub(crate) use load::{Loader, LoggedEntry};
 pub use record::VERSION;
 pub use recover::WalRecovery;
+pub use regroup::{RegroupError, Regrouping, SnapshotMove};
 pub use scan::Scans;
 pub use writer::Wal;
 

@@ -61,8 +61,10 @@ impl Regrouping {
     /// Begins the logs of `engines` engines. `old`: the configuration of any old engine.
     pub fn new(old: &EngineConfig, engines: u8) -> Self {
         assert!(engines > 0, "a node has an engine");
-        let (EngineConfig { cluster, node, engine, .. }, segment_bytes) = (old, old.limits.segment_bytes);
-        let old = Identity { cluster: *cluster, node: *node, engine: *engine, engines: old.engines };
+        let (EngineConfig { cluster, node, engine, .. }, segment_bytes) =
+            (old, old.limits.segment_bytes);
+        let old =
+            Identity { cluster: *cluster, node: *node, engine: *engine, engines: old.engines };
         let log = |engine| {
             let identity = Identity { engine: EngineId(engine), engines, ..old };
             WalRecovery::new(identity, segment_bytes, &[], Bug::None).finish(Beginning::default()).1
@@ -85,7 +87,11 @@ impl Regrouping {
     }
 
     /// Takes the next piece of that file.
-    pub fn feed_piece(&mut self, piece: &FileContent<'_>, is_last: bool) -> Result<(), RegroupError> {
+    pub fn feed_piece(
+        &mut self,
+        piece: &FileContent<'_>,
+        is_last: bool,
+    ) -> Result<(), RegroupError> {
         let reading = self.reading.as_mut().expect("an engine has begun");
         reading.feed_piece(piece, is_last, &mut self.logs).map_err(RegroupError::Unusable)
     }
@@ -141,7 +147,10 @@ impl Regrouping {
     }
 
     /// Writes and syncs the new logs. `perform` carries out a whole batch before it returns.
-    pub fn write<E>(&mut self, mut perform: impl FnMut(EngineId, &DiskBatch) -> Result<(), E>) -> Result<(), E> {
+    pub fn write<E>(
+        &mut self,
+        mut perform: impl FnMut(EngineId, &DiskBatch) -> Result<(), E>,
+    ) -> Result<(), E> {
         self.logs.0.iter_mut().try_for_each(|log| {
             let engine = log.identity.engine;
             log.settle(&mut DiskBatch::default(), &mut |batch| perform(engine, batch))
@@ -183,7 +192,11 @@ impl Loader for NewLogs {
 
 impl Wal {
     /// Without an engine: writes and syncs until the log asks for nothing more.
-    pub(crate) fn settle<E>(&mut self, disk: &mut DiskBatch, perform: &mut dyn FnMut(&DiskBatch) -> Result<(), E>) -> Result<(), E> {
+    pub(crate) fn settle<E>(
+        &mut self,
+        disk: &mut DiskBatch,
+        perform: &mut dyn FnMut(&DiskBatch) -> Result<(), E>,
+    ) -> Result<(), E> {
         loop {
             self.flush(Instant(0), disk);
             if disk.ops.is_empty() {

@@ -11,13 +11,13 @@ use driftless::tls::Tls;
 pub(crate) fn check(file: &Path) -> Result<(), NodeError> {
     let flags = Flags { config: Some(file.to_owned()), ..Flags::default() };
     let (flags, extra) = flags.with_file_and(ExtraFlags::default())?;
-    print(&flags.with_recipe()?, &Extras::check(&extra)?)
+    let (flags, extras) = (flags.with_recipe()?, Extras::check(&extra)?);
+    print(&Settings::check(&flags)?, &extras)
 }
 
 /// Checks settings as a node would, and prints each with its value.
-pub(super) fn print(flags: &Flags, extras: &Extras) -> Result<(), NodeError> {
-    let settings = Settings::check(flags)?;
-    Tls::with(&settings, extras)?;
+pub(super) fn print(settings: &Settings, extras: &Extras) -> Result<(), NodeError> {
+    Tls::with(settings, extras)?;
     settings.sentinel_at(extras)?;
     say!("{}\n{}", settings.describe(), extras.describe());
     Ok(())

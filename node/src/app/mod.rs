@@ -211,7 +211,8 @@ fn serve(
     flags.node_num = flags.node_num.or(number);
     let kept = if unnamed && number.is_none() { None } else { older::recall(&flags, check)? };
     if check {
-        return config::print(kept.as_ref().map_or(&flags, |(flags, _)| flags), &extras);
+        let kept = kept.map(|(flags, _)| Settings::check_founded(&flags));
+        return config::print(&kept.unwrap_or_else(|| Settings::check(&flags))?, &extras);
     }
     let runtime = tokio::runtime::Builder::new_current_thread()
         .enable_all()
@@ -220,8 +221,10 @@ fn serve(
     let _context = runtime.enter();
     let mut stop = pin!(signals::of_node().map_err(NodeError::system("listening to signals"))?);
     let (settings, joined) = if let Some((flags, membership)) = kept {
-        let settings = Settings { membership, ..Settings::check(&flags)? };
+        let settings = Settings { membership, ..Settings::check_founded(&flags)? };
         set_up(&settings)?;
+        let (path, engines) = (&settings.own.data_dir, settings.shared.engines);
+        disk::set_engines(path, engines, lock.as_ref(), &mut |text| tracing::warn!("{text}"))?;
         (settings, None)
     } else {
         let newcomer = Newcomer::with(&flags, &extras)?;

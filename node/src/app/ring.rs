@@ -59,7 +59,8 @@ enum Action {
     Upgrade,
     /// Change factor (1 to 15, or auto), partitions (1 to 16384, or auto), grace-s, leaders-zone (a
     /// zone, or any), move-mb, third-replica (on or off), ack.KEYSPACE (local, majority or all),
-    /// kind.KEYSPACE (eventual, while it is empty), or colocate (key prefixes with commas, or none)
+    /// kind.KEYSPACE (eventual, while it is empty), colocate (key prefixes with commas, or none), or
+    /// atomic-multi-key (yes or no)
     Set { name: String, value: String },
 }
 
@@ -94,7 +95,7 @@ pub(crate) fn run(wanted: &Ring) -> Result<(), Failure> {
     if matches!(action, Action::Status) {
         for (name, value) in ask(to, &["status"])?.as_object().into_iter().flatten() {
             for line in items(value) {
-                say!("{name:<13}{}", plain(line));
+                say!("{name:<12} {}", plain(line));
             }
         }
     } else if matches!(action, Action::Nodes) {

@@ -202,19 +202,8 @@ impl Claim {
     }
 
     fn take_lock(&mut self, create: bool) -> Result<(), NodeError> {
-        if self.lock.is_some() {
-            return Ok(());
-        }
-        let opened = private_file().create(create).open(self.path.join(LOCK));
-        let file = opened.map_err(self.failed("cannot lock it"))?;
-        match file.try_lock() {
-            Ok(()) => self.lock = Some(file),
-            Err(TryLockError::WouldBlock) => {
-                return Err(self.problem(
-                    "another process uses it: stop that one, or choose another data-dir",
-                ));
-            }
-            Err(TryLockError::Error(error)) => return Err(self.failed("cannot lock it")(error)),
+        if self.lock.is_none() {
+            self.lock = Some(lock_directory(&self.path, create)?);
         }
         Ok(())
     }
@@ -231,6 +220,7 @@ impl Claim {
         if theirs.membership != self.identity.membership {
             return Err(self.problem("it belongs to another cluster: choose another data-dir"));
         }
+        super::engines::refuse_unfinished(&self.path, theirs.shared.engines)?;
         self.identity.instance = theirs.instance;
         Ok(true)
     }
@@ -291,7 +281,21 @@ impl Disks for Claim {
     }
 }
 
-fn format_of(level: Level) -> u32 {
+/// Takes a directory for this process. `create`: whether its lock file may be missing.
+pub(super) fn lock_directory(path: &Path, create: bool) -> Result<File, NodeError> {
+    let opened = private_file().create(create).open(path.join(LOCK)).map_err(TryLockError::Error);
+    opened.and_then(|file| file.try_lock().map(|()| file)).map_err(|error| {
+        let problem = match error {
+            TryLockError::WouldBlock => {
+                "another process uses it: stop that one, or choose another data-dir".to_owned()
+            }
+            TryLockError::Error(error) => format!("cannot lock it: {error}"),
+        };
+        NodeError::Directory { path: path.to_owned(), problem }
+    })
+}
+
+pub(super) fn format_of(level: Level) -> u32 {
     FIRST_FORMAT + u32::from(level.0)
 }
 

@@ -21,7 +21,12 @@ use crate::offline::{PIECE_BYTES, Tell, perform};
 
 /// Gives the directory of a stopped node `engines` engines, and completes or undoes an interrupted
 /// change. `lock`: that of the directory, if the caller holds it.
-pub fn set_engines(path: &Path, engines: u8, lock: Option<&File>, tell: Tell<'_>) -> Result<(), NodeError> {
+pub fn set_engines(
+    path: &Path,
+    engines: u8,
+    lock: Option<&File>,
+    tell: Tell<'_>,
+) -> Result<(), NodeError> {
     let has_drafts = (1..=u8::MAX).any(|count| draft_of(path, count).exists());
     if Identity::read(path)?.is_none_or(|it| it.shared.engines == engines && !has_drafts) {
         return Ok(());
@@ -71,7 +76,8 @@ fn draft_of(path: &Path, engines: u8) -> PathBuf {
 
 fn write_draft(path: &Path, old: &Identity, engines: u8, tell: Tell<'_>) -> io::Result<()> {
     let config = EngineConfig::new(old.shared.cluster_id(), NodeId(old.node));
-    let mut logs = Regrouping::new(&EngineConfig { engines: old.shared.engines, ..config }, engines);
+    let mut logs =
+        Regrouping::new(&EngineConfig { engines: old.shared.engines, ..config }, engines);
     let folder = |engine| draft_of(path, engines).join(engine_folder(engine));
     let disks = (0..engines).map(|engine| Directory::open(&folder(EngineId(engine))));
     let mut disks = disks.collect::<io::Result<Vec<_>>>()?;
@@ -95,7 +101,8 @@ fn write_draft(path: &Path, old: &Identity, engines: u8, tell: Tell<'_>) -> io::
         let from = path.join(engine_folder(from)).join(file_name(file));
         let to = folder(to).join(file_name(file));
         // Engines must not share a file, and not all file systems have hard links.
-        let is_copy = matches!(file, FileId::Snapshot { partition, .. } if partition > PartitionId::MOST);
+        let is_copy =
+            matches!(file, FileId::Snapshot { partition, .. } if partition > PartitionId::MOST);
         if is_copy || fs::hard_link(&from, &to).is_err() {
             fs::copy(&from, &to)?;
         }
@@ -103,7 +110,9 @@ fn write_draft(path: &Path, old: &Identity, engines: u8, tell: Tell<'_>) -> io::
     }
     write(&mut logs)?;
     if logs.ring().is_some_and(|ring| ring.partitioning().partitions() < engines.into()) {
-        tell("some engines get no partition: raise their number with `driftless ring set partitions`");
+        tell(
+            "some engines get no partition: raise their number with `driftless ring set partitions`",
+        );
     }
     disks.iter_mut().try_for_each(Directory::sync_all)?;
     (0..engines).try_for_each(|engine| sync(&folder(EngineId(engine))))
@@ -125,7 +134,7 @@ fn finish(path: &Path, engines: u8) -> io::Result<()> {
     // A process that was killed may have left its last step unsynced.
     sync(path)?;
     let draft = draft_of(path, engines);
-let is_committed = draft.try_exists()?;
+    let is_committed = draft.try_exists()?;
     for engine in (0..u8::MAX).filter(|_| is_committed) {
         let [new, old] = [&draft, path].map(|it| it.join(engine_folder(EngineId(engine))));
         if new.try_exists()? {

@@ -2,6 +2,7 @@
 
 mod claim;
 mod directory;
+mod engines;
 mod names;
 mod private;
 mod stopped;
@@ -20,6 +21,7 @@ use driftless_core::{EngineId, FileContent, FileId, NodeId};
 pub(crate) use claim::IDENTITY;
 pub use claim::{Claim, recall, vacant_directory};
 pub use directory::Directory;
+pub use engines::set_engines;
 pub use names::{file_name, parse_name};
 pub use private::{create_directory, private_draft, private_file};
 pub(crate) use stopped::engine_folder;

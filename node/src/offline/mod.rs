@@ -13,15 +13,16 @@ use driftless_core::ring::Ring;
 use driftless_core::{EngineId, FileContent, FileId, NodeId, PartitionId};
 
 pub use migration::migrate;
+pub(crate) use migration::perform;
 
 use crate::disk::{IDENTITY, Owner, Stopped, directories_in};
 use crate::engine::explain;
 use crate::error::NodeError;
 use crate::node::{first_ring, placement};
-use crate::settings::{Flags, Settings};
+use crate::settings::{Flags, Settings, Shared};
 
 /// Bytes of a snapshot that are read at a time.
-const PIECE_BYTES: usize = 1 << 20;
+pub(crate) const PIECE_BYTES: usize = 1 << 20;
 
 /// Takes a sentence for the operator.
 pub type Tell<'a> = &'a mut dyn FnMut(&str);
@@ -73,7 +74,7 @@ impl Sources {
         refuse_strangers(&directories, |one, other| surveys[one].contradicts(&surveys[other]))?;
 
         let owner = &directories.first().expect("there is a directory").owner;
-        let settings = Settings::check(&Flags::from(owner.shared.clone()))?;
+        let settings = Settings::check_founded(&Flags::from(owner.shared.clone()))?;
         let newest = surveys.iter().filter_map(|it| it.ring.as_ref()).max_by_key(|it| it.epoch());
         let first = || first_ring(&settings, &placement(&settings.shared));
         let ring = newest.cloned().unwrap_or_else(first);
@@ -135,9 +136,15 @@ impl Sources {
     ) -> Result<(), E> {
         // Eventual partitions with copies in later directories.
         let mut merging: BTreeMap<PartitionId, Keys> = BTreeMap::new();
-        let engines = self.directories[0].owner.shared.engines;
-        let sources = |engine| (0..self.directories.len()).map(move |at| (EngineId(engine), at));
-        for (engine, source) in (0..engines).flat_map(sources) {
+        let engines_of = |at: usize| self.directories[at].owner.shared.engines;
+        let logs_of = |at| (0..engines_of(at)).map(move |engine| (EngineId(engine), at));
+        let mut logs: Vec<_> = (0..self.directories.len()).flat_map(logs_of).collect();
+        // Engine by engine, fewer partitions wait for their other copies.
+        if logs.iter().all(|(_, at)| engines_of(*at) == engines_of(0)) {
+            logs.sort_unstable();
+        }
+        for (engine, source) in logs {
+            let engines = engines_of(source);
             let is_here = |choice: &&Choice| {
                 choice.partition.engine(engines) == engine && choice.sources.contains(&source)
             };
@@ -181,7 +188,7 @@ fn are_strangers(one: &Owner, other: &Owner) -> bool {
     // Format 1 has no id of its cluster, so each node may have only one directory.
     let is_twin = one.node == other.node && one.instance != other.instance;
     cluster(one) != cluster(other)
-        || one.shared != other.shared
+        || one.shared != (Shared { engines: one.shared.engines, ..other.shared.clone() })
         || (one.format == Format::First && is_twin)
 }
 

@@ -146,6 +146,19 @@ impl Flags {
 impl Settings {
     /// Fills in defaults and checks that all settings fit together. Creates nothing.
     pub fn check(flags: &Flags) -> Result<Self, NodeError> {
+        let settings = Self::check_founded(flags)?;
+        let Shared { engines, partitions, .. } = settings.shared;
+        if u32::from(engines) > partitions {
+            let problem = format!(
+                "{engines} engines need as many partitions: raise partitions, now {partitions}"
+            );
+            return Err(NodeError::setting("engines", problem));
+        }
+        Ok(settings)
+    }
+
+    /// The same for an existing cluster, which may have more partitions than at its founding.
+    pub fn check_founded(flags: &Flags) -> Result<Self, NodeError> {
         let (shared, mut own) = flags.resolve()?;
         check_shared(&shared)?;
         check_member(flags, &shared, &own)?;
@@ -299,8 +312,7 @@ fn address_of(peer: &str) -> Option<SocketAddr> {
 
 /// Checks the settings that all nodes share.
 fn check_shared(shared: &Shared) -> Result<(), NodeError> {
-    let Shared { cluster, total_nodes, replication_factor, partitions, engines, zones, .. } =
-        shared;
+    let Shared { cluster, total_nodes, replication_factor, zones, .. } = shared;
     let problem = if cluster.is_empty() || cluster.len() > 100 {
         ("cluster", "a name has 1 to 100 bytes".to_owned())
     } else if replication_factor > total_nodes {
@@ -308,11 +320,6 @@ fn check_shared(shared: &Shared) -> Result<(), NodeError> {
             "{replication_factor} copies do not fit on {total_nodes} nodes: use 1 to {total_nodes}, or raise total-nodes"
         );
         ("replication-factor", problem)
-    } else if u32::from(*engines) > *partitions {
-        let problem = format!(
-            "{engines} engines need as many partitions: raise partitions, now {partitions}"
-        );
-        ("engines", problem)
     } else if !zones.is_empty() && zones.len() != *total_nodes as usize {
         ("zones", format!("{} zones for {total_nodes} nodes: name one for each node", zones.len()))
     } else if zones.iter().any(|zone| zone.len() > ZONE_BYTES) {

@@ -247,7 +247,11 @@ pub(super) fn own_stats(context: &Context) -> Value {
     let memory = replicas().map(|it| it.memory).chain(eventual().map(|it| it.memory));
     let mut leads: Vec<_> = status::led(&engines).collect();
     leads.sort_unstable_by_key(|(partition, _)| *partition);
-    let claim = |(partition, replica): &(PartitionId, ReplicaFacts)| json!({"partition": partition.0, "term": replica.term});
+    let commands = context.status.commands_by_partition();
+    let claim = |(id, ReplicaFacts { term, keys, .. }): &(PartitionId, ReplicaFacts)| {
+        let commands = commands.get(id).unwrap_or(&0);
+        json!({"partition": id.0, "term": term, "keys": keys, "commands": commands})
+    };
     let leads: Vec<_> = leads.iter().map(claim).collect();
     let mut behind: BTreeMap<String, u64> = BTreeMap::new();
     for (node, entries) in engines.iter().flat_map(|engine| &engine.behind) {

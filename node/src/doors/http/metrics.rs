@@ -86,7 +86,7 @@ pub(super) async fn metrics(
     replica_metrics(&mut page, &engines);
     eventual_metrics(&mut page, &engines);
     if query.partitions.unwrap_or(true) {
-        partition_metrics(&mut page, &engines);
+        partition_metrics(&mut page, &context, &engines);
     }
     node_metrics(&mut page, &context, &engines);
     let help =
@@ -348,7 +348,12 @@ fn eventual_metrics(page: &mut Page, engines: &[EngineFacts]) {
 }
 
 /// The metrics of each replica on this node.
-fn partition_metrics(page: &mut Page, engines: &[EngineFacts]) {
+fn partition_metrics(page: &mut Page, context: &Context, engines: &[EngineFacts]) {
+    let help = "Reads and writes that this node has taken as the leader of the partition.";
+    page.family("partition_commands_total", "counter", help);
+    for (partition, count) in context.status.commands_by_partition() {
+        page.sample("partition_commands_total", &[("partition", &partition.0)], count);
+    }
     let rows: [Row; 5] = [
         ("partition_leader", "gauge", "1 where this node leads the partition.", |replica| {
             u64::from(replica.role == Role::Leader)

@@ -220,7 +220,7 @@ const RING_ENDS: &[Variant] = &[
     ([4, 11], 4, &[EVENTUAL_ROWS, CLOSING, GIVEN_UP]),
     ([12, 12], 12, &[EVENTUAL_ROWS, CLOSING, GIVEN_UP, RING_FLAGS]),
 ];
-const RING_FLAGS: Field = OneOf("ring flags", &[([0, 3], 12, &[]), ([4, 5], 12, &[Short])]);
+const RING_FLAGS: Field = OneOf("ring flags", &[([0, 7], 12, &[]), ([8, 11], 12, &[Short])]);
 const EVENTUAL_ROWS: Field = IfSet(2, &[Fixed(10), Rows]);
 const CLOSING: Field = List(4, &[Fixed(10)]);
 const GIVEN_UP: Field = List(4, &[Fixed(8)]);
