@@ -1,5 +1,8 @@
 //! Newtypes for numbers, so that two of them cannot be confused.
 
+use alloc::vec::Vec;
+
+use crate::bytes::{Malformed, Reader, put_u64};
 pub use crate::compat::ids::*;
 
 /// The id of a node. Its operator chooses it once and never reuses it. Ids begin with 1 and are
@@ -78,7 +81,7 @@ impl Keyspace {
     /// The hidden keyspace in which a new partition notes what it has got from the old ones. Any
     /// partition also notes there which keyspaces it has closed.
     pub const IMPORTS: Self = Self(KEYSPACES + 2);
-    /// The hidden keyspace in which an old partition notes its seal.
+    /// The hidden keyspace in which an old partition notes its seal, and any partition its locks.
     pub const SEAL: Self = Self(KEYSPACES + 3);
     /// The hidden keyspace in which each partition keeps scripts and functions. It is the last one.
     pub const SCRIPTS: Self = Self(KEYSPACES + 4);
@@ -134,6 +137,28 @@ impl Term {
     /// Whether this is the term of an unclean election.
     pub const fn is_unclean(self) -> bool {
         self.0 > 0 && self.within_generation() == 0
+    }
+}
+
+/// Names one attempt at a batch of transactions across partitions. Later ones are larger.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) struct BatchId {
+    /// The term of its coordinator, in partition 0.
+    pub(crate) term: Term,
+    pub(crate) count: u64,
+}
+
+impl BatchId {
+    pub(crate) const BYTES: usize = 16;
+
+    /// Writes `term u64 | count u64`.
+    pub(crate) fn put(self, bytes: &mut Vec<u8>) {
+        put_u64(bytes, self.term.0);
+        put_u64(bytes, self.count);
+    }
+
+    pub(crate) fn take(reader: &mut Reader<'_>) -> Result<Self, Malformed> {
+        Ok(Self { term: Term(reader.u64()?), count: reader.u64()? })
     }
 }
 

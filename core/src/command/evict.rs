@@ -36,7 +36,7 @@ pub(super) fn each_key(
 }
 
 /// Evicts the keys that still have their versions, and returns their number. A sealed store keeps
-/// all, because its keys have moved on.
+/// all, because its keys have moved on. Locked keys stay too.
 #[cold]
 pub(super) fn apply(
     bytes: &[u8],
@@ -47,7 +47,9 @@ pub(super) fn apply(
     each_key(bytes, |key, version| {
         let present = store.get(key).map(|value| value.version);
         let named = present == Some(version);
-        if planted!(named, applying.bug, EvictedByName => present.is_some()) && !store.is_sealed() {
+        let is_frozen =
+            store.is_sealed() || store.locks().is_some_and(|it| it.keys.covers(key.name));
+        if planted!(named, applying.bug, EvictedByName => present.is_some()) && !is_frozen {
             store.evict(key, applying.version);
             evicted += 1;
         }

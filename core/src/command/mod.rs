@@ -5,6 +5,7 @@
 #![expect(clippy::unnecessary_wraps, reason = "the functions of commands have one type")]
 
 pub mod access;
+mod across;
 mod bitmaps;
 mod blocking;
 mod budget;
@@ -63,6 +64,10 @@ mod transaction;
 mod users;
 mod uses;
 
+pub(crate) use across::{
+    Batch, Draft, Execution, Host, LOCKED, MOST_BYTES as MOST_ACROSS, Next, Piece, Step, TOO_LARGE,
+    each_command, may_cross, meets_locks, refuses_locked,
+};
 pub use blocking::{awaited_keys, awaited_kind, put_back, timeout};
 pub(crate) use budget::{Budget, may_multiply, multiplies};
 pub use changes::ChangesOptions;
@@ -100,7 +105,7 @@ pub use scan::{PLACE_BITS, ScanOptions, Scanned, scan, scan_cursor};
 pub use scope::{Merge, Scope};
 pub(crate) use scripts::{
     Effects, Envelope, Interpreter, KILLED, MOST_TEXT, Micros, NOT_BUSY, Publication, Retry,
-    ScriptRead, ScriptWrite, Sha, UNKILLABLE, keeps_script, read_without_scripts,
+    ScriptRead, ScriptWrite, Sha, UNKILLABLE, keeps_script, read_without_scripts, steps_of_turn,
 };
 pub use sort::{patterns, strays};
 pub use spec::Spec;

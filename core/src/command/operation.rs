@@ -11,6 +11,7 @@
 //! | `33` | let removed keys leave traces for WATCH, from the level of 0.3 on |
 //! | `34`, quota u64, then as below | a command with a [`Quota`], from the level of 0.3 on |
 //! | `35`, bytes u32 | bound script caches and loosely trimmed streams, from the level of 0.3 on |
+//! | `36` to `39` | a [`Step`] of transactions across partitions, from the level of 0.3 on |
 //! | `64 + n`, then as after `1` | a command with a [`Budget`] of 2^n bytes; needs its level |
 //!
 //! The log holds the arguments as the client sent them, without the name: the code stands for it
@@ -21,6 +22,7 @@ use alloc::vec::Vec;
 
 use crate::bytes::{Malformed, Reader, put_short, put_u8, put_u16, put_u32, put_u64};
 use crate::command::RING_IMPORT;
+use crate::command::across::{LOCKED, Step, refuses_locked};
 use crate::command::budget::Budget;
 use crate::command::closed::{CLOSED, meets_closed};
 use crate::command::evict;
@@ -70,6 +72,7 @@ enum Operation<'a> {
     Seal { epoch: Epoch, sealed: bool },
     Close { epoch: Epoch, keyspaces: KeyspaceSet },
     Evict(&'a [u8]),
+    Across(&'a [u8]),
 }
 
 /// A command of a client, borrowed from the log.
@@ -232,6 +235,7 @@ pub fn verify(op: &[u8]) -> Result<(), Malformed> {
         }
         Operation::Command(command) => command.walk(|_, _| ()),
         Operation::Evict(keys) => evict::each_key(keys, |_, _| ()),
+        Operation::Across(op) => Step::take(op).map(drop),
         Operation::Offset(_)
         | Operation::TraceRemovals
         | Operation::Retention(_)
@@ -302,32 +306,7 @@ pub fn apply(
 ) -> Result<Applied, Malformed> {
     let command = match Operation::take(op)? {
         Operation::Command(command) => command,
-        Operation::Evict(keys) => return evict::apply(keys, applying, store).map(Applied::Evicted),
-        Operation::Expire { most } => {
-            let removed = store.expire(applying.now, most, applying.version);
-            reply.integer(removed.into());
-            return Ok(Applied::Whole(removed));
-        }
-        Operation::Offset(offset) => {
-            store.set_offset(offset, applying.version);
-            return Ok(Applied::Whole(0));
-        }
-        Operation::TraceRemovals => {
-            store.begin_tracing_removals(applying.version);
-            return Ok(Applied::Whole(0));
-        }
-        Operation::Retention(cache_bytes) => {
-            store.set_retention(cache_bytes, applying.version);
-            return Ok(Applied::Whole(0));
-        }
-        Operation::Seal { epoch, sealed } => {
-            store.set_seal(epoch, sealed, applying.version);
-            return Ok(Applied::Whole(0));
-        }
-        Operation::Close { epoch, keyspaces } => {
-            store.close(epoch, keyspaces, applying.version);
-            return Ok(Applied::Whole(0));
-        }
+        other => return other.apply(applying, store, reply),
     };
     if store.is_sealed() && planted!(true, applying.bug, WritesAfterSeal => false) {
         reply.error(SEALED);
@@ -337,6 +316,10 @@ pub fn apply(
     let Command { spec, keyspace, .. } = command;
     if meets_closed(spec, keyspace, &args, store) {
         reply.error(CLOSED);
+        return Ok(Applied::Whole(0));
+    }
+    if refuses_locked(spec, &args, store) {
+        reply.error(LOCKED);
         return Ok(Applied::Whole(0));
     }
     let Run::Write(run) = spec.run else { unreachable!("only writes have a code") };
@@ -364,6 +347,33 @@ pub fn apply(
 }
 
 impl<'a> Operation<'a> {
+    /// Applies an operation that a leader has added by itself.
+    fn apply(
+        self,
+        applying: Applying<'_>,
+        store: &mut Store,
+        reply: &mut Reply<'_>,
+    ) -> Result<Applied, Malformed> {
+        let Applying { now, version, .. } = applying;
+        match self {
+            Self::Command(_) => unreachable!("it is of a client"),
+            Self::Evict(keys) => return evict::apply(keys, applying, store).map(Applied::Evicted),
+            Self::Expire { most } => {
+                // A piece runs at the time of its locks, and may need keys that have expired since.
+                let removed = if store.has_locks() { 0 } else { store.expire(now, most, version) };
+                reply.integer(removed.into());
+                return Ok(Applied::Whole(removed));
+            }
+            Self::Across(op) => Step::take(op)?.apply(applying, store, reply),
+            Self::Offset(offset) => store.set_offset(offset, version),
+            Self::TraceRemovals => store.begin_tracing_removals(version),
+            Self::Retention(cache_bytes) => store.set_retention(cache_bytes, version),
+            Self::Seal { epoch, sealed } => store.set_seal(epoch, sealed, version),
+            Self::Close { epoch, keyspaces } => store.close(epoch, keyspaces, version),
+        }
+        Ok(Applied::Whole(0))
+    }
+
     #[inline(always)]
     fn take(bytes: &'a [u8]) -> Result<Self, Malformed> {
         let mut reader = Reader::new(bytes);
@@ -405,6 +415,7 @@ impl<'a> Operation<'a> {
                 Ok(Self::Close { epoch, keyspaces })
             }
             EVICT => Ok(Self::Evict(reader.rest())),
+            Step::FIRST..=Step::LAST => Ok(Self::Across(bytes)),
             _ => Err(Malformed),
         }
     }

@@ -6,7 +6,7 @@
 //!
 //! | arguments | content |
 //! |---|---|
-//! | 1 | the number of watched keys, u32 |
+//! | 1 | the number of watched keys, u32; for the coordinator, the first partition then, u32 |
 //! | 2 for each of them | its state: keyspace u8, then [`Watched`]; its name |
 //! | 1 for each command | keyspace u8, the number of its arguments u32; `1` u8 before SET with a comparison |
 //! | ... | these arguments, the name first |
@@ -31,7 +31,7 @@ use crate::command::spec::flag::{
 };
 use crate::command::spec::{KEY, KeySpec, Spec};
 use crate::command::table::resolve;
-use crate::ids::{KEYSPACES, Key, Keyspace};
+use crate::ids::{KEYSPACES, Key, Keyspace, PartitionId};
 use crate::resp::{Args, ArgsBuffer, Reply, Size};
 use crate::store::{Content, Store, Version};
 use crate::time::WallTime;
@@ -68,6 +68,9 @@ pub(super) const ROWS: &[Spec] = &[
 
 /// Ends the word before a SET with a comparison. Without it, that SET fails as in earlier releases.
 const COMPARES: u8 = 1;
+
+/// Where the number of watched keys is in the encoded arguments: behind the name.
+const WATCHED_AT: usize = 4 + 4 + b"exec".len() + 4;
 
 /// The arguments of EXEC while a session collects them, as [`Args::put`] writes them.
 #[derive(Clone, Debug)]
@@ -168,9 +171,23 @@ impl Collected {
     /// The complete arguments.
     pub fn finish(mut self) -> Vec<u8> {
         patch_u32(&mut self.bytes, 0, self.arguments);
-        // The count is the argument behind the name.
-        patch_u32(&mut self.bytes, 4 + 4 + b"exec".len() + 4, self.watched);
+        patch_u32(&mut self.bytes, WATCHED_AT, self.watched);
         self.bytes
+    }
+
+    /// A transaction of one command.
+    pub(crate) fn of(keyspace: Keyspace, args: &Args<'_>) -> Self {
+        let mut alone = Self::default();
+        alone.add(keyspace, args);
+        alone
+    }
+
+    /// The complete arguments for the coordinator, by the partitions from `first` on.
+    pub(crate) fn submit_under(self, first: PartitionId) -> Vec<u8> {
+        let mut bytes = self.finish();
+        patch_u32(&mut bytes, WATCHED_AT - 4, 8);
+        bytes.splice(WATCHED_AT + 4..WATCHED_AT + 4, first.0.to_le_bytes());
+        bytes
     }
 }
 
@@ -184,7 +201,16 @@ pub(super) enum Watched {
 }
 
 impl Watched {
-    fn put(self, bytes: &mut Vec<u8>) {
+    /// Whether the key has not changed since. A key that has ended counts as missing.
+    pub(super) fn holds(self, key: Key<'_>, store: &Store, now: WallTime) -> bool {
+        let value = store.get(key).filter(|value| value.ends_at().is_none_or(|at| at > now));
+        match self {
+            Self::Version(version) => version == value.map_or(Version(0), |it| it.version),
+            Self::MissingAfter(since) => value.is_none() && !store.is_written_after(key, since),
+        }
+    }
+
+    pub(super) fn put(self, bytes: &mut Vec<u8>) {
         let (Self::Version(version) | Self::MissingAfter(version)) = self;
         if matches!(self, Self::MissingAfter(_)) {
             put_u64(bytes, 0);
@@ -192,7 +218,7 @@ impl Watched {
         put_u64(bytes, version.0);
     }
 
-    fn take(reader: &mut Reader<'_>) -> Result<Self, Malformed> {
+    pub(super) fn take(reader: &mut Reader<'_>) -> Result<Self, Malformed> {
         Ok(match reader.u64()? {
             0 if !reader.is_empty() => Self::MissingAfter(Version(reader.u64()?)),
             version => Self::Version(Version(version)),
@@ -257,18 +283,9 @@ impl<'a> Transaction<'a> {
         self.commands.iter().any(|command| command.spec.runs_script())
     }
 
-    /// Whether no watched key has changed. A key that has ended counts as missing.
+    /// Whether no watched key has changed.
     pub(super) fn is_current(&self, store: &Store, now: WallTime) -> bool {
-        self.watched.iter().all(|&(key, watched)| {
-            let value = store.get(key);
-            let value = value.filter(|value| value.ends_at().is_none_or(|at| at > now));
-            match watched {
-                Watched::Version(version) => version == value.map_or(Version(0), |it| it.version),
-                Watched::MissingAfter(since) => {
-                    value.is_none() && !store.is_written_after(key, since)
-                }
-            }
-        })
+        self.watched.iter().all(|&(key, watched)| watched.holds(key, store, now))
     }
 
     /// All keys that it needs. `None` if one of its commands needs others than it names.
@@ -341,6 +358,11 @@ pub(crate) fn answers_too_long(most: usize, reply: &mut Reply<'_>) {
         "ERR the answers of a transaction have at most {}: read less at once",
         Size(most)
     ));
+}
+
+/// The partition that [`Collected::submit_under`] has named.
+pub(super) fn submitted_under(args: &Args<'_>) -> Option<PartitionId> {
+    Reader::new(args.get(1)?.get(4..)?).u32().ok().map(PartitionId)
 }
 
 /// The commands in the arguments of EXEC.

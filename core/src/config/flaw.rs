@@ -50,6 +50,24 @@ pub enum Flaw {
     OnlyFirstStreamAwaited,
     /// The room that a read of another node has reserved for its reply is never released.
     ForwardedReadKeepsRoom,
+    /// A read ignores the locks of transactions across partitions.
+    LockedKeyRead,
+    /// Entries with locks or pieces are synced only as the settings say.
+    LocksNotSynced,
+    /// A locked partition never reminds the coordinator.
+    LockedForEver,
+    /// The coordinator presumes an abort before it has applied its whole log.
+    AbortPresumedEarly,
+    /// A reminder aborts the running batch in one partition.
+    RunningBatchAborted,
+    /// The coordinator runs a transaction again when its node resends it.
+    ResentTransactionRuns,
+    /// A transaction does not wait for an earlier one of its batch that shares a key.
+    TransactionsInterleave,
+    /// A partition is sealed although it has locks.
+    SealIgnoresLocks,
+    /// A backup takes a partition although it has locks.
+    BackupIgnoresLocks,
     /// The commands of open transactions do not count towards the memory of clients.
     TransactionsNotCounted,
     /// A resharding to another list of prefixes copies keys only to the partitions of their slots.

@@ -23,7 +23,7 @@ use crate::config::{EngineConfig, Flaw, planted};
 use crate::ids::{EngineId, Life, NodeId, PartitionId, Term};
 use crate::message::{
     self, Answer, BackupAnswer, BackupOutcome, Eventual, Fate, Finding, Forward, Handback, Lines,
-    Memo, Message, QueryReply, Ticket,
+    Memo, Message, QueryReply, Report, Ticket,
 };
 use crate::outputs::{Outputs, Work, WorkDone};
 use crate::peers::Peers;
@@ -452,6 +452,8 @@ impl Context<'_> {
             let long_part = match reply.finding {
                 Finding::Users(list) => list.users,
                 Finding::Changes(changed) => changed.keys,
+                Finding::Transaction(Report::Results { results, .. }) => Some(results),
+                Finding::NotLeader { ref question, .. } => Some(question.payload()),
                 Finding::Backup(BackupAnswer {
                     outcome: BackupOutcome::Page(_, chunk), ..
                 }) => Some(chunk),

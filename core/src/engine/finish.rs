@@ -3,6 +3,7 @@
 use crate::engine::Engine;
 use crate::engine::clients::users;
 use crate::engine::peers::{neighbours, relay};
+use crate::ids::PartitionId;
 use crate::outputs::Outputs;
 use crate::replica::Replica;
 use crate::time::Instant;
@@ -23,6 +24,7 @@ impl Engine {
             self.ring.reports.extend(clients.raising.tick(context));
             clients.resharding.repeat_reports();
             clients.tick(context);
+            clients.transactions.tick(partitions, context);
             clients.departed.tick(partitions, context);
             partitions.review_shadows(context);
             self.planner.due = true;
@@ -37,6 +39,8 @@ impl Engine {
         // Answers of this turn end the round in the next one, which takes the held commands.
         clients.census.end_round(context.now.mono);
         clients.take_caught(partitions, context);
+        clients.submitter.go_on(&clients.router, partitions, context);
+        clients.transactions.go_on(partitions, context);
         clients.publish_for_scripts(partitions, context);
         clients.copy_keys(partitions, context);
         clients.serve_blocked(partitions, context);
@@ -63,6 +67,11 @@ impl Engine {
             }
             if let Some(level) = partition.replica.as_ref().and_then(Replica::wanted_level) {
                 clients.raising.want(level);
+            }
+            if partition.id == PartitionId::RING
+                && let Some(replica) = &partition.replica
+            {
+                clients.transactions.notice(replica, context);
             }
             if let Some(leaders) = partition.new_leader() {
                 strays.note(partition, context);
@@ -122,6 +131,8 @@ impl Engine {
         sooner(shared.lines.wake(now), "long message");
         sooner(clients.waits.wake(), "wait");
         sooner(clients.backups.wake(), "backup");
+        sooner(clients.submitter.wake(&shared.sessions), "submission");
+        sooner(clients.transactions.due, "coordinator");
         sooner(partitions.shadows.wake(), "hold");
         sooner(self.planner.due.then_some(now), "planner");
         sooner(self.ring.is_asked().then_some(now), "ring");

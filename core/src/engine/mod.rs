@@ -15,6 +15,7 @@ mod peers;
 mod prefetch;
 mod recovery;
 mod ring;
+mod transactions;
 mod turn;
 mod view;
 
@@ -50,7 +51,7 @@ pub use crate::context::Counts;
 pub use crate::message::{frames, kind_of_frame};
 pub use crate::quorum::Config;
 pub use crate::raft::Role;
-pub use crate::session::{Kind, Standing};
+pub use crate::session::{AcrossCounts, Kind, Standing};
 pub use recovery::Recovery;
 pub use turn::{Admission, Turn};
 pub use view::{
@@ -200,6 +201,11 @@ impl Engine {
     /// The counters since the engine began.
     pub fn counts(&self) -> Counts {
         self.shared.counts
+    }
+
+    /// The counters of transactions across partitions.
+    pub fn across_counts(&self) -> AcrossCounts {
+        self.shared.sessions.tally.across
     }
 
     /// The shares of this engine's holders of memory, and what they hold.

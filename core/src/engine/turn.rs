@@ -300,6 +300,7 @@ impl Turn<'_> {
                 message @ (Message::Forward(_)
                 | Message::Eventual(..)
                 | Message::StoredUsers(_)
+                | Message::Query(_)
                 | Message::QueryReply(_)
                 | Message::Subscribers(_)
                 | Message::Published(_)),

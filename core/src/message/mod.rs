@@ -15,6 +15,7 @@ mod query;
 mod room;
 #[cfg(test)]
 mod tests;
+mod transaction;
 
 use alloc::string::String;
 use alloc::vec::Vec;
@@ -40,6 +41,7 @@ pub(crate) use eventual::{Command, Eventual, Receipt, Summary, SummaryHead};
 pub(crate) use memo::Memo;
 pub(crate) use pieces::Lines;
 pub(crate) use query::{ChangedKeys, Finding, Query, QueryReply, Question, UserList};
+pub(crate) use transaction::{Order, Report};
 
 /// The largest frame accepted, which is larger than the largest command.
 const MOST: usize = 1 << 30;

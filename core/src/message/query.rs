@@ -7,7 +7,9 @@ use alloc::vec::Vec;
 
 use super::decode::{flag, take_leader, take_ticket};
 use super::encode::{put_leader, put_ticket};
-use super::{BackupAnswer, BackupQuestion, QUERY, QUERY_REPLY, Ticket, encode::begin};
+use super::{
+    BackupAnswer, BackupQuestion, Order, QUERY, QUERY_REPLY, Report, Ticket, encode::begin,
+};
 use crate::bytes::{Malformed, Reader, put_bytes, put_u8, put_u32, put_u64, put_u128};
 use crate::ids::{EngineId, Index, Keyspace, Life, NodeId, PartitionId, Term};
 use crate::time::{Instant, Span};
@@ -82,11 +84,18 @@ pub(crate) enum Question<'a> {
     },
     /// A step of a backup.
     Backup(BackupQuestion),
+    /// A step of transactions across partitions.
+    Transaction(Order<'a>),
 }
 
 impl Question<'_> {
     /// Stands for all voters, the leader included, in [`Question::Replicas`] and its answer.
     pub(crate) const ALL_VOTERS: i64 = i64::MAX;
+
+    /// The part that may be too long for one frame.
+    pub(crate) fn payload(&self) -> &[u8] {
+        if let Self::Transaction(order) = self { order.payload() } else { &[] }
+    }
 
     /// Whether only the leader can answer.
     pub(crate) fn needs_leader(&self) -> bool {
@@ -128,6 +137,8 @@ pub(crate) enum Finding<'a> {
     Written { ticket: Ticket, term: Term, version: u64 },
     /// Answers [`Question::Backup`].
     Backup(BackupAnswer<'a>),
+    /// Answers [`Question::Transaction`].
+    Transaction(Report<'a>),
 }
 
 /// Takes the place of the missing keys in [`ChangedKeys`] after a flush.
@@ -242,6 +253,10 @@ fn put_question(buffer: &mut Vec<u8>, question: &Question<'_>) {
             put_u8(buffer, 8);
             question.put(buffer);
         }
+        Question::Transaction(order) => {
+            put_u8(buffer, 9);
+            order.put(buffer);
+        }
     }
 }
 
@@ -272,6 +287,7 @@ fn take_question<'a>(reader: &mut Reader<'a>) -> Result<Question<'a>, Malformed>
             Question::Changes { asked, after, wants_authors: flag(reader.u8()?)? }
         }
         8 => Question::Backup(BackupQuestion::take(reader)?),
+        9 => Question::Transaction(Order::take(reader)?),
         _ => return Err(Malformed),
     })
 }
@@ -351,6 +367,10 @@ fn put_finding(buffer: &mut Vec<u8>, finding: &Finding<'_>) {
             put_u8(buffer, 9);
             answer.put(buffer);
         }
+        Finding::Transaction(report) => {
+            put_u8(buffer, 11);
+            report.put(buffer);
+        }
     }
 }
 
@@ -402,6 +422,7 @@ pub(super) fn take_query_reply<'a>(reader: &mut Reader<'a>) -> Result<QueryReply
             version: reader.u64()?,
         },
         9 => Finding::Backup(BackupAnswer::take(reader)?),
+        11 => Finding::Transaction(Report::take(reader)?),
         _ => return Err(Malformed),
     };
     Ok(QueryReply { partition, engine, life, finding })

@@ -55,18 +55,18 @@ pub fn choose(ring: &Ring, surveys: &[(NodeId, &Survey)]) -> Vec<Choice> {
         ring.reshard().is_some_and(|it| it.phase == Phase::Sealing) && !away.is_empty();
     let consensus = ring.partitioning().each_partition().map(|id| {
         let copies = Copies::of(id, surveys);
-        let by_ring = Config { voters: ring.row(id).voters().to_vec(), ..Config::default() };
-        let config = copies.newest().and_then(|copy| copy.extent.config.as_ref());
-        let Config { voters, outgoing, .. } = config.unwrap_or(&by_ring);
-        let absent = copies.absent(voters.iter().chain(outgoing).copied());
-        let lacks = [voters, outgoing].into_iter().any(|set| is_majority(&absent, set))
-            || (leader_alone_acknowledges && !absent.is_empty());
-        let doubt = lacks.then_some(absent).or_else(|| may_have_switched.then(|| away.clone()));
-        copies.choose_one(doubt)
+        let doubt = copies.needed(ring, leader_alone_acknowledges);
+        copies.choose_one(doubt.or_else(|| may_have_switched.then(|| away.clone())))
     });
     let eventual = ring.eventual_partitioning().into_iter().flat_map(Partitioning::each_partition);
     let eventual = eventual.map(|id| Copies::of(id, surveys).choose_all(ring.row(id).nodes()));
     consensus.chain(eventual).collect()
+}
+
+/// The choice for partition 0.
+pub(super) fn choose_decisions(ring: &Ring, surveys: &[(NodeId, &Survey)]) -> Choice {
+    let copies = Copies::of(PartitionId::RING, surveys);
+    copies.choose_one(copies.needed(ring, false))
 }
 
 /// The choices in format 1, which has no ring. `is_everyone`: the cluster has no further nodes.
@@ -147,6 +147,18 @@ impl<'a> Copies<'a> {
             Some(Held { source, node, extent: survey.copies.get(&partition)? })
         });
         Self { partition, all: held.collect() }
+    }
+
+    /// The voters without an intact copy, if they may have acknowledged a write among themselves.
+    fn needed(&self, ring: &Ring, leader_alone_acknowledges: bool) -> Option<Vec<NodeId>> {
+        let by_ring =
+            Config { voters: ring.row(self.partition).voters().to_vec(), ..Config::default() };
+        let config = self.newest().and_then(|copy| copy.extent.config.as_ref());
+        let Config { voters, outgoing, .. } = config.unwrap_or(&by_ring);
+        let absent = self.absent(voters.iter().chain(outgoing).copied());
+        let lacks = [voters, outgoing].into_iter().any(|set| is_majority(&absent, set))
+            || (leader_alone_acknowledges && !absent.is_empty());
+        lacks.then_some(absent)
     }
 
     fn newest(&self) -> Option<Held<'a>> {

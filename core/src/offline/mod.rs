@@ -7,6 +7,7 @@
 mod choice;
 pub mod format1;
 mod install;
+mod pieces;
 mod reading;
 
 pub use choice::{Choice, Verdict, choose, choose_in_format_1, nodes_in_format_1};

@@ -87,6 +87,8 @@ pub struct Survey {
     pub(super) candidates: BTreeSet<NodeId>,
     /// Whether the log has ever needed other nodes: to begin, or for a repair.
     pub(super) needed_peers: bool,
+    /// The keys of its copy of partition 0, with the pieces of decided transactions.
+    pub(super) decisions: Option<Box<Store>>,
 }
 
 impl Survey {
@@ -97,6 +99,7 @@ impl Survey {
         self.damaged_files.append(&mut other.damaged_files);
         self.candidates.append(&mut other.candidates);
         self.needed_peers |= other.needed_peers;
+        self.decisions = self.decisions.take().or(other.decisions);
     }
 
     /// Whether [`Wanted::salvage`] might find more.
@@ -216,6 +219,7 @@ impl Reading {
             built.remove(&PartitionId::RING)
         {
             survey.ring = survey.ring.or_else(|| stored_ring(&store));
+            survey.decisions = Some(store);
         }
         (survey, built)
     }

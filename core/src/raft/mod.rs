@@ -291,6 +291,12 @@ impl Raft {
         }
     }
 
+    /// Steps down, so that the next leader has a later term than this one.
+    pub(crate) fn skip_term<J: Journal>(&mut self, term: Term, context: &mut Context<'_, J>) {
+        self.resign(StepDown::HigherTerm, context);
+        self.follow(term.max(self.term), StepDown::HigherTerm, context);
+    }
+
     /// Becomes a follower, in a later term or in the current one.
     fn follow<J: Journal>(&mut self, term: Term, why: StepDown, context: &mut Context<'_, J>) {
         self.follow_with_vote((term, None), why, context);

@@ -29,7 +29,7 @@ use crate::message::{Finding, Query, QueryReply, Question};
 use crate::replica::Replica;
 use crate::replica::claims::{Claims, Names};
 use crate::resp::ArgsBuffer;
-use crate::store::{Content, Kind, Stream};
+use crate::store::{Content, Kind, LockSet, Stream};
 use crate::time::{Instant, Span};
 
 /// Time limit for a client to take an element. After that, the leader offers it to the next client.
@@ -47,6 +47,8 @@ pub(super) struct Blocked {
     writes: VecDeque<Write>,
     /// The keys whose elements were offered to clients, each with the time limit.
     told: VecDeque<(Instant, Vec<u8>)>,
+    /// Those among them whose clients will try by a transaction.
+    told_across: Names,
     /// The questions of each engine with clients.
     series: BTreeMap<(NodeId, EngineId), Series>,
     pub(super) claims: Claims,
@@ -81,6 +83,8 @@ struct Wait {
     target: Option<Vec<u8>>,
     /// The entries for which a reader waits.
     entries: Option<Awaited>,
+    /// Whether it has keys in other partitions. Then its write is a transaction, and has no claim.
+    is_across: bool,
 }
 
 /// The clients that wait for one key.
@@ -144,6 +148,17 @@ impl Blocked {
         }
     }
 
+    /// A batch of transactions has had these keys. The clients in it may have taken their elements
+    /// elsewhere, so those here are offered again after the entry at `index`.
+    pub(super) fn end_offers_across(&mut self, keys: LockSet<'_>, index: Index) {
+        for name in self.told_across.extract_if(.., |name| keys.covers(name)) {
+            for queue in self.queues.get_mut(&name).into_iter().flat_map(BTreeMap::values_mut) {
+                queue.told = 0;
+            }
+            self.writes.push_back(Write { index, name, takes: false });
+        }
+    }
+
     /// The batch that was to become the entry `from` becomes several, the last at `to`.
     pub(super) fn move_writes(&mut self, from: Index, to: Index) {
         for write in self.writes.iter_mut().rev().take_while(|write| write.index == from) {
@@ -204,6 +219,7 @@ impl Blocked {
             for queue in self.queues.get_mut(&name).into_iter().flat_map(BTreeMap::values_mut) {
                 if queue.told_until <= now {
                     queue.told = 0;
+                    self.told_across.remove(&name);
                 }
             }
             names.insert(name);
@@ -244,7 +260,9 @@ impl Blocked {
     /// client if it `claims` the element.
     fn offer(&mut self, key: Key<'_>, waiter: Waiter, claims: bool, now: Instant) {
         let until = now.plus(PATIENCE);
-        if claims {
+        if self.waits[&waiter].is_across {
+            self.told_across.insert(key.name.to_vec());
+        } else if claims {
             let covers = self.reach(core::iter::once(&self.waits[&waiter]));
             self.claims.add_offer(waiter, until, key.name, covers);
         }
@@ -339,6 +357,11 @@ impl Replica {
         }
         let now = context.now.mono;
         let mut names: Vec<Vec<u8>> = awaited_keys(spec, &args).map(<[u8]>::to_vec).collect();
+        let target = spec.keys_in(&args).nth(names.len()).map(|(at, _)| args.at(at).to_vec());
+        let partitioning = context.ring.partitioning_of(self.id);
+        let is_own = |name: &Vec<u8>| partitioning.home_of(Key { keyspace, name }) == self.id;
+        let is_across = !names.iter().chain(&target).all(is_own);
+        names.retain(is_own);
         let entries = Awaited::of(spec, &args);
         if Flaw::OnlyFirstStreamAwaited.active(context.flaw) && entries.is_some() {
             names.truncate(1);
@@ -352,11 +375,13 @@ impl Replica {
             && names.iter().any(|name| {
                 self.content(Key { keyspace, name }, context).is_some_and(|it| it.kind() != kind)
             });
-        if refused {
+        // A locked key may have an element from a transaction that is acknowledged already.
+        let locks = self.store.locks().filter(|_| waited == Span(0));
+        if refused || locks.is_some_and(|it| names.iter().any(|name| it.keys.covers(name))) {
             return self.blocked.tell(self.id, waiter, context);
         }
-        let target = spec.keys_in(&args).nth(names.len()).map(|(at, _)| args.at(at).to_vec());
-        let wait = Wait { since, kind, keyspace, names: names.clone(), target, entries };
+
+        let wait = Wait { since, kind, keyspace, names: names.clone(), target, entries, is_across };
         self.blocked.add(waiter, wait);
         // Entries on their way may bring elements too.
         for name in names {

@@ -66,7 +66,8 @@ impl Replica {
     fn time_apart(&self, context: &Context<'_>) -> Stamp {
         let Context { now, config, .. } = *context;
         let is_current = self.raft.leads() && self.applied == self.raft.log.last();
-        if is_current && self.store.next_deadline().is_none() {
+        // A piece may bring deadlines that count from the time of its locks.
+        if is_current && self.store.next_deadline().is_none() && !self.store.has_locks() {
             return self.log_clock.nearest(now.wall);
         }
         if self.log_clock.is_running() {
@@ -135,8 +136,9 @@ impl Replica {
         }
         cold_path();
         let matters = noted.is_some() || self.store.next_deadline().is_some();
-        if !matters || !self.serves() || self.is_proposing() || self.noting.proposed > self.applied
-        {
+        // A piece must translate Unix times as its draft did.
+        let is_free = self.participant.locks().is_none() && !self.is_proposing();
+        if !matters || !self.serves() || !is_free || self.noting.proposed > self.applied {
             return;
         }
         if context.ring.level() < OFFSETS {

@@ -3,10 +3,11 @@
 
 use core::hint::cold_path;
 
-use crate::command;
-use crate::context::Context;
+use crate::command::{self, Scope};
+use crate::context::{Context, Request};
 use crate::replica::Replica;
 use crate::ring::{Change, Failure, Participant, Ring};
+use crate::store::Store;
 
 impl Replica {
     /// Proposes to close the keyspaces that the ring wants closed, and to open the others.
@@ -20,7 +21,7 @@ impl Replica {
         }
         cold_path();
         if epoch > self.store.closed().0 {
-            if !self.accepts() || self.batch.is_cut() {
+            if !self.accepts() || self.batch.is_cut() || self.participant.locks().is_some() {
                 return;
             }
             self.propose_barrier(|entry| command::encode_close(epoch, keyspaces, entry), context);
@@ -40,4 +41,14 @@ impl Replica {
             }
         })
     }
+}
+
+/// The error for a read of a sealed store, or of a closed keyspace.
+#[inline(always)]
+pub(super) fn refusal(request: &Request<'_>, store: &Store) -> Option<&'static str> {
+    let Request { spec, keyspace, args, .. } = request;
+    if store.is_sealed() && spec.scope != Scope::Changes {
+        return Some(command::SEALED);
+    }
+    command::meets_closed(spec, *keyspace, args, store).then_some(command::CLOSED)
 }

@@ -116,7 +116,10 @@ impl Replica {
             return false;
         }
         let (index, mut operation) = (self.batch_index(), Vec::new());
-        let victims = self.eviction.victims.choose(&self.store, &demand.room, context);
+        let mut victims = self.eviction.victims.choose(&self.store, &demand.room, context);
+        if let Some(locked) = self.participant.locks() {
+            victims.retain(|victim| !locked.covers(victim.key.name));
+        }
         self.eviction.served = Some((demand.node, demand.room.used.memory, now));
         if victims.is_empty() {
             return false;

@@ -1,4 +1,5 @@
-//! Commands that wait at the leader, because an earlier write wakes a client of their keys.
+//! Commands that wait at the leader, because an earlier write wakes a client of their keys, or
+//! because a transaction across partitions has locked them.
 //!
 //! **Invariant: a client that waits for an element takes it before a later command sees it.** Only
 //! pushes that wake further clients go first. The promise ends with the leadership, and after
@@ -60,27 +61,27 @@ impl Sender {
 
 /// A [`Request`] that owns its arguments.
 #[derive(Debug)]
-struct Command {
-    origin: Origin,
-    spec: &'static Spec,
+pub(super) struct Command {
+    pub(super) origin: Origin,
+    pub(super) spec: &'static Spec,
     keyspace: Keyspace,
-    proto: Proto,
-    args: Vec<u8>,
-    forwarded: Option<Forwarded>,
+    pub(super) proto: Proto,
+    pub(super) args: Vec<u8>,
+    pub(super) forwarded: Option<Forwarded>,
     local: bool,
     /// When it first came.
     since: Instant,
 }
 
 impl Command {
-    fn new(request: &Request<'_>, since: Instant) -> Self {
+    pub(super) fn new(request: &Request<'_>, since: Instant) -> Self {
         let mut args = Vec::new();
         request.args.put(&mut args);
         let Request { origin, spec, keyspace, proto, forwarded, local, .. } = *request;
         Self { origin, spec, keyspace, proto, args, forwarded, local, since }
     }
 
-    fn request<'a>(&'a self, buffer: &'a mut ArgsBuffer) -> Request<'a> {
+    pub(super) fn request<'a>(&'a self, buffer: &'a mut ArgsBuffer) -> Request<'a> {
         let Self { origin, spec, keyspace, proto, forwarded, local, .. } = *self;
         let args = buffer.decode(&self.args).expect("it was encoded here");
         Request { origin, spec, keyspace, proto, args, forwarded, local }
@@ -116,20 +117,27 @@ impl Held {
         self.commands.is_empty() && self.returned.is_empty()
     }
 
+    /// The first command of each other node.
+    pub(super) fn first_of_nodes(&self) -> impl Iterator<Item = Origin> {
+        let origins = || self.commands.iter().map(|command| command.origin);
+        let nodes = self.senders.keys().filter(|sender| matches!(sender, Sender::Node(_)));
+        nodes.filter_map(move |node| origins().find(|origin| Sender::of(*origin) == *node))
+    }
+
     fn awaits_returned(&self) -> bool {
         self.returned.values().any(|returned| returned.away)
     }
 
     /// Adds a command. One that comes again keeps its place, as far as its sender allows.
     fn add(&mut self, command: Command, comes_again: bool) {
-        let count = self.senders.entry(Sender::of(command.origin)).or_default();
-        *count += 1;
+        let is_first = comes_again && !self.senders.contains_key(&Sender::of(command.origin));
+        self.insert(if is_first { 0 } else { self.commands.len() }, command);
+    }
+
+    fn insert(&mut self, at: usize, command: Command) {
+        *self.senders.entry(Sender::of(command.origin)).or_default() += 1;
         self.bytes += command.args.len();
-        if comes_again && *count == 1 {
-            self.commands.push_front(command);
-        } else {
-            self.commands.push_back(command);
-        }
+        self.commands.insert(at, command);
     }
 
     fn remove(&mut self, at: usize) -> Command {
@@ -151,10 +159,11 @@ impl Held {
         core::mem::take(&mut returned.away).then_some(returned.since)
     }
 
-    /// The place of the first write of a sender.
-    fn first_write(&self, sender: Sender) -> Option<usize> {
+    /// The place of the first write of a sender, from a place on.
+    fn first_write(&self, sender: Sender, from: usize) -> Option<usize> {
         self.senders.get(&sender)?;
-        self.commands.iter().position(|it| Sender::of(it.origin) == sender && writes(it.spec))
+        let mut later = self.commands.range(from..);
+        Some(from + later.position(|it| Sender::of(it.origin) == sender && writes(it.spec))?)
     }
 
     /// Drops the write at `at` and all later commands of its node, up to the one from `last`.
@@ -174,7 +183,7 @@ impl Held {
     /// A command of a node is refused, which ends its attempt. No later refusal could return the
     /// writes of that attempt, so they go back now. Returns the first command that is not taken.
     pub(super) fn return_before(&mut self, refused: Origin) -> Origin {
-        let first = self.first_write(Sender::of(refused));
+        let first = self.first_write(Sender::of(refused), 0);
         let first = first.filter(|at| is_same_attempt(self.commands[*at].origin, refused));
         first.map_or(refused, |at| self.drop_from(at))
     }
@@ -183,12 +192,19 @@ impl Held {
     fn drop_from(&mut self, at: usize) -> Origin {
         let origin = self.commands[at].origin;
         for later in (at..self.commands.len()).rev() {
-            if Sender::of(self.commands[later].origin) == Sender::of(origin) {
+            let other = self.commands[later].origin;
+            // The write of a woken client may have gone ahead of earlier reads.
+            let is_earlier = is_same_attempt(other, origin) && id_of(other) < id_of(origin);
+            if Sender::of(other) == Sender::of(origin) && !is_earlier {
                 self.remove(later);
             }
         }
         origin
     }
+}
+
+fn id_of(origin: Origin) -> Option<u64> {
+    if let Origin::Peer { id, .. } = origin { Some(id) } else { None }
 }
 
 fn is_same_attempt(one: Origin, other: Origin) -> bool {
@@ -203,7 +219,7 @@ impl Replica {
     /// The commands and replies that wait here, outside of the log.
     pub(crate) fn holding(&self) -> Holding {
         let mut held = self.reads.holding();
-        held.commands += self.held.bytes + self.channels.memory();
+        held.commands += self.submissions.bytes + self.held.bytes + self.channels.memory();
         held
     }
 
@@ -216,14 +232,20 @@ impl Replica {
         is_next: bool,
         context: &mut Context<'_>,
     ) -> bool {
-        (self.has_claims() || !self.held.is_idle()) && self.hold(request, is_next, context)
+        (self.may_hold() || !self.held.is_idle()) && self.hold(request, is_next, context)
+    }
+
+    /// Whether any key is claimed or locked.
+    #[inline]
+    pub(super) fn may_hold(&self) -> bool {
+        self.has_claims() || self.participant.is_active
     }
 
     #[cold]
     fn hold(&mut self, request: &Request<'_>, is_next: bool, context: &mut Context<'_>) -> bool {
         let (sender, now) = (Sender::of(request.origin), context.now.mono);
         if request.spec.waits_for_element() {
-            return self.hold_taking(request, context);
+            return self.hold_taking(request, is_next, context);
         }
         let again = self.held.welcome(sender);
         let since = again.unwrap_or(now);
@@ -232,6 +254,7 @@ impl Replica {
             || (is_next && self.must_wait(request, since, is_first, context));
         if waits {
             context.sessions.room.take(request.args.encoded_len());
+            context.sessions.tally.across.lock_waits += u64::from(self.participant.is_active);
             self.held.add(Command::new(request, since), again.is_some());
         }
         waits
@@ -244,9 +267,24 @@ impl Replica {
     }
 
     /// The write of a woken client passes all commands but the writes of its own node.
-    fn hold_taking(&mut self, request: &Request<'_>, context: &mut Context<'_>) -> bool {
+    /// If it meets a lock, it waits ahead of the commands that wait for it.
+    fn hold_taking(
+        &mut self,
+        request: &Request<'_>,
+        is_next: bool,
+        context: &mut Context<'_>,
+    ) -> bool {
         let Origin::Peer { node, .. } = request.origin else { return false };
-        let Some(at) = self.held.first_write(Sender::Node(node)) else { return false };
+        let (held, sender) = (&mut self.held, Sender::Node(node));
+        let ahead = held.commands.iter().take_while(|it| it.spec.waits_for_element()).count();
+        let Some(at) = held.first_write(sender, ahead) else {
+            let waits = held.first_write(sender, 0).is_some()
+                || is_next && self.participant.delays(request, context);
+            if waits {
+                held.insert(ahead, Command::new(request, context.now.mono));
+            }
+            return waits;
+        };
         if self.blocked.claims.awaits(node) {
             if let Some(first) = self.held.return_from(at, request.origin) {
                 self.receivers.get_mut(&node).expect("it has taken these commands").refuse();
@@ -272,6 +310,7 @@ impl Replica {
             && !request.spec.waits_for_element()
             && self.meets_claim(request, is_first, context);
         planted!(waits, context.config.bug, WaiterOvertaken => false)
+            || self.participant.delays(request, context)
     }
 
     /// Takes the commands that have to wait no longer, in order.
@@ -309,7 +348,11 @@ impl Replica {
         }
         let first = self.held.commands.front().filter(|_| self.may_release())?;
         let (mut buffer, is_first) = (ArgsBuffer::default(), !self.held.awaits_returned());
-        let waits = self.must_wait(&first.request(&mut buffer), first.since, is_first, context);
+        let request = &first.request(&mut buffer);
+        if self.participant.delays(request, context) {
+            return None;
+        }
+        let waits = self.must_wait(request, first.since, is_first, context);
         if waits { self.held.deadline() } else { Some(now) }
     }
 

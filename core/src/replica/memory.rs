@@ -67,6 +67,10 @@ impl Replica {
     /// Lets the log have the present size of the script caches, before a write that depends on it.
     #[inline(never)]
     pub(super) fn update_retention(&mut self, context: &Context<'_>) {
+        // A piece must trim streams as its draft did.
+        if self.participant.locks().is_some() {
+            return;
+        }
         let (leader, replicas) = ((self.id, self.raft.term()), self.memory.portion.replicas);
         if let Some(bytes) = self.memory.retention.news(leader, replicas, &self.store, context) {
             self.push_operation(|entry| command::encode_retention(bytes, entry));

@@ -18,6 +18,7 @@ mod hold;
 mod memory;
 mod moves;
 pub(crate) mod offline;
+mod participant;
 mod propose;
 mod queries;
 mod reactions;
@@ -31,6 +32,7 @@ mod scripts;
 mod scrub;
 mod snapshot;
 mod state;
+pub(crate) mod submissions;
 mod touched;
 mod tracking;
 mod unclean;
@@ -103,6 +105,9 @@ pub(crate) struct Replica {
     channels: channels::Channels,
     blocked: blocking::Blocked,
     held: held::Held,
+    participant: participant::Participant,
+    /// Only in partition 0.
+    pub(crate) submissions: submissions::Submissions,
     /// The shadows for which backups hold writes back.
     holds: Vec<u64>,
     touched: Touched,
@@ -160,6 +165,8 @@ impl Replica {
             channels: channels::Channels::default(),
             blocked: blocking::Blocked::default(),
             held: held::Held::default(),
+            participant: participant::Participant::default(),
+            submissions: submissions::Submissions::default(),
             holds: Vec::new(),
             touched: Touched::default(),
             expiry: Index(0),
@@ -220,7 +227,7 @@ impl Replica {
         let takes_no_write = self.batch.is_cut()
             || open as usize + self.batch.bytes() > self.memory.portion.open_log;
         (writes && takes_no_write)
-            || open as usize + self.batch.bytes() + self.held.bytes()
+            || open as usize + self.batch.bytes() + self.held.bytes() + self.submissions.bytes
                 > config.limits.uncommitted_bytes
             || self.reads.len() + self.channels.len() + self.held.len()
                 >= config.limits.waiting_reads
@@ -294,13 +301,24 @@ impl Replica {
     /// Ends a turn of this partition: proposes, commits, applies, answers and sends, each once.
     pub(crate) fn finish(&mut self, outbox: &mut Outbox, context: &mut Context<'_>) {
         self.open_term(context);
+        if self.participant.is_active {
+            participant::unlock(self, context);
+        }
         self.release_held(context);
         outbox.flush_into(self, context);
+        if self.participant.is_active {
+            participant::lock(self, context);
+        }
         self.renew_lease(context);
         self.propose_batch(context);
         self.mark_damage(context);
         self.raft.advance_commit(&mut context.raft());
         self.apply(outbox, context);
+        if self.participant.is_active {
+            participant::serve(self, context);
+        } else if self.id == PartitionId::RING {
+            submissions::return_if_deposed(self, context);
+        }
         self.return_quota(context);
         self.resume_script_read(context);
         self.answer_local_writes(context);
@@ -368,6 +386,11 @@ impl Replica {
         }
         if let Some(channels) = self.channels.deadline() {
             sooner(channels);
+        }
+        if self.participant.is_active
+            && let Some(due) = participant::deadline(self, now.mono)
+        {
+            sooner(due);
         }
         if let Some(blocked) = self.blocked.deadline() {
             sooner(blocked);

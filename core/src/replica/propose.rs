@@ -8,14 +8,14 @@ use core::hint::cold_path;
 use crate::command::{self, CommandId, Spec};
 use crate::config::{Bug, EngineConfig, Flaw, planted};
 use crate::context::{Context, Origin, Request};
-use crate::entry::{self, Kind};
+use crate::entry::{self, Forwarded, Kind};
 use crate::event::{Event, MoveStep};
-use crate::ids::{Index, Keyspace};
+use crate::ids::{Index, Keyspace, PartitionId};
 use crate::message::Fate;
 use crate::quorum::Config;
 use crate::raft::Raft;
 use crate::replica::retention::Retention;
-use crate::replica::{Replica, Waiter};
+use crate::replica::{Replica, Waiter, participant};
 use crate::resp::{Args, Proto};
 use crate::ring::Level;
 use crate::time::Stamp;
@@ -76,6 +76,22 @@ impl Batch {
         self.waiters.len() < MOST && !self.awaited && !self.is_cut()
     }
 
+    /// Adds an operation, and the receiver of its reply.
+    pub(super) fn push(
+        &mut self,
+        (origin, proto): (Origin, Proto),
+        forwarded: Option<Forwarded>,
+        encode: impl FnOnce(&mut Vec<u8>),
+    ) {
+        if self.waiters.is_empty() {
+            entry::begin(&mut self.entry, Kind::Batch, Stamp(0));
+        }
+        let start = entry::begin_operation(&mut self.entry, forwarded);
+        encode(&mut self.entry);
+        entry::finish_operation(&mut self.entry, start);
+        self.waiters.push((origin, proto, false));
+    }
+
     /// Empties it, and frees memory that only a large batch needs.
     fn clear(&mut self) {
         self.entry.clear();
@@ -96,6 +112,9 @@ impl Replica {
         self.commands += 1;
         assert!(!self.batch.is_cut(), "no write joins a batch that is being proposed");
         debug_assert!(!self.is_held(), "no write passes the hold of a backup");
+        if self.id == PartitionId::RING && self.submissions.takes(request, context) {
+            return;
+        }
         let Request { spec, keyspace, args, .. } = request;
         if self.batch.waiters.len() >= MOST
             || self.batch.awaited
@@ -139,6 +158,7 @@ impl Replica {
             self.expect_import(args, context);
         }
         let local = request.local
+            && !self.participant.bars(request)
             && self.is_surely_unsealed(context.config.bug)
             && !command::meets_closed(spec, *keyspace, args, &self.store);
         self.batch.waiters.push((request.origin, request.proto, local));
@@ -217,14 +237,7 @@ impl Replica {
 
     /// Adds an operation to this turn's batch that no client waits for.
     pub(super) fn push_operation(&mut self, encode: impl FnOnce(&mut Vec<u8>)) {
-        let entry = &mut self.batch.entry;
-        if self.batch.waiters.is_empty() {
-            entry::begin(entry, Kind::Batch, Stamp(0));
-        }
-        let start = entry::begin_operation(entry, None);
-        encode(entry);
-        entry::finish_operation(entry, start);
-        self.batch.waiters.push((Origin::None, Proto::Resp2, false));
+        self.batch.push((Origin::None, Proto::Resp2), None, encode);
     }
 
     /// Proposes an operation that may refuse later commands, in an entry that is always synced.
@@ -281,6 +294,7 @@ impl Replica {
     #[cold]
     fn propose_first(&mut self, context: &mut Context<'_>) {
         assert!(self.batch.is_empty(), "nothing is taken before the term is opened");
+        participant::inherit(self, context.now.mono);
         if self.raft.term().is_unclean() {
             self.report_loss(context);
         }

@@ -11,7 +11,7 @@ use crate::context::Context;
 use crate::ids::{Index, Keyspace, NodeId, Term};
 use crate::message::{Finding, Query, Question, UserList};
 use crate::replica::changes::index_of;
-use crate::replica::{CHANGES_HOLD, Replica};
+use crate::replica::{CHANGES_HOLD, Replica, participant};
 use crate::ring::Level;
 use crate::time::{Instant, Span};
 
@@ -28,12 +28,32 @@ pub(super) struct WaitingQuery {
     /// The round that confirms the leadership; 0 if the lease held.
     round: u64,
     until: Instant,
+    /// WAIT must count a piece too, since the reply to its transaction may be out already.
+    piece: Option<AwaitedPiece>,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum AwaitedPiece {
+    Missing,
+    /// It is in the batch.
+    Taken,
+}
+
+impl WaitingQuery {
+    pub(super) fn note_unlock(&mut self) {
+        self.piece = self.piece.and(Some(AwaitedPiece::Taken));
+    }
 }
 
 impl Replica {
     /// Takes a query from a node, perhaps this one.
     pub(crate) fn on_query(&mut self, from: NodeId, query: &Query<'_>, context: &mut Context<'_>) {
         let question = query.question;
+        if let Question::Transaction(order) = question
+            && self.accepts()
+        {
+            return participant::take(self, (from, query), order, context);
+        }
         let within =
             planted!(self.is_within_entry(), context.config.bug, UsersReadWithinEntry => false);
         if !question.needs_leader() && !self.is_corrupt() && !within {
@@ -57,7 +77,7 @@ impl Replica {
             }
             Question::LastChange { asked } => (Question::LastChange { asked }, MOST_HOLD),
             Question::Users { known } => (Question::Users { known }, MOST_HOLD),
-            Question::Backup(_) => unreachable!("the engine answers it"),
+            Question::Backup(_) | Question::Transaction(_) => unreachable!("others answer it"),
             Question::Changes { asked, after, wants_authors } => {
                 if wants_authors {
                     self.authors.want(from, context.now.mono);
@@ -69,7 +89,11 @@ impl Replica {
         let lease = context.config.reads == Reads::Lease && self.raft.lease_holds(&context.raft());
         let round = if lease { 0 } else { self.round_of_turn() };
         let (index, until) = (self.raft.log.last(), context.now.mono.plus(hold));
-        self.queries.push(WaitingQuery { from, query, index, round, until });
+        let may_lack_piece =
+            self.participant.locks().is_some() || self.batch.synced && self.store.has_locks();
+        let piece = (may_lack_piece && matches!(question, Question::Replicas { .. }))
+            .then_some(AwaitedPiece::Missing);
+        self.queries.push(WaitingQuery { from, query, index, round, until, piece });
     }
 
     /// Whether one more query may wait. Queries for changes wait all the time, so they count for
@@ -91,10 +115,16 @@ impl Replica {
         cold_path();
         let mut queries = core::mem::take(&mut self.queries);
         let leads = self.raft.leads() && !self.is_corrupt() && !self.store.is_sealed();
-        queries.retain(|waiting| {
+        queries.retain_mut(|waiting| {
+            let is_taken =
+                |piece| piece == AwaitedPiece::Taken || self.participant.locks().is_none();
+            if waiting.piece.is_some_and(is_taken) && !self.is_proposing() {
+                (waiting.piece, waiting.index) = (None, self.raft.log.last());
+            }
             let over = waiting.until <= context.now.mono;
             let confirmed = leads && waiting.round <= self.raft.confirmed_round();
-            let answered = confirmed && self.serve_query(waiting, over, context);
+            let answered =
+                confirmed && waiting.piece.is_none() && self.serve_query(waiting, over, context);
             leads && !over && !answered
         });
         self.queries = queries;
@@ -138,9 +168,14 @@ impl Replica {
                 if !changes.kept() {
                     return true;
                 }
-                Finding::LastChange { asked, index: index_of(changes.last()) }
+                // A transaction may be acknowledged while its keys are only locked.
+                let locked = self.store.locks().map(|locks| locks.version).unwrap_or_default();
+                Finding::LastChange { asked, index: index_of(changes.last().max(locked)) }
             }
-            Question::Elements { .. } | Question::Received { .. } | Question::Backup(_) => {
+            Question::Elements { .. }
+            | Question::Received { .. }
+            | Question::Backup(_)
+            | Question::Transaction(_) => {
                 unreachable!("others answer it")
             }
         };

@@ -15,6 +15,7 @@ use crate::ids::{Index, Keyspace};
 use crate::message::Fate;
 use crate::replica::Replica;
 use crate::replica::changes::anyone_tells;
+use crate::replica::closing::refusal;
 use crate::replica::forwarding::{OVERTAKEN, Outbox};
 use crate::replica::read_order::{LatestReads, PASSED};
 use crate::resp::{Args, ArgsBuffer, Proto};
@@ -75,7 +76,7 @@ enum State {
 pub(super) enum Found {
     /// This answer, with its hits and misses.
     Answer(Vec<u8>, command::Found),
-    /// Nothing, until the log's time has passed the clock, or a script has ended.
+    /// Nothing, until the log's time has passed the clock, or a script or a lock has ended.
     Overdue,
     /// Nothing yet: the command takes longer than a turn may.
     Long(Box<LongCommand>),
@@ -397,6 +398,11 @@ impl Replica {
         {
             return Found::Overdue;
         }
+        let is_locked = command::refuses_locked(spec, args, &self.store)
+            && !Flaw::LockedKeyRead.active(context.flaw);
+        if is_locked && self.participant.is_patient(context) {
+            return Found::Overdue;
+        }
         let chance = if spec.is_random { context.chance.bits() } else { 0 };
         let (found, log) = (Cell::new(command::Found::default()), self.applied_at());
         let reading = Reading {
@@ -417,11 +423,10 @@ impl Replica {
         bytes.clear();
         let most = room_for_reply(request, self.reads.found_bytes, context);
         let mut reply = crate::resp::Reply::new(&mut bytes, *proto).within(most);
-        let outcome = if self.store.is_sealed() && spec.scope != Scope::Changes {
-            reply.error(command::SEALED);
-            Outcome::Done
-        } else if command::meets_closed(spec, *keyspace, args, &self.store) {
-            reply.error(command::CLOSED);
+        let outcome = if let Some(error) =
+            refusal(request, &self.store).or(is_locked.then_some(command::LOCKED))
+        {
+            reply.error(error);
             Outcome::Done
         } else if spec.scope == Scope::Scan {
             let partitioning = context.ring.partitioning_of(self.id);

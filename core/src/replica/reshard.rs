@@ -3,7 +3,7 @@
 use core::hint::cold_path;
 
 use crate::command::{self, Import};
-use crate::config::{Bug, planted};
+use crate::config::{Bug, Flaw, planted};
 use crate::context::Context;
 use crate::event::StepDown;
 use crate::ids::Epoch;
@@ -28,11 +28,12 @@ impl Replica {
     }
 
     /// When the next key is to be removed. Until the switch, only the old partitions remove expired
-    /// keys. So subscribers hear of each key once.
+    /// keys. So subscribers hear of each key once. Nothing is removed while keys are locked.
     pub(super) fn next_expiry(&self, context: &Context<'_>) -> Option<WallTime> {
         let serves = context.partitioning.has(self.id);
         self.store
             .next_deadline()
+            .filter(|_| self.participant.locks().is_none())
             .filter(|_| serves || planted!(NewPartitionExpires, context.config.bug))
     }
 
@@ -51,6 +52,7 @@ impl Replica {
             || epoch <= self.store.seal().0
             || !self.accepts()
             || self.batch.is_cut()
+            || self.participant.locks().is_some() && !Flaw::SealIgnoresLocks.active(context.flaw)
         {
             return;
         }

@@ -4,6 +4,7 @@ use alloc::vec;
 use alloc::vec::Vec;
 
 use crate::ids::Index;
+use crate::store::LockSet;
 
 /// Buckets of keys. A replica remembers for each bucket the last entry that may change one of its
 /// keys.
@@ -39,6 +40,15 @@ impl Touched {
         self.all = index;
     }
 
+    /// The entry at `index` may change these keys, and ends their locks.
+    pub(super) fn note_locks(&mut self, keys: LockSet<'_>, index: Index) {
+        if keys.covers_all() {
+            return self.note_all(index);
+        }
+        self.buckets.resize(BUCKETS, Index(0));
+        keys.hashes().for_each(|hash| self.buckets[hash as usize % BUCKETS] = index);
+    }
+
     /// The last entry that names a key, or another key of its bucket.
     pub(super) fn last_write(&self, name: &[u8]) -> Index {
         self.buckets.get(bucket_of(name)).copied().unwrap_or_default()
@@ -60,5 +70,5 @@ impl Touched {
 /// The bucket of a key.
 #[inline(always)]
 fn bucket_of(name: &[u8]) -> usize {
-    xxhash_rust::xxh3::xxh3_64(name) as usize % BUCKETS
+    LockSet::hash(name) as usize % BUCKETS
 }

@@ -26,13 +26,26 @@ pub(crate) struct Gather {
     /// The bound of the answer, and whether the parts have outgrown it.
     most: usize,
     outgrown: bool,
+    /// Whether the engine takes the merged answer.
+    pub(super) is_caught: bool,
 }
 
 impl Gather {
     pub(crate) fn new(merge: Merge, proto: Proto, parts: usize, order: Vec<u16>) -> Self {
         let (missing, parts) = (parts, vec![0..0; parts]);
         let (bytes, repeats, most) = (Vec::new(), Vec::new(), usize::MAX);
-        Self { merge, proto, bytes, parts, order, missing, repeats, most, outgrown: false }
+        Self {
+            merge,
+            proto,
+            bytes,
+            parts,
+            order,
+            missing,
+            repeats,
+            most,
+            outgrown: false,
+            is_caught: false,
+        }
     }
 
     /// Bounds the answer to a read. The partitions get each key once, and `repeats` has for each

@@ -30,6 +30,7 @@ use crate::time::Instant;
 pub(crate) use retries::LOST;
 pub(crate) use room::{COMMAND_BYTES, ClientShare, Holding, NAME_BYTES};
 pub use standing::Standing;
+pub use tally::AcrossCounts;
 pub(crate) use tally::Slow;
 
 use channels::Channels;
@@ -362,7 +363,9 @@ impl Sessions {
         order: Vec<u16>,
     ) -> Option<&mut Gather> {
         let state = &mut self.slot(ticket)?.state;
-        *state = State::Split(alloc::boxed::Box::new(Gather::new(merge, proto, parts, order)));
+        let mut gather = Gather::new(merge, proto, parts, order);
+        gather.is_caught = matches!(state, State::Caught);
+        *state = State::Split(gather.into());
         if let State::Split(gather) = state { Some(gather) } else { None }
     }
 
@@ -414,6 +417,11 @@ impl Sessions {
                 return;
             };
             client.gathered -= gather.bytes();
+            if gather.is_caught {
+                gather.merge(bug, &mut self.lost);
+                self.urgent = true;
+                return self.caught.push((ticket, core::mem::take(&mut self.lost)));
+            }
             // Without the answer of a leader, a client would not know what it is subscribed to.
             client.closing |= gather.lacks_leader();
             let counts = (&mut self.tally, &mut self.room);
@@ -497,6 +505,14 @@ impl Sessions {
         let client = self.client(ticket.client);
         client.is_some_and(|client| {
             client.generation == ticket.generation && client.first == ticket.sequence
+        })
+    }
+
+    /// Whether all earlier commands of the client have run. Their replies may still wait.
+    pub(crate) fn is_next(&self, ticket: Ticket) -> bool {
+        self.client(ticket.client).is_some_and(|client| {
+            let earlier = client.slots.range(..(ticket.sequence - client.first) as usize);
+            earlier.rev().all(|slot| !slot.is_open() || slot.command.is_none())
         })
     }
 

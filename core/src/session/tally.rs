@@ -18,6 +18,7 @@ const MOST_CODES: usize = 64;
 /// Statistics on answers.
 #[derive(Debug)]
 pub(crate) struct Tally {
+    pub(crate) across: AcrossCounts,
     now: Instant,
     /// Durations of commands, from the turn that took them to the turn that answered them.
     latency: [Histogram; Kind::COUNT],
@@ -37,6 +38,20 @@ pub(crate) struct Tally {
     count: u64,
     /// The last measurement of the rate: its time, the count at that time, and the rate.
     rated: (Instant, u64, u64),
+}
+
+/// The counters of transactions across partitions.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct AcrossCounts {
+    /// Transactions that the coordinator here has decided.
+    pub transactions: u64,
+    /// Their batches.
+    pub batches: u64,
+    /// Batches that it has aborted and begun again.
+    pub restarts: u64,
+    /// Commands that a leader here has held back while keys were locked.
+    pub lock_waits: u64,
 }
 
 /// Calls of one command that were answered in a row, after the same time. A pipeline is one run, so
@@ -64,6 +79,7 @@ const NEVER: Span = Span(u64::MAX);
 impl Default for Tally {
     fn default() -> Self {
         Self {
+            across: AcrossCounts::default(),
             now: Instant::default(),
             latency: <_>::default(),
             times: vec![Times::default(); CommandId::COUNT],

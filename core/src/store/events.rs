@@ -129,6 +129,13 @@ pub(super) struct Events {
 }
 
 impl Events {
+    /// Adds an event at the next place of its write.
+    pub(super) fn push(&mut self, event: KeyEvent) {
+        let place = if self.last.0 == event.version { self.last.1 + 1 } else { 0 };
+        self.last = (event.version, place);
+        self.noted.push(KeyEvent { place, ..event });
+    }
+
     /// Adds the events of another store, which are later.
     pub(super) fn append(&mut self, other: &mut Self) {
         self.noted.append(&mut other.noted);
@@ -177,10 +184,8 @@ impl Store {
         if !classes.has(class) || key.keyspace.0 >= KEYSPACES {
             return;
         }
-        let Events { noted, last } = &mut self.events;
-        *last = (version, if last.0 == version { last.1 + 1 } else { 0 });
-        let (keyspace, name, place) = (key.keyspace, key.name.to_vec(), last.1);
-        noted.push(KeyEvent { keyspace, name, event, version, place, classes });
+        let (keyspace, name) = (key.keyspace, key.name.to_vec());
+        self.events.push(KeyEvent { keyspace, name, event, version, place: 0, classes });
     }
 
     /// Whether there are events to take.

@@ -16,6 +16,7 @@ mod hash;
 mod journal;
 mod keyspace_snapshot;
 mod large;
+mod locks;
 mod offset;
 mod order;
 mod part;
@@ -52,6 +53,7 @@ use content::Body;
 pub use content::{Content, Kind, WrongType};
 pub use events::{EVENTS, EVENTS_SETTING, EventClass, EventClasses, KeyEvent};
 pub(crate) use eviction::Candidate;
+pub(crate) use locks::{LockSet, Locks};
 pub(crate) use offset::Offset;
 pub(crate) use order::Due;
 pub(crate) use patch::{Baseline, Patch};
@@ -150,6 +152,8 @@ pub struct Store {
     loading: snapshot::Loading,
     /// The shadows that have begun and not ended.
     shadows: Vec<u64>,
+    /// See [`Store::pin_chance`].
+    pinned: Option<Version>,
 }
 
 impl Store {
@@ -185,6 +189,7 @@ impl Store {
             verifying: 0,
             loading: snapshot::Loading::default(),
             shadows: Vec::new(),
+            pinned: None,
         }
     }
 
@@ -332,7 +337,13 @@ impl Store {
 
     /// A random number for a write. All replicas get the same, and no client can foresee it.
     pub fn chance(&self, version: Version) -> u64 {
+        let version = self.pinned.unwrap_or(version);
         xxh3_64_with_seed(&version.0.to_le_bytes(), self.tables[0].layout.seed)
+    }
+
+    /// Lets a write draw its random number from this version, because its draft lacks the real one.
+    pub(crate) fn pin_chance(&mut self, version: Option<Version>) {
+        self.pinned = version;
     }
 
     /// Takes over the contents of another store.

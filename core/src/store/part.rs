@@ -1,5 +1,7 @@
 //! Some keys of a store in a store of their own, so that another thread can work on them.
 
+use alloc::collections::BTreeSet;
+
 use crate::ids::Key;
 use crate::store::changes::Changes;
 use crate::store::content::{Body, Content};
@@ -56,6 +58,45 @@ impl Store {
         }
         self.changes.append(&part.changes);
         self.events.append(&mut part.events);
+    }
+
+    /// A store with the settings of this one, but with neither keys nor a history of changes.
+    pub(crate) fn scratch(&self) -> Self {
+        Self { changes: Changes::default(), ..self.part(core::iter::empty()) }
+    }
+
+    /// Adds a key of another store to a scratch store that has not used it yet.
+    pub(crate) fn borrow_key(&mut self, key: Key<'_>, from: &Self) {
+        let witnesses = self.traces_removals().then(|| witnesses(key));
+        for key in witnesses.iter().flatten().map(|name| hidden(name)).chain([key]) {
+            if let Some(entry) = from.entry(key).filter(|_| self.entry(key).is_none()) {
+                self.put_entry(key, entry);
+            }
+        }
+    }
+
+    /// Takes over what a write has done to some keys of a scratch store, and their events. Unlike
+    /// [`Store::rejoin`], it leaves no trace of the other keys there.
+    pub(crate) fn take_over(
+        &mut self,
+        keys: &BTreeSet<Key<'_>>,
+        scratch: &mut Self,
+        version: Version,
+    ) {
+        for &key in keys {
+            match scratch.get(key) {
+                Some(value) if value.version == version => {
+                    self.set_content(key, value.content, value.expires_at, version);
+                }
+                Some(_) => {}
+                None => _ = self.remove(key, version),
+            }
+        }
+        for event in scratch.take_events() {
+            if keys.contains(&Key { keyspace: event.keyspace, name: &event.name }) {
+                self.events.push(event);
+            }
+        }
     }
 
     /// Sets a key to the string that it has in another store. A long one shares its blocks, even if

@@ -120,6 +120,14 @@ impl Store {
         }
     }
 
+    /// Appends all records of a key, if it exists.
+    pub(crate) fn export_whole(&self, key: Key<'_>, out: &mut Vec<u8>) {
+        let mut rest = self.get(key).map(|_| 0);
+        while let Some(from) = rest {
+            rest = self.export(key, from, usize::MAX / 2, out).rest;
+        }
+    }
+
     /// Applies records, up to the first malformed one. Returns the number of keys and items.
     pub fn import(&mut self, records: &[u8], version: Version) -> Result<usize, Malformed> {
         let (mut reader, mut count) = (Reader::new(records), 0);

@@ -2,6 +2,7 @@
 //! that watchers need.
 
 use crate::ids::{Key, Keyspace};
+use crate::store::locks::{LAST_BATCH, LOCKS};
 use crate::store::removals::{Name, TRACING, hidden};
 use crate::store::retention::RETENTION;
 use crate::store::{Store, Version};
@@ -13,7 +14,7 @@ pub(crate) const BUILT: Key<'_> = hidden(b"bytes built");
 
 fn is_unlisted(key: Key<'_>) -> bool {
     let is_of_traces = key.keyspace == Keyspace::IMPORTS && key.name.len() == size_of::<Name>();
-    is_of_traces || [TRACING, SCRIPT_TIME, BUILT, RETENTION].contains(&key)
+    is_of_traces || [TRACING, SCRIPT_TIME, BUILT, RETENTION, LOCKS, LAST_BATCH].contains(&key)
 }
 
 impl Store {
@@ -25,7 +26,7 @@ impl Store {
 
     /// The number of these keys that changed later than `before`.
     pub(super) fn count_unlisted(&self, before: Version) -> usize {
-        let mut count = 0;
+        let mut count = usize::from(self.get(LOCKS).is_some_and(|value| value.version > before));
         self.scan(Keyspace::IMPORTS, 0, usize::MAX, &mut |name, value| {
             count += usize::from(is_unlisted(hidden(name)) && value.version > before);
         });

@@ -68,7 +68,15 @@ fn export(Export { directories, output }: &Export) -> Result<bool, Failure> {
     let doubted = count(|it| matches!(it, Verdict::MayLackWrites(_)));
     // Each consensus partition has the functions and settings. Only the first has the users.
     let keeper = choices.iter().find(|it| !it.sources.is_empty()).map(|it| it.partition);
-    sources.each_partition(|choice, keys| {
+    sources.each_partition(|choice, mut keys| {
+        if !sources.finish_batch(choice.partition, &mut keys) {
+            let name = sources.name(choice.partition);
+            let lack =
+                "may lack its part of a transaction, without a majority of the ring's voters";
+            note(&mut writer, &format!("{name} {lack}"))?;
+            lost +=
+                usize::from(keys.is_sound && !matches!(choice.verdict, Verdict::Damaged { .. }));
+        }
         if !keys.is_sound {
             let name = sources.name(choice.partition);
             note(&mut writer, &format!("{name} is damaged: some of its data makes no sense"))?;

@@ -117,6 +117,11 @@ impl Sources {
         Some(format!("{} {lack}", self.name(*partition)))
     }
 
+    /// See [`Keys::finish_batch`].
+    pub fn finish_batch(&self, id: PartitionId, keys: &mut Keys) -> bool {
+        keys.finish_batch(id, &self.ring, &by_node(&self.directories, &self.surveys))
+    }
+
     /// A partition with the keys that it holds, for people.
     pub fn name(&self, id: PartitionId) -> String {
         let partitioning = self.ring.partitioning_of(id);

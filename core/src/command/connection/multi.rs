@@ -40,7 +40,9 @@ pub struct Transaction {
     pub has_script: bool,
     /// The keyspace of the next command: SELECT counts for what follows it.
     pub keyspace: Keyspace,
-    /// The partition of all its keys, once it has some.
+    /// Whether its keys lie in several consensus partitions.
+    pub(crate) is_across: bool,
+    /// The partition of its first key, once it has one.
     pub partition: Option<PartitionId>,
     /// The keyspace of its first key, if that is eventual.
     pub eventual: Option<Keyspace>,

@@ -21,6 +21,7 @@ use crate::command::quota::OOM;
 use crate::command::run::{self, Apply, Applying, Found, Keys, Outcome, Reading, Refusal, Stop};
 use crate::command::scan::work_of_scan;
 use crate::command::scope::Scope;
+use crate::command::scripts::across::Exchange;
 use crate::command::scripts::clock::Clock;
 use crate::command::scripts::envelope::{Envelope, Retry};
 use crate::command::scripts::redis_table::raise;
@@ -32,8 +33,8 @@ use crate::command::sorted_sets::ScoreText;
 use crate::command::spec::Spec;
 use crate::command::spec::flag::{ADMIN, BLOCKING, DENYOOM, NOSCRIPT};
 use crate::command::table::{Unresolved, resolve};
-use crate::command::transaction::may_join;
-use crate::command::{exceeds_level, read_with_skew};
+use crate::command::transaction::{Queued, may_join};
+use crate::command::{exceeds_level, read_with_skew, refuses_locked};
 use crate::ids::Keyspace;
 use crate::resp::{self, Args, ArgsBuffer, Proto, Reply};
 use crate::ring::Level;
@@ -82,6 +83,13 @@ pub(super) enum Access<'a> {
         budget: &'a Budget,
         published: &'a mut Vec<Publication>,
     },
+    /// The keys are in other partitions, and the store has only the text of the script.
+    Across {
+        store: &'a Store,
+        budget: &'a Budget,
+        exchange: &'a mut Exchange,
+        published: &'a mut Vec<Publication>,
+    },
 }
 
 /// Why a script ends in a way that it cannot catch.
@@ -97,6 +105,8 @@ pub(super) enum Halt {
     Stray(String),
     Overdue,
     Retry(Retry),
+    /// It does not end, but waits for the result of a call at other partitions.
+    Awaits,
 }
 
 impl From<TooLarge> for Halt {
@@ -278,7 +288,13 @@ impl Caller {
         if !may_join(spec) {
             return self.run_without_keys(spec, args, access, reply).map(|()| 0);
         }
+        if let Access::Across { exchange, .. } = access {
+            return self.call_across(spec, args, exchange, reply).map(|()| 0);
+        }
         self.check_keys(spec, args, access.store())?;
+        if matches!(access, Access::Read { .. }) && refuses_locked(spec, args, access.store()) {
+            return Err(Halt::Overdue.into());
+        }
         self.chance = xxhash_rust::xxh3::xxh3_64(&self.chance.to_le_bytes());
         match spec.run {
             run::Run::Read(_) => Ok(self.read(spec, args, access, reply)?),
@@ -288,6 +304,25 @@ impl Caller {
                 Ok(self.write(spec, args, access, reply)?)
             }
         }
+    }
+
+    /// Passes a command on keys to the coordinator.
+    fn call_across(
+        &mut self,
+        spec: &'static Spec,
+        args: &Args<'_>,
+        exchange: &mut Exchange,
+        reply: &mut Reply<'_>,
+    ) -> Result<(), Failed> {
+        let (keyspace, eventual) = (self.keyspace, self.envelope.eventual);
+        if keys_of(spec, args, keyspace).any(|key| eventual.has(key.keyspace)) {
+            return Err(EVENTUAL.into());
+        }
+        if self.lacks_room && spec.has(DENYOOM) {
+            return Err(OOM.into());
+        }
+        self.lacks_room &= !spec.replicates();
+        Ok(exchange.call(&Queued { spec, keyspace, args: *args }, reply)?)
     }
 
     /// Refuses a command that needs keys which the partition does not have.
@@ -364,7 +399,8 @@ impl Caller {
             }
             _ if spec.scope == Scope::Publish => {
                 access.claim(args.encoded_len() + 4 * VALUE_BYTES)?;
-                let Access::Write { published, .. } = access else {
+                let (Access::Write { published, .. } | Access::Across { published, .. }) = access
+                else {
                     return Err(Halt::Retry(Retry::AsWrite).into());
                 };
                 let mut command = Vec::new();
@@ -389,6 +425,7 @@ impl Caller {
         let (store, unused) = (access.store(), Cell::new(Found::default()));
         let reading = match *access {
             Access::Read { reading, .. } => reading,
+            Access::Across { .. } => unreachable!("the participants read"),
             Access::Write { applying: Applying { now, bug, .. }, .. } => {
                 Reading { log: now, clock: now, chance: 0, found: &unused, steps: 0, bug }
             }
@@ -446,7 +483,7 @@ impl Caller {
 impl Access<'_> {
     pub(super) fn store(&self) -> &Store {
         match self {
-            Self::Read { store, .. } => store,
+            Self::Read { store, .. } | Self::Across { store, .. } => store,
             Self::Write { store, .. } => store,
         }
     }
@@ -456,6 +493,8 @@ impl Access<'_> {
         match self {
             Self::Read { reading, .. } => reading.clock,
             Self::Write { applying, .. } => applying.now,
+            // It has no log, so its clock alone decides.
+            Self::Across { .. } => WallTime(0),
         }
     }
 
@@ -466,7 +505,9 @@ impl Access<'_> {
 
     /// The same for the arguments of a call. If that `stores` data, all its claims need room.
     fn claim_for(&self, bytes: usize, stores: bool) -> Result<(), Halt> {
-        let Self::Write { budget, .. } = self else { return Ok(()) };
+        let (Self::Write { budget, .. } | Self::Across { budget, .. }) = self else {
+            return Ok(());
+        };
         budget.set_stores(stores);
         budget.claim(bytes).map_err(|stop| {
             if let Stop::OverBudget(most) = stop { Halt::Budget(most) } else { Halt::Quota }

@@ -15,13 +15,18 @@ pub(crate) struct Micros(u64);
 
 impl Micros {
     /// The microsecond of a stamp.
-    pub(super) fn of(stamp: Stamp) -> Self {
+    pub(crate) fn of(stamp: Stamp) -> Self {
         Self(stamp.wall().0 * 1_000 + (((stamp.0 & 0xFFFF) * 1_000) >> 16))
     }
 
     /// The first stamp in this microsecond.
     pub(crate) fn stamp(self) -> Stamp {
         Stamp(((self.0 / 1_000) << 16) + ((self.0 % 1_000) << 16).div_ceil(1_000))
+    }
+
+    /// The later of this time and a clock, unless the clock was set back by more than a second.
+    pub(crate) fn follow(self, clock: Self) -> Self {
+        if self.0.abs_diff(clock.0) > 1_000_000 { clock } else { self.max(clock) }
     }
 
     pub(crate) fn next(self) -> Self {

@@ -6,10 +6,12 @@
 //! * `script`: one run of a script. `calls` and `redis_table` answer it, and `values` translates.
 //! * `clock`: the time that a run sees.
 //! * `read`, `write`: a run as a read, or as an operation of the log. Both may span turns.
+//! * `across`: a run at the coordinator, on the keys of several partitions.
 //!
 //! **Invariant: a run depends on the store, the arguments, the stamp and the version alone.** Even
 //! its count of steps does, so a script that passes a limit does so on all replicas.
 
+mod across;
 mod calls;
 mod clock;
 mod envelope;
@@ -27,6 +29,7 @@ mod write;
 
 use core::cell::Cell;
 
+pub(super) use across::{ScriptAcross, Yield, export_texts};
 pub(crate) use calls::Publication;
 pub(crate) use clock::Micros;
 pub(crate) use envelope::{Envelope, Retry};
@@ -153,6 +156,6 @@ pub(crate) fn read_without_scripts(spec: &'static Spec, args: &Args<'_>, reply: 
 const STEPS_AN_ITEM: u64 = 400;
 
 /// The steps that a script takes in one turn, if the writes of a turn may visit this many items.
-fn steps_of_turn(items: usize) -> u64 {
+pub(crate) fn steps_of_turn(items: usize) -> u64 {
     (items.max(1) as u64).saturating_mul(STEPS_AN_ITEM)
 }

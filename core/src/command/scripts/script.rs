@@ -56,6 +56,8 @@ pub(super) struct Script {
     loading: Option<Loading>,
     caller: Caller,
     flaw: Flaw,
+    /// The function of a call that waits for other partitions.
+    awaited: Option<Function>,
 }
 
 /// The call that follows once a library has loaded.
@@ -124,7 +126,7 @@ impl Script {
             caller.note_key(args.at(3));
         }
         let loading = is_function.then_some(loading);
-        Ok(Self { run, name, loading, caller, flaw: interpreter.flaw })
+        Ok(Self { run, name, loading, caller, flaw: interpreter.flaw, awaited: None })
     }
 
     /// Goes on for about `steps` steps, and takes those that it has used from them.
@@ -167,9 +169,14 @@ impl Script {
         access: &mut Access<'_>,
         reply: &mut Reply<'_>,
     ) -> Option<Progress> {
+        if let Some(function) = self.awaited.take() {
+            return self.answer_or_halt(function, access, reply);
+        }
         let halt = match self.run.resume(steps) {
             Stop::Paused => return Some(Progress::Paused),
-            Stop::Host(number) => self.answer(Function::numbered(number), access).err()?,
+            Stop::Host(number) => {
+                return self.answer_or_halt(Function::numbered(number), access, reply);
+            }
             Stop::Returned => match self.loading.take() {
                 Some(Loading { callback: Some(callback), arguments, redis }) => {
                     self.run.set_global("redis", redis);
@@ -193,6 +200,17 @@ impl Script {
             Stop::Exceeded(Limit::Steps) => Halt::Steps,
             Stop::Exceeded(Limit::Memory) => Halt::Memory,
         };
+        Some(self.halt(halt, reply))
+    }
+
+    fn answer_or_halt(
+        &mut self,
+        function: Function,
+        access: &mut Access<'_>,
+        reply: &mut Reply<'_>,
+    ) -> Option<Progress> {
+        let halt = self.answer(function, access).err()?;
+        self.awaited = matches!(halt, Halt::Awaits).then_some(function);
         Some(self.halt(halt, reply))
     }
 
@@ -227,6 +245,7 @@ impl Script {
     fn halt(&self, halt: Halt, reply: &mut Reply<'_>) -> Progress {
         let excess = match halt {
             Halt::Overdue => return Progress::Overdue,
+            Halt::Awaits => return Progress::Paused,
             Halt::Retry(retry) => {
                 Retry::put(retry, reply);
                 return Progress::Ended;

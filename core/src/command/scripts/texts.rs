@@ -133,6 +133,11 @@ impl Shelf {
         }
     }
 
+    /// Appends the records of a name, for another store.
+    pub(super) fn export(self, name: &[u8], store: &Store, out: &mut Vec<u8>) {
+        self.with_key(name, |key| store.export_whole(key, out));
+    }
+
     /// All names, in order.
     pub(in crate::command) fn names(self, store: &Store) -> Vec<Vec<u8>> {
         let mut names = Vec::new();

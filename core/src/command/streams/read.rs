@@ -146,6 +146,14 @@ impl<'a> Request<'a> {
     }
 }
 
+/// The places of the keys of XREAD or XREADGROUP, unless its options are wrong.
+pub(in crate::command) fn places_of_streams(
+    args: &Args<'_>,
+    for_group: bool,
+) -> Option<Range<usize>> {
+    Request::parse(args, for_group).ok().map(|request| request.keys)
+}
+
 fn timeout(text: &[u8]) -> Result<u64, &'static str> {
     match parse_integer(text).ok_or("ERR timeout is not an integer or out of range")? {
         ..0 => Err("ERR timeout is negative"),

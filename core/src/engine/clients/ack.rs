@@ -7,7 +7,7 @@ use alloc::collections::BTreeSet;
 
 use crate::command::{self, Scope};
 use crate::context::{Context, always_answers_ok};
-use crate::engine::clients::{Asked, Clients};
+use crate::engine::clients::{Asked, Clients, across};
 use crate::engine::partitions::Partitions;
 use crate::ids::PartitionId;
 use crate::peers::Peers;
@@ -62,10 +62,10 @@ fn written_by(asked: &Asked<'_>, context: &Context<'_>) -> BTreeSet<PartitionId>
         }
         Scope::Exec => {
             let client = context.sessions.client(asked.ticket.client);
-            client
-                .and_then(|it| it.connection.transaction.as_ref()?.partition)
-                .into_iter()
-                .collect()
+            match client.and_then(|it| it.connection.transaction.as_ref()) {
+                Some(own) if own.is_across => across::participants(&own.collected, context),
+                own => own.and_then(|own| own.partition).into_iter().collect(),
+            }
         }
         _ => {
             let keys = command::keys_of(asked.spec, &asked.args, asked.keyspace);

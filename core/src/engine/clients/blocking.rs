@@ -5,7 +5,8 @@
 //! the write finds nothing, and the engine asks again. It also asks again after a loss of messages
 //! or a change of leader (see `questions`).
 //!
-//! XREAD and XREADGROUP wait in the same way, but run once before the first question.
+//! XREAD and XREADGROUP wait in the same way, but run once before the first question. If the
+//! keys lie in several partitions, the engine asks each, and sends the command to the coordinator.
 //!
 //! **Invariant: no element is taken for a client that has got a timeout.** So a timeout waits for
 //! the answer of a write that has begun. If the client disconnects meanwhile, the engine puts the
@@ -14,17 +15,17 @@
 use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::vec::Vec;
 
-use crate::command::{self, Spec, put_back, timeout};
+use crate::command::{self, Collected, Spec, awaited_keys, put_back, timeout};
 use crate::config::planted;
 use crate::context::{Context, writes};
 use crate::engine::clients::questions::{Place, Questions};
-use crate::engine::clients::router::partition_of;
-use crate::engine::clients::{Asked, Clients};
+use crate::engine::clients::router::{Router, homes_of, partition_of};
+use crate::engine::clients::{Asked, Clients, across};
 use crate::engine::partitions::Partitions;
 use crate::event::Event;
-use crate::ids::{ClientId, Keyspace, PartitionId};
+use crate::ids::{ClientId, Key, Keyspace, PartitionId};
 use crate::message::{Agreed, Query, Question, Ticket};
-use crate::resp::{ArgsBuffer, Proto, Reply, Value, decode};
+use crate::resp::{Args, ArgsBuffer, Proto, Reply, Value, decode};
 use crate::session::ENGINE;
 use crate::time::{Instant, Span};
 
@@ -52,7 +53,7 @@ pub(in crate::engine) struct Blocked {
 #[derive(Debug)]
 struct Wait {
     ticket: Ticket,
-    partition: PartitionId,
+    homes: Homes,
     keyspace: Keyspace,
     proto: Proto,
     args: Vec<u8>,
@@ -71,7 +72,60 @@ struct Wait {
     timer: Option<Instant>,
 }
 
+/// The partitions of a command.
+#[derive(Debug)]
+struct Homes {
+    /// Those of the keys that it waits for. There is at least one.
+    awaited: Vec<PartitionId>,
+    /// Whether its keys lie in several.
+    is_across: bool,
+}
+
+impl Homes {
+    /// `Err` is the error to reply with.
+    fn of(
+        (spec, keyspace, args): (&Spec, Keyspace, &Args<'_>),
+        client: ClientId,
+        context: &Context<'_>,
+    ) -> Result<Self, &'static str> {
+        let (partitioning, client) = (context.partitioning, context.sessions.client(client));
+        match partition_of(spec, args, keyspace, partitioning) {
+            Ok(home) => {
+                let awaited = [home.expect("the command names a key")].into();
+                Ok(Self { awaited, is_across: false })
+            }
+            Err(_) if across::is_offered(client, context.ring) => {
+                let keys = awaited_keys(spec, args).map(|name| Key { keyspace, name });
+                let homes: BTreeSet<_> = keys.map(|key| partitioning.home_of(key)).collect();
+                Ok(Self { awaited: homes.into_iter().collect(), is_across: true })
+            }
+            Err(text) => Err(text),
+        }
+    }
+}
+
 impl Wait {
+    /// Sends the command, which has this number, on behalf of its client.
+    fn run(
+        &self,
+        number: u64,
+        router: &Router,
+        partitions: &mut Partitions,
+        context: &mut Context<'_>,
+    ) {
+        let (Self { keyspace, proto, .. }, mut buffer) = (self, ArgsBuffer::default());
+        let args = buffer.decode(&self.args).expect("it was encoded here");
+        let ticket = Ticket { client: ENGINE, generation: 0, sequence: number, part: 0 };
+        if self.homes.is_across {
+            let words = Collected::of(*keyspace, &args).finish();
+            return across::send((ticket, *proto), &words, router, partitions, context);
+        }
+        let Ok(spec) = command::resolve(&args) else { unreachable!("it was resolved") };
+        let (keyspace, proto, agreed) = (*keyspace, *proto, Agreed::default());
+        let asked = Asked { spec, args, ticket, keyspace, proto, agreed, home: None };
+        router.ask(self.homes.awaited[0], &asked, 0, &args, partitions, context);
+    }
+
     /// Whether its element goes into another list, or stays in a stream. Then it is safe, whatever
     /// happens to the client.
     fn moves(&self) -> bool {
@@ -199,15 +253,14 @@ impl Clients {
         {
             return context.reply(ticket, proto, |reply| refusal.put(reply));
         }
-        let home = partition_of(spec, args, keyspace, context.partitioning);
-        let (partition, span) = match (home, timeout(spec, args)) {
-            (Ok(Some(partition)), Ok(span)) => (partition, span),
-            (Ok(None), _) => unreachable!("the command names a key"),
+        let homes = Homes::of((spec, keyspace, args), ticket.client, context);
+        let (homes, span) = match (homes, timeout(spec, args)) {
+            (Ok(homes), Ok(span)) => (homes, span),
             (Err(text), _) | (_, Err(text)) => {
                 return context.reply(ticket, proto, |reply| reply.error(text));
             }
         };
-        if self.router.redirect_queued(partition, asked, context) {
+        if self.router.redirect_queued(homes.awaited[0], asked, context) {
             return;
         }
         if self.blocked.len() >= MOST {
@@ -220,7 +273,8 @@ impl Clients {
         client.held = true;
         client.connection.blocked = true;
         if writes(spec) {
-            client.written.add(partition);
+            homes_of(spec, args, keyspace, context.partitioning)
+                .for_each(|id| client.written.add(id));
         }
         let (now, runs_first) = (context.now.mono, spec.may_wait_for_entries());
         let blocked = &mut self.blocked;
@@ -231,7 +285,7 @@ impl Clients {
         let (unblocked, puts_back) = (false, false);
         let wait = Wait {
             ticket,
-            partition,
+            homes,
             keyspace,
             proto,
             args,
@@ -299,12 +353,13 @@ impl Clients {
         let now = context.now.mono;
         let wait = self.blocked.waits.get_mut(&number).expect("its timer was set");
         context.sessions.begin_now(wait.ticket, now);
-        if !context.partitioning.has(wait.partition) && wait.state != State::Running {
+        let has_moved = wait.puts_back || !context.partitioning.has(wait.homes.awaited[0]);
+        if has_moved && wait.state != State::Running {
             let mut buffer = ArgsBuffer::default();
             let args = buffer.decode(&wait.args).expect("it was encoded here");
             let Ok(spec) = command::resolve(&args) else { unreachable!("it was resolved") };
-            match partition_of(spec, &args, wait.keyspace, context.partitioning) {
-                Ok(home) => wait.partition = home.expect("the command names a key"),
+            match Homes::of((spec, wait.keyspace, &args), wait.ticket.client, context) {
+                Ok(homes) => wait.homes = homes,
                 Err(text) => return self.end_blocked(number, |reply| reply.error(text), context),
             }
         }
@@ -315,7 +370,8 @@ impl Clients {
             return self.end_blocked(number, |reply| reply.raw(&error), context);
         }
         if wait.since.is_none() && !wait.runs_first && !wait.unblocked {
-            let is_here = self.router.leader(wait.partition) == Some(context.config.node);
+            let mut leaders = wait.homes.awaited.iter().map(|id| self.router.leader(*id));
+            let is_here = leaders.all(|leader| leader == Some(context.config.node));
             let earliest = now.plus(if is_here { CHECK_EVERY } else { FIRST_LOOK });
             wait.until = wait.until.map(|until| until.max(earliest));
         }
@@ -343,14 +399,8 @@ impl Clients {
                 self.blocked.set(number, State::Asked, until);
             }
             State::Ready => {
-                let Wait { keyspace, proto, partition, .. } = *wait;
-                let mut buffer = ArgsBuffer::default();
-                let args = buffer.decode(&wait.args).expect("it was encoded here");
-                let Ok(spec) = command::resolve(&args) else { unreachable!("it was resolved") };
-                let ticket = Ticket { client: ENGINE, generation: 0, sequence: number, part: 0 };
-                let agreed = Agreed::default();
-                let asked = Asked { spec, args, ticket, keyspace, proto, agreed, home: None };
-                self.router.ask(partition, &asked, 0, &args, partitions, context);
+                wait.run(number, &self.router, partitions, context);
+                self.withdraw(number, partitions, context);
                 self.blocked.set(number, State::Running, None);
                 if over && planted!(TimeOverWhileTaking, context.config.bug) {
                     self.end_blocked(number, put_nothing, context);
@@ -364,16 +414,19 @@ impl Clients {
     fn ask(&mut self, number: u64, partitions: &mut Partitions, context: &mut Context<'_>) {
         let Blocked { waits, questions, .. } = &mut self.blocked;
         let wait = waits.get(&number).expect("its client waits");
-        let (now, leader) = (context.now.mono, self.router.leader(wait.partition));
-        let place = questions.open(wait.partition, leader, number, now);
-        send(place, number, wait, &wait.args, partitions, context);
+        for &id in &wait.homes.awaited {
+            let place = questions.open(id, self.router.leader(id), number, context.now.mono);
+            send((id, place), number, wait, &wait.args, partitions, context);
+        }
     }
 
     /// Withdraws the question of a command, if the leader was asked.
     fn withdraw(&mut self, number: u64, partitions: &mut Partitions, context: &mut Context<'_>) {
         let wait = self.blocked.waits.get(&number).expect("its client has waited");
-        if let Some(place) = self.blocked.questions.withdraw(wait.partition, number) {
-            send(place, number, wait, b"", partitions, context);
+        for &id in &wait.homes.awaited {
+            if let Some(place) = self.blocked.questions.withdraw(id, number) {
+                send((id, place), number, wait, b"", partitions, context);
+            }
         }
     }
 
@@ -396,13 +449,17 @@ impl Clients {
     pub(super) fn take_popped(&mut self, number: u64, answer: &[u8], context: &mut Context<'_>) {
         let Some(wait) = self.blocked.waits.get(&number) else { return };
         let (now, ticket) = (context.now.mono, wait.ticket);
+        let answer = if wait.homes.is_across { across::only_reply(answer) } else { answer };
         let decoded = decode(answer).ok().flatten().map(|(value, _)| value);
         let gone = !context.sessions.is_open(ticket);
         match decoded {
             None => {
                 // The outcome is lost.
                 if gone && !wait.moves() {
-                    context.out.events.push(Event::ElementLost { partition: wait.partition });
+                    context
+                        .out
+                        .events
+                        .push(Event::ElementLost { partition: wait.homes.awaited[0] });
                 }
                 self.blocked.remove(number);
                 if let Some(client) = context.sessions.client_mut(ticket.client).filter(|_| !gone) {
@@ -440,20 +497,20 @@ pub(super) fn put_unblocked(reply: &mut Reply<'_>) {
 }
 
 /// Whether an error says that nothing was done because a leader was missing or lost.
-fn is_temporary(error: &[u8]) -> bool {
+pub(super) fn is_temporary(error: &[u8]) -> bool {
     error.starts_with(b"CLUSTERDOWN") || error.starts_with(b"TRYAGAIN")
 }
 
 /// Sends a question to the leader. Without `args`, it takes an earlier one back.
 fn send(
-    Place { series, place }: Place,
+    (partition, Place { series, place }): (PartitionId, Place),
     number: u64,
     wait: &Wait,
     args: &[u8],
     partitions: &mut Partitions,
     context: &mut Context<'_>,
 ) {
-    let Wait { partition, keyspace, .. } = *wait;
+    let keyspace = wait.keyspace;
     let waited = wait.since.map_or(Span(0), |since| context.now.mono.since(since));
     let question = Question::Elements { series, place, number, waited, keyspace, args };
     let (engine, life) = (context.config.engine, context.life);

@@ -12,7 +12,7 @@ use crate::command::{self, Scope, Spec};
 use crate::context::{Context, writes};
 use crate::engine::clients::users::Bar;
 use crate::engine::partitions::Partitions;
-use crate::ids::{ClientId, Keyspace, NodeId};
+use crate::ids::{ClientId, Keyspace, NodeId, PartitionId};
 use crate::resp::{Args, Reply};
 use crate::room::{Lack, Resource};
 use crate::time::{Instant, Span};
@@ -159,6 +159,12 @@ fn holders(
         Some(transaction) if spec.scope == Scope::Exec => transaction.collected.each(&mut add),
         Some(transaction) => add(spec, transaction.keyspace, args),
         None => add(spec, connection.keyspace, args),
+    }
+    // Partition 0 logs the writes of a transaction across partitions too.
+    if !nodes.is_empty()
+        && connection.transaction.as_ref().is_some_and(|it| it.open && it.is_across)
+    {
+        nodes.extend(ring.row(PartitionId::RING).nodes());
     }
     nodes
 }

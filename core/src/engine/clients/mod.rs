@@ -1,6 +1,7 @@
 //! The clients of an engine, and their commands on the way in.
 
 mod ack;
+mod across;
 mod backup;
 mod blocking;
 mod census;
@@ -42,7 +43,7 @@ use alloc::vec::Vec;
 
 use crate::command::connection::{Connection, Measured, Refusals, Settings};
 use crate::command::spec::flag;
-use crate::command::{self, CommandId, Scope, Spec, Unresolved};
+use crate::command::{self, Collected, CommandId, Scope, Spec, Unresolved};
 use crate::config::EngineConfig;
 use crate::context::{Context, writes};
 use crate::engine::Admission;
@@ -112,6 +113,8 @@ pub(super) struct Clients {
     pub(super) waits: Waits,
     pub(super) blocked: Blocked,
     pub(super) backups: Backups,
+    pub(super) submitter: across::Submitter,
+    pub(super) transactions: super::transactions::Transactions,
     pub(super) savers: Savers,
     pub(super) census: Census,
     pub(super) raising: Raising,
@@ -157,6 +160,8 @@ impl Clients {
             waits: Waits::default(),
             blocked: Blocked::default(),
             backups: Backups::default(),
+            submitter: <_>::default(),
+            transactions: <_>::default(),
             savers: Savers::default(),
             census: Census::default(),
             raising: Raising::default(),
@@ -215,6 +220,7 @@ impl Clients {
         self.logins.client_gone(client);
         self.room_check.client_gone(client);
         self.scripts.client_gone(client);
+        self.submitter.client_gone(client);
         context.out.replies.drop_buffer(client.0);
     }
 
@@ -414,6 +420,9 @@ impl Clients {
                 if self.logins.on_set_user(asked, &Looked::NotYet, &mut self.users, context) {
                     self.router.ask_one(asked, partitions, context);
                 }
+            }
+            _ if across::crosses(asked, context) => {
+                self.submitter.submit(asked, Collected::of(asked.keyspace, &asked.args), context);
             }
             _ => self.router.route(asked, partitions, context),
         }

@@ -48,7 +48,7 @@ impl Partitions {
             return;
         }
         let query = Query { life: context.life, ..*query };
-        message::send(&mut context.out.sends, node.0, &Message::Query(query));
+        context.send_any_length(node, &Message::Query(query), query.question.payload().len());
     }
 
     /// Takes a query from a node, perhaps this one.
@@ -169,6 +169,9 @@ impl Clients {
                     self.tracking.note_author(reply.partition, ticket, (term, version), context);
                 }
                 Finding::Backup(answer) => self.backups.take(reply.partition, &answer, context),
+                Finding::Transaction(report) => {
+                    self.transactions.take(reply.partition, report, context.now.mono);
+                }
                 // The part will ask again.
                 Finding::NotLeader { .. } => {}
                 Finding::Forwarded { .. } => unreachable!("the engine of its partition takes it"),

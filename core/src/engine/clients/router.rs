@@ -115,7 +115,7 @@ impl Router {
     }
 
     /// Asks each partition for its own keys.
-    fn ask_split(
+    pub(super) fn ask_split(
         &self,
         asked: &Asked<'_>,
         merge: Merge,
@@ -489,7 +489,7 @@ fn is_any_full(
 }
 
 /// The partition of each key.
-fn homes_of<'a>(
+pub(super) fn homes_of<'a>(
     spec: &Spec,
     args: &'a Args<'_>,
     keyspace: Keyspace,

@@ -10,11 +10,11 @@ use alloc::vec::Vec;
 use xxhash_rust::xxh3::xxh3_64;
 
 use crate::budget::Holder;
-use crate::command::{self, CommandId, Envelope, MOST_TEXT, Retry, Sha, Spec};
+use crate::command::{self, Collected, CommandId, Envelope, MOST_TEXT, Retry, Sha, Spec};
 use crate::config::Flaw;
 use crate::context::{Context, writes};
 use crate::engine::clients::router::partition_of;
-use crate::engine::clients::{Asked, Clients};
+use crate::engine::clients::{Asked, Clients, across};
 use crate::engine::partitions::Partitions;
 use crate::ids::{ClientId, Keyspace, PartitionId};
 use crate::message::{Agreed, Ticket};
@@ -87,6 +87,12 @@ impl Clients {
         let (Asked { spec, ref args, keyspace, .. }, partitioning) = (*asked, context.partitioning);
         let home = match partition_of(spec, args, keyspace, partitioning) {
             Ok(home) => home.or(partitioning.whole(keyspace)),
+            Err(_) if across::crosses(asked, context) => {
+                self.spread_text(spec, args, partitions, context);
+                let mut alone = Collected::of(keyspace, args);
+                self.add_envelopes(&mut alone, asked.ticket.client, None, context);
+                return self.submitter.submit(asked, alone, context);
+            }
             Err(text) => {
                 return context.reply(asked.ticket, asked.proto, |reply| reply.error(text));
             }
@@ -179,16 +185,25 @@ impl Clients {
         self.router.ask(route.partition, &asked, 0, &args, partitions, context);
     }
 
-    /// The envelope of a script in a transaction of a client.
-    pub(super) fn envelope_in_transaction(
+    /// Gives the scripts of a transaction their envelopes. It has no `home` if it spans partitions.
+    pub(super) fn add_envelopes(
         &self,
-        (client, partition): (ClientId, PartitionId),
-        (spec, args): (&Spec, &Args<'_>),
+        commands: &mut Collected,
+        client: ClientId,
+        home: Option<PartitionId>,
         context: &Context<'_>,
-    ) -> Vec<u8> {
-        let sha = has_text(spec).then(|| Sha::of(args.at(1)));
-        let route = Route { partition, may_move: false, as_read: false, sha };
-        self.envelope(client, route, false, context)
+    ) {
+        let fullest = || {
+            across::participants(commands, context)
+                .into_iter()
+                .max_by_key(|id| is_full(*id, context))
+        };
+        let partition = home.or_else(fullest).unwrap_or(context.partitioning.first());
+        commands.add_envelopes(|spec, args| {
+            let sha = has_text(spec).then(|| Sha::of(args.at(1)));
+            let route = Route { partition, may_move: false, as_read: false, sha };
+            self.envelope(client, route, false, context)
+        });
     }
 
     fn envelope(
@@ -198,20 +213,18 @@ impl Clients {
         is_trial: bool,
         context: &Context<'_>,
     ) -> Vec<u8> {
-        let Context { ring, config, now, .. } = *context;
+        let Context { ring, config, .. } = *context;
         let connection = &context.sessions.client(client).expect("its command is open").connection;
         let account = connection.account.as_ref().unwrap_or(self.users.accounts.default_account());
         let is_free = account.user.may_do_all()
             || Flaw::ScriptIgnoresKeyPatterns.active(context.flaw)
                 && account.user.root().commands().rules().eq(["+@all"]);
         let rules = if is_free { Vec::new() } else { account.user.rights() };
-        let lack = |node| context.peers.rooms.lack(node, now.mono, config.timing.patience);
-        let is_full = ring.has(partition)
-            && ring.row(partition).nodes().any(|node| matches!(lack(node), Some(Lack::Full(_))));
+
         let envelope = Envelope {
             is_trial,
             may_move,
-            is_full,
+            is_full: is_full(partition, context),
             level: ring.level().max(Level::SCRIPTS),
             steps: config.limits.script_steps,
             partitioning: *context.partitioning,
@@ -298,6 +311,12 @@ impl Clients {
             self.router.route(&unanswered(args), partitions, context);
         }
     }
+}
+
+/// Whether a node of a partition has no room for more.
+fn is_full(id: PartitionId, Context { ring, config, now, peers, .. }: &Context<'_>) -> bool {
+    let lack = |node| peers.rooms.lack(node, now.mono, config.timing.patience);
+    ring.has(id) && ring.row(id).nodes().any(|node| matches!(lack(node), Some(Lack::Full(_))))
 }
 
 /// Whether so many commands wait for their leaders that a text is not cached this time. No client

@@ -15,12 +15,14 @@ use crate::command::connection::{
     CLIENT_REPLY, Connection, MOST_BYTES, Other, TOO_LONG, Transaction,
 };
 use crate::command::spec::flag::NO_MULTI;
-use crate::command::{SWAPDB, Scope, Spec, answers_most, answers_too_long, may_join};
+use crate::command::{
+    Merge, SWAPDB, Scope, Spec, answers_most, answers_too_long, may_cross, may_join,
+};
 use crate::context::Context;
 use crate::engine::clients::blocking::put_nothing;
 use crate::engine::clients::eventual::{FLUSHALL, level_of};
-use crate::engine::clients::router::{CROSS_SLOT, partition_of};
-use crate::engine::clients::{Asked, Clients, WATCH, kind_of};
+use crate::engine::clients::router::{CROSS_SLOT, homes_of, partition_of};
+use crate::engine::clients::{Asked, Clients, WATCH, across, kind_of};
 use crate::engine::partitions::Partitions;
 use crate::eventual::uses_keys;
 use crate::ids::{Key, Keyspace, PartitionId};
@@ -52,6 +54,7 @@ impl Clients {
         let Asked { spec, ref args, ticket, proto, .. } = *asked;
         let keyspace = connection(ticket, context).transaction.as_ref().map(|own| own.keyspace);
         let keyspace = keyspace.unwrap_or(asked.keyspace);
+        let is_offered = across::is_offered(context.sessions.client(ticket.client), context.ring);
         let home = home_of(spec, args, keyspace, context.ring);
         if let Ok(Home::Consensus(home)) = home
             && self.router.redirect_queued(home, asked, context)
@@ -61,7 +64,7 @@ impl Clients {
         let transaction = connection(ticket, context).transaction.as_mut();
         let transaction = transaction.expect("the command belongs to it");
         let before = transaction.memory();
-        let added = home.and_then(|home| home.join(keyspace, transaction));
+        let added = home.and_then(|home| home.join(keyspace, is_offered, transaction));
         let added = added.and_then(|()| transaction.add(spec, args));
         transaction.failed |= added.is_err();
         let (has_failed, grown) = (transaction.failed, transaction.memory() - before);
@@ -84,6 +87,7 @@ impl Clients {
     ) {
         let Asked { spec, ref args, ticket, proto, .. } = *asked;
         let home = partition_of(spec, args, asked.keyspace, context.partitioning);
+        let is_offered = across::is_offered(context.sessions.client(ticket.client), context.ring);
         let transaction = connection(ticket, context).transaction.as_ref();
         let known = transaction.and_then(|transaction| transaction.partition);
         let bytes = transaction.map_or(0, |transaction| transaction.bytes());
@@ -95,6 +99,10 @@ impl Clients {
             Ok(Some(home)) if known.is_none_or(|known| known == home) => {
                 context.sessions.catch(ticket);
                 return self.router.ask(home, asked, 0, args, partitions, context);
+            }
+            _ if is_offered => {
+                context.sessions.catch(ticket);
+                return self.router.ask_split(asked, Merge::Concat, partitions, context);
             }
             Ok(_) => CROSS_SLOT,
             Err(text) => text,
@@ -133,17 +141,20 @@ impl Clients {
             return self.run_others(ticket, &transaction.others, b"*0\r\n", partitions, context);
         };
         if transaction.has_script {
-            transaction.collected.add_envelopes(|spec, args| {
-                self.envelope_in_transaction((ticket.client, home), (spec, args), context)
-            });
+            let home = Some(home).filter(|_| !transaction.is_across);
+            self.add_envelopes(&mut transaction.collected, ticket.client, home, context);
         }
-        let write = core::mem::take(&mut transaction.collected).finish();
+        let (commands, is_across) =
+            (core::mem::take(&mut transaction.collected), transaction.is_across);
         if !transaction.others.is_empty() {
             transaction.open = false;
             connection(ticket, context).transaction = Some(transaction);
             context.sessions.catch(ticket);
         }
-        let mut buffer = ArgsBuffer::default();
+        if is_across {
+            return self.submitter.submit(asked, commands, context);
+        }
+        let (write, mut buffer) = (commands.finish(), ArgsBuffer::default());
         let args = buffer.decode(&write).expect("it was encoded here");
         self.router.ask(home, &Asked { args, ..*asked }, 0, &args, partitions, context);
     }
@@ -189,7 +200,9 @@ impl Clients {
                 }
                 continue;
             }
-            if self.end_trial(ticket, &answer, partitions, context) {
+            if self.end_trial(ticket, &answer, partitions, context)
+                || self.submitter.take(ticket, &answer, context)
+            {
                 continue;
             }
             let own = &mut connection(ticket, context).transaction;
@@ -266,19 +279,19 @@ pub(super) fn switch(client: &mut Client, ring: &Ring) {
     if client.awaits(WATCH) {
         client.connection.transaction.get_or_insert_default().outdated = true;
     }
+    let is_offered = across::is_offered(Some(client), ring);
     let transaction = client.connection.transaction.as_deref_mut();
     let Some(transaction) = transaction.filter(|it| it.eventual.is_none()) else { return };
     transaction.outdated |= transaction.collected.watched() > 0;
-    transaction.partition = None;
-    transaction.collected.each(|spec, keyspace, args| {
-        let home = match home_of(spec, args, keyspace, ring) {
-            Ok(Home::Consensus(home)) => Some(home),
-            Ok(Home::Scripted) => return,
-            Ok(Home::Anywhere | Home::Eventual(_)) | Err(_) => None,
+    (transaction.partition, transaction.is_across) = (None, false);
+    let commands = core::mem::take(&mut transaction.collected);
+    commands.each(|spec, keyspace, args| {
+        transaction.failed |= match home_of(spec, args, keyspace, ring) {
+            Ok(Home::Anywhere | Home::Eventual(_)) | Err(_) => true,
+            Ok(home) => home.join(keyspace, is_offered, transaction).is_err(),
         };
-        transaction.partition = transaction.partition.or(home);
-        transaction.failed |= home.is_none() || home != transaction.partition;
     });
+    transaction.collected = commands;
 }
 
 /// The answer to WATCH: the keys with their versions, or an error.
@@ -291,7 +304,8 @@ fn take_watched(ticket: Ticket, answer: &[u8], context: &mut Context<'_>) {
     };
     let transaction = connection.transaction.get_or_insert_default();
     while let (Some(Value::Bulk(state)), Some(Value::Bulk(name))) = (words.next(), words.next()) {
-        transaction.partition = Some(partitioning.home_of(Key { keyspace, name }));
+        let home = partitioning.home_of(Key { keyspace, name });
+        transaction.is_across |= *transaction.partition.get_or_insert(home) != home;
         transaction.collected.watch(state, name);
     }
     context.reply(ticket, proto, |reply| reply.simple("OK"));
@@ -313,21 +327,34 @@ enum Home {
     /// A script without keys runs in the consensus partition of the other commands.
     Scripted,
     Consensus(PartitionId),
+    /// In this consensus partition and others. The error is for clients that may not span them.
+    Across(PartitionId, &'static str),
     /// In one eventual partition, or else in several.
     Eventual(Option<PartitionId>),
 }
 
 impl Home {
     /// Adds the partition to those of a transaction. `Err` is the error to reply with.
-    fn join(self, keyspace: Keyspace, transaction: &mut Transaction) -> Result<(), &'static str> {
+    fn join(
+        self,
+        keyspace: Keyspace,
+        may_span: bool,
+        transaction: &mut Transaction,
+    ) -> Result<(), &'static str> {
         let (known, is_eventual) = (transaction.partition, transaction.eventual.is_some());
         match self {
-            Self::Scripted | Self::Consensus(_) if is_eventual => return Err(BOTH_KINDS),
-            Self::Anywhere | Self::Scripted => {}
-            Self::Consensus(home) if known.is_some_and(|known| known != home) => {
-                return Err(CROSS_SLOT);
+            Self::Scripted | Self::Consensus(_) | Self::Across(..) if is_eventual => {
+                return Err(BOTH_KINDS);
             }
-            Self::Consensus(home) => transaction.partition = Some(home),
+            Self::Anywhere | Self::Scripted => {}
+            Self::Consensus(home) if known.is_none_or(|known| known == home) => {
+                transaction.partition = Some(home)
+            }
+            Self::Consensus(home) | Self::Across(home, _) if may_span => {
+                (transaction.partition, transaction.is_across) = (known.or(Some(home)), true);
+            }
+            Self::Consensus(_) => return Err(CROSS_SLOT),
+            Self::Across(_, error) => return Err(error),
             Self::Eventual(_) if (known.is_some() || transaction.has_script) && !is_eventual => {
                 return Err(BOTH_KINDS);
             }
@@ -365,6 +392,13 @@ fn home_of(
     let partitioning =
         if is_eventual { ring.partitioning_for(keyspace) } else { ring.partitioning() };
     let home = partition_of(spec, args, keyspace, partitioning);
+    if let Err(error) = home
+        && !is_eventual
+        && may_cross(spec, args)
+        && let Some(first) = homes_of(spec, args, keyspace, partitioning).next()
+    {
+        return Ok(Home::Across(first, error));
+    }
     if spec.runs_script() && home == Ok(None) && partitioning.whole(keyspace).is_none() {
         return Ok(Home::Scripted);
     }

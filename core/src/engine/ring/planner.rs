@@ -27,7 +27,7 @@ const MOST_CHANGES: usize = 65_536;
 /// The state beside the replica of partition 0.
 #[derive(Debug, Default)]
 pub(in crate::engine) struct Planner {
-    /// The ring in that replica, and the digest of its store.
+    /// The ring in that replica, and the digest of its keyspace.
     stored: Option<Arc<Ring>>,
     digest: u128,
     /// Requests of nodes, and the last plan.
@@ -81,7 +81,7 @@ impl Planner {
         }
         cold_path();
         self.due |= replica.raft().leads();
-        let digest = replica.store.digest();
+        let digest = replica.store.digest_of(Keyspace(0));
         if core::mem::replace(&mut self.digest, digest) == digest {
             return None;
         }

@@ -88,6 +88,14 @@ impl Answers {
         Some(stream.bytes.range(start..start + length).copied().collect())
     }
 
+    /// A copy that gives the same verdicts.
+    pub(crate) fn without_replies(&self) -> Self {
+        let numbers = |&Stream { life, last, .. }| Stream { life, last, ..Stream::default() };
+        Self {
+            streams: self.streams.iter().map(|(node, stream)| (*node, numbers(stream))).collect(),
+        }
+    }
+
     /// The length of all answers that are kept.
     pub(crate) fn bytes(&self) -> usize {
         self.streams.values().map(|stream| stream.bytes.len()).sum()

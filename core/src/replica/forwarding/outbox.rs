@@ -143,7 +143,7 @@ impl Outbox {
         }
         let settled = self.queue.settled();
         let mut buffer = ArgsBuffer::default();
-        while !(replica.has_claims() && self.waits_for_claim(replica, context))
+        while !(replica.may_hold() && self.waits_for_claim(replica, context))
             && let Some((id, item)) = self.queue.send_next(self.attempt)
         {
             let args = buffer.decode(&item.args).expect("it was encoded here");
@@ -165,7 +165,7 @@ impl Outbox {
         }
     }
 
-    /// Whether the next command has to wait until a woken client has taken its element.
+    /// Whether the next command has to wait for a woken client, or for the end of a lock.
     #[cold]
     fn waits_for_claim(&mut self, replica: &Replica, context: &Context<'_>) -> bool {
         let Some((item, deadline)) = self.queue.peek() else { return false };

@@ -7,7 +7,7 @@
 use alloc::vec::Vec;
 
 use super::scan::Scan;
-use crate::config::planted;
+use crate::config::{Flaw, planted};
 use crate::context::Context;
 use crate::engine::partitions::partition::Partition;
 use crate::ids::{Index, KEYSPACES, Keyspace, Term};
@@ -124,7 +124,10 @@ impl Shadow {
         match &mut self.phase {
             Phase::Applying(last) => {
                 *last = last.or_else(|| leader.last_taken());
-                if leader.applied() < (*last)? || leader.is_within_entry() {
+                // Other partitions may have applied their pieces of the locked batch.
+                let is_locked =
+                    leader.store.has_locks() && !Flaw::BackupIgnoresLocks.active(context.flaw);
+                if leader.applied() < (*last)? || leader.is_within_entry() || is_locked {
                     return None;
                 }
                 assert!(leader.is_held(), "no write has come after the last entry");

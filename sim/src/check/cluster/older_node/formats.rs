@@ -99,6 +99,7 @@ const QUESTION: Field = OneOf(
         ([4, 4], 0, &[Fixed(34)]),                               // Replicas
         ([5, 5], 0, &[Fixed(33), Within(&[IfAny(&[Command])])]), // Elements
         ([6, 6], 0, &[Fixed(16)]),                               // Received
+        ([9, 9], 12, &[Fixed(21), Bytes, Bytes]),                // Transaction
         ([7, 7], 10, &[Fixed(18)]),                              // Changes
         (
             [8, 8],
@@ -120,6 +121,7 @@ const FINDINGS: &[Variant] = &[
     ([8, 8], 10, &[Fixed(34)]), // Written
     ([9, 9], 11, &[Fixed(20), OneOf("backup outcome", BACKUP_OUTCOMES)]),
     ([10, 10], 12, &[Fixed(34), Bytes]), // Users, with a term
+    ([11, 11], 12, &[Fixed(21), Bytes, Bytes]), // Transaction
 ];
 
 const CHANGED_KEYS: &[Variant] = &[
@@ -167,6 +169,7 @@ const OPERATION: Field = OneOf(
         ([33, 33], 12, &[]),                           // TraceRemovals
         ([34, 34], 12, &[Fixed(9), KEYSPACE, Logged]), // A command with a quota and a budget
         ([35, 35], 12, &[Fixed(4)]),                   // Retention
+        ([36, 39], 12, &[Rest]),                       // Lock, Finish, Keep, Reply
         ([64, 95], 2, &[KEYSPACE, Logged]),            // A command with a budget
     ],
 );
@@ -277,6 +280,7 @@ pub(super) fn level_of_hidden(name: &[u8]) -> Option<u8> {
         b"notify-keyspace-events" | [_, _, _, _] => Some(0),
         b"closed" => Some(1),
         b"offset" => Some(6),
+        b"last batch" | [b'p', b'i', b'e', b'c', b'e', _, _, _, _] => Some(12),
         b"bytes built" | b"removals" | b"retention" | b"script time" | [_, _, _] => Some(12),
         _ => None,
     }

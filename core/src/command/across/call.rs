@@ -1,0 +1,203 @@
+//! A call: one thing that the coordinator has one participant do.
+//!
+//! Its format is `action u8 | keyspace u8 | protocol u8 | words | copies`. The last two have their
+//! length in front. The words are written by [`Args::put`].
+
+use alloc::collections::BTreeSet;
+use alloc::vec::Vec;
+
+use crate::bytes::{Malformed, Reader, put_bytes};
+use crate::command::across::copies;
+use crate::command::budget::Budget;
+use crate::command::long::keys_of;
+use crate::command::moments::{may_name_moment, shift_moments};
+use crate::command::operation::names_its_keys;
+use crate::command::run::{Applying, Run};
+use crate::command::spec::Spec;
+use crate::command::table::resolve;
+use crate::command::transaction::{Queued, may_join};
+use crate::ids::{KEYSPACES, Keyspace};
+use crate::message::{put_proto, take_proto};
+use crate::resp::{Args, ArgsBuffer, Proto, Reply};
+use crate::store::{Store, Version};
+
+/// What a call does with its words.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Action {
+    /// Runs them as a command. Only these calls enter a log.
+    Run,
+    /// The same, but discards the changes.
+    Try,
+    /// Returns nothing unless a watched key has changed. The words are its name and its state.
+    Watch,
+    /// Returns the texts that a script needs. The words are the first two of its command.
+    Texts,
+    /// Each of these returns a copy of the key in the first word: see [`copies`].
+    CopyValue,
+    CopyType,
+    CopyLeft,
+    CopyRight,
+    /// The second word is the member.
+    CopyMember,
+}
+
+impl Action {
+    const ALL: [Self; 9] = [
+        Self::Run,
+        Self::Try,
+        Self::Watch,
+        Self::Texts,
+        Self::CopyValue,
+        Self::CopyType,
+        Self::CopyLeft,
+        Self::CopyRight,
+        Self::CopyMember,
+    ];
+}
+
+/// A call, borrowed from a message or a log.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct Call<'a> {
+    pub(super) action: Action,
+    pub(super) keyspace: Keyspace,
+    pub(super) proto: Proto,
+    pub(super) words: &'a [u8],
+    /// The keys of its command that lie in other partitions: see [`copies::put`].
+    pub(super) copies: &'a [u8],
+}
+
+impl<'a> Call<'a> {
+    pub(super) fn put(&self, bytes: &mut Vec<u8>) {
+        bytes.extend([self.action as u8, self.keyspace.0]);
+        put_proto(bytes, self.proto);
+        put_bytes(bytes, self.words);
+        put_bytes(bytes, self.copies);
+    }
+
+    /// Reads calls that stand back to back.
+    pub(super) fn list(bytes: &'a [u8]) -> Result<Vec<Self>, Malformed> {
+        let (mut reader, mut calls) = (Reader::new(bytes), Vec::new());
+        while !reader.is_empty() {
+            calls.push(Self {
+                action: *Action::ALL.get(usize::from(reader.u8()?)).ok_or(Malformed)?,
+                keyspace: take_keyspace(&mut reader)?,
+                proto: take_proto(&mut reader)?,
+                words: reader.bytes()?,
+                copies: reader.bytes()?,
+            });
+        }
+        Ok(calls)
+    }
+
+    /// Its words as a command.
+    pub(super) fn command(&self, buffer: &'a mut ArgsBuffer) -> Result<Queued<'a>, Malformed> {
+        let args = buffer.decode(self.words)?;
+        let spec = resolve(&args).ok().filter(|it| may_join(it) && names_its_keys(it, &args));
+        Ok(Queued { spec: spec.ok_or(Malformed)?, keyspace: self.keyspace, args })
+    }
+}
+
+pub(super) fn take_keyspace(reader: &mut Reader<'_>) -> Result<Keyspace, Malformed> {
+    Some(Keyspace(reader.u8()?)).filter(|it| it.0 < KEYSPACES).ok_or(Malformed)
+}
+
+/// Visits the commands that some calls run.
+pub(crate) fn each_command(calls: &[u8], mut visit: impl FnMut(&Queued<'_>)) {
+    let mut buffer = ArgsBuffer::default();
+    for call in Call::list(calls).iter().flatten().filter(|call| call.action == Action::Run) {
+        call.command(&mut buffer).iter().for_each(&mut visit);
+    }
+}
+
+/// A command that owns its words.
+#[derive(Debug)]
+pub(in crate::command) struct Command {
+    pub(super) spec: &'static Spec,
+    pub(super) keyspace: Keyspace,
+    pub(super) proto: Proto,
+    words: Vec<u8>,
+}
+
+impl Command {
+    pub(in crate::command) fn new(command: &Queued<'_>, proto: Proto) -> Self {
+        let mut words = Vec::with_capacity(command.args.encoded_len());
+        command.args.put(&mut words);
+        Self { spec: command.spec, keyspace: command.keyspace, proto, words }
+    }
+
+    pub(super) fn args<'a>(&'a self, buffer: &'a mut ArgsBuffer) -> Args<'a> {
+        buffer.decode(&self.words).expect("it was encoded here")
+    }
+
+    pub(super) fn writes(&self) -> bool {
+        matches!(self.spec.run, Run::Write(_))
+    }
+
+    /// The call that runs it as it is.
+    pub(super) fn call(&self) -> Call<'_> {
+        let Self { keyspace, proto, ref words, .. } = *self;
+        Call { action: Action::Run, keyspace, proto, words, copies: &[] }
+    }
+}
+
+/// Runs the commands of one batch in one partition.
+///
+/// **Invariant: the effect of a write depends on the locked keys, the time and version of the
+/// locks, and the earlier writes alone.** So a piece repeats its draft exactly.
+#[derive(Debug)]
+pub(super) struct Runner {
+    /// The source of the next write's random choices.
+    seed: Version,
+    /// The number of commands so far, which varies the random choices of reads.
+    place: usize,
+}
+
+impl Runner {
+    pub(super) fn new(locked: Version) -> Self {
+        Self { seed: locked, place: 0 }
+    }
+
+    pub(super) fn run(
+        &mut self,
+        (call, command): (&Call<'_>, &Queued<'_>),
+        store: &mut Store,
+        (applying, budget): (Applying<'_>, &Budget),
+        reply: &mut Reply<'_>,
+    ) -> Result<(), Malformed> {
+        let Queued { mut spec, keyspace, mut args } = *command;
+        let (mut places, mut bytes) = (ArgsBuffer::default(), Vec::new());
+        let skew = may_name_moment(spec, &args).then(|| store.skew()).filter(|skew| *skew != 0);
+        if let Some(words) = skew.and_then(|skew| shift_moments(spec, &command.args, skew)) {
+            args = places.compose(&mut bytes, &words.iter().map(AsRef::as_ref).collect::<Vec<_>>());
+            spec = resolve(&args).map_err(|_| Malformed)?;
+        }
+        let is_kept = call.action == Action::Run && matches!(spec.run, Run::Write(_));
+        self.seed.0 = self.seed.0.wrapping_add(u64::from(is_kept) << 40);
+        self.place += 1;
+
+        let (command, applying) =
+            (Queued { spec, keyspace, args }, Applying { steps: usize::MAX, ..applying });
+        let mut run_in = |store: &mut Store| {
+            store.pin_chance(Some(self.seed));
+            let done = command.run(self.place, store, applying, budget, None, reply);
+            assert!(done.is_ok(), "the command has no limit of steps");
+            store.pin_chance(None);
+        };
+        if call.action == Action::Run && call.copies.is_empty() {
+            run_in(store);
+            return Ok(());
+        }
+        let mut scratch = store.scratch();
+        let foreign = copies::load(call.copies, &mut scratch, applying)?;
+        let own: BTreeSet<_> =
+            keys_of(spec, &args, keyspace).filter(|key| !foreign.contains(key)).collect();
+        for key in &own {
+            scratch.borrow_key(*key, store);
+        }
+        run_in(&mut scratch);
+        if is_kept {
+            store.take_over(&own, &mut scratch, applying.version);
+        }
+        Ok(())
+    }
+}

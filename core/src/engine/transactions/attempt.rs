@@ -1,0 +1,140 @@
+//! One attempt at a batch: sends its rounds until they are answered, and notices who fails.
+
+use alloc::collections::{BTreeMap, BTreeSet};
+use alloc::string::String;
+
+use crate::command::{Batch, Host, Next};
+use crate::context::Context;
+use crate::engine::partitions::Partitions;
+use crate::engine::transactions::send;
+use crate::ids::{BatchId, PartitionId};
+use crate::message::{Order, Report};
+use crate::time::{Instant, Span, WallTime};
+
+/// The reply to a transaction with a failed participant. The engine of its client tries again.
+pub(super) const UNAVAILABLE: &str =
+    "CLUSTERDOWN A partition of the transaction is unavailable; nothing was done";
+
+/// A batch begins no further transactions once it has had its locks for this long.
+const LONG_BATCH: Span = Span::millis(50);
+
+/// A batch under one number.
+#[derive(Debug)]
+pub(super) struct Attempt {
+    pub(super) id: BatchId,
+    pub(super) batch: Batch,
+    /// The Unix time of its youngest locks.
+    pub(super) locked_at: WallTime,
+    /// When its first round was answered.
+    locked_since: Option<Instant>,
+    /// The participants that owe results, and when each was last heard.
+    awaited: BTreeMap<PartitionId, Instant>,
+    /// When the round began, and when it is sent again.
+    begun: Instant,
+    resend_at: Instant,
+    /// The time that the bytes of the round may take.
+    way: Span,
+    failed: BTreeSet<PartitionId>,
+    /// The error with which a draft has ended.
+    error: Option<String>,
+}
+
+impl Attempt {
+    pub(super) fn new(id: BatchId, batch: Batch) -> Self {
+        Self {
+            id,
+            batch,
+            locked_at: WallTime(0),
+            locked_since: None,
+            awaited: BTreeMap::new(),
+            begun: Instant(0),
+            resend_at: Instant(0),
+            way: Span(0),
+            failed: BTreeSet::new(),
+            error: None,
+        }
+    }
+
+    pub(super) fn take(&mut self, from: PartitionId, report: Report<'_>, now: Instant) {
+        let Some(heard_at) = self.awaited.get_mut(&from) else { return };
+        match report {
+            Report::Results { batch, number, locked_at, results } if batch == self.id => {
+                self.locked_at = self.locked_at.max(locked_at);
+                self.failed.extend(self.batch.take((from, number), results).err().map(|_| from));
+                if !self.batch.sites()[&from].is_awaited() {
+                    self.awaited.remove(&from);
+                    if self.awaited.is_empty()
+                        && now.since(*self.locked_since.get_or_insert(now)) > LONG_BATCH
+                    {
+                        self.batch.cut_short();
+                    }
+                }
+            }
+            Report::Working { batch } if batch == self.id => *heard_at = now,
+            Report::Failed { batch, error } if batch == self.id => self.error = Some(error.into()),
+            Report::Refused { batch, .. } if batch == self.id => _ = self.failed.insert(from),
+            _ => {}
+        }
+    }
+
+    /// Begins a round. Returns when it has to be sent again.
+    pub(super) fn send_round(
+        &mut self,
+        partitions: &mut Partitions,
+        context: &mut Context<'_>,
+    ) -> Instant {
+        let sites = self.batch.sites().iter().filter(|(_, site)| site.is_awaited());
+        self.begun = context.now.mono;
+        self.way = context.config.way_of(sites.clone().map(|(_, it)| it.calls.len() as u64).sum());
+        self.awaited = sites.map(|(id, _)| (*id, self.begun)).collect();
+        self.resend(partitions, context);
+        self.resend_at
+    }
+
+    /// When to look again, if a round is on its way and nothing has failed.
+    pub(super) fn await_round(
+        &mut self,
+        partitions: &mut Partitions,
+        context: &mut Context<'_>,
+    ) -> Option<Instant> {
+        let (now, timing) = (context.now.mono, &context.config.timing);
+        let is_late = now >= self.begun.plus(self.way).plus(timing.patience);
+        let silence = Span(timing.election_timeout.0 + 2 * self.way.0);
+        let silent = self.awaited.iter().filter(|(_, at)| is_late || now.since(**at) >= silence);
+        self.failed.extend(silent.map(|(id, _)| *id));
+        if self.awaited.is_empty() || !self.failed.is_empty() || self.error.is_some() {
+            return None;
+        }
+        if self.resend_at <= now {
+            self.resend(partitions, context);
+        }
+        Some(self.resend_at)
+    }
+
+    fn resend(&mut self, partitions: &mut Partitions, context: &mut Context<'_>) {
+        let pause = Span(context.config.timing.election_timeout.0 / 6);
+        self.resend_at = context.now.mono.plus(pause).plus(self.way);
+        for id in self.awaited.keys() {
+            let site = &self.batch.sites()[id];
+            let (batch, number, locks, calls) = (self.id, site.round, &site.locks, &site.calls);
+            send(*id, Order::Round { batch, number, locks, calls }, partitions, context);
+        }
+    }
+
+    /// Goes on after a round has ended, one way or another.
+    pub(super) fn advance(
+        &mut self,
+        suspects: &mut BTreeSet<PartitionId>,
+        host: &mut Host<'_>,
+    ) -> Next {
+        if !self.failed.is_empty() {
+            self.failed.iter().for_each(|id| self.batch.do_without(*id, UNAVAILABLE));
+            suspects.append(&mut self.failed);
+        } else if let Some(error) = &self.error {
+            self.batch.bisect(error);
+        } else {
+            return self.batch.advance(host);
+        }
+        Next::Restart
+    }
+}

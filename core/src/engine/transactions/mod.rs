@@ -1,0 +1,317 @@
+//! The coordinator of transactions across partitions, beside the leader of partition 0. It runs one
+//! batch at a time, so nothing deadlocks. `core/TRANSACTIONS.md` has the protocol.
+//!
+//! **Invariant: a participant hears the outcome of a batch only once it is final.** The outcome is
+//! the piece in the store of a settled leader, or an abort if that has none and the batch does not
+//! run. Commits, aborts and recovery all take this one path.
+
+mod attempt;
+
+use alloc::collections::{BTreeMap, BTreeSet};
+use alloc::vec::Vec;
+
+use crate::command::{
+    Batch, Execution, Host, Micros, Next, Piece, Publication, Step, steps_of_turn,
+};
+use crate::config::Flaw;
+use crate::context::Context;
+use crate::engine::partitions::Partitions;
+use crate::ids::{BatchId, PartitionId, Term};
+use crate::message::{Order, Query, Question, Report};
+use crate::replica::{Replica, submissions};
+use crate::time::{Instant, Stamp, WallTime};
+use attempt::{Attempt, UNAVAILABLE};
+
+const RING: PartitionId = PartitionId::RING;
+
+/// A batch takes no further transactions once it has this many, or this many bytes.
+const BATCH_LEN: usize = 1_024;
+const BATCH_BYTES: usize = 1 << 20;
+/// The same for dependent ones, each of which may take rounds of its own.
+const BATCH_DEPENDENT: usize = 32;
+
+/// The times of batches rise, unless a clock was set back by more than this.
+const CLOCK_STEP_MS: i64 = 10_000;
+
+/// The part of one engine.
+#[derive(Debug, Default)]
+pub(super) struct Transactions {
+    coordinator: Option<Coordinator>,
+    /// The participants here that have waited too long for an outcome.
+    overdue: Vec<(PartitionId, BatchId)>,
+    /// When a turn is needed even if nothing arrives.
+    pub(super) due: Option<Instant>,
+}
+
+/// The state of one term. None of it has to survive.
+#[derive(Debug, Default)]
+struct Coordinator {
+    /// The last number that a batch has got, and the highest that a participant has named.
+    last: BatchId,
+    heard: BatchId,
+    running: Option<Attempt>,
+    /// The messages of scripts, until their decision is committed.
+    published: Vec<Publication>,
+    /// The participants that have failed. Their transactions fail too, until they answer a probe.
+    suspects: BTreeSet<PartitionId>,
+    /// The last piece that each participant has got, and until when it may be on its way.
+    sent: BTreeMap<PartitionId, (BatchId, Instant)>,
+    /// By participant, the batch up to which its piece can be dropped.
+    finished: BTreeMap<PartitionId, BatchId>,
+    /// The times of the last batch and of the last script.
+    batch_time: WallTime,
+    script_time: Micros,
+}
+
+impl Transactions {
+    /// Takes the report of a participant.
+    pub(super) fn take(&mut self, from: PartitionId, report: Report<'_>, now: Instant) {
+        match (report, &mut self.coordinator) {
+            (Report::Overdue { batch }, _) => self.overdue.push((from, batch)),
+            (_, Some(coordinator)) => coordinator.take(from, report, now),
+            (_, None) => return,
+        }
+        self.due = Some(now);
+    }
+
+    /// Partition 0 has finished a turn, which may have brought work.
+    pub(super) fn notice(&mut self, replica: &Replica, context: &mut Context<'_>) {
+        if let Some(Coordinator { last, published, .. }) = &mut self.coordinator
+            && last.term == replica.raft().term()
+            && replica.last_taken() == Some(replica.applied())
+        {
+            context.sessions.urgent |= !published.is_empty();
+            context.published.append(published);
+        }
+        let is_running = self.coordinator.as_ref().is_some_and(|it| it.running.is_some());
+        let own = &replica.submissions;
+        let has_work = !own.locked.is_empty() || !own.is_empty() && !is_running;
+        if has_work && submissions::is_settled(replica) {
+            self.due = Some(context.now.mono);
+        }
+    }
+
+    /// At each heartbeat: asks whether the participants still need their pieces.
+    pub(super) fn tick(&mut self, partitions: &mut Partitions, context: &mut Context<'_>) {
+        let Some(coordinator) = self.follow_leader(partitions) else { return };
+        let mut has_work = false;
+        for (id, batch) in Piece::all_kept(&leader(partitions).store) {
+            // A partition has no locks when it is sealed.
+            if context.ring.has_dropped(id) {
+                coordinator.finished.insert(id, batch);
+                has_work = true;
+            } else {
+                send(id, Order::Probe, partitions, context);
+            }
+        }
+        self.due = Instant::earlier(self.due, has_work.then_some(context.now.mono));
+    }
+
+    /// Before the partitions finish: does the work that is due.
+    #[inline]
+    pub(super) fn go_on(&mut self, partitions: &mut Partitions, context: &mut Context<'_>) {
+        if self.due.is_some_and(|due| due <= context.now.mono) {
+            self.work(partitions, context);
+        }
+    }
+
+    #[inline(never)]
+    fn work(&mut self, partitions: &mut Partitions, context: &mut Context<'_>) {
+        for (participant, batch) in core::mem::take(&mut self.overdue) {
+            send(RING, Order::Remind { batch, participant }, partitions, context);
+        }
+        self.due = self.follow_leader(partitions).and_then(|it| it.work(partitions, context));
+    }
+
+    /// The coordinator of the present term, if partition 0 is led here.
+    fn follow_leader(&mut self, partitions: &Partitions) -> Option<&mut Coordinator> {
+        let replica = partitions.replica(RING).filter(|replica| !replica.is_corrupt());
+        let term = partitions.replica(RING).and_then(|replica| replica.raft().leading_term());
+        self.coordinator.take_if(|coordinator| Some(coordinator.last.term) != term);
+        let (replica, term) = replica.zip(term)?;
+        let coordinator = self.coordinator.get_or_insert_with(|| Coordinator::new(term));
+        coordinator.running.take_if(|_| !replica.submissions.has_batch);
+        Some(coordinator)
+    }
+}
+
+impl Coordinator {
+    fn new(term: Term) -> Self {
+        Self { last: BatchId { term, count: 0 }, ..Self::default() }
+    }
+
+    fn take(&mut self, from: PartitionId, report: Report<'_>, now: Instant) {
+        match report {
+            Report::Ready { finished } => {
+                self.suspects.remove(&from);
+                self.finished.insert(from, finished);
+            }
+            Report::Refused { last, .. } => self.heard = self.heard.max(last),
+            _ => {}
+        }
+        if let Some(attempt) = &mut self.running {
+            attempt.take(from, report, now);
+        }
+    }
+
+    /// Returns when it has more to do, unless it waits for partition 0.
+    fn work(&mut self, partitions: &mut Partitions, context: &mut Context<'_>) -> Option<Instant> {
+        partitions.touch(RING);
+        let replica = leader(partitions);
+        let named = replica.submissions.locked.iter().map(|(_, batch)| *batch);
+        self.heard = named.fold(self.heard, BatchId::max);
+        if self.heard > self.last {
+            submissions::yield_to(self.heard.term, replica, context);
+            return None;
+        }
+        if !replica.accepts() {
+            return Some(context.now.mono.plus(context.config.timing.resend_every));
+        }
+        if submissions::is_settled(replica) {
+            self.announce(partitions, context);
+            if self.running.is_none() {
+                self.begin(partitions, context);
+            }
+            self.drop_pieces(leader(partitions), context);
+        } else if Flaw::AbortPresumedEarly.active(context.flaw) {
+            self.announce(partitions, context);
+        }
+        self.run(partitions, context)
+    }
+
+    /// Tells the participants of all batches that have ended.
+    fn announce(&mut self, partitions: &mut Partitions, context: &mut Context<'_>) {
+        let (now, running) = (context.now.mono, self.running.as_ref().map(|attempt| attempt.id));
+        let running = running.filter(|_| !Flaw::RunningBatchAborted.active(context.flaw));
+        self.sent.retain(|_, (_, until)| now < *until);
+        for (id, batch) in core::mem::take(&mut leader(partitions).submissions.locked) {
+            assert!(batch <= self.last, "a later leader may have decided a later batch");
+            if Some(batch) != running && self.sent.get(&id).is_none_or(|sent| sent.0 != batch) {
+                let piece = &Piece::kept(&leader(partitions).store, id, batch);
+                self.sent.insert(id, (batch, now.plus(context.config.way_of(piece.len() as u64))));
+                send(id, Order::Finish { batch, piece }, partitions, context);
+            }
+        }
+    }
+
+    /// Makes a batch of the first transactions, if there are any.
+    fn begin(&mut self, partitions: &mut Partitions, context: &mut Context<'_>) {
+        let replica = leader(partitions);
+        submissions::release_others(replica, context);
+        if replica.submissions.is_empty() || !submissions::is_settled(replica) {
+            return;
+        }
+        self.suspects.retain(|id| context.partitioning.has(*id));
+        let (mut all, mut missed, mut bytes, mut dependent) = (Vec::new(), BTreeSet::new(), 0, 0);
+        submissions::offer(replica, context.flaw, |request, is_fresh| {
+            let seed = context.chance.bits();
+            let next = Execution::new(&request.args, request.proto, context.ring, seed);
+            let suspects: Vec<_> =
+                next.partitions().filter(|id| self.suspects.contains(id)).collect();
+            bytes += request.args.encoded_len();
+            dependent += usize::from(next.is_dependent);
+            all.push(if is_fresh && suspects.is_empty() {
+                next
+            } else {
+                Execution::refused(UNAVAILABLE)
+            });
+            missed.extend(suspects);
+            all.len() < BATCH_LEN && bytes < BATCH_BYTES && dependent < BATCH_DEPENDENT
+        });
+        for id in missed {
+            send(id, Order::Probe, partitions, context);
+        }
+        self.attempt(Batch::new(all, context.partitioning, context.config.limits.result_bytes));
+    }
+
+    fn attempt(&mut self, batch: Batch) {
+        self.last.count += 1;
+        self.running = Some(Attempt::new(self.last, batch));
+    }
+
+    /// Takes the running batch one step further. Returns when the next one is due.
+    fn run(&mut self, partitions: &mut Partitions, context: &mut Context<'_>) -> Option<Instant> {
+        let (attempt, now) = (self.running.as_mut()?, context.now);
+        if let Some(due) = attempt.await_round(partitions, context) {
+            return Some(due);
+        }
+        self.script_time = self.script_time.follow(Micros::of(Stamp::at(now.wall)));
+        let next = attempt.advance(
+            &mut self.suspects,
+            &mut Host {
+                interpreter: context.interpreter,
+                steps: steps_of_turn(context.config.limits.write_steps),
+                time: &mut self.script_time,
+                flaw: context.flaw,
+            },
+        );
+        match next {
+            Next::Round => return Some(attempt.send_round(partitions, context)),
+            Next::Turn => {}
+            Next::Restart => {
+                let mut batch = self.end(leader(partitions)).batch;
+                context.sessions.tally.across.restarts += 1;
+                batch.restart();
+                self.attempt(batch);
+            }
+            Next::Decision(replies, published) => {
+                self.published = published;
+                self.decide(&replies, leader(partitions), context);
+                return None;
+            }
+        }
+        Some(now.mono)
+    }
+
+    /// Ends the running attempt. Its participants hear of that once the leader is settled.
+    fn end(&mut self, leader: &mut Replica) -> Attempt {
+        let attempt = self.running.take().expect("a batch runs");
+        leader.submissions.locked.extend(attempt.batch.sites().keys().map(|id| (*id, attempt.id)));
+        attempt
+    }
+
+    /// Proposes the pieces and the replies in one entry. Its commit is the commit of the batch.
+    fn decide(&mut self, replies: &[Vec<u8>], leader: &mut Replica, context: &mut Context<'_>) {
+        let Attempt { id: number, batch, locked_at, .. } = self.end(leader);
+        assert_eq!(number.term, leader.raft().term(), "another leader may have aborted the batch");
+        let writers = || batch.sites().iter().filter(|(_, site)| !site.writes.is_empty());
+        let is_later = !(0..CLOCK_STEP_MS).contains(&self.batch_time.ahead_of(locked_at));
+        if is_later && writers().next().is_some() {
+            self.batch_time = locked_at;
+        }
+        let time = &self.batch_time.0.to_le_bytes()[..];
+        let pieces: Vec<_> = writers().map(|(id, it)| (*id, [time, &it.writes].concat())).collect();
+        let steps = pieces.iter().map(|(id, piece)| Step::Keep(number, *id, Piece(piece)));
+        submissions::propose(leader, steps, replies, context);
+        let counts = &mut context.sessions.tally.across;
+        counts.transactions += batch.running() as u64;
+        counts.batches += u64::from(batch.running() > 0);
+    }
+
+    /// Drops the pieces that are applied. No decision is on its way, so none of them is replaced.
+    fn drop_pieces(&mut self, leader: &mut Replica, context: &mut Context<'_>) {
+        let finished = core::mem::take(&mut self.finished);
+        if !finished.is_empty() {
+            let kept = Piece::all_kept(&leader.store).into_iter();
+            let applied = kept.filter(|(id, batch)| finished.get(id) >= Some(batch));
+            let steps = applied.map(|(id, batch)| Step::Keep(batch, id, Piece(&[])));
+            submissions::propose(leader, steps, &[], context);
+        }
+    }
+}
+
+fn leader(partitions: &mut Partitions) -> &mut Replica {
+    partitions.replica_mut(RING).expect("the coordinator is beside its leader")
+}
+
+/// Sends an order to the leader of a partition. It may get lost.
+fn send(
+    partition: PartitionId,
+    order: Order<'_>,
+    partitions: &mut Partitions,
+    context: &mut Context<'_>,
+) {
+    let (engine, life) = (context.config.engine, context.life);
+    let question = Question::Transaction(order);
+    partitions.ask(&Query { partition, engine, life, question }, context);
+}

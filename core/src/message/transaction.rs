@@ -1,0 +1,119 @@
+//! The queries of transactions across partitions, and their answers.
+//!
+//! Both have the format `kind u8 | batch | number u32 | bytes | bytes`, with zeros and empty strings
+//! for the fields that a kind lacks.
+
+use alloc::vec::Vec;
+
+use crate::bytes::{Malformed, Reader, put_bytes, put_u8, put_u32};
+use crate::ids::{BatchId, PartitionId};
+use crate::time::WallTime;
+
+/// A query of the coordinator to a participant, or the reverse.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Order<'a> {
+    /// Run these calls in the draft. The round with number 0 first takes the locks.
+    Round { batch: BatchId, number: u32, locks: &'a [u8], calls: &'a [u8] },
+    /// Apply the piece, and unlock. An empty piece is all that an abort needs.
+    Finish { batch: BatchId, piece: &'a [u8] },
+    /// Say whether you can take locks.
+    Probe,
+    /// To the coordinator: a participant waits for [`Order::Finish`].
+    Remind { batch: BatchId, participant: PartitionId },
+}
+
+/// What the leader of a participant says.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Report<'a> {
+    /// The results of a round, and the Unix time of the locks.
+    Results { batch: BatchId, number: u32, locked_at: WallTime, results: &'a [u8] },
+    /// It has got a round again, and is still at work on it.
+    Working { batch: BatchId },
+    /// A call has ended the draft with this error.
+    Failed { batch: BatchId, error: &'a str },
+    /// It cannot lock, or lacks the earlier rounds. `last` is the last batch that it knows.
+    Refused { batch: BatchId, last: BatchId },
+    /// Answers a probe. It needs no piece up to the batch `finished`.
+    Ready { finished: BatchId },
+    /// To its own engine, which sends [`Order::Remind`].
+    Overdue { batch: BatchId },
+}
+
+type Fields<'a> = (u8, BatchId, u32, &'a [u8], &'a [u8]);
+
+fn put_fields((kind, batch, number, first, second): Fields<'_>, buffer: &mut Vec<u8>) {
+    put_u8(buffer, kind);
+    batch.put(buffer);
+    put_u32(buffer, number);
+    put_bytes(buffer, first);
+    put_bytes(buffer, second);
+}
+
+fn take_fields<'a>(reader: &mut Reader<'a>) -> Result<Fields<'a>, Malformed> {
+    Ok((reader.u8()?, BatchId::take(reader)?, reader.u32()?, reader.bytes()?, reader.bytes()?))
+}
+
+impl<'a> Order<'a> {
+    /// The part that may be long.
+    pub(crate) fn payload(self) -> &'a [u8] {
+        self.fields().4
+    }
+
+    fn fields(self) -> Fields<'a> {
+        match self {
+            Self::Round { batch, number, locks, calls } => (0, batch, number, locks, calls),
+            Self::Finish { batch, piece } => (1, batch, 0, &[], piece),
+            Self::Probe => (2, BatchId::default(), 0, &[], &[]),
+            Self::Remind { batch, participant } => (3, batch, participant.0, &[], &[]),
+        }
+    }
+
+    pub(super) fn put(self, buffer: &mut Vec<u8>) {
+        put_fields(self.fields(), buffer);
+    }
+
+    pub(super) fn take(reader: &mut Reader<'a>) -> Result<Self, Malformed> {
+        Ok(match take_fields(reader)? {
+            (0, batch, number, locks, calls) => Self::Round { batch, number, locks, calls },
+            (1, batch, 0, [], piece) => Self::Finish { batch, piece },
+            (2, _, 0, [], []) => Self::Probe,
+            (3, batch, id, [], []) => Self::Remind { batch, participant: PartitionId(id) },
+            _ => return Err(Malformed),
+        })
+    }
+}
+
+impl<'a> Report<'a> {
+    pub(super) fn put(self, buffer: &mut Vec<u8>) {
+        let mut detail = Vec::new();
+        let (kind, batch, number, rest): (_, _, _, &[u8]) = match self {
+            Self::Results { batch, number, locked_at, results } => {
+                detail.extend(locked_at.0.to_le_bytes());
+                (0, batch, number, results)
+            }
+            Self::Working { batch } => (1, batch, 0, &[]),
+            Self::Failed { batch, error } => (2, batch, 0, error.as_bytes()),
+            Self::Refused { batch, last } => {
+                last.put(&mut detail);
+                (3, batch, 0, &[])
+            }
+            Self::Ready { finished } => (4, finished, 0, &[]),
+            Self::Overdue { batch } => (5, batch, 0, &[]),
+        };
+        put_fields((kind, batch, number, &detail, rest), buffer);
+    }
+
+    pub(super) fn take(reader: &mut Reader<'a>) -> Result<Self, Malformed> {
+        let (kind, batch, number, detail, rest) = take_fields(reader)?;
+        let mut detail = Reader::new(detail);
+        Ok(match kind {
+            0 => Self::Results { batch, number, locked_at: WallTime(detail.u64()?), results: rest },
+            1 => Self::Working { batch },
+            2 => Self::Failed { batch, error: core::str::from_utf8(rest).map_err(|_| Malformed)? },
+            3 => Self::Refused { batch, last: BatchId::take(&mut detail)? },
+            4 => Self::Ready { finished: batch },
+            5 => Self::Overdue { batch },
+            _ => return Err(Malformed),
+        })
+    }
+}

@@ -1,0 +1,33 @@
+//! Completes the transactions across partitions that the nodes were finishing when they stopped.
+
+use core::cell::Cell;
+
+use super::choice::choose_decisions;
+use super::{Content, Keys, Survey, Verdict};
+use crate::command::{Applying, Piece, Step};
+use crate::config::Bug;
+use crate::ids::{NodeId, PartitionId};
+use crate::resp::Reply;
+use crate::ring::Ring;
+use crate::store::Locks;
+
+impl Keys {
+    /// Applies the piece that partition 0 keeps for the locks of this partition. Returns false if
+    /// there may be one, but the surveys lack it.
+    pub fn finish_batch(
+        &mut self,
+        id: PartitionId,
+        ring: &Ring,
+        surveys: &[(NodeId, &Survey)],
+    ) -> bool {
+        let Content::Consensus(store, _) = &mut self.content else { return true };
+        let Some(Locks { batch, at: now, version, .. }) = store.locks() else { return true };
+        let choice = choose_decisions(ring, surveys);
+        let decisions = choice.sources.first().and_then(|at| surveys[*at].1.decisions.as_ref());
+        let piece = decisions.map(|store| Piece::kept(store, id, batch)).unwrap_or_default();
+        let (version, visited) = (version.max(store.changes().last()), &Cell::new(0));
+        let applying = Applying { now, version, steps: usize::MAX, visited, bug: Bug::None };
+        Step::Finish(batch, Piece(&piece)).apply(applying, store, &mut Reply::nowhere());
+        !piece.is_empty() || choice.verdict == Verdict::Complete
+    }
+}

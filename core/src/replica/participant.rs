@@ -1,0 +1,341 @@
+//! A leader's part in transactions across partitions: it locks keys, runs rounds in a draft, and
+//! logs its piece. Nothing here has to survive, because the store has the locks.
+//!
+//! **Invariant: [`Participant::locks`] covers the keys that are locked at the end of the log.** So
+//! the leader can hold back exactly the commands that its replicas would refuse.
+//!
+//! **Invariant: whatever has waited for one batch enters the log before the locks of the next.**
+
+use alloc::vec::Vec;
+
+use crate::bytes::Reader;
+use crate::command::{self, Draft, Piece, Queued, Step};
+use crate::config::Flaw;
+use crate::context::{Context, Origin, Request};
+use crate::entry::{self, Kind};
+use crate::ids::{BatchId, Index, NodeId, PartitionId, Term};
+use crate::message::{Fate, Finding, Order, Query, Question, Report};
+use crate::replica::Replica;
+use crate::resp::Proto;
+use crate::store::LockSet;
+use crate::time::{Instant, Span};
+
+/// Time between two reminders of the coordinator.
+const REMIND_EVERY: Span = Span::millis(100);
+
+/// The state of one leader.
+#[derive(Debug, Default)]
+pub(super) struct Participant {
+    locked: Option<Locked>,
+    /// The next round, until its locks are applied.
+    round: Option<Round>,
+    /// The last batch for which this leader has proposed locks.
+    proposed: BatchId,
+    /// Whether this turn has shown that fewer keys are locked than it seemed.
+    has_fewer_locks: bool,
+    /// Whether there are locks or a round. Other turns pay one comparison.
+    pub(super) is_active: bool,
+}
+
+/// The locks at the end of the log.
+#[derive(Debug)]
+struct Locked {
+    /// `None` until a new leader has applied its inherited entries. Any key may be locked then.
+    batch: Option<BatchId>,
+    keys: Vec<u8>,
+    since: Instant,
+    remind_at: Instant,
+    drafting: Option<Drafting>,
+    /// The piece, until it is proposed.
+    piece: Option<Vec<u8>>,
+}
+
+#[derive(Debug)]
+struct Drafting {
+    draft: Draft,
+    /// The number of rounds that have run, and the outcome of the last one.
+    rounds: u32,
+    results: Result<Vec<u8>, &'static str>,
+    /// Until then, the results may still be on their way.
+    travel_until: Instant,
+}
+
+/// An [`Order::Round`] that owns its bytes.
+#[derive(Debug)]
+struct Round {
+    asker: Asker,
+    batch: BatchId,
+    number: u32,
+    locks: Vec<u8>,
+    calls: Vec<u8>,
+}
+
+/// The engine that gets the reports.
+#[derive(Clone, Copy, Debug)]
+struct Asker(NodeId, Query<'static>);
+
+impl Asker {
+    const QUESTION: Question<'static> = Question::Transaction(Order::Probe);
+
+    fn own(partition: PartitionId, context: &Context<'_>) -> Self {
+        let (engine, life) = (context.config.engine, context.life);
+        Self(context.config.node, Query { partition, engine, life, question: Self::QUESTION })
+    }
+
+    fn tell(&self, report: Report<'_>, context: &mut Context<'_>) {
+        context.answer_query(self.0, &self.1.reply(Finding::Transaction(report)));
+    }
+}
+
+impl Locked {
+    fn new(batch: Option<BatchId>, keys: Vec<u8>, since: Instant) -> Self {
+        let remind_at = since.plus(REMIND_EVERY);
+        Self { batch, keys, since, remind_at, drafting: None, piece: None }
+    }
+}
+
+impl Participant {
+    #[inline]
+    pub(super) fn locks(&self) -> Option<LockSet<'_>> {
+        self.locked.as_ref().map(|locked| LockSet(&locked.keys))
+    }
+
+    /// Whether a command that entered the log now might be refused there.
+    #[inline]
+    pub(super) fn bars(&self, request: &Request<'_>) -> bool {
+        self.locks().is_some_and(|keys| command::meets_locks(request.spec, &request.args, keys))
+    }
+
+    /// Whether commands still wait for the locks. After the patience, they get their error.
+    pub(super) fn is_patient(&self, context: &Context<'_>) -> bool {
+        let age = self.locked.as_ref().map(|locked| context.now.mono.since(locked.since));
+        age < Some(context.config.timing.patience)
+    }
+
+    /// Whether a command has to wait for the end of the locks.
+    pub(super) fn delays(&self, request: &Request<'_>, context: &Context<'_>) -> bool {
+        let is_ignored =
+            Flaw::LockedKeyRead.active(context.flaw) && !crate::context::writes(request.spec);
+        self.bars(request) && self.is_patient(context) && !is_ignored
+    }
+
+    fn batch(&self) -> Option<BatchId> {
+        self.locked.as_ref()?.batch
+    }
+}
+
+/// When an active participant needs a turn even if nothing arrives.
+pub(super) fn deadline(replica: &Replica, now: Instant) -> Option<Instant> {
+    let Participant { locked, round, has_fewer_locks, .. } = &replica.participant;
+    let has_work = locked.as_ref().map_or(round.is_some(), |locked| locked.piece.is_some());
+    let at = if *has_fewer_locks || has_work && may_propose(replica) {
+        now
+    } else {
+        locked.as_ref()?.remind_at
+    };
+    Some(at.max(Instant(now.0 + 1)))
+}
+
+fn may_propose(replica: &Replica) -> bool {
+    replica.accepts() && !replica.is_proposing()
+}
+
+/// A term begins, perhaps with the locks of an earlier leader.
+pub(super) fn inherit(replica: &mut Replica, now: Instant) {
+    let log = &replica.raft.log;
+    let mut unapplied =
+        (replica.applied.0 + 1..=log.last().0).filter_map(|it| log.entry(Index(it)));
+    let is_active = replica.id != PartitionId::RING
+        && (replica.store.has_locks() || unapplied.any(|(_, bytes)| may_lock(bytes)));
+    let locked = is_active.then(|| Locked::new(None, Vec::new(), now));
+    replica.participant = Participant { locked, is_active, ..Participant::default() };
+}
+
+/// Whether an entry may take locks.
+fn may_lock(bytes: &[u8]) -> bool {
+    let Some(entry) = entry::decode(bytes).ok().filter(|_| entry::needs_sync(bytes)) else {
+        return false;
+    };
+    let mut reader = Reader::new(entry.body);
+    let mut operations = core::iter::from_fn(|| entry::take_operation(&mut reader).ok()?);
+    entry.kind == Kind::Rest
+        || entry.kind == Kind::Batch && operations.any(|it| Step::take(it.bytes).is_ok())
+}
+
+/// Takes an order. The leader carries it out at the end of the turn.
+pub(super) fn take(
+    replica: &mut Replica,
+    (from, query): (NodeId, &Query<'_>),
+    order: Order<'_>,
+    context: &mut Context<'_>,
+) {
+    let asker = Asker(from, Query { question: Asker::QUESTION, ..*query });
+    let (may_lock, own) = (replica.serves() && !replica.is_held(), &mut replica.participant);
+    match order {
+        Order::Round { batch, number, locks, calls } if replica.id != PartitionId::RING => {
+            if own.round.as_ref().is_some_and(|it| (it.batch, it.number) >= (batch, number)) {
+                return asker.tell(Report::Working { batch }, context);
+            }
+            let (locks, calls) = (locks.to_vec(), calls.to_vec());
+            (own.round, own.is_active) = (Some(Round { asker, batch, number, locks, calls }), true);
+        }
+        Order::Finish { batch, piece } => {
+            own.round.take_if(|round| round.batch == batch);
+            if let Some(locked) = own.locked.as_mut().filter(|it| it.batch == Some(batch)) {
+                locked.piece.get_or_insert_with(|| piece.to_vec());
+            }
+        }
+        Order::Probe if may_lock => {
+            let store = &replica.store;
+            let finished = if store.has_locks() { BatchId::default() } else { store.last_batch() };
+            asker.tell(Report::Ready { finished }, context);
+        }
+        Order::Remind { batch, participant } if replica.id == PartitionId::RING => {
+            replica.submissions.locked.insert((participant, batch));
+        }
+        Order::Round { .. } | Order::Probe | Order::Remind { .. } => {}
+    }
+}
+
+/// Before the held commands: proposes the piece, if it has come.
+pub(super) fn unlock(replica: &mut Replica, context: &mut Context<'_>) {
+    let may_propose = may_propose(replica);
+    let Some(Locked { batch: Some(batch), keys, piece: Some(piece), .. }) =
+        replica.participant.locked.take_if(|locked| locked.piece.is_some() && may_propose)
+    else {
+        return;
+    };
+    let index = propose(replica, Step::Finish(batch, Piece(&piece)), context);
+    replica.touched.note_locks(LockSet(&keys), index);
+    replica.blocked.end_offers_across(LockSet(&keys), index);
+    command::each_command(Piece(&piece).calls(), |Queued { spec, args, .. }| {
+        command::written(spec, args, |name| {
+            replica.blocked.note(index, name.unwrap_or_default(), false);
+        });
+    });
+    replica.queries.iter_mut().for_each(super::queries::WaitingQuery::note_unlock);
+}
+
+/// After the held commands: proposes the locks of the next batch, if it has come.
+pub(super) fn lock(replica: &mut Replica, context: &mut Context<'_>) {
+    let Participant { locked: None, round: Some(round), proposed, .. } = &replica.participant
+    else {
+        return;
+    };
+    let (batch, is_first) = (round.batch, round.number == 0 && LockSet(&round.locks).is_valid());
+    let is_new = batch > replica.store.last_batch().max(*proposed);
+    if !is_first || !is_new || replica.store.is_sealed() || replica.is_held() {
+        return refuse(replica, context);
+    }
+    if !may_propose(replica) {
+        return;
+    }
+    // None of these may happen under locks, and there may be no other gap for a long time.
+    let keys = round.locks.clone();
+    replica.release_held(context);
+    replica.follow_reshard(context);
+    replica.follow_closing(context);
+    replica.note_offset(context);
+    replica.expire_if_due(context);
+    replica.update_retention(context);
+
+    propose(replica, Step::Lock(batch, LockSet(&keys)), context);
+    replica.participant.proposed = batch;
+    replica.participant.locked = Some(Locked::new(Some(batch), keys, context.now.mono));
+}
+
+/// Adds an operation to this turn's entry, which all replicas will sync. Returns its index.
+fn propose(replica: &mut Replica, step: Step<'_>, context: &mut Context<'_>) -> Index {
+    if !replica.batch.has_place() {
+        replica.propose_whole(context);
+    }
+    replica.push_operation(|entry| step.put(entry));
+    replica.batch.synced |= !Flaw::LocksNotSynced.active(context.flaw);
+    replica.batch_index()
+}
+
+fn refuse(replica: &mut Replica, context: &mut Context<'_>) {
+    if let Some(Round { asker, batch, .. }) = replica.participant.round.take() {
+        asker.tell(Report::Refused { batch, last: replica.store.last_batch() }, context);
+    }
+}
+
+/// After entries were applied: follows the store, runs the round, and reminds the coordinator.
+pub(super) fn serve(replica: &mut Replica, context: &mut Context<'_>) {
+    let Some(leading) = replica.raft.leading() else {
+        refuse(replica, context);
+        return replica.participant = Participant::default();
+    };
+    let (now, is_sound) = (context.now.mono, !replica.is_corrupt());
+    let has_inherited = replica.applied >= leading.inherited;
+    let (own, applied) = (&mut replica.participant, replica.store.locks());
+    own.has_fewer_locks = false;
+    let is_applied = |batch| applied.is_some_and(|locks| Some(locks.batch) == batch);
+    // A seal before the locks has made them void.
+    let is_outdated = |locked: &mut Locked| match locked.batch {
+        Some(batch) => !is_applied(Some(batch)) && replica.store.last_batch() >= batch,
+        None => has_inherited,
+    };
+    if is_sound && let Some(Locked { since, .. }) = own.locked.take_if(is_outdated) {
+        own.locked = applied.map(|it| Locked::new(Some(it.batch), it.keys.0.to_vec(), since));
+        own.has_fewer_locks = true;
+    }
+    if let Some(locked) = own.locked.as_mut().filter(|locked| locked.remind_at <= now) {
+        locked.remind_at = now.plus(REMIND_EVERY);
+        // Otherwise these nodes would take their commands for lost.
+        for origin in replica.held.first_of_nodes() {
+            context.not_taken(replica.id, origin, Fate::Running, Term(0), None);
+        }
+        if let Some(batch) = locked.batch.filter(|_| !Flaw::LockedForEver.active(context.flaw)) {
+            Asker::own(replica.id, context).tell(Report::Overdue { batch }, context);
+        }
+    }
+    match own.round.as_ref().map(|round| round.batch) {
+        None => {}
+        batch if batch < own.batch() || !is_sound => refuse(replica, context),
+        batch if batch == own.batch() && is_applied(batch) => run_round(replica, context),
+        Some(_) => {}
+    }
+    let own = &mut replica.participant;
+    own.is_active = own.locked.is_some() || own.round.is_some() || own.has_fewer_locks;
+}
+
+/// Runs a round whose locks are applied: once, and only after all earlier ones.
+fn run_round(replica: &mut Replica, context: &mut Context<'_>) {
+    let (store, now, config) = (&replica.store, context.now.mono, context.config);
+    let Participant { locked: Some(locked), round: Some(round), .. } = &mut replica.participant
+    else {
+        unreachable!("the round is of the locked batch");
+    };
+    let Round { asker, batch, number, .. } = *round;
+    let drafting = locked.drafting.get_or_insert_with(|| {
+        let draft = Draft::new(store, config.limits.result_bytes, config.bug);
+        Drafting { draft, rounds: 0, results: Ok(Vec::new()), travel_until: now }
+    });
+    if number > drafting.rounds {
+        return refuse(replica, context);
+    }
+    let calls = core::mem::take(&mut round.calls);
+    if number == drafting.rounds && drafting.results.is_ok() {
+        drafting.results = drafting.draft.run(&calls, store);
+        (drafting.rounds, drafting.travel_until) = (number + 1, now);
+    }
+    let report = match &drafting.results {
+        Err(error) => Report::Failed { batch, error },
+        Ok(results) if number + 1 == drafting.rounds && drafting.travel_until <= now => {
+            drafting.travel_until = now.plus(config.way_of(results.len() as u64));
+            let locked_at = store.locks().expect("they are applied").at.shifted(-store.skew());
+            Report::Results { batch, number, locked_at, results }
+        }
+        Ok(_) => Report::Working { batch },
+    };
+    asker.tell(report, context);
+    replica.participant.round = None;
+    if replica.eviction.tracks_accesses() {
+        command::each_command(&calls, |&Queued { spec, keyspace, args }| {
+            let (origin, proto, forwarded, local) = (Origin::None, Proto::Resp2, None, false);
+            let request = Request { origin, spec, keyspace, proto, args, forwarded, local };
+            replica.note_accesses(&request, context);
+        });
+    }
+}

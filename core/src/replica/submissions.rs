@@ -1,0 +1,129 @@
+//! The transactions that wait at the leader of partition 0. Each has come as a write, but enters the
+//! log only as its reply, together with the pieces of its batch.
+//!
+//! **Invariant: numbered writes enter the log in the order of their arrival.** So the coordinator
+//! can tell beforehand which of them the replicas will take for repeated ones, and runs the others.
+
+use alloc::collections::{BTreeSet, VecDeque};
+use alloc::vec::Vec;
+
+use crate::command::{Scope, Step};
+use crate::config::Flaw;
+use crate::context::{Context, Request};
+use crate::ids::{BatchId, PartitionId, Term};
+use crate::message::Fate;
+use crate::replica::Replica;
+use crate::replica::forwarding::Verdict;
+use crate::replica::held::Command;
+use crate::resp::ArgsBuffer;
+
+/// What the leader of partition 0 has got for its coordinator.
+#[derive(Debug, Default)]
+pub(crate) struct Submissions {
+    waiting: VecDeque<Command>,
+    /// Their bytes.
+    pub(super) bytes: usize,
+    /// Whether the first of them are in the coordinator's batch.
+    pub(crate) has_batch: bool,
+    /// The participants that wait for the outcome of a batch.
+    pub(crate) locked: BTreeSet<(PartitionId, BatchId)>,
+}
+
+impl Submissions {
+    pub(crate) fn is_empty(&self) -> bool {
+        self.waiting.is_empty()
+    }
+
+    /// Takes a write of partition 0, if it is a transaction or has to stay behind one.
+    #[cold]
+    pub(super) fn takes(&mut self, request: &Request<'_>, context: &mut Context<'_>) -> bool {
+        let takes =
+            request.spec.scope == Scope::Exec || request.forwarded.is_some() && !self.is_empty();
+        if takes {
+            self.bytes += request.args.encoded_len();
+            context.sessions.room.take(request.args.encoded_len());
+            self.waiting.push_back(Command::new(request, context.now.mono));
+        }
+        takes
+    }
+
+    fn pop(&mut self) -> Command {
+        let command = self.waiting.pop_front().expect("the caller has seen it");
+        self.bytes -= command.args.len();
+        command
+    }
+}
+
+/// Whether a leader has applied its whole log, and so knows each decision that can ever commit in
+/// its term or an earlier one.
+pub(crate) fn is_settled(replica: &Replica) -> bool {
+    replica.accepts() && replica.last_taken() == Some(replica.applied)
+}
+
+/// Proposes the changes of the ring that no transaction is ahead of.
+pub(crate) fn release_others(replica: &mut Replica, context: &mut Context<'_>) {
+    let (mut own, mut buffer) = (core::mem::take(&mut replica.submissions), ArgsBuffer::default());
+    while own.waiting.front().is_some_and(|first| first.spec.scope != Scope::Exec) {
+        replica.accept_write(&own.pop().request(&mut buffer), context);
+    }
+    replica.submissions = own;
+}
+
+/// Offers the first transactions for a batch, as long as `take` returns true. It also learns
+/// whether each is fresh. Other ones must not run, and their replies will be ignored.
+pub(crate) fn offer(
+    replica: &mut Replica,
+    flaw: Flaw,
+    mut take: impl FnMut(&Request<'_>, bool) -> bool,
+) {
+    assert!(is_settled(replica), "no numbered write is on its way into the log");
+    let (mut answers, mut buffer) = (replica.answers.without_replies(), ArgsBuffer::default());
+    replica.submissions.has_batch = true;
+    for command in replica.submissions.waiting.iter().take_while(|it| it.spec.scope == Scope::Exec)
+    {
+        let is_fresh = command.forwarded.is_none_or(|write| {
+            let is_fresh = answers.judge(write.node, write.sequence) == Verdict::Fresh;
+            if is_fresh {
+                answers.record(write.node, write.sequence, &[]);
+            }
+            is_fresh
+        });
+        let is_fresh = is_fresh || Flaw::ResentTransactionRuns.active(flaw);
+        if !take(&command.request(&mut buffer), is_fresh) {
+            break;
+        }
+    }
+}
+
+/// Proposes some steps and the replies to the first transactions. They are applied all or none.
+pub(crate) fn propose<'a>(
+    replica: &mut Replica,
+    steps: impl Iterator<Item = Step<'a>>,
+    replies: &[Vec<u8>],
+    context: &mut Context<'_>,
+) {
+    assert!(replica.accepts(), "only the leader of its term decides a batch");
+    replica.propose_whole(context);
+    steps.for_each(|step| replica.push_operation(|entry| step.put(entry)));
+    for reply in replies {
+        let Command { origin, proto, forwarded, .. } = replica.submissions.pop();
+        replica.batch.push((origin, proto), forwarded, |entry| Step::Reply(reply).put(entry));
+    }
+    replica.submissions.has_batch &= replies.is_empty();
+}
+
+/// Returns the transactions to their senders, if this replica can decide them no longer.
+pub(super) fn return_if_deposed(replica: &mut Replica, context: &mut Context<'_>) {
+    if !replica.raft.leads() || replica.is_corrupt() {
+        let (term, leader) = (replica.raft.term(), replica.raft.leader());
+        for command in core::mem::take(&mut replica.submissions).waiting {
+            context.not_taken(replica.id, command.origin, Fate::Overwritten, term, leader);
+        }
+    }
+}
+
+/// A participant knows a batch of this term that the leader here has not begun. Either it is
+/// deposed, or partition 0 has lost terms with its disks. The next leader must be above that term.
+pub(crate) fn yield_to(term: Term, replica: &mut Replica, context: &mut Context<'_>) {
+    replica.raft.skip_term(term, &mut context.raft());
+}
