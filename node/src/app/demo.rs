@@ -1,10 +1,12 @@
 //! `driftless demo`: starts a cluster, uses it, kills a node under load, and brings it back.
+//! Transfers between accounts on different nodes keep their sum through another kill.
 //! An eventual keyspace outlives two dead nodes. Then a node joins, and another one leaves.
 
 mod cluster;
 mod eventual;
 mod load;
 mod map;
+mod transfers;
 
 use std::time::{Duration, Instant};
 
@@ -72,6 +74,8 @@ impl Demo<'_> {
             .heading(&format!("The leader of \"{}\" is killed while four clients write", SHOWN[0]));
         let victim = self.kill_under_load()?;
         output.heading("It comes back");
+        self.bring_back(victim)?;
+        let victim = transfers::show(&self.cluster, &self.map, output)?;
         self.bring_back(victim)?;
         eventual::show(&mut self.cluster, &self.map, output)?;
         output.heading("A sixth node joins and the first one leaves, while four clients write");

@@ -27,6 +27,7 @@ fn the_demonstration_succeeds_and_a_pipe_gets_plain_text() {
     assert!(!said.contains(['\x1b', '\r']) && complaints.is_empty(), "{said}{complaints}");
     assert!(said.contains("\n  lost writes: 0\n"), "{said}");
     for line in [
+        "the sum was 5000 in all ",
         "[1]> SADD fruit plum         (integer) 1",
         "[0]> SCARD fruit             (error) CLUSTERDOWN",
         ": [anti-entropy] MISMATCH with another replica is repaired",
