@@ -88,7 +88,10 @@ impl RuntimeSettings {
             "tcp-keepalive" => self.tcp_keepalive.store(number, Ordering::Relaxed),
             "loglevel" => log::set_level(value),
             // Only the engines use these.
-            "latency-monitor-threshold" | "slowlog-log-slower-than" | "slowlog-max-len" => {}
+            "latency-monitor-threshold"
+            | "ordered-pipelines"
+            | "slowlog-log-slower-than"
+            | "slowlog-max-len" => {}
             _ => tracing::error!(setting = name, "CONFIG SET changed a setting that has no effect"),
         }
     }

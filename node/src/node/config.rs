@@ -40,6 +40,8 @@ pub(super) fn server(settings: &Settings, extras: &Extras, seed: Seed) -> Server
     let directory = std::path::absolute(&settings.own.data_dir).unwrap_or_default();
     let mut shown = settings.in_redis_words();
     shown.extend(extras.listed());
+    // The last value of a name counts. CONFIG SET takes Redis's words for a switch.
+    shown.push(("ordered-pipelines", if extras.ordered_pipelines { "yes" } else { "no" }.into()));
     shown.push(("dir", directory.display().to_string()));
     Server {
         port: settings.clients_at.port(),

@@ -338,6 +338,9 @@ Extras {
     /// Join again with this data directory after `driftless ring remove`
     rejoin: bool = false,
         env "DRIFTLESS_REJOIN", value "BOOL";
+    /// Keep the order of a connection's commands across partitions; this slows down pipelines
+    ordered_pipelines: bool = false,
+        env "DRIFTLESS_ORDERED_PIPELINES", value "BOOL";
     /// Bytes of memory for the commands and replies of all clients; 0: by memory
     maxmemory_clients: Bytes = Bytes(0),
         env "DRIFTLESS_MAXMEMORY_CLIENTS", value "BYTES";

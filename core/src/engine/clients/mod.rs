@@ -21,6 +21,7 @@ mod monitors;
 pub(super) mod node_wide;
 pub(super) mod notices;
 mod observers;
+mod order;
 mod queries;
 mod questions;
 mod raising;
@@ -125,6 +126,7 @@ pub(super) struct Clients {
     pub(super) departed: departed::Departed,
     scripts: Scripts,
     pub(super) idle: Idle,
+    order: order::Order,
     pub(super) router: Router,
     pub(super) resharding: Resharding,
     pub(super) refusals: Refusals,
@@ -172,6 +174,7 @@ impl Clients {
             departed: departed::Departed::default(),
             scripts: Scripts::default(),
             idle: Idle::new(&settings, now),
+            order: order::Order::new(&settings),
             router: Router::default(),
             resharding: Resharding::default(),
             refusals: Refusals::default(),
@@ -290,6 +293,7 @@ impl Clients {
         let place = (keyspace, partitioning, home.or(watched));
         let runs = bar.is_none() && !queues;
         let paused = paused || runs && self.raising.holds(client, (spec, args), eventual, context);
+        let paused = paused || runs && self.order.holds(client, spec, home, context);
         let waits =
             runs && (paused || cramped || router::is_busy(spec, args, place, partitions, context));
         if waits || (runs && self.awaits_census(client, spec, args, partitions, context)) {

@@ -9,7 +9,7 @@ use driftless_core::engine::describe_frames;
 use driftless_core::outputs::{DiskOp, FileId};
 use driftless_core::placement::{KeyspaceSet, Placement, Site};
 use driftless_core::resp::ArgsBuffer;
-use driftless_core::ring::{Member, Ring};
+use driftless_core::ring::{Member, Ring, Settings};
 use driftless_core::rng::Seed;
 use driftless_core::{
     Admission, ClientId, ClusterId, Engine, Event, Instant, NodeId, Now, Outputs, Recovery,
@@ -67,7 +67,8 @@ pub(crate) struct Three {
     /// The budget of the nodes that start from now on.
     pub(crate) budget: Budget,
     limits: Limits,
-    eventual: KeyspaceSet,
+    /// The first ring.
+    ring: Ring,
 }
 
 impl Three {
@@ -91,26 +92,38 @@ impl Three {
         factor: usize,
         eventual: KeyspaceSet,
     ) -> Self {
+        Self::with_ring(partitions, limits, factor, |it| Ring::fixed(it).with_eventual(eventual))
+    }
+
+    /// Starts a cluster whose ring can change, and which has a partition 0.
+    pub(crate) fn founded(partitions: u32, factor: usize) -> Self {
+        Self::with_ring(partitions, Limits::default(), factor, |placement| {
+            let founders = placement.nodes().iter().copied().map(Member::new).collect();
+            Ring::found(
+                placement,
+                founders,
+                Settings { factor: Some(factor), ..Settings::default() },
+            )
+        })
+    }
+
+    fn with_ring(
+        partitions: u32,
+        limits: Limits,
+        factor: usize,
+        ring: impl FnOnce(&Placement) -> Ring,
+    ) -> Self {
         let count = factor.max(3);
         let sites: Vec<Site> =
             (1..=count as u32).map(|id| Site { node: NodeId(id), weight: 100, zone: 0 }).collect();
         let placement = Placement::first(&sites, partitions, factor).with_whole(KeyspaceSet(!1));
         let placement = Arc::new(placement);
-        let budget = Budget::default();
-        let start = |at| {
-            Node::start(at, BTreeMap::new(), (&placement, eventual), (&limits, budget), (1, 0))
-        };
+        let (ring, budget) = (ring(&placement), Budget::default());
+        let start =
+            |at| Node::start(at, BTreeMap::new(), (&placement, &ring), (&limits, budget), (1, 0));
         let nodes = (0..count).map(start).collect();
-        let mut three = Self {
-            now: MS,
-            nodes,
-            placement,
-            sync_takes: 0,
-            work_takes: 0,
-            budget,
-            limits,
-            eventual,
-        };
+        let mut three =
+            Self { now: MS, nodes, placement, sync_takes: 0, work_takes: 0, budget, limits, ring };
         for at in 0..count {
             three.turn(at, |turn| turn.client_opened(ClientId(0)));
         }
@@ -129,7 +142,7 @@ impl Three {
         self.nodes[at] = Node::start(
             at,
             files,
-            (&self.placement, self.eventual),
+            (&self.placement, &self.ring),
             (&self.limits, self.budget),
             (self.now, wall_ahead),
         );
@@ -290,7 +303,7 @@ impl Node {
     fn start(
         at: usize,
         files: Files,
-        (placement, eventual): (&Arc<Placement>, KeyspaceSet),
+        (placement, ring): (&Arc<Placement>, &Ring),
         (limits, budget): (&Limits, Budget),
         (mono, wall_ahead): (u64, i64),
     ) -> Self {
@@ -300,9 +313,8 @@ impl Node {
         let seed = Seed::from_number(u64::from(id));
         let listing: Vec<_> =
             files.iter().map(|(file, bytes)| (*file, bytes.len() as u64)).collect();
-        let ring = Ring::fixed(placement).with_eventual(eventual);
         let mut recovery = Recovery::new(config, placement, seed, &listing)
-            .with_ring(ring, Member::new(NodeId(id)))
+            .with_ring(ring.clone(), Member::new(NodeId(id)))
             .with_budget(budget);
         while let Some(file) = recovery.wants() {
             recovery.feed(files[&file].as_slice()).expect("the files belong to the node");
