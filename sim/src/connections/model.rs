@@ -116,9 +116,9 @@ impl Clients<'_> {
         self.connections.follows_logs = false;
     }
 
-    /// Searches for a serial order of the requests on a group of keys.
-    pub(crate) fn check_serial_order(&mut self, group: usize) {
-        let verdict = self.connections.serializable.judge(group, self.checkers.losses());
+    /// Searches for a serial order of the requests on a family of keys.
+    pub(crate) fn check_serial_order(&mut self, family: usize) {
+        let verdict = self.connections.serializable.judge(family, self.checkers.losses());
         self.report_finding(verdict.map_err(|what| (strictly_serializable::NAME, what)));
     }
 

@@ -31,7 +31,7 @@ pub(crate) struct Crossing {
     value: i64,
     /// The last value that was added to a set.
     member: i64,
-    /// The number of full groups of keys that have been judged.
+    /// The number of full families of keys that have been judged.
     judged: usize,
 }
 
@@ -42,7 +42,7 @@ struct Session {
     has_failed: bool,
     /// Whether its node accepts MULTI. Otherwise the commands behind it would run one by one.
     is_ready: bool,
-    /// The group and the keys of its WATCH.
+    /// The family and the keys of its WATCH.
     watched: Option<(usize, [usize; 2])>,
 }
 
@@ -80,9 +80,9 @@ impl Workload for Crossing {
         } else if session.is_none() || roams {
             let node = chance.index(clients.machines.nodes.len());
             self.connect(client, node, clients);
-        } else if let Some((group, keys)) = self.session(client).watched.take() {
+        } else if let Some((family, keys)) = self.session(client).watched.take() {
             let steps = self.draw_steps(chance);
-            self.send((client, group), Form::Watched(keys), &steps, clients);
+            self.send((client, family), Form::Watched(keys), &steps, clients);
         } else {
             self.send_pipeline(client, clients);
         }
@@ -136,35 +136,36 @@ impl Crossing {
     /// Sends WATCH for two different keys.
     pub(crate) fn watch(
         &mut self,
-        (client, group): (usize, usize),
+        (client, family): (usize, usize),
         keys: [usize; 2],
         clients: &mut Clients<'_>,
     ) {
         let (session, now) = (self.session(client), Moment(clients.machines.now));
         let checker = &mut clients.connections.serializable;
-        let ids = keys.map(|key| checker.sent(now, (session.number, group), Form::Watch(key), &[]));
-        session.watched = Some((group, keys));
-        let text = format!("WATCH {}", keys.map(|key| name(group, key)).join(" "));
+        let ids =
+            keys.map(|key| checker.sent(now, (session.number, family), Form::Watch(key), &[]));
+        session.watched = Some((family, keys));
+        let text = format!("WATCH {}", keys.map(|key| name(family, key)).join(" "));
         send_text(client, &text, Awaited::Watch(ids), clients);
     }
 
     /// Sends a command, a script or a transaction.
     pub(crate) fn send(
         &mut self,
-        (client, group): (usize, usize),
+        (client, family): (usize, usize),
         form: Form,
         steps: &[Step],
         clients: &mut Clients<'_>,
     ) {
-        let (place, now) = ((self.session(client).number, group), Moment(clients.machines.now));
+        let (place, now) = ((self.session(client).number, family), Moment(clients.machines.now));
         let tag = Awaited::Request(clients.connections.serializable.sent(now, place, form, steps));
-        let texts = steps.iter().map(|step| step.text(group));
+        let texts = steps.iter().map(|step| step.text(family));
         if form == Form::Plain {
-            send_text(client, &steps[0].text(group), tag, clients);
+            send_text(client, &steps[0].text(family), tag, clients);
         } else if form == Form::Script {
             let keys: BTreeSet<_> = steps.iter().flat_map(|step| step.keys()).collect();
             let mut words = vec!["EVAL".into(), SCRIPT.into(), keys.len().to_string()];
-            words.extend(keys.into_iter().map(|key| name(group, key)));
+            words.extend(keys.into_iter().map(|key| name(family, key)));
             for text in texts {
                 words.push(text.split(' ').count().to_string());
                 words.extend(text.split(' ').map(String::from));
@@ -183,9 +184,9 @@ impl Crossing {
     }
 
     fn send_pipeline(&mut self, client: usize, clients: &mut Clients<'_>) {
-        let group = clients.connections.serializable.open_group();
-        // By now, most requests on the group before the last one have their replies.
-        if self.judged + 1 < group {
+        let family = clients.connections.serializable.open_family();
+        // By now, most requests on the family before the last one have their replies.
+        if self.judged + 1 < family {
             clients.check_serial_order(self.judged);
             self.judged += 1;
         }
@@ -203,7 +204,7 @@ impl Crossing {
                     let both = [Step::Mget(one, other), Step::Mset(one, other, self.value)];
                     (Form::Plain, vec![both[chance.index(2)]])
                 }
-                0 | 1 if watches => return self.watch((client, group), keys, clients),
+                0 | 1 if watches => return self.watch((client, family), keys, clients),
                 0..=4 => (Form::Multi, self.draw_steps(chance)),
                 5..=7 => (Form::Script, self.draw_steps(chance)),
                 8 => (Form::Multi, keys.map(Step::Read).to_vec()),
@@ -217,7 +218,7 @@ impl Crossing {
                     (if splits && !is_atomic { Form::Multi } else { Form::Plain }, vec![step])
                 }
             };
-            self.send((client, group), form, &steps, clients);
+            self.send((client, family), form, &steps, clients);
         }
     }
 

@@ -16,8 +16,8 @@ const FOR_GOOD: Time = Time::MAX / 4;
 impl World {
     /// Judges the transactions across partitions of a scenario that does not settle.
     pub(crate) fn check_serial_orders(&mut self) {
-        for group in 0..self.connections.serializable.groups() {
-            clients!(self).check_serial_order(group);
+        for family in 0..self.connections.serializable.families() {
+            clients!(self).check_serial_order(family);
         }
     }
 

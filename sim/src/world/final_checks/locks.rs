@@ -12,24 +12,24 @@ const ATTEMPTS: usize = 4;
 
 /// Uses each key that transactions across partitions have used, and judges its whole history.
 pub(in crate::world) fn check_locks(world: &mut World) {
-    let groups = world.connections.serializable.groups();
-    if groups == 0 || world.violation().is_some() {
+    let families = world.connections.serializable.families();
+    if families == 0 || world.violation().is_some() {
         return;
     }
     let client = clients!(world).add_client();
     world.connections.start_listening(client);
-    for group in 0..groups {
-        if !(0..ATTEMPTS).any(|_| use_all(world, (client, group)).is_some()) {
-            let (first, last) = (name(group, 0), name(group, KEYS - 1));
+    for family in 0..families {
+        if !(0..ATTEMPTS).any(|_| use_all(world, (client, family)).is_some()) {
+            let (first, last) = (name(family, 0), name(family, KEYS - 1));
             let what = format!("a settled cluster refuses keys; they are among {first} to {last}");
             return world.report_violation(LIVENESS, what);
         }
-        clients!(world).check_serial_order(group);
+        clients!(world).check_serial_order(family);
     }
     clients!(world).disconnect_client(client);
 }
 
-/// Reads each key of a group, writes all in a transaction, and then writes each. Returns `None`
+/// Reads each key of a family, writes all in a transaction, and then writes each. Returns `None`
 /// unless all of that succeeds.
 fn use_all(world: &mut World, place @ (client, _): (usize, usize)) -> Option<()> {
     let node = world.machines.core().find(|node| world.machines.nodes[*node].takes_clients())?;

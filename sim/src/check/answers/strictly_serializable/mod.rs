@@ -5,7 +5,7 @@
 //! Two pipelined requests keep their order if they share a key, or if one spans partitions.
 //!
 //! The checker sees only what clients see. Its search grows exponentially with the requests of
-//! unknown outcome, so clients move on to a new *group* of keys before there are many.
+//! unknown outcome, so clients move on to a new *family* of keys before there are many.
 
 mod order;
 pub(crate) mod step;
@@ -27,7 +27,7 @@ use step::{ERROR, KEYS, Numbers, SETS, Step};
 /// The name in violations.
 pub(crate) const NAME: &str = "StrictlySerializable";
 
-/// A group is full with this many requests, or with this many writes that have no reply.
+/// A family is full with this many requests, or with this many writes that have no reply.
 const MOST_REQUESTS: usize = 120;
 const MOST_UNKNOWN: usize = 7;
 const NEVER: Moment = Moment(u64::MAX);
@@ -49,7 +49,7 @@ pub(crate) enum Form {
     PutBack,
 }
 
-/// The group of a request, and its number.
+/// The family of a request, and its number.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct RequestId(usize, usize);
 
@@ -67,14 +67,14 @@ struct Request {
     spans: bool,
 }
 
-/// The requests on each group of keys by their numbers, without the refused ones.
+/// The requests on each family of keys by their numbers, without the refused ones.
 #[derive(Debug, Default)]
 pub(crate) struct StrictlySerializable {
-    groups: Vec<BTreeMap<usize, Request>>,
+    families: Vec<BTreeMap<usize, Request>>,
     requests: usize,
 }
 
-/// The keys of all groups in a backup.
+/// The keys of all families in a backup.
 #[derive(Debug, Default)]
 pub(crate) struct BackedUp(BTreeMap<(usize, usize), Numbers>);
 
@@ -91,28 +91,28 @@ impl BackedUp {
 }
 
 impl StrictlySerializable {
-    /// The number of groups so far.
-    pub(crate) fn groups(&self) -> usize {
-        self.groups.len()
+    /// The number of families so far.
+    pub(crate) fn families(&self) -> usize {
+        self.families.len()
     }
 
-    /// The group for new requests.
-    pub(crate) fn open_group(&mut self) -> usize {
-        let is_full = |group: &BTreeMap<usize, Request>| {
-            let unknown = group.values().filter(|it| it.reply.is_none() && it.writes());
-            group.len() >= MOST_REQUESTS || unknown.count() >= MOST_UNKNOWN
+    /// The family for new requests.
+    pub(crate) fn open_family(&mut self) -> usize {
+        let is_full = |family: &BTreeMap<usize, Request>| {
+            let unknown = family.values().filter(|it| it.reply.is_none() && it.writes());
+            family.len() >= MOST_REQUESTS || unknown.count() >= MOST_UNKNOWN
         };
-        if self.groups.last().is_none_or(is_full) {
-            self.groups.push(BTreeMap::new());
+        if self.families.last().is_none_or(is_full) {
+            self.families.push(BTreeMap::new());
         }
-        self.groups.len() - 1
+        self.families.len() - 1
     }
 
     /// A client sends a request. No two connections have the same number.
     pub(crate) fn sent(
         &mut self,
         sent: Moment,
-        (connection, group): (u64, usize),
+        (connection, family): (u64, usize),
         form: Form,
         steps: &[Step],
     ) -> RequestId {
@@ -120,8 +120,8 @@ impl StrictlySerializable {
         let steps = steps.to_vec();
         let request =
             Request { connection, form, steps, sent, ended: NEVER, reply: None, spans: false };
-        self.groups[group].insert(self.requests, request);
-        RequestId(group, self.requests)
+        self.families[family].insert(self.requests, request);
+        RequestId(family, self.requests)
     }
 
     /// A reply leaves a node. `are_apart` tells whether some keys span partitions. Returns whether
@@ -129,17 +129,17 @@ impl StrictlySerializable {
     pub(crate) fn answered(
         &mut self,
         at: Moment,
-        RequestId(group, number): RequestId,
+        RequestId(family, number): RequestId,
         reply: &[u8],
         are_apart: impl Fn(&[String]) -> bool,
     ) -> Result<bool, String> {
-        let request = self.groups[group].get_mut(&number).expect("a request has one reply");
+        let request = self.families[family].get_mut(&number).expect("a request has one reply");
         let Ok(Some((value, _))) = decode(reply) else { return Err("a reply is cut off".into()) };
         let blocks = request.form == Form::Plain && request.steps[0].blocks();
         let gives_up = value == Value::Null && (blocks || matches!(request.form, Form::Watched(_)));
         let (meaning, ..) = resp::take(reply)?;
         if gives_up || meaning == Answer::One(Reply::Refused) {
-            self.groups[group].remove(&number);
+            self.families[family].remove(&number);
             return Ok(false);
         }
         if Excuse::OutcomeUnknown.count_if(meaning == Answer::One(Reply::Unknown)) {
@@ -154,28 +154,28 @@ impl StrictlySerializable {
         for (step, reply) in request.steps.iter().zip(&mut replies) {
             *reply = sorted_if_set(*step, std::mem::take(reply));
         }
-        let names: Vec<_> = request.keys().map(|key| step::name(group, key)).collect();
+        let names: Vec<_> = request.keys().map(|key| step::name(family, key)).collect();
         // BLPOP may be an ordinary pop of its first key.
         request.spans = !blocks && are_apart(&names);
         (request.reply, request.ended) = (Some(replies), at);
         Ok(true)
     }
 
-    /// A backup is complete. It has read all groups between two moments.
+    /// A backup is complete. It has read all families between two moments.
     pub(crate) fn backed_up(&mut self, backup: &BackedUp, [sent, ended]: [Moment; 2]) {
         let steps: Vec<_> = (0..KEYS).map(Step::Read).collect();
-        for group in 0..self.groups.len() {
-            let RequestId(_, number) = self.sent(sent, (0, group), Form::Backup, &steps);
-            let request = self.groups[group].get_mut(&number).expect("it was just added");
-            let content = |key| backup.0.get(&(group, key)).cloned().unwrap_or_default();
+        for family in 0..self.families.len() {
+            let RequestId(_, number) = self.sent(sent, (0, family), Form::Backup, &steps);
+            let request = self.families[family].get_mut(&number).expect("it was just added");
+            let content = |key| backup.0.get(&(family, key)).cloned().unwrap_or_default();
             (request.reply, request.ended) = (Some((0..KEYS).map(content).collect()), ended);
         }
     }
 
-    /// Judges the history of a group so far. `Err` describes a violation.
-    pub(crate) fn judge(&self, group: usize, losses: &Losses) -> Result<(), String> {
-        let (mut requests, prefix) = (Vec::new(), step::prefix(group));
-        for mut request in self.groups[group].values().cloned() {
+    /// Judges the history of a family so far. `Err` describes a violation.
+    pub(crate) fn judge(&self, family: usize, losses: &Losses) -> Result<(), String> {
+        let (mut requests, prefix) = (Vec::new(), step::prefix(family));
+        for mut request in self.families[family].values().cloned() {
             if request.reply.is_none() && matches!(request.steps[..], [Step::Blpop(..)]) {
                 requests.push(Request {
                     form: Form::PutBack,
@@ -200,11 +200,11 @@ impl StrictlySerializable {
                 let stuck = &requests[at];
                 let overlaps = |it: &Request| it.sent <= stuck.ended && stuck.sent <= it.ended;
                 let others = requests.iter().enumerate().filter(|it| it.0 != at && overlaps(it.1));
-                let others: Vec<_> = others.take(12).map(|(_, it)| it.show(group)).collect();
+                let others: Vec<_> = others.take(12).map(|(_, it)| it.show(family)).collect();
                 return Err(format!(
                     "no serial order explains a reply; the longest one leaves {keys:?} in the keys \
                      {prefix}*, and lacks {}; concurrent: [{}]",
-                    stuck.show(group),
+                    stuck.show(family),
                     others.join(", ")
                 ));
             }
@@ -235,8 +235,8 @@ impl Request {
             && (self.spans || later.spans || shares_key())
     }
 
-    fn show(&self, group: usize) -> String {
-        let steps: Vec<_> = self.steps.iter().map(|step| step.text(group)).collect();
+    fn show(&self, family: usize) -> String {
+        let steps: Vec<_> = self.steps.iter().map(|step| step.text(family)).collect();
         let reply = self.reply.as_ref().map(|it| format!("{it:?} at {} us", self.ended.0 / 1_000));
         let (reply, sent) = (reply.as_deref().unwrap_or("unknown"), self.sent.0 / 1_000);
         format!("{:?} `{}` at {sent} us -> {reply}", self.form, steps.join(", "))

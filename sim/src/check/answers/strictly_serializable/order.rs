@@ -1,4 +1,4 @@
-//! Searches for a serial order of the requests on one group of keys.
+//! Searches for a serial order of the requests on one family of keys.
 //!
 //! This is the search of Wing and Gong with Lowe's cache of visited states. Orders that apply fewer
 //! requests of unknown outcome come first, because most of those never took effect.

@@ -1,8 +1,8 @@
-//! The commands that transactions consist of, and their effect on a group of keys.
+//! The commands that transactions consist of, and their effect on a family of keys.
 
 use std::ops::Range;
 
-/// The keys of a group, by their type.
+/// The keys of a family, by their type.
 pub(crate) const STRINGS: Range<usize> = 0..3;
 pub(crate) const LISTS: Range<usize> = 3..6;
 pub(crate) const SETS: Range<usize> = 6..9;
@@ -13,7 +13,7 @@ pub(crate) type Numbers = Vec<i64>;
 /// Stands for an error in a reply.
 pub(super) const ERROR: i64 = -1;
 
-/// A command. Keys are places in their group, and all values are numbers.
+/// A command. Keys are places in their family, and all values are numbers.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Step {
     /// GET, LRANGE or SMEMBERS.
@@ -63,8 +63,8 @@ impl Step {
     }
 
     /// Its words, with spaces between them.
-    pub(crate) fn text(self, group: usize) -> String {
-        let [one, other] = self.keys().map(|key| name(group, key));
+    pub(crate) fn text(self, family: usize) -> String {
+        let [one, other] = self.keys().map(|key| name(family, key));
         match self {
             Self::Read(key) if STRINGS.contains(&key) => format!("GET {one}"),
             Self::Read(key) if LISTS.contains(&key) => format!("LRANGE {one} 0 -1"),
@@ -146,20 +146,20 @@ impl Step {
     }
 }
 
-/// The start of the names of a group's keys.
-pub(super) fn prefix(group: usize) -> String {
-    format!("cross{group}:")
+/// The start of the names of a family's keys.
+pub(super) fn prefix(family: usize) -> String {
+    format!("cross{family}:")
 }
 
 /// The name of a key. It has no hash tag.
-pub(crate) fn name(group: usize, key: usize) -> String {
-    format!("{}{key}", prefix(group))
+pub(crate) fn name(family: usize, key: usize) -> String {
+    format!("{}{key}", prefix(family))
 }
 
-/// The group of a key and its place there, if it is one of these keys.
+/// The family of a key and its place there, if it is one of these keys.
 pub(crate) fn place_of(name: &[u8]) -> Option<(usize, usize)> {
-    let (group, key) = str::from_utf8(name.strip_prefix(b"cross")?).ok()?.split_once(':')?;
-    group.parse().ok().zip(key.parse().ok())
+    let (family, key) = str::from_utf8(name.strip_prefix(b"cross")?).ok()?.split_once(':')?;
+    family.parse().ok().zip(key.parse().ok())
 }
 
 /// Adds a member to a set, which is sorted. Returns whether it is new.

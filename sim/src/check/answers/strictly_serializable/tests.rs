@@ -9,9 +9,9 @@ type Line<'a> = (u64, [u64; 2], Form, &'a [Step], &'a str);
 
 fn history(lines: &[Line<'_>]) -> StrictlySerializable {
     let mut checker = StrictlySerializable::default();
-    let group = checker.open_group();
+    let family = checker.open_family();
     for &(connection, [sent, ended], form, steps, reply) in lines {
-        let id = checker.sent(Moment(sent), (connection, group), form, steps);
+        let id = checker.sent(Moment(sent), (connection, family), form, steps);
         if !reply.is_empty() {
             let reply = format!("{reply} ").replace(' ', "\r\n").replace('_', " ");
             let are_apart = |keys: &[String]| keys.iter().any(|key| *key != keys[0]);
