@@ -24,7 +24,7 @@ installed=${CLIENTS:-$PWD/target/clients}
 if [[ ${1:-} == --install ]]; then
     mkdir -p "$installed"
     python3 -m venv "$installed/python"
-    "$installed/python/bin/pip" install --quiet redis django celery rq
+    "$installed/python/bin/pip" install --quiet redis django celery rq packaging
     npm install --silent --prefix "$installed" ioredis socket.io socket.io-client @socket.io/redis-adapter \
         bullmq redlock@4 rate-limiter-flexible
 elif [[ ! -x $installed/python/bin/python || ! -d $installed/node_modules/bullmq ]]; then
