@@ -17,7 +17,7 @@ use crate::command::table::CommandId;
 use crate::command::texts;
 use crate::resp::{Args, Reply};
 use crate::ring::Level;
-use crate::store::Text;
+use crate::store::{Text, Value};
 
 /// The options, in the order of [`Test::ALL`].
 pub(super) const COMPARISONS: [Argument; 4] = [
@@ -39,6 +39,12 @@ pub(super) const ROWS: &[Spec] = &[
         })])
         .docs("string", "8.4.0", "Deletes a key if its value passes a comparison.", LINEAR)
         .arguments(&[KEY, Argument::one_of("condition", &COMPARISONS).optional()]),
+    string("delifeq", 3, Run::Write(delifeq), WRITE | FAST)
+        .level(Level::RELEASE_0_3)
+        .merges(Merging::Refused(Reason::Claims))
+        .keys(&[KeySpec::one(1, RM | DELETE)])
+        .docs("string", "9.0.0", "Deletes a key if it has this value, as in Valkey.", LINEAR)
+        .arguments(&[KEY, Argument::string("value")]),
     string("digest", 2, Run::Read(digest), READONLY | FAST)
         .level(Level::FURTHER_COMMANDS)
         .keys(TAKE)
@@ -154,6 +160,14 @@ fn delex<'a>(args: &Args<'a>, apply: Apply<'_>, reply: &mut Reply<'_>) -> Done<'
         keys.remove(args.at(1));
     }
     reply.integer(removes.into());
+    Ok(())
+}
+
+/// DELIFEQ key value.
+fn delifeq<'a>(args: &Args<'a>, apply: Apply<'_>, reply: &mut Reply<'_>) -> Done<'a> {
+    let (name, mut keys) = (args.at(1), apply.keys()?);
+    let is_equal = keys.get(name).map(Value::text).transpose()? == Some(Text::Whole(args.at(2)));
+    reply.integer((is_equal && keys.remove(name)).into());
     Ok(())
 }
 

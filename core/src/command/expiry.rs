@@ -215,14 +215,19 @@ impl Conditions {
                 return Err(Stop::ErrorAt(texts::UNSUPPORTED_OPTION, option));
             }
         }
-        let Self { none_yet, one_already, later, earlier } = conditions;
+        conditions.checked()
+    }
+
+    /// Refuses conditions that exclude each other.
+    pub(super) fn checked(self) -> Result<Self, Stop<'static>> {
+        let Self { none_yet, one_already, later, earlier } = self;
         if none_yet && (one_already || later || earlier) {
             return Err(texts::NX_AND_OTHERS.into());
         }
         if later && earlier {
             return Err(texts::GT_AND_LT.into());
         }
-        Ok(conditions)
+        Ok(self)
     }
 
     /// Adds the condition of this name. Returns whether there is one.

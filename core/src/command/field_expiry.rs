@@ -1,11 +1,13 @@
 //! Deadlines of the fields of hashes: HEXPIRE, HTTL and their relatives.
 
 use alloc::vec::Vec;
+use core::ops::Range;
 
+use crate::command::edition::Edition;
 use crate::command::eventual::Merging;
 use crate::command::expiry::{CONDITION, Conditions, Unit};
 use crate::command::hashes::{find, hash, look};
-use crate::command::numbers::{integer, parse_integer};
+use crate::command::numbers::{integer, natural, parse_integer};
 use crate::command::run::{Apply, Done, Run, Stop, View};
 use crate::command::spec::flag::{FAST, READONLY, WRITE};
 use crate::command::spec::{Argument, EDIT, KEY, Spec, TAKE};
@@ -16,7 +18,11 @@ use crate::time::WallTime;
 
 /// A command of the HEXPIRE family.
 const fn expire_row(name: &'static str, run: Run) -> Spec {
-    hash(name, -6, run, WRITE | FAST).merges(Merging::Deadline).event("hexpire").keys(EDIT)
+    hash(name, -6, run, WRITE | FAST)
+        .merges(Merging::Deadline)
+        .event("hexpire")
+        .keys(EDIT)
+        .revised(|args| Edition::is_needed(|edition| options(args, edition).is_ok()))
 }
 
 /// A command of the HTTL family.
@@ -116,6 +122,38 @@ pub(super) fn fields<'a>(
     }
 }
 
+/// The conditions of HEXPIRE, and the positions of its fields. Redis also takes a condition behind
+/// the fields, and Valkey takes several.
+fn options<'a>(args: &Args<'a>, edition: Edition) -> Result<(Conditions, Range<usize>), Stop<'a>> {
+    let (mut conditions, mut names, mut at) = (Conditions::default(), None, 3);
+    if edition == Edition::Earlier {
+        at += usize::from(conditions.add(args.at(at)));
+        return Ok((
+            conditions,
+            fields(args, at, texts::NUMFIELDS_ZERO).map(|_| at + 2..args.len())?,
+        ));
+    }
+    while let Some(word) = args.get(at) {
+        at += 1;
+        if conditions.add(word) {
+            conditions.checked().map_err(|_| "ERR Multiple condition flags specified")?;
+        } else if !word.eq_ignore_ascii_case(b"FIELDS") {
+            return Err(Stop::ErrorAt("ERR unknown argument: ", word));
+        } else if names.is_some() {
+            return Err("ERR FIELDS keyword specified multiple times".into());
+        } else if at + 1 >= args.len() {
+            return Err("ERR FIELDS requires at least numfields and one field argument".into());
+        } else {
+            let count = natural(args.at(at)).filter(|it| *it > 0).ok_or(texts::NUMFIELDS_ZERO)?;
+            at = names.insert(at + 1..count.saturating_add(at + 1)).end;
+        }
+    }
+    if at > args.len() {
+        return Err("ERR wrong number of arguments".into());
+    }
+    Ok((conditions, names.ok_or("ERR missing FIELDS argument")?))
+}
+
 /// HEXPIRE key number [NX | XX | GT | LT] FIELDS numfields field [field ...], and HPEXPIRE,
 /// HEXPIREAT, HPEXPIREAT. The answer for each field is 1 if its deadline is set, 0 if the condition
 /// forbids it, and 2 if the field is removed because the deadline has passed.
@@ -125,8 +163,7 @@ fn expire<'a>(args: &Args<'a>, unit: Unit, apply: Apply<'_>, reply: &mut Reply<'
         return Err(texts::NEGATIVE_TIME.into());
     }
     let end = unit.end(number).ok_or(Stop::ExpireTime)?;
-    let mut conditions = Conditions::default();
-    let names = fields(args, 3 + usize::from(conditions.add(args.at(3))), texts::NUMFIELDS_ZERO)?;
+    let (conditions, names) = options(args, apply.edition())?;
     let mut keys = apply.keys()?;
     let now = keys.now();
     let deadline = end.deadline(now);
@@ -150,7 +187,7 @@ fn expire<'a>(args: &Args<'a>, unit: Unit, apply: Apply<'_>, reply: &mut Reply<'
                 1
             }
         };
-        names.map(set).collect()
+        names.map(|at| args.at(at)).map(set).collect()
     })?;
     put_answers(&answers, reply);
     Ok(())

@@ -17,6 +17,7 @@ mod comparisons;
 pub mod connection;
 pub mod contents;
 mod dump;
+mod edition;
 mod events;
 mod eventual;
 mod evict;

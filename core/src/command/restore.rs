@@ -27,6 +27,7 @@ use crate::time::WallTime;
 /// The rows, by name.
 pub(super) const ROWS: &[Spec] = &[generic("restore", -4, Run::Write(restore), WRITE | DENYOOM)
     .level(Level::STREAMS)
+    .revised(|_| false)
     .amplifying()
     .merges(Merging::Refused(Reason::Copies))
     .categories(DANGEROUS)
@@ -148,9 +149,15 @@ impl Restored {
             return Ok(Self::String(string.0));
         }
         let (now, skew, mut done) = (keys.now(), Skew::of(keys.store), Ok(()));
+        let (form, _) = payload.body()?;
         let collection = keys.store.collect(kind, |new| {
             done = match kind {
-                Kind::Stream => payload.read(&mut StreamFilling::new(StreamEdit::new(new), skew)),
+                Kind::Stream => payload.read(&mut StreamFilling::new(
+                    StreamEdit::new(new),
+                    skew,
+                    form,
+                    keys.spec.edition,
+                )),
                 _ => payload.read(&mut Filling { new, now, skew, item: Vec::new() }),
             };
         });

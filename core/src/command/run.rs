@@ -4,6 +4,7 @@ use core::cell::Cell;
 
 use crate::command::budget::Budget;
 use crate::command::connection::{Caller, Effect};
+use crate::command::edition::Edition;
 use crate::command::notes::Notes;
 use crate::command::spec::Spec;
 use crate::command::texts;
@@ -142,6 +143,11 @@ impl<'s> Apply<'s> {
     #[inline]
     pub(super) fn to(keys: Keys<'s>) -> Self {
         Self(Some(keys))
+    }
+
+    /// The rules by which the write runs.
+    pub(super) fn edition(&self) -> Edition {
+        self.0.as_ref().map_or(Edition::Current, |keys| keys.spec.edition)
     }
 
     /// The keys to change, once all arguments are read.
@@ -356,6 +362,7 @@ pub struct View<'s> {
     pub(super) reading: Reading<'s>,
     /// Milliseconds by which the time of the log is ahead of Unix time.
     pub(super) skew: i64,
+    pub(super) edition: Edition,
 }
 
 impl<'s> View<'s> {
@@ -479,7 +486,7 @@ pub(crate) fn read_with_skew(
     reply: &mut Reply<'_>,
 ) -> Outcome {
     let Run::Read(run) = spec.run else { panic!("{} reads no keys of a partition", spec.name) };
-    let view = &View { store, keyspace, reading, skew };
+    let view = &View { store, keyspace, reading, skew, edition: spec.edition };
     match reply.bounded(|reply| run(args, view, reply).err()) {
         None => Outcome::Done,
         Some(Stop::Overdue) => Outcome::Overdue,

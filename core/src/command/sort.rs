@@ -4,6 +4,7 @@ use alloc::vec::Vec;
 use core::ops::Range;
 
 use crate::command::budget::ELEMENT_BYTES;
+use crate::command::edition::Edition;
 use crate::command::eventual::{Merging, Reason};
 use crate::command::numbers::{integer, parse_float};
 use crate::command::run::{Apply, Done, Keys, Run, Stop, View};
@@ -20,7 +21,9 @@ use crate::store::{Content, Field, Kind, Score, Text, Value, score_of};
 
 /// SORT and `SORT_RO`.
 const fn row(name: &'static str, run: Run, flags: u32) -> Spec {
-    Spec::new(name, -2, run, flags).categories(SET | SORTEDSET | LIST | DANGEROUS)
+    Spec::new(name, -2, run, flags)
+        .categories(SET | SORTEDSET | LIST | DANGEROUS)
+        .revised(|_| false)
 }
 
 const SORT: CommandId = CommandId::named("sort");
@@ -143,8 +146,13 @@ impl<'a> Options<'a> {
         let mut elements: Vec<&[u8]> = items.iter().map(member).collect();
         if self.by.is_none_or(has_star) {
             self.order(&mut elements, source)?;
+        } else if kind == Kind::Set && source.edition() == Edition::Current {
+            // Redis uses this order in scripts and for STORE, and leaves it open otherwise.
+            elements.sort_unstable();
+            if self.descending {
+                elements.reverse();
+            }
         } else if kind == Kind::Set && self.store.is_some() {
-            // Redis stores no random order either.
             elements.sort_unstable();
         } else if kind != Kind::Set && self.descending {
             elements.reverse();
@@ -233,6 +241,7 @@ impl<'a> Options<'a> {
 
 /// The keys of a partition, as a read or a write sees them.
 trait Source {
+    fn edition(&self) -> Edition;
     /// The value of a key that has not ended.
     fn value(&self, name: &[u8]) -> Result<Option<Value<'_>>, Stop<'static>>;
     /// Whether a value has not ended.
@@ -242,6 +251,10 @@ trait Source {
 }
 
 impl Source for Keys<'_> {
+    fn edition(&self) -> Edition {
+        self.spec.edition
+    }
+
     fn value(&self, name: &[u8]) -> Result<Option<Value<'_>>, Stop<'static>> {
         Ok(self.get(name))
     }
@@ -256,6 +269,10 @@ impl Source for Keys<'_> {
 }
 
 impl Source for View<'_> {
+    fn edition(&self) -> Edition {
+        self.edition
+    }
+
     fn value(&self, name: &[u8]) -> Result<Option<Value<'_>>, Stop<'static>> {
         self.look(name)
     }

@@ -7,6 +7,7 @@ use alloc::format;
 use alloc::string::String;
 use alloc::vec::Vec;
 
+use crate::command::edition::{Edition, Revision};
 use crate::command::eventual::Merging;
 use crate::command::run::Run;
 use crate::command::scope::Scope;
@@ -30,6 +31,9 @@ pub struct Spec {
     pub merging: Merging,
     /// The level that the cluster needs for it.
     pub level: Level,
+    /// The rules by which it runs, and its other row if it has two.
+    pub(super) edition: Edition,
+    pub(super) revision: Option<Revision>,
     /// Whether it may store far more bytes than its arguments have.
     pub(crate) amplifies: bool,
     /// Whether it is a read that chooses at random, and so needs [`super::Reading::chance`].
@@ -80,6 +84,8 @@ impl Spec {
             scope,
             merging: Merging::Nothing,
             level: Level::FIRST,
+            edition: Edition::Current,
+            revision: None,
             amplifies: false,
             is_random: false,
             flags,

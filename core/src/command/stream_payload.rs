@@ -4,11 +4,12 @@ use alloc::vec::Vec;
 
 use crate::bytes::Malformed;
 use crate::command::dump::Skew;
+use crate::command::edition::Edition;
+use crate::command::streams::counts::Counts;
 use crate::rdb::{self, Form, Piece, Sink, StreamState, StreamWriter};
 use crate::store::{Consumer, ConsumerGroup, Stream, StreamEdit, StreamId, Word};
 
-/// The consumer that gets the entries which XNACK of Redis has released. Here each pending entry
-/// has a consumer, and Redis shows those with this name too.
+/// The consumer that gets released entries in the earlier edition of RESTORE.
 const NOBODY: &[u8] = b"";
 
 /// Appends the body of a stream to `out`, and returns its form. The body may repeat names that the
@@ -30,6 +31,13 @@ pub(super) fn put_stream(
     for (name, group) in stream.groups() {
         let (last_id, entries_read) = (group.last_id.into(), group.entries_read);
         writer.group(rdb::ConsumerGroup { name, last_id, entries_read });
+        for it in stream.pending_of(group.nobody(), StreamId::MIN, StreamId::MAX) {
+            writer.released(rdb::Pending {
+                id: it.id.into(),
+                delivered_at: 0,
+                deliveries: it.deliveries,
+            });
+        }
         for (name, consumer) in stream.consumers(group) {
             let pending = stream.pending_of(consumer, StreamId::MIN, StreamId::MAX);
             let pending = pending.map(|it| rdb::Pending {
@@ -51,14 +59,16 @@ pub(super) fn put_stream(
 pub(super) struct StreamFilling<'e, 'c> {
     new: StreamEdit<'e, 'c>,
     skew: Skew,
+    form: Form,
+    edition: Edition,
     /// The latest group and consumer.
     group: Option<ConsumerGroup>,
     consumer: Option<Consumer>,
 }
 
 impl<'e, 'c> StreamFilling<'e, 'c> {
-    pub(super) fn new(new: StreamEdit<'e, 'c>, skew: Skew) -> Self {
-        Self { new, skew, group: None, consumer: None }
+    pub(super) fn new(new: StreamEdit<'e, 'c>, skew: Skew, form: Form, edition: Edition) -> Self {
+        Self { new, skew, form, edition, group: None, consumer: None }
     }
 
     fn add_consumer(&mut self, from: rdb::Consumer<'_>) -> Result<Consumer, Malformed> {
@@ -103,11 +113,22 @@ impl Sink for StreamFilling<'_, '_> {
                 if self.new.stream().group(name).is_some() {
                     return Err(Malformed);
                 }
+                // The oldest form has no such count, and Redis derives it.
+                let entries_read = match (self.form, self.edition) {
+                    (Form::Stream, Edition::Current) => {
+                        Counts::of(self.new.stream()).added_up_to(last_id.into())
+                    }
+                    _ => entries_read,
+                };
                 self.group = Some(self.new.add_group(name, last_id.into(), entries_read));
             }
             Piece::Consumer(consumer) => self.consumer = Some(self.add_consumer(consumer)?),
             Piece::Pending(pending) => {
                 self.assign(self.consumer.expect("a consumer comes before its entries"), pending);
+            }
+            Piece::Released(pending) if self.edition == Edition::Current => {
+                let group = self.group.expect("a group comes before its entries");
+                self.new.release(group, pending.id.into(), pending.deliveries);
             }
             Piece::Released(pending) => {
                 let nobody = self.nobody()?;

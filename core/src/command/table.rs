@@ -7,6 +7,7 @@ use crate::command::connection::{
     about, acl, backup, client, cluster, config, hello, info, introspect, multi, sentinel, server,
     slowlog, spikes,
 };
+use crate::command::edition::{Edition, Revision};
 use crate::command::run::Run;
 use crate::command::scripts;
 use crate::command::sorted_sets::{combine, geo, members, pop, range};
@@ -72,6 +73,8 @@ const FAMILIES: &[&[Spec]] = &[
     streams::info::ROWS,
     streams::pending::ROWS,
     streams::read::ROWS,
+    streams::references::ROWS,
+    streams::release::ROWS,
     strings::ROWS,
     substrings::ROWS,
     transaction::ROWS,
@@ -127,7 +130,7 @@ impl CommandId {
 static TABLE: [Spec; CommandId::COUNT] = {
     let mut table = [FAMILIES[0][0]; CommandId::COUNT];
     let mut taken = [0; FAMILIES.len()];
-    let (mut at, mut container) = (0, 0);
+    let (mut at, mut container, mut revised) = (0, 0, 0);
     while at < table.len() {
         let (mut first, mut family) = (FAMILIES.len(), 0);
         while family < FAMILIES.len() {
@@ -149,6 +152,10 @@ static TABLE: [Spec; CommandId::COUNT] = {
         );
         let (id, code) = (CommandId(at as u16), code_of(row.name));
         table[at] = Spec { id, code, is_plain: row.looks_plain(), ..row };
+        if let Some(revision) = &mut table[at].revision {
+            (revision.earlier, revised) = (revised, revised + 1);
+            table[at].code = !code;
+        }
         if is_subcommand(row.name) {
             table[container].subcommands += 1;
         } else {
@@ -159,6 +166,35 @@ static TABLE: [Spec; CommandId::COUNT] = {
     assert!(table.len() <= CommandId::MOST, "arrays of types have room for all commands");
     table
 };
+
+/// The number of commands with two editions.
+const REVISED: usize = {
+    let (mut count, mut at) = (0, 0);
+    while at < TABLE.len() {
+        count += TABLE[at].revision.is_some() as usize;
+        at += 1;
+    }
+    count
+};
+
+/// Their earlier rows. These have the codes of their names, and the current rows the complements.
+static EARLIER: [Spec; REVISED] = {
+    let (mut rows, mut at) = ([TABLE[0]; REVISED], 0);
+    while at < TABLE.len() {
+        let row = TABLE[at];
+        if let Some(revision) = row.revision {
+            rows[revision.earlier as usize] =
+                Spec { edition: Edition::Earlier, revision: None, code: !row.code, ..row };
+        }
+        at += 1;
+    }
+    rows
+};
+
+/// The earlier row of a revised command.
+pub(super) fn earlier(revision: Revision) -> &'static Spec {
+    &EARLIER[usize::from(revision.earlier)]
+}
 
 const fn rank(letter: u8) -> u8 {
     if letter == b'|' { 0 } else { letter }
@@ -339,8 +375,9 @@ const fn code_of(name: &str) -> u32 {
 static CODES: [(u32, CommandId); PLACES] = {
     let mut codes = [(0, CommandId::FIRST); PLACES];
     let mut at = 0;
-    while at < TABLE.len() {
-        let Spec { code, id, run, .. } = TABLE[at];
+    while at < TABLE.len() + REVISED {
+        let Spec { code, id, run, .. } =
+            if at < REVISED { EARLIER[at] } else { TABLE[at - REVISED] };
         if let Run::Write(_) = run {
             let mut place = code as usize % PLACES;
             while codes[place].0 != 0 {
@@ -365,7 +402,8 @@ pub(super) fn write_of(code: u32) -> Option<&'static Spec> {
             return None;
         }
         if there == code {
-            return Some(&TABLE[id.at()]);
+            let spec = &TABLE[id.at()];
+            return if spec.code == code { Some(spec) } else { spec.revision.map(earlier) };
         }
         place = (place + 1) % PLACES;
     }

@@ -33,6 +33,7 @@ use crate::command::spec::{KEY, KeySpec, Spec};
 use crate::command::table::resolve;
 use crate::ids::{KEYSPACES, Key, Keyspace, PartitionId};
 use crate::resp::{Args, ArgsBuffer, Reply, Size};
+use crate::ring::Level;
 use crate::store::{Content, Store, Version};
 use crate::time::WallTime;
 
@@ -68,6 +69,8 @@ pub(super) const ROWS: &[Spec] = &[
 
 /// Ends the word before a SET with a comparison. Without it, that SET fails as in earlier releases.
 const COMPARES: u8 = 1;
+/// Set in the keyspace of a revised command that runs in its current edition.
+const CURRENT: u8 = 128;
 
 /// Where the number of watched keys is in the encoded arguments: behind the name.
 const WATCHED_AT: usize = 4 + 4 + b"exec".len() + 4;
@@ -131,9 +134,15 @@ impl Collected {
 
     /// Adds a command.
     pub fn add(&mut self, keyspace: Keyspace, args: &Args<'_>) {
+        self.add_as(resolve(args).ok(), keyspace, args);
+    }
+
+    /// Adds a command in the edition of this row.
+    pub(crate) fn add_as(&mut self, spec: Option<&Spec>, keyspace: Keyspace, args: &Args<'_>) {
+        let edition = if spec.is_some_and(|spec| spec.revision.is_some()) { CURRENT } else { 0 };
         self.commands += 1;
         let [a, b, c, d] = (args.len() as u32).to_le_bytes();
-        let head = [keyspace.0, a, b, c, d, COMPARES];
+        let head = [keyspace.0 | edition, a, b, c, d, COMPARES];
         self.push(&head[..5 + usize::from(is_comparing_set(args))]);
         args.iter().for_each(|argument| self.push(argument));
     }
@@ -159,7 +168,7 @@ impl Collected {
         for Queued { spec, keyspace, args } in commands {
             let last = spec.runs_script().then(|| envelope(spec, &args));
             let all: Vec<&[u8]> = args.iter().chain(last.as_deref()).collect();
-            self.add(keyspace, &places.compose(&mut words, &all));
+            self.add_as(Some(spec), keyspace, &places.compose(&mut words, &all));
         }
     }
 
@@ -256,7 +265,7 @@ impl<'a> Transaction<'a> {
         }
         while let Some(head) = args.get(at) {
             let mut head = Reader::new(head);
-            let (keyspace, count) = (Keyspace(head.u8()?), head.u32()? as usize);
+            let (first, count) = (head.u8()?, head.u32()? as usize);
             let end = (at + 1).checked_add(count).ok_or(Malformed)?;
             let args = args.part(at + 1, end).ok_or(Malformed)?;
             let spec = match (head.rest(), is_comparing_set(&args)) {
@@ -267,7 +276,8 @@ impl<'a> Transaction<'a> {
             if !may_join(spec) {
                 return Err(Malformed);
             }
-            commands.push(Queued { spec, keyspace, args });
+            let spec = if first & CURRENT == 0 { spec.at(Level::FIRST) } else { spec };
+            commands.push(Queued { spec, keyspace: Keyspace(first & !CURRENT), args });
             at = end;
         }
         let watches = watched.iter().map(|(key, _)| key.keyspace);
@@ -463,7 +473,7 @@ impl Queued<'_> {
                 let reading = Reading { log: now, clock: now, chance, found: &found, steps, bug };
                 // All replicas must give the same answer, so no clock can tell the skew.
                 let skew = store.offset().map_or(0, |offset| offset.millis);
-                let view = &View { store, keyspace, reading, skew };
+                let view = &View { store, keyspace, reading, skew, edition: spec.edition };
                 reply.bounded(|reply| run(args, view, reply).err()).map_or(Ok(()), Err)
             }
             _ => unreachable!("the transaction was read"),

@@ -8,14 +8,16 @@ use alloc::vec::Vec;
 
 use crate::command::access::{
     DEFAULT, MOST_BYTES, MOST_USERS, Passwords, Permissions, User, acl_line, is_name,
-    join_selectors,
+    join_selectors, level_of_rules,
 };
+use crate::command::edition::Edition;
 use crate::command::run::{Apply, Done, Run, Stop, View};
 use crate::command::scope::Scope;
 use crate::command::spec::flag::{ADMIN, NOSCRIPT};
 use crate::command::spec::{Argument, Spec};
 use crate::ids::{Key, Keyspace};
 use crate::resp::{Args, Reply};
+use crate::ring::Level;
 use crate::store::{Store, Text, Value, WrongType};
 
 /// A subcommand that reads the users.
@@ -50,6 +52,7 @@ pub(super) const ROWS: &[Spec] = &[
         "O(N) where N is the number of users.",
     ),
     write("acl|setuser", -3, Run::Write(setuser))
+        .revised(has_new_rules)
         .docs(
             "server",
             "6.0.0",
@@ -96,6 +99,9 @@ fn setuser<'a>(args: &Args<'a>, apply: Apply<'_>, reply: &mut Reply<'_>) -> Done
     let words: Vec<&[u8]> = args.iter().skip(3).collect();
     let rules = join_selectors(&words).map_err(|text| Stop::ErrorAt("ERR ", text.as_bytes()))?;
     let mut keys = apply.keys()?;
+    if keys.spec.edition == Edition::Earlier && has_new_rules(args) {
+        return Err("ERR Error in ACL SETUSER: Unknown command or category name in ACL".into());
+    }
     let stored = keys.get(name).map(rules_of);
     if stored.is_none() && keys.store.len(Keyspace::USERS) >= MOST_USERS {
         return Err(TOO_MANY.into());
@@ -123,6 +129,10 @@ fn setuser<'a>(args: &Args<'a>, apply: Apply<'_>, reply: &mut Reply<'_>) -> Done
     keys.set(name, &text, None);
     reply.ok();
     Ok(())
+}
+
+fn has_new_rules(args: &Args<'_>) -> bool {
+    level_of_rules(args) >= Level::RELEASE_0_3
 }
 
 /// The rules of a stored user. Only a damaged store has anything but a string here.

@@ -14,6 +14,7 @@ use crate::command;
 use crate::entry::{self, Kind, Operation};
 use crate::ids::{KEYSPACES, Key, Keyspace};
 use crate::resp::ArgsBuffer;
+use crate::ring::Level;
 use crate::store::{Store, Version};
 use crate::time::WallTime;
 
@@ -124,7 +125,8 @@ pub fn operation(bytes: &[u8], out: &mut Vec<u8>) -> Result<(), Malformed> {
     let words: Vec<&[u8]> = fields.words.iter().map(AsRef::as_ref).collect();
     let (mut buffer, mut composed) = (ArgsBuffer::default(), Vec::new());
     let args = buffer.compose(&mut composed, &words);
-    command::encode(command::resolve(&args).map_err(|_| Malformed)?, fields.keyspace, &args, out);
+    let spec = command::resolve(&args).map_err(|_| Malformed)?.at(Level::FIRST);
+    command::encode(spec, fields.keyspace, &args, out);
     Ok(())
 }
 
@@ -314,7 +316,7 @@ mod tests {
         let args = buffer.compose(&mut bytes, &words);
         if let Ok(spec) = command::resolve(&args) {
             assert!(command::check(spec, &args).is_ok(), "{command}");
-            command::encode(spec, Keyspace(keyspace), &args, &mut expected);
+            command::encode(spec.at(Level::FIRST), Keyspace(keyspace), &args, &mut expected);
         } else {
             assert!(command.is_empty(), "{command} is no command");
             command::encode_expire(0, &mut expected);

@@ -512,6 +512,10 @@ pub(super) fn encode_write(
     context: &Context<'_>,
 ) {
     let ring = context.ring;
+    // The sender of new options has seen the level rise, which may not be known here yet.
+    let has_risen =
+        spec.has_new_options(args, ring.level()) && context.may_rise_to(Level::RELEASE_0_3);
+    let spec = if has_risen { spec } else { spec.at(ring.level()) };
     if ring.level() >= Level::BOUNDED || command::multiplies(spec, args) && ring.is_fixed() {
         command::encode_bounded(spec, keyspace, args, context.config.limits.result_bytes, op);
     } else {

@@ -55,6 +55,8 @@ pub struct Generator {
     /// The rule for commands that wake blocked clients.
     feeding: Option<&'static str>,
     heard: Heard,
+    /// Whether its commands on keys keep to release 0.2. The model knows only the latest rules.
+    pub(crate) avoids_revised: bool,
 }
 
 impl Generator {
@@ -75,7 +77,15 @@ impl Generator {
             rows[class].extend(std::iter::repeat_n(row, row.weight));
         }
         let (many, bodies) = (pick(chance, &[3, 12, 40, 160]), vec![&BODIES[0]]);
-        Self { types, rows, many, bodies, feeding: None, heard: Heard::default() }
+        Self {
+            types,
+            rows,
+            many,
+            bodies,
+            feeding: None,
+            heard: Heard::default(),
+            avoids_revised: false,
+        }
     }
 
     /// Adds scripts with other ways to call and to end. If `may_loop`, one runs into its limit.
@@ -179,7 +189,11 @@ impl Words<'_> {
         if self.chance.chance(1, 12) {
             self.spoil(&mut command, 1 + usize::from(row.spec.name.contains('|')));
         }
-        command
+        if self.generator.avoids_revised && is_revised(row.spec, &command) {
+            self.on_keys()
+        } else {
+            command
+        }
     }
 
     /// Makes a mistake in the arguments from `first` on.
@@ -249,6 +263,18 @@ impl Words<'_> {
 pub fn spec_of(command: &[impl AsRef<[u8]>]) -> Option<&'static Spec> {
     let words: Vec<&[u8]> = command.iter().map(AsRef::as_ref).collect();
     command::resolve(&ArgsBuffer::default().compose(&mut Vec::new(), &words)).ok()
+}
+
+/// Whether release 0.2 may treat a command otherwise.
+fn is_revised(spec: &Spec, command: &Command) -> bool {
+    let has = |option: &str| command.iter().any(|word| word == option.as_bytes());
+    let is_condition = |word: &Bytes| matches!(&word[..], b"NX" | b"XX" | b"GT" | b"LT");
+    ["delifeq", "xackdel", "xdelex", "xnack"].contains(&spec.name)
+        || ["KEEPREF", "DELREF", "ACKED", "BYPOLYGON"].into_iter().any(has)
+        || [["=", "LIMIT"], ["AGGREGATE", "COUNT"], ["nosort", "DESC"], ["RETRYCOUNT", WRONG[5]]]
+            .into_iter()
+            .any(|pair| pair.into_iter().all(has))
+        || spec.docs.group == "hash" && command.iter().skip(4).any(is_condition)
 }
 
 fn pick<T: Copy>(chance: &mut Chance, from: &[T]) -> T {

@@ -1,11 +1,14 @@
 //! The commands that a user may run: a bit for each, and the rules that set the bits.
 
 use alloc::borrow::ToOwned as _;
+use alloc::collections::BTreeSet;
 use alloc::string::String;
 use alloc::vec::Vec;
 
+use crate::command::access::absent::is_of_redis;
 use crate::command::spec::{Spec, category};
 use crate::command::table::{self, CommandId};
+use crate::resp::Args;
 
 const UNKNOWN: &str = "Unknown command or category name in ACL";
 const WORDS: usize = CommandId::MOST / 64;
@@ -14,6 +17,8 @@ const WORDS: usize = CommandId::MOST / 64;
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Commands {
     allowed: [u64; WORDS],
+    /// Commands that are allowed with a certain first argument, which is in lower case.
+    first_arguments: BTreeSet<(CommandId, Vec<u8>)>,
     /// The rules, in order, at most one a name: `+@read`, `-get`. The first is for `@all`.
     rules: Vec<String>,
 }
@@ -21,12 +26,20 @@ pub struct Commands {
 impl Commands {
     /// No command.
     pub(super) fn none() -> Self {
-        Self { allowed: [0; WORDS], rules: alloc::vec!["-@all".to_owned()] }
+        Self {
+            allowed: [0; WORDS],
+            first_arguments: BTreeSet::new(),
+            rules: alloc::vec!["-@all".to_owned()],
+        }
     }
 
     /// All commands, also those of later versions.
     pub(super) fn all() -> Self {
-        Self { allowed: [u64::MAX; WORDS], rules: alloc::vec!["+@all".to_owned()] }
+        Self {
+            allowed: [u64::MAX; WORDS],
+            first_arguments: BTreeSet::new(),
+            rules: alloc::vec!["+@all".to_owned()],
+        }
     }
 
     /// Whether the only rule is `+@all`.
@@ -34,10 +47,16 @@ impl Commands {
         self.rules == ["+@all"]
     }
 
-    /// Whether it has a command. It always has the HELP of a container.
+    /// Whether it has a command.
     pub(super) fn has(&self, spec: &Spec) -> bool {
         let at = spec.id.at();
-        self.allowed[at / 64] >> (at % 64) & 1 == 1 || spec.name.ends_with("|help")
+        self.allowed[at / 64] >> (at % 64) & 1 == 1
+    }
+
+    /// Whether a rule such as `+select|1` allows a command.
+    pub(super) fn has_first_argument(&self, spec: &Spec, args: &Args<'_>) -> bool {
+        let is_given = |first: &[u8]| args.get(1).is_some_and(|it| it.eq_ignore_ascii_case(first));
+        self.first_arguments.iter().any(|(id, first)| *id == spec.id && is_given(first))
     }
 
     /// The rules, in order.
@@ -45,8 +64,8 @@ impl Commands {
         self.rules.iter().map(String::as_str)
     }
 
-    /// Takes one more rule: a sign, and the name of a command, `container|subcommand` or
-    /// `@category`.
+    /// Takes one more rule: a sign, and the name of a command, `container|subcommand`,
+    /// `command|first-argument` or `@category`.
     pub(super) fn apply(&mut self, rule: &str) -> Result<(), &'static str> {
         let rule = rule.to_ascii_lowercase();
         let (sign, name) = rule.split_at_checked(1).ok_or(UNKNOWN)?;
@@ -55,23 +74,9 @@ impl Commands {
             *self = if allow { Self::all() } else { Self::none() };
             return Ok(());
         }
-        if let Some(category) = name.strip_prefix('@') {
-            let bit = category_named(category).ok_or(UNKNOWN)?;
-            for spec in table::every().filter(|spec| spec.all_categories() & bit != 0) {
-                self.set(spec.id, allow);
-            }
-        } else if let Some((container, sub)) = name.split_once('|') {
-            let container = table::lookup(container.as_bytes()).ok_or(UNKNOWN)?;
-            if container.subcommands().is_empty() {
-                return Err("Allowing first-arg of a subcommand is not supported");
-            }
-            let spec = table::subcommand(container, sub.as_bytes()).ok_or(UNKNOWN)?;
-            self.set(spec.id, allow);
-        } else {
-            let spec = table::lookup(name.as_bytes()).ok_or(UNKNOWN)?;
-            for one in core::iter::once(spec).chain(spec.subcommands()) {
-                self.set(one.id, allow);
-            }
+        match self.set_named(name, allow) {
+            Err(UNKNOWN) if is_of_redis(name) => {}
+            result => result?,
         }
         // The last rule for a name replaces earlier ones. A rule for a container replaces those for
         // its subcommands.
@@ -81,7 +86,34 @@ impl Commands {
         Ok(())
     }
 
+    fn set_named(&mut self, name: &str, allow: bool) -> Result<(), &'static str> {
+        if let Some(category) = name.strip_prefix('@') {
+            let bit = category_named(category).ok_or(UNKNOWN)?;
+            for spec in table::every().filter(|spec| spec.all_categories() & bit != 0) {
+                self.set(spec.id, allow);
+            }
+        } else if let Some((command, first)) = name.split_once('|') {
+            let spec = table::lookup(command.as_bytes()).ok_or(UNKNOWN)?;
+            if first.contains('|') {
+                return Err("Allowing first-arg of a subcommand is not supported");
+            } else if first.is_empty() {
+                return Err("Syntax error");
+            } else if allow && spec.subcommands().is_empty() {
+                self.first_arguments.insert((spec.id, first.into()));
+            } else {
+                self.set(table::subcommand(spec, first.as_bytes()).ok_or(UNKNOWN)?.id, allow);
+            }
+        } else {
+            let spec = table::lookup(name.as_bytes()).ok_or(UNKNOWN)?;
+            for one in core::iter::once(spec).chain(spec.subcommands()) {
+                self.set(one.id, allow);
+            }
+        }
+        Ok(())
+    }
+
     fn set(&mut self, id: CommandId, allow: bool) {
+        self.first_arguments.retain(|(command, _)| *command != id);
         let (word, bit) = (id.at() / 64, 1 << (id.at() % 64));
         if allow {
             self.allowed[word] |= bit;

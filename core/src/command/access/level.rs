@@ -5,7 +5,7 @@
 
 use alloc::vec::Vec;
 
-use crate::command::access::join_selectors;
+use crate::command::access::{Commands, category_named, join_selectors};
 use crate::command::spec::Spec;
 use crate::command::table;
 use crate::resp::Args;
@@ -48,8 +48,18 @@ pub(crate) fn level_of_rules(args: &Args<'_>) -> Level {
 }
 
 fn level_of_rule(rule: &[u8]) -> Option<Level> {
-    let [b'+' | b'-', name @ ..] = rule else { return None };
-    table::every().find(|spec| name.eq_ignore_ascii_case(spec.name.as_bytes())).map(level_of_name)
+    let rule = str::from_utf8(rule).ok()?.to_ascii_lowercase();
+    let Some(name) = rule.strip_prefix(['+', '-']) else {
+        return (rule == "alldbs").then_some(Level::RELEASE_0_3);
+    };
+    if name == "@all" || name.strip_prefix('@').and_then(category_named).is_some() {
+        return None;
+    }
+    match table::every().find(|spec| spec.name == name) {
+        Some(spec) => Some(level_of_name(spec)),
+        // It has a first argument, or only Redis has its command.
+        None => Commands::none().apply(&rule).ok().map(|()| Level::RELEASE_0_3),
+    }
 }
 
 fn level_of_name(spec: &Spec) -> Level {

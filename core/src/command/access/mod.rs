@@ -3,6 +3,7 @@
 //! A user is a list of words, stored as they are: `on #$argon2id$... ~app:* &* -@all +@read`. No
 //! word holds a password, only its slow hash. The driver of the engine computes and checks hashes.
 
+mod absent;
 mod account;
 mod commands;
 mod internal;

@@ -89,6 +89,8 @@ impl Permissions {
             b"resetkeys" => self.keys.clear(),
             b"allchannels" => return self.add_channels(b"*"),
             b"resetchannels" => self.channels.clear(),
+            // Valkey lists this for each user that may use all keyspaces.
+            b"alldbs" => {}
             _ => return self.apply_signed(rule),
         }
         Ok(())
@@ -154,7 +156,7 @@ impl Permissions {
         if spec.has(flag::NO_AUTH) {
             return Ok(());
         }
-        if !self.has_command(spec) {
+        if !self.has_command(spec) && !self.commands.has_first_argument(spec, args) {
             return Err(Denied::Command);
         }
         if let Some(at) = self.denied_channel(spec, args) {

@@ -82,7 +82,7 @@ fn rules_that_make_no_sense_are_refused_and_change_nothing() {
         ("+nosuch", "Unknown command or category name in ACL"),
         ("+@nosuch", "Unknown command or category name in ACL"),
         ("+client|nosuch", "Unknown command or category name in ACL"),
-        ("+select|0", "Allowing first-arg of a subcommand is not supported"),
+        ("+config|get|port", "Allowing first-arg of a subcommand is not supported"),
         ("+", "Unknown command or category name in ACL"),
         ("%~x", "Syntax error"),
         ("%X~x", "Syntax error"),
@@ -124,7 +124,7 @@ fn commands_and_keys_are_allowed_together() {
         (&reader, "AUTH x", Ok(())),
         (&reader, "QUIT", Ok(())),
         (&reader, "OBJECT ENCODING app:1", Ok(())),
-        (&reader, "OBJECT HELP", Ok(())),
+        (&reader, "SCRIPT HELP", Err(Denied::Command)),
         (&reader, "KEYS *", Ok(())),
         (&reader, "FLUSHALL", command),
         (&writer, "GET in:1", Ok(())),
@@ -230,7 +230,7 @@ fn the_last_rule_for_a_command_wins() {
             rules = alloc::format!("{rules} {}{}", if plus { '+' } else { '-' }, names[0]);
         }
         let user = user(&rules);
-        for spec in every.iter().filter(|spec| !spec.name.ends_with("|help")) {
+        for spec in &every {
             let has = user.root().commands().has(spec);
             assert_eq!(has, allowed[spec.id.at()], "{rules}: {}", spec.name);
         }

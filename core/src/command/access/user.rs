@@ -9,6 +9,7 @@ use crate::command::access::{Denied, Permissions};
 use crate::command::channels::{ByChannel, ChannelKind};
 use crate::command::spec::Spec;
 use crate::resp::Args;
+use crate::ring::Level;
 
 const SYNTAX: &str = "Syntax error";
 const NO_SUCH_PASSWORD: &str = "The password you are trying to remove from the user does not exist";
@@ -153,9 +154,19 @@ impl User {
         self.check_row(spec, args)
     }
 
-    /// The same without regard to the command that it may serve. Scripts can call no internal
-    /// command, and old entries of the log depend on these answers.
-    pub(crate) fn check_row(&self, spec: &Spec, args: &Args<'_>) -> Result<(), Denied> {
+    /// The same for a call of a script of this level, which can call no internal command. Old
+    /// entries of the log depend on these answers, and in them every user may ask for HELP.
+    pub(crate) fn check_call(
+        &self,
+        spec: &Spec,
+        args: &Args<'_>,
+        level: Level,
+    ) -> Result<(), Denied> {
+        let is_free = level < Level::RELEASE_0_3 && spec.name.ends_with("|help");
+        if is_free { Ok(()) } else { self.check_row(spec, args) }
+    }
+
+    fn check_row(&self, spec: &Spec, args: &Args<'_>) -> Result<(), Denied> {
         let mut denied = Denied::Command;
         for permissions in core::iter::once(&self.root).chain(&self.selectors) {
             match permissions.check(spec, args) {

@@ -101,7 +101,7 @@ impl Transaction {
         if may_join(spec) {
             self.growth = self.growth.and(Growth::of(spec, args));
             self.collected.reserve(args.encoded_len());
-            self.collected.add(self.keyspace, args);
+            self.collected.add_as(Some(spec), self.keyspace, args);
             return Ok(());
         }
         if spec.name == "select" {
@@ -110,7 +110,7 @@ impl Transaction {
         let mut bytes = Vec::new();
         args.put(&mut bytes);
         self.others_bytes += bytes.len();
-        self.others.push(Other { place: self.commands(), spec, args: bytes });
+        self.others.push(Other { place: self.commands(), spec: spec.id.spec(), args: bytes });
         Ok(())
     }
 

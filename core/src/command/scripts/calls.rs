@@ -239,7 +239,10 @@ impl Caller {
                 ARITY => "ERR Wrong number of args for redis.acl_check_cmd()",
                 _ => "ERR Invalid command passed to redis.acl_check_cmd()",
             })?;
-            Ok(self.user.as_ref().is_none_or(|(_, user)| user.check_row(spec, &args).is_ok()))
+            Ok(self
+                .user
+                .as_ref()
+                .is_none_or(|(_, user)| user.check_call(spec, &args, self.envelope.level).is_ok()))
         });
         run.charge(CALL_STEPS + (words.len() / STEP_BYTES) as u64);
         match allowed {
@@ -254,7 +257,7 @@ impl Caller {
     fn resolve(&self, args: &Args<'_>) -> Result<&'static Spec, &'static str> {
         let is_known = |spec: &Spec| !exceeds_level(spec, args, self.envelope.level);
         match resolve(args) {
-            Ok(spec) if is_known(spec) => Ok(spec),
+            Ok(spec) if is_known(spec) => Ok(spec.at(self.envelope.level)),
             Err(Unresolved::Arity(spec)) if is_known(spec) => Err(ARITY),
             Ok(_) | Err(_) => Err(UNKNOWN),
         }
@@ -274,7 +277,7 @@ impl Caller {
             return Err(NOT_ALLOWED.into());
         }
         if let Some((name, user)) = &self.user
-            && let Err(denied) = user.check(spec, args)
+            && let Err(denied) = user.check_call(spec, args, self.envelope.level)
         {
             let mut text = Vec::new();
             put_denied(spec, denied, name, &mut Reply::new(&mut text, Proto::Resp2));
@@ -466,7 +469,7 @@ impl Caller {
         let args = &shifted.map_or(*args, |words| {
             places.compose(&mut bytes, &words.iter().map(AsRef::as_ref).collect::<Vec<_>>())
         });
-        let spec = if skew == 0 { spec } else { resolve(args).unwrap_or(spec) };
+        let spec = if skew == 0 { spec } else { self.resolve(args).unwrap_or(spec) };
         let run::Run::Write(run) = spec.run else { unreachable!("it reads or writes keys") };
         let applying = Applying { steps: usize::MAX, visited, ..*applying };
         let keys = Keys { store, keyspace, applying, spec, budget, notes: None };

@@ -6,6 +6,7 @@ use alloc::vec::Vec;
 
 use crate::bytes::{Malformed, Reader, put_short};
 use crate::command::connection::{container, help};
+use crate::command::edition::Edition;
 use crate::command::glob;
 use crate::command::run::{Apply, Done, Keys, Run, Stop, View};
 use crate::command::scope::{Merge, Scope};
@@ -23,6 +24,10 @@ use crate::rdb;
 use crate::resp::{Args, Reply};
 use crate::store::{Store, Text};
 
+const TOO_MANY_FOR_FLUSH: &str =
+    "ERR unknown subcommand or wrong number of arguments for 'flush'. Try FUNCTION HELP.";
+const TOO_MANY_FOR_RESTORE: &str =
+    "ERR unknown subcommand or wrong number of arguments for 'restore'. Try FUNCTION HELP.";
 const ALL: &str = "O(N) where N is the number of functions.";
 
 const fn change(
@@ -66,11 +71,17 @@ pub(in crate::command) const ROWS: &[Spec] = &[
             Argument::string("library-name-pattern").after("LIBRARYNAME").optional(),
             Argument::word("withcode", "WITHCODE").optional(),
         ]),
-    change("function|load", -3, Run::Write(load), DENYOOM, "Adds a library.").arguments(&[
-        Argument::word("replace", "REPLACE").optional(),
-        Argument::string("function-code"),
-    ]),
+    change("function|load", -3, Run::Write(load), DENYOOM, "Adds a library.")
+        .revised(|args| has_quoted_name(args.at(args.len() - 1)))
+        .arguments(&[
+            Argument::word("replace", "REPLACE").optional(),
+            Argument::string("function-code"),
+        ]),
     change("function|restore", -3, Run::Write(restore), DENYOOM, "Adds the libraries of a dump.")
+        .revised(|args| {
+            rdb::libraries(args.at(2), MOST_BYTES)
+                .is_ok_and(|all| all.iter().any(|it| has_quoted_name(it)))
+        })
         .arguments(&[
             Argument::string("serialized-value"),
             Argument::one_of(
@@ -156,6 +167,10 @@ enum Policy {
     Flush,
 }
 
+fn has_quoted_name(code: &[u8]) -> bool {
+    Edition::is_needed(|edition| shebang::of_library(code, edition).is_ok())
+}
+
 /// Adds all of these libraries, or none.
 fn add(codes: &[&[u8]], policy: Policy, keys: &mut Keys<'_>) -> Result<(), Complaint> {
     if codes.iter().map(|code| code.len() + 2 * KEY_BYTES).sum::<usize>() > MOST_BYTES {
@@ -163,10 +178,11 @@ fn add(codes: &[&[u8]], policy: Policy, keys: &mut Keys<'_>) -> Result<(), Compl
     }
     let (mut libraries, mut functions, mut left) = (Vec::new(), Vec::new(), MOST_STEPS);
     for code in codes {
-        let ((library, _), sha) = (shebang::of_library(code)?, Sha::of(code));
+        let ((library, _), sha) = (shebang::of_library(code, keys.spec.edition)?, Sha::of(code));
         let is_kept = policy == Policy::Append && Shelf::Library.get(library, keys.store).is_some();
         if is_kept || libraries.contains(&library) {
-            return Err([b"ERR Library '", library, b"' already exists"].concat());
+            let quote: &[u8] = if keys.spec.name == "function|load" { b"'" } else { b"" };
+            return Err([b"ERR Library ", quote, library, quote, b" already exists"].concat());
         }
         let (registered, steps) = functions_of(code, left)?;
         left = left.saturating_sub(steps);
@@ -227,6 +243,9 @@ fn dump<'a>(_: &Args<'a>, view: &View<'_>, reply: &mut Reply<'_>) -> Done<'a> {
 
 /// FUNCTION FLUSH [ASYNC | SYNC].
 fn flush<'a>(args: &Args<'a>, apply: Apply<'_>, reply: &mut Reply<'_>) -> Done<'a> {
+    if args.len() > 3 {
+        return Err(TOO_MANY_FOR_FLUSH.into());
+    }
     if !is_flush(args) {
         return Err("ERR FUNCTION FLUSH only supports SYNC|ASYNC option".into());
     }
@@ -276,7 +295,9 @@ fn load<'a>(args: &Args<'a>, apply: Apply<'_>, reply: &mut Reply<'_>) -> Done<'a
         return Err(TOO_LONG.into());
     }
     let policy = if args.len() > 3 { Policy::Replace } else { Policy::Append };
-    match add(&[code], policy, &mut apply.keys()?).and_then(|()| shebang::of_library(code)) {
+    match add(&[code], policy, &mut apply.keys()?)
+        .and_then(|()| shebang::of_library(code, Edition::Current))
+    {
         Ok((name, _)) => reply.bulk(name),
         Err(complaint) => reply.error_bytes(&[&complaint]),
     }
@@ -286,7 +307,7 @@ fn load<'a>(args: &Args<'a>, apply: Apply<'_>, reply: &mut Reply<'_>) -> Done<'a
 /// FUNCTION RESTORE serialized-value [FLUSH | APPEND | REPLACE].
 fn restore<'a>(args: &Args<'a>, apply: Apply<'_>, reply: &mut Reply<'_>) -> Done<'a> {
     let policy = match args.get(3).map(<[u8]>::to_ascii_lowercase).as_deref() {
-        _ if args.len() > 4 => return Err(Stop::Arity),
+        _ if args.len() > 4 => return Err(TOO_MANY_FOR_RESTORE.into()),
         None | Some(b"append") => Policy::Append,
         Some(b"replace") => Policy::Replace,
         Some(b"flush") => Policy::Flush,

@@ -10,6 +10,7 @@ use alloc::vec::Vec;
 use driftless_lua::Program;
 
 use crate::command::access::User;
+use crate::command::edition::Edition;
 use crate::command::scripts::heaps::Heaps;
 use crate::command::scripts::redis_table::Globals;
 use crate::command::scripts::shebang::{self, Complaint, Flags};
@@ -117,7 +118,9 @@ pub(super) fn compile(source: Source, text: &[u8]) -> Result<Compiled, Complaint
     }
     let ((flags, lua), chunk, context) = match source {
         Source::Script => (shebang::of_script(text)?, "@user_script", "script (new function)"),
-        Source::Library => ((None, shebang::of_library(text)?.1), "@user_function", "function"),
+        Source::Library => {
+            ((None, shebang::of_library(text, Edition::Current)?.1), "@user_function", "function")
+        }
     };
     match Program::compile(lua, chunk) {
         Ok(program) => Ok(Compiled { program, flags }),

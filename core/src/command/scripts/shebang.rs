@@ -2,6 +2,8 @@
 
 use alloc::vec::Vec;
 
+use crate::command::edition::Edition;
+
 /// The text of an error, with its code.
 pub(super) type Complaint = Vec<u8>;
 
@@ -54,7 +56,7 @@ pub(super) fn of_script(text: &[u8]) -> Result<(Option<Flags>, &[u8]), Complaint
 }
 
 /// The name of a library, and its Lua.
-pub(super) fn of_library(code: &[u8]) -> Result<(&[u8], &[u8]), Complaint> {
+pub(super) fn of_library(code: &[u8], edition: Edition) -> Result<(&[u8], &[u8]), Complaint> {
     if !code.starts_with(b"#!") {
         return Err(b"ERR Missing library metadata".into());
     }
@@ -69,7 +71,10 @@ pub(super) fn of_library(code: &[u8]) -> Result<(&[u8], &[u8]), Complaint> {
             );
         }
     }
-    let name = name.ok_or(b"ERR Library name was not given")?;
+    let name = match name.ok_or(b"ERR Library name was not given")? {
+        [b'"', name @ .., b'"'] | [b'\'', name @ .., b'\''] if edition == Edition::Current => name,
+        name => name,
+    };
     check_name(name)?;
     if !engine.eq_ignore_ascii_case(b"#!lua") {
         return Err([b"ERR Engine '", &engine[2..], b"' not found"].concat());

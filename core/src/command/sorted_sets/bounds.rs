@@ -2,6 +2,7 @@
 
 use core::ops::Range;
 
+use crate::command::edition::Edition;
 use crate::command::numbers::{integer, length, parse_bound};
 use crate::store::{Items, Score, score_of};
 
@@ -61,10 +62,12 @@ impl<'a> Bounds<'a> {
         start..end.max(start)
     }
 
-    /// The same for a write. It looks for names among the members with the lowest score only,
-    /// because entries of earlier releases must remove and store the same members for ever.
-    pub(super) fn ranks_in_log(self, set: Items<'_>) -> Range<usize> {
-        let Self::Names(low, high) = self else { return self.ranks(set) };
+    /// The same for a write. Its earlier edition looks for names only among the members with the
+    /// lowest score.
+    pub(super) fn ranks_in_log(self, set: Items<'_>, edition: Edition) -> Range<usize> {
+        let (Self::Names(low, high), Edition::Earlier) = (self, edition) else {
+            return self.ranks(set);
+        };
         let start = low.rank_among_lowest(set);
         start..high.rank_among_lowest(set).max(start)
     }

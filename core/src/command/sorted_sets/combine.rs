@@ -3,6 +3,7 @@
 use alloc::vec::Vec;
 use core::ops::Range;
 
+use crate::command::edition::Edition;
 use crate::command::eventual::{Merging, Reason};
 use crate::command::numbers::{integer, length, natural};
 use crate::command::run::{Apply, Done, Run, Stop, View};
@@ -21,7 +22,12 @@ const INPUTS: Argument = Argument::key("key", 1).multiple();
 const WEIGHTS: Argument = Argument::integer("weight").after("WEIGHTS").optional().multiple();
 const AGGREGATE: Argument = Argument::one_of(
     "aggregate",
-    &[Argument::word("sum", "SUM"), Argument::word("min", "MIN"), Argument::word("max", "MAX")],
+    &[
+        Argument::word("sum", "SUM"),
+        Argument::word("min", "MIN"),
+        Argument::word("max", "MAX"),
+        Argument::word("count", "COUNT"),
+    ],
 )
 .after("AGGREGATE")
 .optional();
@@ -55,6 +61,7 @@ pub(in crate::command) const ROWS: &[Spec] = &[
         )
         .arguments(&[DESTINATION, NUMKEYS, INPUTS]),
     row("zinter", -3, Run::Read(zinter), READONLY)
+        .revised(|args| counts(args, 1))
         .keys(READ_KEYS)
         .docs("sorted-set", "6.2.0", "Returns the members that all sets have.", INTER_TIME)
         .arguments(&[NUMKEYS, KEY.multiple(), WEIGHTS, AGGREGATE, WITHSCORES]),
@@ -72,16 +79,19 @@ pub(in crate::command) const ROWS: &[Spec] = &[
             Argument::integer("limit").after("LIMIT").optional(),
         ]),
     row("zinterstore", -4, Run::Write(zinterstore), WRITE | DENYOOM)
+        .revised(|args| counts(args, 2))
         .amplifying()
         .merges(Merging::Refused(Reason::Copies))
         .keys(STORE_KEYS)
         .docs("sorted-set", "2.0.0", "Stores the members that all sets have.", INTER_TIME)
         .arguments(&[DESTINATION, NUMKEYS, INPUTS, WEIGHTS, AGGREGATE]),
     row("zunion", -3, Run::Read(zunion), READONLY)
+        .revised(|args| counts(args, 1))
         .keys(READ_KEYS)
         .docs("sorted-set", "6.2.0", "Returns the members that any of the sets has.", UNION_TIME)
         .arguments(&[NUMKEYS, KEY.multiple(), WEIGHTS, AGGREGATE, WITHSCORES]),
     row("zunionstore", -4, Run::Write(zunionstore), WRITE | DENYOOM)
+        .revised(|args| counts(args, 2))
         .amplifying()
         .merges(Merging::Refused(Reason::Copies))
         .keys(STORE_KEYS)
@@ -103,21 +113,26 @@ enum Aggregate {
     Sum,
     Min,
     Max,
+    /// The sum of the weights alone.
+    Count,
 }
 
 impl Aggregate {
-    fn parse(word: &[u8]) -> Option<Self> {
+    fn parse(word: &[u8], edition: Edition) -> Option<Self> {
         match word {
             word if word.eq_ignore_ascii_case(b"SUM") => Some(Self::Sum),
             word if word.eq_ignore_ascii_case(b"MIN") => Some(Self::Min),
             word if word.eq_ignore_ascii_case(b"MAX") => Some(Self::Max),
+            word if word.eq_ignore_ascii_case(b"COUNT") && edition == Edition::Current => {
+                Some(Self::Count)
+            }
             _ => None,
         }
     }
 
     fn of(self, one: f64, other: f64) -> f64 {
         match self {
-            Self::Sum => zero_if_nan(one + other),
+            Self::Sum | Self::Count => zero_if_nan(one + other),
             Self::Min => one.min(other),
             Self::Max => one.max(other),
         }
@@ -134,6 +149,8 @@ fn zero_if_nan(number: f64) -> f64 {
 struct Input<'s> {
     items: Option<Items<'s>>,
     weight: f64,
+    /// Whether each score counts as 1.
+    only_counts: bool,
 }
 
 impl<'s> Input<'s> {
@@ -156,7 +173,10 @@ impl<'s> Input<'s> {
             return (item, self.weight);
         }
         let (score, member) = score_of(item);
-        (member, zero_if_nan(score.number() * self.weight))
+        (
+            member,
+            if self.only_counts { self.weight } else { zero_if_nan(score.number() * self.weight) },
+        )
     }
 }
 
@@ -168,6 +188,13 @@ fn behind_keys(args: &Args<'_>, at: usize) -> Result<usize, Stop<'static>> {
     }
     let behind = usize::try_from(count).unwrap_or(usize::MAX).saturating_add(at + 1);
     if behind <= args.len() { Ok(behind) } else { Err(texts::SYNTAX.into()) }
+}
+
+/// Whether a command with its number of keys at position `at` has AGGREGATE COUNT.
+fn counts(args: &Args<'_>, at: usize) -> bool {
+    let mut options = args.iter().skip(behind_keys(args, at).unwrap_or(args.len()));
+    options.any(|word| word.eq_ignore_ascii_case(b"AGGREGATE"))
+        && options.any(|word| word.eq_ignore_ascii_case(b"COUNT"))
 }
 
 /// The options of a command that combines sets.
@@ -183,7 +210,7 @@ impl Options {
         operation: Operation,
         args: &Args<'_>,
         mut next: usize,
-        stores: bool,
+        (stores, edition): (bool, Edition),
         inputs: &mut [Input<'_>],
     ) -> Result<Self, &'static str> {
         let mut options = Self { aggregate: Aggregate::Sum, with_scores: false };
@@ -198,13 +225,17 @@ impl Options {
                     next += 1;
                 }
             } else if weighs && left >= 1 && option.eq_ignore_ascii_case(b"AGGREGATE") {
-                options.aggregate = Aggregate::parse(args.at(next)).ok_or(texts::SYNTAX)?;
+                options.aggregate =
+                    Aggregate::parse(args.at(next), edition).ok_or(texts::SYNTAX)?;
                 next += 1;
             } else if !stores && option.eq_ignore_ascii_case(b"WITHSCORES") {
                 options.with_scores = true;
             } else {
                 return Err(texts::SYNTAX);
             }
+        }
+        for input in inputs {
+            input.only_counts = matches!(options.aggregate, Aggregate::Count);
         }
         Ok(options)
     }
@@ -267,8 +298,13 @@ fn inputs<'s>(
     keys: Range<usize>,
     look: impl Fn(&[u8]) -> Result<Option<Value<'s>>, Stop<'static>>,
 ) -> Result<Vec<Input<'s>>, Stop<'static>> {
-    let input =
-        |at| Ok(Input { items: look(args.at(at))?.map(items_of).transpose()?, weight: 1.0 });
+    let input = |at| {
+        Ok(Input {
+            items: look(args.at(at))?.map(items_of).transpose()?,
+            weight: 1.0,
+            only_counts: false,
+        })
+    };
     keys.map(input).collect()
 }
 
@@ -296,7 +332,7 @@ fn read<'a>(
     // Redis looks at the keys before the options.
     let behind = behind_keys(args, 1)?;
     let mut inputs = inputs(args, 2..behind, |name| view.look(name))?;
-    let options = Options::parse(operation, args, behind, false, &mut inputs)?;
+    let options = Options::parse(operation, args, behind, (false, view.edition), &mut inputs)?;
     view.afford(steps_of(&inputs))?;
     let members = operation.run(options.aggregate, inputs);
     let form = if options.with_scores { Form::with_scores(reply) } else { Form::Members };
@@ -313,7 +349,7 @@ fn store<'a>(
     let behind = behind_keys(args, 2)?;
     let mut keys = apply.keys()?;
     let mut inputs = inputs(args, 3..behind, |name| Ok(keys.get(name)))?;
-    let options = Options::parse(operation, args, behind, true, &mut inputs)?;
+    let options = Options::parse(operation, args, behind, (true, keys.spec.edition), &mut inputs)?;
     keys.afford(steps_of(&inputs))?;
     let members = operation.run(options.aggregate, inputs);
     let item = |(score, member): (Score, &[u8])| [&score.0.to_be_bytes(), member].concat();

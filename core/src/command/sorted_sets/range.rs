@@ -62,6 +62,7 @@ pub(in crate::command) const ROWS: &[Spec] = &[
         .replaced("6.2.0", "`ZRANGE` with the `BYSCORE` argument")
         .arguments(&[KEY, Argument::double("min"), Argument::double("max"), WITHSCORES, LIMIT]),
     row("zrangestore", -5, Run::Write(zrangestore), WRITE | DENYOOM)
+        .revised(|_| false)
         .amplifying()
         .merges(Merging::Refused(Reason::Copies))
         .keys(&[KeySpec::one(1, OW | UPDATE), KeySpec::one(2, RO | ACCESS)])
@@ -76,6 +77,7 @@ pub(in crate::command) const ROWS: &[Spec] = &[
             LIMIT,
         ]),
     row("zremrangebylex", 4, Run::Write(zremrangebylex), WRITE)
+        .revised(|_| false)
         .merges(Merging::Assign)
         .keys(CUT)
         .docs("sorted-set", "2.8.9", "Removes the members within a range of names.", RANGE_TIME)
@@ -247,9 +249,10 @@ fn zrevrangebyscore<'a>(args: &Args<'a>, view: &View<'_>, reply: &mut Reply<'_>)
 /// ZRANGESTORE dst src min max [BYSCORE | BYLEX] [REV] [LIMIT offset count].
 fn zrangestore<'a>(args: &Args<'a>, apply: Apply<'_>, reply: &mut Reply<'_>) -> Done<'a> {
     let query = Query::parse(args, 3, None, None)?;
-    let mut keys = apply.keys()?;
+    let (edition, mut keys) = (apply.edition(), apply.keys()?);
     let source = keys.items(args.at(2), Kind::SortedSet)?;
-    let ranks = source.map_or(0..0, |set| query.ranks(set, query.bounds.ranks_in_log(set)));
+    let ranks =
+        source.map_or(0..0, |set| query.ranks(set, query.bounds.ranks_in_log(set, edition)));
     keys.afford(ranks.len())?;
     let items = source.into_iter().flat_map(|set| set.range(ranks.clone()));
     let result = keys.collect(Kind::SortedSet, items)?;
@@ -291,11 +294,11 @@ fn zremrangebyscore<'a>(args: &Args<'a>, apply: Apply<'_>, reply: &mut Reply<'_>
 
 fn remove<'a>(by: By, args: &Args<'a>, apply: Apply<'_>, reply: &mut Reply<'_>) -> Done<'a> {
     let bounds = Bounds::parse(by, args.at(2), args.at(3))?;
-    let mut keys = apply.keys()?;
+    let (edition, mut keys) = (apply.edition(), apply.keys()?);
     let set = keys.items(args.at(1), Kind::SortedSet)?;
-    keys.afford(set.map_or(0, |set| bounds.ranks_in_log(set).len()))?;
+    keys.afford(set.map_or(0, |set| bounds.ranks_in_log(set, edition).len()))?;
     let removed = keys.edit(args.at(1), Kind::SortedSet, |set| {
-        let ranks = bounds.ranks_in_log(set.items());
+        let ranks = bounds.ranks_in_log(set.items(), edition);
         set.remove_at(ranks.clone());
         ranks.len()
     })?;

@@ -7,14 +7,14 @@ use crate::store::{ConsumerGroup, Stream, StreamHead, StreamId};
 
 /// The facts of a stream from which these numbers follow.
 #[derive(Clone, Copy, Debug)]
-pub(super) struct Counts {
+pub(in crate::command) struct Counts {
     head: StreamHead,
     len: u64,
     first_id: StreamId,
 }
 
 impl Counts {
-    pub(super) fn of(stream: Stream<'_>) -> Self {
+    pub(in crate::command) fn of(stream: Stream<'_>) -> Self {
         let first_id = stream.first_id().unwrap_or_default();
         Self { head: stream.head(), len: stream.len() as u64, first_id }
     }
@@ -49,7 +49,7 @@ impl Counts {
     }
 
     /// The number of entries that were ever added up to an id, if it is known.
-    fn added_up_to(&self, id: StreamId) -> Option<u64> {
+    pub(in crate::command) fn added_up_to(&self, id: StreamId) -> Option<u64> {
         let StreamHead { last_id, max_deleted_id, entries_added, .. } = self.head;
         if entries_added == 0 || (self.len == 0 && id <= last_id) {
             return Some(entries_added);

@@ -2,15 +2,15 @@
 
 use alloc::vec::Vec;
 
+use crate::command::edition::Edition;
 use crate::command::numbers::{integer, length};
 use crate::command::run::{Apply, Done, Keys, Run, Stop, View};
 use crate::command::spec::access::{DELETE, RO, RW};
 use crate::command::spec::flag::{DENYOOM, FAST, READONLY, WRITE};
 use crate::command::spec::{Argument, EDIT, KEY, KeySpec, ONLY_KEY, Spec, TAKE};
+use crate::command::streams::references::POLICY;
 use crate::command::streams::trim::Trim;
-use crate::command::streams::{
-    COUNT, ID, REMOVED_IN_A_STEP, TIMED, ids, is, put_entries, put_id, row,
-};
+use crate::command::streams::{COUNT, ID, TIMED, ids, is, put_entries, put_id, row};
 use crate::command::texts;
 use crate::resp::{Args, Reply};
 use crate::store::{Stream, StreamId};
@@ -38,12 +38,14 @@ const EACH_REMOVED: &str = "O(log(N)+M) where M is the number of removed entries
 /// The rows, by name.
 pub(in crate::command) const ROWS: &[Spec] = &[
     row("xadd", -5, Run::Write(xadd), WRITE | DENYOOM | FAST)
+        .revised(|args| Edition::is_needed(|edition| Addition::parse(args, edition).is_ok()))
         .keys(EDIT)
         .tips(TIMED)
         .docs("stream", "5.0.0", "Adds an entry to a stream, and returns its id.", EACH_REMOVED)
         .arguments(&[
             KEY,
             Argument::word("nomkstream", "NOMKSTREAM").optional(),
+            POLICY,
             TRIM.optional(),
             Argument::one_of("id-selector", &[Argument::word("auto-id", "*"), ID]),
             Argument::block("data", &[Argument::string("field"), Argument::string("value")])
@@ -80,10 +82,11 @@ pub(in crate::command) const ROWS: &[Spec] = &[
             Argument::string("max-deleted-id").after("MAXDELETEDID").optional(),
         ]),
     row("xtrim", -4, Run::Write(xtrim), WRITE)
+        .revised(|args| Edition::is_needed(|edition| trim_of(args, edition).is_ok()))
         .keys(REMOVE)
         .tips(TIMED)
         .docs("stream", "5.0.0", "Removes the oldest entries of a stream.", EACH_REMOVED)
-        .arguments(&[KEY, TRIM]),
+        .arguments(&[KEY, TRIM, POLICY]),
 ];
 
 /// The id that XADD asks for.
@@ -127,25 +130,52 @@ impl Wanted {
     }
 }
 
-/// XADD key [NOMKSTREAM] [MAXLEN | MINID [= | ~] threshold [LIMIT count]] * | id field value ....
-fn xadd<'a>(args: &Args<'a>, apply: Apply<'_>, reply: &mut Reply<'_>) -> Done<'a> {
-    let (name, mut trim, mut creates, mut at) = (args.at(1), Trim::default(), true, 2);
-    while let Some(option) = args.get(at) {
-        if let Some(next) = trim.take(args, at)? {
-            at = next;
-        } else if is(option, "NOMKSTREAM") {
-            (creates, at) = (false, at + 1);
-        } else {
-            break;
+/// The arguments of XADD.
+#[derive(Clone, Copy, Debug)]
+struct Addition {
+    trim: Trim,
+    creates: bool,
+    wanted: Wanted,
+    /// The position of the id.
+    at: usize,
+}
+
+impl Addition {
+    fn parse(args: &Args<'_>, edition: Edition) -> Result<Self, Stop<'static>> {
+        let (mut trim, mut creates, mut has_producer, mut at) = (Trim::default(), true, false, 2);
+        while let Some(option) = args.get(at) {
+            if let Some(next) = trim.take(args, at, edition)? {
+                at = next;
+            } else if is(option, "NOMKSTREAM") {
+                (creates, at) = (false, at + 1);
+            } else if edition == Edition::Current && (is(option, "IDMP") || is(option, "IDMPAUTO"))
+            {
+                (has_producer, at) = (true, at + 2 + usize::from(is(option, "IDMP")));
+            } else {
+                break;
+            }
+        }
+        let wanted = args.get(at).map(Wanted::parse).transpose()?;
+        trim.check(false)?;
+        let words = args.len().saturating_sub(at + 1);
+        match wanted.filter(|_| words > 0 && words.is_multiple_of(2)).ok_or(Stop::Arity)? {
+            Wanted::Exact(StreamId::MIN) => {
+                Err("ERR The ID specified in XADD must be greater than 0-0".into())
+            }
+            // Redis propagates the producer with the chosen id, which rules out a duplicate.
+            Wanted::Now | Wanted::Within(_) if has_producer => {
+                Err("ERR IDMP and IDMPAUTO are not supported with auto-generated IDs".into())
+            }
+            wanted => Ok(Self { trim, creates, wanted, at }),
         }
     }
-    let wanted = args.get(at).map(Wanted::parse).transpose()?;
-    trim.check(false)?;
-    let words = args.len().saturating_sub(at + 1);
-    let wanted = wanted.filter(|_| words > 0 && words.is_multiple_of(2)).ok_or(Stop::Arity)?;
-    if wanted == Wanted::Exact(StreamId::MIN) {
-        return Err("ERR The ID specified in XADD must be greater than 0-0".into());
-    }
+}
+
+/// XADD key [NOMKSTREAM] [KEEPREF | DELREF | ACKED] [MAXLEN | MINID [= | ~] threshold
+/// [LIMIT count]] * | id field value ....
+fn xadd<'a>(args: &Args<'a>, apply: Apply<'_>, reply: &mut Reply<'_>) -> Done<'a> {
+    let Addition { trim, creates, wanted, at } = Addition::parse(args, apply.edition())?;
+    let name = args.at(1);
     let mut keys = apply.keys()?;
     let stream = keys.stream(name)?;
     if stream.is_none() && !creates {
@@ -153,32 +183,36 @@ fn xadd<'a>(args: &Args<'a>, apply: Apply<'_>, reply: &mut Reply<'_>) -> Done<'a
         return Ok(());
     }
     let id = wanted.after(stream.map_or(StreamId::MIN, |it| it.head().last_id), &keys)?;
-    let removed = trim.count(stream, Some(id), keys.store);
-    keys.afford(removed / REMOVED_IN_A_STEP)?;
+    let removal = trim.plan(stream, Some(id), &keys)?;
     keys.edit_stream(name, |stream| {
         stream.add(id, (at + 1..args.len()).step_by(2).map(|at| [args.at(at), args.at(at + 1)]));
-        stream.trim(removed);
+        removal.apply(stream);
     });
     keys.note_stream("xadd", name);
-    if removed > 0 {
+    if removal.count() > 0 {
         keys.note_stream("xtrim", name);
     }
     put_id(id, reply);
     Ok(())
 }
 
-/// XTRIM key MAXLEN | MINID [= | ~] threshold [LIMIT count].
-fn xtrim<'a>(args: &Args<'a>, apply: Apply<'_>, reply: &mut Reply<'_>) -> Done<'a> {
-    let (name, mut trim, mut at) = (args.at(1), Trim::default(), 2);
+/// The options of XTRIM.
+fn trim_of(args: &Args<'_>, edition: Edition) -> Result<Trim, &'static str> {
+    let (mut trim, mut at) = (Trim::default(), 2);
     while at < args.len() {
-        at = trim.take(args, at)?.ok_or(texts::SYNTAX)?;
+        at = trim.take(args, at, edition)?.ok_or(texts::SYNTAX)?;
     }
-    trim.check(true)?;
+    trim.check(true).map(|()| trim)
+}
+
+/// XTRIM key MAXLEN | MINID [= | ~] threshold [LIMIT count] [KEEPREF | DELREF | ACKED].
+fn xtrim<'a>(args: &Args<'a>, apply: Apply<'_>, reply: &mut Reply<'_>) -> Done<'a> {
+    let (name, trim) = (args.at(1), trim_of(args, apply.edition())?);
     let mut keys = apply.keys()?;
-    let removed = trim.count(keys.stream(name)?, None, keys.store);
-    keys.afford(removed / REMOVED_IN_A_STEP)?;
+    let removal = trim.plan(keys.stream(name)?, None, &keys)?;
+    let removed = removal.count();
     if removed > 0 {
-        keys.edit_stream(name, |stream| stream.trim(removed));
+        keys.edit_stream(name, |stream| removal.apply(stream));
         keys.note_stream("xtrim", name);
     }
     reply.integer(length(removed));

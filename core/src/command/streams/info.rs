@@ -198,7 +198,11 @@ impl Full<'_> {
             if let Some(group) = group {
                 reply.bulk(self.stream.owner(group, pending));
             }
-            reply.integer(self.unix_time(pending.delivered_at));
+            reply.integer(if pending.is_released() {
+                0
+            } else {
+                self.unix_time(pending.delivered_at)
+            });
             reply.integer(pending.deliveries.cast_signed());
         });
     }

@@ -4,17 +4,20 @@
 //! times that clients name are Unix times. The log's own note of its offset translates them, since
 //! all replicas must find the same.
 
-mod counts;
+pub(super) mod counts;
 pub(super) mod entries;
 pub(super) mod groups;
 mod ids;
 pub(super) mod info;
 pub(super) mod pending;
 pub(super) mod read;
+pub(super) mod references;
+pub(super) mod release;
 mod trim;
 pub(super) mod waiting;
 
 use crate::command::budget::ELEMENT_BYTES;
+use crate::command::edition::Edition;
 use crate::command::eventual::{Merging, Reason};
 use crate::command::run::{Applying, Done, Keys, Run, Stop, View};
 use crate::command::spec::category::STREAM;
@@ -30,6 +33,8 @@ use crate::time::WallTime;
 const GROUP: Argument = Argument::string("group");
 const CONSUMER: Argument = Argument::string("consumer");
 const ID: Argument = Argument::string("id");
+const IDS: Argument =
+    Argument::block("ids", &[Argument::integer("numids"), ID.multiple()]).after("IDS");
 const COUNT: Argument = Argument::integer("count").after("COUNT").optional();
 
 /// The tip of commands whose answers depend on the time.
@@ -37,6 +42,9 @@ const TIMED: &[&str] = &["nondeterministic_output"];
 
 /// Records that are removed together in about the time of one step.
 const REMOVED_IN_A_STEP: usize = 16;
+
+/// The count of deliveries with which XNACK marks an entry that can never be processed.
+const FATAL: u64 = i64::MAX.cast_unsigned();
 
 const fn row(name: &'static str, arity: i8, run: Run, flags: u32) -> Spec {
     let row = Spec::new(name, arity, run, flags).categories(STREAM).level(Level::STREAMS);
@@ -132,6 +140,10 @@ impl<'s> View<'s> {
 /// Milliseconds from one time to a later one.
 fn idle(since: WallTime, now: WallTime) -> u64 {
     now.0.saturating_sub(since.0)
+}
+
+fn one_more_delivery(count: u64, edition: Edition) -> u64 {
+    if count == FATAL && edition == Edition::Current { count } else { count.wrapping_add(1) }
 }
 
 /// Whether an argument is this word, in any case.

@@ -9,8 +9,8 @@ use crate::command::spec::access::{DELETE, RW};
 use crate::command::spec::flag::{FAST, READONLY, WRITE};
 use crate::command::spec::{Argument, EDIT, KEY, KeySpec, Spec, TAKE};
 use crate::command::streams::{
-    CONSUMER, COUNT, GROUP, ID, TIMED, idle, ids, is, no_key_or_group, put_each, put_entries_at,
-    put_id, row, shown,
+    CONSUMER, COUNT, GROUP, ID, TIMED, idle, ids, is, no_key_or_group, one_more_delivery, put_each,
+    put_entries_at, put_id, row, shown,
 };
 use crate::command::texts;
 use crate::resp::{Args, Reply};
@@ -21,7 +21,7 @@ const MIN_IDLE: Argument = Argument::string("min-idle-time");
 const START: Argument = Argument::string("start");
 const JUST_ID: Argument = Argument::word("justid", "JUSTID").optional();
 
-const EACH_ID: &str = "O(log(N)) for each id.";
+pub(super) const EACH_ID: &str = "O(log(N)) for each id.";
 
 /// The entries that XAUTOCLAIM takes without COUNT.
 const CLAIMED: usize = 100;
@@ -40,6 +40,7 @@ pub(in crate::command) const ROWS: &[Spec] = &[
         )
         .arguments(&[KEY, GROUP, ID.multiple()]),
     row("xautoclaim", -6, Run::Write(xautoclaim), WRITE | FAST)
+        .revised(|_| false)
         .keys(&[KeySpec::one(1, RW | DELETE)])
         .tips(TIMED)
         .docs(
@@ -50,6 +51,7 @@ pub(in crate::command) const ROWS: &[Spec] = &[
         )
         .arguments(&[KEY, GROUP, CONSUMER, MIN_IDLE, START, COUNT, JUST_ID]),
     row("xclaim", -6, Run::Write(xclaim), WRITE | FAST)
+        .revised(|_| false)
         .keys(EDIT)
         .tips(TIMED)
         .docs("stream", "5.0.0", "Gives pending entries to a consumer.", EACH_ID)
@@ -141,13 +143,15 @@ impl<'a> Filter<'a> {
     ) -> Done<'static> {
         view.afford(if self.min_idle > 0 { all.len() } else { all.len().min(self.count) })?;
         let idle = |pending: &Pending| idle(pending.delivered_at, view.reading.clock);
-        let listed = all.filter(|pending| idle(pending) >= self.min_idle).take(self.count);
+        let listed = all
+            .filter(|pending| pending.is_released() || idle(pending) >= self.min_idle)
+            .take(self.count);
         reply.array(listed.clone().count());
         for pending in listed {
             reply.array(4);
             put_id(pending.id, reply);
             reply.bulk(stream.owner(group, pending));
-            reply.integer(idle(&pending).cast_signed());
+            reply.integer(if pending.is_released() { -1 } else { idle(&pending).cast_signed() });
             reply.integer(pending.deliveries.cast_signed());
         }
         Ok(())
@@ -192,9 +196,9 @@ fn put_summary(
         reply.null_array();
         return Ok(());
     }
-    let count = |consumer| stream.pending_of(consumer, StreamId::MIN, StreamId::MAX).len();
-    let owners = consumers.map(|(name, it)| (name, count(it))).filter(|(_, count)| *count > 0);
-    reply.array(owners.clone().count());
+    let mut owners: Vec<_> = stream.owners(group).collect();
+    owners.sort_unstable();
+    reply.array(owners.len());
     for (name, count) in owners {
         reply.array(2);
         reply.bulk(name);
@@ -257,7 +261,7 @@ impl Claim {
 
     /// Whether an entry has been idle for long enough.
     fn is_due(&self, pending: Pending, now: WallTime) -> bool {
-        idle(pending.delivered_at, now) >= self.min_idle
+        pending.is_released() || idle(pending.delivered_at, now) >= self.min_idle
     }
 
     /// Takes entries for the consumer of a command, and returns the ids that it has got. An id
@@ -269,7 +273,7 @@ impl Claim {
         mut ids: Vec<StreamId>,
         keys: &mut Keys<'_>,
     ) -> Result<Vec<StreamId>, Stop<'static>> {
-        let (name, now) = (args.at(1), keys.now());
+        let (name, now, edition) = (args.at(1), keys.now(), keys.spec.edition);
         if let Some(stream) = keys.stream(name)?.filter(|_| !self.just_ids) {
             keys.claim_entries(ids.iter().filter_map(|id| stream.entry(*id)))?;
         }
@@ -288,7 +292,8 @@ impl Claim {
                     None if self.is_forced => 1,
                     _ => return false,
                 };
-                let count = self.deliveries.unwrap_or(before.wrapping_add((!self.just_ids).into()));
+                let count = if self.just_ids { before } else { one_more_delivery(before, edition) };
+                let count = self.deliveries.unwrap_or(count);
                 edit.assign(*consumer, id, self.delivered_at.unwrap_or(now), count);
                 consumer.active_at = Some(now);
                 true

@@ -17,7 +17,8 @@ use crate::command::spec::flag::{BLOCKING, READONLY, WRITE};
 use crate::command::spec::{Argument, KEY, KeySpec, Places, Spec};
 use crate::command::streams::counts::Counts;
 use crate::command::streams::{
-    CONSUMER, COUNT, GROUP, ID, ids, is, no_key_or_group, put_entries, put_entries_at, row,
+    CONSUMER, COUNT, GROUP, ID, ids, is, no_key_or_group, one_more_delivery, put_entries,
+    put_entries_at, row,
 };
 use crate::command::texts;
 use crate::resp::{Args, Proto, Reply};
@@ -49,6 +50,7 @@ pub(in crate::command) const ROWS: &[Spec] = &[
         )
         .arguments(&[COUNT, BLOCK, STREAMS]),
     row("xreadgroup", -7, Run::Write(xreadgroup), WRITE | BLOCKING)
+        .revised(|_| false)
         .keys(&[KeySpec::new(Places::HalfBehind("STREAMS", 4), RW | ACCESS)])
         .docs(
             "stream",
@@ -350,12 +352,17 @@ impl Request<'_> {
         after: StreamId,
         keys: &mut Keys<'_>,
     ) -> Vec<StreamId> {
-        let now = keys.now();
+        let (now, edition) = (keys.now(), keys.spec.edition);
         keys.as_consumer(name, (group, self.consumer), |edit, consumer| {
             let all: Vec<_> = self.pending(edit.stream(), *consumer, after).collect();
             for pending in &all {
                 if edit.stream().entry(pending.id).is_some() {
-                    edit.assign(*consumer, pending.id, now, pending.deliveries.wrapping_add(1));
+                    edit.assign(
+                        *consumer,
+                        pending.id,
+                        now,
+                        one_more_delivery(pending.deliveries, edition),
+                    );
                 }
             }
             all.into_iter().map(|pending| pending.id).collect()

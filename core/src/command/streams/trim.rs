@@ -4,10 +4,15 @@
 //! answer must not depend on pages. So `~` removes whole hundreds of entries, or all of them. With
 //! [`Store::retention`], it also removes the rest of the excess once that is large.
 
+use alloc::vec::Vec;
+
+use crate::command::edition::Edition;
 use crate::command::numbers::integer;
-use crate::command::streams::{ids, is};
+use crate::command::run::{Keys, Stop};
+use crate::command::streams::references::Policy;
+use crate::command::streams::{REMOVED_IN_A_STEP, ids, is};
 use crate::resp::Args;
-use crate::store::{Store, Stream, StreamId};
+use crate::store::{Store, Stream, StreamEdit, StreamId};
 
 /// Entries that `~` removes together.
 pub(super) const BATCH: usize = 100;
@@ -28,7 +33,38 @@ enum Keep {
 pub(super) struct Trim {
     keep: Option<Keep>,
     is_rough: bool,
+    /// Redis propagates `~` as `=`, and leaves a LIMIT in place that then means nothing.
+    ignores_limit: bool,
     limit: Option<usize>,
+    policy: Option<Policy>,
+}
+
+/// The entries that a command is about to remove.
+#[derive(Debug)]
+pub(super) enum Removal {
+    First(usize),
+    Chosen(Policy, Vec<StreamId>),
+}
+
+impl Removal {
+    pub(super) fn count(&self) -> usize {
+        match self {
+            Self::First(count) => *count,
+            Self::Chosen(_, ids) => ids.len(),
+        }
+    }
+
+    pub(super) fn apply(&self, edit: &mut StreamEdit<'_, '_>) {
+        match self {
+            Self::First(count) => edit.trim(*count),
+            Self::Chosen(policy, ids) => {
+                for id in ids {
+                    policy.detach(*id, edit);
+                    edit.trim_one(*id);
+                }
+            }
+        }
+    }
 }
 
 impl Trim {
@@ -37,7 +73,15 @@ impl Trim {
         &mut self,
         args: &Args<'_>,
         at: usize,
+        edition: Edition,
     ) -> Result<Option<usize>, &'static str> {
+        if edition == Edition::Current
+            && self.policy.is_none()
+            && let Some(policy) = Policy::named(args.at(at))
+        {
+            self.policy = Some(policy);
+            return Ok(Some(at + 1));
+        }
         let (option, Some(next)) = (args.at(at), args.get(at + 1)) else { return Ok(None) };
         let natural = |text, error| usize::try_from(integer(text)?).map_err(|_| error);
         if is(option, "LIMIT") {
@@ -55,6 +99,7 @@ impl Trim {
         let has_sign = matches!(next, b"~" | b"=") && at + 2 < args.len();
         let at = at + 1 + usize::from(has_sign);
         self.is_rough = has_sign && next == b"~";
+        self.ignores_limit = has_sign && !self.is_rough && edition == Edition::Current;
         self.keep = Some(if is(option, "MAXLEN") {
             Keep::Last(natural(args.at(at), "ERR The MAXLEN argument must be >= 0.")?)
         } else {
@@ -72,20 +117,57 @@ impl Trim {
             (None, _) if is_needed => {
                 Err("ERR syntax error, XTRIM must be called with a trimming strategy")
             }
-            (_, Some(_)) if !self.is_rough => {
+            (_, Some(_)) if !self.is_rough && !self.ignores_limit => {
                 Err("ERR syntax error, LIMIT cannot be used without the special ~ option")
             }
             _ => Ok(()),
         }
     }
 
-    /// The number of entries to remove from a stream, once it has the entry `added` too.
-    pub(super) fn count(
+    /// The entries to remove from a stream, once it has the entry `added` too. Claims the time.
+    pub(super) fn plan(
         &self,
         stream: Option<Stream<'_>>,
         added: Option<StreamId>,
-        store: &Store,
-    ) -> usize {
+        keys: &Keys<'_>,
+    ) -> Result<Removal, Stop<'static>> {
+        let policy = self.policy.unwrap_or_default();
+        let Some(stream) = stream.filter(|_| policy != Policy::Keep) else {
+            let count = self.count(stream, added, keys.store);
+            return keys.afford(count / REMOVED_IN_A_STEP).map(|()| Removal::First(count));
+        };
+        let mut excess = Self { is_rough: false, ..*self }.count(Some(stream), added, keys.store);
+        let limit = Some(self.limit.unwrap_or(LIMIT)).filter(|limit| self.is_rough && *limit > 0);
+        // ACKED spares all that a group has yet to read, so a backlog costs nothing.
+        let read =
+            stream.groups().map(|(_, it)| it.last_id).min().filter(|_| policy == Policy::Acked);
+        let mut rest = stream.entries(0..usize::MAX).map(|entry| entry.id).chain(added);
+        let mut chosen = Vec::new();
+        while excess > 0 {
+            let batch: Vec<_> = rest.by_ref().take(BATCH).collect();
+            policy.afford(batch.len(), stream, keys)?;
+            if batch.first().is_none_or(|first| read.is_some_and(|read| read < *first))
+                || limit.is_some_and(|limit| chosen.len() + batch.len() > limit)
+            {
+                break;
+            }
+            // Redis ends with the first node that it could not remove whole.
+            let is_last = excess < batch.len();
+            for id in batch {
+                let goes = excess > 0 && !policy.spares(id, stream);
+                chosen.extend(goes.then_some(id));
+                excess = excess
+                    .saturating_sub((goes || matches!(self.keep, Some(Keep::From(_)))).into());
+            }
+            if is_last {
+                break;
+            }
+        }
+        Ok(Removal::Chosen(policy, chosen))
+    }
+
+    /// Their number, if groups do not matter.
+    fn count(&self, stream: Option<Stream<'_>>, added: Option<StreamId>, store: &Store) -> usize {
         let Some(keep) = self.keep else { return 0 };
         let len = stream.map_or(0, Stream::len) + usize::from(added.is_some());
         let excess = match keep {

@@ -69,11 +69,11 @@ fn wrong_arguments_are_refused() {
          HEXPIRE h 70368744178 FIELDS 1 a -> -ERR invalid expire time in 'hexpire' command
          HPEXPIREAT h 70368744177664 FIELDS 1 a -> -ERR invalid expire time in 'hpexpireat' command
          HPEXPIREAT h 70368744177663 FIELDS 1 a -> *1 :-2
-         HEXPIRE h 1 NX XX FIELDS 1 a -> -ERR Mandatory argument FIELDS is missing or not at the right position
-         HEXPIRE h 1 FIELD 1 a -> -ERR Mandatory argument FIELDS is missing or not at the right position
+         HEXPIRE h 1 NX XX FIELDS 1 a -> -ERR Multiple condition flags specified
+         HEXPIRE h 1 FIELD 1 a -> -ERR unknown argument: FIELD
          HEXPIRE h 1 FIELDS 0 a -> -ERR Parameter `numFields` should be greater than 0
-         HEXPIRE h 1 FIELDS 2 a -> -ERR The `numfields` parameter must match the number of arguments
-         HEXPIRE h 1 NX FIELDS 1 -> -ERR The `numfields` parameter must match the number of arguments
+         HEXPIRE h 1 FIELDS 2 a -> -ERR wrong number of arguments
+         HEXPIRE h 1 NX FIELDS 1 -> -ERR FIELDS requires at least numfields and one field argument
          HTTL h FIELD 1 a -> -ERR Mandatory argument FIELDS is missing or not at the right position
          HTTL h FIELDS x a -> -ERR Number of fields must be a positive integer
          HPERSIST h FIELDS 0 a -> -ERR Number of fields must be a positive integer

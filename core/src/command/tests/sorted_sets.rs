@@ -105,8 +105,8 @@ fn ranges_go_by_rank_score_and_name() {
          ZRANGEBYLEX r [a [z -> *4 $1 a $1 b $1 c $1 d
          ZREVRANGEBYLEX r (d (a -> *2 $1 c $1 b
          ZLEXCOUNT r (b + -> :2
-         ZRANGESTORE y r [a [c BYLEX -> :1
-         ZREMRANGEBYLEX r [b [c -> :0
+         ZRANGESTORE y r [a [c BYLEX -> :3
+         ZREMRANGEBYLEX r [b [c -> :2
          ZADD l 0 a 0 b 0 bb 0 c -> :4
          ZRANGEBYLEX l [b (c -> *2 $1 b $2 bb
          ZRANGEBYLEX l (b + LIMIT 0 1 -> *1 $2 bb

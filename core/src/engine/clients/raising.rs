@@ -41,6 +41,7 @@ impl Raising {
     ) -> Option<Admission> {
         let level = match spec.name {
             "acl|setuser" => command::access::level_of_rules(args),
+            _ if spec.has_new_options(args, context.ring.level()) => Level::RELEASE_0_3,
             _ if command::needs_its_level(spec, args, context.ring) => spec.level,
             _ => Level::FIRST,
         };
@@ -121,7 +122,9 @@ impl Raising {
 /// Whether a command may need a higher level than the cluster has. [`Raising::stop`] decides.
 #[inline]
 pub(super) fn may_stop(spec: &Spec, args: &Args<'_>, level: Level) -> bool {
-    command::exceeds_level(spec, args, level) || spec.scope == Scope::WriteUsers
+    command::exceeds_level(spec, args, level)
+        || spec.has_new_options(args, level)
+        || spec.scope == Scope::WriteUsers
 }
 
 /// The error that names a member whose level is unknown, or too low.

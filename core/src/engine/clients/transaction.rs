@@ -61,6 +61,7 @@ impl Clients {
         {
             return connection(ticket, context).fail_transaction();
         }
+        let spec = spec.at(context.ring.level());
         let transaction = connection(ticket, context).transaction.as_mut();
         let transaction = transaction.expect("the command belongs to it");
         let before = transaction.memory();

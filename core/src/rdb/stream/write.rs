@@ -14,6 +14,9 @@ use crate::rdb::{
 const NODE_ENTRIES: i64 = 100;
 const NODE_BYTES: usize = 4096;
 
+/// The state of `XADD IDMP` if it was never used: its default limits, and three counts.
+const NO_PRODUCERS: [u64; 5] = [100, 100, 0, 0, 0];
+
 /// Collects a stream. Its form is known only at the end.
 #[derive(Debug, Default)]
 pub struct StreamWriter<'a> {
@@ -22,7 +25,8 @@ pub struct StreamWriter<'a> {
     open: Option<Node>,
     first_id: Option<StreamId>,
     len: u64,
-    groups: Vec<(ConsumerGroup<'a>, Vec<Owner<'a>>)>,
+    /// Each group with its consumers, and its released entries.
+    groups: Vec<(ConsumerGroup<'a>, Vec<Owner<'a>>, Vec<Pending>)>,
 }
 
 /// A consumer and its pending entries.
@@ -77,12 +81,17 @@ impl<'a> StreamWriter<'a> {
 
     /// Adds a consumer group.
     pub fn group(&mut self, group: ConsumerGroup<'a>) {
-        self.groups.push((group, Vec::new()));
+        self.groups.push((group, Vec::new(), Vec::new()));
     }
 
     /// Adds a consumer to the latest group, with its pending entries by id.
     pub fn consumer(&mut self, consumer: Consumer<'a>, pending: Vec<Pending>) {
         self.groups.last_mut().expect("a group comes first").1.push((consumer, pending));
+    }
+
+    /// Adds a pending entry without a consumer to the latest group.
+    pub(crate) fn released(&mut self, pending: Pending) {
+        self.groups.last_mut().expect("a group comes first").2.push(pending);
     }
 
     /// Appends the body of the stream to `out`, and returns its form.
@@ -98,17 +107,24 @@ impl<'a> StreamWriter<'a> {
             put_id(out, state.max_deleted_id);
             put_length(out, state.entries_added);
         }
-        put_each(out, self.groups.len(), self.groups.iter(), |out, (group, owners)| {
-            put_group(out, form, group, owners);
+        put_each(out, self.groups.len(), self.groups.iter(), |out, (group, owners, released)| {
+            put_group(out, form, group, owners, released);
         });
+        if form >= Form::Stream4 {
+            for number in NO_PRODUCERS {
+                put_length(out, number);
+            }
+        }
         form
     }
 
     fn oldest_form(&self, state: StreamState) -> Form {
-        let mut owners = self.groups.iter().flat_map(|(_, owners)| owners);
+        let mut owners = self.groups.iter().flat_map(|(_, owners, _)| owners);
         let has_all =
             state.entries_added == self.len && state.max_deleted_id == StreamId::default();
-        if owners.any(|(consumer, _)| consumer.active_at != Some(consumer.seen_at)) {
+        if self.groups.iter().any(|(.., released)| !released.is_empty()) {
+            Form::Stream5
+        } else if owners.any(|(consumer, _)| consumer.active_at != Some(consumer.seen_at)) {
             Form::Stream3
         } else if has_all && self.groups.is_empty() {
             Form::Stream
@@ -134,11 +150,18 @@ impl<'a> StreamWriter<'a> {
     }
 }
 
-fn put_group(out: &mut Vec<u8>, form: Form, group: &ConsumerGroup<'_>, owners: &[Owner<'_>]) {
+fn put_group(
+    out: &mut Vec<u8>,
+    form: Form,
+    group: &ConsumerGroup<'_>,
+    owners: &[Owner<'_>],
+    released: &[Pending],
+) {
     put_string(out, group.name);
     put_id(out, group.last_id);
     put_length(out, group.entries_read.unwrap_or(UNKNOWN));
-    let mut all: Vec<&Pending> = owners.iter().flat_map(|(_, pending)| pending).collect();
+    let mut all: Vec<&Pending> =
+        owners.iter().flat_map(|(_, pending)| pending).chain(released).collect();
     all.sort_unstable_by_key(|pending| pending.id);
     put_each(out, all.len(), all.into_iter(), |out, pending| {
         out.extend(bytes_of(pending.id));
@@ -153,6 +176,9 @@ fn put_group(out: &mut Vec<u8>, form: Form, group: &ConsumerGroup<'_>, owners: &
         }
         put_each(out, own.len(), own.iter(), |out, pending| out.extend(bytes_of(pending.id)));
     });
+    if form >= Form::Stream5 {
+        put_each(out, released.len(), released.iter(), |out, it| out.extend(bytes_of(it.id)));
+    }
 }
 
 fn put_id(out: &mut Vec<u8>, id: StreamId) {

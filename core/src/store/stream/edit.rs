@@ -53,11 +53,16 @@ impl<'e, 'c> StreamEdit<'e, 'c> {
 
     /// Removes an entry, as XDEL does. Returns whether it existed.
     pub fn remove(&mut self, id: StreamId) -> bool {
-        let existed = self.0.remove(&Record::new().id(id));
+        let existed = self.trim_one(id);
         if existed {
             self.change_head(|head| head.max_deleted_id = head.max_deleted_id.max(id));
         }
         existed
+    }
+
+    /// Removes an entry and leaves the head as it is. Returns whether it existed.
+    pub(crate) fn trim_one(&mut self, id: StreamId) -> bool {
+        self.0.remove(&Record::new().id(id))
     }
 
     /// Removes the first `count` entries.
@@ -139,6 +144,11 @@ impl<'e, 'c> StreamEdit<'e, 'c> {
             }
             self.0.put(&Record::within(group, OWNED).number(owner).id(id));
         }
+    }
+
+    /// Makes an id pending without a consumer.
+    pub(crate) fn release(&mut self, group: ConsumerGroup, id: StreamId, deliveries: u64) {
+        self.assign(group.nobody(), id, WallTime(0), deliveries);
     }
 
     /// Ends the pending state of an id in a group. Returns whether it was pending.

@@ -79,3 +79,20 @@ pub struct Pending {
     /// How often it was delivered.
     pub deliveries: u64,
 }
+
+/// The number that stands for the consumer of a released entry. Those of consumers begin at 1.
+const NOBODY: u64 = 0;
+
+impl ConsumerGroup {
+    /// The owner of its released entries. It has an index of them, and no other records.
+    pub(crate) fn nobody(self) -> Consumer {
+        Consumer { group: self.number, number: NOBODY, seen_at: WallTime(0), active_at: None }
+    }
+}
+
+impl Pending {
+    /// Whether XNACK has taken it from its consumer, so that any other one may claim it at once.
+    pub fn is_released(self) -> bool {
+        self.owner == NOBODY
+    }
+}

@@ -173,6 +173,20 @@ impl<'a> Stream<'a> {
         self.0.get(&name).map_or(&[], |record| &record[name.len()..])
     }
 
+    /// The consumers that have pending entries, oldest first, each with the number of these.
+    pub(crate) fn owners(self, group: ConsumerGroup) -> impl Iterator<Item = (&'a [u8], usize)> {
+        let end_of = move |owner| {
+            self.0.rank_by_name(&Record::within(group.number, OWNED).number(owner).byte(END))
+        };
+        let mut rest = end_of(group.nobody().number)..self.within(group).end;
+        core::iter::from_fn(move || {
+            let first = rest.next()?;
+            let pending = self.pending_at(group, record::owned(self.0.at(first)?)?)?;
+            rest.start = end_of(pending.owner).max(rest.start);
+            Some((self.owner(group, pending), rest.start - first))
+        })
+    }
+
     /// The number of records that belong to a group.
     pub fn records_of(self, group: ConsumerGroup) -> usize {
         self.within(group).len()

@@ -124,7 +124,14 @@ impl Sink for Stream<'_, '_, '_> {
                 self.script.command("XGROUP CREATECONSUMER", &[&group[..], consumer.name])
             }
             Piece::Pending(entry) => self.claim(&self.consumer.clone(), entry),
-            Piece::Released(entry) => self.claim(b"", entry),
+            Piece::Released(entry) => {
+                let (group, ..) = self.groups.last().ok_or(Fault::Malformed)?;
+                let (id, count) = (text(entry.id), number(entry.deliveries));
+                self.script.command(
+                    "XNACK",
+                    &[&group[..], b"FAIL", b"IDS", b"1", &id, b"RETRYCOUNT", &count, b"FORCE"],
+                )
+            }
             _ => unreachable!("a stream has no other pieces"),
         }
     }

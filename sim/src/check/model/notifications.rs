@@ -180,7 +180,7 @@ impl Events<'_> {
                 self.add((keyspace, args[1].clone()), &["new", "copy_to"]);
             }
             "restore" if write.keeps(key) => self.add(write.place(key), &["new", "restore"]),
-            "getdel" | "delex" | "restore" => self.end(key, "del"),
+            "getdel" | "delex" | "delifeq" | "restore" => self.end(key, "del"),
             _ => {}
         }
     }
@@ -271,6 +271,7 @@ impl Events<'_> {
             "xadd" if write.growth(key) < 1 => self.edit(key, &["xadd", "xtrim"]),
             "xadd" | "xsetid" => self.edit(key, &[name]),
             "xdel" | "xtrim" => self.edit_changed(name),
+            "xdelex" | "xackdel" if write.growth(key) < 0 => self.edit(key, &["xdel"]),
             "xgroup|create" => self.edit(key, &["xgroup-create"]),
             "xgroup|setid" => self.edit(key, &["xgroup-setid"]),
             "xgroup|destroy" => self.edit_changed("xgroup-destroy"),

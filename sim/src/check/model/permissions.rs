@@ -65,8 +65,7 @@ impl User {
 
     /// Why the user may not run a command. One set of rules must allow all of it.
     pub(crate) fn denial(&self, spec: &Spec, words: &[Bytes]) -> Option<Denial> {
-        // Unlike Redis, Driftless lets every user ask for help.
-        if ["auth", "hello", "quit", "reset"].contains(&spec.name) || spec.name.ends_with("|help") {
+        if ["auth", "hello", "quit", "reset"].contains(&spec.name) {
             return None;
         }
         self.0.iter().try_fold(Denial::Command, |most, it| Some(most.max(it.denial(spec, words)?)))
@@ -95,7 +94,14 @@ impl Rules {
     }
 
     fn denial(&self, spec: &Spec, words: &[Bytes]) -> Option<Denial> {
-        if !self.commands.iter().rfind(|(name, _)| covers(name, spec)).is_some_and(|it| it.1) {
+        let with_first =
+            words.get(1).map(|it| format!("{}|{}", spec.name, it.escape_ascii()).to_lowercase());
+        if !self
+            .commands
+            .iter()
+            .rfind(|(name, _)| covers(name, spec) || Some(name) == with_first.as_ref())
+            .is_some_and(|it| it.1)
+        {
             return Some(Denial::Command);
         }
         let channels = match spec.name {

@@ -3,6 +3,7 @@
 
 mod area;
 mod globe;
+mod polygon;
 mod search;
 
 use alloc::format;
@@ -166,7 +167,8 @@ pub(in crate::command) const ROWS: &[Spec] = &[
         -7,
         Run::Read(|args, view, reply| read(Syntax::Search, args, view, reply)),
     )
-    .docs("geo", "6.2.0", "Returns the members within a circle or a box.", AROUND)
+    .revised(|args| Syntax::Search.has_polygon(args))
+    .docs("geo", "6.2.0", "Returns the members within a circle, box or polygon.", AROUND)
     .arguments(&[KEY, FROM, BY, ORDER, COUNT, COORD, DIST, HASH]),
     writing(
         "geosearchstore",
@@ -176,7 +178,8 @@ pub(in crate::command) const ROWS: &[Spec] = &[
     .amplifying()
     .merges(Merging::Refused(Reason::Copies))
     .keys(&[KeySpec::one(1, OW | UPDATE), KeySpec::one(2, RO | ACCESS)])
-    .docs("geo", "6.2.0", "Stores the members within a circle or a box in a key.", AROUND)
+    .revised(|args| Syntax::SearchStore.has_polygon(args))
+    .docs("geo", "6.2.0", "Stores the members within a circle, box or polygon in a key.", AROUND)
     .arguments(&[
         Argument::key("destination", 0),
         Argument::key("source", 1),

@@ -3,10 +3,12 @@
 use alloc::format;
 use alloc::vec::Vec;
 
+use crate::command::edition::Edition;
 use crate::command::numbers::{integer, parse_float};
 use crate::command::run::{Apply, Done, Stop, View};
 use crate::command::sorted_sets::geo::area::{Area, Shape};
 use crate::command::sorted_sets::geo::globe::{Cell, Point};
+use crate::command::sorted_sets::geo::polygon::Polygon;
 use crate::command::sorted_sets::geo::{Wrong, parse_point, parse_unit, put_distance, put_point};
 use crate::command::texts;
 use crate::resp::{Args, Reply};
@@ -39,6 +41,11 @@ impl Syntax {
         }
     }
 
+    /// Whether a search has BYPOLYGON.
+    pub(super) fn has_polygon(self, args: &Args<'_>) -> bool {
+        Edition::is_needed(|edition| Query::parse(args, (self, false), None, edition).is_ok())
+    }
+
     /// The position of the key that GEORADIUS or GEORADIUSBYMEMBER stores. The last one counts.
     pub(super) fn destination(self, args: &Args<'_>) -> Option<usize> {
         let (mut at, mut found) = (self.positions().1, None);
@@ -55,12 +62,14 @@ impl Syntax {
 }
 
 /// The arguments of a search.
-#[derive(Clone, Copy, Debug, Default)]
+#[derive(Clone, Debug, Default)]
 struct Query<'a> {
     center: Option<Point>,
     /// Whether the center is a member.
     is_member: bool,
     shape: Option<Shape>,
+    /// It takes the place of the center and the shape.
+    polygon: Option<Polygon>,
     /// Meters in the unit of the shape, and of the distances in the result.
     unit: f64,
     with_distance: bool,
@@ -90,6 +99,7 @@ impl<'a> Query<'a> {
         args: &Args<'a>,
         (syntax, may_store): (Syntax, bool),
         set: Option<Items<'_>>,
+        edition: Edition,
     ) -> Result<Self, Wrong> {
         let mut query = Self::default();
         match syntax {
@@ -107,7 +117,17 @@ impl<'a> Query<'a> {
         }
         let options: Vec<_> = args.iter().skip(syntax.positions().1).collect();
         let mut rest = &options[..];
+        let takes_polygon =
+            edition == Edition::Current && matches!(syntax, Syntax::Search | Syntax::SearchStore);
         while let [word, behind @ ..] = rest {
+            if takes_polygon
+                && word.eq_ignore_ascii_case(b"BYPOLYGON")
+                && let [count, vertices @ ..] = behind
+            {
+                let polygon = query.polygon.insert(Polygon::parse(count, vertices)?);
+                (rest, query.unit) = (&vertices[2 * polygon.vertices()..], 1.0);
+                continue;
+            }
             rest = &behind[query.add_option(word, behind, (syntax, may_store), set)?..];
         }
         query.check(syntax).map(|()| query)
@@ -202,7 +222,9 @@ impl<'a> Query<'a> {
         };
         let lacks =
             |options, name| format!("ERR exactly one of {options} can be specified for {name}");
-        Err(Wrong(match name {
+        let has_area = self.center.is_some() || self.is_member || self.shape.is_some();
+        Err(Wrong(match name.filter(|_| self.polygon.is_none()) {
+            _ if has_area && self.polygon.is_some() => texts::SYNTAX.into(),
             _ if self.destination.is_some() && self.extras() > 0 => format!(
                 "ERR {storing} is not compatible with WITHDIST, WITHHASH and WITHCOORD options"
             ),
@@ -228,16 +250,36 @@ impl<'a> Query<'a> {
         set: Option<Items<'s>>,
         afford: impl FnOnce(usize) -> Done<'static>,
     ) -> Result<Vec<Found<'s>>, Stop<'static>> {
-        let (Some(set), Some(center), Some(shape)) = (set, self.center, self.shape) else {
-            return Ok(Vec::new());
-        };
-        let (area, rank) = (Area { center, shape }, |score: Score| set.rank_of(score.0, b""));
-        let scores = area.cells().into_iter().map(Cell::scores);
+        match (set, &self.polygon, self.center.zip(self.shape)) {
+            (Some(set), Some(polygon), _) => {
+                let center = polygon.center();
+                let measure = |point| polygon.contains(point).then(|| center.distance(point));
+                let afford = |steps: usize| afford(steps.saturating_mul(polygon.vertices()));
+                self.find_in(set, polygon.cells(), measure, afford)
+            }
+            (Some(set), None, Some((center, shape))) => {
+                let area = Area { center, shape };
+                self.find_in(set, area.cells(), |point| area.distance_within(point), afford)
+            }
+            _ => Ok(Vec::new()),
+        }
+    }
+
+    /// The same among the members of some cells. `measure` gives the distance of those within.
+    fn find_in<'s>(
+        &self,
+        set: Items<'s>,
+        cells: Vec<Cell>,
+        measure: impl Fn(Point) -> Option<f64>,
+        afford: impl FnOnce(usize) -> Done<'static>,
+    ) -> Result<Vec<Found<'s>>, Stop<'static>> {
+        let rank = |score: Score| set.rank_of(score.0, b"");
+        let scores = cells.into_iter().map(Cell::scores);
         let ranks: Vec<_> = scores.map(|scores| rank(scores.start)..rank(scores.end)).collect();
         afford(ranks.iter().map(|ranks| ranks.len() * MEASURE_STEPS).sum())?;
         let within = ranks.into_iter().flat_map(|ranks| set.range(ranks)).filter_map(|item| {
             let (score, member) = score_of(item);
-            Some(Found { member, score, meters: area.distance_within(Point::of(score))? })
+            Some(Found { member, score, meters: measure(Point::of(score))? })
         });
         let count = self.count.unwrap_or(usize::MAX);
         let mut found: Vec<_> =
@@ -280,7 +322,7 @@ pub(super) fn read<'a>(
     reply: &mut Reply<'_>,
 ) -> Done<'a> {
     let set = view.look_items(args.at(1), Kind::SortedSet)?;
-    match Query::parse(args, (syntax, false), set) {
+    match Query::parse(args, (syntax, false), set, view.edition) {
         Ok(query) => query.put(&query.find(set, |steps| view.afford(steps))?, reply),
         Err(Wrong(text)) => reply.error(&text),
     }
@@ -296,7 +338,7 @@ pub(super) fn write<'a>(
 ) -> Done<'a> {
     let mut keys = apply.keys()?;
     let set = keys.items(args.at(syntax.positions().0), Kind::SortedSet)?;
-    let query = match Query::parse(args, (syntax, true), set) {
+    let query = match Query::parse(args, (syntax, true), set, keys.spec.edition) {
         Ok(query) => query,
         Err(wrong) => return wrong.put(reply),
     };

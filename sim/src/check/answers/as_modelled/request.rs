@@ -17,10 +17,12 @@ use crate::check::model::database::{Bytes, Place};
 use crate::check::model::permissions::{Denial, User};
 use crate::generate::{Command, script, spec_of};
 
-/// The rows by the codes that stand for them in a log: the FNV-1a hashes of their names.
+/// The rows by the codes that stand for them in a log: the FNV-1a hashes of their names. A
+/// command that release 0.3 has revised has the complement too.
 static CODES: LazyLock<BTreeMap<u32, &'static Spec>> = LazyLock::new(|| {
     let add = |code: u32, byte| (code ^ u32::from(byte)).wrapping_mul(0x0100_0193);
-    command::every().map(|spec| (spec.name.bytes().fold(0x811C_9DC5, add), spec)).collect()
+    let codes = command::every().map(|spec| (spec.name.bytes().fold(0x811C_9DC5, add), spec));
+    codes.flat_map(|(code, spec)| [(code, spec), (!code, spec)]).collect()
 });
 
 /// A command with a known name and a right number of arguments.
@@ -285,7 +287,8 @@ impl Operation {
             watched.push(Watched { key, missing_after: state.u64().ok() });
         }
         while let Some(mut head) = words.split_off_first().map(|head| Reader::new(head)) {
-            let (keyspace, count) = (head.u8().ok()?, head.u32().ok()? as usize);
+            // The highest bit marks a revised command.
+            let (keyspace, count) = (head.u8().ok()? & 127, head.u32().ok()? as usize);
             requests.push(
                 Request::new(keyspace, words.split_off(..count)?.to_vec())?
                     .without_envelope()

@@ -80,6 +80,7 @@ fn stream(stream: store::Stream<'_>) -> Stream {
         });
         let pending = stream.pending(group, StreamId::MIN, StreamId::MAX).map(|it| {
             let (owner, since) = (stream.owner(group, it).to_vec(), time(it.delivered_at));
+            let since = if it.is_released() { Pending::RELEASED } else { since };
             (id(it.id), Pending { owner, since, deliveries: it.deliveries })
         });
         let (consumers, pending) = (consumers.collect(), pending.collect());

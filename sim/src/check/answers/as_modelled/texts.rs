@@ -113,6 +113,9 @@ impl Texts {
 
     fn add(&mut self, replaces: bool, answer: Answer) -> Answer {
         match self.library.replace(true) {
+            Some(true) if !replaces && answer == Answer::OK => {
+                Answer::Error("ERR Library model already exists")
+            }
             Some(true) if !replaces => Answer::Error("ERR Library 'model' already exists"),
             None if !replaces => Answer::Any,
             _ => answer,

@@ -162,8 +162,11 @@ impl Decoder {
         while !reader.is_empty() {
             args.push(reader.short()?);
         }
-        let &(name, level) = COMMANDS
+        // A revised command has the complement of its earlier code.
+        let (name, level) = COMMANDS
             .get(&code)
+            .copied()
+            .or_else(|| COMMANDS.get(&!code).map(|(name, _)| (*name, 12)))
             .ok_or_else(|| Unreadable(format!("no level has command {code:#x}")))?;
         // Logged commands are well-formed, so an option that begins with IF is a comparison.
         let compares = |word: &&[u8]| word.to_ascii_lowercase().starts_with(b"if");
@@ -189,7 +192,7 @@ impl Decoder {
         self.knows(Some(level), format_args!("command {name}"))?;
         match (name, args) {
             ("exec", [watched, rest @ ..]) => self.transaction(number(watched), rest),
-            // The only options that are newer than their command. They came with DELEX.
+            // These options came with DELEX.
             ("set", [_, _, [b'I' | b'i', b'F' | b'f', ..], _]) => self.command(&[b"DELEX"]),
             ("acl|setuser", [_, _, rules @ ..]) => self.rules(rules),
             ("ring|import", [_, import, records]) => {

@@ -178,8 +178,11 @@ pub(super) const KEYSPACE: Field = OneOf("keyspace", &[([0, 19], 0, &[]), ([20, 
 pub(super) const TYPE: Field = OneOf("type of value", &[([0, 4], 0, &[]), ([5, 5], 8, &[])]);
 
 /// The word before each command of a transaction.
-pub(super) const QUEUED: Format =
-    &[Fixed(5), IfAny(&[OneOf("comparison flag", &[([1, 1], 7, &[])])])];
+pub(super) const QUEUED: Format = &[
+    OneOf("queued keyspace", &[([0, 15], 0, &[]), ([128, 143], 12, &[])]),
+    Fixed(4),
+    IfAny(&[OneOf("comparison flag", &[([1, 1], 7, &[])])]),
+];
 /// The state of a watched key.
 pub(super) const WATCHED: Format =
     &[Fixed(9), IfAny(&[OneOf("version of a missing key", &[([0, 255], 12, &[Fixed(7)])])])];

@@ -129,20 +129,34 @@ pub(super) fn fields(mut args: Args<'_>) -> Parsed<&[Bytes]> {
     require(is_whole, "ERR").map(|()| args.rest())
 }
 
+/// The same, with conditions on either side.
+fn conditional_fields(mut args: Args<'_>) -> Option<(Vec<String>, &[Bytes])> {
+    let (mut conditions, mut names) = (Vec::new(), None);
+    while let Some(option) = args.option() {
+        if option == "FIELDS" && names.is_none() {
+            names = Some(args.at_least(1, SYNTAX).and_then(|count| args.words(count)).ok()?);
+        } else {
+            conditions.push(option);
+        }
+    }
+    let fits = |allowed: &[&str; 2]| conditions.iter().all(|it| allowed.contains(&it.as_str()));
+    [["NX", "NX"], ["XX", "GT"], ["XX", "LT"]].iter().any(fits).then_some((conditions, names?))
+}
+
 fn expire_fields(mut args: Args<'_>, keys: &mut Keys<'_>, unit: &str) -> Outcome {
     let name = args.word()?;
     // With two mistakes in one command, either error is right.
     let hash = keys.get::<Hash>(name);
     let either = |error| if hash.is_err() { "" } else { error };
     let deadline = args.integer().and_then(|number| keys.clock.deadline_of_field(unit, number));
-    let condition = ["NX", "XX", "GT", "LT"].into_iter().find(|condition| args.take(condition));
-    let (names, deadline) = (fields(args).map_err(either)?, deadline.map_err(either)?);
+    let ((conditions, names), deadline) =
+        (conditional_fields(args).ok_or(either("ERR"))?, deadline.map_err(either)?);
     let (mut hash, mut answers) = (hash?, Vec::new());
     for name in names {
         answers.push(Answer::Integer(match hash.get_mut(name) {
             None => -2,
             Some(old)
-                if condition.is_some_and(|it| allows(it, old.deadline, deadline) == Ok(false)) =>
+                if conditions.iter().any(|it| allows(it, old.deadline, deadline) == Ok(false)) =>
             {
                 0
             }

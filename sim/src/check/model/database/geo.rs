@@ -74,6 +74,25 @@ impl Point {
         Answer::array([self.0, self.1].map(|degrees| Answer::Near(degrees, 1e-12)))
     }
 
+    /// The point above the mean of some points in space.
+    fn mean(points: &[Self]) -> Self {
+        let sum = |part: fn(f64, f64) -> f64| -> f64 {
+            points.iter().map(|it| part(it.0.to_radians(), it.1.to_radians())).sum()
+        };
+        let x = sum(|east, north| north.cos() * east.cos());
+        let y = sum(|east, north| north.cos() * east.sin());
+        Self(y.atan2(x).to_degrees(), sum(|_, north| north.sin()).atan2(x.hypot(y)).to_degrees())
+    }
+
+    /// Whether an odd number of a polygon's edges lies north of it.
+    fn is_within(self, vertices: &[Self]) -> bool {
+        let edges = vertices.iter().zip(vertices.iter().cycle().skip(1));
+        let spanning = edges.filter(|(a, b)| (a.0 < self.0) != (b.0 < self.0));
+        spanning.filter(|(a, b)| a.1 + (b.1 - a.1) * (self.0 - a.0) / (b.0 - a.0) > self.1).count()
+            % 2
+            == 1
+    }
+
     /// Meters, by the haversine formula.
     fn distance(self, other: Self) -> f64 {
         let half = |one: f64, other: f64| ((one - other).to_radians() / 2.0).sin().powi(2);
@@ -140,6 +159,7 @@ struct Search<'a> {
     center: Option<Point>,
     /// A radius, or a width and a height, in the unit.
     size: Vec<f64>,
+    vertices: Vec<Point>,
     meters: f64,
     rises: Option<bool>,
     count: Option<usize>,
@@ -183,6 +203,11 @@ impl<'a> Search<'a> {
                 let size = size.map(|length| float(length).filter(|length| *length >= 0.0));
                 (self.size, self.meters) = (size.collect::<Option<_>>().ok_or("ERR")?, unit(args)?);
             }
+            "BYPOLYGON" => {
+                let count = args.at_least(3, "ERR")?;
+                self.vertices = (0..count).map(|_| Point::parse(args)).collect::<Parsed<_>>()?;
+                (self.center, self.meters) = (Some(Point::mean(&self.vertices)), 1.0);
+            }
             _ => return Err(SYNTAX),
         }
         self.given.push(option.into());
@@ -197,6 +222,7 @@ impl<'a> Search<'a> {
             let (center, point) = (self.center?, Point::of(*score)?);
             let distance = |from: Point| from.distance(point) / self.meters;
             let is_within = match self.size[..] {
+                [] => point.is_within(&self.vertices),
                 [width, height] => {
                     distance(Point(center.0, point.1)) <= width / 2.0
                         && distance(Point(point.0, center.1)) <= height / 2.0
@@ -253,7 +279,8 @@ fn search<'a>(
         "ERR",
     )?;
     let has_center = search.given.iter().any(|it| it.starts_with("FROM"));
-    require(is_unread || has_center && !search.size.is_empty(), "ERR")?;
+    let parts = [has_center, !search.size.is_empty()];
+    require(is_unread || parts == [search.vertices.is_empty(); 2], "ERR")?;
     require(search.count.is_some() || !search.has("ANY"), "ERR the ANY argument requires COUNT")?;
     let Some(mut found) = search.find(&set) else {
         return Ok(if search.target.is_some() { keys.unsure() } else { Answer::Any });

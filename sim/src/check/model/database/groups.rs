@@ -1,7 +1,7 @@
 //! The consumer groups of streams, and XINFO.
 
 use super::args::{Args, NO_KEY, Parsed, SYNTAX, require};
-use super::streams::{FIRST, LAST, Reading, bound, bounds, id, served, shown};
+use super::streams::{FIRST, LAST, Reading, bound, bounds, counted, id, served, shown};
 use super::{
     Answer, Bytes, Clock, Commands, Consumer, ConsumerGroup, Id, Keys, Outcome, Pending, Stream,
 };
@@ -18,10 +18,13 @@ pub(super) const COMMANDS: Commands = &[
     ("xinfo|consumers", describe_consumers),
     ("xinfo|groups", describe_groups),
     ("xinfo|stream", describe_stream),
+    ("xnack", release),
     ("xpending", pending),
     ("xreadgroup", read),
 ];
 
+/// No count of deliveries is higher.
+const FATAL: u64 = i64::MAX.cast_unsigned();
 const NO_GROUP: &str = "NOGROUP No such";
 const NEEDS_KEY: &str = "ERR The XGROUP subcommand requires the key to exist";
 
@@ -56,7 +59,7 @@ impl ConsumerGroup {
     }
 
     fn pending_of(&self, consumer: Option<&[u8]>) -> impl Iterator<Item = (&Id, &Pending)> {
-        self.pending.iter().filter(move |(_, it)| consumer.is_none_or(|name| it.owner == name))
+        self.pending.iter().filter(move |(_, it)| consumer.is_none_or(|name| it.is_of(name)))
     }
 }
 
@@ -172,7 +175,7 @@ fn delete_consumer(mut args: Args<'_>, keys: &mut Keys<'_>) -> Outcome {
         (Opened::new([args.word()?, args.word()?], keys, NEEDS_KEY)?, args.word()?);
     let count = it.group.pending_of(Some(name)).count();
     it.group.consumers.remove(name);
-    it.group.pending.retain(|_, pending| pending.owner != name);
+    it.group.pending.retain(|_, pending| !pending.is_of(name));
     it.close(keys);
     Ok(Answer::count(count))
 }
@@ -196,7 +199,7 @@ fn read(args: Args<'_>, keys: &mut Keys<'_>) -> Outcome {
         };
         for (id, pending) in it.group.pending.iter_mut().filter(|_| after != LAST) {
             if ids.contains(id) && it.stream.entries.contains_key(id) {
-                (pending.since, pending.deliveries) = (now, pending.deliveries + 1);
+                (pending.since, pending.deliveries) = (now, FATAL.min(pending.deliveries + 1));
             }
         }
         if after != LAST || !ids.is_empty() {
@@ -237,6 +240,40 @@ fn acknowledge(mut args: Args<'_>, keys: &mut Keys<'_>) -> Outcome {
     Ok(Answer::count(count))
 }
 
+fn release(mut args: Args<'_>, keys: &mut Keys<'_>) -> Outcome {
+    let mut it = Opened::new([args.word()?, args.word()?], keys, NO_GROUP)?;
+    let mode = ["SILENT", "FAIL", "FATAL"]
+        .into_iter()
+        .find(|mode| args.take(mode))
+        .ok_or("ERR mode must be")?;
+    let (mut texts, mut count, mut is_forced) = (Err(SYNTAX), None, false);
+    while let Some(option) = args.option() {
+        match option.as_str() {
+            "FORCE" => is_forced = true,
+            "RETRYCOUNT" => count = Some(args.at_least(0, "ERR").map_err(|_| "ERR")? as u64),
+            "IDS" => texts = Ok(counted(&mut args)?),
+            _ => return Err("ERR Unrecognized XNACK option"),
+        }
+    }
+    let mut ids = texts?.iter().map(|text| id(text)).collect::<Parsed<Vec<_>>>()?;
+    ids.retain(|id| {
+        it.group.pending.contains_key(id) || is_forced && it.stream.entries.contains_key(id)
+    });
+    for id in &ids {
+        let before = it.group.pending.get(id).map_or(0, |pending| pending.deliveries);
+        let deliveries = count.unwrap_or(match mode {
+            "SILENT" => before.max(1) - 1,
+            "FAIL" => before,
+            _ => FATAL,
+        });
+        it.group
+            .pending
+            .insert(*id, Pending { owner: Bytes::new(), since: Pending::RELEASED, deliveries });
+    }
+    it.close(keys);
+    Ok(Answer::count(ids.len()))
+}
+
 fn pending(mut args: Args<'_>, keys: &mut Keys<'_>) -> Outcome {
     let names = [args.word()?, args.word()?];
     if args.is_empty() {
@@ -251,12 +288,12 @@ fn pending(mut args: Args<'_>, keys: &mut Keys<'_>) -> Outcome {
         return Ok(Answer::Any);
     }
     let all = group.pending_of(args.word().ok());
-    let listed = all.filter(|(id, it)| range.contains(id) && (clock.now - it.since).max(0) >= idle);
+    let listed = all.filter(|(id, it)| range.contains(id) && it.idle(clock.now) >= idle);
     Ok(Answer::array(listed.take(count).map(|(id, it)| {
         Answer::array([
             shown(*id),
             Answer::bulk(&it.owner),
-            clock.since(it.since),
+            if it.since == Pending::RELEASED { Answer::Integer(-1) } else { clock.since(it.since) },
             number(it.deliveries),
         ])
     })))
@@ -299,12 +336,10 @@ impl Claim {
             return group.pending.remove(&id).and(None);
         }
         let before = match group.pending.get(&id) {
-            Some(pending) => {
-                ((self.now - pending.since).max(0) >= self.idle).then_some(pending.deliveries)?
-            }
+            Some(pending) => (pending.idle(self.now) >= self.idle).then_some(pending.deliveries)?,
             None => self.is_forced.then_some(1)?,
         };
-        let deliveries = self.deliveries.unwrap_or(before + u64::from(!self.just_ids));
+        let deliveries = self.deliveries.unwrap_or(FATAL.min(before + u64::from(!self.just_ids)));
         let since = self.since.filter(|since| (0..self.now).contains(since)).unwrap_or(self.now);
         group.pending.insert(id, Pending { owner: self.owner.clone(), since, deliveries });
         group.see(&self.owner, self.now).active = Some(self.now);
@@ -438,7 +473,7 @@ fn whole_group(
     most: usize,
     clock: Clock,
 ) -> Answer {
-    let unix_time = |time: i64| Answer::Integer((time - clock.skew).max(0));
+    let unix_time = |time: i64| Answer::Integer(time.saturating_sub(clock.skew).max(0));
     let pending = |consumer: Option<&[u8]>| {
         let listed = group.pending_of(consumer).take(most).map(|(id, it)| {
             let owner = consumer.is_none().then(|| Answer::bulk(&it.owner));

@@ -90,11 +90,8 @@ fn sort(mut args: Args<'_>, keys: &mut Keys<'_>, may_store: bool) -> Outcome {
         Some(Value::SortedSet(set)) => {
             (ranked(set, true).into_iter().map(|it| it.0).collect(), true)
         }
-        // A set has no order of its own, so it is stored in rising order.
-        Some(Value::Set(set)) => {
-            options.falls &= !options.keeps_order;
-            (List::from_iter(set), options.target.is_some())
-        }
+        // A set has no order of its own, so it is stored in that of its members.
+        Some(Value::Set(set)) => (List::from_iter(set), options.target.is_some()),
         Some(_) => return Err(WRONG_TYPE),
     };
     if !options.keeps_order {

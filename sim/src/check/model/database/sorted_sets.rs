@@ -191,7 +191,7 @@ fn combine(
     shows: bool,
 ) -> Parsed<(SortedSet, bool)> {
     let sets = sources(&mut args, keys)?;
-    let (mut weights, mut with_scores) = (vec![1.0; sets.len()], false);
+    let (mut weights, mut with_scores, mut only_counts) = (vec![1.0; sets.len()], false, false);
     let mut aggregate: fn(f64, f64) -> f64 = |one, other| one + other;
     while let Some(option) = args.option() {
         match option.as_str() {
@@ -201,9 +201,16 @@ fn combine(
                 let given = args.words(sets.len())?.iter().map(|weight| float(weight));
                 weights = given.collect::<Option<_>>().ok_or("ERR weight value is not a float")?;
             }
-            "AGGREGATE" if args.take("SUM") => aggregate = |one, other| one + other,
-            "AGGREGATE" if args.take("MIN") => aggregate = f64::min,
-            "AGGREGATE" if args.take("MAX") => aggregate = f64::max,
+            "AGGREGATE" => {
+                only_counts = args.take("COUNT");
+                aggregate = if only_counts || args.take("SUM") {
+                    |one, other| one + other
+                } else if args.either("MIN", "MAX")? {
+                    f64::min
+                } else {
+                    f64::max
+                };
+            }
             _ => return Err(SYNTAX),
         }
     }
@@ -214,7 +221,7 @@ fn combine(
     let mut result = SortedSet::new();
     for (set, weight) in weighted {
         for (member, score) in set {
-            let score = number(score * weight);
+            let score = number(if only_counts { weight } else { score * weight });
             let new = result.get(member).map_or(score, |old| aggregate(*old, score));
             result.insert(member.clone(), number(new));
         }

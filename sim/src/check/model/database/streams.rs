@@ -6,8 +6,10 @@ use super::args::{ARITY, Args, NO_KEY, Parsed, SYNTAX, require};
 use super::{Answer, Bytes, Commands, Id, Keys, Order, Outcome, Shape, Stream};
 
 pub(super) const COMMANDS: Commands = &[
+    ("xackdel", |args, keys| delete_by_policy(args, keys, true)),
     ("xadd", add),
     ("xdel", delete),
+    ("xdelex", |args, keys| delete_by_policy(args, keys, false)),
     ("xlen", |mut args, keys| Ok(Answer::count(keys.get::<Stream>(args.word()?)?.entries.len()))),
     ("xrange", |args, keys| range(args, keys, true)),
     ("xread", read),
@@ -58,7 +60,32 @@ pub(super) fn shown((millis, sequence): Id) -> Answer {
     Answer::bulk(format!("{millis}-{sequence}"))
 }
 
+/// The ids behind IDS, with their number.
+pub(super) fn counted<'a>(args: &mut Args<'a>) -> Parsed<&'a [Bytes]> {
+    args.at_least(1, "ERR").and_then(|count| args.words(count)).map_err(|_| "ERR")
+}
+
+/// Takes the option that says what a removal means for groups, unless there was one.
+fn take_policy(policy: &mut Option<&'static str>, args: &mut Args<'_>) -> bool {
+    let is_first = policy.is_none();
+    *policy =
+        policy.or_else(|| ["KEEPREF", "DELREF", "ACKED"].into_iter().find(|it| args.take(it)));
+    is_first && policy.is_some()
+}
+
 impl Stream {
+    /// Removes an entry, and returns whether it existed. `None`: a group still needs it.
+    fn remove(&mut self, id: Id, policy: Option<&str>) -> Option<bool> {
+        for group in self.groups.values_mut() {
+            match policy {
+                Some("ACKED") if group.last < id || group.pending.contains_key(&id) => return None,
+                Some("DELREF") => _ = group.pending.remove(&id),
+                _ => {}
+            }
+        }
+        Some(self.entries.remove(&id).is_some())
+    }
+
     /// An entry in an answer. One that is gone has no fields.
     pub(super) fn entry(&self, id: Id) -> Answer {
         Answer::array([shown(id), self.entries.get(&id).map_or(Answer::Null, Answer::strings)])
@@ -79,12 +106,17 @@ struct Trim {
     most: Option<usize>,
     least: Option<Id>,
     is_rough: bool,
+    has_sign: bool,
+    policy: Option<&'static str>,
     limit: Option<usize>,
 }
 
 impl Trim {
     /// Takes the next option, if it is one of these.
     fn take(&mut self, args: &mut Args<'_>) -> Parsed<bool> {
+        if take_policy(&mut self.policy, args) {
+            return Ok(true);
+        }
         if args.len() < 2 {
             return Ok(false);
         }
@@ -94,7 +126,8 @@ impl Trim {
         }
         let Ok(by_length) = args.either("MAXLEN", "MINID") else { return Ok(false) };
         require(self.most.is_none() && self.least.is_none(), SYNTAX)?;
-        self.is_rough = args.len() >= 2 && args.either("~", "=") == Ok(true);
+        let sign = if args.len() >= 2 { args.either("~", "=").ok() } else { None };
+        (self.has_sign, self.is_rough) = (sign.is_some(), sign == Some(true));
         if by_length {
             self.most = Some(args.at_least(0, "ERR")?);
         } else {
@@ -105,12 +138,38 @@ impl Trim {
 
     fn check(&self, is_needed: bool) -> Parsed<()> {
         require(!is_needed || self.most.is_some() || self.least.is_some(), SYNTAX)?;
-        require(self.is_rough || self.limit.is_none(), SYNTAX)
+        require(self.has_sign || self.limit.is_none(), SYNTAX)
+    }
+
+    /// With DELREF or ACKED, it goes through hundreds of entries, until one is not all in excess.
+    fn run_by_policy(&self, stream: &mut Stream) -> usize {
+        let ids: Vec<_> = stream.entries.keys().copied().collect();
+        let limit = self.limit.filter(|limit| self.is_rough && *limit > 0).unwrap_or(usize::MAX);
+        let is_excess =
+            |id: Id, len: usize| Some(id) < self.least || self.most.is_some_and(|most| len > most);
+        for node in ids.chunks(100) {
+            let len = stream.entries.len();
+            if ids.len() - len + node.len() > limit {
+                break;
+            }
+            for id in node {
+                if is_excess(*id, stream.entries.len()) {
+                    stream.remove(*id, self.policy);
+                }
+            }
+            if !is_excess(node[node.len() - 1], len + 1 - node.len()) {
+                break;
+            }
+        }
+        ids.len() - stream.entries.len()
     }
 
     /// With `~`, it removes whole hundreds of entries, or all. `by_size`: also the rest, from 4 KB
     /// on. Returns their number.
     fn run(&self, stream: &mut Stream, by_size: bool, has_added: bool) -> usize {
+        if self.policy.is_some_and(|it| it != "KEEPREF") {
+            return self.run_by_policy(stream);
+        }
         let len = stream.entries.len();
         let older = stream.entries.keys().filter(|id| Some(**id) < self.least).count();
         let mut count = self.most.map_or(older, |most| len.saturating_sub(most));
@@ -181,6 +240,37 @@ fn delete(mut args: Args<'_>, keys: &mut Keys<'_>) -> Outcome {
     stream.deleted = ids.iter().copied().fold(stream.deleted, Id::max);
     keys.update(name, stream);
     Ok(Answer::count(ids.len()))
+}
+
+fn delete_by_policy(mut args: Args<'_>, keys: &mut Keys<'_>, acknowledges: bool) -> Outcome {
+    let (name, group) = (args.word()?, args.words(acknowledges.into())?.first());
+    let (stream, mut policy, mut texts) = (keys.find::<Stream>(name)?, None, Err(SYNTAX));
+    while !args.is_empty() {
+        if !take_policy(&mut policy, &mut args) {
+            require(args.take("IDS"), SYNTAX)?;
+            texts = Ok(counted(&mut args)?);
+        }
+    }
+    let Some(mut stream) =
+        stream.filter(|it| group.is_none_or(|name| it.groups.contains_key(name)))
+    else {
+        return Ok(Answer::array(texts?.iter().map(|_| Answer::Integer(-1))));
+    };
+    let ids = texts?.iter().map(|text| id(text)).collect::<Parsed<Vec<_>>>()?;
+    let codes = ids.into_iter().map(|id| {
+        if group
+            .and_then(|name| stream.groups.get_mut(name))
+            .is_some_and(|it| it.pending.remove(&id).is_none())
+        {
+            return -1;
+        }
+        let Some(existed) = stream.remove(id, policy) else { return 2 };
+        stream.deleted = stream.deleted.max(if existed { id } else { FIRST });
+        if existed || acknowledges { 1 } else { -1 }
+    });
+    let answer = Answer::array(codes.map(Answer::Integer));
+    keys.update(name, stream);
+    Ok(answer)
 }
 
 fn set_id(mut args: Args<'_>, keys: &mut Keys<'_>) -> Outcome {

@@ -12,6 +12,11 @@ pub(super) const COMMANDS: Commands = &[
     ("decr", |mut args, keys| add(args.word()?, -1, keys)),
     ("decrby", |mut args, keys| add(args.word()?, -args.integer()?, keys)),
     ("delex", delete_if),
+    ("delifeq", |mut args, keys| {
+        let name = args.word()?;
+        let is_equal = keys.find::<Bytes>(name)?.as_deref() == Some(args.word()?);
+        Ok(Answer::flag(is_equal && keys.remove(name)))
+    }),
     ("digest", |mut args, keys| Ok(Answer::maybe(text(args.word()?, keys)?.map(digest)))),
     ("get", |mut args, keys| Ok(Answer::maybe(text(args.word()?, keys)?))),
     ("getdel", get_and_delete),

@@ -99,6 +99,19 @@ pub struct Pending {
     pub deliveries: u64,
 }
 
+impl Pending {
+    /// The time of an entry that XNACK has left without a consumer.
+    pub(crate) const RELEASED: i64 = i64::MIN;
+
+    pub(super) fn is_of(&self, consumer: &[u8]) -> bool {
+        self.since != Self::RELEASED && self.owner == consumer
+    }
+
+    pub(super) fn idle(&self, now: i64) -> i64 {
+        now.saturating_sub(self.since).max(0)
+    }
+}
+
 /// One of the types of [`Value`].
 pub(super) trait Type: Clone + Default {
     fn of(value: &Value) -> Option<&Self>;

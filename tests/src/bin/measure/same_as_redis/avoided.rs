@@ -16,6 +16,9 @@ impl Command {
         };
         match self.spec.name {
             "pfcount" => self.words.len() == 2,
+            "xadd" | "xtrim" => {
+                ["=", "LIMIT"].iter().all(|name| self.words.iter().any(|word| is(word, name)))
+            }
             "set" => {
                 self.words.iter().any(|word| is(word, "GET"))
                     && self.words.windows(2).any(has_wrong_digest)

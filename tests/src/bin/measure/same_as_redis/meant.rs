@@ -31,7 +31,8 @@ const LEFT_OUT: [(&str, &str); 23] = [
 ];
 
 /// Cases that the random commands avoid, each with its reason.
-pub(super) const AVOIDED: [(&str, &str); 10] = [
+pub(super) const AVOIDED: [(&str, &str); 11] = [
+    ("trimming with = and LIMIT", "Redis propagates it, but refuses it from clients"),
     ("LTRIM between WATCH and EXEC", "Redis alone counts a key as changed if nothing is removed"),
     ("groups and XSETID between WATCH and EXEC", "Driftless alone counts them as changes"),
     ("the fields of XINFO on radix trees, IDMP and XNACK", "Driftless has none of these"),

@@ -11,7 +11,7 @@ const SERIES: u64 = 60;
 
 /// The word `K` stands for a key, `G` for a group, `C` for a consumer, `I` for an id, `N` for a
 /// number, and `V` for a value. A bar separates choices, and dots separate the words of one.
-const PATTERNS: [&str; 30] = [
+const PATTERNS: [&str; 35] = [
     "XADD K NEXT f V",
     "XADD K NEXT f V",
     "XADD K NEXT f|g V |g.V|f.V",
@@ -20,6 +20,11 @@ const PATTERNS: [&str; 30] = [
     "XDEL K I |I",
     "XTRIM K MAXLEN.N|MINID.I|MAXLEN.~.N|MAXLEN.~.N.LIMIT.N|MAXLEN.N.LIMIT.N",
     "XSETID K I|NEXT |ENTRIESADDED.N |MAXDELETEDID.I",
+    "XADD K KEEPREF|DELREF|ACKED MAXLEN.N|MAXLEN.~.N|MINID.I NEXT f V",
+    "XTRIM K MAXLEN.N|MINID.I|MINID.~.I|MAXLEN.~.N.LIMIT.N DELREF|ACKED",
+    "XDELEX K |KEEPREF|DELREF|ACKED IDS 1.I|3.I.I.I",
+    "XACKDEL K G |KEEPREF|DELREF|ACKED IDS 1.I|3.I.I.I",
+    "XNACK K G SILENT|FAIL|FATAL IDS 1.I|3.I.I.I ||RETRYCOUNT.N |FORCE",
     "XLEN K",
     "XRANGE|XREVRANGE K I|-|+|(3 I|-|+|(5-0 |COUNT.N",
     "XREAD |COUNT.N STREAMS K.I|K.+|K.$|K.K.I.I|K.K.+.0",
@@ -67,7 +72,10 @@ impl Maker<'_> {
             if self.chance.chance(1, 12) && !matches!(spec.name, "xreadgroup" | "xadd") {
                 self.spoil(&mut words);
             }
-            commands.push(Command { spec, words: std::mem::take(&mut words) });
+            let command = Command { spec, words: std::mem::take(&mut words) };
+            if !self.known.lacks(&command) && !command.is_avoided() {
+                commands.push(command);
+            }
         }
     }
 

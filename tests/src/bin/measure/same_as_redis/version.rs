@@ -20,6 +20,8 @@ pub(super) struct Known {
     pub(super) specs: Vec<&'static Spec>,
     /// The number of their arguments in Redis, as in [`Spec::arity`].
     arities: BTreeMap<&'static str, i64>,
+    /// Commands that Redis lacks.
+    missing: BTreeSet<&'static str>,
     /// Options that Redis lacks: the name of the command, and the word of the option.
     lacking: BTreeSet<(&'static str, &'static str)>,
 }
@@ -36,9 +38,21 @@ impl Known {
                 both.ask(&[words.to_vec()]).map(|answers| answers[0][0].clone())
             };
             let Some(arity) = arity_in(&ask("INFO")?) else {
+                known.missing.insert(spec.name);
                 others.entry("this Redis lacks them").or_default().insert(spec.name.to_owned());
                 continue;
             };
+            if left_out(spec).is_none() {
+                let docs = ask("DOCS")?;
+                let docs = String::from_utf8_lossy(&docs);
+                for word in options_of(spec.docs.arguments) {
+                    if !docs.contains(&format!("\r\n{word}\r\n")) {
+                        known.lacking.insert((spec.name, word));
+                        let option = format!("{} with {word}", spec.name);
+                        others.entry("this Redis lacks them").or_default().insert(option);
+                    }
+                }
+            }
             // These have series of their own.
             if spec.docs.group == "stream" && (is_random(spec) || spec.may_wait_for_entries()) {
                 continue;
@@ -53,15 +67,6 @@ impl Known {
             }
             known.specs.push(spec);
             known.arities.insert(spec.name, arity);
-            let docs = ask("DOCS")?;
-            let docs = String::from_utf8_lossy(&docs);
-            for word in options_of(spec.docs.arguments) {
-                if !docs.contains(&format!("\r\n{word}\r\n")) {
-                    known.lacking.insert((spec.name, word));
-                    let option = format!("{} with {word}", spec.name);
-                    others.entry("this Redis lacks them").or_default().insert(option);
-                }
-            }
         }
         for (why, names) in others {
             let names: Vec<String> = names.into_iter().collect();
@@ -77,10 +82,15 @@ impl Known {
 
     /// Whether a command is compared, and Redis has all its options.
     pub(super) fn knows(&self, command: &Command) -> bool {
+        self.arities.contains_key(command.spec.name) && !self.lacks(command)
+    }
+
+    /// Whether Redis lacks a command, or one of its options.
+    pub(super) fn lacks(&self, command: &Command) -> bool {
         let lacks = |(name, option): &(&str, &str)| {
             *name == command.spec.name && command.words.iter().any(|word| word == option.as_bytes())
         };
-        self.arities.contains_key(command.spec.name) && !self.lacking.iter().any(lacks)
+        self.missing.contains(command.spec.name) || self.lacking.iter().any(lacks)
     }
 
     /// Whether both servers accept this number of arguments, or neither does.

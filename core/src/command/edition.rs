@@ -1,0 +1,55 @@
+//! Commands that release 0.3 has revised: they take new options, or have another effect.
+//!
+//! Logs also hold commands that have failed, and all must replay as they first ran. So a revised
+//! command has a second row, which runs the same function by the earlier rules. The log tells the
+//! two apart: by the code of an operation, by a bit in a transaction, and by the level of a script.
+
+use crate::command::spec::Spec;
+use crate::command::table;
+use crate::resp::Args;
+use crate::ring::Level;
+
+/// The rules by which a command runs.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Edition {
+    /// Those of releases up to 0.2.
+    Earlier,
+    Current,
+}
+
+impl Edition {
+    /// Whether only the current edition accepts some arguments.
+    pub(super) fn is_needed(accepts: impl Fn(Self) -> bool) -> bool {
+        !accepts(Self::Earlier) && accepts(Self::Current)
+    }
+}
+
+/// What the current row of a revised command knows of the earlier one.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct Revision {
+    is_new: fn(&Args<'_>) -> bool,
+    /// Its position among the earlier rows. The table sets it.
+    pub(super) earlier: u8,
+}
+
+impl Spec {
+    /// Has two editions. Arguments for which `is_new` holds need the level of the current one.
+    pub(super) const fn revised(self, is_new: fn(&Args<'_>) -> bool) -> Self {
+        Self { revision: Some(Revision { is_new, earlier: 0 }), ..self }
+    }
+
+    /// The row that a cluster of this level runs.
+    #[inline]
+    pub(crate) fn at(&self, level: Level) -> &Self {
+        match self.revision {
+            Some(revision) if level < Level::RELEASE_0_3 => table::earlier(revision),
+            _ => self,
+        }
+    }
+
+    /// Whether the arguments need a later edition than a cluster of this level runs.
+    #[inline]
+    pub(crate) fn has_new_options(&self, args: &Args<'_>, level: Level) -> bool {
+        level < Level::RELEASE_0_3 && self.revision.is_some_and(|it| (it.is_new)(args))
+    }
+}
