@@ -70,6 +70,7 @@ const FIRST_COLLECTION: u64 = 1 << 20;
 const MOST_MEMORY: u64 = 255 << 20;
 
 /// The counts of one run.
+#[derive(Clone)]
 pub(crate) struct Meter {
     limits: Limits,
     /// Steps left in this turn. It is a cell because reading a table can cost steps.
@@ -86,6 +87,13 @@ impl Meter {
             Limits { steps: limits.steps.min(1 << 60), memory: limits.memory.min(MOST_MEMORY) };
         let next_collection = FIRST_COLLECTION.min(limits.memory);
         Self { limits, fuel: Cell::new(0), turn_end: 0, memory: 0, next_collection }
+    }
+
+    /// Counts the steps anew, beginning with those for a copy of the memory.
+    pub(crate) fn restart(&mut self, limits: Limits) {
+        let memory = core::mem::replace(self, Self::new(limits)).memory;
+        self.next_collection = self.next_collection.max(2 * memory).min(self.limits.memory);
+        self.allocate(memory);
     }
 
     /// Steps so far, at most the limit.

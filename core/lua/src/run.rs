@@ -83,6 +83,19 @@ impl Run {
         self.machine.start(function, arguments);
     }
 
+    /// After [`Stop::Returned`]: a copy with other inputs, in which the same values are valid. Its
+    /// steps count anew, beginning with those for the copy.
+    #[must_use]
+    pub fn fork(&self, inputs: Inputs) -> Self {
+        Self { program: self.program.clone(), machine: Box::new(self.machine.fork(inputs)) }
+    }
+
+    /// After [`Stop::Returned`]: frees all that no global, result or kept value reaches.
+    pub fn collect_garbage(&mut self) {
+        // If this passes a limit, the next `resume` finds that too.
+        _ = self.machine.collect();
+    }
+
     /// After [`Stop::Returned`]: the values that the function returned.
     pub fn results(&self) -> &[Value] {
         self.machine.results()

@@ -95,6 +95,7 @@ impl Engine {
         clients.waits.notice_answers(context);
         clients.router.send_notices(context);
         clients.tracking.end_turn(context);
+        clients.report_script_calls(context);
         clients.delays.end_turn(context);
         clients.review_memory(partitions, context);
         self.meter.end_turn(partitions, context);

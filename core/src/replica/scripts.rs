@@ -69,7 +69,7 @@ impl Scripts {
 
 impl Replica {
     /// Gives an operation with scripts the steps of this turn. Only the replica that has `proposed`
-    /// it publishes its messages, so no message is sent twice.
+    /// it publishes its messages and reports its calls, so that happens once.
     #[inline(never)]
     pub(super) fn apply_script(
         &mut self,
@@ -82,10 +82,12 @@ impl Replica {
         if !self.admits_script(self.scripts.write.is_unfinished(), context) {
             return Applied::Later;
         }
+        context.interpreter.calls.is_muted = !proposed;
         let (state, buffer) =
             ((&mut self.store, &mut *context.interpreter), &mut self.applying.arguments);
         let effects =
             self.scripts.write.resume(op, (applying, self.applied_stamp), state, buffer, reply);
+        context.interpreter.calls.is_muted = false;
         self.note_heap(self.scripts.write.heap(), context);
         if self.scripts.write.is_unfinished() {
             self.snapshot.replay_items += applying.steps as u64;

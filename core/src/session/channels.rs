@@ -7,7 +7,7 @@ use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::vec::Vec;
 
 use crate::command::connection::Connection;
-use crate::command::{ByChannel, ChannelKind, Subscribers, encode_message, is_of_events};
+use crate::command::{ByChannel, ChannelKind, Scope, Subscribers, encode_message, is_of_events};
 use crate::ids::{ClientId, EngineId, PartitionId, Term};
 use crate::message::{EventPlace, Published, Ticket};
 use crate::outputs::{Buffers, Outputs};
@@ -104,6 +104,14 @@ impl Channels {
 }
 
 impl Client {
+    /// Whether its next answer is to PUBLISH. As in Redis, that comes before the message itself.
+    fn is_publishing(&self) -> bool {
+        self.slots
+            .front()
+            .and_then(|slot| slot.command)
+            .is_some_and(|it| it.spec().scope == Scope::Publish)
+    }
+
     /// Sends it a push message, between two of its answers.
     pub(crate) fn push(
         &mut self,
@@ -210,7 +218,7 @@ impl Sessions {
                 }
                 self.channels.delivered += bytes.len();
                 self.room.take(bytes.len());
-                if client.is_within_answer() {
+                if client.is_within_answer() || client.is_publishing() {
                     client.messages.extend_from_slice(bytes);
                 } else {
                     out.replies.buffer(id.0).extend_from_slice(bytes);

@@ -29,9 +29,17 @@ impl Pause {
     }
 
     /// Whether a command has to wait. If so, its connection counts as blocked until the pause ends.
+    /// `only_reads`: it is a script that has declared so.
     #[inline]
-    pub(crate) fn holds(self, spec: &Spec, connection: &mut Connection, now: Instant) -> bool {
-        let holds = self.lasts(now) && self.concerns(spec, connection);
+    pub(crate) fn holds(
+        self,
+        spec: &Spec,
+        only_reads: impl FnOnce() -> bool,
+        connection: &mut Connection,
+        now: Instant,
+    ) -> bool {
+        let holds =
+            self.lasts(now) && self.concerns(spec, connection) && (self.reads || !only_reads());
         if holds {
             connection.paused_until = self.until;
         }
@@ -46,7 +54,7 @@ impl Pause {
         }
         match spec.scope {
             Scope::Exec => connection.transaction.as_ref().is_some_and(|it| it.replicates),
-            _ => spec.replicates(),
+            _ => spec.replicates() && !spec.name.starts_with("script|"),
         }
     }
 }

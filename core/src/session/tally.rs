@@ -14,6 +14,8 @@ use crate::time::{Instant, Span};
 const RATE_EVERY: Span = Span::millis(1_000);
 /// Error codes with a counter of their own, at most. The commands use fewer.
 const MOST_CODES: usize = 64;
+/// Scripts choose their own codes, which are cut to this length.
+const CODE_BYTES: usize = 32;
 
 /// Statistics on answers.
 #[derive(Debug)]
@@ -186,8 +188,8 @@ impl Tally {
         if let Some(command) = command {
             self.times[command.at()].failed += 1;
         }
-        let end = answer.iter().position(|byte| !byte.is_ascii_alphanumeric());
-        let code = &answer[..end.unwrap_or(answer.len())];
+        let end = answer.iter().position(|byte| !byte.is_ascii_graphic() || b"#:,=".contains(byte));
+        let code = &answer[..end.unwrap_or(answer.len()).min(CODE_BYTES)];
         let known = self.errors.iter_mut().find(|(known, _)| known.as_bytes() == code);
         if let Some((_, count)) = known {
             *count += 1;
@@ -199,6 +201,12 @@ impl Tally {
     /// A command was refused before anything was done.
     pub(crate) fn reject(&mut self, command: CommandId) {
         self.times[command.at()].rejected += 1;
+    }
+
+    /// Some calls of scripts have failed, or were refused.
+    pub(crate) fn add_errors(&mut self, command: CommandId, failed: u64, rejected: u64) {
+        self.times[command.at()].failed += failed;
+        self.times[command.at()].rejected += rejected;
     }
 
     /// Resets all counters except the latencies by kind.

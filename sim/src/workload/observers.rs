@@ -199,7 +199,10 @@ impl Observers {
         let chance =
             &mut Chance::new(Seed::from_number(options.seed), stream::MIXED_COMMANDS + 1_000);
         let generator = (options.workload.caches > 0).then(|| {
-            Generator::new(chance, |spec| !spec.keys.is_empty() && !spec.has(flag::BLOCKING))
+            let mut generator =
+                Generator::new(chance, |spec| !spec.keys.is_empty() && !spec.has(flag::BLOCKING));
+            generator.avoids_revised = options.older_node;
+            generator
         });
         Self { generator, states: PerClient::default(), keys: 0, hot_keys: 0 }
     }

@@ -90,6 +90,11 @@ impl State {
         Self { random, clock: inputs.clock, json_settings: Value::NIL, coroutines: Vec::new() }
     }
 
+    /// The same settings with other inputs.
+    pub(crate) fn fork(&self, inputs: Inputs) -> Self {
+        Self { json_settings: self.json_settings, ..Self::new(inputs) }
+    }
+
     pub(crate) fn roots(&self) -> impl Iterator<Item = Value> {
         self.coroutines.iter().map(|&id| Value::thread(id)).chain([self.json_settings])
     }

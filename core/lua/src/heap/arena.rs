@@ -4,7 +4,7 @@ use alloc::{vec, vec::Vec};
 use core::ops::{Index, IndexMut};
 
 /// A free slot holds the default of its type.
-#[derive(Default)]
+#[derive(Clone, Default)]
 pub(crate) struct Arena<T> {
     slots: Vec<T>,
     /// The free slots, the lowest last.

@@ -21,6 +21,7 @@ use crate::number::{format_number, is_plain_integer, parse_number};
 use crate::program::{Chunk, Program};
 use crate::value::{Function, Home, Str, Unpacked, Value};
 
+#[derive(Clone)]
 pub(crate) struct Heap {
     pub(crate) meter: Meter,
     pub(crate) library: Library,
@@ -35,6 +36,7 @@ pub(crate) struct Heap {
 }
 
 /// Most strings are short, and need no allocation of their own.
+#[derive(Clone)]
 enum Text {
     Short { length: u8, bytes: [u8; SHORT] },
     Long(Box<[u8]>),
@@ -48,6 +50,7 @@ impl Default for Text {
     }
 }
 
+#[derive(Clone)]
 pub(crate) enum Closure {
     /// A function of the script, with the cells of its upvalues.
     Lua { code: Code, upvalues: Box<[u32]> },

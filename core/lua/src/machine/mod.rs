@@ -75,6 +75,23 @@ impl Machine {
         machine
     }
 
+    pub(crate) fn fork(&self, inputs: Inputs) -> Self {
+        assert!(self.thread.frames.is_empty() && self.resumers.is_empty(), "the run has returned");
+        let mut heap = self.heap.clone();
+        heap.meter.restart(inputs.limits);
+        Self {
+            heap,
+            thread: self.thread.clone(),
+            resumers: Vec::new(),
+            state: self.state.fork(inputs),
+            values: Vec::new(),
+            text: Vec::new(),
+            kept: self.kept.clone(),
+            pending: None,
+            is_inside_builtin: false,
+        }
+    }
+
     pub(crate) fn start(&mut self, function: Value, arguments: &[Value]) {
         if self.pending.is_some() {
             return;
@@ -143,7 +160,7 @@ impl Machine {
     }
 
     #[cold]
-    fn collect(&mut self) -> Result<()> {
+    pub(crate) fn collect(&mut self) -> Result<()> {
         let roots = self.kept.iter().copied().chain(self.state.roots());
         self.heap.collect(roots, iter::once(&mut self.thread).chain(&mut self.resumers))
     }

@@ -99,6 +99,14 @@ pub(super) enum After {
     Concat { to: Register, first: Register, last: Register },
 }
 
+impl Clone for Thread {
+    /// Copies a thread that does not run. None can yield within a task, so it needs no tasks.
+    fn clone(&self) -> Self {
+        assert!(self.tasks.is_empty() || self.status == Status::Dead, "the thread does not run");
+        Self { stack: self.stack.clone(), frames: self.frames.clone(), tasks: Vec::new(), ..*self }
+    }
+}
+
 impl Thread {
     /// A coroutine that will call `function`.
     pub(crate) fn new(function: Value) -> Self {

@@ -84,5 +84,14 @@ impl Users {
 
 /// A user as ACL LIST shows it.
 pub fn acl_line(name: &[u8], user: &User) -> Vec<u8> {
-    [b"user ", name, b" ", &user.text()].concat()
+    let (mut line, mut follows_channel) = ([b"user ", name].concat(), false);
+    for word in user.text().split(|byte| *byte == b' ') {
+        let (parenthesis, rule) = word.split_at(word.starts_with(b"(").into());
+        // Without this rule, a server whose users begin with all channels would keep them.
+        let resets = rule.starts_with(b"&") && rule != b"&*" && !follows_channel;
+        let reset: &[u8] = if resets { b"resetchannels " } else { b"" };
+        line.extend([b" ", parenthesis, reset, rule].concat());
+        follows_channel = rule.starts_with(b"&");
+    }
+    line
 }

@@ -1,6 +1,6 @@
 //! The subcommands of ACL that the session answers: about the own user, categories and refusals.
 
-use alloc::collections::VecDeque;
+use alloc::collections::{BTreeMap, VecDeque};
 use alloc::string::{String, ToString as _};
 use alloc::vec::Vec;
 
@@ -30,6 +30,31 @@ pub struct Refusals {
     entries: VecDeque<Entry>,
     /// The number of all refusals so far.
     count: u64,
+    /// How often each reason has applied, since the counters were reset.
+    by_reason: BTreeMap<&'static str, u64>,
+}
+
+/// What a user was refused.
+#[derive(Debug, PartialEq, Eq)]
+pub(crate) struct Denial {
+    reason: &'static str,
+    object: Vec<u8>,
+    user: Vec<u8>,
+}
+
+impl Denial {
+    pub(crate) fn new(spec: &Spec, args: &Args<'_>, denied: Denied, user: &[u8]) -> Self {
+        let (reason, object) = match denied {
+            Denied::Command | Denied::Pattern(_) => ("command", spec.name.as_bytes()),
+            Denied::Key(at) => ("key", args.at(at)),
+            Denied::Channel(at) => ("channel", args.at(at)),
+        };
+        Self {
+            reason,
+            object: object[..object.len().min(MOST_OBJECT)].to_vec(),
+            user: user.to_vec(),
+        }
+    }
 }
 
 /// A refusal that happened once or several times.
@@ -37,9 +62,9 @@ pub struct Refusals {
 struct Entry {
     id: u64,
     count: u64,
-    reason: &'static str,
-    object: Vec<u8>,
-    user: Vec<u8>,
+    denial: Denial,
+    /// `toplevel`, `multi` or `lua`.
+    context: &'static str,
     client: String,
     created: WallTime,
     updated: WallTime,
@@ -55,42 +80,60 @@ impl Refusals {
         by: &Connection,
         now: Now,
     ) {
-        let (reason, object) = match denied {
-            Denied::Command | Denied::Pattern(_) => ("command", spec.name.as_bytes()),
-            Denied::Key(at) => ("key", args.at(at)),
-            Denied::Channel(at) => ("channel", args.at(at)),
-        };
-        self.note(reason, object, by.user().to_vec(), by, now);
+        let is_queued = by.transaction.as_ref().is_some_and(|it| it.open);
+        self.note_within(if is_queued { "multi" } else { "toplevel" }, spec, args, denied, by, now);
+    }
+
+    /// The same, in a given context.
+    pub(crate) fn note_within(
+        &mut self,
+        context: &'static str,
+        spec: &Spec,
+        args: &Args<'_>,
+        denied: Denied,
+        by: &Connection,
+        now: Now,
+    ) {
+        self.note(Denial::new(spec, args, denied, by.user()), 1, context, &line(by, now), now);
+    }
+
+    /// Notes refused calls of a script, whose client may be at another node.
+    pub(crate) fn note_script(&mut self, denial: Denial, times: u64, now: Now) {
+        let client = line(&Connection::new(0, now), now)
+            .replace("user=default", &alloc::format!("user={}", denial.user.escape_ascii()));
+        self.note(denial, times, "lua", &client, now);
     }
 
     /// Notes a failed login as `user`.
     pub fn note_login(&mut self, user: &[u8], by: &Connection, now: Now) {
-        self.note("auth", b"AUTH", user[..user.len().min(MOST_OBJECT)].to_vec(), by, now);
+        let (object, user) = (b"AUTH".to_vec(), user[..user.len().min(MOST_OBJECT)].to_vec());
+        self.note(Denial { reason: "auth", object, user }, 1, "toplevel", &line(by, now), now);
     }
 
-    fn note(
-        &mut self,
-        reason: &'static str,
-        object: &[u8],
-        user: Vec<u8>,
-        by: &Connection,
-        now: Now,
-    ) {
-        let object = &object[..object.len().min(MOST_OBJECT)];
-        let client = line(by, now).trim_end().to_string();
-        let same =
-            |entry: &Entry| entry.reason == reason && entry.object == object && entry.user == user;
+    /// The number of refusals for a reason of ACL LOG.
+    pub(super) fn count_of(&self, reason: &str) -> u64 {
+        self.by_reason.get(reason).copied().unwrap_or(0)
+    }
+
+    pub(crate) fn reset_counters(&mut self) {
+        self.by_reason.clear();
+    }
+
+    fn note(&mut self, denial: Denial, count: u64, context: &'static str, client: &str, now: Now) {
+        *self.by_reason.entry(denial.reason).or_default() += count;
+        let client = client.trim_end().to_string();
+        let same = |entry: &Entry| entry.denial == denial && entry.context == context;
         if let Some(at) = self.entries.iter().position(same)
             && let Some(mut entry) = self.entries.remove(at)
         {
-            (entry.count, entry.updated, entry.client) = (entry.count + 1, now.wall, client);
+            (entry.count, entry.updated, entry.client) = (entry.count + count, now.wall, client);
             self.entries.push_front(entry);
             return;
         }
-        let (id, object) = (self.count, object.to_vec());
+        let id = self.count;
         self.count += 1;
         let (created, updated) = (now.wall, now.wall);
-        let entry = Entry { id, count: 1, reason, object, user, client, created, updated };
+        let entry = Entry { id, count, denial, context, client, created, updated };
         self.entries.push_front(entry);
         self.entries.truncate(MOST_REFUSALS);
     }
@@ -109,10 +152,10 @@ impl Refusals {
             reply.bulk(b"count");
             reply.count(entry.count);
             for (name, value) in [
-                ("reason", entry.reason.as_bytes()),
-                ("context", b"toplevel"),
-                ("object", &entry.object),
-                ("username", &entry.user),
+                ("reason", entry.denial.reason.as_bytes()),
+                ("context", entry.context.as_bytes()),
+                ("object", &entry.denial.object),
+                ("username", &entry.denial.user),
             ] {
                 reply.bulk(name.as_bytes());
                 reply.bulk(value);

@@ -75,6 +75,24 @@ static PARAMETERS: &[Parameter] = &[
     row("timeout", "0", Kind::Number(0)),
 ];
 
+/// Numbers that tune parts of Redis which a node does not have. Setup scripts set them, so CONFIG
+/// SET accepts them. Older names have `ziplist` for `listpack`.
+const IGNORED: &[&str] = &[
+    "busy-reply-threshold",
+    "hash-max-listpack-entries",
+    "hash-max-listpack-value",
+    "hll-sparse-max-bytes",
+    "hz",
+    "list-compress-depth",
+    "list-max-listpack-size",
+    "lua-time-limit",
+    "set-max-intset-entries",
+    "set-max-listpack-entries",
+    "set-max-listpack-value",
+    "zset-max-listpack-entries",
+    "zset-max-listpack-value",
+];
+
 /// The changed values of settings.
 #[derive(Clone, Debug, Default)]
 pub struct Settings {
@@ -223,6 +241,13 @@ fn set(args: &Args<'_>, caller: &mut Caller<'_, '_>, reply: &mut Reply<'_>) -> E
     let mut changes: Vec<(usize, String)> = Vec::new();
     for pair in 1..args.len() / 2 {
         let (name, value) = (args.at(2 * pair), args.at(2 * pair + 1));
+        let modern =
+            String::from_utf8_lossy(name).to_ascii_lowercase().replace("ziplist", "listpack");
+        if IGNORED.contains(&modern.as_str()) {
+            let Err(why) = check_value(Kind::Number(-MOST_NUMBER), value) else { continue };
+            refuse(reply, name, &why);
+            return Effect::None;
+        }
         let Some(at) = find(name) else {
             let is_fixed = |(fixed, _): &(&str, _)| fixed.as_bytes().eq_ignore_ascii_case(name);
             if settings.further.iter().any(is_fixed) {

@@ -251,6 +251,9 @@ fn stats(facts: &Facts<'_>, out: &mut String) -> fmt::Result {
         "tracking_total_prefixes": facts.client_counts.tracking.prefixes,
         "eventloop_duration_sum": facts.measured.busy.0 / 1_000,
         "acl_access_denied_auth": facts.logins_failed,
+        "acl_access_denied_cmd": facts.refusals.count_of("command"),
+        "acl_access_denied_key": facts.refusals.count_of("key"),
+        "acl_access_denied_channel": facts.refusals.count_of("channel"),
         "total_error_replies": facts.errors.iter().map(|(_, count)| count).sum::<u64>(),
     )
 }

@@ -30,6 +30,7 @@ use alloc::string::String;
 use alloc::sync::Arc;
 use alloc::vec::Vec;
 
+pub(crate) use acl::Denial;
 pub use acl::{Refusals, put_denied};
 pub use backup::{BackupCommand, Saves};
 pub use client::{KillFilter, ListFilter, NO_SUCH_CLIENT, put_list};
@@ -46,7 +47,7 @@ pub(crate) use info::shows_keyspace;
 pub use multi::{MOST_BYTES, Other, TOO_LONG, Transaction};
 pub use sentinel::SentinelFacts;
 pub(crate) use sentinel::{MASTER_NAME, is_of_sentinel};
-pub(crate) use shown::{monitor_line, put_shortened};
+pub(crate) use shown::{monitor_line, monitor_line_of, put_shortened};
 pub use slowlog::SlowLog;
 pub use spikes::{LatencyEvent, Spikes};
 pub use tracking::{TrackingMode, TrackingOptions};

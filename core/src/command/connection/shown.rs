@@ -4,6 +4,7 @@ use alloc::format;
 use alloc::vec::Vec;
 
 use crate::command::connection::Connection;
+use crate::ids::Keyspace;
 use crate::resp::{Args, Reply};
 use crate::time::WallTime;
 
@@ -34,8 +35,17 @@ pub(crate) fn put_shortened(args: &Args<'_>, reply: &mut Reply<'_>) {
 
 /// The line that monitors get for a command, encoded.
 pub(crate) fn monitor_line(args: &Args<'_>, connection: &Connection, now: WallTime) -> Vec<u8> {
+    monitor_line_of(args, connection.keyspace, connection.address_or_unknown(), now)
+}
+
+/// The same for any sender.
+pub(crate) fn monitor_line_of(
+    args: &Args<'_>,
+    Keyspace(keyspace): Keyspace,
+    address: impl core::fmt::Display,
+    now: WallTime,
+) -> Vec<u8> {
     let (seconds, micros) = (now.0 / 1_000, now.0 % 1_000 * 1_000);
-    let (keyspace, address) = (connection.keyspace.0, connection.address_or_unknown());
     let mut line = format!("+{seconds}.{micros:06} [{keyspace} {address}]").into_bytes();
     let mut room = LINE_BYTES;
     for (at, word) in words(args).enumerate() {

@@ -22,7 +22,9 @@ use crate::command::run::{self, Apply, Applying, Found, Keys, Outcome, Reading, 
 use crate::command::scan::work_of_scan;
 use crate::command::scope::Scope;
 use crate::command::scripts::across::Exchange;
+use crate::command::scripts::call_log::CallLog;
 use crate::command::scripts::clock::Clock;
+use crate::command::scripts::constant;
 use crate::command::scripts::envelope::{Envelope, Retry};
 use crate::command::scripts::redis_table::raise;
 use crate::command::scripts::script::MOST_MEMORY;
@@ -150,6 +152,7 @@ pub(super) struct Caller {
     /// Changes with each call.
     chance: u64,
     pub(super) clock: Clock,
+    pub(super) log: CallLog,
     /// Reused memory for a command, and for its answer.
     places: ArgsBuffer,
     words: Vec<u8>,
@@ -175,6 +178,7 @@ impl Caller {
             first_key: None,
             chance,
             clock,
+            log: CallLog::default(),
             places: ArgsBuffer::default(),
             words: Vec::new(),
             answer: Vec::new(),
@@ -218,6 +222,7 @@ impl Caller {
         let built = if reply.is_spent() { MOST_MEMORY } else { answer.len() };
         let bytes = words.len() + built + run.arguments().len() * VALUE_BYTES;
         run.charge(CALL_STEPS + items.saturating_mul(ITEM_STEPS) + (bytes / STEP_BYTES) as u64);
+        self.log.end(&answer);
         let (value, _) = resp::decode(&answer).ok().flatten().expect("a command has one answer");
         match value {
             resp::Value::Error(text) if !protected => raise(run, text),
@@ -271,6 +276,7 @@ impl Caller {
         reply: &mut Reply<'_>,
     ) -> Result<usize, Failed> {
         let spec = self.resolve(args)?;
+        self.log.begin(spec);
         // A command that waits does not do so here, as in a transaction.
         let is_barred = spec.has(NOSCRIPT) && !spec.has(BLOCKING) || spec.has(ADMIN);
         if is_barred || OF_ONE_REPLICA.contains(&spec.name) {
@@ -279,6 +285,7 @@ impl Caller {
         if let Some((name, user)) = &self.user
             && let Err(denied) = user.check_call(spec, args, self.envelope.level)
         {
+            self.log.deny(spec, args, denied, name);
             let mut text = Vec::new();
             put_denied(spec, denied, name, &mut Reply::new(&mut text, Proto::Resp2));
             let reason = text.trim_ascii_end().splitn(2, |byte| *byte == b' ').last();
@@ -288,6 +295,7 @@ impl Caller {
         if spec.replicates() && !self.may_write {
             return Err(READ_ONLY.into());
         }
+        self.log.admit(args, self.keyspace, || access.now().shifted(-access.store().skew()));
         if !may_join(spec) {
             return self.run_without_keys(spec, args, access, reply).map(|()| 0);
         }
@@ -385,6 +393,7 @@ impl Caller {
         access: &mut Access<'_>,
         reply: &mut Reply<'_>,
     ) -> Result<(), Failed> {
+        let is_current = self.envelope.level >= Level::RELEASE_0_3;
         match (spec.name, args.len()) {
             ("ping", 1) => reply.simple("PONG"),
             ("ping" | "echo", 2) => reply.bulk(args.at(1)),
@@ -393,6 +402,8 @@ impl Caller {
                 self.keyspace = selected(args)?;
                 reply.ok();
             }
+            ("wait" | "waitaof", _) if is_current => constant::wait(spec, args, reply)?,
+            ("info", _) if is_current => constant::info(args, reply)?,
             ("time", _) => {
                 let micros = self.clock.read(self.envelope.level, access);
                 reply.array(2);

@@ -7,12 +7,14 @@ use alloc::collections::BTreeMap;
 use alloc::sync::Arc;
 use alloc::vec::Vec;
 
-use driftless_lua::Program;
+use driftless_lua::{Inputs, Program, Run, Value};
 
 use crate::command::access::User;
 use crate::command::edition::Edition;
+use crate::command::scripts::call_log::CallLog;
 use crate::command::scripts::heaps::Heaps;
 use crate::command::scripts::redis_table::Globals;
+use crate::command::scripts::registration::Loaded;
 use crate::command::scripts::shebang::{self, Complaint, Flags};
 use crate::command::scripts::texts::{MOST_TEXT, Sha, TOO_LONG};
 use crate::config::Flaw;
@@ -46,6 +48,11 @@ pub(crate) struct Interpreter {
     globals: Option<Globals>,
     programs: BTreeMap<(Source, Sha), (Vec<u8>, Compiled)>,
     bytes: u64,
+    /// By the SHA-1 of a cached library, and their name.
+    functions: BTreeMap<(Sha, Vec<u8>), Loaded>,
+    function_bytes: u64,
+    /// The calls of the scripts that have ended in this turn.
+    pub(crate) calls: CallLog,
     /// `None` in a replay.
     share: Option<u64>,
     pub(crate) heaps: Heaps,
@@ -62,7 +69,7 @@ impl Interpreter {
 
     /// Bytes of the cached texts and programs.
     pub(crate) fn memory(&self) -> usize {
-        self.bytes as usize
+        (self.bytes + self.function_bytes) as usize
     }
 
     pub(super) fn globals(&mut self) -> &Globals {
@@ -82,12 +89,42 @@ impl Interpreter {
         }
         let text = text.to_vec();
         let compiled = compile(source, &text)?;
+        if source == Source::Library {
+            // They may stem from another text with this SHA-1.
+            self.forget_functions();
+        }
         if self.bytes > self.share.unwrap_or(CACHED_IN_REPLAY) {
             (self.programs, self.bytes) = (BTreeMap::new(), 0);
+            self.forget_functions();
         }
         self.bytes += text.len() as u64 + compiled.program.memory();
         self.programs.insert((source, sha), (text, compiled.clone()));
         Ok(compiled)
+    }
+
+    /// A run in which a library has loaded, and one of its functions. The library has just come
+    /// from [`Self::compiled`].
+    pub(super) fn loaded(
+        &mut self,
+        (sha, library): (Sha, &Program),
+        name: &[u8],
+        inputs: Inputs,
+    ) -> Result<(Run, Value), Complaint> {
+        let key = (sha, name.to_vec());
+        if let Some(Loaded { run, callback, .. }) = self.functions.get(&key) {
+            return Ok((run.fork(inputs), *callback));
+        }
+        if self.bytes + self.function_bytes > self.share.unwrap_or(CACHED_IN_REPLAY) {
+            self.forget_functions();
+        }
+        let loaded = Loaded::new(library, name, self.globals())?;
+        self.function_bytes += loaded.bytes;
+        let Loaded { run, callback, .. } = self.functions.entry(key).or_insert(loaded);
+        Ok((run.fork(inputs), *callback))
+    }
+
+    fn forget_functions(&mut self) {
+        (self.functions, self.function_bytes) = (BTreeMap::new(), 0);
     }
 
     /// For a planted bug: the script that was last compiled under a SHA-1.

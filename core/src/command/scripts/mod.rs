@@ -4,6 +4,7 @@
 //! * `texts`, `functions`: the scripts and libraries that each partition keeps.
 //! * `interpreter`: the compiled texts of an engine. `heaps` bounds its paused scripts.
 //! * `script`: one run of a script. `calls` and `redis_table` answer it, and `values` translates.
+//! * `call_log`: its calls, for operators. `constant`: replies that must not depend on a node.
 //! * `clock`: the time that a run sees.
 //! * `read`, `write`: a run as a read, or as an operation of the log. Both may span turns.
 //! * `across`: a run at the coordinator, on the keys of several partitions.
@@ -12,8 +13,10 @@
 //! its count of steps does, so a script that passes a limit does so on all replicas.
 
 mod across;
+mod call_log;
 mod calls;
 mod clock;
+mod constant;
 mod envelope;
 pub(super) mod functions;
 mod heaps;
@@ -116,6 +119,19 @@ impl Spec {
     #[inline]
     pub const fn runs_script(&self) -> bool {
         self.categories & SCRIPTING != 0 && !self.keys.is_empty()
+    }
+
+    /// Whether it runs a script or a function with the flag `no-writes`. Any partition has the
+    /// texts.
+    pub(crate) fn declares_no_writes(&self, args: &Args<'_>, store: Option<&Store>) -> bool {
+        let of_text = |text: &[u8]| shebang::of_script(text).ok()?.0;
+        let flags = || match self.name {
+            "eval" => of_text(args.at(1)),
+            "evalsha" => of_text(texts::text_of(Sha::parse(args.at(1))?, store?)?.pieces().next()?),
+            "fcall" => Some(functions::Described::find(args.at(1), store?)?.flags),
+            _ => None,
+        };
+        flags().is_some_and(shebang::Flags::forbid_writes)
     }
 
     /// Whether the command manages scripts or functions. It uses no keyspace.

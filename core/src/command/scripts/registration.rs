@@ -1,15 +1,17 @@
 //! Loads a library: runs its code, which registers its functions.
 //!
-//! FUNCTION LOAD does that to learn the functions. FCALL does it again before each call, so no
-//! variable of a library outlives a call. Otherwise a replica would lose state when it restarts.
+//! FUNCTION LOAD does that to learn the functions. Each FCALL works on a copy of the state after
+//! loading, so no variable of a library outlives a call. Otherwise a replica would lose state when
+//! it restarts. Calls of earlier levels run the code again instead, which their steps show.
 
+use alloc::collections::BTreeSet;
 use alloc::vec::Vec;
 
-use driftless_lua::{Inputs, Limits, Run, Stop, Table, Value};
+use driftless_lua::{Inputs, Limits, Program, Run, Stop, Table, Value};
 
 use crate::command::scripts::interpreter::{Source, compile};
 use crate::command::scripts::redis_table::{Function, Globals, raise};
-use crate::command::scripts::script::{MOST_MEMORY, text_of_error};
+use crate::command::scripts::script::{MOST_MEMORY, NO_FUNCTION, text_of_error};
 use crate::command::scripts::shebang::{Complaint, Flags, check_name};
 use crate::resp::Proto;
 
@@ -32,28 +34,64 @@ pub(super) struct Registration {
 /// The functions that the code of a library registers, and the steps that this takes: at most
 /// `steps`.
 pub(super) fn functions_of(code: &[u8], steps: u64) -> Result<(Vec<Registration>, u64), Complaint> {
-    let (program, globals) = (compile(Source::Library, code)?.program, Globals::new());
+    let (all, run) = load(&compile(Source::Library, code)?.program, &Globals::new(), steps, None)?;
+    Ok((all, run.steps()))
+}
+
+/// A function, and all that it reaches of its loaded library.
+#[derive(Debug)]
+pub(super) struct Loaded {
+    pub(super) run: Run,
+    pub(super) callback: Value,
+    /// The memory that the library took. Freed objects may still have their slots.
+    pub(super) bytes: u64,
+}
+
+impl Loaded {
+    pub(super) fn new(
+        library: &Program,
+        name: &[u8],
+        globals: &Globals,
+    ) -> Result<Self, Complaint> {
+        // Collections take some more steps while the function is kept.
+        let (all, mut run) = load(library, globals, 2 * MOST_STEPS, Some(name))?;
+        let callback = all.iter().find(|it| it.name == name).ok_or(NO_FUNCTION)?.callback;
+        let bytes = run.memory();
+        run.set_global("redis", globals.running);
+        run.collect_garbage();
+        Ok(Self { run, callback, bytes })
+    }
+}
+
+/// Runs the code of a library. Only the callback of the `kept` function stays valid.
+fn load(
+    program: &Program,
+    globals: &Globals,
+    steps: u64,
+    kept: Option<&[u8]>,
+) -> Result<(Vec<Registration>, Run), Complaint> {
     let limits = Limits { steps, memory: MOST_MEMORY as u64 };
-    let mut run = Run::new(&globals.library, &program, Inputs { limits, seed: 0, clock: 0.0 });
+    let mut run = Run::new(&globals.library, program, Inputs { limits, seed: 0, clock: 0.0 });
     run.set_global("redis", globals.loading);
-    let mut all: Vec<Registration> = Vec::new();
+    let (mut all, mut names) = (Vec::new(), BTreeSet::new());
     let error = loop {
         match run.resume(MOST_STEPS) {
             Stop::Paused => {}
             Stop::Host(number) if Function::numbered(number) == Function::Register => {
-                let is_known = |new: &Registration| {
-                    all.iter().any(|known| known.name.eq_ignore_ascii_case(&new.name))
-                };
                 match register(&mut run) {
-                    Some(new) if is_known(&new) => {
+                    Some(new) if !names.insert(new.name.to_ascii_lowercase()) => {
                         break b"ERR Function already exists in the library".to_vec();
+                    }
+                    Some(new) if kept == Some(&new.name[..]) => {
+                        run.keep(new.callback);
+                        all.push(new);
                     }
                     new => all.extend(new),
                 }
             }
             Stop::Host(number) => Function::numbered(number).answer(&mut run, &mut Proto::Resp2),
             Stop::Returned if all.is_empty() => return Err(b"ERR No functions registered".into()),
-            Stop::Returned => return Ok((all, run.steps())),
+            Stop::Returned => return Ok((all, run)),
             Stop::Failed(failure) => break text_of_error(&run, failure.value),
             Stop::Exceeded(_) => break b"ERR FUNCTION LOAD timeout".to_vec(),
         }

@@ -24,6 +24,7 @@ use crate::command::texts::NOT_INTEGER;
 use crate::command::transaction::Queued;
 use crate::config::{Bug, Flaw, planted};
 use crate::resp::{Args, Reply, Size};
+use crate::ring::Level;
 use crate::store::{Store, Text};
 
 /// Bytes of the memory of a run. Its arguments, its result and each call have the same limit.
@@ -31,7 +32,7 @@ pub(super) const MOST_MEMORY: usize = 64 << 20;
 
 pub(crate) const KILLED: &str = "ERR Script killed by user with SCRIPT KILL...";
 const NO_SCRIPT: &str = "NOSCRIPT No matching script. Please use EVAL.";
-const NO_FUNCTION: &str = "ERR Function not found";
+pub(super) const NO_FUNCTION: &str = "ERR Function not found";
 
 /// How far a script has come.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -80,9 +81,9 @@ impl Script {
     ) -> Result<Self, Complaint> {
         let envelope = Envelope::of(args)?;
         let is_function = spec.name.starts_with("fcall");
-        let (name, Compiled { program, flags }, keys) = if is_function {
-            let (name, compiled) = find_function(args.at(1), store, interpreter)?;
-            (name, compiled, count_keys(args, "ERR Bad number of keys provided")?)
+        let (sha, name, Compiled { program, flags }, keys) = if is_function {
+            let (sha, name, compiled) = find_function(args.at(1), store, interpreter)?;
+            (sha, name, compiled, count_keys(args, "ERR Bad number of keys provided")?)
         } else {
             if spec.name.starts_with("evalsha") && args.at(1).len() != Sha::DIGITS {
                 return Err(NO_SCRIPT.into());
@@ -94,7 +95,7 @@ impl Script {
                 None => planted!(None, bug, CachedScriptRun => interpreter.cached(sha))
                     .ok_or(NO_SCRIPT)?,
             };
-            (sha.digits().to_vec(), compiled, keys)
+            (sha, sha.digits().to_vec(), compiled, keys)
         };
         let only_reads = spec.has(READONLY) && !envelope.is_trial;
         if let Some(flags) = flags.filter(|flags| !flags.forbid_writes()) {
@@ -107,11 +108,18 @@ impl Script {
                 return Err(OOM.into());
             }
         }
-        let (user, globals) = (interpreter.user(envelope.rules), interpreter.globals());
         let limits = Limits { steps: envelope.steps, memory: MOST_MEMORY as u64 };
-        let mut run = Run::new(&globals.library, &program, Inputs { limits, seed, clock: 0.0 });
+        let inputs = Inputs { limits, seed, clock: 0.0 };
+        let (mut run, callback) = if is_function && envelope.level >= Level::RELEASE_0_3 {
+            interpreter.loaded((sha, &program), &name, inputs).map(|(run, it)| (run, Some(it)))?
+        } else {
+            (Run::new(&interpreter.globals().library, &program, inputs), None)
+        };
+        let (user, globals) = (interpreter.user(envelope.rules), interpreter.globals());
         let arguments = lists(&mut run, args, keys).map_err(|TooLarge| too_large())?;
-        if is_function {
+        if let Some(callback) = callback {
+            run.call(callback, &arguments);
+        } else if is_function {
             for list in arguments {
                 run.keep(list);
             }
@@ -125,7 +133,8 @@ impl Script {
         if keys > 0 {
             caller.note_key(args.at(3));
         }
-        let loading = is_function.then_some(loading);
+        caller.log.is_monitored = interpreter.calls.is_monitored;
+        let loading = (is_function && callback.is_none()).then_some(loading);
         Ok(Self { run, name, loading, caller, flaw: interpreter.flaw, awaited: None })
     }
 
@@ -145,6 +154,11 @@ impl Script {
             }
         }
         Progress::Paused
+    }
+
+    /// Passes its calls on, once it has ended.
+    pub(super) fn report_calls(&mut self, interpreter: &mut Interpreter) {
+        interpreter.calls.append(self.caller.log.take());
     }
 
     /// Bytes of its Lua heap.
@@ -200,6 +214,10 @@ impl Script {
             Stop::Exceeded(Limit::Steps) => Halt::Steps,
             Stop::Exceeded(Limit::Memory) => Halt::Memory,
         };
+        if matches!(halt, Halt::Retry(_) | Halt::Overdue) {
+            // The script runs again, and makes its calls again.
+            self.caller.log.take();
+        }
         Some(self.halt(halt, reply))
     }
 
@@ -328,14 +346,14 @@ fn find_script<'a>(
     Some((Sha(envelope.sha.try_into().ok()?), Some(Text::Whole(args.at(1)))))
 }
 
-/// The name under which a function was registered, and its library with the function's flags.
+/// The SHA-1 of a function's library, its registered name, and the library with its flags.
 fn find_function(
     name: &[u8],
     store: &Store,
     interpreter: &mut Interpreter,
-) -> Result<(Vec<u8>, Compiled), Complaint> {
+) -> Result<(Sha, Vec<u8>, Compiled), Complaint> {
     let function = Described::find(name, store).ok_or(NO_FUNCTION)?;
     let code = Shelf::Library.get(&function.library, store).ok_or(NO_FUNCTION)?;
     let Compiled { program, .. } = interpreter.compiled(Source::Library, function.sha, code)?;
-    Ok((function.name, Compiled { program, flags: Some(function.flags) }))
+    Ok((function.sha, function.name, Compiled { program, flags: Some(function.flags) }))
 }

@@ -162,7 +162,11 @@ impl ScriptWrite {
         store.open_journal(applying.version);
         let budget = self.budget.as_ref().expect("the operation has begun");
         let access = &mut Access::Write { store, applying, budget, published: &mut published };
-        match script.resume(steps, access, reply) {
+        let progress = script.resume(steps, access, reply);
+        if progress != Progress::Paused {
+            script.report_calls(interpreter);
+        }
+        match progress {
             Progress::Paused => {
                 store.pause_journal();
                 self.paused = Some((script, published));

@@ -275,7 +275,8 @@ impl Clients {
         if !state.connection.authenticated && bar.is_none() {
             self.users.keep_in(state, context.config);
         }
-        let is_paused = bar.is_none() && pause.holds(spec, &mut state.connection, now.mono);
+        let reads = || scripts::only_reads(spec, args, partitions, context.partitioning);
+        let is_paused = bar.is_none() && pause.holds(spec, reads, &mut state.connection, now.mono);
         if is_paused || self.founding.holds(spec, args, &mut bar, context) {
             return Admission::Busy;
         }

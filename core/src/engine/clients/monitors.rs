@@ -60,10 +60,15 @@ impl Monitors {
         let is_shown = !self.is_empty() && !spec.has(flag::ADMIN);
         let Some(client) = context.sessions.client(client).filter(|_| is_shown) else { return };
         let line = monitor_line(args, &client.connection, context.now.wall);
+        self.show_line(&line, context);
+    }
+
+    /// Shows a line to all monitors of the node.
+    pub(super) fn show_line(&self, line: &[u8], context: &mut Context<'_>) {
         for engine in &self.engines {
-            context.send_memo(*engine, Memo::Line(&line));
+            context.send_memo(*engine, Memo::Line(line));
         }
-        self.deliver(&line, context);
+        self.deliver(line, context);
     }
 
     /// Sends a line to the monitors of this engine that have got the answer to MONITOR.

@@ -229,6 +229,7 @@ impl Clients {
     fn reset_counters(&mut self, context: &mut Context<'_>) {
         *context.counts = <_>::default();
         self.calls.fill(0);
+        self.refusals.reset_counters();
         context.sessions.tally.reset();
         self.measured_before = self.measured;
         self.reported.reset_counters();

@@ -41,6 +41,25 @@ impl Clients {
         Admission::Taken
     }
 
+    /// Counts and shows the calls of the scripts that have ended in this turn.
+    pub(in crate::engine) fn report_script_calls(&mut self, context: &mut Context<'_>) {
+        context.interpreter.calls.is_monitored = !self.monitors.is_empty();
+        if context.interpreter.calls.counts.is_empty() {
+            return;
+        }
+        let log = context.interpreter.calls.take();
+        for counts in log.counts {
+            self.calls[counts.command.at()] += counts.calls;
+            context.sessions.tally.add_errors(counts.command, counts.failed, counts.rejected);
+        }
+        for (denial, times) in log.denials {
+            self.refusals.note_script(denial, times, context.now);
+        }
+        for line in log.lines.split_inclusive(|byte| *byte == b'\n') {
+            self.monitors.show_line(line, context);
+        }
+    }
+
     /// Forgets a client as a monitor or for tracking, if it has turned them off or is gone.
     pub(super) fn review_observer(&mut self, client: ClientId, context: &mut Context<'_>) {
         let connection = context.sessions.client(client).map(|client| &client.connection);

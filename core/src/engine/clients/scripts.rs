@@ -18,6 +18,7 @@ use crate::engine::clients::{Asked, Clients, across};
 use crate::engine::partitions::Partitions;
 use crate::ids::{ClientId, Keyspace, PartitionId};
 use crate::message::{Agreed, Ticket};
+use crate::placement::Partitioning;
 use crate::resp::{Args, ArgsBuffer, Proto};
 use crate::ring::Level;
 use crate::room::Lack;
@@ -317,6 +318,16 @@ impl Clients {
 fn is_full(id: PartitionId, Context { ring, config, now, peers, .. }: &Context<'_>) -> bool {
     let lack = |node| peers.rooms.lack(node, now.mono, config.timing.patience);
     ring.has(id) && ring.row(id).nodes().any(|node| matches!(lack(node), Some(Lack::Full(_))))
+}
+
+/// Whether a command runs a script that is known here to have the flag `no-writes`.
+pub(super) fn only_reads(
+    spec: &Spec,
+    args: &Args<'_>,
+    partitions: &Partitions,
+    partitioning: &Partitioning,
+) -> bool {
+    spec.declares_no_writes(args, partitions.with_keys(partitioning).next().map(|it| &it.store))
 }
 
 /// Whether so many commands wait for their leaders that a text is not cached this time. No client

@@ -175,7 +175,7 @@ impl Clients {
         let mut allows = true;
         transaction.each(|spec, args| {
             if let Err(denied) = user.check(spec, args) {
-                self.refusals.note_command(spec, args, denied, connection, now);
+                self.refusals.note_within("multi", spec, args, denied, connection, now);
                 allows = false;
             }
         });
