@@ -30,6 +30,33 @@ fn three_nodes_open_and_finish_their_upgrade() {
 }
 
 #[test]
+fn revised_commands_replay_by_their_earlier_rules() {
+    const ERRORS: [&str; 5] = [
+        "ERR Invalid stream ID specified as stream command argument",
+        "ERR Unknown Redis command called from script",
+        "ERR syntax error",
+        "ERR This Redis command is not allowed from script",
+        "ERR This Redis command is not allowed from script",
+    ];
+    let unpacked = Unpacked::new("0.2.0/revised", &["one"]);
+    let cluster = Cluster::start_on(Some(&unpacked.0), 1, &[]);
+    let ask = |name: &str, args: &[&str]| -> Vec<String> {
+        until("the node replies", || {
+            cmd(name).arg(args).query(&mut connect(&cluster.url(0)).ok()?).ok()
+        })
+    };
+    let mut names = ask("KEYS", &["*"]);
+    names.sort();
+    assert_eq!(names, ["errors", "hash", "loaded", "places", "set", "sorted", "z"]);
+    assert_eq!(ask("ZRANGE", &["z", "0", "-1"]), ["a", "b", "c"]);
+    assert_eq!(ask("LRANGE", &["sorted", "0", "-1"]), ["a", "b"]);
+    assert_eq!(ask("LRANGE", &["errors", "0", "-1"]), ERRORS);
+    assert_eq!(ask("MGET", &["loaded"]), ["50064953 4.45e-06"]);
+    assert_eq!(ask("ACL", &["USERS"]), ["default"]);
+    assert!(ask("FUNCTION", &["LIST", "LIBRARYNAME", "quoted"]).is_empty());
+}
+
+#[test]
 fn the_backups_load() {
     for name in ["backup.resp", "backup.resp.gz", "backup.rdb", "backup.rdb.gz", "export.resp.gz"] {
         let cluster = Cluster::start(1, &[]);
