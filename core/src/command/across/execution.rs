@@ -227,10 +227,12 @@ impl Execution {
                 Yield::Paused => return Ok(None),
                 Yield::Calls(command) => self.admit(command, &rounds.partitioning)?,
                 Yield::Ended(reply) => {
+                    running.report_calls(host.interpreter);
                     *script = None;
                     return Ok(Some(Pending::Ready(reply)));
                 }
                 Yield::Aborted(error) => {
+                    running.report_calls(host.interpreter);
                     *self = Self { refusal: Some(error), ..Self::default() };
                     return Err(Setback);
                 }

@@ -85,6 +85,11 @@ impl ScriptAcross {
         self.script.heap() as usize + self.budget.claimed()
     }
 
+    /// Passes its calls on, once it has ended.
+    pub(in crate::command) fn report_calls(&mut self, interpreter: &mut Interpreter) {
+        self.script.report_calls(interpreter);
+    }
+
     pub(in crate::command) fn answer(&mut self, result: Vec<u8>) {
         self.exchange.result = Some(result);
     }

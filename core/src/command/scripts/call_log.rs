@@ -42,9 +42,9 @@ pub(crate) struct CallCounts {
 }
 
 impl CallLog {
-    /// A call names a known command.
+    /// A call names a known command. One that waits for another partition begins twice.
     pub(super) fn begin(&mut self, spec: &Spec) {
-        self.open = Some((spec.id, false));
+        self.open.get_or_insert((spec.id, false));
     }
 
     /// Its user may not run it.
@@ -59,8 +59,8 @@ impl CallLog {
         keyspace: Keyspace,
         now: impl Fn() -> WallTime,
     ) {
-        self.open = self.open.map(|(command, _)| (command, true));
-        if self.is_monitored {
+        let (_, has_run) = self.open.as_mut().expect("the call has begun");
+        if !core::mem::replace(has_run, true) && self.is_monitored {
             self.add_lines(|| monitor_line_of(args, keyspace, "lua", now()));
         }
     }

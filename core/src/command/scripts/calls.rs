@@ -295,7 +295,7 @@ impl Caller {
         if spec.replicates() && !self.may_write {
             return Err(READ_ONLY.into());
         }
-        self.log.admit(args, self.keyspace, || access.now().shifted(-access.store().skew()));
+        self.log.admit(args, self.keyspace, || self.clock.unix_time(access));
         if !may_join(spec) {
             return self.run_without_keys(spec, args, access, reply).map(|()| 0);
         }

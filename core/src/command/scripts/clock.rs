@@ -7,7 +7,7 @@
 use crate::command::scripts::calls::Access;
 use crate::ring::Level;
 use crate::store::{SCRIPT_TIME, Store};
-use crate::time::Stamp;
+use crate::time::{Stamp, WallTime};
 
 /// The time of a log, in microseconds.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
@@ -52,6 +52,11 @@ impl Clock {
         self.seen
     }
 
+    /// The time for monitors, which the script does not see.
+    pub(super) fn unix_time(self, access: &Access<'_>) -> WallTime {
+        access.now().max(WallTime(self.earliest.0 / 1_000)).shifted(-access.store().skew())
+    }
+
     /// Microseconds since the Unix epoch. Scripts of earlier levels see whole milliseconds.
     pub(super) fn read(&mut self, level: Level, access: &mut Access<'_>) -> u64 {
         let mut time = Micros(access.now().0.saturating_mul(1_000));
@@ -85,7 +90,6 @@ mod tests {
     use crate::command::{Applying, Budget};
     use crate::config::Bug;
     use crate::store::Version;
-    use crate::time::WallTime;
 
     #[test]
     fn scripts_in_entries_of_earlier_levels_see_milliseconds_and_store_nothing() {

@@ -214,10 +214,6 @@ impl Script {
             Stop::Exceeded(Limit::Steps) => Halt::Steps,
             Stop::Exceeded(Limit::Memory) => Halt::Memory,
         };
-        if matches!(halt, Halt::Retry(_) | Halt::Overdue) {
-            // The script runs again, and makes its calls again.
-            self.caller.log.take();
-        }
         Some(self.halt(halt, reply))
     }
 
@@ -260,7 +256,11 @@ impl Script {
     }
 
     /// Ends the script where it is.
-    fn halt(&self, halt: Halt, reply: &mut Reply<'_>) -> Progress {
+    fn halt(&mut self, halt: Halt, reply: &mut Reply<'_>) -> Progress {
+        if matches!(halt, Halt::Retry(_) | Halt::Overdue) {
+            // The script runs again, and makes its calls again.
+            self.caller.log.take();
+        }
         let excess = match halt {
             Halt::Overdue => return Progress::Overdue,
             Halt::Awaits => return Progress::Paused,

@@ -243,9 +243,7 @@ impl Clients {
         context: &mut Context<'_>,
     ) -> Admission {
         let (limits, now, pause) = (&context.config.limits, context.now, context.sessions.pause);
-        let Some(state) = context.sessions.client_mut(client) else {
-            return Admission::Taken;
-        };
+        let Some(state) = context.sessions.client_mut(client) else { return Admission::Taken };
         if state.closing || args.is_empty() {
             return Admission::Taken;
         }
