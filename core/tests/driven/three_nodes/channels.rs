@@ -120,7 +120,7 @@ fn a_new_leader_knows_all_subscribers_before_it_publishes() {
     let doubtful = three.ask(others[0], &["PUBLISH", "news", "zero"]);
     assert!(doubtful.starts_with("-UNKNOWN "), "the old leader may have published it: {doubtful}");
     let message = push(&["message", "news", "one"]);
-    assert_eq!(three.ask(others[0], &["PUBLISH", "news", "one"]), format!("{message}:2\r\n"));
+    assert_eq!(three.ask(others[0], &["PUBLISH", "news", "one"]), format!(":2\r\n{message}"));
     assert_eq!(three.answers(others[1]), message);
     let lost = |event: &Event| matches!(event, Event::MessagesLost { .. });
     assert!(others.iter().all(|at| !three.nodes[*at].events.iter().any(lost)));

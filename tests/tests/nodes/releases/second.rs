@@ -185,6 +185,8 @@ impl Reader {
             self.lines.push(format!("script \"{text}\" {exists}"));
         }
         for user in self.ask::<BTreeSet<String>>("ACL LIST", b"")? {
+            // Release 0.2 lists the same channels without this rule.
+            let user = user.replace("resetchannels &", "&");
             let words = user.split(' ').map(|it| if it.starts_with('#') { "#HASH" } else { it });
             self.lines.push(words.collect::<Vec<_>>().join(" "));
         }
