@@ -48,7 +48,7 @@ impl Engine {
         clients.tracking.go_on(partitions, context);
         clients.backups.go_on(partitions, context);
         partitions.end_holds(context);
-        clients.idle.hang_up(context);
+        clients.idle.hang_up(&clients.backups, context);
         let awaited = clients.logins.await_users();
         clients.users.ask(awaited, &clients.router, partitions, context);
     }

@@ -1,10 +1,10 @@
 //! `driftless cli`: one command, a prompt, or the commands of a file.
 
 mod load;
-mod progress;
+pub(super) mod progress;
 mod save;
 mod talk;
-mod uri;
+pub(super) mod uri;
 mod watch;
 
 use std::cell::RefCell;
@@ -265,7 +265,7 @@ fn names(cli: &Cli) -> Names {
 }
 
 /// The cursor and the names in an answer to SCAN.
-fn scanned(answer: Answer) -> Option<(String, Vec<Vec<u8>>)> {
+pub(super) fn scanned(answer: Answer) -> Option<(String, Vec<Vec<u8>>)> {
     let Answer::Array(parts) = answer else { return None };
     let bytes = |answer| match answer {
         Answer::Bulk(name) => Some(name),

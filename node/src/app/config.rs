@@ -1,5 +1,7 @@
 //! `driftless config`: settings without a node.
 
+mod redis;
+
 use std::ops::RangeInclusive;
 use std::path::Path;
 
@@ -21,6 +23,21 @@ pub(super) fn print(settings: &Settings, extras: &Extras) -> Result<(), NodeErro
     settings.sentinel_at(extras)?;
     say!("{}\n{}", settings.describe(), extras.describe());
     Ok(())
+}
+
+/// Prints the settings that stand for a `redis.conf`.
+pub(crate) fn translate(file: &Path) -> Result<(), super::Failure> {
+    let text = redis::translate(file)?;
+    say!("{text}");
+    Ok(())
+}
+
+/// Reads the first argument of `serve`, where `redis-server` takes its file.
+pub(super) fn node_number(text: &str) -> Result<u32, &'static str> {
+    text.parse().map_err(|_| {
+        "this is no node number. Pass settings with --config FILE; `driftless config translate` \
+         makes that file from a redis.conf"
+    })
 }
 
 /// Prints the table of all settings. The key in a file is the name of the flag without dashes.

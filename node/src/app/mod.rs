@@ -19,11 +19,13 @@ mod interactive;
 mod local;
 mod login;
 mod memory;
+mod migrate;
 mod older;
 mod output;
 mod overview;
 mod prompt;
 mod removed;
+mod replay;
 mod resp;
 mod ring;
 mod secure;
@@ -65,7 +67,7 @@ enum Command {
         #[command(flatten)]
         extra: ExtraFlags,
         /// The same as --recipe sharded --node-num NODE
-        #[arg(value_name = "NODE", conflicts_with = "node-num")]
+        #[arg(value_name = "NODE", conflicts_with = "node-num", value_parser = config::node_number)]
         shard: Option<u32>,
         /// The same as --lines-port
         #[arg(value_name = "LINES_PORT", conflicts_with = "lines-port")]
@@ -102,6 +104,12 @@ enum Command {
     Cli(Box<cli::Cli>),
     /// Write a backup from the data directories of stopped nodes, without a cluster
     Export(export::Export),
+    /// Copy the keys of a running Redis, Valkey or Redis Cluster, and keep applying its writes
+    #[command(disable_help_flag = true)]
+    Follow(Box<migrate::follow::Follow>),
+    /// Compare the keys, TTLs and functions of a cluster with those of another server
+    #[command(disable_help_flag = true)]
+    Compare(Box<migrate::compare::Compare>),
     /// Show a cluster at work: operations, a node that is killed, one that joins, one that leaves
     Demo,
 }
@@ -115,6 +123,11 @@ enum ConfigCommand {
     },
     /// Print a table of all settings
     List,
+    /// Print the settings for a redis.conf, and list the directives that are left out
+    Translate {
+        /// The file of Redis or Valkey
+        file: PathBuf,
+    },
 }
 
 #[derive(Debug, Subcommand)]
@@ -175,6 +188,9 @@ pub(crate) fn main() -> ExitCode {
             config::list();
             Ok(())
         }
+        Command::Config { command: ConfigCommand::Translate { file } } => config::translate(&file),
+        Command::Follow(follow) => migrate::follow::run(&follow),
+        Command::Compare(compare) => migrate::compare::run(&compare),
         Command::Cluster { command } => match command {
             ClusterCommand::Start(start) => cluster::start(&start),
             ClusterCommand::Status { at, login } => {

@@ -6,10 +6,15 @@ use std::time::Duration;
 pub(crate) use driftless::answer::Answer;
 use driftless::answer::put_command;
 
+use super::cli::scanned;
+use super::replay::Words;
 use super::secure::{Link, Secure};
+use super::status::{self, Info};
 
 /// Bytes of one read.
 const READ_BYTES: usize = 64 << 10;
+/// Bytes of commands that are sent before their answers are read. Sockets have room for them.
+const SENT_BYTES: usize = 32 << 10;
 
 /// A connection to a server.
 #[derive(Debug)]
@@ -72,6 +77,60 @@ impl Connection {
         (0..count).map(|_| self.answers.next()).collect()
     }
 
+    /// Runs any number of commands, a few at a time, and passes on each answer.
+    pub(crate) fn call_each<C: AsRef<[A]>, A: AsRef<[u8]>>(
+        &mut self,
+        commands: impl IntoIterator<Item = C>,
+        mut take: impl FnMut(Answer) -> io::Result<()>,
+    ) -> io::Result<()> {
+        let mut rest = commands.into_iter().peekable();
+        while rest.peek().is_some() {
+            self.buffer.clear();
+            let mut count = 0;
+            while let Some(command) = rest.next_if(|_| self.buffer.len() < SENT_BYTES) {
+                put_command(&mut self.buffer, command.as_ref());
+                count += 1;
+            }
+            self.answers.stream.write_all(&self.buffer)?;
+            (0..count).try_for_each(|_| take(self.answers.next()?))?;
+        }
+        Ok(())
+    }
+
+    /// Runs a command. An error reply becomes an error of the kind `Other`.
+    pub(crate) fn ask<A: AsRef<[u8]>>(&mut self, command: &[A]) -> io::Result<Answer> {
+        accepted(self.call(command)?)
+    }
+
+    /// The same for any number of commands. After an error, the connection is unusable.
+    pub(crate) fn ask_all<C: AsRef<[A]>, A: AsRef<[u8]>>(
+        &mut self,
+        commands: impl IntoIterator<Item = C>,
+    ) -> io::Result<Vec<Answer>> {
+        let mut answers = Vec::new();
+        self.call_each(commands, |answer| accepted(answer).map(|answer| answers.push(answer)))?;
+        Ok(answers)
+    }
+
+    /// The fields of a section of INFO.
+    pub(crate) fn info(&mut self, section: &str) -> io::Result<Info> {
+        let Answer::Bulk(text) = self.ask(&["INFO", section])? else { return Err(unexpected()) };
+        Ok(status::parse(&String::from_utf8_lossy(&text)))
+    }
+
+    /// Selects a keyspace. Returns the next cursor, unless the scan is over, and a page of keys.
+    pub(crate) fn scan(
+        &mut self,
+        keyspace: u64,
+        cursor: &str,
+    ) -> io::Result<(Option<String>, Words)> {
+        let commands: [&[&str]; 2] =
+            [&["SELECT", &keyspace.to_string()], &["SCAN", cursor, "COUNT", "1000"]];
+        let (next, keys) =
+            self.ask_all(commands)?.pop().and_then(scanned).ok_or_else(unexpected)?;
+        Ok(((next != "0").then_some(next), keys))
+    }
+
     /// Splits the connection for two threads: one sends, one receives.
     pub(crate) fn split(self) -> io::Result<(Link, Answers)> {
         Ok((self.answers.stream.sender()?, self.answers))
@@ -97,4 +156,13 @@ impl Answers {
             }
         }
     }
+}
+
+fn accepted(answer: Answer) -> io::Result<Answer> {
+    if let Answer::Error(text) = answer { Err(io::Error::other(text)) } else { Ok(answer) }
+}
+
+/// The error for a reply of the wrong shape.
+pub(crate) fn unexpected() -> io::Error {
+    io::Error::other("unexpected reply of the server")
 }

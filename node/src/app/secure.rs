@@ -25,19 +25,19 @@ pub(crate) struct Secure {
     pub(super) tls: bool,
     /// Authorities (PEM) that may sign the certificate of the server
     #[arg(long, requires = "tls", value_name = "FILE")]
-    cacert: Option<PathBuf>,
+    pub(super) cacert: Option<PathBuf>,
     /// Certificate of this client (PEM)
     #[arg(long, requires = "key", value_name = "FILE")]
-    cert: Option<PathBuf>,
+    pub(super) cert: Option<PathBuf>,
     /// Private key of --cert (PEM)
     #[arg(long, requires = "cert", value_name = "FILE")]
-    key: Option<PathBuf>,
+    pub(super) key: Option<PathBuf>,
     /// Name in the certificate of the server [default: the host]
     #[arg(long, requires = "tls", value_name = "NAME")]
-    sni: Option<String>,
+    pub(super) sni: Option<String>,
     /// Accept any certificate
     #[arg(long, requires = "tls", conflicts_with = "cacert")]
-    insecure: bool,
+    pub(super) insecure: bool,
     /// Whether any name in the certificate is accepted.
     #[arg(skip)]
     any_name: bool,

@@ -43,6 +43,11 @@ pub trait Target {
         Ok(())
     }
 
+    /// Takes an auxiliary field of an RDB file that means nothing to the reader.
+    fn auxiliary_field(&mut self, _name: &[u8], _value: &[u8]) -> io::Result<()> {
+        Ok(())
+    }
+
     /// Learns that the next command may take long to arrive.
     fn pause(&mut self) -> io::Result<()> {
         Ok(())
@@ -114,8 +119,9 @@ pub fn read(file: impl Read, target: &mut dyn Target) -> io::Result<Contents> {
 
 /// One pass over a file, or over the files of an AOF.
 struct Reading<'t> {
-    /// `None` while the file is only checked.
     target: Option<&'t mut dyn Target>,
+    /// Whether the values of an RDB file are only checked, and become no commands.
+    is_check: bool,
     contents: Contents,
     /// Whether the commands are the log of a server.
     is_aof: bool,
@@ -128,7 +134,13 @@ impl<'t> Reading<'t> {
     const MOST_NOTED: usize = 1 << 16;
 
     fn new(target: Option<&'t mut dyn Target>) -> Self {
-        Self { target, contents: Contents::default(), is_aof: false, is_last: true }
+        Self {
+            is_check: target.is_none(),
+            target,
+            contents: Contents::default(),
+            is_aof: false,
+            is_last: true,
+        }
     }
 
     fn file(&mut self, file: impl Read) -> io::Result<()> {

@@ -69,9 +69,29 @@ impl Writer {
         } else {
             Destination::Plain(file)
         };
-        let buffer = if format.form == Form::Rdb { RDB_HEADER } else { HEADER }.to_vec();
+        Self::begin(format.form, file, draft, taken_at_ms)
+    }
+
+    /// Begins an RDB file that is fetched piece by piece, with [`Writer::take_bytes`].
+    pub(crate) fn in_memory(taken_at_ms: u64) -> io::Result<Self> {
+        Self::begin(Form::Rdb, Destination::Memory, None, taken_at_ms)
+    }
+
+    /// The bytes since the last call.
+    pub(crate) fn take_bytes(&mut self) -> Vec<u8> {
+        self.out.sum = checksum(self.out.sum, &self.out.buffer);
+        std::mem::take(&mut self.out.buffer)
+    }
+
+    fn begin(
+        form: Form,
+        file: Destination,
+        draft: Option<Draft>,
+        taken_at_ms: u64,
+    ) -> io::Result<Self> {
+        let buffer = if form == Form::Rdb { RDB_HEADER } else { HEADER }.to_vec();
         let out = Output { buffer, sum: 0, file };
-        let mut writer = Self { form: format.form, out, draft, keyspace: None, keys: 0 };
+        let mut writer = Self { form, out, draft, keyspace: None, keys: 0 };
         writer.note(Note::Time(taken_at_ms))?;
         Ok(writer)
     }
@@ -170,23 +190,29 @@ impl Writer {
 
     /// Ends the file, syncs it and gives it its name. Returns the number of keys.
     pub fn finish(mut self) -> io::Result<u64> {
+        self.put_end()?;
+        let file = match self.out.file {
+            Destination::Plain(file) => file,
+            Destination::Compressed(compressor) => compressor.finish()?,
+            Destination::Memory => return Ok(self.keys),
+        };
+        self.draft.map_or(Ok(()), |draft| draft.publish(&file))?;
+        Ok(self.keys)
+    }
+
+    /// Adds the number of keys and the checksum.
+    pub(crate) fn put_end(&mut self) -> io::Result<()> {
         self.note(Note::Keys(self.keys))?;
-        let Self { form, mut out, draft, keys, .. } = self;
-        if form == Form::Rdb {
+        let out = &mut self.out;
+        if self.form == Form::Rdb {
             out.buffer.push(opcode::EOF);
         }
         let sum = checksum(out.sum, &out.buffer);
-        match form {
+        match self.form {
             Form::Commands => put_mark(&mut out.buffer, end_text(sum).as_bytes()),
             Form::Rdb => out.buffer.extend(sum.to_le_bytes()),
         }
-        out.flush()?;
-        let file = match out.file {
-            Destination::Plain(file) => file,
-            Destination::Compressed(compressor) => compressor.finish()?,
-        };
-        draft.map_or(Ok(()), |draft| draft.publish(&file))?;
-        Ok(keys)
+        out.flush()
     }
 
     fn select(&mut self, keyspace: u8) {
@@ -236,6 +262,8 @@ struct Output {
 enum Destination {
     Plain(File),
     Compressed(Box<Compressor<File>>),
+    /// The bytes stay in the buffer.
+    Memory,
 }
 
 impl Output {
@@ -248,6 +276,7 @@ impl Output {
         match &mut self.file {
             Destination::Plain(file) => file.write_all(&self.buffer)?,
             Destination::Compressed(compressor) => compressor.write_all(&self.buffer)?,
+            Destination::Memory => return Ok(()),
         }
         self.sum = checksum(self.sum, &self.buffer);
         self.buffer.clear();

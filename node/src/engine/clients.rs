@@ -14,7 +14,7 @@ use super::backlog::{Backlog, Stall};
 use super::connection::{Connection, READ_BYTES, ReadOutcome, State, Stream};
 use super::input_claim::InputClaim;
 use super::requests::{Halt, request_all, resume};
-use crate::inbox::{ReadyQueue, Token};
+use crate::inbox::{Inbox, ReadyQueue, Token};
 use crate::memory::Pool;
 use crate::net::{self, Claimant};
 use crate::runtime_settings::ClientLimits;
@@ -532,6 +532,12 @@ impl Clients {
         // The client may be waiting until the node takes the rest of its pipeline.
         connection.ready().notify();
         self.stalls_due.get_or_insert_default();
+    }
+
+    pub(super) fn send_rdb_file_at_close(&mut self, id: u32, engine: &Arc<Inbox>) {
+        if let Some(Client { connection: Some(it), .. }) = self.open.get_mut(id as usize) {
+            it.rdb_source = Some(Arc::clone(engine));
+        }
     }
 
     /// Disconnects a client: at once if it was killed, else once its answers are sent.

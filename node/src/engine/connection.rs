@@ -12,7 +12,7 @@ use tokio::io::{AsyncWrite as _, DuplexStream};
 
 use super::arena::Arena;
 use super::pieces::Pieces;
-use crate::inbox::ReadyWaker;
+use crate::inbox::{Inbox, ReadyWaker};
 use crate::net;
 
 /// Bytes to read from one connection in one turn, while commands are small.
@@ -71,6 +71,8 @@ pub(super) struct Connection {
     pub(super) keeps: usize,
     /// Whether its commands or messages are large, and the unused bytes are only the start of one.
     pub(super) has_large_commands: bool,
+    /// The engine from which it gets an RDB file before it is closed.
+    pub(super) rdb_source: Option<Arc<Inbox>>,
 }
 
 /// How much of a connection still works.
@@ -120,6 +122,7 @@ impl Connection {
             received_behind,
             keeps,
             has_large_commands,
+            rdb_source: None,
         }
     }
 
@@ -203,9 +206,13 @@ impl Connection {
     }
 
     /// Closes the connection in an orderly way.
-    pub(super) fn close(mut self) {
-        if let Stream::Socket(socket) = &mut self.stream {
-            socket.close_notify();
+    pub(super) fn close(self) {
+        match (self.stream, self.rdb_source) {
+            (Stream::Socket(socket), Some(engine)) if self.unsent.is_empty() => {
+                net::spawn(super::rdb_transfer::serve(socket, engine));
+            }
+            (Stream::Socket(mut socket), _) => socket.close_notify(),
+            (Stream::Local { .. }, _) => (),
         }
         free(self.unsent.len(), self.unsent);
     }

@@ -11,6 +11,7 @@ mod inputs;
 mod measure;
 mod peers;
 mod pieces;
+mod rdb_transfer;
 mod recover;
 mod requests;
 
@@ -492,6 +493,9 @@ impl Driver {
             self.long_commands.run(&self.inbox, work);
         }
         for client in self.out.closes.drain(..) {
+            if self.engine.owes_rdb_file(client) {
+                self.clients.send_rdb_file_at_close(client.0, &self.inbox);
+            }
             self.clients.close(client.0, self.engine.standing(client));
         }
         if let Some(now) = self.out.shutdown.take() {

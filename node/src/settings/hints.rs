@@ -48,9 +48,10 @@ pub(super) fn other_format(line: &str) -> Option<String> {
         (":", _) => "YAML",
         _ => "a file of Redis",
     };
+    let command = if kind.ends_with("Redis") { "translate" } else { "list" };
     Some(format!(
         "this looks like {kind}, but settings are TOML, such as `port = 6379`: see `driftless \
-         config list`"
+         config {command}`"
     ))
 }
 

@@ -21,6 +21,7 @@ pub(super) mod server;
 mod shown;
 pub(super) mod slowlog;
 pub(super) mod spikes;
+pub(crate) mod sync;
 #[cfg(test)]
 mod tests;
 pub(super) mod tracking;
@@ -133,6 +134,7 @@ pub struct Connection {
     pub is_monitor: bool,
     /// Its options, while CLIENT TRACKING is on.
     pub tracking: Option<Box<TrackingOptions>>,
+    pub(crate) rdb: sync::RdbRequest,
     replies: Replies,
 }
 
@@ -249,6 +251,7 @@ impl Connection {
             transaction: None,
             is_monitor: false,
             tracking: None,
+            rdb: sync::RdbRequest::None,
             replies: Replies::On,
         }
     }

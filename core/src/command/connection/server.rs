@@ -1,6 +1,7 @@
 //! The other commands on the server: MONITOR, ROLE, SHUTDOWN, TIME, WAIT, and refused ones.
 
 use crate::command::connection::backup::NOTHING_TO_SAVE;
+use crate::command::connection::sync::{NO_REPLICATION, replconf, sync};
 use crate::command::connection::{Caller, Effect, OPERATOR, ReplicaFacts, container, help};
 use crate::command::run::Run;
 use crate::command::scope::Scope;
@@ -12,9 +13,7 @@ use crate::command::spec::{Argument, Spec};
 use crate::resp::{Args, Reply, put_decimal};
 
 const SAVED: Run = Run::Answer(|_, _, reply| reply.error(NOTHING_TO_SAVE));
-const NOT_REDIS: Run = Run::Answer(|_, _, reply| {
-    reply.error("ERR replication of Redis is not supported: this cluster replicates by itself");
-});
+const NOT_REDIS: Run = Run::Answer(|_, _, reply| reply.error(NO_REPLICATION));
 const NO_SLEEP: Run = Run::Answer(|_, _, reply| {
     reply.error("ERR DEBUG SLEEP would stop the whole node: not allowed");
 });
@@ -63,10 +62,10 @@ pub(in crate::command) const ROWS: &[Spec] = &[
         "Not supported: the cluster has its own replication.",
         "",
     ),
-    Spec::new("replconf", -1, NOT_REDIS, OPERATOR | ALLOW_BUSY).docs(
+    Spec::new("replconf", -1, Run::Answer(replconf), OPERATOR | ALLOW_BUSY).docs(
         "server",
         "3.0.0",
-        "Not supported: the cluster has its own replication.",
+        "Prepares a SYNC, for `redis-cli --rdb`.",
         "O(1)",
     ),
     Spec::new("replicaof", 3, NOT_REDIS, ADMIN | NOSCRIPT | STALE | NO_ASYNC_LOADING)
@@ -91,10 +90,10 @@ pub(in crate::command) const ROWS: &[Spec] = &[
         .docs("server", "1.0.0", "Not supported: the cluster has its own replication.", "O(1)")
         .arguments(&[Argument::string("host"), Argument::integer("port")])
         .replaced("5.0.0", "`REPLICAOF`"),
-    Spec::new("sync", 1, NOT_REDIS, ADMIN | NOSCRIPT | NO_ASYNC_LOADING | NO_MULTI).docs(
+    Spec::new("sync", 1, Run::Session(sync), ADMIN | NOSCRIPT | NO_ASYNC_LOADING | NO_MULTI).docs(
         "server",
         "1.0.0",
-        "Not supported: the cluster has its own replication.",
+        "Sends an RDB file to `redis-cli --rdb`. Replicas are not supported.",
         "",
     ),
     Spec::new("time", 1, Run::Answer(time), LOADING | STALE | FAST)

@@ -1,11 +1,12 @@
 //! Disconnects clients that were silent for too long, by Redis's setting `timeout`. A client that
 //! sends a command byte by byte stays silent until all of it has arrived. A client is not silent
-//! while it waits for an answer or for messages, or reads a long answer.
+//! while it waits for an answer or for messages, or reads a long answer or a backup.
 
 use core::hint::cold_path;
 
 use crate::command::connection::Settings;
 use crate::context::Context;
+use crate::engine::clients::backup::Backups;
 use crate::time::{Instant, Span};
 
 /// Time between two checks of all clients.
@@ -33,16 +34,20 @@ impl Idle {
     }
 
     /// Disconnects silent clients, if a check is due.
-    pub(in crate::engine) fn hang_up(&mut self, context: &mut Context<'_>) {
+    pub(in crate::engine) fn hang_up(&mut self, backups: &Backups, context: &mut Context<'_>) {
         let now = context.now.mono;
         if self.check_at.is_none_or(|at| at > now) {
             return;
         }
         cold_path();
         self.check_at = Some(now.plus(CHECK_EVERY));
-        for (_, client) in context.sessions.iter_mut() {
+        for (id, client) in context.sessions.iter_mut() {
             let connection = &client.connection;
-            if client.pending() > 0 || connection.is_listening() || connection.within {
+            if client.pending() > 0
+                || connection.is_listening()
+                || connection.within
+                || backups.is_read_by(id)
+            {
                 // Its wait may end at any time before the next check.
                 client.active_until = now.plus(CHECK_EVERY);
             } else if connection.last_used.max(client.active_until).plus(self.most) <= now {

@@ -4,38 +4,52 @@
 //! One thread reads the file and sends commands, the other receives answers. So a slow server or a
 //! slow file causes no deadlock. At most a few windows of commands wait for their answers.
 
-mod deadlines;
+mod admission;
+mod evictions;
+mod large;
 mod ring;
 mod sender;
 mod tally;
 mod users;
 
-use std::io;
+use std::io::{self, Write as _};
 use std::path::Path;
 use std::process::ExitCode;
-use std::sync::Arc;
-use std::sync::mpsc::sync_channel;
+use std::sync::mpsc::{Receiver, RecvTimeoutError, channel, sync_channel};
+use std::sync::{Arc, Mutex};
 use std::time::{Duration, Instant};
 
+use driftless::answer::put_command;
 use driftless::backup::{Contents, Input};
 use indicatif::HumanDuration;
 use serde_json::json;
 
-use super::super::resp::Connection;
+use super::super::replay;
+use super::super::resp::{Answers, Connection};
+use super::super::secure::Link;
 use super::progress::{Progress, Unit};
 use super::{Cli, connect};
-use sender::Sender;
+use admission::Admission;
+use evictions::Evictions;
+use large::LargeKeys;
+use sender::{Sender, Window};
 use tally::Tally;
 
 /// Largest number of windows without answers.
 const WINDOWS: usize = 4;
+/// While the input keeps the load waiting, this command keeps its connection from timing out.
+const PING: [&str; 2] = ["PING", "load"];
+const PING_EVERY: Duration = Duration::from_millis(500);
 
 const ONCE: &str = "the input can be read only once, so it was not checked before the load";
 
 /// Loads a file; `-` is the standard input. Fails if the file is damaged or a command fails.
-pub(super) fn run(cli: &Cli, connection: Connection, path: &Path) -> ExitCode {
+pub(super) fn run(cli: &Cli, mut connection: Connection, path: &Path) -> ExitCode {
     let begun = Instant::now();
-    let input = match open_and_check(path) {
+    let is_node = connection.info("server").is_ok_and(|it| it.contains_key("driftless_version"));
+    let request_bytes = is_node.then(|| replay::request_limit(&mut connection).ok()).flatten();
+    let admission = Admission::new(cli.keyspace, request_bytes);
+    let input = match keeping_alive(&mut connection, || open_and_check(path, admission.clone())) {
         Ok(input) => input,
         Err(error) => {
             eprintln!("Error: {}: {error}; no key was changed", path.display());
@@ -47,7 +61,7 @@ pub(super) fn run(cli: &Cli, connection: Connection, path: &Path) -> ExitCode {
     }
     let progress = Arc::new(Progress::new("loading", Unit::Bytes(input.bytes()), "the input"));
     let mut tally = Tally::new(Arc::clone(&progress));
-    let outcome = load(cli, connection, input, &progress, &mut tally);
+    let outcome = load(cli, connection, input, admission, &progress, &mut tally);
     progress.end();
     let (done, failed) = tally.finish();
     let mut summary = json!({"commands": done + failed, "done": done, "failed": failed});
@@ -67,58 +81,125 @@ pub(super) fn run(cli: &Cli, connection: Connection, path: &Path) -> ExitCode {
     if outcome.is_ok() && failed == 0 { ExitCode::SUCCESS } else { ExitCode::FAILURE }
 }
 
-fn open_and_check(path: &Path) -> io::Result<Input> {
+/// Does some work while the connection has no other use.
+fn keeping_alive<T>(connection: &mut Connection, work: impl FnOnce() -> T) -> T {
+    std::thread::scope(|scope| {
+        let (_running, ended) = channel::<()>();
+        scope.spawn(move || {
+            while ended.recv_timeout(PING_EVERY) == Err(RecvTimeoutError::Timeout)
+                && connection.call(&PING).is_ok()
+            {}
+        });
+        work()
+    })
+}
+
+fn open_and_check(path: &Path, mut admission: Admission) -> io::Result<Input> {
     let progress = Progress::new("opening", Unit::Bytes(None), "the file");
     let mut input = Input::open(path)?;
     drop(progress);
     if input.bytes().is_some() {
         let progress = Progress::new("checking", Unit::Bytes(input.bytes()), "the file");
-        input.check(&|bytes| progress.advance(bytes))?;
+        input.inspect(&mut admission, &|bytes| progress.advance(bytes))?;
     }
     Ok(input)
 }
 
 fn load(
     cli: &Cli,
-    connection: Connection,
+    mut connection: Connection,
     mut input: Input,
+    admission: Admission,
     progress: &Arc<Progress>,
     tally: &mut Tally,
 ) -> io::Result<Contents> {
+    let memory = connection.info("memory").unwrap_or_default();
+    let evictions = keeping_alive(&mut connection, || Evictions::begin(cli, &memory));
     let (link, mut answers) = connection.split()?;
+    let link = Arc::new(Mutex::new(link));
     let (tell, told) = sync_channel(WINDOWS);
     let shown = Arc::clone(progress);
-    let mut sender = Sender::new(link, tell, cli.clone(), Arc::clone(progress));
+    let mut sender =
+        Sender::new(Arc::clone(&link), admission, tell, cli.clone(), Arc::clone(progress));
     let reader = std::thread::spawn(move || {
         let outcome = input.load(&mut sender, &|bytes| shown.advance(bytes));
         (outcome, sender.finish())
     });
-    for window in told {
+    while let Some(window) = next_window(&told, &link, &mut answers, tally)? {
         progress.wait_for("the server");
         tally.take(window, &mut answers)?;
         progress.wait_for("the input");
     }
     // The thread has sent its last window, so it ends soon.
-    let (contents, postponed) =
+    let (contents, sent) =
         reader.join().map_err(|_| io::Error::other("the file could not be read"))?;
     progress.end();
     // The session of the file may end in any state, so what follows has a connection of its own.
-    let postponed = postponed?;
+    let (postponed, large) = sent?;
     if postponed.has_any() {
-        postponed.restore(&mut connect(cli)?)?;
+        connect(cli).and_then(|mut it| postponed.restore(&mut it)).map_err(|error| {
+            io::Error::other(format!("{error}; some TTLs are still postponed: load the AOF again"))
+        })?;
     }
     let mut contents = contents.map_err(|error| {
         let sent =
             if tally.has_done_any() { "; the commands before that place were sent" } else { "" };
         io::Error::other(format!("{error}{sent}"))
     })?;
+    let fits = check_fit(cli, evictions, contents.keys.map(|_| large), tally);
     if cli.keys_only {
         (contents.users, contents.settings) = Default::default();
     }
     if !contents.users.is_empty() || !contents.settings.is_empty() {
         users::restore(&mut connect(cli)?, cli.login.user.as_deref(), &mut contents, tally)?;
     }
-    Ok(contents)
+    fits.map(|()| contents)
+}
+
+/// Waits for the next window, and pings while no answer is due. `None` after the last window.
+fn next_window(
+    told: &Receiver<Window>,
+    link: &Mutex<Link>,
+    answers: &mut Answers,
+    tally: &Tally,
+) -> io::Result<Option<Window>> {
+    loop {
+        match told.recv_timeout(PING_EVERY) {
+            Err(RecvTimeoutError::Timeout) => (),
+            window => return Ok(window.ok()),
+        }
+        let Some(mut link) = link.try_lock().ok().filter(|_| !tally.is_in_transaction()) else {
+            continue;
+        };
+        if let Ok(window) = told.try_recv() {
+            return Ok(Some(window));
+        }
+        let mut ping = Vec::new();
+        put_command(&mut ping, &PING);
+        link.write_all(&ping)?;
+        answers.next()?;
+    }
+}
+
+/// Fails if keys were evicted. `large` are the keys of a backup or an RDB file.
+fn check_fit(
+    cli: &Cli,
+    evictions: Evictions,
+    large: Option<LargeKeys>,
+    tally: &Tally,
+) -> io::Result<()> {
+    let evicted = evictions.finish(cli);
+    if let Some(large) = large.filter(|_| evicted > 0 || tally.was_full) {
+        match connect(cli).and_then(|mut it| large.delete_partial(&mut it)) {
+            Ok(0) => (),
+            Ok(count) => eprintln!("Deleted keys that were loaded only in part: {count}"),
+            Err(error) => eprintln!("Warning: some keys may be loaded only in part: {error}"),
+        }
+    }
+    if evicted == 0 {
+        return Ok(());
+    }
+    Err(io::Error::other(format!("keys were evicted during the load ({evicted}): raise maxmemory")))
 }
 
 /// Shows warnings and what was skipped, and adds the contents to the summary.

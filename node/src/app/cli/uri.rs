@@ -6,18 +6,18 @@ use super::Cli;
 
 /// `redis://user:password@host:port/keyspace`; only the host is required.
 #[derive(Debug, PartialEq, Eq)]
-pub(super) struct Uri {
-    tls: bool,
-    user: Option<String>,
-    password: Option<String>,
-    host: String,
-    port: Option<u16>,
-    keyspace: Option<u8>,
+pub(crate) struct Uri {
+    pub(crate) tls: bool,
+    pub(crate) user: Option<String>,
+    pub(crate) password: Option<String>,
+    pub(crate) host: String,
+    pub(crate) port: Option<u16>,
+    pub(crate) keyspace: Option<u8>,
 }
 
 impl Uri {
     /// The error names the wrong address.
-    pub(super) fn parse(uri: &str) -> Result<Self, String> {
+    pub(crate) fn parse(uri: &str) -> Result<Self, String> {
         let wrong = || format!("{uri} is not redis://user:password@host:port/keyspace");
         let (scheme, rest) = uri.split_once("://").ok_or_else(wrong)?;
         let tls = match scheme {

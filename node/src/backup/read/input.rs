@@ -34,7 +34,7 @@ impl Input {
     pub fn open(path: &Path) -> io::Result<Self> {
         if path.as_os_str() == "-" {
             let file = io::stdin().as_fd().try_clone_to_owned()?.into();
-            return Ok(Self { parts: vec![Part::new(file, None)?], is_aof: false });
+            return Self::of_file(file);
         }
         if path.is_dir() {
             return Self::of_manifest(&manifest_in(path)?);
@@ -47,6 +47,11 @@ impl Input {
         Ok(Self { parts: vec![Part::new(File::open(path)?, None)?], is_aof })
     }
 
+    /// Takes an open file, from its current position on.
+    pub fn of_file(file: File) -> io::Result<Self> {
+        Ok(Self { parts: vec![Part::new(file, None)?], is_aof: false })
+    }
+
     /// The number of bytes; `None` for an input that can be read only once.
     pub fn bytes(&self) -> Option<u64> {
         self.parts.iter().map(|part| part.extent.as_ref().map(|it| it.end - it.start)).sum()
@@ -56,6 +61,16 @@ impl Input {
     pub fn check(&mut self, progress: &dyn Fn(u64)) -> io::Result<Contents> {
         assert!(self.bytes().is_some(), "the input can be read again");
         self.pass(Reading::new(None), progress)
+    }
+
+    /// The same, and shows a target all commands but those for the values of an RDB file.
+    pub fn inspect(
+        &mut self,
+        target: &mut dyn Target,
+        progress: &dyn Fn(u64),
+    ) -> io::Result<Contents> {
+        assert!(self.bytes().is_some(), "the input can be read again");
+        self.pass(Reading { is_check: true, ..Reading::new(Some(target)) }, progress)
     }
 
     /// Reads everything, and passes the commands to a target.

@@ -14,7 +14,9 @@ use crate::backup::{invalid, resembles};
 
 /// The bytes with which all known versions begin.
 pub(super) const MAGICS: [&[u8]; 2] = [b"REDIS00", b"VALKEY0"];
-const OLDEST: Version = Version(6);
+const OLDEST: Version = Version(2);
+/// Earlier versions end without a checksum.
+const SUMMED: Version = Version(5);
 
 /// The types of values that have no commands here.
 const MODULE: u8 = 7;
@@ -40,7 +42,7 @@ pub(super) fn begins(head: &[u8]) -> bool {
 
 /// Reads the file, and the commands behind it if it is the beginning of an AOF.
 pub(super) fn read(reading: &mut Reading<'_>, file: &mut dyn Read) -> io::Result<()> {
-    let most = if reading.target.is_some() { usize::MAX } else { CHECKED_BYTES };
+    let most = if reading.is_check { CHECKED_BYTES } else { usize::MAX };
     let (framer, version) = (Framer::new(file), Version::REDIS);
     let mut rdb = Rdb { reading, framer, version, most, start: 0, key: None, keys: 0 };
     if let Err(fault) = rdb.records() {
@@ -128,7 +130,7 @@ impl Rdb<'_, '_, '_> {
             (OWNER, _) => {
                 Note::parse(&value).map_or(Ok(()), |note| self.reading.note(place, note))?;
             }
-            _ => (),
+            _ => self.reading.tell(|target| target.auxiliary_field(&name, &value))?,
         }
         Ok(())
     }
@@ -156,7 +158,7 @@ impl Rdb<'_, '_, '_> {
     fn value(&mut self, key: &[u8], form: Form, expires_at: Option<u64>) -> Result<(), Fault> {
         let (framer, most, place) = (&mut self.framer, self.most, Place::Byte(self.start));
         let mut check = |body: &[u8]| decode(form, body, &mut Survey(|_: Piece<'_>| ()));
-        let Some(target) = &mut self.reading.target else {
+        let Reading { target: Some(target), is_check: false, .. } = &mut *self.reading else {
             return bodies(framer, form, most, &mut check);
         };
         let mut emit = |words: &[&[u8]]| target.command(place, words);
@@ -194,7 +196,8 @@ impl Rdb<'_, '_, '_> {
 
     fn checksum(&mut self) -> Result<(), Fault> {
         let (sum, place) = (self.framer.sum(), Place::Byte(self.framer.offset()));
-        match u64::from_le_bytes(self.framer.array()?) {
+        let stored = if self.version < SUMMED { [0; 8] } else { self.framer.array()? };
+        match u64::from_le_bytes(stored) {
             stored if stored == sum => (),
             0 => {
                 let warning =

@@ -15,6 +15,7 @@ mod dump_restore;
 mod elastic;
 mod engines;
 mod eviction;
+mod follow;
 #[cfg(not(madsim))]
 mod greedy;
 #[cfg(not(madsim))]
@@ -95,6 +96,8 @@ enum Command {
     DumpRestore(dump_restore::DumpRestore),
     /// Carries keys of all types from redis-server into three nodes and back, by RDB files.
     RdbFiles(rdb_files::RdbFiles),
+    /// Follows redis-server under load, through failures. Both sides must end up equal.
+    Follow(follow::Follow),
     /// Works on a set of millions of members, and measures how long other clients wait.
     BigKey(big_key::BigKey),
     /// A command of release 0.1, which has nothing left to check.
@@ -136,6 +139,7 @@ impl Command {
             | Self::Ipv6
             | Self::Certificates
             | Self::DumpRestore(_)
+            | Self::Follow(_)
             | Self::Pauses { .. }
             | Self::SameAsRedis(_)
             | Self::SameLua(_)
@@ -183,6 +187,7 @@ fn run(command: Command) -> Result<(), Failure> {
         Command::Greedy(arguments) => greedy::run(&arguments),
         Command::DumpRestore(arguments) => dump_restore::run(&arguments),
         Command::RdbFiles(arguments) => rdb_files::run(&arguments),
+        Command::Follow(arguments) => follow::run(&arguments),
         Command::BigKey(arguments) => big_key::run(&arguments),
         Command::Pauses { .. } => {
             println!("pauses of a machine fail no measurement, so this command does nothing");

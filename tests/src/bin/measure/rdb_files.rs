@@ -77,7 +77,7 @@ pub(crate) fn run(arguments: &RdbFiles) -> Result<(), Failure> {
     Ok(())
 }
 
-fn making(number: usize) -> Vec<&'static str> {
+pub(crate) fn making(number: usize) -> Vec<&'static str> {
     let deadline = number.is_multiple_of(5).then_some("PEXPIREAT k 4000000000707");
     TYPES[number % TYPES.len()].0.iter().copied().chain(deadline).collect()
 }
@@ -87,7 +87,7 @@ fn showing(number: usize) -> Vec<&'static str> {
 }
 
 /// Runs the lines of some keys, and passes on no answer.
-fn ask(
+pub(crate) fn ask(
     connection: &mut Connection,
     numbers: std::ops::Range<usize>,
     lines: fn(usize) -> Vec<&'static str>,

@@ -1,6 +1,9 @@
 //! `driftless cli --load` with damaged backups, the files of Redis, and files as people save them.
 //! Each RDB file in `files/` was written by the server in its name, and `dump.rdb` by Redis 8.8.
 
+mod follow;
+mod whole;
+
 use std::fs;
 use std::path::{Path, PathBuf};
 use std::process::Command;

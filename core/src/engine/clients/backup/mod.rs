@@ -15,7 +15,9 @@ use core::hint::cold_path;
 use crate::command::Spec;
 use crate::command::access::Users;
 use crate::command::connection::BackupCommand;
+use crate::command::connection::sync::RdbRequest;
 use crate::context::Context;
+use crate::engine::Engine;
 use crate::engine::clients::Asked;
 use crate::engine::partitions::Partitions;
 use crate::ids::{ClientId, KEYSPACES, NodeId, PartitionId};
@@ -66,10 +68,23 @@ enum State {
     Failed(String),
 }
 
+impl Engine {
+    /// Whether a client that is being closed has asked for an RDB file by SYNC, and may have it.
+    pub fn owes_rdb_file(&self, client: ClientId) -> bool {
+        let client = self.shared.sessions.client(client);
+        client.is_some_and(|client| client.connection.rdb == RdbRequest::Granted)
+    }
+}
+
 impl Backups {
     /// When a turn is needed even if nothing arrives.
     pub(in crate::engine) fn wake(&self) -> Option<Instant> {
         self.due
+    }
+
+    /// Whether a client is between two pages, where it has a time limit of its own.
+    pub(super) fn is_read_by(&self, client: ClientId) -> bool {
+        self.readers.get(&client).is_some_and(|reader| matches!(reader.state, State::Running(_)))
     }
 
     /// BACKUP BEGIN and BACKUP NEXT. Later commands of the client wait for the answer.

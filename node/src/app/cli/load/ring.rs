@@ -17,7 +17,7 @@ const LOOK: Duration = Duration::from_millis(100);
 /// Changes a setting. The keys can be loaded without it, so a failure is only a warning.
 pub(super) fn restore(cli: &Cli, name: &str, value: &str, progress: &Progress) {
     let command = format!("`driftless ring set {name} {value}`");
-    if cli.keys_only || SHOWN.contains(&name) {
+    if cli.keys_only || cli.keyspace > 0 || SHOWN.contains(&name) {
         return progress.say(&format!("Note: the saved cluster had {command}"));
     }
     progress.wait_for("a change of the ring");

@@ -4,16 +4,18 @@
 
 use std::collections::BTreeSet;
 use std::io::{self, Write as _};
-use std::sync::Arc;
 use std::sync::mpsc::{self, SyncSender, channel};
+use std::sync::{Arc, Mutex, PoisonError};
 
 use driftless::answer::put_command;
 use driftless::backup::{Place, Target};
 
-use super::deadlines::Postponed;
+use super::admission::Admission;
+use super::large::LargeKeys;
 use super::ring;
-use crate::app::cli::Cli;
 use crate::app::cli::progress::Progress;
+use crate::app::cli::{Cli, connect};
+use crate::app::replay::{Postponed, borrowed};
 use crate::app::secure::Link;
 
 /// Bytes of commands that are sent at a time.
@@ -53,7 +55,8 @@ pub(super) enum Role {
 }
 
 pub(super) struct Sender {
-    link: Link,
+    /// Locked from the announcement of a window until it is sent.
+    link: Arc<Mutex<Link>>,
     cli: Cli,
     progress: Arc<Progress>,
     windows: SyncSender<Window>,
@@ -64,19 +67,24 @@ pub(super) struct Sender {
     /// Whether a SELECT with new arguments is without an answer.
     is_unsure: bool,
     is_in_transaction: bool,
-    /// The deadlines of an AOF.
-    postponed: Option<Postponed>,
+    admission: Admission,
+    large: LargeKeys,
+    /// The eventual keyspaces, once they matter.
+    eventual: Option<String>,
 }
 
 impl Sender {
     pub(super) fn new(
-        link: Link,
+        link: Arc<Mutex<Link>>,
+        admission: Admission,
         windows: SyncSender<Window>,
         cli: Cli,
         progress: Arc<Progress>,
     ) -> Self {
         Self {
             link,
+            admission,
+            large: LargeKeys::new(cli.keyspace),
             cli,
             progress,
             windows,
@@ -85,13 +93,13 @@ impl Sender {
             selected: BTreeSet::new(),
             is_unsure: false,
             is_in_transaction: false,
-            postponed: None,
+            eventual: None,
         }
     }
 
     /// Sends the last window.
-    pub(super) fn finish(mut self) -> io::Result<Postponed> {
-        self.flush().map(|()| self.postponed.unwrap_or_default())
+    pub(super) fn finish(mut self) -> io::Result<(Postponed, LargeKeys)> {
+        self.flush().map(|()| (self.admission.postponed.unwrap_or_default(), self.large))
     }
 
     /// The window is announced before it is sent, so that the other thread receives answers
@@ -100,22 +108,15 @@ impl Sender {
         if self.window.commands.is_empty() {
             return Ok(());
         }
+        let mut link = self.link.lock().unwrap_or_else(PoisonError::into_inner);
         self.windows.send(std::mem::take(&mut self.window)).map_err(|_| stopped())?;
-        let written = self.link.write_all(&self.bytes);
+        let written = link.write_all(&self.bytes);
         self.bytes.clear();
         written
     }
-}
 
-impl Target for Sender {
-    fn command(&mut self, place: Place, words: &[&[u8]]) -> io::Result<()> {
-        match self.postponed.as_mut().and_then(|postponed| postponed.postpone(words)) {
-            Some((at, deadline)) => {
-                let words = [&words[..at], &[deadline.as_bytes()], &words[at + 1..]].concat();
-                put_command(&mut self.bytes, &words);
-            }
-            None => put_command(&mut self.bytes, words),
-        }
+    fn send(&mut self, place: Place, words: &[&[u8]]) -> io::Result<()> {
+        put_command(&mut self.bytes, words);
         let role = role_of(words[0]);
         match role {
             Role::Select => self.is_unsure |= self.selected.insert(words[1..].join(&b' ')),
@@ -138,6 +139,28 @@ impl Target for Sender {
         }
         if self.bytes.len() >= WINDOW_BYTES { self.flush() } else { Ok(()) }
     }
+}
+
+impl Target for Sender {
+    fn command(&mut self, place: Place, words: &[&[u8]]) -> io::Result<()> {
+        let adapted = self.admission.admit(place, words)?;
+        let adapted = adapted.as_ref().map(borrowed);
+        let words = adapted.as_deref().unwrap_or(words);
+        if words.is_empty() {
+            return Ok(());
+        }
+        let has_bitmaps = |keyspace: u64| {
+            let eventual = self.eventual.get_or_insert_with(|| {
+                let info = connect(&self.cli).and_then(|mut it| it.info("eventual"));
+                info.unwrap_or_default().remove("eventual_keyspaces").unwrap_or_default()
+            });
+            !eventual.split(',').any(|it| it.parse() == Ok(keyspace))
+        };
+        match self.large.take(words, has_bitmaps) {
+            Some(commands) => commands.iter().try_for_each(|it| self.send(place, &borrowed(it))),
+            None => self.send(place, words),
+        }
+    }
 
     fn wrong_line(&mut self, place: Place, problem: &str) -> io::Result<()> {
         self.window.commands.push(Sent { place, key: None, role: Role::Wrong(problem.to_owned()) });
@@ -145,7 +168,7 @@ impl Target for Sender {
     }
 
     fn begin_aof(&mut self, file: Option<&str>) -> io::Result<()> {
-        self.postponed.get_or_insert_default();
+        self.admission.begin_aof(file)?;
         if let Some(file) = file {
             self.flush()?;
             self.window.file = Some(file.to_owned());

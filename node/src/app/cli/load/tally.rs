@@ -18,6 +18,8 @@ pub(super) struct Tally {
     done: u64,
     failed: u64,
     shown: u64,
+    /// Whether a command was rejected for lack of memory or disk space.
+    pub(super) was_full: bool,
     /// The current file of an AOF.
     file: Option<String>,
     /// The commands of an open transaction. They count once it has ended.
@@ -27,7 +29,7 @@ pub(super) struct Tally {
 
 impl Tally {
     pub(super) fn new(progress: Arc<Progress>) -> Self {
-        Self { done: 0, failed: 0, shown: 0, file: None, queued: None, progress }
+        Self { done: 0, failed: 0, shown: 0, was_full: false, file: None, queued: None, progress }
     }
 
     /// Takes the answers to a window. An error ends the load.
@@ -49,6 +51,10 @@ impl Tally {
     /// Counts the answer to a command for a user or a setting.
     pub(super) fn take_one(&mut self, place: Place, name: &[u8], answer: Answer) -> io::Result<()> {
         self.count(&Sent { place, key: Some(name.to_vec()), role: Role::Plain }, answer)
+    }
+
+    pub(super) fn is_in_transaction(&self) -> bool {
+        self.queued.is_some()
     }
 
     pub(super) fn has_done_any(&self) -> bool {
@@ -104,6 +110,7 @@ impl Tally {
             return Ok(());
         };
         (self.failed, self.shown) = (self.failed + 1, self.shown + 1);
+        self.was_full |= problem.starts_with("OOM ");
         if self.shown <= MOST_SHOWN {
             self.progress.say(&format!("{}: {problem}", self.name(sent)));
         }

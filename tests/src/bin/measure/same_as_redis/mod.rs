@@ -15,6 +15,7 @@ mod spread;
 mod streams;
 mod version;
 mod waiters;
+pub(crate) mod writes;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::SocketAddr;

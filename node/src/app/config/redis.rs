@@ -1,0 +1,163 @@
+//! `driftless config translate`: a `redis.conf` as a file of settings.
+
+use std::collections::BTreeMap;
+use std::path::Path;
+
+use driftless::backup::split;
+use driftless::settings::Flags;
+use driftless::unicode;
+
+/// Files that include each other end at this depth.
+const MOST_DEPTH: usize = 8;
+
+/// Directives whose value a setting takes as it is.
+const SAME: [(&str, &str); 16] = [
+    ("cluster-announce-ip", "advertise"),
+    ("latency-monitor-threshold", "latency-monitor-threshold"),
+    ("loglevel", "log-level"),
+    ("maxclients", "max-clients"),
+    ("maxmemory", "maxmemory"),
+    ("maxmemory-clients", "maxmemory-clients"),
+    ("maxmemory-policy", "maxmemory-policy"),
+    ("port", "port"),
+    ("requirepass", "password"),
+    ("slowlog-log-slower-than", "slowlog-log-slower-than"),
+    ("slowlog-max-len", "slowlog-max-len"),
+    ("tcp-keepalive", "tcp-keepalive"),
+    ("timeout", "client-timeout"),
+    ("tls-ca-cert-file", "tls-ca"),
+    ("tls-cert-file", "tls-cert"),
+    ("tls-key-file", "tls-key"),
+];
+
+/// The beginnings of other directives, and why they are left out.
+const LEFT_OUT: [(&[&str], &str); 12] = [
+    (&["append", "aof-", "auto-aof-", "no-append"], "every write is logged and synced; see fsync"),
+    (&["save", "rdb", "dbfilename", "stop-writes"], "snapshots are automatic; see backup-dir"),
+    (&["repl", "slave", "master", "primary", "min-"], "nodes replicate by Raft; see peers"),
+    (&["cluster-"], "see peers, partitions and cluster-port"),
+    (&["user", "aclfile"], "USERS ARE NOT CARRIED OVER: load them with `driftless cli --load`"),
+    (&["rename-command"], "THE COMMANDS STAY AVAILABLE: deny them with ACL rules"),
+    (&["notify-keyspace-events"], "set it once with CONFIG SET, and the cluster keeps it"),
+    (&["loadmodule"], "modules are not supported"),
+    (&["databases"], "there are always 16 keyspaces"),
+    (&["daemonize", "pidfile", "supervised", "logfile", "syslog-"], "left to the service manager"),
+    (&["client-output-buffer-limit"], "see client-output-bytes"),
+    (&["io-threads"], "see engines"),
+];
+
+/// The settings as TOML, followed by comments that name all that is left out.
+pub(crate) fn translate(path: &Path) -> Result<String, String> {
+    let mut file = Translation::default();
+    file.read(path, 0)?;
+    file.listeners();
+    if let Some(dir) = file.take("dir") {
+        file.set("dir", "data-dir", &Path::new(&dir).join("driftless").to_string_lossy());
+    }
+    for (directive, setting) in SAME {
+        if let Some(value) = file.take(directive).filter(|value| !value.is_empty()) {
+            let is_choice = matches!(directive, "loglevel" | "maxmemory-policy");
+            file.set(directive, setting, &if is_choice { value.to_lowercase() } else { value });
+        }
+    }
+    let Translation { directives, mut lines, mut left_out } = file;
+    for name in directives.keys() {
+        let known = LEFT_OUT.iter().find(|row| row.0.iter().any(|start| name.starts_with(start)));
+        left_out.push(format!("{name}: {}", known.map_or("no such setting", |row| row.1)));
+    }
+    lines.extend(left_out.first().map(|_| "\n# Left out:".to_owned()));
+    lines.extend(left_out.iter().map(|it| format!("# {}", it.replace(char::is_control, " "))));
+    Ok(lines.join("\n"))
+}
+
+#[derive(Default)]
+struct Translation {
+    /// The last arguments of each directive that is not translated yet.
+    directives: BTreeMap<String, Vec<String>>,
+    lines: Vec<String>,
+    left_out: Vec<String>,
+}
+
+impl Translation {
+    fn read(&mut self, path: &Path, depth: usize) -> Result<(), String> {
+        let text = unicode::read_file(path).map_err(|it| format!("{}: {it}", path.display()))?;
+        for (number, line) in (1..).zip(text.lines().flat_map(|line| line.split('\r'))) {
+            let wrong = |problem: &str| format!("{}, line {number}: {problem}", path.display());
+            if line.trim().is_empty() || line.trim().starts_with('#') {
+                continue;
+            }
+            let words = split(line.as_bytes()).ok_or_else(|| wrong("unbalanced quotes"))?;
+            let words = words.into_iter().map(String::from_utf8).collect::<Result<Vec<_>, _>>();
+            let mut words = words.map_err(|_| wrong("a value is not UTF-8"))?;
+            let name = words.remove(0).to_lowercase();
+            let is_name = name.bytes().all(|it| it.is_ascii_alphanumeric() || b"-_.".contains(&it));
+            let is_single = SAME.iter().any(|row| row.0 == name)
+                || matches!(&*name, "dir" | "include" | "tls-port" | "tls-auth-clients");
+            if !is_name || words.len() > 1 && words[0] == "=" {
+                return Err(wrong("this is no directive of Redis, such as `port 6379`"));
+            } else if is_single && words.len() != 1 {
+                return Err(wrong(&format!("{name} takes one value, and no comment behind it")));
+            } else if name != "include" {
+                self.directives.insert(name, words);
+            } else if words[0].contains(['*', '?', '[']) {
+                return Err(wrong("name each included file, without wildcards"));
+            } else if depth == MOST_DEPTH {
+                return Err(wrong("the files include each other"));
+            } else {
+                self.read(&path.with_file_name(&words[0]), depth + 1)?;
+            }
+        }
+        Ok(())
+    }
+
+    /// A node has one address, and serves clients either with TLS or without.
+    fn listeners(&mut self) {
+        match self.directives.remove("bind").as_deref() {
+            Some([first, others @ ..]) => {
+                let is_local =
+                    |it: &str| it.starts_with("127.") || matches!(it, "::1" | "localhost");
+                let all = || [first].into_iter().chain(others).map(|it| it.trim_start_matches('-'));
+                let chosen = all().min_by_key(|it| is_local(it)).unwrap_or_default();
+                let address = match chosen {
+                    "*" => "0.0.0.0",
+                    "::*" => "::",
+                    "localhost" => "127.0.0.1",
+                    address => address,
+                };
+                self.set("bind", "bind", address);
+                let rest = all().filter(|it| *it != chosen);
+                self.left_out.extend(rest.map(|it| format!("bind {it}: a node has one address")));
+            }
+            _ => self.left_out.push("listening on all addresses by default: see bind".to_owned()),
+        }
+        if self.take("protected-mode").is_some_and(|it| it.eq_ignore_ascii_case("no")) {
+            self.left_out.push("protected-mode: set password, or else allow-open".to_owned());
+        }
+        if let Some(port) = self.take("tls-port").filter(|port| port != "0") {
+            if self.take("port").is_none_or(|port| port != "0") {
+                self.left_out.push("port: with tls-doors, all clients need TLS".to_owned());
+            }
+            self.set("tls-port", "port", &port);
+            self.lines.push("tls-doors = true".to_owned());
+            if self.take("tls-auth-clients").is_none_or(|it| it.eq_ignore_ascii_case("yes")) {
+                self.set("tls-auth-clients", "tls-clients", "require");
+            }
+        }
+    }
+
+    fn take(&mut self, directive: &str) -> Option<String> {
+        self.directives.remove(directive)?.into_iter().next()
+    }
+
+    /// Adds a setting, unless a node would reject its value.
+    fn set(&mut self, directive: &str, setting: &str, value: &str) {
+        let number = value.parse::<i64>().ok().filter(|it| it.to_string() == value);
+        let line =
+            format!("{setting} = {}", number.map_or_else(|| value.into(), toml::Value::Integer));
+        if Flags::from_toml(Path::new(""), &line).is_ok() && line != "port = 0" {
+            self.lines.push(line);
+        } else {
+            self.left_out.push(format!("{directive}: {setting} does not take this value"));
+        }
+    }
+}

@@ -1,0 +1,195 @@
+//! `driftless compare`: finds the keys and functions in which the source and the target differ.
+//!
+//! It scans both sides, and holds one page of digests and one value at a time. While a follower is
+//! at work, a key that differs is read again after the follower has caught up.
+
+mod digest;
+
+use std::collections::BTreeSet;
+use std::io;
+
+use driftless_core::ids::KEYSPACES;
+
+use super::Server;
+use super::checkpoint::{Checkpoint, KEY};
+use super::source::{Source, SourceFlags};
+use crate::app::Failure;
+use crate::app::cli::progress::{Progress, Unit};
+use crate::app::replay::{self, Words};
+use crate::app::resp::{Answer, Connection};
+use digest::{Side, difference};
+
+/// How often a key that differs is read again.
+const RECHECKS: usize = 3;
+/// Differences that are shown, and the bytes of each key.
+const MOST_SHOWN: u64 = 20;
+const SHOWN_BYTES: usize = 100;
+
+/// The two sides.
+#[derive(Debug, clap::Args)]
+pub(crate) struct Compare {
+    /// Show this help
+    #[arg(long, action = clap::ArgAction::Help)]
+    help: Option<bool>,
+    /// The other server, or any node of its cluster: host:port, or a redis:// or rediss:// URI
+    source: String,
+    #[command(flatten)]
+    flags: SourceFlags,
+    #[command(flatten)]
+    target: Server,
+}
+
+/// Fails unless both sides are equal.
+pub(crate) fn run(wanted: &Compare) -> Result<(), Failure> {
+    let source = Source::discover(&wanted.source, &wanted.flags)?;
+    let at_target = |error| wanted.target.blame("target", &error);
+    let mut connection = wanted.target.connect().map_err(at_target)?;
+    let checkpoint = Checkpoint::read(&mut connection).map_err(at_target)?;
+    let is_following = Checkpoint::await_source(&mut connection, &source)?;
+    if !is_following && checkpoint.as_ref().is_some_and(|it| !it.is_finished) {
+        eprintln!("Warning: the follower is not running, or is still loading the snapshot");
+    }
+    let is_postponed = checkpoint.is_some_and(|it| !it.is_finished);
+    let mut comparison = Comparison {
+        source: &source,
+        target: Side::new(connection, is_postponed).map_err(at_target)?,
+        is_following,
+        progress: Progress::new("comparing", Unit::Keys, "the servers"),
+        keys: 0,
+        differences: 0,
+    };
+    comparison.all()?;
+    comparison.progress.end();
+    let Comparison { keys, differences, .. } = comparison;
+    if differences > 0 {
+        return Err(format!("the sides differ. Keys: {keys}. Differences: {differences}.").into());
+    }
+    say!("Both sides are equal. Keys: {keys}.");
+    Ok(())
+}
+
+struct Comparison<'a> {
+    source: &'a Source,
+    target: Side,
+    is_following: bool,
+    progress: Progress,
+    keys: u64,
+    differences: u64,
+}
+
+impl Comparison<'_> {
+    fn all(&mut self) -> io::Result<()> {
+        let mut wanted = BTreeSet::new();
+        for at in 0..self.source.shards.len() {
+            let shard = &mut self.open(at)?;
+            wanted.extend(libraries(&mut shard.connection)?);
+            let used = shard.connection.info("keyspace")?;
+            for keyspace in used.keys().filter_map(|it| it.strip_prefix("db")?.parse().ok()) {
+                if keyspace < u64::from(KEYSPACES) {
+                    self.keys_of_source(shard, keyspace)?;
+                } else {
+                    self.note(&replay::no_keyspace(keyspace));
+                }
+            }
+        }
+        if libraries(&mut self.target.connection)? != wanted {
+            self.note("the function libraries differ");
+        }
+        let shards = (0..self.source.shards.len()).map(|at| self.open(at));
+        let mut shards = shards.collect::<io::Result<Vec<_>>>()?;
+        (0..KEYSPACES).try_for_each(|keyspace| self.keys_of_target(&mut shards, keyspace.into()))
+    }
+
+    fn open(&self, at: usize) -> io::Result<Side> {
+        let shard = &self.source.shards[at];
+        shard.connect().and_then(|it| Side::new(it, false)).map_err(|error| shard.blame(&error))
+    }
+
+    fn keys_of_source(&mut self, shard: &mut Side, keyspace: u64) -> io::Result<()> {
+        let mut cursor = Some("0".to_owned());
+        while let Some(from) = cursor {
+            let keys;
+            (cursor, keys) = shard.connection.scan(keyspace, &from)?;
+            self.keys += keys.len() as u64;
+            self.progress.advance(keys.len() as u64);
+            self.compare(shard, keyspace, keys)?;
+        }
+        Ok(())
+    }
+
+    /// Finds the keys that only the target has.
+    fn keys_of_target(&mut self, shards: &mut [Side], keyspace: u64) -> io::Result<()> {
+        let mut cursor = Some("0".to_owned());
+        while let Some(from) = cursor {
+            let mut keys;
+            (cursor, keys) = self.target.connection.scan(keyspace, &from)?;
+            self.progress.advance(keys.len() as u64);
+            keys.retain(|key| keyspace != 0 || key != KEY.as_bytes());
+            for (side, shard) in shards.iter_mut().zip(&self.source.shards) {
+                if keys.is_empty() || !side.has_keyspace(keyspace)? {
+                    continue;
+                }
+                let own: Words = keys.extract_if(.., |key| shard.slots.has(key)).collect();
+                let found = side.connection.ask_all(own.iter().map(|it| [b"EXISTS", &it[..]]))?;
+                let missing = own.into_iter().zip(found).filter(|it| it.1 == Answer::Integer(0));
+                self.compare(side, keyspace, missing.map(|it| it.0).collect())?;
+            }
+            for key in keys {
+                self.note_key(keyspace, &key, digest::ONLY_TARGET);
+            }
+        }
+        Ok(())
+    }
+
+    fn compare(&mut self, shard: &mut Side, keyspace: u64, mut keys: Words) -> io::Result<()> {
+        for round in 0..=RECHECKS {
+            if keys.is_empty() {
+                break;
+            }
+            let wanted = shard.digests(keyspace, &keys)?;
+            if round > 0 && self.is_following {
+                self.is_following =
+                    Checkpoint::await_source(&mut self.target.connection, self.source)?;
+            }
+            let found = self.target.digests(keyspace, &keys)?;
+            for (key, (wanted, found)) in
+                std::mem::take(&mut keys).into_iter().zip(wanted.iter().zip(&found))
+            {
+                match difference(wanted, found) {
+                    Some(what) if round == RECHECKS => self.note_key(keyspace, &key, &what),
+                    Some(_) => keys.push(key),
+                    None => (),
+                }
+            }
+        }
+        Ok(())
+    }
+
+    fn note_key(&mut self, keyspace: u64, key: &[u8], what: &str) {
+        let key = key[..key.len().min(SHOWN_BYTES)].escape_ascii();
+        self.note(&format!("keyspace {keyspace}, \"{key}\": {what}"));
+    }
+
+    fn note(&mut self, difference: &str) {
+        self.differences += 1;
+        if self.differences <= MOST_SHOWN {
+            self.progress.say(difference);
+        }
+    }
+}
+
+/// The code of each function library. Redis 6 has none.
+fn libraries(connection: &mut Connection) -> io::Result<BTreeSet<Vec<u8>>> {
+    let code = |library| match library {
+        Answer::Array(mut fields) => match fields.pop() {
+            Some(Answer::Bulk(code)) => Some(code),
+            _ => None,
+        },
+        _ => None,
+    };
+    match connection.call(&["FUNCTION", "LIST", "WITHCODE"])? {
+        Answer::Array(libraries) => Ok(libraries.into_iter().filter_map(code).collect()),
+        Answer::Error(text) if !text.starts_with("ERR unknown") => Err(io::Error::other(text)),
+        _ => Ok(BTreeSet::new()),
+    }
+}

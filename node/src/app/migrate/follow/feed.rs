@@ -1,0 +1,178 @@
+//! The replica's side of the Redis replication protocol.
+
+use std::convert::Infallible;
+use std::fs::File;
+use std::io::{self, BufRead as _, BufReader, Read as _, Write as _};
+use std::os::unix::fs::FileExt as _;
+use std::thread::sleep;
+use std::time::{Duration, Instant};
+
+use driftless::answer::put_command;
+
+use super::spool::{Item, Spool};
+use crate::app::migrate::checkpoint::Position;
+use crate::app::migrate::source::Shard;
+use crate::app::migrate::{RETRY, is_transient};
+use crate::app::resp::unexpected;
+use crate::app::secure::Link;
+
+/// Bytes of one read, and of the longest line.
+const READ_BYTES: usize = 64 << 10;
+/// Time between two acknowledgements.
+const ACK_EVERY: Duration = Duration::from_millis(100);
+/// A primary pings every 10 s. This is the default of its `repl-timeout`.
+const SILENCE: Duration = Duration::from_mins(1);
+/// Valkey picks the RDB version by the release that a replica announces.
+const VALKEY: &str = "9.1.0";
+
+/// Receives from a shard, and reconnects, until the shard refuses or the spool fails.
+pub(super) fn run(shard: &Shard, position: Option<Position>, spool: &Spool) {
+    let mut feed = Feed { shard, spool, received: position.map(|it| (it.id, it.offset)) };
+    let mut shown = String::new();
+    loop {
+        let Err(error) = feed.session();
+        let was_connected = std::mem::take(&mut spool.status().is_connected);
+        if !is_transient(&error) {
+            return spool.push(Item::Failed(shard.blame(&error)));
+        }
+        let text = shard.blame(&error).to_string();
+        if was_connected || text != shown {
+            eprintln!("Warning: {text}; reconnecting");
+        }
+        shown = text;
+        sleep(RETRY);
+    }
+}
+
+struct Feed<'a> {
+    shard: &'a Shard,
+    spool: &'a Spool,
+    /// The replication ID and the offset at the end of the spool.
+    received: Option<(String, u64)>,
+}
+
+impl Feed<'_> {
+    fn session(&mut self) -> io::Result<Infallible> {
+        let mut connection = self.shard.connect()?;
+        // A server that rejects these may still serve PSYNC.
+        connection.call(&["REPLCONF", "capa", "eof", "capa", "psync2"])?;
+        connection.call(&["REPLCONF", "version", VALKEY])?;
+        let link = &mut BufReader::with_capacity(READ_BYTES, connection.split()?.0);
+        match &self.received {
+            Some((id, offset)) => send(link, &["PSYNC", id, &(offset + 1).to_string()])?,
+            None => send(link, &["PSYNC", "?", "-1"])?,
+        }
+        let reply = line(link)?;
+        let (id, offset) = match (&reply.split(' ').collect::<Vec<_>>()[..], &self.received) {
+            (["+FULLRESYNC", id, offset], _) => {
+                let offset = offset.parse::<i64>().ok().and_then(|it| u64::try_from(it).ok());
+                let offset = offset.ok_or_else(unexpected)?;
+                let file = self.snapshot(link);
+                self.spool.status().snapshot_bytes = None;
+                self.spool.push(Item::Snapshot(file?, (*id).to_owned(), offset));
+                ((*id).to_owned(), offset)
+            }
+            (["+CONTINUE", new @ ..], Some((old, offset))) => {
+                let id = new.first().map_or_else(|| old.clone(), |id| (*id).to_owned());
+                self.spool.push(Item::Continued(id.clone()));
+                (id, *offset)
+            }
+            _ => return Err(refusal(&reply)),
+        };
+        let (id, offset) = self.received.insert((id, offset));
+        stream(link, self.spool, id, offset)
+    }
+
+    /// A snapshot begins with its length, or with a random mark that also ends it. Nothing follows
+    /// that mark before the first acknowledgement.
+    fn snapshot(&self, link: &mut BufReader<Link>) -> io::Result<File> {
+        let header = line(link)?;
+        let (mark, most) = match (header.strip_prefix("$EOF:"), header.strip_prefix('$')) {
+            (Some(mark), _) => (mark.as_bytes(), u64::MAX),
+            (_, Some(length)) => (&[][..], length.parse().map_err(|_| unexpected())?),
+            _ => return Err(refusal(&header)),
+        };
+        let (file, mut body) = (self.spool.create()?, link.take(most));
+        let (mut length, mut tail) = (0, Vec::new());
+        while length < most && (mark.is_empty() || tail != mark) {
+            let bytes = body.fill_buf()?;
+            let count = bytes.len();
+            if count == 0 {
+                return Err(io::ErrorKind::UnexpectedEof.into());
+            }
+            file.write_all_at(bytes, length).map_err(|error| self.spool.blame(&error))?;
+            tail.extend_from_slice(&bytes[count.saturating_sub(mark.len())..]);
+            tail.drain(..tail.len().saturating_sub(mark.len()));
+            body.consume(count);
+            length += count as u64;
+            self.spool.status().snapshot_bytes = Some(length);
+        }
+        file.set_len(length - mark.len() as u64).map_err(|error| self.spool.blame(&error))?;
+        Ok(file)
+    }
+}
+
+/// Spools the stream. It acknowledges only what the target has, so `WAIT` on the source is true.
+fn stream(
+    link: &mut BufReader<Link>,
+    spool: &Spool,
+    id: &str,
+    offset: &mut u64,
+) -> io::Result<Infallible> {
+    let (Link::Plain(socket) | Link::Secured(_, socket)) = link.get_ref();
+    socket.set_read_timeout(Some(ACK_EVERY))?;
+    let (mut heard, mut acknowledged) = (Instant::now(), None::<Instant>);
+    loop {
+        let applied = {
+            let mut status = spool.status();
+            (status.is_connected, status.received) = (true, *offset);
+            if status.applied.0 == id { status.applied.1 } else { 0 }
+        };
+        if acknowledged.is_none_or(|at| at.elapsed() >= ACK_EVERY) {
+            acknowledged = Some(Instant::now());
+            send(link, &["REPLCONF", "ACK", &applied.to_string()])?;
+        }
+        match link.fill_buf() {
+            Ok([]) => return Err(io::ErrorKind::UnexpectedEof.into()),
+            Ok(bytes) => {
+                let count = bytes.len();
+                spool.append(bytes)?;
+                link.consume(count);
+                (*offset, heard) = (*offset + count as u64, Instant::now());
+            }
+            Err(it) if it.kind() == io::ErrorKind::WouldBlock && heard.elapsed() < SILENCE => (),
+            Err(error) => return Err(error),
+        }
+    }
+}
+
+fn send(link: &mut BufReader<Link>, command: &[&str]) -> io::Result<()> {
+    let mut bytes = Vec::new();
+    put_command(&mut bytes, command);
+    link.get_mut().write_all(&bytes)
+}
+
+/// The next line. A primary sends empty ones while it prepares a snapshot.
+fn line(link: &mut BufReader<Link>) -> io::Result<String> {
+    loop {
+        let mut line = Vec::new();
+        link.take(READ_BYTES as u64).read_until(b'\n', &mut line)?;
+        if !line.ends_with(b"\n") {
+            return Err(io::ErrorKind::UnexpectedEof.into());
+        }
+        if !line.trim_ascii().is_empty() {
+            return Ok(String::from_utf8_lossy(line.trim_ascii()).into_owned());
+        }
+    }
+}
+
+fn refusal(reply: &str) -> io::Error {
+    let error = io::Error::other(reply.trim_start_matches('-'));
+    if is_transient(&error) {
+        return error;
+    }
+    io::Error::other(format!(
+        "PSYNC is refused ({error}): allow +psync and +replconf, or import an RDB file with \
+         `driftless cli --load`"
+    ))
+}

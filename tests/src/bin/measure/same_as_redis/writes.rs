@@ -1,0 +1,35 @@
+//! The random commands as a load on a Redis that is being followed.
+
+use std::net::SocketAddr;
+
+use driftless_core::rng::{Chance, Seed};
+
+use super::EPISODE;
+use super::commands::{Command, Maker};
+use super::servers::Both;
+use super::version::Known;
+use crate::Failure;
+
+/// Makes series of the commands that a server has.
+pub(crate) struct Writes {
+    known: Known,
+    has_partitions: bool,
+}
+
+impl Writes {
+    pub(crate) fn new(server: SocketAddr, has_partitions: bool) -> Result<Self, Failure> {
+        Ok(Self { known: Known::ask(&mut Both::connect(server, server, false)?)?, has_partitions })
+    }
+
+    /// A series without the commands that would remove all other keys, or that need one partition.
+    pub(crate) fn series(&self, seed: u64) -> Vec<Vec<Vec<u8>>> {
+        let chance = Chance::new(Seed::from_number(seed), 0);
+        let commands = Maker { chance, known: &self.known }.commands(EPISODE as usize);
+        let is_kept = |command: &Command| match command.spec.name {
+            "flushall" | "flushdb" | "swapdb" => false,
+            "sort" => !self.has_partitions || !command.words.concat().contains(&b'*'),
+            _ => true,
+        };
+        commands.into_iter().filter(is_kept).map(|command| command.words).collect()
+    }
+}

@@ -1,0 +1,236 @@
+//! `driftless follow` and `compare`, with a mock primary.
+
+use std::fs;
+use std::io::{Read as _, Write as _};
+use std::net::{Shutdown, TcpListener, TcpStream};
+use std::path::PathBuf;
+use std::process::{Child, Command};
+use std::sync::mpsc::{Receiver, channel};
+use std::thread::spawn;
+
+use driftless_tests::cluster::{PATIENCE, binary, until};
+
+use super::{Node, arrays, file};
+
+/// Replies to the handshake, and leaves the rest of each link to the test.
+struct Primary {
+    address: String,
+    links: Receiver<(String, TcpStream)>,
+}
+
+impl Primary {
+    fn start() -> Self {
+        let (listener, address) = listen();
+        let (tell, links) = channel();
+        spawn(move || {
+            for mut link in listener.incoming().flatten() {
+                let mut bytes = [0; 1024];
+                while let Ok(count @ 1..) = link.read(&mut bytes) {
+                    let text = String::from_utf8_lossy(&bytes[..count]);
+                    let words: Vec<_> = text.lines().skip(2).step_by(2).collect();
+                    let _ = link.write_all(match words[0] {
+                        "AUTH" => b"-WRONGPASS invalid username-password pair\r\n",
+                        "INFO" => b"$17\r\ncluster_enabled:0\r\n",
+                        "PSYNC" => {
+                            let _ = tell.send((words.join(" "), link));
+                            break;
+                        }
+                        _ => b"+OK\r\n",
+                    });
+                }
+            }
+        });
+        Self { address, links }
+    }
+
+    /// Waits for a request, and replies.
+    fn serve(&self, request: &str, reply: &[&[u8]]) -> TcpStream {
+        let (found, mut link) = self.links.recv_timeout(PATIENCE).expect("the follower connects");
+        assert_eq!(found, request);
+        link.write_all(&reply.concat()).expect("the follower reads");
+        link
+    }
+}
+
+fn listen() -> (TcpListener, String) {
+    let listener = TcpListener::bind("127.0.0.1:0").expect("a port is free");
+    let address = listener.local_addr().expect("it has an address").to_string();
+    (listener, address)
+}
+
+/// A full synchronization at offset 0.
+fn snapshot(name: &str) -> Vec<u8> {
+    let rdb = fs::read(file(name)).expect("it is there");
+    [format!("\n+FULLRESYNC one 0\r\n\n${}\r\n", rdb.len()).into_bytes(), rdb].concat()
+}
+
+/// A running tool, and the file with its errors.
+struct Tool(Child, PathBuf);
+
+impl Tool {
+    fn start(node: &Node, arguments: &[&str]) -> Self {
+        Self::at(node, &node.0.address(0).port().to_string(), arguments)
+    }
+
+    fn at(node: &Node, port: &str, arguments: &[&str]) -> Self {
+        let paths = (0..100).map(|it| node.0.log_path(0).with_extension(format!("tool{it}")));
+        let mut created = paths.filter_map(|path| Some((fs::File::create_new(&path).ok()?, path)));
+        let (errors, path) = created.next().expect("the folder takes files");
+        let mut tool = Command::new(binary());
+        tool.args(arguments).args(["-p", port]).stderr(errors).stdout(std::process::Stdio::null());
+        Self(tool.spawn().expect("it starts"), path)
+    }
+
+    fn ends(mut self, succeeds: bool, says: &str) {
+        let status = until("the tool ends", || self.0.try_wait().expect("a child can be asked"));
+        let said = fs::read_to_string(&self.1).expect("it is text");
+        assert!(status.success() == succeeds && said.contains(says), "{said}");
+    }
+}
+
+impl Drop for Tool {
+    fn drop(&mut self) {
+        let _ = self.0.kill();
+        let _ = self.0.wait();
+    }
+}
+
+fn wait_for(node: &Node, question: &str, answer: &str) {
+    until(question, || (node.ask(question) == answer).then_some(()));
+}
+
+#[test]
+fn a_follower_resumes_where_it_was_and_lets_no_key_expire_before_the_cutover() {
+    let (primary, node) = (Primary::start(), Node::start());
+    let follow = ["follow", &primary.address];
+    let first = arrays(&["SELECT 3", "SET kept 1 PXAT 1000", "SET ends 1 PXAT 1000", "INCR n"]);
+    let second = arrays(&["MULTI", "INCR n", "PERSIST kept", "RPUSH l a b c", "RPOP l 2", "EXEC"]);
+    let follower = Tool::start(&node, &follow);
+    let link = primary.serve("PSYNC ? -1", &[&snapshot("valkey-9.1.rdb"), &first]);
+    wait_for(&node, "-n 3 get n", "1");
+    drop(link);
+    let behind_first = format!("PSYNC one {}", first.len() + 1);
+    let _link = primary.serve(&behind_first, &[b"+CONTINUE\r\n", &second[..second.len() - 3]]);
+    let successor = Tool::start(&node, &follow);
+    let _link = primary.serve(&behind_first, &[b"+CONTINUE two\r\n", &second]);
+    follower.ends(false, "another follower has taken over");
+    wait_for(&node, "-n 3 lrange l 0 -1", "a");
+    drop(successor);
+    let follower = Tool::start(&node, &follow);
+    let request = format!("PSYNC two {}", first.len() + second.len() + 1);
+    let _link = primary.serve(&request, &[b"+CONTINUE\r\n"]);
+    Tool::start(&node, &["follow", "--finish"]).ends(true, "");
+    follower.ends(true, "");
+    assert_eq!(node.ask("-n 3 mget n kept ends three"), "2 1 3");
+    assert_eq!(node.ask("pexpiretime text"), "4000000000000");
+    assert_eq!(node.ask("hpexpiretime hash fields 2 a b"), "4000000000001 -1");
+}
+
+/// A proxy cuts the link at a transaction, and delivers that before its retry, or during it.
+#[test]
+fn a_transaction_without_a_reply_is_applied_once() {
+    for is_late in [false, true] {
+        let (primary, node, (proxy, address)) = (Primary::start(), Node::start(), listen());
+        let port = address.rsplit(':').next().expect("it has a port");
+        let _follower = Tool::at(&node, port, &["follow", &primary.address]);
+        std::thread::scope(|scope| {
+            let relay = || {
+                let client = proxy.accept().expect("the follower connects").0;
+                let server = TcpStream::connect(node.0.address(0)).expect("the node listens");
+                let [mut from, mut to] = [&server, &client].map(|it| it.try_clone().unwrap());
+                spawn(move || std::io::copy(&mut from, &mut to));
+                (client, server)
+            };
+            let stream = [snapshot("redis-6.2.rdb"), arrays(&["INCR n"])].concat();
+            let link = scope.spawn(move || primary.serve("PSYNC ? -1", &[&stream]));
+            let (client, mut old) = relay();
+            let held = forward_until(b"INCR", &client, &old);
+            client.shutdown(Shutdown::Both).expect("it is open");
+            let (client, mut new) = relay();
+            let retry = if is_late { forward_until(b"INCR", &client, &new) } else { Vec::new() };
+            old.write_all(&held).expect("the node reads");
+            wait_for(&node, "get n", "1");
+            new.write_all(&retry).expect("the node reads");
+            let mut link = link.join().expect("it has served");
+            link.write_all(&arrays(&["SET last 1"])).expect("the follower reads");
+            forward_until(b"last", &client, &new);
+        });
+        assert_eq!(node.ask("get n"), "1");
+    }
+}
+
+/// Returns the first piece with this word, instead of forwarding it.
+fn forward_until(word: &[u8], mut from: &TcpStream, mut to: &TcpStream) -> Vec<u8> {
+    let mut bytes = vec![0; 1 << 16];
+    loop {
+        let count = from.read(&mut bytes).ok().filter(|it| *it > 0).expect("the follower goes on");
+        if bytes[..count].windows(word.len()).any(|it| it == word) {
+            return bytes[..count].to_vec();
+        }
+        to.write_all(&bytes[..count]).expect("the node reads");
+    }
+}
+
+#[test]
+fn flushes_and_new_snapshots_replace_the_keys() {
+    let (primary, node) = (Primary::start(), Node::start());
+    let _follower = Tool::start(&node, &["follow", &primary.address]);
+    let stream = arrays(&["SET gone 1", "FLUSHDB", "SWAPDB 0 3", "SET stale 1"]);
+    let link = primary.serve("PSYNC ? -1", &[&snapshot("redis-6.2.rdb"), &stream]);
+    wait_for(&node, "mget stale three", "1 3");
+    assert_eq!(node.ask("-n 3 dbsize"), "0");
+    drop(link);
+    let (rdb, mark) = (fs::read(file("dump.rdb")).expect("it is there"), [b'f'; 40]);
+    let diskless: [&[u8]; 5] = [b"+FULLRESYNC new 7\r\n$EOF:", &mark, b"\r\n", &rdb, &mark];
+    let _link = primary.serve(&format!("PSYNC one {}", stream.len() + 1), &diskless);
+    wait_for(&node, "hget h f", "v");
+    assert_eq!(node.ask("exists stale three"), "0");
+}
+
+#[test]
+fn obstacles_stop_the_follower_with_their_names() {
+    let (primary, node) = (Primary::start(), Node::start());
+    let follow = ["follow", &primary.address];
+    Tool::start(&node, &["follow", &format!("redis://x@{}", follow[1])]).ends(false, "WRONGPASS");
+    node.ask("-n 2 set old 1");
+    Tool::start(&node, &follow).ends(false, "keyspace 2 has keys");
+    let then = |lines: &[&str]| [snapshot("redis-6.2.rdb"), arrays(lines)].concat();
+    for (reply, says, keys) in [
+        (b"-ERR unknown command\r\n".to_vec(), "PSYNC is refused", "0"),
+        (snapshot("redis-8.8.rdb"), "module type vectorset", "0"),
+        (then(&["SET a 1", "JSON.SET j $ 1", "SET b 1"]), "cannot apply JSON.SET \"j\"", "2"),
+        (then(&["SELECT 16", "SET a 1"]), "database 16", "1"),
+        (then(&["INCR list"]), "cannot apply INCR \"list\": WRONGTYPE", "1"),
+    ] {
+        node.ask("flushall");
+        let follower = Tool::start(&node, &follow);
+        let _link = primary.serve("PSYNC ? -1", &[&reply]);
+        follower.ends(false, says);
+        assert_eq!(node.ask("exists text a b"), keys, "{says}");
+    }
+    Tool::start(&node, &follow).ends(false, "WRONGTYPE");
+    Tool::start(&node, &["follow", "--finish"]).ends(false, "WRONGTYPE");
+}
+
+#[test]
+fn compare_names_each_kind_of_difference() {
+    let (source, target) = (Node::start(), Node::start());
+    let compare = ["compare", &source.0.url(0)];
+    source.load(&file("valkey-9.1.rdb"), true, "");
+    for (change, says) in [
+        ("ping", ""),
+        ("del text", "\"text\": only the source has it"),
+        ("-n 7 set more 1", "keyspace 7, \"more\": only the target has it"),
+        ("lmove list list left right", "\"list\": the values differ"),
+        ("zincrby zset 1 m", "\"zset\": the values differ"),
+        ("xack stream g 1-1", "\"stream\": the values differ"),
+        ("pexpireat text 4000000005000", "\"text\": the TTLs differ"),
+        ("hpersist hash fields 1 a", "\"hash\": the TTLs differ"),
+        ("function flush", "the function libraries differ"),
+    ] {
+        target.ask("flushall");
+        target.load(&file("valkey-9.1.rdb"), true, "");
+        target.ask(change);
+        Tool::start(&target, &compare).ends(says.is_empty(), says);
+    }
+}
