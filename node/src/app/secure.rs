@@ -13,9 +13,6 @@ use rustls::pki_types::ServerName;
 use serde::{Deserialize, Serialize};
 use socket2::{Domain, Socket, Type};
 
-/// Bytes of one read.
-const RECORDS_BYTES: usize = 16 << 10;
-
 /// Whether and how to use TLS.
 #[derive(Clone, Debug, Default, PartialEq, Eq, clap::Args)]
 pub(crate) struct Secure {
@@ -190,23 +187,16 @@ impl Session {
 
     /// Reads decrypted bytes; waits if there are none.
     fn read(&self, stream: &mut TcpStream, bytes: &mut [u8]) -> io::Result<usize> {
-        let mut records = [0; RECORDS_BYTES];
         loop {
             match self.state().reader().read(bytes) {
                 Err(error) if error.kind() == io::ErrorKind::WouldBlock => (),
                 told => return told,
             }
-            let count = stream.read(&mut records)?;
-            let mut arrived = &records[..count];
+            // Waits without the lock. The session takes no records until its plaintext is read.
+            stream.peek(&mut [0])?;
             let mut state = self.state();
-            // An empty read tells the session that the connection has ended.
-            loop {
-                state.read_tls(&mut arrived)?;
-                state.process_new_packets().map_err(io::Error::other)?;
-                if arrived.is_empty() {
-                    break;
-                }
-            }
+            state.read_tls(stream)?;
+            state.process_new_packets().map_err(io::Error::other)?;
         }
     }
 

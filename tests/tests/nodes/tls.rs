@@ -291,6 +291,9 @@ fn command_line(cluster: &Cluster, place: &Place, client: &Pair) {
     let file = place.write("lines", &lines);
     let (well, said) = run(&[&shown[..], &["--cacert", &ca, "--load", &file]].concat());
     assert!(well && said.starts_with("40000 commands: 40000 done, 0 failed"), "{said}");
+    // Full records and short ones arrive together.
+    let lines = "setrange long 16500 x\n".to_owned() + &"get long\nincr n\n".repeat(500);
+    assert!(run(&[&shown[..], &["--insecure", "--load", &place.write("long", &lines)]].concat()).0);
     assert!(!run(&["get", "a"]).0, "plain text");
     assert!(!run(&["--tls", "--cacert", &ca, "get", "a"]).0, "without a certificate");
 }
