@@ -224,7 +224,7 @@ fn compare_names_each_kind_of_difference() {
         ("lmove list list left right", "\"list\": the values differ"),
         ("zincrby zset 1 m", "\"zset\": the values differ"),
         ("xack stream g 1-1", "\"stream\": the values differ"),
-        ("pexpireat text 4000000005000", "\"text\": the TTLs differ"),
+        ("pexpireat text 4000000009000", "\"text\": the TTLs differ"),
         ("hpersist hash fields 1 a", "\"hash\": the TTLs differ"),
         ("function flush", "the function libraries differ"),
     ] {
