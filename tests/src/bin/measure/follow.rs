@@ -195,6 +195,8 @@ impl Sides<'_> {
     fn disturb(&mut self, follower: &mut Follower, arguments: &Follow) -> Result<u64, Failure> {
         let writes = Writes::new(self.source.address(), arguments.partitions > 1)?;
         let (stops, mut connection) = (AtomicBool::new(false), connect(&self.url())?);
+        // The end of a child process can interrupt a read that has a timeout.
+        connection.set_read_timeout(None)?;
         let wait = || pause(Duration::from_secs(arguments.seconds));
         let mut failures = || -> Result<(), Failure> {
             wait();
