@@ -5,6 +5,7 @@ use std::fmt::Display;
 use std::net::SocketAddr;
 use std::time::{Duration, UNIX_EPOCH};
 
+use driftless_core::engine::Flush;
 use driftless_core::event::{MoveStep, StepDown};
 use driftless_core::ids::Epoch;
 use driftless_core::room::Resource;
@@ -367,6 +368,14 @@ fn ranges(mut partitions: Vec<PartitionId>) -> String {
         _ => format!("{}-{}", range[0].0, range[range.len() - 1].0),
     });
     ranges.collect::<Vec<_>>().join(",")
+}
+
+/// Logs a flush, with the time that `driftless export --until` takes to undo it.
+pub(crate) fn report_flush(flush: &Flush, status: &NodeStatus) {
+    let Flush { keyspace, user, address, .. } = flush;
+    let (command, at) = (flush.command.to_ascii_uppercase(), crate::calendar::show(flush.at));
+    tracing::warn!(%at, user, %address, keyspace = keyspace.0, "a client sent {command}");
+    status.record_event(format!("{user} at {address} sent {command}"));
 }
 
 #[cfg(test)]

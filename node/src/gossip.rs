@@ -18,7 +18,7 @@ use crate::events;
 use crate::inbox::{Inbox, Note};
 use crate::link::{Addresses, Links};
 use crate::net::Datagrams;
-use crate::status::{DoorPorts, NodeStatus};
+use crate::status::{DoorPorts, NodeStatus, announced_host};
 
 const DATAGRAM_BYTES: usize = 65_536;
 /// Longest time between two turns.
@@ -110,7 +110,8 @@ impl Gossip {
     fn send_addresses(&self, sent: &mut Vec<NodeAddress>) {
         let members = self.cluster.members();
         let addresses = members.map(|member| {
-            let (host, node_port) = (member.address.ip().to_string(), member.address.port());
+            let (host, node_port) =
+                (announced_host(&member.about, member.address), member.address.port());
             let DoorPorts { clients, cluster, .. } = DoorPorts::from_bytes(&member.about);
             NodeAddress { node: member.node, host, port: cluster, clients, node_port }
         });
@@ -181,9 +182,10 @@ impl Gossip {
 }
 
 /// What this node tells the others about itself. Each release skips unknown words.
-pub(crate) fn about(ports: DoorPorts, name: Option<&str>) -> Vec<u8> {
+pub(crate) fn about(ports: DoorPorts, name: Option<&str>, host: Option<&str>) -> Vec<u8> {
+    let host = host.map(|host| format!(" host={host}")).unwrap_or_default();
     let name = name.map(|name| format!(" name={name}")).unwrap_or_default();
-    [ports.to_bytes(), format!(" level={}{name}", Level::SPOKEN.0).into_bytes()].concat()
+    [ports.to_bytes(), format!(" level={}{name}{host}", Level::SPOKEN.0).into_bytes()].concat()
 }
 
 /// The level in the words of [`about`].
@@ -201,7 +203,10 @@ mod tests {
     fn a_node_that_announces_no_level_speaks_the_first() {
         let ports = DoorPorts { clients: 6_379, ..DoorPorts::default() };
         assert_eq!(announced_level(&ports.to_bytes()), Level::FIRST);
-        assert_eq!(announced_level(&about(ports, None)), Level::SPOKEN);
-        assert_eq!(DoorPorts::from_bytes(&about(ports, Some("a"))).clients, ports.clients);
+        assert_eq!(announced_level(&about(ports, None, None)), Level::SPOKEN);
+        assert_eq!(
+            DoorPorts::from_bytes(&about(ports, Some("a"), Some("b"))).clients,
+            ports.clients
+        );
     }
 }

@@ -3,6 +3,7 @@
 pub mod answer;
 pub mod backup;
 pub mod bounds;
+pub mod calendar;
 pub mod capacity;
 pub mod clock;
 mod compat;
@@ -32,6 +33,7 @@ pub mod runtime_settings;
 pub mod saves;
 pub mod settings;
 pub mod status;
+mod throttle;
 pub mod tls;
 pub mod unicode;
 pub mod usage;

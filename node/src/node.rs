@@ -101,6 +101,8 @@ pub async fn run_with(
     check(&mut failed)?;
 
     disks.claim()?;
+    let period = Duration::from_secs(node.extras.retention_s.into());
+    disks.retain_for(period, node.runtime_settings.capacities.disk(u64::MAX));
     let recording = Recording::start(&node.settings)?;
     let saver = node.saver();
     let seed = config::seed()?;
@@ -204,6 +206,7 @@ impl Node {
             tls.clone(),
             status.clone(),
         );
+        links.traffic.allow_compression(extras.compress_links);
         let runtime_settings = Arc::new(RuntimeSettings::new(&settings));
         runtime_settings.memory.limit_clients(extras.maxmemory_clients.0);
         Self { settings, extras, inboxes, links, tls, status, runtime_settings, fatal }
@@ -221,7 +224,7 @@ impl Node {
         &self,
         kept: impl Iterator<Item = SocketAddr>,
     ) -> (ClusterConfig, Vec<SocketAddr>) {
-        let mut cluster = config::cluster(&self.settings).await;
+        let mut cluster = config::cluster(&self.settings, &self.extras).await;
         cluster.seeds.extend(kept);
         let (silent, found) = self.links.discover(&cluster.seeds).await;
         self.links.listen_for_members().await;
@@ -256,7 +259,8 @@ impl Node {
     /// The task that writes backups, if the node has a folder for them.
     fn saver(&self) -> Option<Saver> {
         let folder = self.settings.own.backup_dir.as_ref()?;
-        Some(Saver::new(folder, &self.settings, self.inboxes.clone(), self.status.clone()))
+        let saver = Saver::new(folder, &self.settings, self.inboxes.clone(), self.status.clone());
+        Some(saver.keeping_daily(self.extras.backup_keep_daily))
     }
 
     /// Writes the first line of the log.

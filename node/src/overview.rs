@@ -15,6 +15,23 @@ pub struct Report {
     /// Facts that are no problems, but that an operator should know. One sentence each.
     #[serde(default)]
     pub notes: Vec<String>,
+    /// Further facts about each node.
+    #[serde(default)]
+    pub details: Vec<NodeDetails>,
+}
+
+/// The role and the disk space of a node.
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+#[non_exhaustive]
+pub struct NodeDetails {
+    /// Its number.
+    pub node: u32,
+    /// Its role in the ring: `store`, `gateway` or `both`.
+    pub role: Option<String>,
+    /// Bytes of its log and snapshots.
+    pub disk_bytes: Option<u64>,
+    /// Bytes that they may take.
+    pub disk_limit: Option<u64>,
 }
 
 /// A cluster, as one of its nodes sees it. Unknown facts are `None`, never 0.

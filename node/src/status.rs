@@ -32,6 +32,7 @@ pub use eventual::{
     eventual_replicas,
 };
 pub use health::{Health, Obstacle};
+pub(crate) use names::announced_host;
 pub use progress::Progress;
 
 use crate::clock;
@@ -57,6 +58,7 @@ pub struct NodeStatus {
     /// See [`Engine::commands_by_partition`].
     commands: Mutex<BTreeMap<EngineId, Vec<(PartitionId, u64)>>>,
     members: Mutex<BTreeMap<NodeId, MemberFacts>>,
+    hosts: Mutex<BTreeMap<NodeId, String>>,
     events: Mutex<VecDeque<RecentEvent>>,
     changes: watch::Sender<()>,
     /// The last change of each partition, recorded only while there are watchers.
@@ -231,6 +233,7 @@ impl NodeStatus {
             engines,
             commands: Mutex::default(),
             members: Mutex::default(),
+            hosts: Mutex::default(),
             events: Mutex::default(),
             changes: watch::Sender::new(()),
             changed: Mutex::default(),
@@ -358,6 +361,7 @@ impl NodeStatus {
             let ports = DoorPorts::from_bytes(&member.about);
             let (address, liveness) = (member.address, member.liveness);
             let name = names::announced(&member.about);
+            lock(&self.hosts).insert(member.node, announced_host(&member.about, address));
             members.insert(member.node, MemberFacts { address, liveness, ports, name, seen });
         }
     }

@@ -25,6 +25,7 @@ mod expiry;
 mod field_expiry;
 mod field_values;
 mod first_of;
+mod flush;
 pub mod glob;
 mod hashes;
 mod hyperloglog;
@@ -79,6 +80,7 @@ pub use closed::{CLOSED, meets_closed};
 pub(crate) use comparisons::exceeds_level;
 pub use eventual::{Merging, Reason, Unmergeable, refusal_in_eventual};
 pub use evict::encode_evict;
+pub(crate) use flush::{has_flush, is_flush};
 pub use import::{Import, Imported, RING_IMPORT};
 pub(crate) use keyspaces::{
     MOVE, MOVE_APART, SWAP_APART, SWAPDB, crosses_keyspaces, keyspaces_of, swaps_apart,

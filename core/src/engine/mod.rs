@@ -48,10 +48,11 @@ use ring::planner;
 pub use crate::command::connection::{EventualCounts, EventualFacts, EventualState};
 pub use crate::compat::engine::*;
 pub use crate::context::Counts;
-pub use crate::message::{frames, kind_of_frame};
+pub use crate::message::{END_OF_FRAMES, frames, kind_of_frame};
 pub use crate::quorum::Config;
 pub use crate::raft::Role;
 pub use crate::session::{AcrossCounts, Kind, Standing};
+pub use clients::flushes::Flush;
 pub use recovery::Recovery;
 pub use turn::{Admission, Turn};
 pub use view::{

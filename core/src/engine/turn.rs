@@ -150,6 +150,7 @@ impl Turn<'_> {
                     self.engine.shared.counts.messages += 1;
                     if known { self.on_frame(from, &message) } else { Ok(()) }
                 }
+                Err(_) if bytes[used..].starts_with(&message::END_OF_FRAMES) => return used,
                 Err(Malformed) => Err(Malformed),
             };
             if taken.is_err() {

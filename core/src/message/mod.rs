@@ -47,6 +47,10 @@ pub(crate) use transaction::{Order, Report};
 const MOST: usize = 1 << 30;
 const HEADER: usize = 12;
 
+/// No frame begins with these bytes. [`crate::Turn::receive`] stops before them, so that drivers
+/// can change the encoding of a connection. They need [`crate::ring::Level::RELEASE_0_3`].
+pub const END_OF_FRAMES: [u8; 8] = *b"\0\0\0\0DRFT";
+
 /// The checksum of a frame.
 fn check(body: &[u8]) -> u32 {
     xxh3_64(body) as u32

@@ -9,7 +9,9 @@ pub mod format1;
 mod install;
 mod pieces;
 mod reading;
+mod until;
 
 pub use choice::{Choice, Verdict, choose, choose_in_format_1, nodes_in_format_1};
 pub use install::{Installation, Perform};
 pub use reading::{Content, Extent, Format, Keys, Reading, Survey, Wanted};
+pub use until::{Cut, Fetch, History, OutOfReach};

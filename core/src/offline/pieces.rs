@@ -9,7 +9,7 @@ use crate::config::Bug;
 use crate::ids::{NodeId, PartitionId};
 use crate::resp::Reply;
 use crate::ring::Ring;
-use crate::store::Locks;
+use crate::store::{Locks, Store};
 
 impl Keys {
     /// Applies the piece that partition 0 keeps for the locks of this partition. Returns false if
@@ -21,13 +21,19 @@ impl Keys {
         surveys: &[(NodeId, &Survey)],
     ) -> bool {
         let Content::Consensus(store, _) = &mut self.content else { return true };
-        let Some(Locks { batch, at: now, version, .. }) = store.locks() else { return true };
+        let Some(Locks { batch, .. }) = store.locks() else { return true };
         let choice = choose_decisions(ring, surveys);
         let decisions = choice.sources.first().and_then(|at| surveys[*at].1.decisions.as_ref());
         let piece = decisions.map(|store| Piece::kept(store, id, batch)).unwrap_or_default();
-        let (version, visited) = (version.max(store.changes().last()), &Cell::new(0));
-        let applying = Applying { now, version, steps: usize::MAX, visited, bug: Bug::None };
-        Step::Finish(batch, Piece(&piece)).apply(applying, store, &mut Reply::nowhere());
+        finish(store, &piece);
         !piece.is_empty() || choice.verdict == Verdict::Complete
     }
+}
+
+/// Ends the locks of a store with a piece.
+pub(super) fn finish(store: &mut Store, piece: &[u8]) {
+    let Locks { batch, at: now, version, .. } = store.locks().expect("the piece is for them");
+    let (version, visited) = (version.max(store.changes().last()), &Cell::new(0));
+    let applying = Applying { now, version, steps: usize::MAX, visited, bug: Bug::None };
+    Step::Finish(batch, Piece(piece)).apply(applying, store, &mut Reply::nowhere());
 }

@@ -3,6 +3,7 @@
 #![doc = include_str!("FORMAT.md")]
 
 mod clear;
+mod history;
 mod load;
 mod partition;
 mod record;
@@ -19,6 +20,7 @@ mod writer;
 #[cfg(test)]
 mod tests;
 
+pub(crate) use history::{Logged, NamedSnapshot, each_logged};
 pub(crate) use load::{Loader, LoggedEntry};
 pub use record::VERSION;
 pub use recover::WalRecovery;

@@ -19,7 +19,8 @@ const OF_TESTS: &str = "DRIFTLESS_TEST_";
 /// Parses the command line, or ends the process with an error.
 pub(super) fn parse<T: Parser>() -> T {
     let mut command = prepare(T::command());
-    let matches = command.try_get_matches_from_mut(with_subcommand(env::args_os().collect()));
+    let words = with_host_name(with_subcommand(env::args_os().collect()));
+    let matches = command.try_get_matches_from_mut(words);
     let parsed = matches.and_then(|matches| T::from_arg_matches(&matches));
     parsed.unwrap_or_else(|error| match not_utf8(&command) {
         Some(text) if error.kind() == ErrorKind::InvalidUtf8 => {
@@ -71,7 +72,39 @@ fn prepare(command: Command) -> Command {
             None => argument,
         }
     };
-    command.mut_args(with_home).mut_args(with_prefix).mut_subcommands(prepare)
+    command
+        .mut_args(with_home)
+        .mut_args(with_prefix)
+        .mut_args(with_host_variable)
+        .mut_subcommands(prepare)
+}
+
+/// Gives a host name in the variable of `advertise` to `advertise-name`.
+fn with_host_variable(argument: Arg) -> Arg {
+    let variable = settings::find("advertise").variable;
+    let is_name = || env::var(variable).is_ok_and(|value| settings::is_host_name(&value));
+    match argument.get_long() {
+        Some("advertise") if is_name() => argument.env(None),
+        Some("advertise-name") if is_name() => argument.env(variable),
+        _ => argument,
+    }
+}
+
+/// Turns `serve --advertise NAME` into `serve --advertise-name NAME`.
+fn with_host_name(mut words: Vec<OsString>) -> Vec<OsString> {
+    if words.get(1).is_none_or(|word| word != "serve") {
+        return words;
+    }
+    for at in 2..words.len() {
+        let Some(rest) = words[at].to_str().and_then(|it| it.strip_prefix("--advertise")) else {
+            continue;
+        };
+        let next = words.get(at + 1).and_then(|word| word.to_str()).filter(|_| rest.is_empty());
+        if rest.strip_prefix('=').or(next).is_some_and(settings::is_host_name) {
+            words[at] = format!("--advertise-name{rest}").into();
+        }
+    }
+    words
 }
 
 /// Turns `cluster --action NAME` into `cluster NAME`. Such a cluster starts with a primary.

@@ -13,8 +13,8 @@ use driftless::tls::Tls;
 pub(crate) fn check(file: &Path) -> Result<(), NodeError> {
     let flags = Flags { config: Some(file.to_owned()), ..Flags::default() };
     let (flags, extra) = flags.with_file_and(ExtraFlags::default())?;
-    let (flags, extras) = (flags.with_recipe()?, Extras::check(&extra)?);
-    print(&Settings::check(&flags)?, &extras)
+    let extras = Extras::check(&extra)?;
+    print(&Settings::check(&flags.with_address_of_name(&extras)?.with_recipe()?)?, &extras)
 }
 
 /// Checks settings as a node would, and prints each with its value.

@@ -5,8 +5,8 @@ use std::path::{Path, PathBuf};
 use std::process::ExitCode;
 
 use driftless::backup::{self, Writer};
-use driftless::clock;
 use driftless::offline::Sources;
+use driftless::{calendar, clock};
 use driftless_core::WallTime;
 use driftless_core::offline::{Content, Format, Verdict};
 
@@ -24,6 +24,10 @@ pub(crate) struct Export {
     /// File for the backup, which may end in .gz or .rdb; - is the standard output
     #[arg(long, short, default_value = "-", value_name = "FILE")]
     output: PathBuf,
+    /// Export the consensus keyspaces as they were at this time, such as 2027-01-05T14:30:00Z or a
+    /// Unix time; see the setting retention-s
+    #[arg(long, value_name = "TIME", value_parser = calendar::parse)]
+    until: Option<WallTime>,
 }
 
 /// Runs the export. Its notes go to the standard error.
@@ -39,14 +43,17 @@ pub(super) fn run(wanted: &Export) -> ExitCode {
 }
 
 /// Returns false if a partition is missing or damaged.
-fn export(Export { directories, output }: &Export) -> Result<bool, Failure> {
+fn export(Export { directories, output, until }: &Export) -> Result<bool, Failure> {
     let to_stdout = output == Path::new("-");
     if to_stdout && io::stdout().is_terminal() {
         return Err("a backup does not belong on a terminal: name a file with --output".into());
     }
     let name = if to_stdout { "the standard output".into() } else { output.to_string_lossy() };
     let failed = |error: io::Error| Failure::from(format!("cannot write to {name}: {error}"));
-    let sources = Sources::open(directories, &mut |text| eprintln!("{text}"))?;
+    let mut sources = Sources::open(directories, &mut |text| eprintln!("{text}"))?;
+    if let Some(time) = *until {
+        sources = sources.until(time, &mut |text| eprintln!("{text}"))?;
+    }
     let format = backup::Format::of_name(output);
     let mut writer = Writer::create(output, format, clock::wall().0).map_err(failed)?;
     let note = |writer: &mut Writer, text: &str| {
@@ -100,6 +107,7 @@ fn export(Export { directories, output }: &Export) -> Result<bool, Failure> {
             "of {all} partitions, {lost} are missing or damaged and {doubted} may lack writes"
         ),
     };
-    eprintln!("{keys} keys are exported to {name}: {state}");
+    let time = until.map(|time| format!(", as of {}", calendar::show(time))).unwrap_or_default();
+    eprintln!("{keys} keys are exported to {name}{time}: {state}");
     Ok(lost == 0)
 }

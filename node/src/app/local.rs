@@ -21,9 +21,10 @@ const LOOK: Duration = Duration::from_millis(20);
 /// Time limit for an answer of a running node.
 const ANSWER: Duration = Duration::from_secs(2);
 /// The settings whose variables cannot be meant for all nodes.
-const NOT_INHERITED: [&str; 9] = [
+const NOT_INHERITED: [&str; 10] = [
     "config",
     "advertise",
+    "advertise-name",
     "zones",
     "grpc-port",
     "node-id",

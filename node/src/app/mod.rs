@@ -15,6 +15,7 @@ mod cluster;
 mod config;
 mod demo;
 mod export;
+mod health;
 mod interactive;
 mod local;
 mod login;
@@ -96,6 +97,8 @@ enum Command {
     /// Show the state of a cluster: its nodes and their problems
     #[command(disable_help_flag = true)]
     Status(overview::Status),
+    /// Check that the node on this machine answers; takes the variables and flags of `serve`
+    Health(health::Health),
     /// Show and change the members of a cluster, and its replication factor
     #[command(disable_help_flag = true)]
     Ring(ring::Ring),
@@ -199,6 +202,7 @@ pub(crate) fn main() -> ExitCode {
             ClusterCommand::Stop(at) => cluster::stop(&older::folder(&at.data_dir)),
         },
         Command::Status(status) => overview::print(&status),
+        Command::Health(health) => health::check(health),
         Command::Ring(ring) => ring::run(&ring),
         Command::Cli(cli) => return cli::run(*cli),
         Command::Export(export) => return export::run(&export),
@@ -217,7 +221,8 @@ fn serve(
     accept_loss: bool,
 ) -> Result<(), NodeError> {
     let (flags, extra) = flags.with_file_and(extra)?;
-    let (mut flags, extras) = (flags.with_recipe()?, Extras::check(&extra)?);
+    let extras = Extras::check(&extra)?;
+    let mut flags = flags.with_address_of_name(&extras)?.with_recipe()?;
     if interactive {
         flags = ask(flags).map_err(NodeError::system("asking"))?;
     }

@@ -5,7 +5,9 @@ use std::time::Duration;
 
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
-use driftless::overview::{EventualNodeFacts, EventualOverview, NodeOverview, Overview, Report};
+use driftless::overview::{
+    EventualNodeFacts, EventualOverview, NodeDetails, NodeOverview, Overview, Report,
+};
 
 use super::Failure;
 use super::login::Login;
@@ -41,11 +43,11 @@ pub(crate) struct Status {
 /// Prints the state of the cluster. Fails if there are problems, for scripts.
 pub(crate) fn print(wanted: &Status) -> Result<(), Failure> {
     let body = ask(wanted).map_err(|error| format!("{}:{}: {error}", wanted.host, wanted.port))?;
-    let Report { overview, notes, .. } = serde_json::from_str(&body)?;
+    let Report { overview, notes, details, .. } = serde_json::from_str(&body)?;
     if wanted.json {
         say!("{body}");
     } else {
-        show(&overview, &notes, &Output::new());
+        show(&overview, &details, &notes, &Output::new());
     }
     match overview.problems.len() {
         0 => Ok(()),
@@ -105,7 +107,7 @@ fn backup_line(node: &NodeOverview) -> Option<String> {
     Some(format!("node {} wrote its last backup {age} ago ({file}){now}", node.node))
 }
 
-fn show(overview: &Overview, notes: &[String], output: &Output) {
+fn show(overview: &Overview, details: &[NodeDetails], notes: &[String], output: &Output) {
     let Overview { replication_factor, partitions, nodes, problems, .. } = overview;
     let several = |count: u64, one: &str, more: &str| {
         format!("{count} {}", if count == 1 { one } else { more })
@@ -114,7 +116,8 @@ fn show(overview: &Overview, notes: &[String], output: &Output) {
     let partitions = several(*partitions, "partition", "partitions");
     let copies = several(*replication_factor, "copy", "copies");
     say!("{count}, {partitions}, {copies} of each key\n");
-    let rows: Vec<_> = nodes.iter().map(row).collect();
+    let details_of = |node| details.iter().find(|it| it.node == node);
+    let rows: Vec<_> = nodes.iter().map(|it| row(it, details_of(it.node))).collect();
     say!("{}", status::table(&HEADINGS, &rows));
     if let Some(eventual) = &overview.eventual {
         show_eventual(eventual, nodes);
@@ -158,25 +161,33 @@ fn show_eventual(eventual: &EventualOverview, nodes: &[NodeOverview]) {
     say!("{}", status::table(&headings, &nodes.iter().map(row).collect::<Vec<_>>()));
 }
 
-const HEADINGS: [&str; 10] = [
-    "node", "address", "state", "version", "role", "leads", "lag", "keys led", "memory", "sync p99",
+const HEADINGS: [&str; 11] = [
+    "node", "address", "state", "version", "role", "leads", "lag", "keys led", "memory", "disk",
+    "sync p99",
 ];
 
-fn row(node: &NodeOverview) -> [String; 10] {
+fn row(node: &NodeOverview, details: Option<&NodeDetails>) -> [String; 11] {
+    let role = details.and_then(|it| it.role.clone()).filter(|role| role != "both");
+    let disk = details.and_then(|it| {
+        let limit = it.disk_limit.map(|limit| format!(" of {}", size(limit)));
+        Some(size(it.disk_bytes?) + &limit.unwrap_or_default())
+    });
+    let host = if node.host.contains(':') { format!("[{}]", node.host) } else { node.host.clone() };
     let unknown = || "-".to_owned();
     let facts = node.facts.as_ref();
     let field =
         |text: &dyn Fn(&driftless::overview::NodeFacts) -> String| facts.map_or_else(unknown, text);
     [
         node.name.as_ref().map_or(node.node.to_string(), |name| format!("{} {name}", node.node)),
-        format!("{}:{}", node.host, node.port),
+        format!("{host}:{}", node.port),
         node.state.clone(),
         field(&|facts| facts.version.clone()),
-        field(&|facts| facts.role.clone()),
+        role.unwrap_or_else(|| field(&|facts| facts.role.clone())),
         field(&|facts| format!("{} of {}", facts.partitions_led, facts.partitions_held)),
         facts.and_then(|facts| facts.lag_entries).map_or_else(unknown, |lag| lag.to_string()),
         field(&|facts| facts.keys.to_string()),
         field(&|facts| size(facts.memory_bytes)),
+        disk.unwrap_or_else(unknown),
         facts
             .and_then(|facts| facts.sync_p99_us)
             .map_or_else(unknown, |micros| format!("{:?}", Duration::from_micros(micros))),

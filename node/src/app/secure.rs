@@ -7,6 +7,7 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use driftless::NodeError;
+use driftless::settings::Flags;
 use driftless::tls::{Trust, to_server};
 use rustls::ClientConnection;
 use rustls::pki_types::ServerName;
@@ -133,6 +134,13 @@ pub(crate) enum Link {
 pub(crate) struct Session(Arc<Mutex<ClientConnection>>);
 
 impl Secure {
+    /// For the node on this machine that has these settings. Its certificate need not be valid for
+    /// a local address, and `tls-ca` need not have signed it.
+    pub(super) fn of_own_node(flags: &Flags) -> Self {
+        let (cert, key) = (flags.tls_cert.clone(), flags.tls_key.clone());
+        Self { tls: flags.tls_doors == Some(true), cert, key, insecure: true, ..Self::default() }
+    }
+
     /// Connects to the first address of `host` that answers. `patience` limits each read and write.
     pub(crate) fn connect(&self, host: &str, port: u16, patience: Duration) -> io::Result<Link> {
         let mut last = io::Error::new(io::ErrorKind::NotFound, "no such host");

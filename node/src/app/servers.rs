@@ -2,6 +2,7 @@
 
 use std::fmt::Write as _;
 use std::io::{self, BufRead as _, BufReader, IsTerminal as _, Write as _};
+use std::slice::Chunks;
 use std::time::Duration;
 
 use driftless::local_client::Login;
@@ -15,14 +16,17 @@ const WIDE: &str = "============================================================
 const NARROW: &str = "=============================================================";
 
 /// Commands with their arguments.
-const WORDS: [(&str, &str); 8] = [
+const WORDS: [(&str, &str); 11] = [
     ("set", "key value"),
     ("get", "key"),
+    ("mget", "key [key ...]"),
+    ("mset", "key value [key value ...]"),
     ("del", "key"),
     ("expire", "key seconds"),
     ("keys", "[server]"),
     ("stats", "[server]"),
     ("servers", ""),
+    ("help", ""),
     ("exit", ""),
 ];
 
@@ -130,6 +134,15 @@ impl Client {
                 self.on_key(key, &json!({"command": "SET", "key": key, "value": value}))
             }
             ("get", [key]) => self.on_key(key, &json!({"command": "GET", "key": key})),
+            ("mget", keys @ [_, ..]) => self.each("get", keys.chunks(1)),
+            ("mset", pairs @ [_, ..]) if pairs.len().is_multiple_of(2) => {
+                self.each("set", pairs.chunks(2))
+            }
+            ("help" | "?", _) => {
+                let lines =
+                    WORDS.map(|(name, usage)| format!("  {name} {usage}").trim_end().to_owned());
+                (format!("Commands:\n{}\n", lines.join("\n")), true)
+            }
             ("del", [key]) => self.on_key(key, &json!({"command": "DELETE", "key": key})),
             ("expire", [key, seconds]) => match seconds.parse::<f64>() {
                 Ok(ttl) => self.on_key(key, &json!({"command": "EXPIRE", "key": key, "ttl": ttl})),
@@ -160,6 +173,12 @@ impl Client {
                 None => (format!("Unknown command: {}\n", words[0]), false),
             },
         }
+    }
+
+    /// Runs a command once for each chunk of arguments. Their keys may be on different servers.
+    fn each(&mut self, command: &str, chunks: Chunks<'_, &str>) -> (String, bool) {
+        let answers = chunks.map(|chunk| self.answer(&[&[command], chunk].concat()));
+        answers.fold((String::new(), true), |all, one| (all.0 + &one.0, all.1 && one.1))
     }
 
     /// Asks the servers whether they serve different keys.

@@ -9,7 +9,9 @@ use std::fs::{self, File, OpenOptions, TryLockError};
 use std::io::{self, Write as _};
 use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
+use std::sync::Arc;
 use std::sync::{Mutex, PoisonError};
+use std::time::Duration;
 
 use driftless_core::ring::Level;
 use driftless_core::{EngineId, NodeId};
@@ -17,6 +19,7 @@ use serde::{Deserialize, Serialize};
 
 use super::CLUSTER_FILE;
 use super::private::{create_directory, private_draft, private_file};
+use super::retention::Retention;
 use super::{Directory, Disk, Disks, Found, engine_folder};
 use crate::error::NodeError;
 use crate::settings::{Flags, MOST_NODES, Membership, Settings, Shared, node_dir};
@@ -165,6 +168,7 @@ pub struct Claim {
     path: PathBuf,
     pub(super) identity: Identity,
     lock: Option<File>,
+    retention: Arc<Retention>,
 }
 
 impl Claim {
@@ -179,7 +183,12 @@ impl Claim {
             membership: settings.membership,
             shared: settings.shared.clone(),
         };
-        Self { path: settings.own.data_dir.clone(), identity, lock: None }
+        Self {
+            path: settings.own.data_dir.clone(),
+            identity,
+            lock: None,
+            retention: Arc::default(),
+        }
     }
 
     /// The same claim, with the lock that [`vacant_directory`] has taken, if any.
@@ -254,8 +263,13 @@ impl Disks for Claim {
         self.identity.write(&self.path).map_err(self.failed("cannot write to it"))
     }
 
+    fn retain_for(&mut self, period: Duration, limit: u64) {
+        self.retention = Arc::new(Retention::new(period, limit));
+    }
+
     fn open(&mut self, engine: EngineId) -> Result<Box<dyn Disk>, NodeError> {
         let directory = Directory::open(&self.path.join(engine_folder(engine)))
+            .and_then(|it| it.retaining(self.retention.clone()))
             .map_err(self.failed("cannot open it"))?;
         Ok(Box::new(directory))
     }

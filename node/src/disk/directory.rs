@@ -17,6 +17,7 @@ use super::Disk;
 use super::claim::raise_format;
 use super::names::{file_name, parse_name};
 use super::private::{create_directory, private_file};
+use super::retention::Retention;
 use super::sweeper::{Job, Sweeper};
 
 /// Files that are open at a time.
@@ -37,6 +38,7 @@ pub struct Directory {
     /// closing a file can lose a write error.
     dirty: BTreeMap<FileId, u64>,
     sweeper: Sweeper,
+    retention: Arc<Retention>,
 }
 
 impl Directory {
@@ -52,7 +54,21 @@ impl Directory {
             new_files: BTreeSet::new(),
             dirty: BTreeMap::new(),
             sweeper: Sweeper::start()?,
+            retention: Arc::default(),
         })
+    }
+
+    /// The same directory, which passes removed files to `retention`.
+    pub(super) fn retaining(self, retention: Arc<Retention>) -> io::Result<Self> {
+        retention.adopt(&self.path)?;
+        Ok(Self { retention, ..self })
+    }
+
+    /// See [`Retention::surplus`].
+    fn prune_retained(&self, room: u64, used: u64) {
+        for path in self.retention.surplus(room, used) {
+            self.sweeper.give(Job::Remove(path));
+        }
     }
 
     /// The directories of the other engines of this node.
@@ -147,6 +163,7 @@ impl Disk for Directory {
             let count = match write() {
                 // The engine counts on the room of the files that it has removed.
                 Err(Errno::NOSPC | Errno::DQUOT) => {
+                    self.prune_retained(0, 0);
                     self.sweeper.finish();
                     write()?
                 }
@@ -188,7 +205,9 @@ impl Disk for Directory {
             let files = fs::read_dir(other)?.filter_map(|file| file.ok()?.metadata().ok());
             used += files.map(|file| file.len()).sum::<u64>();
         }
-        Ok(free.saturating_add(used))
+        let room = free.saturating_add(used + self.retention.bytes());
+        self.prune_retained(room, used);
+        Ok(room)
     }
 
     fn sync_all(&mut self) -> io::Result<()> {
@@ -222,6 +241,11 @@ impl Disk for Directory {
 
     fn remove_soon(&mut self, file: FileId) -> io::Result<()> {
         let path = self.forget(file);
+        if self.retention.keep(&self.path, &file_name(file)) {
+            // Measuring also drops the retained files that no longer fit.
+            _ = self.room();
+            return Ok(());
+        }
         if let FileId::Segment(_) = file {
             self.sweeper.give(Job::Remove(path));
             return Ok(());

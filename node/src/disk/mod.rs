@@ -5,6 +5,7 @@ mod directory;
 mod engines;
 mod names;
 mod private;
+mod retention;
 mod stopped;
 mod sweeper;
 mod worker;
@@ -109,6 +110,9 @@ pub trait Disks: Send {
     fn peek(&mut self) -> Result<Found, NodeError>;
     /// Claims the directory for this node, and creates missing files.
     fn claim(&mut self) -> Result<(), NodeError>;
+    /// Lets the disks that are opened later keep removed files for a period, while all files stay
+    /// within `limit` bytes. A simulated disk need not.
+    fn retain_for(&mut self, _period: Duration, _limit: u64) {}
     /// Opens the disk of one engine.
     fn open(&mut self, engine: EngineId) -> Result<Box<dyn Disk>, NodeError>;
     /// The addresses of the last call of [`Disks::keep_addresses`], also from an earlier run.

@@ -13,6 +13,7 @@ use serde::Deserialize;
 use super::claim::{Claim, IDENTITY, Identity, LOCK};
 use super::directory::read_piece;
 use super::names::{file_name, parse_name};
+use super::retention::RETAINED;
 use crate::error::NodeError;
 use crate::settings::{Flags, Keyspaces, Membership, Settings, Shared};
 
@@ -108,7 +109,16 @@ impl Stopped {
 
     /// The names and sizes of the files of an engine.
     pub(crate) fn list(&self, engine: EngineId) -> io::Result<Vec<(FileId, u64)>> {
-        let entries = match fs::read_dir(self.path.join(engine_folder(engine))) {
+        self.list_in(&self.path.join(engine_folder(engine)))
+    }
+
+    /// The same for the files that it has retained.
+    pub(crate) fn list_retained(&self, engine: EngineId) -> io::Result<Vec<(FileId, u64)>> {
+        self.list_in(&self.path.join(engine_folder(engine)).join(RETAINED))
+    }
+
+    fn list_in(&self, folder: &Path) -> io::Result<Vec<(FileId, u64)>> {
+        let entries = match fs::read_dir(folder) {
             Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(Vec::new()),
             entries => entries?,
         };
@@ -135,7 +145,9 @@ impl Stopped {
         from: u64,
         most: usize,
     ) -> io::Result<(FileContent<'static>, bool)> {
-        let path = self.path.join(engine_folder(engine)).join(self.file_name(file));
+        let (folder, name) = (self.path.join(engine_folder(engine)), self.file_name(file));
+        let path = Some(folder.join(&name)).filter(|path| path.exists());
+        let path = path.unwrap_or_else(|| folder.join(RETAINED).join(name));
         read_piece(&File::open(path)?, file, from, most)
     }
 

@@ -3,6 +3,7 @@
 //! it is.
 
 mod json;
+mod nesting;
 mod words;
 
 use std::net::SocketAddr;
@@ -123,15 +124,18 @@ impl Client {
     ) -> Result<bool, String> {
         // An error may quote the line, with six bytes for a control character.
         let most = MOST_BYTES.min(self.session.bounds().result as u64 / 4);
+        let mut nesting = nesting::Nesting::default();
         for length in [STRANGER_BYTES, most] {
             if !line.is_empty() {
                 self.session.admit().await.map_err(|failure| explain(&failure))?;
             }
-            if stream.take(length - line.len() as u64).read_until(b'\n', line).await.is_err() {
-                return Ok(false);
-            }
-            if (line.len() as u64) < length || line.ends_with(b"\n") {
-                return Ok(!line.is_empty());
+            while let room @ 1.. = length.saturating_sub(line.len() as u64) {
+                let Ok(count) = stream.take(room).read_until(b'\n', line).await else {
+                    return Ok(false);
+                };
+                if count == 0 || (line.ends_with(b"\n") && !nesting.goes_on(line)) {
+                    return Ok(!line.is_empty());
+                }
             }
         }
         Err(format!("a line has at most {most} bytes"))
@@ -158,8 +162,10 @@ impl Client {
     /// forwards commands. Every node takes eventual keys.
     fn server_of(&self, key: &str) -> Result<NodeId, NodeId> {
         let server = self.context.status.server_of(key.as_bytes());
-        let followers = self.context.settings.own.followers;
-        let ours = server == self.context.node || followers == Followers::Forward;
+        let own = &self.context.settings.own;
+        // A primary that has just started is about to lead, so it sends no client away.
+        let ours =
+            server == self.context.node || own.followers == Followers::Forward || own.primary;
         if ours || self.context.status.has_eventual_doors() { Ok(server) } else { Err(server) }
     }
 

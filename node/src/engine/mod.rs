@@ -5,6 +5,7 @@ mod acceptor;
 mod arena;
 mod backlog;
 mod clients;
+mod compression;
 mod connection;
 mod input_claim;
 mod inputs;
@@ -471,7 +472,10 @@ impl Driver {
             self.disk_error = Some(error);
         }
         self.out.sends.drain(|node, bytes| {
-            self.peers.send(node, bytes, |node| self.links.want(node, self.id));
+            let traffic = &self.links.traffic;
+            let connect = |node| self.links.want(node, self.id);
+            let compresses = traffic.compresses(self.engine.ring());
+            traffic.count(self.peers.send(node, bytes, compresses, connect));
         });
         self.out.handoffs.drain(|engine, bytes| {
             if let Some(inbox) = self.engines.get(engine as usize) {
@@ -537,6 +541,9 @@ impl Driver {
             }
             self.changes.gather(self.id, now, &event, &self.status);
             events::report(Some(self.id), &event, &self.status);
+        }
+        for flush in self.engine.take_flushes() {
+            events::report_flush(&flush, &self.status);
         }
         self.changes.report_in_time(self.id, now, &self.status);
     }

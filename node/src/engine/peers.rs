@@ -4,10 +4,13 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use driftless_core::NodeId;
+use driftless_core::bytes::Malformed;
+use driftless_core::engine::END_OF_FRAMES;
 use driftless_recording::{Input, RecordedTurn};
 use tokio::sync::oneshot;
 
 use super::arena::Arena;
+use super::compression::{Deflater, Inflater};
 use super::connection::{Connection, READ_BYTES, ReadOutcome, Stream};
 use crate::inbox::{ReadyQueue, Token};
 use crate::net;
@@ -33,6 +36,8 @@ pub(super) struct Peers {
 #[derive(Debug)]
 struct Peer {
     connection: Connection,
+    deflater: Option<Deflater>,
+    inflater: Option<Inflater>,
     /// Whether bytes have arrived since the last call of [`Peers::give_up_silent`].
     heard: bool,
     /// Dropped with the connection, which notifies the dialing task.
@@ -59,7 +64,12 @@ impl Peers {
 
     /// The memory of all buffers.
     pub(super) fn bytes(&self) -> usize {
-        let bytes = |peer: &Peer| peer.connection.input_capacity() + peer.connection.unsent_len();
+        let bytes = |peer: &Peer| {
+            peer.connection.input_capacity()
+                + peer.connection.unsent_len()
+                + peer.deflater.as_ref().map_or(0, |_| Deflater::BYTES)
+                + peer.inflater.as_ref().map_or(0, Inflater::bytes)
+        };
         self.by_node.values().map(bytes).sum()
     }
 
@@ -79,7 +89,10 @@ impl Peers {
         let waker = ready_queue.waker(Token::Peer(node.0));
         let mut connection = Connection::new(Stream::Socket(stream), waker.clone());
         (connection.keeps, connection.has_large_commands) = (KEEP_BYTES, true);
-        self.by_node.insert(node.0, Peer { connection, heard: true, _held: held });
+        self.by_node.insert(
+            node.0,
+            Peer { connection, deflater: None, inflater: None, heard: true, _held: held },
+        );
         self.arrived.retain(|&(from, _)| from != node.0);
         self.resets.push(node);
         waker.notify();
@@ -120,30 +133,37 @@ impl Peers {
         }
         for (node, source) in self.arrived.drain(..) {
             let Some(peer) = self.by_node.get_mut(&node) else { continue };
-            match source {
-                // The connection was read twice in this turn.
-                Source::Arena(start, end) if !peer.connection.unused.is_empty() => {
-                    peer.connection.unused.extend_from_slice(&arena.bytes()[start..end]);
-                    let used = turn.receive(NodeId(node), &peer.connection.unused);
-                    peer.connection.used(used);
-                }
-                Source::Arena(start, end) => {
-                    let bytes = &arena.bytes()[start..end];
-                    let used = turn.receive(NodeId(node), bytes);
-                    peer.connection.unused.extend_from_slice(&bytes[used..]);
-                }
-                Source::Unused => {
-                    let used = turn.receive(NodeId(node), &peer.connection.unused);
-                    peer.connection.used(used);
-                }
+            let fresh = match source {
+                Source::Arena(start, end) => &arena.bytes()[start..end],
+                Source::Unused => &[],
+            };
+            if peer.deliver(fresh, |frames| turn.receive(NodeId(node), frames)).is_err() {
+                tracing::warn!(node, "closed a connection whose bytes cannot be decompressed");
+                self.by_node.remove(&node);
+                self.resets.push(NodeId(node));
             }
         }
     }
 
-    /// Sends frames. Without a connection it drops them, as a network may do, and calls `connect`.
-    pub(super) fn send(&mut self, node: u32, bytes: &mut Vec<u8>, connect: impl FnOnce(NodeId)) {
-        let Some(peer) = self.by_node.get_mut(&node) else { return connect(NodeId(node)) };
-        let sent = peer.connection.send(bytes);
+    /// Sends frames, and returns the bytes that this takes. Without a connection it drops them, as
+    /// a network may do, and calls `connect`.
+    pub(super) fn send(
+        &mut self,
+        node: u32,
+        bytes: &mut Vec<u8>,
+        compresses: bool,
+        connect: impl FnOnce(NodeId),
+    ) -> usize {
+        let Some(peer) = self.by_node.get_mut(&node) else {
+            connect(NodeId(node));
+            return 0;
+        };
+        if compresses {
+            peer.deflater.get_or_insert_with(Deflater::new);
+        }
+        let packed = peer.deflater.as_mut().map(|deflater| deflater.pack(bytes));
+        let wire = packed.as_ref().unwrap_or(bytes);
+        let (sent, count) = (peer.connection.send(wire), wire.len());
         if bytes.capacity() > KEEP_BYTES {
             *bytes = Vec::new();
         }
@@ -152,6 +172,7 @@ impl Peers {
         } else if peer.connection.unsent_len() > KEEP_BYTES {
             self.close_slowest();
         }
+        count
     }
 
     /// Closes the connection with the most unsent bytes, if there are too many.
@@ -181,5 +202,34 @@ impl Peers {
             self.arrived.retain(|&(from, _)| from != node.0);
             self.resets.push(node);
         }
+    }
+}
+
+impl Peer {
+    /// Passes on the frames in its unused bytes and in `fresh`, which follow them. `receive`
+    /// returns the bytes that it has used.
+    fn deliver(
+        &mut self,
+        fresh: &[u8],
+        mut receive: impl FnMut(&[u8]) -> usize,
+    ) -> Result<(), Malformed> {
+        let Self { connection, inflater, .. } = self;
+        if inflater.is_some() {
+            connection.unused.extend_from_slice(fresh);
+        } else if connection.unused.is_empty() {
+            connection.unused.extend_from_slice(&fresh[receive(fresh)..]);
+        } else {
+            connection.unused.extend_from_slice(fresh);
+            connection.used(receive(&connection.unused));
+        }
+        if inflater.is_none() && connection.unused.starts_with(&END_OF_FRAMES) {
+            connection.used(END_OF_FRAMES.len());
+            *inflater = Some(Inflater::new());
+        }
+        if let Some(inflater) = inflater {
+            inflater.unpack(&connection.unused, receive)?;
+            connection.used(connection.unused.len());
+        }
+        Ok(())
     }
 }

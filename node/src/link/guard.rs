@@ -25,7 +25,8 @@ use super::secret::{Choice, Key, Purpose, SIGNATURE_BYTES, Secrets};
 use super::{Hello, HelloError, reach, versions};
 use crate::net::Stream;
 use crate::settings::{MOST_NODES, Settings};
-use crate::tls::{Throttle, Tls};
+use crate::throttle::Throttle;
+use crate::tls::Tls;
 
 /// The secret of a node, and what the node asks of others.
 #[derive(Debug)]

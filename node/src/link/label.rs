@@ -23,7 +23,7 @@ use super::discovery::lock;
 use super::secret::{Key, Purpose};
 use crate::net;
 use crate::settings::{RingSummary, Settings};
-use crate::tls::Throttle;
+use crate::throttle::Throttle;
 
 const PREFIX: &[u8] = b"DRFT\x02";
 

@@ -13,6 +13,7 @@ mod proof;
 mod returning;
 mod secret;
 mod switch;
+mod traffic;
 mod versions;
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -101,6 +102,7 @@ pub struct Links {
     http: OnceLock<mpsc::Sender<Detached>>,
     tls: Arc<Tls>,
     wanted: dial::Wanted,
+    pub(crate) traffic: traffic::Traffic,
 }
 
 impl Links {
@@ -145,6 +147,7 @@ impl Links {
             http: OnceLock::new(),
             tls,
             wanted: dial::Wanted::default(),
+            traffic: traffic::Traffic::default(),
         })
     }
 

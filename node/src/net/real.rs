@@ -167,7 +167,7 @@ impl Datagrams {
 
     /// Receives a datagram.
     pub async fn receive(&self, bytes: &mut [u8]) -> io::Result<(usize, SocketAddr)> {
-        self.0.recv_from(bytes).await
+        self.0.recv_from(bytes).await.map(|(length, from)| (length, super::stream::canonical(from)))
     }
 }
 

@@ -110,6 +110,12 @@ async fn shake_hands(tcp: TcpStream, session: Connection) -> io::Result<Stream> 
     Ok(Stream::Tls(tls))
 }
 
+/// A socket that binds `::` shows an IPv4 address as `::ffff:a.b.c.d`, which clients cannot use.
+pub(super) fn canonical(mut address: SocketAddr) -> SocketAddr {
+    address.set_ip(address.ip().to_canonical());
+    address
+}
+
 fn broken(error: rustls::Error) -> io::Error {
     io::Error::new(io::ErrorKind::InvalidData, error)
 }
@@ -117,12 +123,12 @@ fn broken(error: rustls::Error) -> io::Error {
 impl Stream {
     /// The remote address.
     pub fn peer_addr(&self) -> io::Result<SocketAddr> {
-        self.socket().peer_addr()
+        self.socket().peer_addr().map(canonical)
     }
 
     /// The local address.
     pub fn local_addr(&self) -> io::Result<SocketAddr> {
-        self.socket().local_addr()
+        self.socket().local_addr().map(canonical)
     }
 
     /// Whether accepted bytes still wait in the TLS buffer. Then the stream needs a flush once the

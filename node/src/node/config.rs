@@ -55,7 +55,7 @@ pub(super) fn server(settings: &Settings, extras: &Extras, seed: Seed) -> Server
 }
 
 /// The configuration of gossip, with the addresses of all peers whose names resolve.
-pub(super) async fn cluster(settings: &Settings) -> ClusterConfig {
+pub(super) async fn cluster(settings: &Settings, extras: &Extras) -> ClusterConfig {
     let mut seeds = Vec::new();
     let asked: Vec<_> = settings
         .own
@@ -78,7 +78,11 @@ pub(super) async fn cluster(settings: &Settings) -> ClusterConfig {
         node: settings.node,
         address: settings.advertised,
         fingerprint: settings.shared.fingerprint() ^ settings.membership.origin,
-        about: gossip::about(door_ports(settings), settings.own.node_id.as_deref()),
+        about: gossip::about(
+            door_ports(settings),
+            settings.own.node_id.as_deref(),
+            extras.advertise_name.as_deref(),
+        ),
         seeds,
         incarnation: clock::wall().0,
         timing: settings.gossip.clone(),

@@ -2,6 +2,7 @@
 
 mod migration;
 mod switch;
+mod until;
 
 use std::collections::BTreeMap;
 use std::io;
@@ -35,6 +36,8 @@ pub struct Sources {
     /// The newest ring in them, or else the first one of their cluster.
     ring: Ring,
     choices: Vec<Choice>,
+    /// Present if the ring and the choices are those of an earlier time.
+    past: Option<until::Past>,
 }
 
 impl Sources {
@@ -83,7 +86,7 @@ impl Sources {
             Format::First => offline::choose_in_format_1(ring.partitioning(), &named, is_everyone),
             Format::Current => offline::choose(&ring, &named),
         };
-        Ok(Self { directories, surveys, ring, choices })
+        Ok(Self { directories, surveys, ring, choices, past: None })
     }
 
     /// The ring that says which partitions serve the keys.
@@ -139,6 +142,9 @@ impl Sources {
         &self,
         mut each: impl FnMut(&Choice, Keys) -> Result<(), E>,
     ) -> Result<(), E> {
+        if let Some(past) = &self.past {
+            return self.each_past_partition(past, each);
+        }
         // Eventual partitions with copies in later directories.
         let mut merging: BTreeMap<PartitionId, Keys> = BTreeMap::new();
         let engines_of = |at: usize| self.directories[at].owner.shared.engines;
@@ -235,12 +241,7 @@ fn read(
     let Stopped { path, owner, .. } = directory;
     let listing = directory.list(engine);
     let listing = listing.map_err(|error| problem(path, format!("cannot list it: {error}")))?;
-    let config = EngineConfig {
-        engine,
-        engines: owner.shared.engines,
-        secret: owner.membership.hash_secret.unwrap_or_else(|| owner.shared.secret()),
-        ..EngineConfig::new(owner.shared.cluster_id(), owner.node)
-    };
+    let config = engine_config(owner, engine);
     let mut reading = Reading::new(config, owner.format, &listing, wanted);
     let mut from = 0;
     while let Some(file) = reading.wants() {
@@ -258,6 +259,15 @@ fn read(
         reading.feed_piece(&piece, is_last).map_err(|error| problem(path, explain(&error)))?;
     }
     Ok(reading.finish())
+}
+
+fn engine_config(owner: &Owner, engine: EngineId) -> EngineConfig {
+    EngineConfig {
+        engine,
+        engines: owner.shared.engines,
+        secret: owner.membership.hash_secret.unwrap_or_else(|| owner.shared.secret()),
+        ..EngineConfig::new(owner.shared.cluster_id(), owner.node)
+    }
 }
 
 fn listed(nodes: &[NodeId]) -> String {

@@ -7,11 +7,13 @@ use std::path::{Path, PathBuf};
 
 use driftless_core::WallTime;
 
+use crate::calendar;
 use crate::status::BackupFile;
 
 const ENDING: &str = ".resp.gz";
 /// The form of a time in a name.
 const TIME: &str = "00000000T000000.000Z";
+const DATE_BYTES: usize = 8;
 
 /// A folder, and the beginning of the names of this node's files.
 #[derive(Debug)]
@@ -48,10 +50,15 @@ impl Folder {
         Ok(Some((BackupFile { name, bytes: file.len(), keys: None }, at)))
     }
 
-    /// Removes the oldest backups until `keep` are left. `latest` stays, whatever the clock said.
-    pub(super) fn prune(&self, keep: usize, latest: &str) -> io::Result<()> {
+    /// Removes all backups but the newest `keep`, and the first one of each of the last `days` days
+    /// that have any. `latest` stays, whatever the clock said.
+    pub(super) fn prune(&self, (keep, days): (usize, usize), latest: &str) -> io::Result<()> {
         let names = self.names(|end| end == ENDING)?;
-        let mut surplus = names.iter().rev().filter(|name| *name != latest).skip(keep - 1);
+        let date = ..self.prefix.len() + DATE_BYTES;
+        let by_day = names.chunk_by(|one, other| one[date] == other[date]);
+        let daily: Vec<_> = by_day.rev().take(days).map(|day| &day[0]).collect();
+        let older = names.iter().rev().filter(|name| *name != latest).skip(keep - 1);
+        let mut surplus = older.filter(|name| !daily.contains(name));
         surplus.try_for_each(|name| fs::remove_file(self.path.join(name)))
     }
 
@@ -76,19 +83,8 @@ fn is_time(text: &str) -> bool {
 }
 
 /// A time in the basic format of ISO 8601.
-fn utc(WallTime(millis): WallTime) -> String {
-    let is_leap = |year: u64| year.is_multiple_of(if year.is_multiple_of(100) { 400 } else { 4 });
-    let (mut year, mut month, mut days) = (1970, 0, millis / 86_400_000);
-    loop {
-        let length =
-            [31, 28 + u64::from(is_leap(year)), 31, 30, 31, 30, 31, 31, 30, 31, 30, 31][month];
-        let Some(later) = days.checked_sub(length) else { break };
-        (year, month, days) = (year + u64::from(month == 11), (month + 1) % 12, later);
-    }
-    let (hour, minute, second) =
-        (millis / 3_600_000 % 24, millis / 60_000 % 60, millis / 1_000 % 60);
-    let (month, day, millis) = (month + 1, days + 1, millis % 1_000);
-    format!("{year}{month:02}{day:02}T{hour:02}{minute:02}{second:02}.{millis:03}Z")
+fn utc(time: WallTime) -> String {
+    calendar::show(time).replace(['-', ':'], "")
 }
 
 #[cfg(test)]

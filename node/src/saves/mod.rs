@@ -44,6 +44,7 @@ pub struct Saver {
     data_dir: PathBuf,
     every: Option<Duration>,
     keep: usize,
+    keep_daily: usize,
     engines: Vec<Arc<Inbox>>,
     status: Arc<NodeStatus>,
     saves: Saves,
@@ -65,6 +66,7 @@ impl Saver {
             data_dir: own.data_dir.clone(),
             every: (own.backup_every_s > 0).then(|| Duration::from_secs(own.backup_every_s.into())),
             keep: own.backup_keep as usize,
+            keep_daily: 0,
             engines,
             status,
             saves: Saves::default(),
@@ -72,6 +74,11 @@ impl Saver {
         };
         saver.report();
         saver
+    }
+
+    /// Also keeps one backup of each of this many days.
+    pub(crate) fn keeping_daily(self, days: u32) -> Self {
+        Self { keep_daily: days as usize, ..self }
     }
 
     /// Writes backups for ever. Files block, so it needs a thread of its own. The node must have
@@ -123,7 +130,7 @@ impl Saver {
             Ok(file) => {
                 let (folder, BackupFile { name, bytes, keys }) = (self.path.display(), &file);
                 tracing::info!(%folder, file = name, keys, bytes, seconds, "a backup is written");
-                if let Err(error) = self.folder().prune(self.keep, name) {
+                if let Err(error) = self.folder().prune((self.keep, self.keep_daily), name) {
                     tracing::warn!(%folder, %error, "cannot remove old backups");
                 }
                 (self.saves.written, self.saves.error) = (self.saves.written + 1, None);

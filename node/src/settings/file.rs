@@ -72,6 +72,8 @@ impl File {
             ));
         }
         let text = text_of(value).ok_or_else(|| format!("{name}: no setting has such a value"))?;
+        let is_named = name == "advertise" && super::is_host_name(&text);
+        let name = if is_named { "advertise-name" } else { name };
         let is_known = self.flags.put(name, &text);
         match is_known.and_then(|is_known| Ok(is_known || self.extra.put(name, &text)?)) {
             Ok(true) => Ok(()),

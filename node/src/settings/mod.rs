@@ -3,6 +3,7 @@
 mod advice;
 mod file;
 mod hints;
+mod host;
 mod membership;
 mod recipe;
 mod row;
@@ -22,6 +23,7 @@ use driftless_core::{ClusterId, Keyspace, NodeId};
 use xxhash_rust::xxh3::xxh3_64;
 
 pub use hints::nearest;
+pub use host::is_host_name;
 pub use membership::{Membership, RingSummary};
 pub use recipe::Recipe;
 pub use row::Row;
@@ -251,6 +253,7 @@ impl Settings {
 impl Extras {
     /// Fills in defaults and checks the ranges.
     pub fn check(flags: &ExtraFlags) -> Result<Self, NodeError> {
+        flags.advertise_name.as_deref().map_or(Ok(()), host::check)?;
         flags.resolve().map(|(extras,)| extras)
     }
 

@@ -160,9 +160,9 @@ Own {
     /// Address to listen on
     bind: IpAddr = IpAddr::V4(Ipv4Addr::LOCALHOST),
         env "DRIFTLESS_BIND", value "IP";
-    /// Address at which other nodes reach this one
+    /// Address at which other nodes reach this one; a host name counts as advertise-name
     advertise: IpAddr = bind => "the value of bind",
-        env "DRIFTLESS_ADVERTISE", value "IP";
+        env "DRIFTLESS_ADVERTISE", value "HOST";
     /// Addresses of other nodes, with commas or spaces between them: their ports for nodes, gRPC,
     /// HTTP or lines. A new node joins their cluster
     peers: Vec<String> = other_nodes(node_num, total_nodes, bind)
@@ -335,6 +335,19 @@ Extras {
     /// valid for one of them
     tls_node_names: Vec<String> = Vec::new() => "any name",
         env "DRIFTLESS_TLS_NODE_NAMES", value "NAME,..";
+    /// Host name that clients are sent to, instead of the address of this node
+    advertise_name: String,
+        env "DRIFTLESS_ADVERTISE_NAME", value "NAME";
+    /// Compress what this node sends to other nodes
+    compress_links: bool = false,
+        env "DRIFTLESS_COMPRESS_LINKS", value "BOOL";
+    /// Seconds of history to keep for `driftless export --until`, such as 24h, as far as the disk
+    /// has room; 0: none
+    retention_s: u32 = 0,
+        env "DRIFTLESS_RETENTION_S", value "SECONDS", in 0..=MOST_NUMBER;
+    /// Number of days whose first backup stays in backup-dir, in addition to backup-keep
+    backup_keep_daily: u32 = 0,
+        env "DRIFTLESS_BACKUP_KEEP_DAILY", value "COUNT", in 0..=MOST_NUMBER;
     /// Join again with this data directory after `driftless ring remove`
     rejoin: bool = false,
         env "DRIFTLESS_REJOIN", value "BOOL";

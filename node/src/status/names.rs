@@ -1,12 +1,18 @@
 //! The names that operators give to nodes. Gossip carries them.
 
 use std::collections::BTreeMap;
+use std::net::SocketAddr;
 
 use driftless_core::NodeId;
 
 use super::{NodeStatus, lock};
 
 impl NodeStatus {
+    /// The host at which clients reach a member.
+    pub(crate) fn host(&self, node: NodeId) -> String {
+        lock(&self.hosts).get(&node).cloned().unwrap_or_default()
+    }
+
     /// The names of the nodes that have one. If a name may mean another node too, it ends with the
     /// number of its node.
     pub fn names(&self) -> BTreeMap<NodeId, String> {
@@ -25,6 +31,15 @@ impl NodeStatus {
 
 /// The name in the words that a node announces.
 pub(super) fn announced(about: &[u8]) -> Option<String> {
+    word(about, "name=")
+}
+
+/// The host name in those words, or else the IP address of the node.
+pub(crate) fn announced_host(about: &[u8], address: SocketAddr) -> String {
+    word(about, "host=").unwrap_or_else(|| address.ip().to_string())
+}
+
+fn word(about: &[u8], prefix: &str) -> Option<String> {
     let mut words = str::from_utf8(about).ok()?.split_whitespace();
-    words.find_map(|word| word.strip_prefix("name=")).map(str::to_owned)
+    words.find_map(|word| word.strip_prefix(prefix)).map(str::to_owned)
 }

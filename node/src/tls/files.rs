@@ -35,6 +35,8 @@ pub(super) struct Configs {
     pub(super) to_nodes: Option<Arc<ClientConfig>>,
     /// For connections to the HTTP doors of other nodes.
     pub(super) to_http: Option<Arc<ClientConfig>>,
+    /// See [`super::Tls::expiries`].
+    pub(super) expiries: Vec<(&'static str, u64)>,
 }
 
 /// Loads the files, and checks that they are valid now and fit together.
@@ -48,9 +50,14 @@ pub(super) fn load(
     let roots = files.ca.as_deref().map(|path| authorities("tls-ca", path)).transpose()?;
     let node = roots.clone().map(|roots| NodeVerifier::new(roots).named(node_names));
     check_own(files, &own, node.as_ref().filter(|_| settings.nodes))?;
+    let signers = files.ca.as_deref().map(|path| certificates("tls-ca", path)).transpose()?;
+    let expiries = [("tls-cert", &own.cert), ("tls-ca", &signers.unwrap_or_default())]
+        .into_iter()
+        .filter_map(|(name, all)| Some((name, all.iter().filter_map(expiry).min()?)))
+        .collect();
     let own = Arc::new(SingleCertAndKey::from(own));
     let builder = Builder { provider, own };
-    let mut configs = Configs::default();
+    let mut configs = Configs { expiries, ..Configs::default() };
     if settings.doors {
         let shown = roots.as_ref().filter(|_| settings.clients);
         let shown = shown.map(|roots| builder.shown(files, roots)).transpose()?;
@@ -109,6 +116,17 @@ fn check_own(
         }
         // The signer matters only if other nodes have to verify it.
         Ok(()) | Err(_) => Ok(()),
+    }
+}
+
+/// The Unix time at which a certificate expires. The verifier names it for any later time.
+fn expiry(certificate: &CertificateDer<'_>) -> Option<u64> {
+    let verifier = NodeVerifier::new(Arc::new(RootCertStore::empty()));
+    match verifier.check(certificate, &[], UnixTime::since_unix_epoch(Duration::MAX)) {
+        Err(Error::InvalidCertificate(CertificateError::ExpiredContext { not_after, .. })) => {
+            Some(not_after.as_secs())
+        }
+        _ => None,
     }
 }
 

@@ -3,7 +3,6 @@
 
 mod client;
 mod files;
-mod throttle;
 mod trust;
 
 use std::fs;
@@ -16,6 +15,7 @@ use std::time::{Duration, SystemTime};
 use rustls::ServerConfig;
 use rustls::pki_types::ServerName;
 use rustls::server::ClientHello;
+use tokio::io::AsyncWriteExt as _;
 use tokio::time::{sleep, timeout};
 
 pub use client::{Trust, to_server};
@@ -24,13 +24,15 @@ pub use crate::compat::tls::*;
 use crate::error::NodeError;
 use crate::net::{self, Hangups, MAGIC, Stream, TcpStream};
 use crate::settings::{ExtraFlags, Extras, Settings, TlsSettings};
+use crate::throttle::Throttle;
 use files::Configs;
-pub(crate) use throttle::Throttle;
 
 /// How long a connection may take to show its protocol. Nodes and TLS clients send first.
 const FIRST_BYTES_TIMEOUT: Duration = Duration::from_secs(5);
 /// How long a connection may take until it is accepted, TLS handshake included.
 const HANDSHAKE_TIMEOUT: Duration = Duration::from_secs(10);
+/// How long a client without TLS has to read its error.
+const HINT_TIMEOUT: Duration = Duration::from_secs(1);
 /// Time between two looks at the files.
 const POLL_EVERY: Duration = Duration::from_secs(1);
 
@@ -121,6 +123,11 @@ impl Tls {
         }
     }
 
+    /// For each setting with certificates in use, the Unix time at which the first one expires.
+    pub(crate) fn expiries(&self) -> Vec<(&'static str, u64)> {
+        self.configs().expiries
+    }
+
     /// Whether the doors for clients require TLS.
     pub fn doors(&self) -> bool {
         self.settings.doors
@@ -135,7 +142,7 @@ impl Tls {
         timeout(HANDSHAKE_TIMEOUT, self.detect(port, stream)).await.ok().flatten()
     }
 
-    async fn detect(&self, port: Port, stream: TcpStream) -> Option<Incoming> {
+    async fn detect(&self, port: Port, mut stream: TcpStream) -> Option<Incoming> {
         let known = if matches!(port, Port::Nodes { .. }) { &KNOWN[..] } else { &KNOWN[..1] };
         let first = timeout(FIRST_BYTES_TIMEOUT, net::first_bytes(&stream, known)).await;
         let protocol = protocol_of(port, first.ok().and_then(Result::ok));
@@ -150,6 +157,9 @@ impl Tls {
             (true, false, _) => return Some(Incoming::Node(Stream::Plain(stream))),
             (false, _, false) => return Some(Incoming::Client(Stream::Plain(stream))),
             (true, true, _) | (false, _, true) => self.refuse(&protocol, is_node, port, &stream),
+        }
+        if matches!(protocol, Protocol::Client) && stream.write_all(hint(port)).await.is_ok() {
+            let _ = timeout(HINT_TIMEOUT, net::linger(stream)).await;
         }
         None
     }
@@ -296,6 +306,18 @@ fn protocol_of(port: Port, bytes: Option<[u8; 4]>) -> Protocol {
         (Some(method), Port::Nodes { http: true }) if METHODS.contains(&method) => Protocol::Client,
         (Some(_), Port::Nodes { .. }) => Protocol::Node,
         (Some(_), _) => Protocol::Client,
+    }
+}
+
+/// The error for a client without TLS, in the protocol of a port.
+fn hint(port: Port) -> &'static [u8] {
+    match port {
+        Port::Redis => b"-ERR this port requires TLS: connect with --tls, or a rediss:// URL\r\n",
+        Port::Lines => b"{\"status\":\"ERROR\",\"message\":\"this port requires TLS\"}\n",
+        Port::Http | Port::Nodes { .. } => {
+            b"HTTP/1.0 400 Bad Request\r\n\r\nthis port requires TLS: use https://\n"
+        }
+        Port::Grpc => b"",
     }
 }
 

@@ -130,7 +130,7 @@ fn all_clients_see_the_same_value(cluster: &Cluster, client: &mut Client) {
 
 fn invalid_lines_are_refused(cluster: &Cluster) {
     let mut client = Client::new(cluster.lines_address(0));
-    for line in [&b"\xff\xfe"[..], b"{\"command\": 1}", b"{", b"GET a b", b"SET"] {
+    for line in [&b"\xff\xfe"[..], b"{\"command\": 1}", b"{\"", b"GET a b", b"SET"] {
         let answer = client.line(line);
         assert!(answer.to_ascii_lowercase().contains("\"status\":\"error\""), "{answer}");
     }

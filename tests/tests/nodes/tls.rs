@@ -189,13 +189,14 @@ fn http(address: SocketAddr, config: &Arc<ClientConfig>, path: &str, until: &str
     }
 }
 
-/// Checks that the server closes a connection without TLS and sends nothing.
+/// Checks that the server closes a connection without TLS, and sends at most a hint.
 fn assert_plain_text_is_refused(address: SocketAddr, text: &[u8]) {
     let mut stream = TcpStream::connect(address).expect("the door is open");
     stream.set_read_timeout(Some(PATIENCE)).expect("a timeout can be set");
     stream.write_all(text).expect("the system takes a few bytes");
-    match stream.read(&mut [0; 64]) {
-        Ok(count) => assert_eq!(count, 0, "{address} answers plain text"),
+    let mut reply = String::new();
+    match stream.read_to_string(&mut reply) {
+        Ok(count) => assert!(count == 0 || reply.contains("requires TLS"), "{address}: {reply}"),
         Err(error) => assert_eq!(error.kind(), ErrorKind::ConnectionReset, "{address}"),
     }
 }
@@ -535,4 +536,24 @@ fn arguments_of(place: &Place, own: &Pair) -> Vec<String> {
     let path = |name: &str, text: &str| Path::new(&place.write(name, text)).display().to_string();
     let (cert, key) = (path("old.pem", &own.cert), path("old.key", &own.key));
     ["--tls-cert".to_owned(), cert, "--tls-key".to_owned(), key].to_vec()
+}
+
+#[test]
+fn operators_get_a_health_check_a_hint_and_the_expiry() {
+    let (place, authority) = (Place::new(), Authority::new("ours"));
+    let arguments = arguments(&place, &authority, &authority.sign(&BOTH, 2_100));
+    let cluster = start(1, &arguments, &["--tls-clients", "require"]);
+    let port = cluster.address(0).port().to_string();
+    let health = |flags: &[String]| {
+        Command::new(binary()).args(["health", "--port", &port]).args(flags).output().unwrap()
+    };
+    until("the node is healthy", || health(&arguments).status.success().then_some(()));
+    let plain = health(&[]);
+    let error = String::from_utf8_lossy(&plain.stderr);
+    assert!(!plain.status.success() && error.contains("connect with --tls"), "{error}");
+
+    let config = config(&authority, Some(&authority.node()), "http/1.1");
+    let page = http(cluster.http_address(0), &config, "/metrics", "setting=\"tls-ca\"");
+    assert!(page.contains("expiry_timestamp_seconds{setting=\"tls-cert\"} 4133894400\n"), "{page}");
+    assert!(page.contains("expiry_timestamp_seconds{setting=\"tls-ca\"}"), "{page}");
 }

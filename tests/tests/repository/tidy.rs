@@ -45,7 +45,10 @@ const NEIGHBOURS: [(&str, &str, &str); 4] = [
 const NODE_LAYERS: [(&str, &[&str]); 8] = [
     (
         "leaf",
-        &["answer", "clock", "error", "machine", "net", "overview", "ports", "proto", "unicode"],
+        &[
+            "answer", "calendar", "clock", "error", "machine", "net", "overview", "ports", "proto",
+            "throttle", "unicode",
+        ],
     ),
     ("data", &["inbox", "log", "status", "usage", "value"]),
     ("settings", &["settings"]),

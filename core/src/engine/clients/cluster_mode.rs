@@ -10,6 +10,7 @@ use alloc::collections::BTreeSet;
 use alloc::string::String;
 use alloc::vec::Vec;
 use core::hint::cold_path;
+use core::net::IpAddr;
 
 use crate::command::connection::{ClusterFacts, Connection, NodeAddress, NodeFacts};
 use crate::command::{Scope, Spec};
@@ -226,6 +227,9 @@ impl Router {
         let configured = || known.map(|known| (known.host.clone(), known.port));
         let (host, port) =
             connected.or_else(configured).unwrap_or((String::new(), config.server.port));
+        // A certificate may be valid only for the name of the node.
+        let named = self.anywhere(config.node).filter(|it| it.host.parse::<IpAddr>().is_err());
+        let host = named.map_or(host, |it| it.host.clone());
         let node_port = known.map_or(0, |known| known.node_port);
         NodeAddress { node: config.node, host, port, clients: config.server.port, node_port }
     }

@@ -12,6 +12,7 @@ mod delays;
 pub(super) mod departed;
 mod eventual;
 mod facts;
+pub(super) mod flushes;
 mod founding;
 mod full;
 mod idle;
@@ -121,6 +122,7 @@ pub(super) struct Clients {
     pub(super) raising: Raising,
     removals: Removals,
     founding: founding::Founding,
+    flushes: flushes::Flushes,
     room_check: RoomCheck,
     pub(super) memory: memory::Memory,
     pub(super) departed: departed::Departed,
@@ -169,6 +171,7 @@ impl Clients {
             raising: Raising::default(),
             removals: Removals::default(),
             founding: <_>::default(),
+            flushes: flushes::Flushes::default(),
             room_check: RoomCheck::default(),
             memory: memory::Memory::default(),
             departed: departed::Departed::default(),
@@ -363,6 +366,7 @@ impl Clients {
             return context.reply(ticket, proto, |reply| put_barred(spec, reply));
         }
         if queues {
+            self.flushes.note_queued(client, spec);
             return self.queue(&asked, partitions, context);
         }
         if spec.id == RESET {
@@ -400,6 +404,7 @@ impl Clients {
         partitions: &mut Partitions,
         context: &mut Context<'_>,
     ) {
+        self.flushes.note(asked, context);
         match asked.spec.scope {
             Scope::Connection if names_shared_setting(asked.spec, &asked.args) => {
                 self.ask_for_shared_setting(asked, partitions, context);

@@ -27,7 +27,7 @@ impl proto::cluster_server::Cluster for Cluster {
         let ring = status.ring();
         let nodes = status.members().into_iter().map(|(node, member)| Node {
             node: node.0,
-            host: member.address.ip().to_string(),
+            host: status.host(node),
             state: format!("{:?}", member.liveness).to_ascii_lowercase(),
             redis_port: member.ports.clients.into(),
             lines_port: member.ports.lines.into(),

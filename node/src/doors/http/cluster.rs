@@ -82,7 +82,7 @@ pub(super) async fn nodes(State(context): State<Arc<Context>>, _: Authenticated)
         .iter()
         .filter(|(node, _)| !matches!(ring.member(**node), Some((_, ring::State::Away))))
         .map(|(node, member)| {
-            let mut facts = node_facts(*node, member);
+            let mut facts = node_facts(&context, *node, member);
             facts["partitions_led"] = leaders.get(node).copied().unwrap_or(0).into();
             facts["number"] = node.0.into();
             facts["role"] = ring.member(*node).map_or(NodeRole::Both, |it| it.0.role).name().into();
@@ -92,11 +92,11 @@ pub(super) async fn nodes(State(context): State<Arc<Context>>, _: Authenticated)
     names::show(&context, json!({"nodes": nodes, "count": nodes.len()}))
 }
 
-pub(super) fn node_facts(node: NodeId, member: &MemberFacts) -> Value {
+pub(super) fn node_facts(context: &Context, node: NodeId, member: &MemberFacts) -> Value {
     let ports = member.ports;
     json!({
         "node_id": name(node),
-        "host": member.address.ip().to_string(),
+        "host": context.status.host(node),
         "status": word(member.liveness),
         "last_seen": member.seen,
         "ports": {
@@ -140,7 +140,7 @@ pub(super) async fn node_of_key(
     let server = status.server_of(&key);
     let members = status.members();
     let facts = |node: NodeId| match members.get(&node) {
-        Some(member) => node_facts(node, member),
+        Some(member) => node_facts(&context, node, member),
         None => json!({"node_id": name(node)}),
     };
     let mut place = json!({
@@ -288,6 +288,9 @@ pub(super) fn own_stats(context: &Context) -> Value {
         "lag_entries": replicas().map(|replica| replica.lag()).sum::<u64>(),
         "latency": latency(&engines),
     });
+    if let Some(process) = crate::usage::usage() {
+        stats["cpu_ms"] = (process.user.as_millis() + process.system.as_millis()).into();
+    }
     if let Some(name) = &context.settings.own.node_id {
         stats["name"] = name.as_str().into();
     }

@@ -18,6 +18,7 @@ use super::{Authenticated, status};
 use crate::doors::context::Context;
 use crate::doors::hang_up::HangUp;
 use crate::doors::session::Sessions;
+use crate::local_client::CommandError;
 use crate::{clock, history};
 
 /// Time between two events.
@@ -54,8 +55,15 @@ pub(super) async fn live(
     Extension(hang_up): Extension<HangUp>,
     headers: HeaderMap,
 ) -> Response {
-    let subscriber =
-        Subscriber { context, sessions, hang_up, headers, last_event: 0, last_sample: 0 };
+    let subscriber = Subscriber {
+        context,
+        sessions,
+        hang_up,
+        headers,
+        last_event: 0,
+        last_sample: 0,
+        sees_slow_log: true,
+    };
     let messages = stream::unfold((subscriber, true), |(mut subscriber, first)| async move {
         if !first {
             tokio::time::sleep(EVERY).await;
@@ -83,6 +91,8 @@ struct Subscriber {
     last_event: u64,
     /// End of the last sample that was sent.
     last_sample: u64,
+    /// False once the client was denied SLOWLOG, so that ACL LOG gets one entry only.
+    sees_slow_log: bool,
 }
 
 impl Subscriber {
@@ -101,8 +111,18 @@ impl Subscriber {
             samples = status::history(&self.context, &self.headers, self.last_sample).await;
             samples.retain(|sample| sample.at <= ended);
             self.last_sample = ended;
+            state["slow_log"] = self.slow_log().await.into();
         }
         state["history"] = json!(samples);
         state
+    }
+
+    /// The newest entries of this node's slow log, if the client may read them.
+    async fn slow_log(&mut self) -> Option<Value> {
+        self.sees_slow_log.then_some(())?;
+        let mut session = self.sessions.session(&self.headers).await.ok()?;
+        let entries = session.run(&["SLOWLOG", "GET", "10"]).await;
+        self.sees_slow_log = !matches!(entries, Err(CommandError::Forbidden(_)));
+        Some(entries.ok()?.to_json())
     }
 }

@@ -395,6 +395,13 @@ fn node_metrics(page: &mut Page, context: &Context, engines: &[EngineFacts]) {
     );
     let help = "Messages from engines of other nodes.";
     page.single("messages_received_total", "counter", help, sum(|engine| engine.counts.messages));
+    let help = "Bytes that engines have sent to other nodes, after compression.";
+    page.single("link_sent_bytes_total", "counter", help, context.links.traffic.sent());
+    let help = "Unix time at which the first certificate of tls-cert or tls-ca expires.";
+    page.family("certificate_expiry_timestamp_seconds", "gauge", help);
+    for (setting, at) in context.tls.expiries() {
+        page.sample("certificate_expiry_timestamp_seconds", &[("setting", &setting)], at);
+    }
     let help = "Messages of other nodes that could not be decoded.";
     page.single("messages_malformed_total", "counter", help, sum(|engine| engine.counts.malformed));
     let help = "Changes of the ring that came too late or twice.";

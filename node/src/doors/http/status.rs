@@ -7,6 +7,7 @@ use axum::Json;
 use axum::extract::State;
 use axum::http::{HeaderMap, header};
 use driftless_core::latency::Histogram;
+use driftless_core::ring::Ring;
 use driftless_core::{Liveness, NodeId};
 use futures_util::future::join_all;
 use serde_json::{Value, json};
@@ -15,7 +16,7 @@ use super::{Authenticated, cluster, eventual, lost, peers, room};
 use crate::clock;
 use crate::doors::context::Context;
 use crate::history::Sample;
-use crate::overview::{EventualOverview, NodeFacts, NodeOverview, Overview, Report};
+use crate::overview::{EventualOverview, NodeDetails, NodeFacts, NodeOverview, Overview, Report};
 use crate::status::MemberFacts;
 
 /// `GET /status`
@@ -40,7 +41,7 @@ pub(super) async fn gather(context: &Context, headers: &HeaderMap) -> (Value, Re
     let nodes: Vec<_> = members
         .iter()
         .map(|(node, member)| {
-            let mut facts = cluster::node_facts(*node, member);
+            let mut facts = cluster::node_facts(context, *node, member);
             facts["partitions_led"] = leaders.get(node).copied().unwrap_or(0).into();
             facts["stats"] = stats.get(node).cloned().flatten().unwrap_or(Value::Null);
             facts
@@ -66,7 +67,21 @@ pub(super) async fn gather(context: &Context, headers: &HeaderMap) -> (Value, Re
     let notes = status.ring().advice();
     state["problems"] = json!(overview.problems);
     state["notes"] = json!(notes);
-    (state, Report { overview, partitions_under_replicated, notes })
+    let details = members
+        .keys()
+        .map(|node| details(&status.ring(), *node, stats.get(node).and_then(Option::as_ref)));
+    let details = details.collect();
+    (state, Report { overview, partitions_under_replicated, notes, details })
+}
+
+fn details(ring: &Ring, node: NodeId, stats: Option<&Value>) -> NodeDetails {
+    let bytes = |name: &str| stats?["room"][name].as_u64().filter(|bytes| *bytes < u64::MAX);
+    NodeDetails {
+        node: node.0,
+        role: ring.member(node).map(|(member, _)| member.role.name().to_owned()),
+        disk_bytes: bytes("disk_bytes"),
+        disk_limit: bytes("disk_limit"),
+    }
 }
 
 /// Sends `GET path` to all other nodes that are up.
@@ -115,7 +130,7 @@ fn overview(state: &Value, own: NodeId, members: &BTreeMap<NodeId, MemberFacts>)
         .map(|((node, member), told)| NodeOverview {
             node: node.0,
             name: member.name.clone(),
-            host: member.address.ip().to_string(),
+            host: told["host"].as_str().unwrap_or_default().to_owned(),
             port: member.ports.clients.into(),
             state: cluster::word(member.liveness).to_owned(),
             facts: facts(&told["stats"], behind.get(&cluster::name(*node)).copied()),

@@ -191,7 +191,7 @@ fn servers(client: &Client) -> String {
         .map(|(node, member)| {
             json!({
                 "id": node.0,
-                "host": member.address.ip().to_string(),
+                "host": client.context.status.host(*node),
                 "port": member.ports.lines,
                 "alive": member.liveness == Liveness::Alive,
             })

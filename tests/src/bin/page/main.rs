@@ -49,7 +49,7 @@ fn state(name: &str) {
 }
 
 fn empty_then_healthy_then_broken(browser: &Browser, pictures: &Path) {
-    let limits = ["--maxmemory", "256mb", "--max-disk", "1gb"];
+    let limits = ["--maxmemory", "256mb", "--max-disk", "1gb", "--slowlog-log-slower-than=0"];
     let mut cluster = Cluster::start(3, &[&["--partitions", "16"], &limits[..]].concat());
     state("empty");
     browser.open(&format!("http://{}/", cluster.http_address(0)));
@@ -72,6 +72,7 @@ fn empty_then_healthy_then_broken(browser: &Browser, pictures: &Path) {
     browser.until_text("#log", |text| text.contains("this node leads"));
     each_node_shows_its_keys_and_limits(browser);
     tiles_and_legends_agree(browser, &cluster);
+    operators_see_what_goes_on(browser, &cluster);
     keys_by_keyboard(browser);
     a_stream_is_a_table(browser);
     browser.picture(pictures, "healthy");
@@ -95,9 +96,10 @@ fn broken_then_healed(browser: &Browser, cluster: &mut Cluster, pictures: &Path)
     cluster.kill(2);
     browser.until_text("#state", |text| text.contains("serving") && text.contains("is dead"));
     browser.until_text("#way-out", |text| text.contains("under-replicated: start node 3 again"));
+    browser.until_text("#changes", |text| text.contains("node-3 → node-"));
     // The activity of a dead node is unknown, so the page must not show 0.
     browser.until_text("#nodes tbody", |text| {
-        text.lines().any(|row| row.contains("dead") && !row.contains('0'))
+        text.lines().any(|row| row.contains("dead") && row.split('\t').skip(3).all(|it| it == "–"))
     });
     let grounds = "return new Set([...document.querySelectorAll('#nodes tbody tr')]
         .map((row) => getComputedStyle(row).backgroundColor)).size";
@@ -156,6 +158,20 @@ fn each_node_shows_its_keys_and_limits(browser: &Browser) {
         browser.until_text(&format!("#nodes tbody tr:nth-child({row})"), is_right);
     }
     assert_eq!(count(browser, "#nodes meter"), 6, "a bar for each limit");
+}
+
+fn operators_see_what_goes_on(browser: &Browser, cluster: &Cluster) {
+    let address = cluster.address(1).to_string();
+    browser.until_text("#nodes", |text| text.contains(&address) && text.contains(" %"));
+    browser.until_text("#memory", |text| text.contains("snapshots") && text.contains("node-3"));
+    browser.until_text("#slow tbody", |text| text.contains("127.0.0.1:"));
+    assert_eq!(browser.run("return percentile([0, 4], null, [100, 200], .25)"), 120);
+    let fits = "number('p99', '888 ms / 888 ms'); const tile = $('[data-number=p99] b');
+        return tile.scrollWidth <= tile.clientWidth && tile.clientHeight < 40";
+    for (width, height) in [TELEPHONE, (950, 700), SCREEN] {
+        browser.resize(width, height);
+        assert_eq!(browser.run(fits), true, "the p99 tile has one line at {width} pixels");
+    }
 }
 
 /// Reads the tiles and the legends at one moment, while a client reads.
@@ -247,6 +263,7 @@ fn the_last_backup(browser: &Browser, pictures: &Path) {
     fill(&cluster);
     browser.open(&format!("http://{}/", cluster.http_address(0)));
     browser.until_text("[data-number=backup] b", |text| text == "none yet");
+    browser.until_text("#ring text:nth-of-type(2)", |text| text == "partition");
     let client = redis::Client::open(cluster.url(0)).expect("it is an address");
     let mut connection = client.get_connection().expect("the node runs");
     redis::cmd("BGSAVE").exec(&mut connection).expect("the node has a folder");

@@ -1,0 +1,240 @@
+//! Point-in-time recovery: the keys at an earlier time, from the files that nodes have retained.
+//!
+//! The first pass over the segments finds the unbroken [stretches](stretch) of each log. The second
+//! finds the entry at which each passes the time. The third applies the entries up to there, from
+//! the last snapshot before.
+
+mod batches;
+mod stretch;
+mod timeline;
+
+use alloc::boxed::Box;
+use alloc::collections::BTreeSet;
+use alloc::vec::Vec;
+
+use super::{Content, Keys, pieces};
+use crate::command::stored_ring;
+use crate::config::EngineConfig;
+use crate::ids::{BatchId, Index, PartitionId};
+use crate::outputs::FileId;
+use crate::replica::offline::Replay;
+use crate::ring::Ring;
+use crate::time::WallTime;
+use crate::wal::NamedSnapshot;
+use batches::Batches;
+use stretch::{Cursor, Stretch};
+use timeline::{Timeline, UNCERTAIN_MS};
+
+/// Passes the readable bytes of a file of a source to a function: a segment at once, a snapshot in
+/// any pieces. Sources count from 0, in the order of [`History::add_source`].
+pub type Fetch<'a> = &'a mut dyn FnMut(usize, FileId, &mut dyn FnMut(&[u8]));
+
+/// The logs of the consensus partitions around one time.
+#[derive(Debug)]
+pub struct History {
+    until: WallTime,
+    sources: Vec<EngineConfig>,
+    logs: Vec<Log>,
+}
+
+/// A stretch at a source. Without a readable base, it has no timeline.
+#[derive(Debug)]
+struct Log {
+    source: usize,
+    stretch: Stretch,
+    timeline: Option<Timeline>,
+}
+
+/// The place at which the replay of a partition ends.
+#[derive(Clone, Copy, Debug)]
+pub struct Cut {
+    /// The partition.
+    pub partition: PartitionId,
+    /// The source to read.
+    pub source: usize,
+    /// Whether a committed entry follows, so that no other replica can have more.
+    pub is_certain: bool,
+    /// Whether it ends before a flush of the last second.
+    pub avoids_flush: bool,
+    log: usize,
+    last: Index,
+    /// The first batch of transactions to leave out.
+    limit: Option<BatchId>,
+}
+
+/// The files do not reach the time.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct OutOfReach {
+    /// The partition with the shortest history.
+    pub partition: PartitionId,
+    /// The time from which that history is unbroken, if it has any.
+    pub earliest: Option<WallTime>,
+}
+
+impl History {
+    /// A history without sources, for the keys at the end of this millisecond.
+    pub fn new(until: WallTime) -> Self {
+        Self { until, sources: Vec::new(), logs: Vec::new() }
+    }
+
+    /// Surveys the files of one engine of a node. `ring` tells which partitions are eventual.
+    pub fn add_source(
+        &mut self,
+        config: EngineConfig,
+        files: &BTreeSet<FileId>,
+        ring: &Ring,
+        fetch: Fetch<'_>,
+    ) {
+        let (source, until) = (self.sources.len(), self.until);
+        self.sources.push(config);
+        let is_wanted = |id| id <= PartitionId::MOST && !ring.is_eventual(id);
+        let stretches = stretch::find((source, files), is_wanted, fetch);
+        let mut cursors = Vec::new();
+        for stretch in &stretches {
+            let (base, end) =
+                (stretch.bases().find_map(|it| self.load(source, it, fetch)), stretch.last.1);
+            let at = base.as_ref().map_or(end, |(index, _)| *index);
+            let state = base.map(|(_, replay)| replay.finish());
+            let state = state.map(|(store, stamp)| Timeline::new(at, &store, stamp));
+            cursors.push(Cursor { stretch, at, end, state });
+        }
+        stretch::walk(source, &mut cursors, fetch, |timeline, entry| {
+            timeline.as_mut().expect("the other cursors are at their ends").add(entry, until);
+        });
+        let timelines = cursors.into_iter().map(|it| it.state.filter(|_| it.at == it.end));
+        let logs = timelines.collect::<Vec<_>>().into_iter().zip(stretches);
+        self.logs.extend(logs.map(|(timeline, stretch)| Log { source, stretch, timeline }));
+    }
+
+    /// The time of the latest entry.
+    pub fn latest(&self) -> WallTime {
+        let ends = self.logs.iter().filter_map(|log| Some(log.timeline.as_ref()?.ends));
+        ends.max().unwrap_or_default()
+    }
+
+    /// The ring at the time, and a cut for each of its consensus partitions.
+    pub fn choose(&self, newest: &Ring, fetch: Fetch<'_>) -> Result<(Ring, Vec<Cut>), OutOfReach> {
+        let stored = self.cut(PartitionId::RING).and_then(|cut| {
+            let (_, keys) = self.build(cut.source, &[cut], fetch).pop()?;
+            let Content::Consensus(store, _) = keys.content else { return None };
+            stored_ring(&store).filter(|_| keys.is_sound)
+        });
+        // After a resharding, only the old ring knows which partitions had the keys.
+        let needs_ring = newest.partitioning().first() > PartitionId(1);
+        let ring = stored.as_ref().unwrap_or(newest);
+        let ids = || ring.partitioning().each_partition();
+        let cuts: Option<Vec<Cut>> = ids().map(|id| self.cut(id)).collect();
+        if let Some(cuts) = cuts.filter(|_| stored.is_some() || !needs_ring) {
+            return Ok((ring.clone(), self.between_batches(cuts)?));
+        }
+        let reach = ids().chain(needs_ring.then_some(PartitionId::RING)).map(|id| self.reach(id));
+        Err(reach.max_by_key(|it| (it.earliest.is_none(), it.earliest)).expect("there is one"))
+    }
+
+    /// Builds the keys of those cuts that are read from a source. If a log ends with locks, they
+    /// need [`Keys::finish_batch`].
+    pub fn build(&self, source: usize, cuts: &[Cut], fetch: Fetch<'_>) -> Vec<(PartitionId, Keys)> {
+        let (config, mut cursors) = (&self.sources[source], Vec::new());
+        let cuts = cuts.iter().filter(|cut| cut.source == source);
+        for cut in cuts.clone() {
+            let (stretch, end) = (&self.logs[cut.log].stretch, cut.last);
+            let mut bases =
+                stretch.bases().rev().filter(|it| it.is_none_or(|it| it.last().1 <= end));
+            let base = bases.find_map(|it| self.load(source, it, fetch));
+            let is_sound = base.is_some();
+            let (at, replay) = base.unwrap_or_else(|| (end, Replay::new(config)));
+            cursors.push(Cursor { stretch, at, end, state: (replay, is_sound) });
+        }
+        stretch::walk(source, &mut cursors, fetch, |(replay, is_sound), entry| {
+            *is_sound &= replay.add_entry((entry.term, entry.index), entry.bytes, config).is_ok();
+        });
+        let keys =
+            cursors.into_iter().zip(cuts).map(|(Cursor { stretch, at, end, state }, cut)| {
+                let ((mut store, stamp), is_sound) = (state.0.finish(), state.1 && at == end);
+                if let Some(piece) =
+                    store.locks().and_then(|it| self.batches(cut).piece(it.batch, cut.limit))
+                {
+                    pieces::finish(&mut store, piece);
+                }
+                let content = Content::Consensus(Box::new(store), stamp);
+                (stretch.partition, Keys { content, is_sound })
+            });
+        keys.collect()
+    }
+
+    /// The logs of a partition that can be replayed, each with its place and whether no other one
+    /// ends later. Those that end last come first.
+    fn logs_of(&self, id: PartitionId) -> Vec<(usize, &Timeline, bool)> {
+        let mut own: Vec<_> =
+            self.logs.iter().enumerate().filter(|it| it.1.stretch.partition == id).collect();
+        own.sort_by_key(|(_, log)| core::cmp::Reverse(log.stretch.last));
+        let is_newest = |log: &Log| log.stretch.last == own[0].1.stretch.last;
+        own.iter()
+            .filter_map(|&(at, it)| Some((at, it.timeline.as_ref()?, is_newest(it))))
+            .collect()
+    }
+
+    /// Only the newest log counts beyond its commit index: the end of another may be outdated.
+    fn cut(&self, partition: PartitionId) -> Option<Cut> {
+        self.logs_of(partition).into_iter().find_map(|(log, timeline, is_newest)| {
+            let Timeline { begins, cut: last, avoids_flush, .. } = *timeline;
+            let is_certain = last < self.logs[log].stretch.committed;
+            let covers = begins? <= self.until && (is_certain || is_newest);
+            covers.then_some(Cut {
+                partition,
+                source: self.logs[log].source,
+                is_certain,
+                avoids_flush,
+                log,
+                last,
+                limit: None,
+            })
+        })
+    }
+
+    fn batches(&self, cut: &Cut) -> &Batches {
+        &self.logs[cut.log].timeline.as_ref().expect("the cut comes from it").batches
+    }
+
+    /// Makes all cuts agree on the transactions across partitions.
+    fn between_batches(&self, mut cuts: Vec<Cut>) -> Result<Vec<Cut>, OutOfReach> {
+        let limit = cuts.iter().filter_map(|cut| self.batches(cut).limit()).min();
+        let Some(limit) = limit else { return Ok(cuts) };
+        let earliest = Some(self.until.shifted(UNCERTAIN_MS));
+        for cut in &mut cuts {
+            let last = self.batches(cut).cut_before(limit, cut.last);
+            cut.last = last.ok_or(OutOfReach { partition: cut.partition, earliest })?;
+            cut.limit = Some(limit);
+        }
+        Ok(cuts)
+    }
+
+    fn reach(&self, partition: PartitionId) -> OutOfReach {
+        let mut earliest: Option<WallTime> = None;
+        for (_, timeline, is_newest) in self.logs_of(partition) {
+            if is_newest || earliest.is_some_and(|from| from < timeline.ends) {
+                earliest = earliest.into_iter().chain(timeline.begins).min();
+            }
+        }
+        OutOfReach { partition, earliest }
+    }
+
+    /// The last index and the keys of a base, unless it is damaged.
+    fn load(
+        &self,
+        source: usize,
+        base: Option<NamedSnapshot>,
+        fetch: Fetch<'_>,
+    ) -> Option<(Index, Replay)> {
+        let mut replay = Replay::new(&self.sources[source]);
+        let Some(snapshot) = base else { return Some((Index(0), replay)) };
+        let (mut number, mut is_sound) = (0, true);
+        let add = |chunk: &[u8]| {
+            is_sound = is_sound && replay.add_chunk(number, chunk).is_ok();
+            number += 1;
+        };
+        let is_intact = snapshot.read(|feed| fetch(source, snapshot.file(), feed), add);
+        (is_intact && is_sound && replay.has_right_keys()).then_some((snapshot.last().1, replay))
+    }
+}
