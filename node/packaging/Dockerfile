@@ -23,7 +23,7 @@ COPY --from=build --chown=65532:65532 /out/data /data
 
 # Each container has an address of its own, so all nodes use the same ports. A node needs
 # DRIFTLESS_PASSWORD or DRIFTLESS_ALLOW_OPEN=true. Nodes of a larger cluster also need NODE_NUM,
-# TOTAL_NODES, PEERS and DRIFTLESS_ADVERTISE. If that is an IPv6 address, the node listens on `::`.
+# TOTAL_NODES, PEERS and DRIFTLESS_ADVERTISE: see docs/containers.md.
 ENV DATA_DIR=/data \
     DRIFTLESS_BIND=0.0.0.0 \
     DRIFTLESS_PORT=6379 \
@@ -38,9 +38,10 @@ EXPOSE 6379 7379 7001 8001 50051 16379/tcp 16379/udp
 VOLUME /data
 USER 65532:65532
 
-# The client reads its password from DRIFTLESS_PASSWORD. A node with a large log starts slowly.
+# The check takes its port, password and TLS files from the variables of the node. A node with a
+# large log starts slowly.
 HEALTHCHECK --interval=10s --timeout=5s --start-period=120s --retries=3 \
-    CMD ["/usr/local/bin/driftless", "cli", "-p", "6379", "ping"]
+    CMD ["/usr/local/bin/driftless", "health"]
 
 # On SIGTERM, the node transfers its leaderships and flushes its log, in 4 s at most.
 STOPSIGNAL SIGTERM

@@ -125,3 +125,9 @@ groups:
         annotations:
           summary: "{{ $labels.instance }} is near its limit of open files"
           description: "Raise `ulimit -n`, or lower max-clients."
+      - alert: DriftlessCertificateExpires
+        expr: driftless_certificate_expiry_timestamp_seconds - time() < 14 * 86400
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.setting }} of {{ $labels.instance }} expires in {{ $value | humanizeDuration }}"
+          description: "Replace the file. The node reloads it without a restart."

@@ -1,9 +1,10 @@
 # Three nodes on Kubernetes 1.31 or newer. Versions from 1.28 on need the feature gates
 # StatefulSetStartOrdinal and PodIndexLabel. The pause before a node stops needs 1.30. First create
-# the password, and the token for prometheus-kubernetes.yaml:
+# the password, the secret of the nodes, and the token for prometheus-kubernetes.yaml:
 #
 #   kubectl create secret generic driftless \
 #     --from-literal=password="$(head -c 24 /dev/urandom | base64)" \
+#     --from-literal=cluster-secret="$(head -c 32 /dev/urandom | base64)" \
 #     --from-literal=metrics-token="$(head -c 24 /dev/urandom | base64)"
 #   kubectl apply -f node/packaging/kubernetes.yaml
 #
@@ -25,8 +26,8 @@
 #
 #   kubectl delete pvc/data-driftless-2 pod/driftless-2
 #
-# Nodes trust all connections to their port for nodes. The NetworkPolicy at the end protects it, if
-# the network plugin supports policies.
+# Nodes prove the cluster secret to each other. The NetworkPolicy at the end also closes their port
+# to other pods, if the network plugin supports policies.
 
 # Names of the pods. Nodes need them before they are ready.
 apiVersion: v1
@@ -119,6 +120,16 @@ spec:
               value: driftless-1.driftless-nodes:16379,driftless-2.driftless-nodes:16379,driftless-3.driftless-nodes:16379
             - name: DRIFTLESS_ADVERTISE
               valueFrom: {fieldRef: {fieldPath: status.podIP}}
+            # Cluster and Sentinel clients are sent to this name, which a certificate can cover.
+            - name: POD_NAMESPACE
+              valueFrom: {fieldRef: {fieldPath: metadata.namespace}}
+            - name: DRIFTLESS_ADVERTISE_NAME
+              value: driftless-$(NODE_NUM).driftless-nodes.$(POD_NAMESPACE).svc
+            - name: DRIFTLESS_CLUSTER_SECRET
+              valueFrom: {secretKeyRef: {name: driftless, key: cluster-secret}}
+            # Present only while the cluster secret changes.
+            - name: DRIFTLESS_ACCEPTED_SECRET
+              valueFrom: {secretKeyRef: {name: driftless, key: accepted-secret, optional: true}}
             - name: DRIFTLESS_PASSWORD
               valueFrom: {secretKeyRef: {name: driftless, key: password}}
             - name: DRIFTLESS_METRICS_TOKEN

@@ -111,7 +111,10 @@ fn pod_variables(set: &Value, ordinal: u64) -> Variables {
     for variable in list(&set["spec"]["template"]["spec"]["containers"][0]["env"]) {
         let from = &variable["valueFrom"];
         let value = match (&variable["value"], &from["fieldRef"]["fieldPath"]) {
-            (Value::String(value), _) => value.clone(),
+            (Value::String(value), _) => variables
+                .iter()
+                .fold(value.clone(), |text, (name, own)| text.replace(&format!("$({name})"), own)),
+            (_, Value::String(path)) if path == "metadata.namespace" => "shop".to_owned(),
             (_, Value::String(path)) if path == "status.podIP" => "10.1.2.3".to_owned(),
             (_, Value::String(path)) => {
                 assert_eq!(path, "metadata.labels['apps.kubernetes.io/pod-index']");
@@ -121,6 +124,8 @@ fn pod_variables(set: &Value, ordinal: u64) -> Variables {
         };
         variables.insert(text(&variable["name"]).to_owned(), value);
     }
+    // Only Kubernetes reads this one.
+    variables.remove("POD_NAMESPACE");
     variables
 }
 
@@ -185,11 +190,8 @@ fn health_check(port: u16) -> Command {
     let (_, words) = given.split_once("CMD ").expect("it is a command");
     let words: Vec<String> = serde_json::from_str(words).expect("without a shell");
     assert_eq!(words[0], "/usr/local/bin/driftless");
-    let usual = &image_variables()["DRIFTLESS_PORT"];
-    assert!(words.contains(usual), "it uses the port of the image");
-    let port = port.to_string();
     let mut command = Command::new(binary());
-    command.args(words[1..].iter().map(|word| if word == usual { &port } else { word }));
+    command.args(&words[1..]).envs(image_variables()).env("DRIFTLESS_PORT", port.to_string());
     command
 }
 
@@ -243,6 +245,11 @@ fn each_pod_is_a_node_of_one_cluster() {
         assert_eq!(settings["node-num"], ordinal.to_string());
         assert_eq!(settings["total-nodes"], count.to_string());
         assert_eq!(settings["advertise"], "10.1.2.3");
+        assert_eq!(
+            settings["advertise-name"],
+            format!("driftless-{ordinal}.driftless-nodes.shop.svc")
+        );
+        assert_eq!(settings["cluster-secret"], "(set)");
         assert_eq!(settings["password"], "(set)");
         assert_eq!(ports(&settings), named);
         let peer = |ordinal: u64| {
@@ -337,7 +344,7 @@ fn alerts_and_dashboard_use_existing_metrics() {
 fn all_files_name_the_same_image() {
     let tag = format!("driftless:{}", driftless_core::VERSION);
     assert_eq!(stateful_set()["spec"]["template"]["spec"]["containers"][0]["image"], tag.as_str());
-    let manual = fs::read_to_string(root().join("docs/operations.md")).expect("it is text");
+    let manual = fs::read_to_string(root().join("docs/containers.md")).expect("it is text");
     for text in [file("Dockerfile"), manual] {
         assert!(text.contains(&format!("docker build -f node/packaging/Dockerfile -t {tag} .")));
     }
