@@ -198,6 +198,30 @@ fn the_manual_lists_all_metrics() {
     );
 }
 
+#[test]
+fn the_manual_has_the_help_of_each_subcommand() {
+    compare("command-line.md", help_sections(&[]).trim_start());
+}
+
+/// The help of a subcommand, and of all below it.
+fn help_sections(path: &[&str]) -> String {
+    let output = Command::new(binary()).args(path).arg("--help").env_clear().output();
+    let help = String::from_utf8(output.expect("it starts").stdout).expect("help is text");
+    assert!(help.contains("Usage: "), "{path:?} has no help");
+    let is_setting = |option: &str| {
+        let flag = option.split_whitespace().next();
+        path == ["serve"] && driftless::settings::all_rows().any(|row| Some(row.name) == flag)
+    };
+    // The settings have a page of their own.
+    let kept: Vec<&str> = help.split("\n      --").filter(|option| !is_setting(option)).collect();
+    let (name, text) = ([&["driftless"], path].concat().join(" "), kept.join("\n      --"));
+    let text: Vec<&str> = text.lines().map(str::trim_end).collect();
+    let own = format!("\n## {name}\n\n```text\n{}\n```\n", text.join("\n"));
+    let listed = help.lines().skip_while(|line| *line != "Commands:").skip(1);
+    let names = listed.map_while(|line| line.split_whitespace().next());
+    names.fold(own, |all, name| all + &help_sections(&[path, &[name]].concat()))
+}
+
 /// Compares the end of a page with the tables of the code, or replaces it.
 fn compare(name: &str, tables: &str) {
     let path = root().join("docs").join(name);
