@@ -245,7 +245,8 @@ fn serve(
         let settings = Settings { membership, ..Settings::check_founded(&flags)? };
         set_up(&settings)?;
         let (path, engines) = (&settings.own.data_dir, settings.shared.engines);
-        disk::set_engines(path, engines, lock.as_ref(), &mut |text| tracing::warn!("{text}"))?;
+        let tell = &mut |text: &str| tracing::warn!("{text}");
+        driftless::offline::set_engines(path, engines, lock.as_ref(), tell)?;
         (settings, None)
     } else {
         let newcomer = Newcomer::with(&flags, &extras)?;

@@ -40,20 +40,20 @@ struct Layout {
 
 /// The owner of a directory.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub(super) struct Identity {
-    pub(super) format: u32,
-    pub(super) node: u32,
+pub(crate) struct Identity {
+    pub(crate) format: u32,
+    pub(crate) node: u32,
     /// A random number that identifies the directory.
     pub(super) instance: u64,
     #[serde(flatten)]
     pub(super) membership: Membership,
     #[serde(flatten)]
-    pub(super) shared: Shared,
+    pub(crate) shared: Shared,
 }
 
 impl Identity {
     /// Reads the identity of a directory, if it has one.
-    pub(super) fn read(path: &Path) -> Result<Option<Self>, NodeError> {
+    pub(crate) fn read(path: &Path) -> Result<Option<Self>, NodeError> {
         let problem = |problem| NodeError::Directory { path: path.to_owned(), problem };
         let text = match fs::read_to_string(path.join(IDENTITY)) {
             Ok(text) => text,
@@ -88,7 +88,7 @@ impl Identity {
         toml::from_str(&text).map(Some).map_err(unreadable)
     }
 
-    pub(super) fn write(&self, path: &Path) -> io::Result<()> {
+    pub(crate) fn write(&self, path: &Path) -> io::Result<()> {
         replace(path, IDENTITY, &toml::to_string(self).map_err(io::Error::other)?)
     }
 
@@ -229,7 +229,7 @@ impl Claim {
         if theirs.membership != self.identity.membership {
             return Err(self.problem("it belongs to another cluster: choose another data-dir"));
         }
-        super::engines::refuse_unfinished(&self.path, theirs.shared.engines)?;
+        refuse_unfinished(&self.path, theirs.shared.engines)?;
         self.identity.instance = theirs.instance;
         Ok(true)
     }
@@ -295,8 +295,22 @@ impl Disks for Claim {
     }
 }
 
+/// Refuses a directory whose `node.toml` names `engines` engines that are not all in place.
+pub(super) fn refuse_unfinished(path: &Path, engines: u8) -> Result<(), NodeError> {
+    if !draft_of(path, engines).exists() {
+        return Ok(());
+    }
+    let problem = "a change of its engines was interrupted: run `driftless serve` on it once";
+    Err(NodeError::Directory { path: path.to_owned(), problem: problem.into() })
+}
+
+/// The folder in which the logs for another number of engines are written.
+pub(crate) fn draft_of(path: &Path, engines: u8) -> PathBuf {
+    path.join(format!("for-{engines}-engines"))
+}
+
 /// Takes a directory for this process. `create`: whether its lock file may be missing.
-pub(super) fn lock_directory(path: &Path, create: bool) -> Result<File, NodeError> {
+pub(crate) fn lock_directory(path: &Path, create: bool) -> Result<File, NodeError> {
     let opened = private_file().create(create).open(path.join(LOCK)).map_err(TryLockError::Error);
     opened.and_then(|file| file.try_lock().map(|()| file)).map_err(|error| {
         let problem = match error {
@@ -309,7 +323,7 @@ pub(super) fn lock_directory(path: &Path, create: bool) -> Result<File, NodeErro
     })
 }
 
-pub(super) fn format_of(level: Level) -> u32 {
+pub(crate) fn format_of(level: Level) -> u32 {
     FIRST_FORMAT + u32::from(level.0)
 }
 

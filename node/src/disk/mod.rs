@@ -2,7 +2,6 @@
 
 mod claim;
 mod directory;
-mod engines;
 mod names;
 mod private;
 mod retention;
@@ -19,10 +18,9 @@ use std::time::Duration;
 use driftless_core::ring::Level;
 use driftless_core::{EngineId, FileContent, FileId, NodeId};
 
-pub(crate) use claim::IDENTITY;
 pub use claim::{Claim, recall, vacant_directory};
+pub(crate) use claim::{IDENTITY, Identity, draft_of, format_of, lock_directory};
 pub use directory::Directory;
-pub use engines::set_engines;
 pub use names::{file_name, parse_name};
 pub use private::{create_directory, private_draft, private_file};
 pub(crate) use stopped::engine_folder;

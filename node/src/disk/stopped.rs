@@ -103,7 +103,7 @@ impl Stopped {
             TryLockError::Error(error) => problem(format!("cannot lock it: {error}")),
         })?;
         let owner = Owner::read(path)?.ok_or_else(|| problem(format!("it has no {IDENTITY}")))?;
-        super::engines::refuse_unfinished(path, owner.shared.engines)?;
+        super::claim::refuse_unfinished(path, owner.shared.engines)?;
         Ok(Self { path: path.to_owned(), owner, _lock: lock })
     }
 

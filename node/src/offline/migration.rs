@@ -206,7 +206,7 @@ impl Draft {
 }
 
 /// Carries out all operations of a batch.
-pub(crate) fn perform(batch: &DiskBatch, disk: &mut Directory) -> io::Result<()> {
+pub(super) fn perform(batch: &DiskBatch, disk: &mut Directory) -> io::Result<()> {
     batch.ops.iter().try_for_each(|op| match op {
         DiskOp::Write { file, offset, bytes } => {
             disk.write(*file, *offset, &batch.bytes[bytes.start as usize..bytes.end as usize])

@@ -1,5 +1,6 @@
 //! Reads the keys of a cluster from the directories of its stopped nodes.
 
+mod engines;
 mod migration;
 mod switch;
 mod until;
@@ -13,8 +14,8 @@ use driftless_core::offline::{self, Choice, Format, Keys, Reading, Survey, Verdi
 use driftless_core::ring::Ring;
 use driftless_core::{EngineId, FileContent, FileId, NodeId, PartitionId};
 
+pub use engines::set_engines;
 pub use migration::migrate;
-pub(crate) use migration::perform;
 
 use crate::disk::{IDENTITY, Owner, Stopped, directories_in};
 use crate::engine::explain;
@@ -23,7 +24,7 @@ use crate::node::{first_ring, placement};
 use crate::settings::{Flags, Settings, Shared};
 
 /// Bytes of a snapshot that are read at a time.
-pub(crate) const PIECE_BYTES: usize = 1 << 20;
+const PIECE_BYTES: usize = 1 << 20;
 
 /// Takes a sentence for the operator.
 pub type Tell<'a> = &'a mut dyn FnMut(&str);

@@ -6,18 +6,20 @@
 
 use std::fs::{self, File};
 use std::io;
-use std::path::{Path, PathBuf};
+use std::path::Path;
 
 use driftless_core::config::EngineConfig;
 use driftless_core::ring::Level;
 use driftless_core::wal::{RegroupError, Regrouping};
 use driftless_core::{EngineId, FileId, NodeId, PartitionId};
 
-use super::claim::{Identity, format_of, lock_directory};
-use super::{Directory, Disk as _, engine_folder, file_name};
+use super::migration::perform;
+use super::{PIECE_BYTES, Tell};
+use crate::disk::{
+    Directory, Disk as _, Identity, draft_of, engine_folder, file_name, format_of, lock_directory,
+};
 use crate::engine::explain;
 use crate::error::NodeError;
-use crate::offline::{PIECE_BYTES, Tell, perform};
 
 /// Gives the directory of a stopped node `engines` engines, and completes or undoes an interrupted
 /// change. `lock`: that of the directory, if the caller holds it.
@@ -59,19 +61,6 @@ pub fn set_engines(
     }
     identity.shared.engines = engines;
     identity.write(path).and_then(|()| finish(path, engines)).map_err(failed)
-}
-
-/// Refuses a directory whose `node.toml` names `engines` engines that are not all in place.
-pub(super) fn refuse_unfinished(path: &Path, engines: u8) -> Result<(), NodeError> {
-    if !draft_of(path, engines).exists() {
-        return Ok(());
-    }
-    let problem = "a change of its engines was interrupted: run `driftless serve` on it once";
-    Err(NodeError::Directory { path: path.to_owned(), problem: problem.into() })
-}
-
-fn draft_of(path: &Path, engines: u8) -> PathBuf {
-    path.join(format!("for-{engines}-engines"))
 }
 
 fn write_draft(path: &Path, old: &Identity, engines: u8, tell: Tell<'_>) -> io::Result<()> {
