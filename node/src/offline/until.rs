@@ -95,7 +95,8 @@ impl Sources {
             Some(verdict) => verdict.clone(),
             None => Verdict::MayLackWrites(Vec::new()),
         };
-        let directory = cut.source / usize::from(self.directories[0].owner.shared.engines);
+        let (own, _) = self.engines().nth(cut.source).expect("the source was added");
+        let directory = self.directories.iter().take_while(|it| it.path != own.path).count();
         Choice { partition: cut.partition, sources: vec![directory], verdict }
     }
 
