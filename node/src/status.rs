@@ -15,7 +15,7 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use driftless_core::cluster::Cluster;
 use driftless_core::command::CommandId;
-use driftless_core::engine::{Counts, Kind};
+use driftless_core::engine::{AcrossCounts, Counts, Kind};
 use driftless_core::ids::KEYSPACES;
 use driftless_core::latency::Histogram;
 use driftless_core::placement::Partitioning;
@@ -57,6 +57,7 @@ pub struct NodeStatus {
     engines: Vec<Mutex<EngineFacts>>,
     /// See [`Engine::commands_by_partition`].
     commands: Mutex<BTreeMap<EngineId, Vec<(PartitionId, u64)>>>,
+    across: Mutex<BTreeMap<EngineId, AcrossCounts>>,
     members: Mutex<BTreeMap<NodeId, MemberFacts>>,
     hosts: Mutex<BTreeMap<NodeId, String>>,
     events: Mutex<VecDeque<RecentEvent>>,
@@ -232,6 +233,7 @@ impl NodeStatus {
             ring: Mutex::new(Arc::new(ring)),
             engines,
             commands: Mutex::default(),
+            across: Mutex::default(),
             members: Mutex::default(),
             hosts: Mutex::default(),
             events: Mutex::default(),
@@ -289,9 +291,15 @@ impl NodeStatus {
         lock(&self.commands).values().flatten().copied().collect()
     }
 
+    /// A counter of transactions across partitions, summed over all engines.
+    pub(crate) fn across(&self, count: fn(&AcrossCounts) -> u64) -> u64 {
+        lock(&self.across).values().map(count).sum()
+    }
+
     /// Copies the facts about an engine.
     pub fn update_engine(&self, id: EngineId, engine: &Engine, syncs: Histogram) {
         lock(&self.commands).insert(id, engine.commands_by_partition().collect());
+        lock(&self.across).insert(id, engine.across_counts());
         let partitions: Vec<_> = engine
             .known_partitions()
             .map(|partition| facts_of(engine, partition, self.node))

@@ -285,6 +285,8 @@ pub(super) fn own_stats(context: &Context) -> Value {
         "damaged_partitions": engines.iter().flat_map(|it| &it.damaged).map(|id| id.0).collect::<Value>(),
         "followers_behind": behind,
         "leads": leads,
+        "cross_partition_transactions": context.status.across(|it| it.transactions),
+        "lock_waits": context.status.across(|it| it.lock_waits),
         "lag_entries": replicas().map(|replica| replica.lag()).sum::<u64>(),
         "latency": latency(&engines),
     });

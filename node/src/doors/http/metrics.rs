@@ -93,9 +93,31 @@ pub(super) async fn metrics(
         "Partitions of the cluster with fewer replicas on running nodes than they should have.";
     let lacking = context.status.replication().under_replicated.len();
     page.single("partitions_under_replicated", "gauge", help, lacking);
+    transaction_metrics(&mut page, &context);
     backup_metrics(&mut page, &context);
     process_metrics(&mut page, &context);
     ([(header::CONTENT_TYPE, TEXT)], page.0).into_response()
+}
+
+fn transaction_metrics(page: &mut Page, Context { status, .. }: &Context) {
+    let help = "Transactions across partitions that this node has coordinated.";
+    page.single(
+        "cross_partition_transactions_total",
+        "counter",
+        help,
+        status.across(|it| it.transactions),
+    );
+    let help = "Batches of such transactions.";
+    page.single("cross_partition_batches_total", "counter", help, status.across(|it| it.batches));
+    let help = "Batches that were aborted and run again.";
+    page.single("cross_partition_restarts_total", "counter", help, status.across(|it| it.restarts));
+    let help = "Commands that have waited at this node for the locks of a batch.";
+    page.single(
+        "cross_partition_lock_waits_total",
+        "counter",
+        help,
+        status.across(|it| it.lock_waits),
+    );
 }
 
 /// The families have samples only at a node with a folder for backups.
