@@ -41,6 +41,8 @@ crate::tally::counted! {
         EffectUnspecified,
         /// A write has named a watched or evicted key without changing it.
         VersionUnknown,
+        /// A transaction across partitions got nil, and no log has the versions that it watched.
+        WatchedAcross,
         /// A script may have reached the step limit or the memory limit.
         ScriptNearLimit,
         /// The model does not know a script, or whether each partition has it.

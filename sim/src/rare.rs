@@ -67,6 +67,8 @@ crate::tally::counted! {
         OlderNodeRepaired,
         /// The cluster rises to the newest level while faults go on.
         UpgradedAmidFaults,
+        /// The reply and the writes of a transaction across partitions are compared with the model.
+        CrossingModelled,
         /// The notifications between two markers are compared with the model.
         NotificationsCompared,
         /// Those markers are of different leaders.

@@ -26,8 +26,14 @@ impl Clients<'_> {
         client
     }
 
+    /// Whether the cluster has to accept transactions across partitions.
+    pub(crate) fn must_cross(&self) -> bool {
+        !self.machines.rings.newest().is_fixed() && !self.machines.releases.were_mixed()
+    }
+
     /// An answer for any client leaves a node.
     pub(crate) fn ask_model(&mut self, client: usize, pending: &Pending, answer: &[u8]) {
+        self.connections.model.must_cross = self.must_cross();
         let stale = self.staleness(client).unwrap_or_default();
         let (state, rows) = (&mut self.connections.clients[client], &mut self.counts.rows);
         let reader = Reader { stale, in_cluster_mode: state.in_cluster_mode };

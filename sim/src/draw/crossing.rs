@@ -5,13 +5,10 @@ use driftless_core::rng::Chance;
 use super::{clears_all, let_reshard, pick};
 use crate::options::Options;
 
-/// Whether any seed gets them.
-const IS_ON: bool = false;
-
 /// A third of the seeds gets them: about half of those with a ring, in which no client flushes.
 pub(super) fn draw(chance: &mut Chance, options: &mut Options) {
     let Some(elastic) = &options.elastic else { return };
-    if !IS_ON || clears_all(&options.workload) || !chance.chance(8, 15) {
+    if clears_all(&options.workload) || !chance.chance(8, 15) {
         return;
     }
     if elastic.gap > 0 && !elastic.only_joins && chance.chance(1, 6) {
@@ -24,4 +21,5 @@ pub(super) fn draw(chance: &mut Chance, options: &mut Options) {
     let workload = &mut options.workload;
     workload.backups = workload.backups.max(chance.chance(1, 6).into());
     workload.change_transaction_mix(|mix| mix.crossing = chance.between(3, 5));
+    workload.change_transaction_mix(|mix| mix.atomic_multi_key = chance.chance(1, 3));
 }

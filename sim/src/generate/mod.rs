@@ -54,6 +54,8 @@ pub struct Generator {
     bodies: Vec<&'static Body>,
     /// The rule for commands that wake blocked clients.
     feeding: Option<&'static str>,
+    /// Whether keys often have different hash tags, also in transactions.
+    pub(crate) crosses: bool,
     heard: Heard,
     /// Whether its commands on keys keep to release 0.2. The model knows only the latest rules.
     pub(crate) avoids_revised: bool,
@@ -85,6 +87,7 @@ impl Generator {
             feeding: None,
             heard: Heard::default(),
             avoids_revised: false,
+            crosses: false,
         }
     }
 
@@ -222,7 +225,7 @@ impl Words<'_> {
     }
 
     fn transaction(&mut self, commands: &mut Vec<Command>) {
-        self.may_stray = self.chance.chance(1, 20);
+        self.may_stray = self.chance.chance(1, if self.generator.crosses { 2 } else { 20 });
         if self.chance.chance(1, 5) {
             let key = self.key("generic");
             let [watch, delete] = ["WATCH", "DEL"].map(|name| vec![name.into(), key.clone()]);

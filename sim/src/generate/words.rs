@@ -109,7 +109,8 @@ impl<'a> Words<'a> {
             "stream" => 'x',
             _ => return self.key_of_any(&self.generator.types),
         };
-        let strays = self.may_stray && self.chance.chance(1, 25);
+        let odds = if self.generator.crosses { 3 } else { 25 };
+        let strays = self.may_stray && self.chance.chance(1, odds);
         let tag = if strays { pick(self.chance, &["{a}", "{b}", "{c}"]) } else { self.tag };
         format!("{tag}{letter}{}", pick(self.chance, &[0, 0, 0, 1, 1, 2])).into()
     }

@@ -90,7 +90,7 @@ impl Workload for Crossing {
     }
 
     fn replied(&mut self, client: usize, tag: Awaited, reply: &[u8], clients: &mut Clients<'_>) {
-        if reply.starts_with(b"-CROSSSLOT") && must_cross(clients) {
+        if reply.starts_with(b"-CROSSSLOT") && clients.must_cross() {
             clients.report_violation(NAME, "keys of several partitions are refused".into());
         }
         let session = self.session(client);
@@ -190,7 +190,12 @@ impl Crossing {
             clients.check_serial_order(self.judged);
             self.judged += 1;
         }
-        let is_atomic = clients.options.workload.transaction_mix().atomic_multi_key;
+        let is_atomic = is_atomic(client, clients);
+        let lacks_setting =
+            clients.options.workload.transaction_mix().atomic_multi_key && !is_atomic;
+        if lacks_setting && clients.machines.chances.workload.chance(1, 4) {
+            return send_text(client, "RING SET atomic-multi-key yes", Awaited::Queued, clients);
+        }
         // Older releases miss a watched key that is created and removed again.
         let watches = !clients.machines.releases.were_mixed()
             || clients.machines.rings.newest().level() >= Level::RELEASE_0_3;
@@ -247,9 +252,11 @@ impl Crossing {
     }
 }
 
-/// Whether the cluster has to accept transactions across partitions.
-pub(crate) fn must_cross(clients: &Clients<'_>) -> bool {
-    !clients.machines.rings.newest().is_fixed() && !clients.machines.releases.were_mixed()
+/// Whether the engine of a client runs MSET, MGET and DEL as transactions.
+fn is_atomic(client: usize, clients: &Clients<'_>) -> bool {
+    let (node, thread) = clients.connections.place_of(client);
+    let engine = clients.machines.nodes[node].threads[thread].engine.as_ref();
+    engine.is_some_and(|engine| engine.ring().has_atomic_multi_key())
 }
 
 /// Shows a reply to the checker. Returns whether the request is known to have run.

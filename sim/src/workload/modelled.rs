@@ -95,6 +95,7 @@ impl Modelled {
         let chance = &mut chance;
         let mut generator = Generator::new(chance, admits);
         generator.avoids_revised = options.older_node;
+        generator.crosses = workload.transaction_mix().crossing > 0;
         generator.add_bodies(chance, options.limits.script_steps <= MOST_STEPS);
         let awaiting = chance.chance(1, 2).then(|| generator.add_queues(chance));
         let users = (0..if chance.chance(1, 3) { 8 } else { 0 }).map(|number| {

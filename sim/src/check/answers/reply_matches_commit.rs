@@ -77,6 +77,9 @@ pub struct ReplyMatchesCommit {
     under_seal: BTreeSet<LogPosition>,
     /// Where and when logs have lost their ends, and with them the numbers of forwarded writes.
     rollbacks: Vec<(PartitionId, Index, Moment)>,
+    /// The tokens that may be in a transaction across partitions. That commits by its decision, so
+    /// they only have to be in their logs by the end.
+    pub(in crate::check) crossing: BTreeSet<u32>,
     /// The evictions that have entered a log, until the checkers take them.
     evictions: Vec<Eviction>,
 }
@@ -217,6 +220,9 @@ impl ReplyMatchesCommit {
     /// Checks that each write has taken effect at most once, and a refused one never.
     pub fn at_end(&self, history: &History, found: &mut Violations) {
         for operation in history.operations() {
+            if write_token(operation).is_some_and(|token| self.crossing.contains(&token)) {
+                self.require_commit(operation, history, &operation.reply, found);
+            }
             let effects = write_token(operation).and_then(|token| self.effects.get(&token));
             let Some(writes) = effects.filter(|it| it.len() > usize::from(!operation.refused()))
             else {
@@ -262,6 +268,18 @@ impl ReplyMatchesCommit {
         found: &mut Violations,
     ) {
         let operation = history.operation(id);
+        if write_token(operation).is_none_or(|token| !self.crossing.contains(&token)) {
+            self.require_commit(operation, history, reply, found);
+        }
+    }
+
+    fn require_commit(
+        &self,
+        operation: &Operation,
+        history: &History,
+        reply: &Reply,
+        found: &mut Violations,
+    ) {
         let Some(token) = write_token(operation).filter(|token| *token < Self::MOST) else {
             return;
         };

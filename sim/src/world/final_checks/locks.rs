@@ -4,7 +4,6 @@ use crate::check::liveness::LIVENESS;
 use crate::check::strictly_serializable::Form;
 use crate::check::strictly_serializable::step::{KEYS, Step, name};
 use crate::queue::SECOND;
-use crate::workload::crossing::must_cross;
 use crate::world::World;
 
 /// Over broken links, a node may need longer than its patience to find a leader.
@@ -39,7 +38,7 @@ fn use_all(world: &mut World, place @ (client, _): (usize, usize)) -> Option<()>
         world.workloads.crossing.send(place, Form::Plain, &[step], &mut clients!(world));
     }
     await_success(world, client)?;
-    if must_cross(&clients!(world)) {
+    if clients!(world).must_cross() {
         let watched = [0, KEYS - 1];
         world.workloads.crossing.watch(place, watched, &mut clients!(world));
         await_success(world, client)?;

@@ -286,7 +286,7 @@ impl Judge<'_> {
 }
 
 /// The last few of the right answers. Of an array, it names the first element that differs.
-fn describe(mut right: Vec<Answer>, got: &Value<'_>, way: Way) -> String {
+pub(super) fn describe(mut right: Vec<Answer>, got: &Value<'_>, way: Way) -> String {
     right.dedup();
     if let (Some(Answer::Rows(rows, ..)), Value::Array(got)) = (right.last(), got)
         && let [row] = &rows[..]

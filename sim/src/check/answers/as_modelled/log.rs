@@ -12,6 +12,7 @@ use driftless_core::placement::Partitioning;
 use driftless_core::store::Store;
 use driftless_core::{Index, Keyspace, PartitionId, ReplicaView, Role, Term};
 
+use super::locks::{Call, Finished, Locks};
 use super::request::{Fingerprint, Operation, Request, Watched, Work};
 use super::state::{Effect, Site, State};
 use super::stored::{self, Witness};
@@ -55,7 +56,7 @@ pub(super) enum Cause {
 /// The log of one partition.
 #[derive(Debug)]
 pub(super) struct Log {
-    id: PartitionId,
+    pub(super) id: PartitionId,
     /// The partitions that it serves with. A new partition has none while it is filled.
     pub(super) partitioning: Option<Partitioning>,
     /// By index.
@@ -66,6 +67,8 @@ pub(super) struct Log {
     pub(super) answers: BTreeMap<Fingerprint, Vec<(usize, Answer)>>,
     /// By step.
     pub(super) causes: BTreeMap<usize, Cause>,
+    /// The batches of transactions across partitions that have had locks here.
+    pub(super) finished: Vec<Finished>,
     /// The writes that concern the model, each with its index.
     writes: Vec<(usize, Work)>,
     /// Those that were lost with their entries, until the checker takes them.
@@ -103,6 +106,7 @@ impl Log {
             steps: Vec::from_iter((!is_unsure).then_some((Moment(0), state))),
             answers: BTreeMap::new(),
             causes: BTreeMap::new(),
+            finished: Vec::new(),
             writes: Vec::new(),
             undone: Vec::new(),
             replaced_at: None,
@@ -143,7 +147,8 @@ impl Log {
 
     /// The site of a command that is not in the log.
     pub(super) fn site<'a>(&'a self, partitioning: &'a Partitioning) -> Site<'a> {
-        Site { partition: self.id, partitioning, witness: None, dumps: &self.dumps, version: None }
+        let (partition, dumps) = (self.id, &self.dumps);
+        Site { partition, partitioning, witness: None, dumps, version: None, across: None }
     }
 
     /// DUMP has returned a payload. If its key has had one value since the command was sent, then
@@ -237,14 +242,9 @@ impl Log {
     ) -> Vec<Applied> {
         let mut link = Link { term, ..self.links[self.links.len() - 1].clone() };
         link.state.now = stamp_of(entry).expect("an entry has a stamp").wall().0.cast_signed();
-        let before = link.state.database.clone();
         // New partitions go on from the time of the seal, however long this log goes on.
         if !link.state.is_sealed {
-            link.state.database.expire(link.state.now);
-        }
-        if before != link.state.database {
-            self.versions.expired([&before, &link.state.database]);
-            self.steps.push((at, link.state.clone()));
+            self.expire(at, &mut link.state);
         }
         let part = part_of_batch(entry);
         self.parts.extend_from_slice(part.map_or(&[], |(part, _)| part));
@@ -273,6 +273,47 @@ impl Log {
         applied
     }
 
+    fn expire(&mut self, at: Moment, state: &mut State) {
+        let before = state.database.clone();
+        state.expire();
+        if before != state.database {
+            self.versions.expired([&before, &state.database]);
+            self.steps.push((at, state.clone()));
+        }
+    }
+
+    /// Runs a piece at the time of its locks, which have just ended.
+    fn finish(
+        &mut self,
+        at: Moment,
+        (version, witness): (u64, Option<Witness<'_>>),
+        (locks, mut calls): (Rc<Locks>, Vec<Call>),
+        state: &mut State,
+    ) {
+        let Some(partitioning) = self.partitioning else { return };
+        calls.retain(|call| KEYSPACES.contains(&call.request.keyspace));
+        let now = std::mem::replace(&mut state.now, locks.now);
+        // The witness may have removed a set that has expired since.
+        let are_alive = state.database.iter().all(|it| it.1.deadline.is_none_or(|at| at > now));
+        let (witness, mut states) = (witness.filter(|_| are_alive), vec![state.clone()]);
+        let site = Site { witness, version: Some(version), ..self.site(&partitioning) };
+        for call in &calls {
+            call.run(state, site);
+            states.push(State { effects: Vec::new(), ..state.clone() });
+        }
+        state.now = now;
+        if !calls.is_empty() {
+            let requests = calls.into_iter().map(|call| call.request).collect();
+            let work = Work { requests, is_transaction: true };
+            self.versions.wrote(version, &work, [&states[0].database, &state.database]);
+            self.causes.insert(self.steps.len(), Cause::Writes(std::mem::take(&mut state.effects)));
+            self.steps.push((at, state.clone()));
+            self.writes.push((self.links.len(), work));
+        }
+        self.finished.push(Finished { locks, until: at, states });
+        self.expire(at, state);
+    }
+
     /// Returns the commands of the operation and their reply, if they took effect.
     fn carry_out(
         &mut self,
@@ -294,7 +335,17 @@ impl Log {
                 state.trims_by_size = true;
                 state.texts.limit(cache_bytes as usize);
             }
-            Operation::Other => return None,
+            Operation::Lock(batch, hashes) if state.locks.is_none() && batch > state.last_batch => {
+                let locks = Locks { batch, hashes, since: at, now: state.now };
+                (state.last_batch, state.locks) = (batch, (!state.is_sealed).then(|| locks.into()));
+                return None;
+            }
+            Operation::Finish(batch, calls) => {
+                let locks = state.locks.take_if(|locks| locks.batch == batch)?;
+                self.finish(at, (version, witness), (locks, calls), state);
+                return None;
+            }
+            Operation::Lock(..) | Operation::Other => return None,
             _ if state.is_sealed => return None,
             Operation::Evict(keys) => {
                 for key in &keys {
@@ -304,36 +355,45 @@ impl Log {
                 self.causes.insert(self.steps.len(), Cause::Eviction(named));
             }
             Operation::Write(work, watched) => {
-                let concerns_model = work.requests.iter().any(|it| {
-                    KEYSPACES.contains(&it.keyspace)
-                        || it.spec.keys.is_empty() && it.spec.name != "flushdb"
-                });
-                if let Some(partitioning) = self.partitioning.filter(|_| concerns_model) {
-                    let (partition, dumps, version) =
-                        (self.id, &Rc::clone(&self.dumps), Some(version));
-                    let site =
-                        Site { partition, partitioning: &partitioning, witness, dumps, version };
-                    let answer = self.write(&work, &watched, site, state);
-                    let effects = std::mem::take(&mut state.effects);
-                    self.causes.insert(self.steps.len(), Cause::Writes(effects));
-                    self.answers
-                        .entry(work.fingerprint())
-                        .or_default()
-                        .push((self.steps.len(), answer.clone()));
-                    self.steps.push((at, state.clone()));
-                    self.writes.push((self.links.len(), work.clone()));
-                    return Some((work, answer));
+                if state.locks.as_ref().is_some_and(|locks| locks.refuse(&work, &watched)) {
+                    return None;
                 }
-                return Some((work, Answer::Any));
+                let answer = self.record(at, (version, witness), (&work, &watched), state);
+                return Some((work, answer));
             }
         }
         self.steps.extend(self.partitioning.map(|_| (at, state.clone())));
         None
     }
 
+    /// Makes a step of a write, if that concerns the model.
+    fn record(
+        &mut self,
+        at: Moment,
+        (version, witness): (u64, Option<Witness<'_>>),
+        (work, watched): (&Work, &[Watched]),
+        state: &mut State,
+    ) -> Answer {
+        let concerns_model = work.requests.iter().any(|it| {
+            KEYSPACES.contains(&it.keyspace) || it.spec.keys.is_empty() && it.spec.name != "flushdb"
+        });
+        let Some(partitioning) = &self.partitioning.filter(|_| concerns_model) else {
+            return Answer::Any;
+        };
+        let (partition, dumps, version) = (self.id, &Rc::clone(&self.dumps), Some(version));
+        let site = Site { partition, partitioning, witness, dumps, version, across: None };
+        let (answer, step) = (self.write(work, watched, site, state), self.steps.len());
+        self.causes.insert(step, Cause::Writes(std::mem::take(&mut state.effects)));
+        self.answers.entry(work.fingerprint()).or_default().push((step, answer.clone()));
+        self.steps.push((at, state.clone()));
+        self.writes.push((self.links.len(), work.clone()));
+        answer
+    }
+
     fn evict(&mut self, key: &(Place, u64), state: &mut State) {
         self.has_evicted_early |= self.partitioning.is_none();
         match self.versions.has(&state.database, key) {
+            _ if state.locks.as_ref().is_some_and(|locks| locks.cover(&key.0.1)) => {}
             Some(true) => state.database.put(key.0.clone(), None),
             Some(false) => {}
             None => {
@@ -383,7 +443,11 @@ impl Log {
         let (mut model, database) = (state.clone(), stored::database(view.store(), state.now));
         model.database.expire(model.now);
         if model.is_unsure && is_latest && !model.is_sealed {
-            self.replace_state(at, State { database, is_unsure: false, ..model });
+            let frozen = model.locks.as_ref().map(|it| stored::database(view.store(), it.now));
+            let mut taken =
+                State { database: frozen.unwrap_or(database), is_unsure: false, ..model };
+            taken.expire();
+            self.replace_state(at, taken);
         } else if !model.is_unsure && database != model.database {
             let mut places = database.iter().chain(model.database.iter()).map(|(place, _)| place);
             let place =

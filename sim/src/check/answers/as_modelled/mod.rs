@@ -14,8 +14,10 @@
 //! Finds: `CopyForgetsDeadline`, `MSetNxSetsSome`, `FlushMissesKeyspace`, `EvictedByName`,
 //! `ScriptIgnoresKeyPatterns`, `FailedScriptUndone`, `OnlyFirstStreamAwaited`.
 
+mod across;
 mod fits;
 mod judge;
+mod locks;
 mod log;
 pub(crate) mod observers;
 mod request;
@@ -108,6 +110,8 @@ pub struct AsModelled {
     scans: Scans,
     users: Users,
     waits: Waits,
+    /// The replies that wait for the pieces of their transactions.
+    undecided: Vec<across::Reply>,
     /// The last reply, if it is a timeout that only a fault can excuse, with its violation.
     pub(crate) missed: Option<(Missed, String)>,
     /// When CLIENT UNBLOCK last named a client that may exist.
@@ -115,6 +119,8 @@ pub struct AsModelled {
     /// The most that a clock runs fast, in parts per million.
     drift_ppm: u64,
     may_be_full: bool,
+    /// Whether the cluster has to accept transactions across partitions.
+    pub(crate) must_cross: bool,
 }
 
 impl AsModelled {
@@ -129,10 +135,12 @@ impl AsModelled {
             scans: Scans::default(),
             users: Users::default(),
             waits: Waits::default(),
+            undecided: Vec::new(),
             missed: None,
             unblocked_at: None,
             drift_ppm: 1_000_000,
             may_be_full: true,
+            must_cross: false,
         }
     }
 
@@ -184,7 +192,8 @@ impl AsModelled {
             }
             log.compare(at, &view, is_thorough).map_err(|what| (NAME, what))?;
         }
-        Ok(())
+        let mut due = self.undecided.extract_if(.., |reply| reply.is_due(&self.logs));
+        due.try_for_each(|reply| reply.judge(&self.logs)).map_err(|what| (NAME, what))
     }
 
     /// New partitions take the keys of the old ones.
@@ -265,7 +274,9 @@ impl AsModelled {
         let began = sent.at.max(std::mem::replace(&mut session.answered_at, at));
         let partitionings: Vec<_> =
             self.partitionings[session.outdated..].iter().map(|it| it.0).collect();
-        let user = session.user.clone();
+        let (user, way) = (session.user.clone(), Way::Direct(session.proto));
+        let watched = session.watched.clone();
+        session.must_cross = self.must_cross && !reader.in_cluster_mode;
         let due = session.answered(words, answer, (&partitionings, &self.users), rows);
         let wrong = |shown: String, right: String| {
             let got =
@@ -281,7 +292,15 @@ impl AsModelled {
             Due::Refused(requests) => requests.iter().try_for_each(|it| self.writes.refused(it)),
             Due::Answer(work, answer) => {
                 let shown = || format!("`{work}` in keyspace {}", work.requests[0].keyspace);
-                self.judge(client, reader, sent.at, &work, &answer).map_err(|it| wrong(shown(), it))
+                let Err(right) = self.judge(client, reader, sent.at, &work, &answer) else {
+                    return Ok(());
+                };
+                if !session::spans(work.requests.iter().chain(&watched), &partitionings) {
+                    return Err(wrong(shown(), right));
+                }
+                let (span, complaint) = ([sent.at, at], [wrong(shown(), String::new()).1, right]);
+                self.undecided.push(across::Reply { work, bytes: answer, way, span, complaint });
+                Ok(())
             }
             Due::Timeout(request, millis) => {
                 let least = millis.saturating_mul(1_000_000) / (1_000_000 + self.drift_ppm);
@@ -309,11 +328,21 @@ impl AsModelled {
         partitionings: &[Partitioning],
     ) -> Option<Missed> {
         let partitioning = partitionings.last()?;
-        let log = self.logs.get(request.homes(partitioning).first()?)?;
-        if Excuse::LogNotFollowed.count_if(log.is_lost) {
+        let homes = request.homes(partitioning);
+        let mut logs = homes.iter().filter_map(|home| self.logs.get(home));
+        if Excuse::LogNotFollowed.count_if(logs.clone().any(|log| log.is_lost)) {
             return None;
         }
-        let missed = self.waits.missed(request, span, (log, partitioning));
+        let is_locked = |log: &Log| {
+            log.state().locks.is_some() || log.finished.last().is_some_and(|it| it.until >= span[0])
+        };
+        let needs_all = homes.len() > 1 || logs.clone().any(is_locked);
+        let mut missed = logs.find_map(|log| self.waits.missed(request, span, (log, partitioning)));
+        // A batch of transactions waits for its coordinator and for each participant.
+        if let Some(missed) = missed.as_mut().filter(|_| needs_all) {
+            missed.stalled = self.logs.values().map(|log| log.pace.stalled(span[1])).max()?;
+            missed.needs_majority = true;
+        }
         missed.filter(|_| !Excuse::WaitDisturbed.count_if(partitionings.len() > 1))
     }
 

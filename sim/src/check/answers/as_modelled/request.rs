@@ -13,6 +13,7 @@ use driftless_core::placement::Partitioning;
 use driftless_core::resp::{Args, ArgsBuffer};
 use driftless_core::{Keyspace, PartitionId};
 
+use super::locks::{BatchId, Call};
 use crate::check::model::database::{Bytes, Place};
 use crate::check::model::permissions::{Denial, User};
 use crate::generate::{Command, script, spec_of};
@@ -76,6 +77,12 @@ impl Request {
     /// The names of its keys.
     pub(super) fn keys(&self) -> Vec<Bytes> {
         self.with_args(|args| self.spec.keys_in(args).map(|it| self.words[it.0].clone()).collect())
+    }
+
+    /// Whether it uses no other keys than those.
+    pub(super) fn names_its_keys(&self) -> bool {
+        let has_patterns = self.with_args(|args| !command::patterns(self.spec, args).is_empty());
+        !self.spec.keys.is_empty() && !self.spec.runs_script() && !has_patterns
     }
 
     /// The arguments behind the name, and behind that of a subcommand.
@@ -242,6 +249,9 @@ pub(super) enum Operation {
     Skew(i64),
     /// The bytes of each script cache. From here on, `~` also trims by size.
     Retention(u32),
+    /// With the hashes of the keys.
+    Lock(BatchId, BTreeSet<u32>),
+    Finish(BatchId, Vec<Call>),
     /// It changes nothing that the model has.
     Other,
 }
@@ -266,6 +276,16 @@ impl Operation {
             5 => Self::Evict(crate::check::batch::evicted(bytes).ok_or(Malformed)?),
             32 => Self::Skew(reader.u32().and_then(|_node| reader.u64())?.cast_signed()),
             35 => Self::Retention(reader.u32()?),
+            kind @ (36 | 37) => {
+                let (batch, rest) = ((reader.u64()?, reader.u64()?), reader.take(reader.len())?);
+                if kind == 37 {
+                    return Ok(Self::Finish(batch, Call::decode_all(rest)?));
+                }
+                Self::Lock(
+                    batch,
+                    rest.as_chunks().0.iter().copied().map(u32::from_be_bytes).collect(),
+                )
+            }
             _ => Self::Other,
         })
     }

@@ -133,6 +133,8 @@ fn refusal(call: &Request, only_reads: bool, site: Site<'_>) -> Option<&'static 
         None
     } else if spec.keys.is_empty() && spec.has(flag::WRITE) {
         Some(NOT_ALLOWED)
+    } else if site.across.is_some() {
+        None
     } else if call.homes(site.partitioning).iter().any(|home| *home != site.partition) {
         Some(ASTRAY[0])
     } else {

@@ -18,7 +18,8 @@ use crate::check::model::database::{Answer, Bytes};
 use crate::check::model::permissions::Denial;
 use crate::check::observe::Moment;
 use crate::excuse::Excuse;
-use crate::generate::{Command, KEYSPACES};
+use crate::generate::body::Ending;
+use crate::generate::{Command, KEYSPACES, script};
 use crate::rows::RowCounts;
 
 /// What is left to check of an answer.
@@ -57,8 +58,10 @@ pub(super) struct Session {
     pub(super) user: Bytes,
     /// Whether nodes have memory limits. A script may hide the errors that it gets from them.
     pub(super) may_be_full: bool,
+    /// Whether it may use keys of several partitions at once, at any node.
+    pub(super) must_cross: bool,
     connection: Connection,
-    watched: Vec<Request>,
+    pub(super) watched: Vec<Request>,
     transaction: Option<Transaction>,
 }
 
@@ -72,6 +75,7 @@ impl Default for Session {
             answered_at: Moment(0),
             outdated: 0,
             may_be_full: false,
+            must_cross: false,
             user: "default".into(),
             connection,
             watched: Vec::new(),
@@ -227,7 +231,9 @@ impl Session {
         let is_atomic = is_joined
             || matches!(request.spec.scope, Scope::Read | Scope::Write)
             || request.spec.name == "swapdb";
+        let may_cross = request.names_its_keys() && !request.keys().is_empty();
         answer.starts_with(b"-")
+            && !(self.must_cross && may_cross)
             && partitionings.iter().any(|partitioning| {
                 let homes = earlier.iter().chain([&request]).flat_map(|it| it.homes(partitioning));
                 let homes: BTreeSet<_> = homes.collect();
@@ -247,6 +253,8 @@ impl Session {
         rows: &mut RowCounts,
     ) -> Due {
         let Transaction { queued, has_failed } = self.transaction.take().unwrap_or_default();
+        let of_keys = queued.iter().filter(|it| may_join(it.spec));
+        let is_across = spans(of_keys.chain(&self.watched), partitionings);
         // A resharding ends transactions whose keys it moves apart, and changes watched keys.
         let (has_resharded, watches) =
             (partitionings.len() > 1, !std::mem::take(&mut self.watched).is_empty());
@@ -260,7 +268,15 @@ impl Session {
         }
         let requests: Vec<_> = queued.iter().filter(|it| may_join(it.spec)).cloned().collect();
         let is_modelled = requests.iter().any(|it| KEYSPACES.contains(&it.keyspace));
-        let work = Work { requests, is_transaction: true };
+        let mut work = Work { requests, is_transaction: true };
+        // No log has the limits of a script that the coordinator runs.
+        if is_across && self.may_be_full {
+            let limits = Some(Limits { steps: 0, is_full: false });
+            work.requests.iter_mut().for_each(|request| request.limits = limits);
+        }
+        if is_across && !has_failed && is_refused_across(&work, watches, answer) {
+            return Due::Refused(queued);
+        }
         let mut answers = match decode(answer) {
             _ if has_failed => return Due::Wrong(Answer::Error("EXECABORT")),
             Ok(Some((Value::Array(answers), _))) if answers.len() == queued.len() => answers,
@@ -294,6 +310,33 @@ impl Session {
             .is_some_and(|(got, _)| Way::Direct(self.proto).fits(&right, &got));
         if fits { Due::Nothing } else { Due::Wrong(right) }
     }
+}
+
+/// Whether the keys of some commands may lie in several partitions.
+pub(super) fn spans<'a>(
+    requests: impl Iterator<Item = &'a Request> + Clone,
+    partitionings: &[Partitioning],
+) -> bool {
+    let homes = |all| requests.clone().flat_map(|it| it.homes(all)).collect::<BTreeSet<_>>();
+    partitionings.iter().any(|all| homes(all).len() > 1)
+}
+
+/// Whether the coordinator may give this reply to a transaction, and run nothing of it.
+fn is_refused_across(work: &Work, watches: bool, answer: &[u8]) -> bool {
+    let is_unnamed = |it: &Request| may_join(it.spec) && !it.names_its_keys();
+    let explains = |request: &Request| match script::parse(request.args()) {
+        Some((body, _)) if is_error(answer, &[TOO_MANY_STEPS]) => {
+            Excuse::ScriptNearLimit.count_if(!matches!(body.ending(), Ending::Never));
+            true
+        }
+        _ if !is_error(answer, &["CROSSSLOT"]) => false,
+        Some((_, calls)) => {
+            calls.iter().filter_map(|it| request.call(it)).any(|it| is_unnamed(&it))
+        }
+        None => is_unnamed(request),
+    };
+    let is_nil = matches!(decode(answer), Ok(Some((Value::Null, _))));
+    work.requests.iter().any(explains) || Excuse::WatchedAcross.count_if(watches && is_nil)
 }
 
 fn excused(reason: Excuse) -> Due {

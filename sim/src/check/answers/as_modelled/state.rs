@@ -1,14 +1,18 @@
 //! The model of a partition at one moment, and what commands and transactions do to it.
 
-use driftless_core::PartitionId;
+use std::rc::Rc;
+
 use driftless_core::command::spec::flag;
 use driftless_core::placement::Partitioning;
+use driftless_core::{Key, Keyspace, PartitionId};
 
+use super::across::{self, Participants};
+use super::locks::{BatchId, Locks};
 use super::request::{Request, Work};
 use super::scripts;
 use super::stored::Witness;
 use super::texts::Texts;
-use crate::check::model::database::{self, Answer, Clock, Database, Dumps, Keys};
+use crate::check::model::database::{self, Answer, Clock, Database, Dumps, Keys, Place};
 use crate::excuse::Excuse;
 
 /// A partition as the model has it.
@@ -23,6 +27,9 @@ pub(super) struct State {
     pub(super) trims_by_size: bool,
     /// Whether a resharding has stopped its writes.
     pub(super) is_sealed: bool,
+    /// The locks of transactions across partitions, and the last batch that has asked for some.
+    pub(super) locks: Option<Rc<Locks>>,
+    pub(super) last_batch: BatchId,
     /// Whether the keys may differ from those of the replicas, for a reason that the manual allows.
     pub(super) is_unsure: bool,
     /// The writes of the operation that is being applied. The log takes them when it ends.
@@ -47,9 +54,28 @@ pub(super) struct Site<'a> {
     pub(super) dumps: &'a Dumps,
     /// Its version, if it is in the log.
     pub(super) version: Option<u64>,
+    /// Set if it runs on the keys of several partitions.
+    pub(super) across: Option<&'a Participants>,
+}
+
+impl Site<'_> {
+    pub(super) fn home_of(&self, (keyspace, name): &Place) -> PartitionId {
+        self.partitioning.home_of(Key { keyspace: Keyspace(*keyspace), name })
+    }
 }
 
 impl State {
+    /// Removes what has expired. For locked keys, time stands still.
+    pub(super) fn expire(&mut self) {
+        let before = self.database.clone();
+        self.database.expire(self.now);
+        if let Some(locks) = &self.locks {
+            for (place, item) in before.iter().filter(|(place, _)| locks.cover(&place.1)) {
+                self.database.put(place.clone(), Some(Rc::clone(item)));
+            }
+        }
+    }
+
     /// Carries out commands, and returns their answer.
     pub(super) fn run(&mut self, work: &Work, site: Site<'_>) -> Answer {
         let mut answers = work.requests.iter().map(|request| self.run_one(request, site, 0));
@@ -63,6 +89,9 @@ impl State {
     /// `shift` is what Unix times lack to be times of the log.
     pub(super) fn run_one(&mut self, request: &Request, site: Site<'_>, shift: i64) -> Answer {
         let (Request { spec, keyspace, .. }, version) = (request, site.version);
+        if let Some(participants) = site.across.filter(|_| !spec.runs_script()) {
+            return across::run(self, request, participants, site);
+        }
         let was_unsure = self.is_unsure;
         let writes = version.is_some() && spec.has(flag::WRITE) && !spec.runs_script();
         let before = writes.then(|| self.database.clone());

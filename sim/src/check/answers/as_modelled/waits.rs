@@ -119,7 +119,7 @@ impl Pace {
         }
     }
 
-    fn stalled(&self, now: Moment) -> Moment {
+    pub(super) fn stalled(&self, now: Moment) -> Moment {
         let is_late = self.due.is_some_and(|(_, since)| since.plus_ms(APPLIES_MS) < now);
         if is_late { now } else { self.stalled }
     }

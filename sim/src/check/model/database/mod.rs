@@ -47,7 +47,7 @@ type Outcome = Result<Answer, &'static str>;
 type Commands = &'static [(&'static str, fn(Args<'_>, &mut Keys<'_>) -> Outcome)];
 
 /// A later deadline of a key becomes this one.
-const LATEST: i64 = (1 << 48) - 2;
+pub(crate) const LATEST: i64 = (1 << 48) - 2;
 
 const FAMILIES: [Commands; 15] = [
     bits::COMMANDS,

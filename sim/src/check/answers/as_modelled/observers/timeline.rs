@@ -12,7 +12,7 @@ use driftless_core::{PartitionId, Term};
 use super::super::log::{Cause, Log};
 use super::super::request::{Request, show};
 use super::super::state::{Effect, State};
-use super::{Timelines, differences, is_marker};
+use super::{Timelines, differences, is_marker, key_at};
 use crate::check::model::database::{Bytes, Database, Place};
 use crate::check::model::notifications::{Notification, Write};
 use crate::check::observe::Moment;
@@ -100,7 +100,7 @@ impl Timeline {
                     self.add(Notification::new((*place).clone(), "evicted"));
                 }
             }
-            _ => step.effects.iter().for_each(|effect| self.write(effect)),
+            _ => step.effects.iter().for_each(|effect| self.write(effect, log)),
         }
         if log.has_lost_writes && matches!(cause, Some(Cause::Replacement)) {
             self.setting = None;
@@ -137,7 +137,7 @@ impl Timeline {
         }
     }
 
-    fn write(&mut self, Effect { request, answer, before, after }: &Effect) {
+    fn write(&mut self, Effect { request, answer, before, after }: &Effect, log: &Log) {
         let Request { spec, keyspace, words, .. } = request;
         // A flush takes overdue keys without an event, and overdue fields keep their hash alive.
         self.is_blurred |= self.overdue.iter().any(|((_, name), of_fields)| {
@@ -151,7 +151,11 @@ impl Timeline {
             before,
             after,
         };
-        write.notifications().into_iter().for_each(|it| self.add(it));
+        // A command across partitions runs in each, which tells of its own keys.
+        let is_own = |it: &Notification| {
+            log.partitioning.is_none_or(|all| all.home_of(key_at(&it.place)) == log.id)
+        };
+        write.notifications().into_iter().filter(is_own).for_each(|it| self.add(it));
     }
 
     fn expire(&mut self, place: &Place, before: &Database, after: &State) {

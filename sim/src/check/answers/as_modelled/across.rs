@@ -1,0 +1,189 @@
+//! Judges the reply to a transaction across partitions, once its participants have logged their
+//! pieces.
+//!
+//! The model runs the commands of the client on the union of the locked keys. It begins at some
+//! write of each piece, since a batch has several transactions. It must give the client's reply, and
+//! leave each partition as a later write of its piece did. So a piece has to repeat its draft.
+
+use std::collections::BTreeMap;
+use std::rc::Rc;
+
+use driftless_core::PartitionId;
+use driftless_core::resp::{Value, decode};
+
+use super::fits::Way;
+use super::judge::describe;
+use super::locks::{BatchId, Call, Finished, LogTime, part};
+use super::log::Log;
+use super::request::{Request, Work};
+use super::state::{Site, State};
+use super::waits::with_last_ids;
+use crate::check::model::database::{Answer, Bytes, Database, Dumps};
+use crate::check::observe::Moment;
+use crate::excuse::Excuse;
+use crate::rare::Rare;
+
+type Logs = BTreeMap<PartitionId, Log>;
+
+/// The participants of a batch, each with the time of its locks.
+pub(super) type Participants = BTreeMap<PartitionId, LogTime>;
+
+/// A reply that no single partition explains.
+#[derive(Debug)]
+pub(super) struct Reply {
+    pub(super) work: Work,
+    pub(super) bytes: Bytes,
+    pub(super) way: Way,
+    /// From its request until it left the node.
+    pub(super) span: [Moment; 2],
+    /// The start of its violation, and the end of that if no batch has run meanwhile.
+    pub(super) complaint: [String; 2],
+}
+
+impl Reply {
+    /// Whether all batches that may have given it have ended.
+    pub(super) fn is_due(&self, logs: &Logs) -> bool {
+        let followed = logs.values().filter(|log| !log.is_lost);
+        followed.filter_map(|log| log.state().locks.as_ref()).all(|it| it.since > self.span[1])
+    }
+
+    /// `Err` is the violation.
+    pub(super) fn judge(&self, logs: &Logs) -> Result<(), String> {
+        let [complaint, otherwise] = &self.complaint;
+        let Ok(Some((got, _))) = decode(&self.bytes) else {
+            return Err(format!("{complaint}RESP"));
+        };
+        let mut batches: BTreeMap<BatchId, Vec<_>> = BTreeMap::new();
+        for (id, log) in logs {
+            let recent = log.finished.iter().rev().take_while(|it| it.locks.since >= self.span[0]);
+            for finished in recent.filter(|it| it.locks.since <= self.span[1]) {
+                batches.entry(finished.locks.batch).or_default().push((*id, finished));
+            }
+        }
+        let forms = vec![self.work.clone()];
+        let mut search = Search { reply: self, got: &got, logs, forms, answers: Vec::new() };
+        if batches.values().any(|batch| search.is_explained_by(batch))
+            || Excuse::LogNotFollowed.count_if(logs.values().any(|log| log.is_lost))
+        {
+            return Ok(());
+        }
+        Err(match search.answers {
+            answers if answers.is_empty() => format!("{complaint}{otherwise}"),
+            answers if answers.iter().any(|it| self.way.fits(it, &got)) => {
+                format!("{complaint}that only if all partitions apply its writes")
+            }
+            answers => format!("{complaint}{}", describe(answers, &got, self.way)),
+        })
+    }
+}
+
+/// The search for the place of a transaction.
+struct Search<'a> {
+    reply: &'a Reply,
+    got: &'a Value<'a>,
+    logs: &'a Logs,
+    /// The commands, and what a blocking XREAD may have become in earlier batches.
+    forms: Vec<Work>,
+    /// The replies of the model so far.
+    answers: Vec<Answer>,
+}
+
+impl Search<'_> {
+    fn is_explained_by(&mut self, batch: &[(PartitionId, &Finished)]) -> bool {
+        let (work, first) = (&self.reply.work, &self.logs[&batch[0].0]);
+        let Some(partitioning) = &first.partitioning else { return false };
+        let time = |it: &Finished| (it.locks.now, it.states[0].skew);
+        let participants = batch.iter().map(|(id, it)| (*id, time(it))).collect();
+        // A payload may be known to the model of one participant only.
+        let (across, dumps) = (Some(&participants), &Dumps::new());
+        let site = Site { across, dumps, version: Some(0), ..first.site(partitioning) };
+        let is_locked = |place: &_| {
+            batch.iter().any(|(id, it)| *id == site.home_of(place) && it.locks.cover(&place.1))
+        };
+        if !work.places().iter().all(is_locked) {
+            return false;
+        }
+        let histories: Vec<_> = batch.iter().map(|(_, it)| history(it, work)).collect();
+        let empty = self.without_keys(batch);
+        for mut choice in 0..histories.iter().map(Vec::len).product::<usize>() {
+            let (mut union, mut rests) = (empty.clone(), Vec::new());
+            for history in &histories {
+                let rest = &history[choice % history.len()..];
+                choice /= history.len();
+                union.is_unsure |= rest[0].is_none();
+                rest[0].iter().for_each(|keys| add(keys, &mut union.database));
+                rests.push(rest);
+            }
+            let begun = with_last_ids(&work.requests[0], &union).filter(|_| !work.is_transaction);
+            self.forms.extend(begun.map(Work::of));
+            for form in &self.forms {
+                let mut after = union.clone();
+                let answer = after.run(form, site);
+                let is_applied = batch.iter().zip(&rests).all(|((id, _), rest)| {
+                    let own = part(&after.database, |place| site.home_of(place) == *id);
+                    rest.contains(&Some(own)) || rest.contains(&None)
+                });
+                if (is_applied || after.is_unsure) && self.reply.way.fits(&answer, self.got) {
+                    Rare::CrossingModelled.count_if(!Excuse::KeysUnsure.count_if(after.is_unsure));
+                    return true;
+                }
+                self.answers.push(answer);
+            }
+        }
+        false
+    }
+
+    /// A state with the scripts on which all participants have agreed since their locks.
+    fn without_keys(&self, batch: &[(PartitionId, &Finished)]) -> State {
+        let mut state = State { database: Database::default(), ..batch[0].1.states[0].clone() };
+        if self.reply.work.requests.iter().any(|it| it.spec.runs_script()) {
+            for (log, since) in batch.iter().map(|(id, it)| (&self.logs[id], it.locks.since)) {
+                for (_, step) in &log.steps[log.steps_since(since)] {
+                    state.texts = state.texts.common(&step.texts);
+                }
+            }
+        }
+        state
+    }
+}
+
+/// The values that a piece has given to the keys among some words. `None`: the model is unsure.
+fn history(finished: &Finished, work: &Work) -> Vec<Option<Database>> {
+    let is_named = |name: &Bytes| work.requests.iter().any(|it| it.words.contains(name));
+    let named = |it: &State| (!it.is_unsure).then(|| part(&it.database, |it| is_named(&it.1)));
+    let mut history: Vec<_> = finished.states.iter().map(named).collect();
+    history.dedup();
+    history
+}
+
+fn add(keys: &Database, to: &mut Database) {
+    keys.iter().for_each(|(place, item)| to.put(place.clone(), Some(Rc::clone(item))));
+}
+
+/// Runs a command on the keys of all participants. Each key changes by the clock of its partition.
+pub(super) fn run(
+    union: &mut State,
+    request: &Request,
+    participants: &Participants,
+    site: Site<'_>,
+) -> Answer {
+    let mut homes = request.homes(site.partitioning);
+    homes.extend(homes.is_empty().then_some(site.partition));
+    let (before, mut answers) = (union.clone(), Vec::new());
+    for partition in homes {
+        let Some(&(now, skew)) = participants.get(&partition) else {
+            return Answer::Error("the partition of a key is not locked");
+        };
+        let foreign = before.database.iter().filter(|it| site.home_of(it.0) != partition);
+        let copies = foreign.map(|(place, item)| {
+            (place.clone(), Rc::clone(item), participants[&site.home_of(place)])
+        });
+        let call = Call { request: request.clone(), copies: copies.collect() };
+        let mut own = State { now, skew, ..before.clone() };
+        answers.push(call.run(&mut own, Site { partition, across: None, ..site }));
+        union.database = part(&union.database, |place| site.home_of(place) != partition);
+        add(&own.database, &mut union.database);
+        union.is_unsure |= own.is_unsure;
+    }
+    answers.swap_remove(0)
+}

@@ -1,0 +1,125 @@
+//! What transactions across partitions leave in the log of a participant: locks, and then a piece
+//! with the writes. The model runs those at the time of the locks.
+
+use std::collections::BTreeSet;
+use std::rc::Rc;
+
+use driftless_core::bytes::{Malformed, Reader};
+use driftless_core::command::may_join;
+use driftless_core::store::{Store, Version};
+use xxhash_rust::xxh3::xxh3_64;
+
+use super::request::{Request, Watched, Work};
+use super::state::{Site, State};
+use super::stored;
+use crate::check::model::database::{Answer, Database, Item, LATEST, Place, Value};
+use crate::check::observe::Moment;
+
+/// Logs that are at most this far apart agree on the time.
+const SAME_TIME_MS: u64 = 100;
+
+/// The term of a coordinator, and its count of batches.
+pub(super) type BatchId = (u64, u64);
+
+/// The time of a log, and how far that is ahead of Unix time.
+pub(super) type LogTime = (i64, i64);
+
+/// The locks of one batch.
+#[derive(Debug)]
+pub(super) struct Locks {
+    pub(super) batch: BatchId,
+    /// The hashes of the names. Without any, all keys are locked.
+    pub(super) hashes: BTreeSet<u32>,
+    /// When they were committed: the moment, and the time of the log.
+    pub(super) since: Moment,
+    pub(super) now: i64,
+}
+
+impl Locks {
+    pub(super) fn cover(&self, name: &[u8]) -> bool {
+        self.hashes.is_empty() || self.hashes.contains(&(xxh3_64(name) as u32))
+    }
+
+    /// Whether the replicas have to refuse a write.
+    pub(super) fn refuse(&self, work: &Work, watched: &[Watched]) -> bool {
+        let meets =
+            |it: &Request| !it.names_its_keys() || it.keys().iter().any(|it| self.cover(it));
+        watched.iter().any(|it| self.cover(&it.key.0.1))
+            || work.requests.iter().filter(|it| may_join(it.spec)).any(meets)
+    }
+}
+
+/// A batch that has ended in one partition.
+#[derive(Debug)]
+pub(super) struct Finished {
+    pub(super) locks: Rc<Locks>,
+    pub(super) until: Moment,
+    /// The states before its piece, and after each write of that.
+    pub(super) states: Vec<State>,
+}
+
+/// A command in one partition.
+#[derive(Debug)]
+pub(super) struct Call {
+    pub(super) request: Request,
+    /// The keys that exist in other partitions.
+    pub(super) copies: Vec<(Place, Rc<Item>, LogTime)>,
+}
+
+impl Call {
+    /// The calls of a piece.
+    pub(super) fn decode_all(piece: &[u8]) -> Result<Vec<Self>, Malformed> {
+        let mut reader = Reader::new(piece.get(size_of::<u64>()..).unwrap_or_default());
+        std::iter::from_fn(|| (!reader.is_empty()).then(|| Self::decode(&mut reader))).collect()
+    }
+
+    fn decode(reader: &mut Reader<'_>) -> Result<Self, Malformed> {
+        let (_action, keyspace, _protocol) = (reader.u8()?, reader.u8()?, reader.u8()?);
+        let (mut words, mut foreign) = (Reader::new(reader.bytes()?), Reader::new(reader.bytes()?));
+        let words = (0..words.u32()?).map(|_| words.bytes().map(Vec::from));
+        let request = Request::new(keyspace, words.collect::<Result<_, _>>()?).ok_or(Malformed)?;
+        let mut copies = Vec::new();
+        while !foreign.is_empty() {
+            let place = (foreign.u8()?, foreign.short()?.to_vec());
+            let mut copy = Reader::new(foreign.bytes()?);
+            if !copy.is_empty() {
+                let time = (copy.u64()?.cast_signed(), copy.u64()?.cast_signed());
+                let mut store = Store::new(0);
+                store.import(copy.take(copy.len())?, Version(1))?;
+                let item = stored::database(&store, time.0).get(&place).cloned();
+                copies.extend(item.map(|item| (place, item, time)));
+            }
+        }
+        Ok(Self { request, copies })
+    }
+
+    /// Runs it beside its copies, and keeps only the keys of the partition.
+    pub(super) fn run(&self, state: &mut State, site: Site<'_>) -> Answer {
+        for (place, item, time) in &self.copies {
+            let item = translate(item, *time, (state.now, state.skew));
+            state.database.put(place.clone(), Some(Rc::new(item)));
+        }
+        let answer = state.run_one(&self.request, site, state.skew);
+        state.database = part(&state.database, |place| site.home_of(place) == site.partition);
+        answer
+    }
+}
+
+/// The keys of a database that are `wanted`.
+pub(super) fn part(database: &Database, wanted: impl Fn(&Place) -> bool) -> Database {
+    let mut part = database.clone();
+    database.iter().filter(|it| !wanted(it.0)).for_each(|it| part.put(it.0.clone(), None));
+    part
+}
+
+/// A key in the time of another log. It keeps its Unix times if the logs agree, or else its TTLs.
+fn translate(item: &Item, from: LogTime, to: LogTime) -> Item {
+    let (by_ttl, by_unix_time) = (to.0 - from.0, to.1 - from.1);
+    let shift = if by_ttl.abs_diff(by_unix_time) <= SAME_TIME_MS { by_unix_time } else { by_ttl };
+    let moved = |deadline: Option<i64>| deadline.map(|at| (at + shift).clamp(to.0 + 1, LATEST));
+    let mut value = item.value.clone();
+    if let Value::Hash(fields) = &mut value {
+        fields.values_mut().for_each(|field| field.deadline = moved(field.deadline));
+    }
+    Item { value, deadline: moved(item.deadline) }
+}
