@@ -86,8 +86,9 @@ impl Nemesis {
         longest: Time,
         context: &mut Context<'_>,
     ) {
-        let may = self.draws && context.options.may(Fault::BreakMove);
-        if may && context.machines.streams.of(Concern::Triggers(node)).chance(1, 3) {
+        // Few seeds get this far, so each one with faults takes part.
+        let may = self.draws && context.options.faults.weights.iter().any(|weight| *weight > 0);
+        if may && context.machines.streams.of(Concern::Triggers(node)).chance(1, 2) {
             context.counts.faults += 1;
             let step = FaultStep::Lose { kind: "RingChanges", least: longest };
             self.trigger(Fault::BreakMove, 1, step, context);

@@ -271,7 +271,7 @@ impl Session {
         let mut work = Work { requests, is_transaction: true };
         // No log has the limits of a script that the coordinator runs.
         if is_across && self.may_be_full {
-            let limits = Some(Limits { steps: 0, is_full: false });
+            let limits = Some(Limits { steps: 0, is_full: false, aborts_astray: false });
             work.requests.iter_mut().for_each(|request| request.limits = limits);
         }
         if is_across && !has_failed && is_refused_across(&work, watches, answer) {
