@@ -1,10 +1,11 @@
 //! Commands that wait for the founded ring, because only that says whether their keys are
-//! colocated.
+//! colocated, and whether they may lie in several partitions.
 
 use crate::command::{Scope, Spec};
 use crate::context::Context;
+use crate::engine::clients::router::homes_of;
 use crate::engine::clients::users::Bar;
-use crate::ids::Epoch;
+use crate::ids::{ClientId, Epoch};
 use crate::resp::Args;
 use crate::time::{Instant, Span};
 
@@ -22,12 +23,15 @@ impl Founding {
     #[inline]
     pub(super) fn holds(
         &mut self,
-        spec: &Spec,
-        args: &Args<'_>,
+        client: ClientId,
+        (spec, args): (&Spec, &Args<'_>),
         bar: &mut Option<Bar>,
         context: &Context<'_>,
     ) -> bool {
-        if context.ring.epoch() > Epoch(0) || bar.is_some() || !needs_list(spec, args, context) {
+        if context.ring.epoch() > Epoch(0)
+            || bar.is_some()
+            || !(needs_list(spec, args, context) || needs_level(client, spec, args, context))
+        {
             return false;
         }
         let now = context.now.mono;
@@ -46,4 +50,23 @@ fn needs_list(spec: &Spec, args: &Args<'_>, Context { ring, .. }: &Context<'_>) 
         && ring.awaits_colocation()
         && spec.scope != Scope::Connection
         && (spec.runs_script() || args.iter().any(|word| list.displaces(word)))
+}
+
+/// Whether a command makes a transaction across partitions, which the founding may allow.
+#[inline]
+fn needs_level(client: ClientId, spec: &Spec, args: &Args<'_>, context: &Context<'_>) -> bool {
+    let Context { ring, partitioning, .. } = *context;
+    if ring.is_fixed() || partitioning.partitions() == 1 {
+        return false;
+    }
+    let Some(client) = context.sessions.client(client) else { return false };
+    let connection = &client.connection;
+    let queues = connection.queues(spec);
+    let joined = connection.transaction.as_ref().filter(|_| queues || spec.name == "watch");
+    let keyspace = joined.filter(|_| queues).map_or(connection.keyspace, |it| it.keyspace);
+    let is_split = !queues && matches!(spec.scope, Scope::SplitRead(_) | Scope::SplitWrite(_));
+    let mut homes =
+        homes_of(spec, args, keyspace, partitioning).chain(joined.and_then(|it| it.partition));
+    !(is_split || connection.in_cluster_mode || ring.eventual_keyspaces().has(keyspace))
+        && homes.next().is_some_and(|first| homes.any(|home| home != first))
 }

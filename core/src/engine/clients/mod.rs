@@ -278,7 +278,7 @@ impl Clients {
         }
         let reads = || scripts::only_reads(spec, args, partitions, context.partitioning);
         let is_paused = bar.is_none() && pause.holds(spec, reads, &mut state.connection, now.mono);
-        if is_paused || self.founding.holds(spec, args, &mut bar, context) {
+        if is_paused || self.founding.holds(client, (spec, args), &mut bar, context) {
             return Admission::Busy;
         }
         if raising::may_stop(spec, args, context.ring.level())

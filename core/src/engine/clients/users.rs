@@ -53,7 +53,7 @@ pub(super) enum Bar {
     NoLogin,
     /// The users are not known yet.
     Loading,
-    /// The partition of its keys is not known yet.
+    /// It needs the founded ring.
     Unfounded,
     /// Its user lacks the right.
     Denied(Denied),
@@ -71,7 +71,7 @@ impl Bar {
             Self::Loading => {
                 reply.error("LOADING the users of the cluster are not known yet: try again later");
             }
-            Self::Unfounded => reply.error("CLUSTERDOWN the cluster is still being founded"),
+            Self::Unfounded => reply.error("TRYAGAIN the cluster is still being founded"),
             Self::Denied(denied) => put_denied(spec, denied, user, reply),
             Self::Unmergeable(refusal) => refusal.put(reply),
             Self::Full(node) => node.put(reply),
