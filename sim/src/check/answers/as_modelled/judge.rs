@@ -83,6 +83,15 @@ impl Judge<'_> {
         }
         let has_choice =
             self.in_cluster_mode && request.spec.keys.is_empty() && !Texts::concern(request);
+        let is_whole = matches!(request.spec.scope, Scope::Read | Scope::Write);
+        if homes.len() > 1
+            && is_whole
+            && is_alone
+            && request.names_its_keys()
+            && !matches!(got, Value::Error(_))
+        {
+            return Err("a reply from a transaction across partitions".into());
+        }
         if is_alone && (homes.len() > 1 || has_choice) {
             if self.explain_shares(request, &homes, got) {
                 homes.iter().find_map(|home| self.blindness(*home)).inspect(|it| it.count());
@@ -174,7 +183,10 @@ impl Judge<'_> {
 
     /// The command with only the keys of a partition.
     fn share(&self, request: &Request, home: PartitionId) -> Request {
-        let Some(keys) = request.spec.keys.first() else { return request.clone() };
+        let is_split = matches!(request.spec.scope, Scope::SplitRead(_) | Scope::SplitWrite(_));
+        let Some(keys) = request.spec.keys.first().filter(|_| is_split) else {
+            return request.clone();
+        };
         let own = request.words[1..]
             .chunks(keys.step())
             .filter(|it| self.home_of(request, &it[0]) == home);
