@@ -9,6 +9,9 @@ use crate::config::{Bug, planted};
 use crate::resp::{Proto, Reply, Value, decode};
 use crate::session::retries::LOST;
 
+/// Begins the error of a command that has failed in some partitions. Their error follows.
+pub(crate) const PARTIAL: &[u8] = b"PARTIAL Some keys were reached and some were not: ";
+
 /// The answers to the parts of one command.
 #[derive(Debug)]
 pub(crate) struct Gather {
@@ -131,7 +134,7 @@ impl Gather {
                 return out.extend_from_slice(failed);
             }
             let text = failed[1..].trim_ascii_end();
-            let parts: [&[u8]; 2] = [b"PARTIAL Some keys were reached and some were not: ", text];
+            let parts: [&[u8]; 2] = [PARTIAL, text];
             Reply::new(out, self.proto).error_bytes(&parts);
             return;
         }

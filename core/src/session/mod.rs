@@ -25,6 +25,7 @@ use crate::message::Ticket;
 use crate::outputs::{Buffers, Outputs};
 use crate::resp::Proto;
 use crate::session::gather::Gather;
+pub(crate) use crate::session::gather::PARTIAL;
 use crate::time::Instant;
 
 pub(crate) use retries::LOST;

@@ -44,11 +44,6 @@ impl Checkers {
         }
     }
 
-    /// A value is written by a command that may become a transaction across partitions.
-    pub(crate) fn may_cross(&mut self, value: &[u8]) {
-        self.replies.crossing.extend(super::history::last_token(value));
-    }
-
     /// The answer to a WAIT leaves a node. `since`: when the client sent it. Returns whether the
     /// client had written anything.
     pub fn waited(&mut self, at: Moment, client: u32, since: Moment, count: i64) -> bool {

@@ -29,7 +29,7 @@ use crate::ids::{Key, Keyspace, PartitionId};
 use crate::message::{Agreed, Ticket};
 use crate::resp::{Args, ArgsBuffer, Proto, Reply, Value, decode};
 use crate::ring::Ring;
-use crate::session::{Client, ENGINE, Kind};
+use crate::session::{Client, ENGINE, Kind, PARTIAL};
 
 const ARITY: &str = "ERR wrong number of arguments for 'exec' command";
 const ABORTED_BY_ARITY: &str =
@@ -301,7 +301,10 @@ fn take_watched(ticket: Ticket, answer: &[u8], context: &mut Context<'_>) {
     let connection = connection(ticket, context);
     let Connection { keyspace, proto, .. } = *connection;
     let Ok(Some((Value::Array(mut words), _))) = decode(answer) else {
-        return context.reply_bytes(ticket, answer);
+        // No key is watched, even if some partitions have replied.
+        let cause = answer.get(1..).and_then(|error| error.strip_prefix(PARTIAL));
+        let error = cause.map(|cause| [b"-", cause].concat());
+        return context.reply_bytes(ticket, error.as_deref().unwrap_or(answer));
     };
     let transaction = connection.transaction.get_or_insert_default();
     while let (Some(Value::Bulk(state)), Some(Value::Bulk(name))) = (words.next(), words.next()) {

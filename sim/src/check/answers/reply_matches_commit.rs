@@ -32,6 +32,9 @@ use crate::trace::show_bytes;
 /// The name in violations.
 pub const NAME: &str = "ReplyMatchesCommit";
 
+/// The operation with which partition 0 logs a reply.
+const REPLY: u8 = 39;
+
 /// The place of a write in the log: larger is later, for one key.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct LogPosition {
@@ -77,9 +80,9 @@ pub struct ReplyMatchesCommit {
     under_seal: BTreeSet<LogPosition>,
     /// Where and when logs have lost their ends, and with them the numbers of forwarded writes.
     rollbacks: Vec<(PartitionId, Index, Moment)>,
-    /// The tokens that may be in a transaction across partitions. That commits by its decision, so
-    /// they only have to be in their logs by the end.
-    pub(in crate::check) crossing: BTreeSet<u32>,
+    /// The tokens in committed decisions on transactions across partitions. They may be
+    /// acknowledged at once, and have to be in the logs of their keys by the end.
+    decided: BTreeSet<u32>,
     /// The evictions that have entered a log, until the checkers take them.
     evictions: Vec<Eviction>,
 }
@@ -124,7 +127,8 @@ impl ReplyMatchesCommit {
         history::tokens(bytes, |token, place| tokens.push((token, place as u32)));
         let mut writes = Vec::new();
         _ = batch::each(&bytes[start..], |forwarded, operation, end| {
-            if is_import(operation) {
+            // The reply to a transaction across partitions has the values that it has read.
+            if is_import(operation) || operation.first() == Some(&REPLY) {
                 let copied = start + end - operation.len()..start + end;
                 tokens.retain(|(_, place)| !copied.contains(&(*place as usize)));
             }
@@ -142,6 +146,9 @@ impl ReplyMatchesCommit {
     pub fn committed(&mut self, partition: PartitionId, index: Index, term: Term, seen: bool) {
         self.blind |= !seen;
         let Some(written) = self.waiting.remove(&(partition, index, term)) else { return };
+        if partition == PartitionId::RING {
+            return self.decided.extend(written.tokens.iter().map(|(token, _)| token));
+        }
         let mut tokens = written.tokens.into_iter().peekable();
         let mut note = |token: u32, place: u32, fresh: bool| {
             if token >= Self::MOST {
@@ -220,7 +227,7 @@ impl ReplyMatchesCommit {
     /// Checks that each write has taken effect at most once, and a refused one never.
     pub fn at_end(&self, history: &History, found: &mut Violations) {
         for operation in history.operations() {
-            if write_token(operation).is_some_and(|token| self.crossing.contains(&token)) {
+            if write_token(operation).is_some_and(|token| self.decided.contains(&token)) {
                 self.require_commit(operation, history, &operation.reply, found);
             }
             let effects = write_token(operation).and_then(|token| self.effects.get(&token));
@@ -268,7 +275,7 @@ impl ReplyMatchesCommit {
         found: &mut Violations,
     ) {
         let operation = history.operation(id);
-        if write_token(operation).is_none_or(|token| !self.crossing.contains(&token)) {
+        if write_token(operation).is_none_or(|token| !self.decided.contains(&token)) {
             self.require_commit(operation, history, reply, found);
         }
     }

@@ -128,9 +128,6 @@ fn ask_many(client: usize, key: u64, reading: bool, clients: &mut Clients<'_>) {
     let mut first = None;
     for name in &names {
         let value = if reading { Vec::new() } else { value(clients) };
-        if clients.options.workload.transaction_mix().atomic_multi_key {
-            clients.checkers.may_cross(&value);
-        }
         let mut kind = if reading { Kind::Get } else { Kind::Set };
         let number = clients.allow_stale(client, &mut kind, 0);
         let call = Call { kind, key: name.as_bytes(), argument: &value, number };
