@@ -231,6 +231,12 @@ impl Draw<'_> {
             Fault::Crash => self.hit(node, NodeFault::Crash(span)),
             Fault::CrashLeader => self.hit(leader, NodeFault::Crash(span)),
             Fault::PowerCut => self.hit(node, NodeFault::PowerCut(span)),
+            Fault::PowerCutAll
+                if self.target.options().may_lose_writes()
+                    && self.target.chances().plan.chance(1, 3) =>
+            {
+                self.overrule(leader, span)
+            }
             Fault::PowerCutAll => {
                 // Where writes may be lost, some nodes should keep theirs.
                 let all = self.target.chances().plan.chance(1, 2)
@@ -256,6 +262,15 @@ impl Draw<'_> {
             Fault::RestartLoop => self.restart_loop(node),
             Fault::StartAlone => self.hit(node, NodeFault::StartAlone(span)),
             _ => self.hit(node, NodeFault::GracefulRestart),
+        }
+    }
+
+    /// Pauses a leader while all others lose their last writes, and elect one of themselves.
+    fn overrule(&mut self, leader: usize, span: Time) {
+        let election = 3 * self.target.options().timing.election_timeout.0;
+        self.hit(leader, NodeFault::Pause(election + span));
+        for node in (0..self.target.machines().nodes.len()).filter(|node| *node != leader) {
+            self.hit(node, NodeFault::PowerCut(span.min(50 * MS)));
         }
     }
 
