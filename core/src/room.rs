@@ -25,7 +25,7 @@ pub(crate) const SPARE_PART: u64 = 32;
 const LEAST_OVERSHOOT: u64 = 8 << 20;
 
 /// [`Usage::evictable`] of a node whose evictions would free nothing for now. Its writers wait,
-/// while 0 would refuse them.
+/// while 0 would refuse them. One such engine pauses its whole node.
 pub(crate) const EVICTION_PAUSED: u64 = 1;
 
 /// What a node can run out of.
@@ -168,11 +168,12 @@ impl Usage {
     /// What both use together.
     #[must_use]
     pub fn plus(self, other: Self) -> Self {
+        let is_paused = [self.evictable, other.evictable].contains(&EVICTION_PAUSED);
         Self {
             memory: self.memory + other.memory,
             data: self.data + other.data,
             largest: self.largest.max(other.largest),
-            evictable: self.evictable + other.evictable,
+            evictable: if is_paused { EVICTION_PAUSED } else { self.evictable + other.evictable },
             pending: self.pending + other.pending,
             snapshots: self.snapshots + other.snapshots,
             log: self.log + other.log,
@@ -337,6 +338,15 @@ mod tests {
         assert_eq!([850, 901].map(|bytes| empty.lacks_for(bytes)), [None, Some(Memory)]);
         let cache = room(Usage { memory: 700, evictable: 700, data: 300, ..Usage::default() });
         assert_eq!([150, 151].map(|bytes| cache.lacks_for(bytes)), [None, Some(Disk)]);
+    }
+
+    #[test]
+    fn one_engine_pauses_the_evictions_of_its_node() {
+        let used = |evictable| Usage { memory: 400, evictable, ..Usage::default() };
+        for other in [0, EVICTION_PAUSED, 400] {
+            let room = room(used(EVICTION_PAUSED).plus(used(other)));
+            assert_eq!((room.lack(), room.excess()), (Some(Lack::ForNow(Resource::Memory)), 0));
+        }
     }
 
     #[test]

@@ -45,7 +45,7 @@ pub enum Holder {
     Log,
     /// Snapshots, backups and transfers between replicas, with the old values that they keep.
     Snapshots,
-    /// Compiled scripts.
+    /// Compiled scripts, and the heap of a running one.
     Scripts,
 }
 

@@ -35,6 +35,9 @@ pub(crate) struct Budget {
     counted: usize,
     /// Whether the present claims are for bytes that are stored, not only returned.
     stores: Cell<bool>,
+    has_quota: bool,
+    /// Whether the quota has refused a claim.
+    has_refused: Cell<bool>,
 }
 
 impl Budget {
@@ -56,7 +59,17 @@ impl Budget {
             room: Cell::new(room),
             counted,
             stores: Cell::new(true),
+            has_quota: room < usize::MAX,
+            has_refused: Cell::new(false),
         }
+    }
+
+    pub(super) fn has_quota(&self) -> bool {
+        self.has_quota
+    }
+
+    pub(super) fn has_refused(&self) -> bool {
+        self.has_refused.get()
     }
 
     /// Says whether the next claims need room.
@@ -86,7 +99,9 @@ impl Budget {
             return Err(Stop::OverBudget(self.most));
         }
         if self.stores.get() {
-            self.room.set(self.room.get().checked_sub(bytes).ok_or(OOM)?);
+            let rest = self.room.get().checked_sub(bytes);
+            self.has_refused.update(|before| before || rest.is_none());
+            self.room.set(rest.ok_or(OOM)?);
         }
         Ok(())
     }

@@ -42,6 +42,8 @@ use crate::time::WallTime;
 const MOST_ANSWERED: usize = 64 << 20;
 
 const MALFORMED: &str = "ERR malformed transaction";
+const OVER_QUOTA: &str = "EXECABORT Transaction discarded because of: OOM command not allowed when \
+                          used memory > 'maxmemory'.";
 
 /// The rows, by name. The session carries out the other commands on transactions.
 pub(super) const ROWS: &[Spec] = &[
@@ -417,14 +419,17 @@ fn exec<'a>(args: &Args<'a>, apply: Apply<'_>, reply: &mut Reply<'_>) -> Done<'a
         return Ok(());
     }
     let may_take_long = args.len() + transaction.items(store) > applying.steps;
-    let keys = if may_take_long { transaction.keys() } else { None };
+    let may_lack_room = budget.has_quota() && transaction.commands.iter().any(|it| builds(it.spec));
+    let keys = if may_take_long || may_lack_room { transaction.keys() } else { None };
     let Some(keys) = keys else {
         return transaction.run(store, Applying { steps: usize::MAX, ..applying }, budget, reply);
     };
-    // A command may turn out to be too long when others have already changed their keys. So the
+    // A command may turn out to be too long or too large when others have changed their keys. So the
     // transaction works on copies, which share large values.
     let (mut part, start) = (store.part(keys.iter().copied()), reply.bytes_len());
-    let done = transaction.run(&mut part, applying, budget, reply);
+    let steps = if may_take_long { applying.steps } else { usize::MAX };
+    let done = transaction.run(&mut part, Applying { steps, ..applying }, budget, reply);
+    let done = if budget.has_refused() { Err(OVER_QUOTA.into()) } else { done };
     match done {
         Ok(()) => store.rejoin(&mut part, applying.version, keys.into_iter()),
         Err(_) => reply.truncate(start),

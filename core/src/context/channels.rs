@@ -122,11 +122,16 @@ impl Context<'_> {
 
     /// Tells a new leader which channels of a partition have subscribers on this node.
     pub(crate) fn list_subscribers(&mut self, from: NodeId, partition: PartitionId, term: Term) {
+        let is_behind = self.sessions.room.is_limited() && self.clogged(from);
         let listeners = self.sessions.channels.listeners(partition);
         if term < listeners.term {
             return;
         }
         listeners.term = term;
+        if is_behind {
+            // The leader asks until it has a list, and earlier ones may be on their way.
+            return;
+        }
         let mut sums = Vec::new();
         listeners.engines.put_sums(&mut sums);
         let number = listeners.number;

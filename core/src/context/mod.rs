@@ -266,6 +266,19 @@ impl Context<'_> {
         self.peers.unsent(node) + waiting > self.peer_bytes()
     }
 
+    /// Whether the link to a node has room for a forwarded command of this size. Each attempt sends
+    /// its commands again, so only this bounds their copies. The command that `is_first` in its
+    /// outbox has more room, so that no partition starves.
+    #[inline]
+    pub(crate) fn may_forward(&self, node: NodeId, bytes: usize, is_first: bool) -> bool {
+        let room = &self.sessions.room;
+        let unsent = self.peers.unsent(node) + self.lines.unsent(node) + self.out.sends.len(node.0);
+        unsent < self.config.limits.snapshot_bytes
+            || !room.is_limited()
+            || (is_first && bytes <= room.small())
+            || unsent < self.peer_bytes() / if is_first { 1 } else { 2 }
+    }
+
     /// The bytes that may wait for one node: its part of the share, or two windows of a snapshot.
     pub(crate) fn peer_bytes(&self) -> usize {
         let part = self.books.budget().share(Holder::Links) / self.peers.peers().len().max(1);
@@ -286,6 +299,11 @@ impl Context<'_> {
     pub(crate) fn paced_reply(&self, bytes: usize) -> usize {
         let paced = self.sessions.room.expected(bytes);
         if paced < bytes && self.ring.level() >= Level::RELEASE_0_3 { paced } else { bytes }
+    }
+
+    /// Whether long reads wait at their leaders until this node has room for their replies.
+    pub(crate) fn paces_replies(&self) -> bool {
+        self.sessions.room.is_limited() && self.ring.level() >= Level::RELEASE_0_3
     }
 
     /// Whether a command is that of a client here who has disconnected.
@@ -309,6 +327,10 @@ impl Context<'_> {
         for peer in self.peers.peers() {
             let waits = self.peers.unsent(peer.node) + self.out.sends.len(peer.node.0);
             let room = limits.snapshot_bytes.saturating_sub(waits);
+            // A stream of short messages must not keep the long ones out.
+            let is_shared = self.sessions.room.is_limited()
+                && self.out.sends.len(peer.node.0) >= limits.chunk_bytes;
+            let room = if is_shared { room.max(2 * limits.chunk_bytes) } else { room };
             let (piece, sends) = (limits.chunk_bytes, &mut self.out.sends);
             let done = self.lines.send(peer.node, piece, room.min(2 * piece), sends);
             self.lines.has_room |= room > 2 * piece && self.lines.unsent(peer.node) > 0;
@@ -317,11 +339,11 @@ impl Context<'_> {
     }
 
     /// Sends a command to a node. A long one goes in pieces, and so do those after it, to keep
-    /// their order.
-    pub(crate) fn forward(&mut self, to: NodeId, forward: Forward<'_>) {
+    /// their order. One that `is_first` in its outbox has no order to keep.
+    pub(crate) fn forward(&mut self, to: NodeId, forward: Forward<'_>, is_first: bool) {
         let long = forward.args.len() > self.config.limits.chunk_bytes;
         let message = Message::Forward(forward);
-        if long || self.lines.unsent(to) > 0 {
+        if long || (self.lines.unsent(to) > 0 && !(is_first && self.sessions.room.is_limited())) {
             self.lines.push(to, &message);
         } else {
             message::send(&mut self.out.sends, to.0, &message);

@@ -12,7 +12,8 @@ use crate::command::{LongCommand, Scope, can_run_later};
 use crate::config::Flaw;
 use crate::context::work::{refuse_apart, start_apart};
 use crate::context::{Context, Origin, Request};
-use crate::ids::{ClientId, EngineId, NodeId, PartitionId};
+use crate::ids::{ClientId, EngineId, NodeId, PartitionId, Term};
+use crate::message::Fate;
 use crate::resp::Reply;
 use crate::session::{ENGINE, Holding};
 use crate::store::Store;
@@ -236,6 +237,9 @@ pub(super) fn push(
     };
     if let Origin::Client(ticket) = origin {
         context.sessions.expect_reply(ticket, cost);
+    } else if matches!(origin, Origin::Peer { .. }) && context.paces_replies() {
+        // Its node may send further commands meanwhile.
+        context.not_taken(name.0, origin, Fate::Running, Term(0), None);
     }
     context.sessions.room.take(memory);
     let reply = is_bound.then_some(cost);

@@ -77,8 +77,11 @@ pub(super) fn recover(
         let own = found.partitions.remove(&id);
         let is_damaged = own.as_ref().map_or(found.damaged, |own| own.damaged);
         let mut eventual = EventualPartition::new(id);
+        let restore = loaded.remove(&id);
+        let taken = restore.as_ref().map_or(0, |restore| restore.last().0);
         let is_decoded = own.as_ref().is_none_or(|own| {
-            let restore = loaded.remove(&id).unwrap_or_else(|| Restore::of(own, config));
+            let restore =
+                restore.map_or_else(|| Restore::of(own, config), |it| it.with_entries(own));
             eventual.recover((restore, own), config, (life, chance))
         });
         if !is_decoded {
@@ -88,7 +91,7 @@ pub(super) fn recover(
             if !config.accept_loss {
                 return Err(WalError::Lost(id));
             }
-            let (entries, chunks) = own.as_ref().map_or((0, 0), count_gaps);
+            let (entries, chunks) = own.as_ref().map_or((0, 0), |own| count_gaps(own, taken));
             events.push(Event::LossAccepted { partition: id, entries, chunks });
         }
         partitions.extend(own.map(|_| Partition::of_eventual(id, eventual)));
@@ -96,10 +99,11 @@ pub(super) fn recover(
     Ok(partitions)
 }
 
-/// The numbers of entries and of snapshot chunks that cannot be read.
-fn count_gaps(own: &RecoveredPartition) -> (u64, u32) {
+/// The numbers of entries and of snapshot chunks that cannot be read. The entries up to `taken`
+/// are loaded already.
+fn count_gaps(own: &RecoveredPartition, taken: u64) -> (u64, u32) {
     let (before, chunks) = own.snapshot.as_ref().map_or((0, &[][..]), |it| (it.0.0, &it.2));
-    let read = before + (own.entries.len() + own.beyond.len()) as u64;
+    let read = before.max(taken) + (own.entries.len() + own.beyond.len()) as u64;
     let entries = own.beyond.iter().last().map_or(0, |(_, last, _)| last.0 - read);
     (entries, chunks.iter().filter(|chunk| chunk.is_empty()).count() as u32)
 }

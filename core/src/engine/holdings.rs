@@ -34,7 +34,9 @@ impl Holdings {
         }
         let Footprint { log, kept, received, gained } = self.sum;
         books.set(Holder::Log, log);
-        books.set(Holder::Scripts, context.interpreter.memory());
+        let scripts =
+            context.interpreter.memory() + context.interpreter.heaps.bytes(context.now.mono);
+        books.set(Holder::Scripts, scripts);
         books.release(Holder::Snapshots, before.kept + before.received);
         books.add(Holder::Snapshots, kept + received);
         let beyond =

@@ -150,7 +150,7 @@ impl Recovery {
         piece: impl Into<FileContent<'f>>,
         is_last: bool,
     ) -> Result<(), WalError> {
-        // Salvage decides at its end what to do with the data, and outlines build no keys.
+        // Outlines build no keys.
         if self.begins_with.is_none() && self.wal.may_load() {
             self.begins_with = self.first_ring();
         }

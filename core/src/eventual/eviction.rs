@@ -15,7 +15,7 @@ use crate::crdt::Crdt;
 use crate::eventual::peers::RowPeers;
 use crate::ids::{Key, PartitionId};
 use crate::ring::Level;
-use crate::room::{Occupancy, Policy, Usage};
+use crate::room::{EVICTION_PAUSED, Occupancy, Policy, Usage};
 use crate::time::WallTime;
 
 /// The first byte of a list of accesses. That of a batch is its version, which is never 0.
@@ -37,8 +37,8 @@ impl Eviction {
         let (data, view) = (crdt.live_memory() as u64, crdt.view());
         let keys =
             victims::share(data, victims::evictable(view, policy), view.live_memory() as u64);
-        // The size of the garbage is unknown. One byte lets writes wait for its sweep.
-        let evictable = keys.max(crdt.has_garbage(now).into());
+        // The size of the garbage is unknown. A token amount lets writes wait for its sweep.
+        let evictable = keys.max(if crdt.has_garbage(now) { EVICTION_PAUSED + 1 } else { 0 });
         let memory = data + self.victims.memory() as u64;
         Usage { memory, data, largest: data, evictable, ..Usage::default() }
     }

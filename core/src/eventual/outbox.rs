@@ -89,6 +89,8 @@ pub(super) struct Outbox {
     /// The number of items at the front that the attempt has passed, and of those not done.
     sent: usize,
     flying: usize,
+    /// The reads among the latter whose replies the replica sends only when they have room.
+    paced: BTreeSet<u64>,
     bytes: usize,
     attempt: Option<Attempt>,
     attempts: u64,
@@ -114,6 +116,7 @@ impl Default for Outbox {
             first: 0,
             sent: 0,
             flying: 0,
+            paced: BTreeSet::new(),
             bytes: 0,
             attempt: None,
             attempts: 0,
@@ -205,8 +208,9 @@ impl Outbox {
         let (budget, mut has_write) = (context.config.limits.forwarded_bytes, false);
         let late_at = context.now.mono.plus(self.usual_silence(node, context));
         while !(self.is_alone && self.flying > 0)
-            && self.answer_budget.fits(self.flying, 0, budget)
+            && self.answer_budget.fits(self.flying - self.paced.len(), 0, budget)
             && let (Some(item), Some(attempt)) = (self.items.get(self.sent), &mut self.attempt)
+            && context.may_forward(node, item.args.len(), self.flying == 0)
         {
             if !item.is_done {
                 let Item { level, proto, keyspace, ref args, .. } = *item;
@@ -261,6 +265,7 @@ impl Outbox {
         let length = if writes(item.spec) { length } else { context.paced_reply(length) };
         (item.is_done, self.is_alone) = (true, false);
         self.flying -= usize::from(is_flying);
+        self.paced.remove(&answer.id);
         if at == 0 {
             (self.quiet_since, self.quiet_rounds) = (context.now.mono, 0);
         }
@@ -270,9 +275,14 @@ impl Outbox {
     }
 
     /// The replica still works on a command.
-    pub(super) fn note_running(&mut self, id: u64, now: Instant) {
+    pub(super) fn note_running(&mut self, id: u64, context: &Context<'_>) {
         if id == self.first {
-            self.quiet_since = now;
+            self.quiet_since = context.now.mono;
+        }
+        let at = id.checked_sub(self.first).filter(|at| *at < self.sent as u64);
+        let item = at.map(|at| &self.items[at as usize]);
+        if item.is_some_and(|it| !it.is_done && !writes(it.spec)) && context.paces_replies() {
+            self.paced.insert(id);
         }
     }
 
@@ -282,6 +292,7 @@ impl Outbox {
             .map_or(self.sent, |at| at.min(self.sent));
         self.flying -= self.items.range(kept..self.sent).filter(|item| !item.is_done).count();
         self.sent = kept;
+        self.paced.retain(|paced| *paced < id);
         self.attempt.iter_mut().for_each(|attempt| attempt.is_over = true);
         self.is_alone |= fate == Fate::Gap;
         if fate == Fate::Busy {
@@ -360,6 +371,7 @@ impl Outbox {
             self.held_until = self.late_at;
         }
         (self.attempt, self.sent, self.flying) = (None, 0, 0);
+        self.paced.clear();
         self.remove_done();
     }
 

@@ -255,7 +255,7 @@ impl EventualPartition {
                     context.lose(self.id, origin);
                 }
             }
-            (Fate::Running, _) => self.outbox.note_running(answer.id, context.now.mono),
+            (Fate::Running, _) => self.outbox.note_running(answer.id, context),
             (Fate::NotLeader, Some(node)) => {
                 self.choice.note_refusal(node, context);
                 self.outbox.take_back(answer.id, answer.fate, context);

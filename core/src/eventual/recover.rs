@@ -70,10 +70,20 @@ impl Restore {
         if let Some((index, ..)) = found.snapshot {
             restore.end_snapshot(index, config);
         }
+        restore.with_entries(found)
+    }
+
+    /// Adds the entries that recovery has kept.
+    pub(crate) fn with_entries(mut self, found: &RecoveredPartition) -> Self {
         for (_, index, entry) in found.entries.iter().chain(found.beyond.iter()) {
-            restore.add_entry(index, entry);
+            self.add_entry(index, entry);
         }
-        restore
+        self
+    }
+
+    /// The last entry so far.
+    pub(crate) fn last(&self) -> Index {
+        self.read.last
     }
 
     /// Bytes of the records so far.

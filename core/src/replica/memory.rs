@@ -8,6 +8,7 @@ use crate::context::Context;
 use crate::context::portion::{Footprint, Portion};
 use crate::ids::Index;
 use crate::replica::changes::{index_of, version_of};
+use crate::replica::forwarding::WriteOrder;
 use crate::replica::retention::Retention;
 use crate::replica::{Outbox, Replica};
 use crate::ring::Level;
@@ -22,6 +23,7 @@ const WORTH_DROPPING: usize = 64 << 10;
 #[derive(Debug, Default)]
 pub(super) struct Memory {
     pub(super) portion: Portion,
+    pub(super) write_order: WriteOrder,
     retention: Retention,
     /// The last entry with the quota of the favoured partition, until it is applied.
     favoured_until: Option<Index>,

@@ -42,7 +42,7 @@ use alloc::collections::{BTreeMap, VecDeque};
 use alloc::vec::Vec;
 
 use crate::bytes::{Malformed, Reader};
-use crate::config::{EngineConfig, planted};
+use crate::config::planted;
 use crate::context::{Context, Origin, Receiver};
 use crate::entry;
 use crate::ids::{Epoch, Index, NodeId, PartitionId, Term};
@@ -221,12 +221,13 @@ impl Replica {
         self.scrub.is_corrupt()
     }
 
-    /// Whether its limits are reached. It takes no writes while it proposes a large batch.
-    pub(crate) fn busy(&self, config: &EngineConfig, writes: bool) -> bool {
-        let open = self.raft.log.bytes_after(self.raft.commit());
+    /// Whether its limits keep a command of a node out. It takes no writes while it proposes a
+    /// large batch.
+    pub(crate) fn busy(&self, from: NodeId, writes: bool, context: &Context<'_>) -> bool {
+        let (config, open) = (context.config, self.raft.log.bytes_after(self.raft.commit()));
         let takes_no_write = self.batch.is_cut()
             || open as usize + self.batch.bytes() > self.memory.portion.open_log;
-        (writes && takes_no_write)
+        (writes && !self.memory.write_order.admits(from, !takes_no_write, context))
             || open as usize + self.batch.bytes() + self.held.bytes() + self.submissions.bytes
                 > config.limits.uncommitted_bytes
             || self.reads.len() + self.channels.len() + self.held.len()

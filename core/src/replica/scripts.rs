@@ -19,6 +19,7 @@ use crate::command::{
 };
 use crate::config::planted;
 use crate::context::{Context, Request};
+use crate::ids::Index;
 use crate::replica::Replica;
 use crate::replica::changes::index_of;
 use crate::resp::{ArgsBuffer, Reply};
@@ -38,6 +39,8 @@ pub(super) struct Scripts {
     running: Option<ScriptRead>,
     /// The earliest time that the next read may get from TIME.
     earliest: Micros,
+    /// The entries that have waited for the last read. They come before the next one.
+    held_up: Index,
 }
 
 impl Scripts {
@@ -140,6 +143,7 @@ impl Replica {
         cold_path();
         if self.store.has_open_journal()
             || self.long_commands.has_write()
+            || (self.is_behind() && self.applied < self.scripts.held_up)
             || !self.admits_script(self.scripts.holds_store(), context)
         {
             return;
@@ -173,6 +177,9 @@ impl Replica {
         }
         self.note_heap(0, context);
         self.scripts.reads.pop_front();
+        if context.sessions.room.is_limited() {
+            self.scripts.held_up = self.raft.commit();
+        }
     }
 
     fn admits_script(&self, is_paused: bool, context: &mut Context<'_>) -> bool {
@@ -183,7 +190,11 @@ impl Replica {
     fn note_heap(&self, bytes: u64, context: &mut Context<'_>) {
         let part =
             context.books.budget().share(Holder::Scripts) as u64 / self.memory.portion.replicas;
-        context.interpreter.heaps.note(self.id, bytes > part.max(SMALL_HEAP), context.now.mono);
+        context.interpreter.heaps.note(
+            self.id,
+            (bytes > part.max(SMALL_HEAP)).then_some(bytes),
+            context.now.mono,
+        );
     }
 
     /// Answers a read if it is SCRIPT KILL or FUNCTION KILL. It must not wait, as other reads do.

@@ -112,17 +112,28 @@ impl Client {
         is_library && (self.pipeline.has_backlog || self.may_have_written())
     }
 
-    /// Closes a client at once because of its memory, and drops its replies.
+    /// Closes a client at once because of its memory, and drops its replies. One that has written,
+    /// and reads its replies, gets those of this turn and then `UNKNOWN`.
     pub(crate) fn evict(&mut self, out: &mut Outputs) {
+        if self.may_have_written() && self.connection.buffered.output == 0 {
+            self.lose_open_commands(out);
+        } else {
+            drop(out.replies.take(self.number));
+        }
         self.slots.iter_mut().for_each(Slot::discard_reply);
         (self.stash, self.messages) = (Vec::new(), Vec::new());
-        drop(out.replies.take(self.number));
         self.kill(&mut out.closes);
     }
 
     /// Closes a client at once, so that it notices lost messages. If it has written, its open
     /// commands get `UNKNOWN` first.
     pub(crate) fn hang_up(&mut self, out: &mut Outputs) {
+        self.lose_open_commands(out);
+        self.closing = true;
+        out.closes.push(ClientId(self.number));
+    }
+
+    fn lose_open_commands(&mut self, out: &mut Outputs) {
         if self.may_have_written() && !self.is_within_answer() {
             for slot in &mut self.slots {
                 if !slot.mute && !slot.continues {
@@ -131,8 +142,6 @@ impl Client {
                 slot.discard_reply();
             }
         }
-        self.closing = true;
-        out.closes.push(ClientId(self.number));
     }
 }
 

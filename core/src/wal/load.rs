@@ -55,15 +55,25 @@ pub(super) struct SnapshotLoad {
     reader: SnapshotReader,
     /// The chunks, unless a loader takes them.
     kept: Vec<Vec<u8>>,
+    /// Whether all of the file is at hand in the end: it comes in one piece, or a second time.
+    pub(super) is_whole: bool,
+    is_repeated: bool,
 }
 
 impl SnapshotLoad {
     pub(super) fn new(partition: PartitionId, file: SnapshotFile) -> Self {
-        Self { partition, file, reader: SnapshotReader::new(partition, file), kept: Vec::new() }
+        let reader = SnapshotReader::new(partition, file);
+        Self { partition, file, reader, kept: Vec::new(), is_whole: true, is_repeated: false }
+    }
+
+    /// A second reading, for salvage.
+    pub(super) fn again(&self) -> Self {
+        Self { is_repeated: true, ..Self::new(self.partition, self.file) }
     }
 
     /// Takes the next bytes of the file.
-    pub(super) fn feed(&mut self, bytes: &[u8], loader: &mut dyn Loader) {
+    pub(super) fn feed(&mut self, bytes: &[u8], is_last: bool, loader: &mut dyn Loader) {
+        self.is_whole &= is_last || self.is_repeated;
         let Self { partition, reader, kept, .. } = self;
         if loader.takes(*partition) {
             reader.feed(bytes, &mut |chunk, is_last| loader.chunk(*partition, chunk, is_last));
@@ -80,17 +90,17 @@ impl SnapshotLoad {
         salvage: Option<&[u8]>,
         loader: &mut dyn Loader,
     ) -> Result<(), u64> {
-        let Self { partition, file, reader, kept } = self;
+        let Self { partition, file, reader, kept, .. } = self;
         let read = reader.end();
         if loader.takes(partition) {
-            assert!(salvage.is_none(), "salvage keeps all data");
             loader.end_snapshot(partition, read.is_ok().then_some((file.index, file.term)));
         }
         if read.is_ok() {
             replay.chunks = Some(kept);
         } else if let Some(bytes) = salvage {
+            drop(kept);
             replay.chunks = Some(snapshot::salvage(partition, &file, bytes));
-            replay.damaged = true;
+            (replay.damaged, replay.is_salvaged) = (true, true);
         }
         read
     }
@@ -104,13 +114,13 @@ pub(super) fn entries(
     chained: bool,
     loader: &mut dyn Loader,
 ) -> bool {
-    let takes = loader.takes(partition);
     while let Some((offset, term, index)) = replay.next_in(number) {
         let found = take(segment, number, offset, chained).ok().flatten();
         let Some(Record::Entry { committed, bytes, .. }) = found.map(|found| found.record) else {
             return false;
         };
         let entry = LoggedEntry { term, index, committed, bytes };
+        let takes = replay.is_next_joined() && loader.takes(partition);
         if takes {
             loader.entry(partition, entry);
         }

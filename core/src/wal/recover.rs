@@ -6,7 +6,7 @@ use core::task::Poll;
 
 use super::load::{self, Loader, NoLoader, SnapshotLoad};
 use super::record::{FIRST_VERSION, Header, Hole, Position, Record, Tail, VERSION};
-use super::replay::PartitionReplay;
+use super::replay::{Known, PartitionReplay};
 use super::scan::{self, Content, Item, Scanned, Scans};
 use super::writer::Wal;
 use super::{Beginning, FileContent, Identity, Outline, Recovered, WalError};
@@ -66,15 +66,6 @@ enum Mode {
     /// Everything but the bytes of entries.
     Outlines,
     All,
-}
-
-/// State of the last header and the records after it.
-#[derive(Debug, Default)]
-struct Known {
-    holes: Vec<Hole>,
-    oldest: u64,
-    damaged: bool,
-    life: Life,
 }
 
 impl WalRecovery {
@@ -191,11 +182,11 @@ impl WalRecovery {
         loader: &mut dyn Loader,
     ) -> Result<(), WalError> {
         if let Some(snapshot) = self.to_read.last_mut() {
-            snapshot.feed(&piece.bytes, loader);
+            snapshot.feed(&piece.bytes, is_last, loader);
         }
         if !is_last || self.pieces != FileContent::default() {
-            // Only salvage needs a whole snapshot.
-            if self.to_read.is_empty() || self.salvage {
+            // Only salvage needs a whole snapshot, and only a damaged one.
+            if self.to_read.last().is_none_or(|snapshot| snapshot.is_whole) {
                 self.pieces.append(piece);
             }
             let file = is_last.then(|| core::mem::take(&mut self.pieces));
@@ -222,8 +213,12 @@ impl WalRecovery {
             let salvage = self.salvage.then_some(&*file.bytes);
             let replay = self.partition(snapshot.partition);
             let salvage = salvage.filter(|_| !replay.is_spared);
-            let damage = snapshot.end(replay, salvage, loader).err();
-            self.events.extend(damage.map(|offset| Event::Damaged { file: wanted, offset }));
+            let again = (salvage.is_some() && !snapshot.is_whole).then(|| snapshot.again());
+            match (snapshot.end(replay, salvage.filter(|_| again.is_none()), loader), again) {
+                (Ok(()), _) => {}
+                (Err(_), Some(again)) => self.to_read.push(again),
+                (Err(offset), None) => self.events.push(Event::Damaged { file: wanted, offset }),
+            }
         } else if let FileId::Segment(number) = wanted {
             let (segment, chained) = ((number, &*file.bytes), self.is_chained());
             let mut all = self.partitions.iter_mut();
@@ -240,7 +235,7 @@ impl WalRecovery {
 
     /// Whether a [`Loader`] may take partitions.
     pub(crate) fn may_load(&self) -> bool {
-        self.mode == Mode::All && !self.salvage
+        self.mode == Mode::All
     }
 
     /// Once the ring's snapshot has had its turn: its first chunk, if that is readable.

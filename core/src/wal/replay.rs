@@ -1,19 +1,30 @@
-//! Replays the records of one partition.
+//! The state that the records build: of the whole log, and of each partition.
 
 use alloc::vec::Vec;
 
 use super::load::LoggedEntry;
 use super::partition::PartitionLog;
-use super::record::{Position, SnapshotFile};
+use super::record::{Hole, Position, SnapshotFile};
 use super::scan::EntryHead;
 use super::{Entries, Outline, RecoveredPartition};
-use crate::ids::{Index, NodeId, Term};
+use crate::ids::{Index, Life, NodeId, Term};
+
+/// State of the last header and the records after it.
+#[derive(Debug, Default)]
+pub(super) struct Known {
+    pub(super) holes: Vec<Hole>,
+    pub(super) oldest: u64,
+    pub(super) damaged: bool,
+    pub(super) life: Life,
+}
 
 /// The state of a partition after the records replayed so far.
 #[derive(Debug)]
 pub(super) struct PartitionReplay {
     /// Whether salvage leaves it out, because other nodes can repair it.
     pub(super) is_spared: bool,
+    /// Whether its snapshot is salvaged. Then recovery keeps its data, and no loader gets any.
+    pub(super) is_salvaged: bool,
     pub(super) damaged: bool,
     pub(super) hard_state: (Term, Option<NodeId>),
     pub(super) snapshot: Option<SnapshotFile>,
@@ -47,6 +58,7 @@ impl PartitionReplay {
             valid_from: Position::default(),
             entries: Vec::new(),
             is_spared: false,
+            is_salvaged: false,
             joined: 0,
             passed: 0,
             kept: <_>::default(),
@@ -129,6 +141,11 @@ impl PartitionReplay {
     pub(super) fn next_in(&self, segment: u64) -> Option<(u64, Term, Index)> {
         let entry = self.entries.get(self.passed).filter(|it| it.position.segment == segment)?;
         Some((entry.position.offset, entry.term, entry.index))
+    }
+
+    /// Whether a loader may take the next entry: nothing before it is missing.
+    pub(super) fn is_next_joined(&self) -> bool {
+        !self.is_salvaged && self.passed < self.joined
     }
 
     /// Goes on to the next entry, and keeps this one if it is given.

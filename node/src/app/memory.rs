@@ -36,7 +36,10 @@ mod allocator {
     use std::{io, thread};
 
     use libmimalloc_sys::{mi_collect, mi_option_set, mi_option_t};
+    use rustix::process::{Resource, getrlimit};
 
+    /// Whether the allocator makes all of a new arena writable at once.
+    const ARENA_EAGER_COMMIT: mi_option_t = 4;
     /// How long the allocator waits before it returns freed memory, in milliseconds.
     const PURGE_DELAY: mi_option_t = 15;
     /// Longer than the thread below ever pauses.
@@ -48,6 +51,11 @@ mod allocator {
     pub(super) fn return_freed() -> io::Result<()> {
         // SAFETY: any number is valid, and no other thread runs yet.
         unsafe { mi_option_set(PURGE_DELAY, HOUR) };
+        if getrlimit(Resource::Data).current.is_some() {
+            // `ulimit -d` would refuse such an arena, and pages outside of arenas are reused badly.
+            // SAFETY: as above.
+            unsafe { mi_option_set(ARENA_EAGER_COMMIT, 0) };
+        }
         let collect = || {
             loop {
                 thread::sleep(PAUSE);
@@ -55,6 +63,6 @@ mod allocator {
                 unsafe { mi_collect(true) };
             }
         };
-        thread::Builder::new().name("memory".into()).spawn(collect).map(drop)
+        thread::Builder::new().name("memory".into()).stack_size(256 << 10).spawn(collect).map(drop)
     }
 }

@@ -29,7 +29,10 @@ pub(super) enum Job {
 impl Sweeper {
     pub(super) fn start() -> io::Result<Self> {
         let (sender, jobs) = channel();
-        thread::Builder::new().name("sweeper".into()).spawn(|| jobs.into_iter().for_each(run))?;
+        thread::Builder::new()
+            .name("sweeper".into())
+            .stack_size(crate::memory::SMALL_STACK)
+            .spawn(|| jobs.into_iter().for_each(run))?;
         Ok(Self(sender))
     }
 

@@ -14,9 +14,11 @@ use std::time::Duration;
 
 use axum::extract::Request;
 use axum::http::{StatusCode, header};
-use axum::{Extension, Router, middleware};
+use axum::{Router, middleware};
+use hyper::body::Incoming;
 use hyper::rt::Executor;
 use hyper::server::conn::http2;
+use hyper::service::{Service as _, service_fn};
 use hyper_util::rt::TokioIo;
 use hyper_util::service::TowerToHyperService;
 use tonic::metadata::MetadataValue;
@@ -87,7 +89,11 @@ pub(super) async fn serve(context: Arc<Context>, router: Router, connection: Con
     let Connection { stream, peer, local, place: _place } = connection;
     let sessions = Arc::new(Sessions::new(context, peer, local));
     let meter = sessions.meter.clone();
-    let service = TowerToHyperService::new(router.layer(Extension(sessions)));
+    let routes = TowerToHyperService::new(router);
+    let service = service_fn(move |mut request: Request<Incoming>| {
+        request.extensions_mut().insert(sessions.clone());
+        routes.call(request)
+    });
     let mut builder = http2::Builder::new(Tasks);
     builder.max_concurrent_streams(MOST_STREAMS);
     // A simulated network has no such timer.

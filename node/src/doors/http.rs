@@ -25,8 +25,11 @@ use std::sync::Arc;
 use axum::extract::FromRequestParts;
 use axum::http::request::Parts;
 use axum::routing::{delete, get, post};
-use axum::{Extension, Router, middleware};
+use axum::{Router, middleware};
+use hyper::Request;
+use hyper::body::Incoming;
 use hyper::server::conn::http1;
+use hyper::service::{Service as _, service_fn};
 use hyper_util::rt::TokioIo;
 use hyper_util::service::TowerToHyperService;
 
@@ -99,8 +102,13 @@ pub(super) async fn serve(context: Arc<Context>, router: Router, connection: Con
     let Connection { stream, peer, local, place } = connection;
     let sessions = Arc::new(Sessions::new(context, peer, local));
     let (mut stream, meter) = (Draining::new(stream), sessions.meter.clone());
-    let router = router.layer((Extension(sessions), Extension(stream.hang_up())));
-    let service = TowerToHyperService::new(router);
+    // A layer would copy all routes for each connection.
+    let (routes, hang_up) = (TowerToHyperService::new(router), stream.hang_up());
+    let service = service_fn(move |mut request: Request<Incoming>| {
+        request.extensions_mut().insert(sessions.clone());
+        request.extensions_mut().insert(hang_up.clone());
+        routes.call(request)
+    });
     let mut builder = http1::Builder::new();
     // Without `half_close`, the end of the connection would cancel a request that has arrived.
     builder.max_buf_size(HEAD_BYTES).half_close(true);

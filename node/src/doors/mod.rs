@@ -21,7 +21,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::Duration;
 
-use tokio::sync::{OwnedSemaphorePermit, mpsc};
+use tokio::sync::{OwnedSemaphorePermit, Semaphore, mpsc};
 
 pub use context::Context;
 
@@ -156,12 +156,15 @@ fn accept<F: Future<Output = ()> + Send + 'static>(
     let mut listener = bound.listen()?;
     let claimant = if port == Port::Http { Claimant::Http } else { Claimant::Client };
     let places = context.runtime_settings.places();
+    let most = context.runtime_settings.memory.most_connections().filter(|_| port != Port::Redis);
+    let memory = Arc::new(Semaphore::new(most.unwrap_or(Semaphore::MAX_PERMITS)));
     let (context, serve) = (context.clone(), Arc::new(serve));
     net::spawn(async move {
         loop {
             // Connections beyond the limit wait in the system's backlog.
             let place = places.clone().acquire_owned().await;
             let Ok(place) = place else { return };
+            let Ok(memory) = memory.clone().acquire_owned().await else { return };
             let next = poll_fn(|task| listener.poll_accept(task)).await;
             let keepalive = context.runtime_settings.keepalive();
             match next.and_then(|stream| net::set_up_client(&stream, keepalive).map(|()| stream)) {
@@ -170,6 +173,7 @@ fn accept<F: Future<Output = ()> + Send + 'static>(
                     let (context, serve) = (context.clone(), serve.clone());
                     net::spawn(async move {
                         serve_accepted(&context, port, stream, place, &*serve).await;
+                        drop(memory);
                     });
                 }
                 Err(error) => {

@@ -1,5 +1,6 @@
 //! The clients of one engine: reads their commands and sends their answers.
 
+use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use driftless_core::command::connection::Buffered;
@@ -48,6 +49,8 @@ pub(super) struct Clients {
     ended: Vec<u32>,
     /// Clients with commands that wait for a later turn.
     halted: Vec<u32>,
+    /// Those that the last turn has taken commands from.
+    served: BTreeSet<u32>,
     /// At least one of them can continue.
     resume: bool,
     /// Clients whose buffers have changed. The engine learns of that in the next turn.
@@ -173,6 +176,7 @@ impl Clients {
             arrived: Vec::new(),
             ended: Vec::new(),
             halted: Vec::new(),
+            served: BTreeSet::new(),
             resume: false,
             resized: Vec::new(),
             stalls_due: None,
@@ -367,6 +371,9 @@ impl Clients {
             turn.give(&Input::ClientBuffered(ClientId(id), client.reported.unwrap_or_default()));
         }
         (self.resume, self.taken) = (false, 0);
+        // The first clients may take all room, so each gets to be the first.
+        let served = std::mem::take(&mut self.served);
+        self.halted.sort_by_key(|id| served.contains(id));
         for id in std::mem::take(&mut self.halted) {
             let Some(client) = self.open.get_mut(id as usize) else { continue };
             if client.is_behind(self.limits) {
@@ -374,7 +381,9 @@ impl Clients {
                 continue;
             }
             client.halted = false;
+            let before = self.taken;
             self.feed(turn, id, arena, Source::Unused);
+            self.served.extend((self.taken > before).then_some(id));
             self.note_buffers(id);
             if self.open.get(id as usize).is_some_and(|client| !client.halted) {
                 again.push(Token::Client(id));

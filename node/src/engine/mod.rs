@@ -174,6 +174,8 @@ struct Driver {
     /// Sources that are ready, and those to read again in the next turn.
     tokens: Vec<Token>,
     again: Vec<Token>,
+    /// Whether clients have used up what the last turn could read.
+    is_crowded: bool,
     /// Take a turn even if no source is ready.
     soon: bool,
     turns_in_a_row: u32,
@@ -232,6 +234,7 @@ impl Driver {
             inputs: Inputs::default(),
             tokens: Vec::new(),
             again: Vec::new(),
+            is_crowded: false,
             soon: false,
             turns_in_a_row: 0,
             due: None,
@@ -301,11 +304,16 @@ impl Driver {
     fn gather(&mut self) {
         self.arena.clear();
         let mut tokens = std::mem::take(&mut self.tokens);
-        let mut unread = None;
+        if std::mem::take(&mut self.is_crowded) {
+            // A link carries the work of all clients, so it does not wait for its turn among them.
+            tokens.sort_by_key(|token| !matches!(token, Token::Peer(_)));
+        }
+        let (mut unread, mut has_read_client) = (None, false);
         for token in tokens.drain(..) {
             if unread.is_none() && !self.arena.has_room(READ_BYTES) {
                 unread = Some(self.again.len());
             }
+            has_read_client |= unread.is_none() && matches!(token, Token::Client(_));
             let more = match token {
                 Token::Client(id) => self.clients.gather(id, &mut self.arena),
                 Token::Peer(node) => self.peers.gather(node, &mut self.arena),
@@ -318,6 +326,7 @@ impl Driver {
         }
         // Those that were not read come first in the next turn.
         self.again.rotate_left(unread.unwrap_or(0));
+        self.is_crowded = unread.is_some() && has_read_client;
         self.tokens = tokens;
     }
 

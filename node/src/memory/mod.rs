@@ -11,6 +11,12 @@ use driftless_core::budget::{Budget, Held, Holder, Report};
 pub(crate) use meter::{Kept, Meter, Metered};
 pub(crate) use pool::{Claim, MODEST_BYTES, Need, Owner, Pool};
 
+/// The stack of a thread that runs no commands. `ulimit -d` counts all of it.
+pub(crate) const SMALL_STACK: usize = 256 << 10;
+/// The process has this much memory for each connection at a port for HTTP, gRPC or lines. The
+/// buffers of one take up to an eighth of that.
+const PROCESS_BYTES_A_CONNECTION: usize = 192 << 10;
+
 /// The memory of a node, shared by its threads.
 #[derive(Debug)]
 pub(crate) struct Memory {
@@ -35,6 +41,11 @@ impl Memory {
             responses: Pool::new(budget.share(Holder::Responses), usize::MAX),
             engines: Mutex::new(vec![<_>::default(); engines]),
         }
+    }
+
+    /// The most connections at a port for HTTP, gRPC or lines, if the process has a limit.
+    pub(crate) fn most_connections(&self) -> Option<usize> {
+        self.budget.process().map(|bytes| bytes / PROCESS_BYTES_A_CONNECTION)
     }
 
     /// Applies `maxmemory-clients`; 0: the shares of the budget.

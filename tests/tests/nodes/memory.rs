@@ -2,9 +2,10 @@
 
 use std::io::{BufReader, Read, Write};
 use std::net::TcpStream;
+use std::process::Command;
 use std::time::{Duration, Instant};
 
-use driftless_tests::cluster::{Cluster, until};
+use driftless_tests::cluster::{Cluster, binary, until};
 use driftless_tests::process::resident_bytes;
 use redis::{Commands, Connection};
 
@@ -75,4 +76,33 @@ fn a_client_that_does_not_read_uses_bounded_memory() {
         let growth = cluster.most_memory(at) - before;
         assert!(growth < MOST_GROWTH, "node {} grew by {growth} bytes", at + 1);
     }
+}
+
+#[test]
+fn capped_nodes_serve_a_modest_client_among_greedy_ones() {
+    let arguments = "greedy --seed 1 --seconds 1 --clients 100 --only slow-readers,writers";
+    let mut measure = Command::new(env!("CARGO_BIN_EXE_measure"));
+    let run = measure.args(arguments.split(' ')).arg("--program").arg(binary()).output();
+    let output = run.expect("the program starts");
+    let text = [output.stdout, output.stderr].concat();
+    assert!(output.status.success(), "{}", String::from_utf8_lossy(&text));
+}
+
+#[test]
+fn a_start_with_accept_loss_does_not_hold_the_whole_log() {
+    let data = std::env::temp_dir().join(format!("driftless-long-log-{}", std::process::id()));
+    std::fs::create_dir_all(&data).expect("there is room");
+    let cluster = Cluster::start_on(Some(&data), 1, &["--fsync", "never"]);
+    let (mut client, value) = (connect(&cluster, 0), "x".repeat(VALUE));
+    for _ in 0..COUNT / 2 {
+        client.set::<_, _, ()>("key", &value).expect("SET works");
+    }
+    drop(cluster);
+    let [salvaging, usual] = [&["--accept-loss"][..], &[]].map(|arguments| {
+        let cluster = Cluster::start_on(Some(&data), 1, arguments);
+        assert_eq!(connect(&cluster, 0).strlen::<_, usize>("key").expect("it serves"), VALUE);
+        cluster.most_memory(0)
+    });
+    std::fs::remove_dir_all(&data).expect("the directory is there");
+    assert!(salvaging < usual + MOST_GROWTH, "{salvaging} bytes instead of {usual}");
 }

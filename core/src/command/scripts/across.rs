@@ -70,8 +70,8 @@ impl ScriptAcross {
         let mut texts = Store::new(0);
         // After malformed records, the text is missing.
         _ = texts.import(records, Version(1));
-        let begun =
-            Script::begin(command, (seed, Clock::new(time), Bug::None), &texts, interpreter);
+        let inputs = (seed, Clock::new(time), Bug::None);
+        let begun = Script::begin(command, inputs, MOST_BYTES, &texts, interpreter);
         let script = begun.map_err(|complaint| {
             let mut bytes = Vec::new();
             Reply::new(&mut bytes, Proto::Resp2).error_bytes(&[&complaint]);

@@ -3,11 +3,20 @@
 //! **Invariant: at most one paused script exceeds its part of the share.** Until it ends, the
 //! scripts of other partitions wait. That changes when they run, never their results.
 
+use crate::command::scripts::script::MOST_MEMORY;
 use crate::ids::PartitionId;
 use crate::time::{Instant, Span};
 
 /// A paused script goes on in each turn. After this time, it was killed or has lost its replica.
 const GONE_AFTER: Span = Span::millis(1_000);
+
+/// A script may have this heap on any node.
+const LEAST_HEAP: usize = 32 << 20;
+
+/// The largest heap of a script on a node with this result limit.
+pub(super) fn heap_limit(result_bytes: usize) -> usize {
+    result_bytes.saturating_mul(2).clamp(LEAST_HEAP, MOST_MEMORY)
+}
 
 /// The last script with a large heap.
 #[derive(Debug, Default)]
@@ -16,6 +25,7 @@ pub(crate) struct Heaps {
     paused: Option<(PartitionId, Instant)>,
     /// The same once it has ended. Other partitions come first in that turn.
     ended: Option<(PartitionId, Instant)>,
+    bytes: u64,
 }
 
 impl Heaps {
@@ -36,10 +46,16 @@ impl Heaps {
         }
     }
 
-    /// An admitted script has had its steps. `is_large`: it is paused with a large heap.
-    pub(crate) fn note(&mut self, id: PartitionId, is_large: bool, now: Instant) {
-        if is_large {
-            self.paused = Some((id, now));
+    /// Bytes of the large heap.
+    pub(crate) fn bytes(&self, now: Instant) -> usize {
+        self.paused.filter(|(_, at)| now.since(*at) < GONE_AFTER).map_or(0, |_| self.bytes as usize)
+    }
+
+    /// An admitted script has had its steps. `large`: the bytes of its heap, if it is paused with a
+    /// large one.
+    pub(crate) fn note(&mut self, id: PartitionId, large: Option<u64>, now: Instant) {
+        if let Some(bytes) = large {
+            (self.paused, self.bytes) = (Some((id, now)), bytes);
         } else if self.paused.take_if(|(owner, _)| *owner == id).is_some() {
             self.ended = Some((id, now));
         }
@@ -54,11 +70,11 @@ mod tests {
     fn a_large_heap_holds_other_scripts_back_until_it_ends_or_is_gone() {
         let (mut heaps, ids) = (Heaps::default(), [1, 2].map(PartitionId));
         let admitted = |heaps: &mut Heaps, at| ids.map(|id| heaps.admits(id, true, Instant(at)));
-        heaps.note(ids[0], true, Instant(0));
+        heaps.note(ids[0], Some(1), Instant(0));
         assert_eq!(admitted(&mut heaps, 1), [true, false]);
-        heaps.note(ids[0], false, Instant(1));
+        heaps.note(ids[0], None, Instant(1));
         assert_eq!([1, 2].map(|at| admitted(&mut heaps, at)), [[false, true], [true, true]]);
-        heaps.note(ids[0], true, Instant(2));
+        heaps.note(ids[0], Some(1), Instant(2));
         assert_eq!([2, 4].map(|n| admitted(&mut heaps, n * GONE_AFTER.0)[1]), [false, true]);
     }
 }

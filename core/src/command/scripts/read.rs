@@ -59,6 +59,7 @@ impl ScriptRead {
             none => match Script::begin(
                 command,
                 (chance, Clock::new(earliest), bug),
+                reply.most(),
                 store,
                 interpreter,
             ) {

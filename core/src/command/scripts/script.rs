@@ -12,6 +12,7 @@ use crate::command::scripts::calls::{Access, Caller, Halt};
 use crate::command::scripts::clock::{Clock, Micros};
 use crate::command::scripts::envelope::{Envelope, Retry};
 use crate::command::scripts::functions::Described;
+use crate::command::scripts::heaps::heap_limit;
 use crate::command::scripts::interpreter::{Compiled, Interpreter, Source};
 use crate::command::scripts::redis_table::Function;
 use crate::command::scripts::registration::register;
@@ -56,6 +57,7 @@ pub(super) struct Script {
     /// For a function, until its library has loaded.
     loading: Option<Loading>,
     caller: Caller,
+    most_heap: usize,
     flaw: Flaw,
     /// The function of a call that waits for other partitions.
     awaited: Option<Function>,
@@ -72,10 +74,12 @@ struct Loading {
 }
 
 impl Script {
-    /// Finds and compiles the script of a command. `seed` begins its random numbers.
+    /// Finds and compiles the script of a command. `seed` begins its random numbers, and
+    /// `result_bytes` limits its heap.
     pub(super) fn begin(
         Queued { spec, keyspace, args }: &Queued<'_>,
         (seed, clock, bug): (u64, Clock, Bug),
+        result_bytes: usize,
         store: &Store,
         interpreter: &mut Interpreter,
     ) -> Result<Self, Complaint> {
@@ -108,7 +112,8 @@ impl Script {
                 return Err(OOM.into());
             }
         }
-        let limits = Limits { steps: envelope.steps, memory: MOST_MEMORY as u64 };
+        let most_heap = heap_limit(result_bytes);
+        let limits = Limits { steps: envelope.steps, memory: most_heap as u64 };
         let inputs = Inputs { limits, seed, clock: 0.0 };
         let (mut run, callback) = if is_function && envelope.level >= Level::RELEASE_0_3 {
             interpreter.loaded((sha, &program), &name, inputs).map(|(run, it)| (run, Some(it)))?
@@ -135,7 +140,7 @@ impl Script {
         }
         caller.log.is_monitored = interpreter.calls.is_monitored;
         let loading = (is_function && callback.is_none()).then_some(loading);
-        Ok(Self { run, name, loading, caller, flaw: interpreter.flaw, awaited: None })
+        Ok(Self { run, name, loading, caller, most_heap, flaw: interpreter.flaw, awaited: None })
     }
 
     /// Goes on for about `steps` steps, and takes those that it has used from them.
@@ -279,7 +284,7 @@ impl Script {
                 return if is_kept { Progress::Ended } else { Progress::Aborted };
             }
             Halt::Steps => format!("took more than {} steps", self.caller.most_steps()),
-            Halt::Memory => format!("needed more than {}", Size(MOST_MEMORY)),
+            Halt::Memory => format!("needed more than {}", Size(self.most_heap)),
             Halt::Budget(most) => format!("would store or return more than {}", Size(most)),
         };
         let text = format!("ERR the script {excess}; nothing was changed");

@@ -57,6 +57,8 @@ struct Turn<'a> {
     stamp: Stamp,
     /// The steps that are left.
     steps: u64,
+    /// The result limit from which that of a heap follows. Only a write with a quota has one.
+    result_bytes: usize,
     store: &'a mut Store,
     interpreter: &'a mut Interpreter,
 }
@@ -88,10 +90,11 @@ impl ScriptWrite {
         let command = command_of(op).expect(APPLIED);
         let (spec, keyspace, args) = (command.spec, command.keyspace, command.args(buffer));
         let (args, most) = (args.expect(APPLIED), steps_of_turn(applying.steps));
-        self.budget.get_or_insert_with(|| {
+        let budget = self.budget.get_or_insert_with(|| {
             Budget::with_room(command.budget.min(MOST_BUDGET), command.room(store))
         });
-        let turn = &mut Turn { applying, stamp, steps: most, store, interpreter };
+        let result_bytes = if budget.has_quota() { command.budget } else { usize::MAX };
+        let turn = &mut Turn { applying, stamp, steps: most, result_bytes, store, interpreter };
         if spec.scope == Scope::Exec {
             self.run_transaction(&Transaction::parse(&args).expect(APPLIED), turn, reply);
         } else {
@@ -142,7 +145,14 @@ impl ScriptWrite {
     }
 
     fn run_script(&mut self, command: &Queued<'_>, turn: &mut Turn<'_>, reply: &mut Reply<'_>) {
-        let Turn { applying, stamp, ref mut steps, ref mut store, ref mut interpreter } = *turn;
+        let Turn {
+            applying,
+            stamp,
+            ref mut steps,
+            ref mut store,
+            ref mut interpreter,
+            result_bytes,
+        } = *turn;
         let begun = self.paused.take().map_or_else(
             || {
                 let seed = store.chance(applying.version).wrapping_add(self.place as u64);
@@ -150,8 +160,14 @@ impl ScriptWrite {
                 let seed =
                     planted!(seed, applying.bug, ScriptDrawsOwnChance => store.memory() as u64);
                 let clock = Clock::new(Micros::of(stamp));
-                Script::begin(command, (seed, clock, applying.bug), store, interpreter)
-                    .map(|script| (script, Vec::new()))
+                Script::begin(
+                    command,
+                    (seed, clock, applying.bug),
+                    result_bytes,
+                    store,
+                    interpreter,
+                )
+                .map(|script| (script, Vec::new()))
             },
             Ok,
         );

@@ -30,6 +30,9 @@ const PATIENCE: Span = Span::millis(1_000);
 const COUNT_EVERY: Span = Span::millis(500);
 /// The time between two turns while anything waits. A client that reads causes no turn.
 const POLL_EVERY: Span = Span::millis(10);
+/// The fixed memory of a connection, and that of one which the node translates for.
+const CONNECTION_BYTES: usize = 2 << 10;
+const TRANSLATED_BYTES: usize = 24 << 10;
 
 /// The last count of what clients hold, and its consequences.
 #[derive(Debug, Default)]
@@ -135,7 +138,8 @@ impl Clients {
 
     /// Counts what clients hold, here and in all partitions.
     fn count_memory(&mut self, partitions: &mut Partitions, context: &mut Context<'_>) {
-        let (mut held, mut spared) = (context.read_queue.holding(), 0);
+        let (mut held, mut spared, mut fixed) = (context.read_queue.holding(), 0, 0);
+        held.commands += self.scripts.memory();
         for (_, client) in context.sessions.iter_mut() {
             let mut own = client.holding(&context.out.replies);
             if Flaw::TransactionsNotCounted.active(context.flaw) {
@@ -144,6 +148,7 @@ impl Clients {
             own.commands += client.tidy();
             spared += if client.connection.no_evict { own.total() } else { 0 };
             held.add(own);
+            fixed += if client.connection.within { TRANSLATED_BYTES } else { CONNECTION_BYTES };
         }
         let mut kept = context.sessions.room.portion();
         partitions.each(context, |partition, _| {
@@ -157,6 +162,10 @@ impl Clients {
         for (holder, bytes) in HOLDERS.into_iter().zip(counts) {
             context.books.set(holder, bytes);
             share = share.saturating_add(context.books.budget().share(holder));
+        }
+        if context.books.budget().process().is_some() {
+            // Neither waiting nor closing greedy clients frees it, so it leaves half of the share.
+            share -= fixed.min(share / 2);
         }
         let engines = u64::from(context.config.engines);
         let setting = (self.settings.number("maxmemory-clients") / engines) as usize;

@@ -425,25 +425,36 @@ pub(super) fn is_busy(
     context: &Context<'_>,
 ) -> bool {
     match home {
-        Some(home) if spec.is_plain => is_full(home, spec, partitions, context),
+        Some(home) if spec.is_plain => is_full(home, (spec, args), partitions, context),
         _ => is_any_full(spec, args, (keyspace, partitioning, home), partitions, context),
     }
 }
 
 /// Whether the queues of a partition have no room for a command.
 #[inline(always)]
-fn is_full(id: PartitionId, spec: &Spec, partitions: &Partitions, context: &Context<'_>) -> bool {
+fn is_full(
+    id: PartitionId,
+    (spec, args): (&Spec, &Args<'_>),
+    partitions: &Partitions,
+    context: &Context<'_>,
+) -> bool {
     let config = context.config;
     let Some(partition) = partitions.get(id) else { return false };
+    // A short command is not to wait behind a whole share of long ones.
+    let is_crowded =
+        |bytes| bytes > context.sessions.room.portion() && args.bytes_len() > SHORT_BYTES;
     partition.outbox.busy(config)
+        || is_crowded(partition.outbox.commands().memory())
         || match &partition.replica {
             Some(replica) => {
-                replica.busy(config, writes(spec))
+                replica.busy(config.node, writes(spec), context)
                     || writes(spec)
                         && command::builds(spec)
                         && replica.awaits_quota(&partition.outbox, context)
             }
-            None => partition.eventual.as_ref().is_some_and(|it| it.is_full(config)),
+            None => partition.eventual.as_ref().is_some_and(|it| {
+                it.is_full(config) || (it.has_commands() && is_crowded(it.holding().commands))
+            }),
         }
 }
 
@@ -456,7 +467,7 @@ fn is_any_full(
     partitions: &Partitions,
     context: &Context<'_>,
 ) -> bool {
-    let full = |id| is_full(id, spec, partitions, context);
+    let full = |id| is_full(id, (spec, args), partitions, context);
     match spec.scope {
         Scope::Connection | Scope::Wait => false,
         Scope::Publish => full(partitioning.partition_of(args.at(1))),

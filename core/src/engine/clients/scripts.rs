@@ -72,6 +72,11 @@ struct Route {
 }
 
 impl Scripts {
+    /// The bytes of the commands that it keeps for a second attempt.
+    pub(super) fn memory(&self) -> usize {
+        self.trials.values().map(|trial| trial.args.capacity()).sum()
+    }
+
     pub(super) fn client_gone(&mut self, client: ClientId) {
         self.trials.remove(&client);
     }
@@ -173,8 +178,9 @@ impl Clients {
         let mut words: Vec<&[u8]> = asked.args.iter().chain([&envelope[..]]).collect();
         words[0] = &name;
         if route.as_read {
-            let mut args = Vec::new();
+            let mut args = Vec::with_capacity(asked.args.encoded_len());
             asked.args.put(&mut args);
+            context.sessions.room.take(args.len());
             let trial = Trial { spec, args, keyspace, proto, agreed, route };
             self.scripts.trials.insert(ticket.client, trial);
             context.sessions.catch(ticket);

@@ -23,6 +23,7 @@ mod former;
 mod no_leader;
 mod outbox;
 mod queue;
+mod write_order;
 
 use core::hint::cold_path;
 
@@ -43,6 +44,7 @@ pub(crate) use answers::{Answers, LARGE_ANSWER, Verdict};
 pub(crate) use former::FormerReceivers;
 pub(crate) use outbox::Outbox;
 pub(crate) use queue::OVERTAKEN;
+pub(super) use write_order::WriteOrder;
 
 /// Takes a command of this node's client. If the replica here cannot run it, the outbox sends it to
 /// the leader.
@@ -116,7 +118,7 @@ pub(crate) fn receive(
     };
     let fate = if !replica.accepts() || replica.raft.term() != forward.term {
         Fate::NotLeader
-    } else if replica.busy(context.config, writes(spec)) && !replica.awaits(from, spec)
+    } else if replica.busy(from, writes(spec), context) && !replica.awaits(from, spec)
         || is_swamped(from, context)
         || replica.is_held() && writes(spec)
         || !replica.serves()

@@ -206,24 +206,24 @@ impl Outbox {
             None if paused => None,
             None => self.whom_to_ask(id, context),
         };
-        let Some(target) = target.filter(|(node, _)| *node != context.config.node) else {
-            return;
-        };
+        let Some(target) = target.filter(|(node, _)| *node != context.config.node) else { return };
         self.aim(target);
         // A node that may not lead gets one command; its refusal names the leader.
         let most = if target.1 == Term(0) || self.alone { 1 } else { usize::MAX };
-        let budget = context.config.limits.forwarded_bytes;
         if !self.resolve_unrepeatable(id, context) {
             return;
         }
         let settled = self.queue.settled();
-        while self.queue.flying() < most && self.has_room(budget) {
-            if self.queue.flying() == 0 {
+        while self.queue.unpaced() < most && self.has_room(context) {
+            let Some((next, _)) = self.queue.peek() else { return };
+            let is_first = self.queue.flying() == 0;
+            if !context.may_forward(target.0, next.args.len(), is_first) {
+                return self.pause_until = Some(context.now.mono.plus(Span::millis(1)));
+            }
+            if is_first {
                 self.quiet_since = context.now.mono;
             }
-            let Some((number, item)) = self.queue.send_next(self.attempt) else {
-                return;
-            };
+            let (number, item) = self.queue.send_next(self.attempt).expect("it was just seen");
             let forward = Forward {
                 partition: id,
                 term: target.1,
@@ -237,17 +237,17 @@ impl Outbox {
                 keyspace: item.keyspace,
                 args: &item.args,
             };
-            context.forward(target.0, forward);
-            self.sent_to = Some(target.0);
-            self.place += 1;
+            context.forward(target.0, forward, is_first);
+            (self.sent_to, self.place) = (Some(target.0), self.place + 1);
         }
     }
 
     /// Whether the answer to one more command fits. The write of a woken client may exceed the
     /// budget by one, because the leader may hold all other commands until it comes.
-    fn has_room(&mut self, budget: usize) -> bool {
-        let (flying, answers) = (self.queue.flying(), self.answer_budget);
-        answers.fits(flying, 0, budget)
+    fn has_room(&mut self, context: &Context<'_>) -> bool {
+        let budget = context.config.limits.forwarded_bytes;
+        let (flying, answers) = (self.queue.unpaced(), self.answer_budget);
+        (answers.fits(flying, 0, budget) && !self.queue.awaits_long_write(context))
             || (answers.fits(flying - 1, 0, budget) && self.queue.is_woken_next())
     }
 
@@ -397,9 +397,7 @@ impl Outbox {
                     context.answer_bytes(answer.partition, origin, answer.bytes);
                 }
             }
-            Fate::Running => {
-                self.queue.postpone(id, context.now.mono.plus(context.config.timing.patience));
-            }
+            Fate::Running => self.queue.note_running(id, attempt, context),
             Fate::Overwritten => {
                 if self.queue.rewind_to(id, attempt) {
                     self.begin_attempt();

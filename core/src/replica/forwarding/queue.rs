@@ -1,7 +1,7 @@
 //! The commands of an outbox, in order, with their state. Positions in the queue move only over
 //! changed commands, so no turn visits all of them.
 
-use alloc::collections::VecDeque;
+use alloc::collections::{BTreeSet, VecDeque};
 use alloc::vec::Vec;
 
 use crate::bytes::BufferPool;
@@ -81,6 +81,8 @@ pub(crate) struct Queue {
     reached: u64,
     /// Items before `next` that are not done.
     flying: usize,
+    /// The reads among them whose replies the leader sends only when they have room.
+    paced: BTreeSet<u64>,
     /// Bytes of all commands.
     bytes: usize,
     /// The last number given to a write.
@@ -93,6 +95,8 @@ pub(crate) struct Queue {
     newest_answer: u64,
     /// Some items will be sent again.
     rewound: bool,
+    /// The items before this id were here when a leader last refused some.
+    refused: u64,
     /// The write of a woken client may be among the unsent items.
     has_woken: bool,
     spare: Vec<Vec<u8>>,
@@ -144,6 +148,21 @@ impl Queue {
     /// The number of commands on their way.
     pub(super) fn flying(&self) -> usize {
         self.flying
+    }
+
+    /// The number of those whose replies may come at any time.
+    pub(super) fn unpaced(&self) -> usize {
+        self.flying - self.paced.len()
+    }
+
+    /// Whether the next command waits for a long write. A leader refuses writes while it proposes
+    /// one, so the whole queue would be sent again for each of them.
+    pub(super) fn awaits_long_write(&self, context: &Context<'_>) -> bool {
+        let most = context.config.limits.entry_bytes;
+        let is_long = |item: &Item| item.writes && !item.done && item.args.len() > most;
+        (1..self.refused).contains(&self.next)
+            && context.sessions.room.is_limited()
+            && self.item(self.next - 1).is_some_and(is_long)
     }
 
     pub(super) fn push(&mut self, request: &Request<'_>, deadline: Instant, pool: &mut BufferPool) {
@@ -291,6 +310,7 @@ impl Queue {
         let origin = item.origin;
         if id < self.next {
             self.flying -= 1;
+            self.paced.remove(&id);
         }
         while let Some(Item { args, .. }) = self.items.pop_front_if(|item| item.done) {
             self.first += 1;
@@ -323,6 +343,7 @@ impl Queue {
     pub(super) fn rewind(&mut self) {
         self.rewound = true;
         (self.next, self.flying) = (self.first, 0);
+        self.paced.clear();
     }
 
     /// A receiver may have forgotten what it took, so its refusals prove nothing of sent commands.
@@ -347,6 +368,7 @@ impl Queue {
         let flying =
             self.items.range((id - self.first) as usize..(self.next - self.first) as usize);
         self.flying -= flying.filter(|item| !item.done).count();
+        self.paced.retain(|paced| *paced < id);
         self.next = id;
         self.rewound = true;
         true
@@ -367,6 +389,7 @@ impl Queue {
             return false;
         };
         self.rewind_to(lowest, attempt);
+        self.refused = self.first + self.items.len() as u64;
         for id in lowest..self.reached {
             let item = &mut self.items[(id - self.first) as usize];
             if item.attempt == attempt {
@@ -491,11 +514,16 @@ impl Queue {
         Some((item.spec, item.args.clone()))
     }
 
-    /// Gives a command more time.
-    pub(super) fn postpone(&mut self, id: u64, deadline: Instant) {
+    /// The leader still works on a command, which gets more time.
+    pub(super) fn note_running(&mut self, id: u64, attempt: u64, context: &Context<'_>) {
+        let deadline = context.now.mono.plus(context.config.timing.patience);
         let at = id.checked_sub(self.first).map(|at| at as usize);
         if let Some(item) = at.and_then(|at| self.items.get_mut(at)) {
             item.deadline = item.deadline.max(deadline);
+            let is_flying = id < self.next && !item.done && item.attempt == attempt;
+            if is_flying && !item.writes && !item.spec.runs_script() && context.paces_replies() {
+                self.paced.insert(id);
+            }
         }
     }
 

@@ -63,7 +63,11 @@ impl Node {
             recovery = recovery.with_ring(first, me);
         }
         while let Some(file) = recovery.wants() {
-            recovery.feed(files.get(&file).map(Vec::as_slice))?;
+            let halves = files.get(&file).map(|bytes| bytes.split_at(bytes.len() / 2));
+            if let Some((first, _)) = halves {
+                recovery.feed_piece(first, false)?;
+            }
+            recovery.feed(halves.map(|(_, second)| second))?;
         }
         let mut out = Outputs::default();
         let engine = recovery.finish(now(MS), &mut out)?;

@@ -87,7 +87,7 @@ fn writes_in_flight_get_oom_on_all_replicas_alike() {
         }
         three.run(2_000 * MS);
         let replies = [0, 1, 2].map(|at| three.answers(at)).concat();
-        let [copied, refused] = [":1\r\n", "-OOM"].map(|reply| replies.matches(reply).count());
+        let [copied, refused] = [":1\r\n", "OOM "].map(|reply| replies.matches(reply).count());
         assert_eq!(copied + refused, 90, "{replies}");
         assert!((MAXMEMORY..HARD_LIMIT + MB).contains(&used(&three, 0)), "{kind}: {copied} copies");
         restart(&mut three, 2);
@@ -99,6 +99,104 @@ fn writes_in_flight_get_oom_on_all_replicas_alike() {
             ":1\r\n"
         );
     }
+}
+
+#[test]
+fn a_transaction_beyond_its_quota_changes_nothing() {
+    let mut three = start(1, 0);
+    let at = leader(&three);
+    fill(&mut three, at, 1);
+    three.sync_takes = 10 * MS;
+    for number in 1..=60 {
+        let (client, from, to) = (ClientId(number), format!("{at}:0"), number.to_string());
+        three.turn(at, |turn| turn.client_opened(client));
+        for words in [&["MULTI"][..], &["INCR", "count"], &["COPY", &from, &to], &["EXEC"]] {
+            three.request(at, client, words);
+        }
+    }
+    three.run(2_000 * MS);
+    let copies = 60 - three.answers(at).matches("-EXECABORT").count();
+    assert!((10..60).contains(&copies), "{copies} copies");
+    assert_eq!(three.ask(at, &["GET", "count"]), format!("$2\r\n{copies}\r\n"));
+    assert_eq!(three.ask(at, &["DBSIZE"]), format!(":{}\r\n", copies + 2));
+    assert_equal(&three, 1);
+}
+
+#[test]
+fn the_heap_of_a_script_follows_the_result_limit() {
+    let mut three = start(1, 0);
+    for first in ["", "redis.call('SET', 'k', 1)"] {
+        let reply = three.ask(0, &["EVAL", &format!("{first} return #('x'):rep(4e7)"), "1", "k"]);
+        assert!(reply.starts_with("-ERR the script needed more than 32 MB"), "{reply}");
+    }
+    assert_equal(&three, 1);
+}
+
+#[test]
+fn the_writers_of_a_leader_leave_room_in_its_log_for_other_nodes() {
+    let mut three = start(1, 0);
+    let (first, other) = (leader(&three), (leader(&three) + 1) % 3);
+    three.sync_takes = 100 * MS;
+    (0..80).for_each(|_| three.command(first, &["SET", "k", &"x".repeat(VALUE)]));
+    three.run(150 * MS);
+    three.command(other, &["SET", "small", "1"]);
+    three.run(1_000 * MS);
+    assert!(!three.nodes[first].pipeline.is_empty(), "the leader is still busy");
+    assert_eq!(three.answers(other), "+OK\r\n");
+}
+
+#[test]
+fn reads_that_wait_at_the_leader_do_not_hold_up_their_node() {
+    let mut three = start(1, 0);
+    let other = (leader(&three) + 1) % 3;
+    let members = Vec::from_iter((0..21_000).map(|member| member.to_string()));
+    let add = Vec::from_iter(["SADD", "set"].into_iter().chain(members.iter().map(String::as_str)));
+    assert_eq!(three.ask(other, &add), ":21000\r\n");
+    three.work_takes = 60_000 * MS;
+    for client in (1..=200).map(ClientId) {
+        three.turn(other, |turn| turn.client_opened(client));
+        three.request(other, client, &["SMEMBERS", "set"]);
+    }
+    assert_eq!(three.ask(other, &["SET", "small", "1"]), "+OK\r\n");
+}
+
+#[test]
+fn forwarded_commands_wait_for_room_in_their_link() {
+    let mut three = start(1, 0);
+    let other = (leader(&three) + 1) % 3;
+    three.nodes[other].unsent = 64 * MB;
+    three.run(500 * MS);
+    three.command(other, &["SET", "k", &"x".repeat(VALUE)]);
+    assert_eq!(three.nodes[other].engine.unsent_bytes(), 0);
+    assert!(three.nodes[other].sent.iter().all(|(_, bytes)| bytes.len() < 10_000));
+    three.nodes[other].unsent = 0;
+    three.run(500 * MS);
+    assert_eq!(three.answers(other), "+OK\r\n");
+}
+
+#[test]
+fn a_queue_of_long_writes_is_not_sent_again_for_each_of_them() {
+    let mut three = start(1, 0);
+    let other = (leader(&three) + 1) % 3;
+    three.sync_takes = 5 * MS;
+    (0..30).for_each(|_| three.command(other, &["SET", "k", &"x".repeat(VALUE)]));
+    three.run(3_000 * MS);
+    assert_eq!(three.answers(other), "+OK\r\n".repeat(30));
+    let sent: usize = three.nodes[other].sent.iter().map(|(_, bytes)| bytes.len()).sum();
+    assert!(sent < 3 * 30 * VALUE, "{sent} bytes");
+}
+
+#[test]
+fn an_evicted_client_learns_that_its_open_write_may_be_applied() {
+    let mut three = start(1, 0);
+    three.sync_takes = 5_000 * MS;
+    three.command(0, &["INCR", "k"]);
+    three.command(0, &["CLIENT", "SETNAME", &"x".repeat(VALUE)]);
+    three.turn(0, |turn| turn.client_opened(ClientId(1)));
+    three.request(0, ClientId(1), &["CONFIG", "SET", "maxmemory-clients", "100kb"]);
+    three.run(1_000 * MS);
+    assert_eq!(three.nodes[0].closed, [ClientId(0)]);
+    assert_eq!(three.answers_to(0, ClientId(0)).matches("-UNKNOWN").count(), 2);
 }
 
 #[test]

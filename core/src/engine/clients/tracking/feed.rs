@@ -26,7 +26,7 @@ const LATE: Span = Span::millis(100);
 const LINGER: Span = Span::millis(10_000);
 
 /// Bytes of a key in the table besides its name, and bytes of each reader.
-const KEY_BYTES: usize = 96;
+const KEY_BYTES: usize = 128;
 const READER_BYTES: usize = 2 * size_of::<Reader>();
 
 const _: () = assert!(3 * CHANGES_HOLD.0 + LATE.0 < SILENCE.0, "one lost answer costs no place");

@@ -33,6 +33,7 @@ use crate::engine::partitions::Partitions;
 use crate::ids::{ClientId, EngineId, Epoch, Key, Keyspace, PartitionId, Term};
 use crate::message::{ChangedKeys, Memo, Ticket};
 use crate::resp::{Args, Proto};
+use crate::session::NAME_BYTES;
 use crate::time::Instant;
 
 use feed::{Feed, News, PATIENCE};
@@ -172,6 +173,8 @@ impl Tracking {
         let is_broadcast = options.mode == TrackingMode::Broadcast;
         let reader = self.trackers.reader(client).expect("it has options");
         for (home, name) in reads {
+            // The table has a copy, and so has the open read.
+            context.sessions.room.take(2 * (name.len() + NAME_BYTES));
             match home.and_then(|id| self.feeds.get_mut(&id)) {
                 None => self.trackers.invalidate_behind_last(client, name, context),
                 Some(feed) => {

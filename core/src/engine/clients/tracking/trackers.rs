@@ -165,12 +165,20 @@ impl Trackers {
         TrackingCounts { clients: self.clients.len() as u64, prefixes, keys: 0 }
     }
 
-    /// Forgets the reads that are answered. Returns the memory of the open ones.
+    /// Forgets the reads that are answered. Returns the memory of the open ones, and of the
+    /// invalidations behind them.
     pub(super) fn count_open_reads(&mut self, context: &Context<'_>) -> usize {
         let ids: Vec<ClientId> = self.clients.keys().copied().collect();
         let bytes_of = |id| {
-            let reads = self.open_reads(id, context)?.reads.iter();
-            Some(reads.map(|(_, name)| name.len() + NAME_BYTES).sum::<usize>())
+            let Tracker { reads, repeated, .. } = self.open_reads(id, context)?;
+            reads.shrink_to(2 * reads.len());
+            Some(
+                reads
+                    .iter()
+                    .chain(&*repeated)
+                    .map(|(_, name)| name.len() + NAME_BYTES)
+                    .sum::<usize>(),
+            )
         };
         ids.into_iter().filter_map(bytes_of).sum()
     }

@@ -170,7 +170,7 @@ impl Log {
         let State { now, skew, is_sealed, trims_by_size, .. } = *self.state();
         let is_unsure = share.is_unsure || self.has_evicted_early || self.has_lost_writes;
         let texts = if self.has_lost_writes { Texts::default() } else { share.texts.clone() };
-        let mut state = State { now, skew, texts, is_sealed, is_unsure, trims_by_size, ..share };
+        let mut state = State { now, skew, texts, trims_by_size, is_sealed, is_unsure, ..share };
         state.database.expire(now);
         self.partitioning = Some(partitioning);
         self.replace_state(at, state);
