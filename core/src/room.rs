@@ -345,7 +345,7 @@ mod tests {
         let used = |evictable| Usage { memory: 400, evictable, ..Usage::default() };
         for other in [0, EVICTION_PAUSED, 400] {
             let room = room(used(EVICTION_PAUSED).plus(used(other)));
-            assert_eq!((room.lack(), room.excess()), (Some(Lack::ForNow(Resource::Memory)), 0));
+            assert_eq!((room.lack(), room.excess()), (Some(ForNow(Memory)), 0));
         }
     }
 

@@ -4,6 +4,9 @@ use std::path::Path;
 
 use rustix::process::{Resource, getrlimit};
 
+/// The stack of a thread that runs no commands. `ulimit -d` counts all of it.
+pub(crate) const SMALL_STACK: usize = 256 << 10;
+
 /// A limit of the system.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct Bound {

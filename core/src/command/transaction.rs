@@ -424,8 +424,8 @@ fn exec<'a>(args: &Args<'a>, apply: Apply<'_>, reply: &mut Reply<'_>) -> Done<'a
     let Some(keys) = keys else {
         return transaction.run(store, Applying { steps: usize::MAX, ..applying }, budget, reply);
     };
-    // A command may turn out to be too long or too large when others have changed their keys. So the
-    // transaction works on copies, which share large values.
+    // A command may turn out to be too long or too large when others have changed their keys. So
+    // the transaction works on copies, which share large values.
     let (mut part, start) = (store.part(keys.iter().copied()), reply.bytes_len());
     let steps = if may_take_long { applying.steps } else { usize::MAX };
     let done = transaction.run(&mut part, Applying { steps, ..applying }, budget, reply);

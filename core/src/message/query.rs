@@ -314,17 +314,7 @@ fn put_finding(buffer: &mut Vec<u8>, finding: &Finding<'_>) {
             put_u64(buffer, asked.0);
             put_u64(buffer, index.0);
         }
-        Finding::Users(UserList { as_of, term, digest, confirmed, users }) => {
-            put_u8(buffer, if term.is_some() { 10 } else { 2 });
-            if let Some(term) = term {
-                put_u64(buffer, term.0);
-            }
-            put_u64(buffer, as_of.0);
-            put_u128(buffer, digest);
-            put_u8(buffer, u8::from(confirmed));
-            put_u8(buffer, u8::from(users.is_some()));
-            put_bytes(buffer, users.unwrap_or_default());
-        }
+        Finding::Users(list) => put_users(buffer, list),
         Finding::Replicas { ticket, reached } => {
             put_u8(buffer, 3);
             put_ticket(buffer, ticket);
@@ -338,10 +328,9 @@ fn put_finding(buffer: &mut Vec<u8>, finding: &Finding<'_>) {
         }
         Finding::Received { series, sent, received, answered } => {
             put_u8(buffer, 5);
-            put_u64(buffer, series);
-            put_u64(buffer, sent);
-            put_u64(buffer, received);
-            put_u64(buffer, answered);
+            for number in [series, sent, received, answered] {
+                put_u64(buffer, number);
+            }
         }
         Finding::Changes(ChangedKeys { asked, after, term, last, keys, is_flush }) => {
             put_u8(buffer, 6);
@@ -372,6 +361,19 @@ fn put_finding(buffer: &mut Vec<u8>, finding: &Finding<'_>) {
             report.put(buffer);
         }
     }
+}
+
+fn put_users(buffer: &mut Vec<u8>, list: UserList<'_>) {
+    let UserList { as_of, term, digest, confirmed, users } = list;
+    put_u8(buffer, if term.is_some() { 10 } else { 2 });
+    if let Some(term) = term {
+        put_u64(buffer, term.0);
+    }
+    put_u64(buffer, as_of.0);
+    put_u128(buffer, digest);
+    put_u8(buffer, u8::from(confirmed));
+    put_u8(buffer, u8::from(users.is_some()));
+    put_bytes(buffer, users.unwrap_or_default());
 }
 
 pub(super) fn take_query_reply<'a>(reader: &mut Reader<'a>) -> Result<QueryReply<'a>, Malformed> {

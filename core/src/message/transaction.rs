@@ -1,7 +1,7 @@
 //! The queries of transactions across partitions, and their answers.
 //!
-//! Both have the format `kind u8 | batch | number u32 | bytes | bytes`, with zeros and empty strings
-//! for the fields that a kind lacks.
+//! Both have the format `kind u8 | batch | number u32 | bytes | bytes`, with zeros and empty
+//! strings for the fields that a kind lacks.
 
 use alloc::vec::Vec;
 

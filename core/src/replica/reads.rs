@@ -423,9 +423,8 @@ impl Replica {
         bytes.clear();
         let most = room_for_reply(request, self.reads.found_bytes, context);
         let mut reply = crate::resp::Reply::new(&mut bytes, *proto).within(most);
-        let outcome = if let Some(error) =
-            refusal(request, &self.store).or(is_locked.then_some(command::LOCKED))
-        {
+        let error = refusal(request, &self.store).or(is_locked.then_some(command::LOCKED));
+        let outcome = if let Some(error) = error {
             reply.error(error);
             Outcome::Done
         } else if spec.scope == Scope::Scan {
@@ -445,10 +444,8 @@ impl Replica {
             || (reply.is_spent() && awaits_room(request, &mut reply, context))
         {
             *context.scratch = bytes;
-            if outcome == Outcome::Overdue {
-                return Found::Overdue;
-            }
-            return self.read_later(request, reading, context);
+            let waits = outcome == Outcome::Overdue;
+            return if waits { Found::Overdue } else { self.read_later(request, reading, context) };
         }
         if self.eviction.tracks_accesses() && found.get().hits > 0 {
             self.note_hit(request, &mut bytes, context);

@@ -1,5 +1,5 @@
-//! The transactions that wait at the leader of partition 0. Each has come as a write, but enters the
-//! log only as its reply, together with the pieces of its batch.
+//! The transactions that wait at the leader of partition 0. Each has come as a write, but enters
+//! the log only as its reply, together with the pieces of its batch.
 //!
 //! **Invariant: numbered writes enter the log in the order of their arrival.** So the coordinator
 //! can tell beforehand which of them the replicas will take for repeated ones, and runs the others.

@@ -31,7 +31,7 @@ impl Sweeper {
         let (sender, jobs) = channel();
         thread::Builder::new()
             .name("sweeper".into())
-            .stack_size(crate::memory::SMALL_STACK)
+            .stack_size(crate::machine::SMALL_STACK)
             .spawn(|| jobs.into_iter().for_each(run))?;
         Ok(Self(sender))
     }

@@ -11,8 +11,6 @@ use driftless_core::budget::{Budget, Held, Holder, Report};
 pub(crate) use meter::{Kept, Meter, Metered};
 pub(crate) use pool::{Claim, MODEST_BYTES, Need, Owner, Pool};
 
-/// The stack of a thread that runs no commands. `ulimit -d` counts all of it.
-pub(crate) const SMALL_STACK: usize = 256 << 10;
 /// The process has this much memory for each connection at a port for HTTP, gRPC or lines. The
 /// buffers of one take up to an eighth of that.
 const PROCESS_BYTES_A_CONNECTION: usize = 192 << 10;

@@ -235,7 +235,7 @@ impl Draw<'_> {
                 if self.target.options().may_lose_writes()
                     && self.target.chances().plan.chance(1, 3) =>
             {
-                self.overrule(leader, span)
+                self.overrule(leader, span);
             }
             Fault::PowerCutAll => {
                 // Where writes may be lost, some nodes should keep theirs.

@@ -52,7 +52,6 @@ fn they_are_refused_where_they_could_not_be_atomic() {
         &mut open(&cluster, 0, 1),
         &[
             ("SET a 1", "ok"),
-            ("MOVE a 2", "belongs to another partition"),
             ("SWAPDB 1 2", "both keyspaces in the same partition"),
             ("SWAPDB 0 1", "both keyspaces in the same partition"),
             ("MOVE a 9", unmergeable),

@@ -240,7 +240,7 @@ impl Execution {
         }
     }
 
-    /// Fetches the text of the next command from a participant, then compiles it. `Err` is its reply.
+    /// Fetches the text of the next command from a participant, and compiles it. `Err`: its reply.
     fn begin_script(
         &mut self,
         rounds: &mut Rounds,

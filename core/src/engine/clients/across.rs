@@ -123,7 +123,9 @@ impl Submitter {
         let written = participants(&commands, context);
         if crate::context::writes(asked.spec) {
             let client = context.sessions.client_mut(ticket.client).expect("it has just asked");
-            written.into_iter().for_each(|id| client.written.add(id));
+            for id in written {
+                client.written.add(id);
+            }
         }
         let is_single = asked.spec.scope != Scope::Exec;
         let watched_under = (commands.watched() > 0).then_some(first);

@@ -296,9 +296,8 @@ impl Clients {
         let runs = bar.is_none() && !queues;
         let paused = paused || runs && self.raising.holds(client, (spec, args), eventual, context);
         let paused = paused || runs && self.order.holds(client, spec, home, context);
-        let waits =
-            runs && (paused || cramped || router::is_busy(spec, args, place, partitions, context));
-        if waits || (runs && self.awaits_census(client, spec, args, partitions, context)) {
+        let waits = || paused || cramped || router::is_busy(spec, args, place, partitions, context);
+        if runs && (waits() || self.awaits_census(client, spec, args, partitions, context)) {
             return Admission::Busy;
         }
         let checked = Checked { spec, home, eventual, queues, bar };

@@ -352,7 +352,7 @@ impl Home {
             }
             Self::Anywhere | Self::Scripted => {}
             Self::Consensus(home) if known.is_none_or(|known| known == home) => {
-                transaction.partition = Some(home)
+                transaction.partition = Some(home);
             }
             Self::Consensus(home) | Self::Across(home, _) if may_span => {
                 (transaction.partition, transaction.is_across) = (known.or(Some(home)), true);

@@ -149,8 +149,9 @@ fn the_writers_of_a_leader_leave_room_in_its_log_for_other_nodes() {
 fn reads_that_wait_at_the_leader_do_not_hold_up_their_node() {
     let mut three = start(1, 0);
     let other = (leader(&three) + 1) % 3;
-    let members = Vec::from_iter((0..21_000).map(|member| member.to_string()));
-    let add = Vec::from_iter(["SADD", "set"].into_iter().chain(members.iter().map(String::as_str)));
+    let members: Vec<_> = (0..21_000).map(|member| member.to_string()).collect();
+    let add: Vec<_> =
+        ["SADD", "set"].into_iter().chain(members.iter().map(String::as_str)).collect();
     assert_eq!(three.ask(other, &add), ":21000\r\n");
     three.work_takes = 60_000 * MS;
     for client in (1..=200).map(ClientId) {

@@ -12,7 +12,7 @@ use crate::app::resp::{Answer, Connection, unexpected};
 
 pub(super) const ONLY_TARGET: &str = "only the target has it";
 /// Expiry times may differ by this many milliseconds: each failover can add a message delay.
-const TOLERANCE_MS: u64 = 5_000;
+const TOLERANCE_MS: u64 = 1_000;
 
 /// A key on one side: `None` if it is missing or has expired, and an error if it cannot be read.
 pub(super) type Found = Result<Option<Digest>, String>;
@@ -38,7 +38,7 @@ pub(super) fn difference(source: &Found, target: &Found) -> Option<String> {
         (Ok(Some(Digest { expiries: one, .. })), Ok(Some(Digest { expiries: other, .. })))
             if one.len() != other.len() || !one.iter().zip(other).all(is_near) =>
         {
-            "the TTLs differ by more than 5 s"
+            "the TTLs differ by more than 1 s"
         }
         _ => return None,
     };

@@ -2,8 +2,8 @@
 //! pieces.
 //!
 //! The model runs the commands of the client on the union of the locked keys. It begins at some
-//! write of each piece, since a batch has several transactions. It must give the client's reply, and
-//! leave each partition as a later write of its piece did. So a piece has to repeat its draft.
+//! write of each piece, since a batch has several transactions. It must give the client's reply,
+//! and leave each partition as a later write of its piece did. So a piece has to repeat its draft.
 
 use std::collections::BTreeMap;
 use std::rc::Rc;

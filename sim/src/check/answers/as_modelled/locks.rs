@@ -119,7 +119,9 @@ fn translate(item: &Item, from: LogTime, to: LogTime) -> Item {
     let moved = |deadline: Option<i64>| deadline.map(|at| (at + shift).clamp(to.0 + 1, LATEST));
     let mut value = item.value.clone();
     if let Value::Hash(fields) = &mut value {
-        fields.values_mut().for_each(|field| field.deadline = moved(field.deadline));
+        for field in fields.values_mut() {
+            field.deadline = moved(field.deadline);
+        }
     }
     Item { value, deadline: moved(item.deadline) }
 }

@@ -314,10 +314,11 @@ impl Session {
 
 /// Whether the keys of some commands may lie in several partitions.
 pub(super) fn spans<'a>(
-    requests: impl Iterator<Item = &'a Request> + Clone,
+    requests: impl Iterator<Item = &'a Request>,
     partitionings: &[Partitioning],
 ) -> bool {
-    let homes = |all| requests.clone().flat_map(|it| it.homes(all)).collect::<BTreeSet<_>>();
+    let requests: Vec<_> = requests.collect();
+    let homes = |all| requests.iter().flat_map(|it| it.homes(all)).collect::<BTreeSet<_>>();
     partitionings.iter().any(|all| homes(all).len() > 1)
 }
 

@@ -283,8 +283,13 @@ pub(super) fn level_of_hidden(name: &[u8]) -> Option<u8> {
         b"notify-keyspace-events" | [_, _, _, _] => Some(0),
         b"closed" => Some(1),
         b"offset" => Some(6),
-        b"last batch" | [b'p', b'i', b'e', b'c', b'e', _, _, _, _] => Some(12),
-        b"bytes built" | b"removals" | b"retention" | b"script time" | [_, _, _] => Some(12),
+        b"last batch"
+        | [b'p', b'i', b'e', b'c', b'e', _, _, _, _]
+        | b"bytes built"
+        | b"removals"
+        | b"retention"
+        | b"script time"
+        | [_, _, _] => Some(12),
         _ => None,
     }
 }
