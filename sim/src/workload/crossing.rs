@@ -4,7 +4,7 @@
 use std::collections::BTreeSet;
 use std::ops::Range;
 
-use driftless_core::ring::Level;
+use driftless_core::ring::{Level, Ring};
 use driftless_core::rng::Chance;
 
 use crate::check::Moment;
@@ -190,9 +190,12 @@ impl Crossing {
             clients.check_serial_order(self.judged);
             self.judged += 1;
         }
-        let is_atomic = is_atomic(client, clients);
-        let lacks_setting =
-            clients.options.workload.transaction_mix().atomic_multi_key && !is_atomic;
+        let is_wanted = clients.options.workload.transaction_mix().atomic_multi_key;
+        let ring = ring_of(client, clients);
+        // A fixed ring lacks the setting, so there clients rely on an atomicity that nothing gives.
+        let is_atomic =
+            ring.is_some_and(|it| it.has_atomic_multi_key() || is_wanted && it.is_fixed());
+        let lacks_setting = is_wanted && !is_atomic && ring.is_some_and(|it| it.epoch().0 > 0);
         if lacks_setting && clients.machines.chances.workload.chance(1, 4) {
             return send_text(client, "RING SET atomic-multi-key yes", Awaited::Queued, clients);
         }
@@ -252,11 +255,10 @@ impl Crossing {
     }
 }
 
-/// Whether the engine of a client runs MSET, MGET and DEL as transactions.
-fn is_atomic(client: usize, clients: &Clients<'_>) -> bool {
+/// The ring that the engine of a client follows.
+fn ring_of<'a>(client: usize, clients: &'a Clients<'_>) -> Option<&'a Ring> {
     let (node, thread) = clients.connections.place_of(client);
-    let engine = clients.machines.nodes[node].threads[thread].engine.as_ref();
-    engine.is_some_and(|engine| engine.ring().has_atomic_multi_key())
+    Some(clients.machines.nodes[node].threads[thread].engine.as_ref()?.ring())
 }
 
 /// Shows a reply to the checker. Returns whether the request is known to have run.

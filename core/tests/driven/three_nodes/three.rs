@@ -9,7 +9,7 @@ use driftless_core::engine::describe_frames;
 use driftless_core::outputs::{DiskOp, FileId};
 use driftless_core::placement::{KeyspaceSet, Placement, Site};
 use driftless_core::resp::ArgsBuffer;
-use driftless_core::ring::{Member, Ring, Settings};
+use driftless_core::ring::{Level, Member, Ring, Settings};
 use driftless_core::rng::Seed;
 use driftless_core::{
     Admission, ClientId, ClusterId, Engine, Event, Instant, NodeId, Now, Outputs, Recovery,
@@ -97,14 +97,17 @@ impl Three {
 
     /// Starts a cluster whose ring can change, and which has a partition 0.
     pub(crate) fn founded(partitions: u32, factor: usize) -> Self {
-        Self::with_ring(partitions, Limits::default(), factor, |placement| {
+        let mut three = Self::with_ring(partitions, Limits::default(), factor, |placement| {
             let founders = placement.nodes().iter().copied().map(Member::new).collect();
             Ring::found(
                 placement,
                 founders,
                 Settings { factor: Some(factor), ..Settings::default() },
             )
-        })
+        });
+        let levels: Vec<_> = three.ring.nodes().map(|node| (node, Level::SPOKEN)).collect();
+        (0..levels.len()).for_each(|at| three.turn(at, |turn| turn.levels(&levels)));
+        three
     }
 
     fn with_ring(

@@ -178,7 +178,8 @@ impl Linearizable {
         let Some(token) = history::last_token(value) else { return };
         let operation = history.operation(id);
         let Some(copies) = log.copies(token) else {
-            if log.is_blind() {
+            // A decided write has no place in the log of its key yet, so `search` judges the read.
+            if log.is_blind() || log.is_decided(token) {
                 return;
             }
             found.report(NAME, || {

@@ -227,7 +227,7 @@ impl ReplyMatchesCommit {
     /// Checks that each write has taken effect at most once, and a refused one never.
     pub fn at_end(&self, history: &History, found: &mut Violations) {
         for operation in history.operations() {
-            if write_token(operation).is_some_and(|token| self.decided.contains(&token)) {
+            if write_token(operation).is_some_and(|token| self.is_decided(token)) {
                 self.require_commit(operation, history, &operation.reply, found);
             }
             let effects = write_token(operation).and_then(|token| self.effects.get(&token));
@@ -261,6 +261,11 @@ impl ReplyMatchesCommit {
         self.blind
     }
 
+    /// Whether a transaction across partitions has committed the write with a token.
+    pub(in crate::check) fn is_decided(&self, token: u32) -> bool {
+        self.decided.contains(&token)
+    }
+
     /// The committed copies of a token, if there are any.
     pub fn copies(&self, token: u32) -> Option<Copies> {
         *self.tokens.get(token as usize)?
@@ -275,7 +280,7 @@ impl ReplyMatchesCommit {
         found: &mut Violations,
     ) {
         let operation = history.operation(id);
-        if write_token(operation).is_none_or(|token| !self.decided.contains(&token)) {
+        if write_token(operation).is_none_or(|token| !self.is_decided(token)) {
             self.require_commit(operation, history, reply, found);
         }
     }

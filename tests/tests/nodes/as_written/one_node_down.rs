@@ -120,7 +120,14 @@ fn compare(lines: &[String], ports: (u16, u16), victims: &[usize]) {
 
 /// Founds a cluster, kills some nodes, and returns each command with its reply.
 fn walk(lines: &[String], (port, http): (u16, u16), victims: &[usize]) -> Vec<(String, String)> {
-    let variables = &[("DRIFTLESS_GRACE_S", "600"), ("DRIFTLESS_FSYNC", "never")];
+    // Up to twelve nodes share the machine. Only the killed ones may count as failed.
+    let variables = &[
+        ("DRIFTLESS_GRACE_S", "600"),
+        ("DRIFTLESS_FSYNC", "never"),
+        ("DRIFTLESS_DISK_STALL_MS", "30000"),
+        ("DRIFTLESS_ELECTION_TIMEOUT_MS", "1500"),
+        ("DRIFTLESS_REPLICATION_TIMEOUT_MS", "1000"),
+    ];
     let mut nodes = Nodes::start_lines(lines.to_vec(), variables);
     nodes.until(http, "GET /ring/status", |it| {
         it["state"] == "settled" && it["total_nodes"] == lines.len()

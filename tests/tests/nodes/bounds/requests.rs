@@ -87,7 +87,7 @@ impl Request<'_> {
     fn word(&self, argument: &Argument) -> String {
         let (group, by_name) = (self.spec.docs.group, self.spec.name.contains("lex"));
         let word = match (argument.name, argument.kind) {
-            ("numkeys" | "numfields", _) => return self.repeats.to_string(),
+            ("numkeys" | "numfields" | "numids", _) => return self.repeats.to_string(),
             ("by-pattern" | "get-pattern", _) => return format!("{STRING}*"),
             ("destination" | "destkey" | "dst" | "newkey", _) if group != "list" => NEW,
             (_, "key") => key_of(self.spec),
