@@ -2,6 +2,7 @@
 
 use std::fs::{self, Permissions};
 use std::os::unix::fs::PermissionsExt as _;
+use std::path::Path;
 
 use driftless_tests::cluster::{Cluster, binary};
 use driftless_tests::process::written_bytes;
@@ -39,13 +40,10 @@ pub(crate) fn run(&Copies { keys, requests }: &Copies) -> Result<(), Failure> {
     let written = written_bytes(plain.process(0)) as f64 / payload;
     println!("bytes written to disk: {written:.2} times the values; the limit is {MOST_WRITTEN}");
 
-    // The script goes with that cluster.
-    let script = plain.log_path(0).with_file_name("counted");
-    std::os::unix::fs::symlink(binary(), script.with_extension("node"))?;
-    let valgrind = r#"valgrind --tool=dhat --mode=copy --dhat-out-file="$0.dhat""#;
-    fs::write(&script, format!("#!/bin/sh\nexec {valgrind} \"$0.node\" \"$@\"\n"))?;
-    fs::set_permissions(&script, Permissions::from_mode(0o700))?;
-    let mut counted = Cluster::start_program(&script, 1, &["--fsync", "never"]);
+    let mut counted = under_valgrind(
+        r#"--tool=dhat --mode=copy --dhat-out-file="$0.out""#,
+        &plain.log_path(0).with_file_name("counted"),
+    )?;
     load(&counted)?;
     counted.stop(0);
     let copied = total_of(&counted.log(0)).ok_or("Valgrind has printed no total")? as f64 / payload;
@@ -53,6 +51,14 @@ pub(crate) fn run(&Copies { keys, requests }: &Copies) -> Result<(), Failure> {
 
     let is_within = written <= MOST_WRITTEN && copied <= MOST_COPIED;
     is_within.then_some(()).ok_or("a count is above its limit".into())
+}
+
+/// Starts a node by a new script. The options of Valgrind may name that script as `$0`.
+pub(crate) fn under_valgrind(options: &str, script: &Path) -> Result<Cluster, Failure> {
+    std::os::unix::fs::symlink(binary(), script.with_extension("node"))?;
+    fs::write(script, format!("#!/bin/sh\nexec valgrind {options} \"$0.node\" \"$@\"\n"))?;
+    fs::set_permissions(script, Permissions::from_mode(0o700))?;
+    Ok(Cluster::start_program(script, 1, &["--fsync", "never"]))
 }
 
 /// The number in a line such as `==7== Total:     8,192 bytes in 2 blocks`.

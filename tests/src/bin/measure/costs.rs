@@ -55,7 +55,7 @@ pub(crate) struct Speed {
 
 /// Runs one load without a pause.
 pub(crate) fn speed_of(port: u16, requests: u64, arguments: &[&str]) -> Result<Speed, Failure> {
-    let output = benchmark(port, requests, arguments).arg("--csv").output()?;
+    let output = benchmark(port, requests, &[&["--csv"], arguments].concat()).output()?;
     let said = String::from_utf8_lossy(&output.stdout) + String::from_utf8_lossy(&output.stderr);
     // A row has the test, the rate, and the mean, least, p50, p95, p99 and greatest latency.
     let numbers: Vec<f64> = said.split(['"', ',']).filter_map(|it| it.parse().ok()).collect();

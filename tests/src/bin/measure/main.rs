@@ -21,6 +21,8 @@ mod greedy;
 #[cfg(not(madsim))]
 mod hollow;
 mod idle;
+mod instructions;
+mod loads;
 mod machine;
 mod power_cuts;
 mod queue;
@@ -80,6 +82,8 @@ enum Command {
     Recording(recording::Recording),
     /// Compares processor time, throughput and latency with those of redis-server and its like.
     BesideRedis(beside_redis::BesideRedis),
+    /// Counts the instructions of the main loads, and fails above the baseline. It needs `valgrind`.
+    Instructions(instructions::Instructions),
     /// Counts how often a value of 4 KB is copied, and written to disk. It needs `valgrind`.
     Copies(copies::Copies),
     /// Compares the processor time of a restart with that of redis-server.
@@ -179,6 +183,7 @@ fn run(command: Command) -> Result<(), Failure> {
         Command::Channels(arguments) => channels::run(&arguments),
         Command::PowerCuts(arguments) => power_cuts::run(&arguments),
         Command::BesideRedis(arguments) => beside_redis::run(&arguments),
+        Command::Instructions(arguments) => instructions::run(&arguments),
         Command::Copies(arguments) => copies::run(&arguments),
         Command::Restart(arguments) => restart::run(&arguments),
         Command::Engines(arguments) => engines::run(&arguments),

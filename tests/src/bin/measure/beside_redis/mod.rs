@@ -5,10 +5,9 @@ mod setting;
 
 use std::path::PathBuf;
 
-use driftless_tests::info::connect;
-
 use crate::Failure;
 use crate::costs::{Service, Speed, costs_of, speed_of};
+use crate::loads::Load;
 use crate::redis_server::version_of;
 use crate::table::{Table, goal};
 use setting::{Contenders, Setting};
@@ -29,40 +28,41 @@ pub(crate) struct BesideRedis {
     requests: u64,
 }
 
-/// A test of `redis-benchmark`.
-#[derive(Clone, Copy, Debug)]
-struct Load {
-    command: &'static str,
-    pipeline: u64,
-    value_bytes: u64,
-    /// For the processor time, as a multiple of that of the cheapest other server.
-    goal: f64,
+/// A load, and its goal: the CPU time as a multiple of that of the cheapest other server.
+type Row = (Load, f64);
+
+const fn row(name: &'static str, pipeline: u64, value_bytes: u64, goal: f64) -> Row {
+    (Load::new(name, pipeline, value_bytes), goal)
 }
 
-const fn load(command: &'static str, pipeline: u64, value_bytes: u64, goal: f64) -> Load {
-    Load { command, pipeline, value_bytes, goal }
-}
-
-/// Each GET follows a SET of its size, whose keys it reads.
-const UNSYNCED: [Load; 9] = [
-    load("set", 1, 64, 0.9),
-    load("get", 1, 64, 0.9),
-    load("set", 16, 64, 0.7),
-    load("get", 16, 64, 0.7),
-    load("incr", 16, 64, 0.8),
-    load("hset", 16, 64, 0.8),
-    load("lpush", 16, 64, 0.8),
-    load("set", 16, 4096, 2.0),
-    load("get", 16, 4096, 0.9),
+/// Each read follows a SET of its size.
+const UNSYNCED: &[Row] = &[
+    row("set", 1, 64, 0.9),
+    row("get", 1, 64, 0.9),
+    row("set", 16, 64, 0.7),
+    row("get", 16, 64, 0.7),
+    row("mget", 16, 64, 0.9),
+    row("incr", 16, 64, 0.9),
+    row("hset", 16, 64, 0.9),
+    row("lpush", 16, 64, 0.9),
+    row("zadd", 16, 64, 0.9),
+    row("xadd", 16, 64, 0.9),
+    row("limit", 16, 64, 0.9),
+    row("job", 16, 64, 0.9),
+    row("loop", 16, 64, 1.2),
+    row("set", 16, 4096, 2.0),
+    row("get", 16, 4096, 0.9),
 ];
-const SYNCED: [Load; 3] =
-    [load("set", 1, 64, 0.9), load("set", 16, 64, 0.5), load("set", 16, 4096, 0.8)];
-const REPLICATED: [Load; 5] = [
-    load("set", 1, 64, 1.0),
-    load("get", 1, 64, 1.0),
-    load("set", 16, 64, 0.6),
-    load("get", 16, 64, 0.8),
-    load("set", 16, 4096, 1.0),
+const SYNCED: &[Row] =
+    &[row("set", 1, 64, 0.9), row("set", 16, 64, 0.5), row("set", 16, 4096, 0.8)];
+const REPLICATED: &[Row] = &[
+    row("set", 1, 64, 1.0),
+    row("get", 1, 64, 1.0),
+    row("set", 16, 64, 0.6),
+    row("get", 16, 64, 0.8),
+    row("limit", 16, 64, 0.9),
+    row("job", 16, 64, 0.9),
+    row("set", 16, 4096, 0.7),
 ];
 
 /// The figures of one server under one load.
@@ -83,10 +83,10 @@ pub(crate) fn run(arguments: &BesideRedis) -> Result<(), Failure> {
     let is_chosen = |it: &Setting| arguments.settings.is_empty() || arguments.settings.contains(it);
     for setting in Setting::ALL.into_iter().filter(is_chosen) {
         let contenders = Contenders::start(setting, &arguments.servers)?;
-        let loads: &[Load] = match setting {
-            Setting::Unsynced => &UNSYNCED,
-            Setting::Synced => &SYNCED,
-            Setting::Replicated | Setting::AtFollower => &REPLICATED,
+        let loads = match setting {
+            Setting::Unsynced => UNSYNCED,
+            Setting::Synced => SYNCED,
+            Setting::Replicated | Setting::AtFollower => REPLICATED,
         };
         println!("\n{}", setting.description());
         let names = arguments.servers.iter().map(|it| it.file_name().unwrap_or_default());
@@ -95,27 +95,41 @@ pub(crate) fn run(arguments: &BesideRedis) -> Result<(), Failure> {
         let mut headings = vec!["                load"];
         headings.extend(names.iter().map(String::as_str).chain(["ratio", "goal"]));
         let table = Table::new(&headings, loads.len() as u64);
-        for load in loads {
-            table.doing(load.command);
-            let requests = arguments.requests / load.share(setting);
-            let figures = measure(*load, &contenders.services(), requests, arguments.rounds)?;
-            show(&table, *load, &figures);
+        for &(load, most) in loads {
+            table.doing(load.name);
+            let requests = arguments.requests / share(load, setting);
+            let figures = measure(load, &contenders.services(), requests, arguments.rounds)?;
+            show(&table, (load, most), &figures);
             table.step();
         }
+        show_lone_client(&table, &contenders.services())?;
     }
     Ok(())
 }
 
-impl Load {
-    /// Slow loads have fewer commands, by this factor.
-    fn share(self, setting: Setting) -> u64 {
-        let is_synced = setting != Setting::Unsynced && self.command != "get";
-        match (self.pipeline, self.value_bytes) {
-            (1, _) if is_synced => 20,
-            (1, _) | (_, 1000..) => 5,
-            _ => 1 + u64::from(is_synced),
-        }
+/// Slow loads have fewer commands, by this factor.
+fn share(load: Load, setting: Setting) -> u64 {
+    let is_synced = setting != Setting::Unsynced && !load.is_read();
+    match (load.pipeline, load.value_bytes) {
+        (1, _) if is_synced => 20,
+        (1, _) | (_, 1000..) => 5,
+        _ => load.weight() + u64::from(is_synced),
     }
+}
+
+/// Shows the mean and the p99 latency of one client, which no batching may raise.
+fn show_lone_client(table: &Table, all: &[Service]) -> Result<(), Failure> {
+    for test in ["set", "get"] {
+        let (mut cells, mut means) = (vec![format!("{test} -c 1: mean, p99")], Vec::new());
+        for service in all {
+            let speed = speed_of(service.port, 2_000, &["-c", "1", "-t", test])?;
+            means.push(1e6 / speed.per_second);
+            cells.push(format!("{:.0} us, {:.0} us", 1e6 / speed.per_second, 1e3 * speed.p99_ms));
+        }
+        cells.extend([format!("{:.2}", ratio(&means)), String::new()]);
+        table.row(&cells);
+    }
+    Ok(())
 }
 
 /// The figures of each service, in the round with the median ratio.
@@ -125,13 +139,8 @@ fn measure(
     requests: u64,
     rounds: u32,
 ) -> Result<Vec<Figures>, Failure> {
-    let Load { command, pipeline, value_bytes, .. } = load;
-    let options = format!("-r 100000 -t {command} -P {pipeline} -d {value_bytes}");
-    let options: Vec<&str> = options.split(' ').collect();
-    for service in all.iter().filter(|_| command != "get") {
-        redis::cmd("FLUSHALL")
-            .exec(&mut connect(&format!("redis://127.0.0.1:{}/", service.port))?)?;
-    }
+    let options = all.iter().try_fold(Vec::new(), |_, service| load.arguments(service.port))?;
+    let options: Vec<&str> = options.iter().map(String::as_str).collect();
     let rounds = (0..rounds.max(1) as usize).map(|round| costs_of(all, round, requests, &options));
     let mut rounds = rounds.collect::<Result<Vec<_>, _>>()?;
     rounds.sort_by(|one, other| ratio(one).total_cmp(&ratio(other)));
@@ -148,12 +157,12 @@ fn ratio(costs: &[f64]) -> f64 {
     own / others.iter().copied().fold(f64::INFINITY, f64::min)
 }
 
-fn show(table: &Table, load: Load, all: &[Figures]) {
+fn show(table: &Table, (load, most): Row, all: &[Figures]) {
     let ratio = ratio(&all.iter().map(|figures| figures.cost).collect::<Vec<_>>());
-    let mut cells = vec![format!("{} -P {} -d {}", load.command, load.pipeline, load.value_bytes)];
+    let mut cells = vec![format!("{} -P {} -d {}", load.name, load.pipeline, load.value_bytes)];
     cells.extend(all.iter().map(|Figures { cost, speed }| {
         format!("{cost:6.2} {:6.0} {:6.1}", speed.per_second / 1000.0, speed.p99_ms)
     }));
-    cells.extend([format!("{ratio:.2}"), goal(format!("{:.1}", load.goal), ratio <= load.goal)]);
+    cells.extend([format!("{ratio:.2}"), goal(format!("{most:.1}"), ratio <= most)]);
     table.row(&cells);
 }

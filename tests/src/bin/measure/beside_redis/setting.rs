@@ -28,7 +28,7 @@ impl Setting {
             Self::Unsynced => "one node with --fsync never; the others have no disk",
             Self::Synced => "one node; all servers sync every write",
             Self::Replicated => {
-                "three nodes; the others have two replicas; all sync and are counted"
+                "three nodes, clients at the first; the others have two replicas; all sync and are counted"
             }
             Self::AtFollower => "the same, but the clients of Driftless use a follower",
         }
@@ -48,8 +48,16 @@ impl Contenders {
     pub(super) fn start(setting: Setting, programs: &[PathBuf]) -> Result<Self, Failure> {
         let nodes = if matches!(setting, Setting::Unsynced | Setting::Synced) { 1 } else { 3 };
         let is_synced = setting != Setting::Unsynced;
-        let own = Cluster::start(nodes, &["--fsync", if is_synced { "always" } else { "never" }]);
-        let node = (leader(&own) + usize::from(setting == Setting::AtFollower)) % nodes;
+        let fsync = ["--fsync", if is_synced { "always" } else { "never" }];
+        let mut own = Cluster::start(nodes, &fsync);
+        if setting == Setting::AtFollower {
+            // Otherwise the leader would follow the clients.
+            own.stop(0);
+            own.set_arguments(0, &[&fsync[..], &["--primary"]].concat());
+            own.restart(0);
+            until("the primary leads", || (leader(&own) == 0).then_some(()));
+        }
+        let node = usize::from(setting == Setting::AtFollower);
         let start = |(number, program): (usize, &PathBuf)| {
             // These folders go with the cluster.
             let folder = own.log_path(0).with_file_name(format!("other-{number}"));
