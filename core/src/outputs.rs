@@ -427,7 +427,8 @@ pub enum DiskOp {
         token: SyncToken,
     },
     /// Report `token` once all earlier operations are done. Their bytes then survive the end of
-    /// this process, but perhaps not a loss of power.
+    /// this process, but perhaps not a loss of power. See also
+    /// [`crate::Recovery::with_overlapping_syncs`].
     Report {
         /// Handed back through [`crate::Turn::disk_synced`].
         token: SyncToken,

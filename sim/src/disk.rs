@@ -136,8 +136,17 @@ impl Disk {
 
     /// Completes a sync of all writes to a file.
     pub fn synced(&mut self, pool: &mut Pool, id: FileId) {
+        self.sync_first(self.unsynced_writes(id), pool, id);
+    }
+
+    pub(crate) fn unsynced_writes(&self, id: FileId) -> usize {
+        self.files.iter().rfind(|file| file.id == id).map_or(0, |file| file.pending.len())
+    }
+
+    /// Completes a sync that began when the file had this many unsynced writes.
+    pub(crate) fn sync_first(&mut self, writes: usize, pool: &mut Pool, id: FileId) {
         let file = self.file_or_new(id);
-        while let Some(write) = file.pending.pop_front() {
+        for write in file.pending.drain(..writes.min(file.pending.len())) {
             put(&mut file.durable, write.offset as usize, &write.bytes);
             if file.placed.len() == PLACED {
                 file.placed.pop_front();

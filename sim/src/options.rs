@@ -147,7 +147,8 @@ pub struct DiskSettings {
     pub latency: Time,
     /// How much longer a usual sync may take.
     pub spread: Time,
-    /// Syncs in 10,000 that take a hundred times as long.
+    /// Syncs in 10,000 that take a hundred times as long. The digits from a million on are
+    /// the setting `snapshot_sync`, in microseconds.
     pub hiccups: u64,
     /// Bytes written in a millisecond.
     pub bytes: u64,
@@ -459,6 +460,27 @@ impl Workload {
         self.transactions = mix.share.min(100)
             + mix.crossing.min(999) * 1_000
             + u64::from(mix.atomic_multi_key) * 1_000_000;
+    }
+}
+
+impl DiskSettings {
+    const PACKED: u64 = 1_000_000;
+
+    pub(crate) fn hiccup_rate(&self) -> u64 {
+        self.hiccups % Self::PACKED
+    }
+
+    pub(crate) fn set_hiccup_rate(&mut self, rate: u64) {
+        self.hiccups = self.hiccups - self.hiccup_rate() + rate.min(10_000);
+    }
+
+    /// The extra time of each sync of a snapshot. Unless it is 0, syncs overlap, as in the node.
+    pub(crate) fn snapshot_sync(&self) -> Time {
+        self.hiccups / Self::PACKED * 1_000
+    }
+
+    pub(crate) fn set_snapshot_sync(&mut self, time: Time) {
+        self.hiccups = self.hiccup_rate() + time.min(3_600 * SECOND) / 1_000 * Self::PACKED;
     }
 }
 

@@ -114,6 +114,7 @@ pub struct EngineStart {
     pub(crate) now: Now,
     pub(crate) config: EngineConfig,
     budget: Budget,
+    syncs_overlap: bool,
     /// The settings of the server. The configuration has names that serde cannot restore.
     settings: Vec<(String, String)>,
     placement: Placement,
@@ -142,6 +143,7 @@ impl EngineStart {
             now,
             config: config.clone(),
             budget: Budget::default(),
+            syncs_overlap: false,
             settings: settings.map(|(name, value)| ((*name).to_owned(), value.clone())).collect(),
             placement: placement.clone(),
             ring: first.encode(),
@@ -161,6 +163,12 @@ impl EngineStart {
         Self { budget, ..self }
     }
 
+    /// Takes the argument of [`Recovery::with_overlapping_syncs`].
+    #[must_use]
+    pub fn with_overlapping_syncs(self, syncs_overlap: bool) -> Self {
+        Self { syncs_overlap, ..self }
+    }
+
     /// Begins the same recovery. The names of the settings are never freed.
     pub(crate) fn recovery(self) -> Result<Recovery, Malformed> {
         let Self { mut config, settings, placement, ring, is_newcomer, me, seed, listing, .. } =
@@ -173,7 +181,10 @@ impl EngineStart {
         config.server.settings =
             settings.into_iter().map(|(name, value)| (&*name.leak(), value)).collect();
         let recovery = Recovery::new(config, &Arc::new(placement), seed, &listing);
-        Ok(recovery.with_ring(ring, me).with_budget(self.budget))
+        Ok(recovery
+            .with_ring(ring, me)
+            .with_budget(self.budget)
+            .with_overlapping_syncs(self.syncs_overlap))
     }
 
     pub(crate) fn settings(&self) -> &[(String, String)] {

@@ -4,6 +4,7 @@
 //! `keys.afford(count)?`. If they are too many for a turn, it stops, and the command becomes a
 //! [`LongCommand`]: its arguments, and a store with only its keys. Large values are shared, not
 //! copied, so this takes little time. Any thread can run it, with the same result as within a turn.
+//! KEYS and the patterns of SORT do not name their keys, so they borrow the whole keyspace.
 
 use alloc::vec::Vec;
 use core::cell::Cell;
@@ -19,6 +20,7 @@ use crate::command::run::{
 use crate::command::scope::Scope;
 use crate::command::sort::patterns;
 use crate::command::spec::Spec;
+use crate::command::table::CommandId;
 use crate::command::transaction::Transaction;
 use crate::config::Bug;
 use crate::ids::{Key, Keyspace};
@@ -83,6 +85,7 @@ const FRAMING_BYTES: usize = 32;
 /// Bytes of a store with few keys, and of the places of its command in queues.
 const PART_BYTES: usize = 2 << 10;
 
+const KEYS: CommandId = CommandId::named("keys");
 const STOPPED: &str = "the write was read before it stopped";
 
 /// The state of the partition that the command sees, besides its keys.
@@ -169,8 +172,17 @@ impl LongCommand {
         store: &Store,
     ) -> Self {
         let mut buffer = ArgsBuffer::default();
-        let store = store.part(needed_by(spec, &args.decode(&mut buffer), keyspace).into_iter());
-        Self { spec, keyspace, proto, args, store, state, most: usize::MAX, skew: 0 }
+        let words = args.decode(&mut buffer);
+        let mut part = store.part(needed_by(spec, &words, keyspace).into_iter());
+        if spec.id == KEYS || !patterns(spec, &words).is_empty() {
+            store.lend(keyspace, &mut part);
+        }
+        Self { spec, keyspace, proto, args, store: part, state, most: usize::MAX, skew: 0 }
+    }
+
+    /// Whether it borrows a keyspace, which should not change until it ends.
+    pub(crate) fn borrows(&self) -> bool {
+        self.store.has_loan()
     }
 
     /// Bounds its reply, as [`Reply::within`] does.
@@ -255,7 +267,7 @@ impl LongCommand {
             State::Read { log, clock, chance, bug } => {
                 let steps = usize::MAX;
                 let reading = Reading { log, clock, chance, found: &found, steps, bug };
-                read_with_skew(spec, keyspace, &words, (reading, skew), &store, reply)
+                read_with_skew(spec, keyspace, &words, (reading, skew), store.whole(), reply)
             }
             State::Write { now, version, budget, room, bug } => {
                 let steps = usize::MAX;
@@ -270,6 +282,7 @@ impl LongCommand {
                 Outcome::Done
             }
         };
+        store.end_loan();
         bytes.shrink_to(bytes.len() + bytes.len() / 8);
         let reply = (outcome == Outcome::Done).then_some(bytes);
         // The keys of a read are dropped here. That may free many pages.
@@ -296,6 +309,24 @@ pub(crate) fn can_run_later(spec: &Spec, args: &Args<'_>) -> bool {
         && !spec.runs_script()
         && spec.name != "watch"
         && patterns(spec, args).is_empty()
+}
+
+/// About how many keys a read visits that it does not name.
+pub(crate) fn unnamed_keys(
+    spec: &Spec,
+    keyspace: Keyspace,
+    args: &Args<'_>,
+    store: &Store,
+) -> usize {
+    if spec.id == KEYS {
+        return store.len(keyspace) as usize;
+    }
+    let count = patterns(spec, args).len();
+    let source = (count > 0).then(|| store.get(Key { keyspace, name: args.at(1) })).flatten();
+    match source {
+        Some(Value { content: Content::Items(items), .. }) => count * items.len(),
+        _ => 0,
+    }
 }
 
 /// Whether a part of a store shares a value. It may copy shorter ones.

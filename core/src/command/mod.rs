@@ -85,8 +85,8 @@ pub use import::{Import, Imported, RING_IMPORT};
 pub(crate) use keyspaces::{
     MOVE, MOVE_APART, SWAP_APART, SWAPDB, crosses_keyspaces, keyspaces_of, swaps_apart,
 };
-pub(crate) use long::can_run_later;
 pub use long::{LongCommand, LongResult, keys_of};
+pub(crate) use long::{can_run_later, unnamed_keys};
 pub use merge::merge;
 pub(crate) use moments::{may_name_moment, shift_moments, shows_moment};
 pub(crate) use notes::{Note, Notes};

@@ -137,8 +137,7 @@ impl<'a> Options<'a> {
             Content::Items(items) if !matches!(items.kind(), Kind::Hash | Kind::Stream) => items,
             _ => return Err(texts::WRONG_TYPE.into()),
         };
-        // Patterns read keys that the arguments do not name.
-        if self.by.is_none() && self.gets.is_empty() {
+        if (self.by.is_none() && self.gets.is_empty()) || source.may_borrow_for(items.len()) {
             source.afford(items.len())?;
         }
         let kind = items.kind();
@@ -248,6 +247,8 @@ trait Source {
     fn sees(&self, value: Value<'_>) -> Result<bool, Stop<'static>>;
     /// Stops a command that would visit too many items for a turn.
     fn afford(&self, steps: usize) -> Result<(), Stop<'static>>;
+    /// Whether patterns for so many elements need another thread. Else they count no steps.
+    fn may_borrow_for(&self, elements: usize) -> bool;
 }
 
 impl Source for Keys<'_> {
@@ -256,7 +257,8 @@ impl Source for Keys<'_> {
     }
 
     fn value(&self, name: &[u8]) -> Result<Option<Value<'_>>, Stop<'static>> {
-        Ok(self.get(name))
+        let value = self.store.whole().get(self.key(name));
+        Ok(value.filter(|value| value.ends_at().is_none_or(|at| at > self.now())))
     }
 
     fn sees(&self, value: Value<'_>) -> Result<bool, Stop<'static>> {
@@ -265,6 +267,10 @@ impl Source for Keys<'_> {
 
     fn afford(&self, steps: usize) -> Result<(), Stop<'static>> {
         Keys::afford(self, steps)
+    }
+
+    fn may_borrow_for(&self, elements: usize) -> bool {
+        elements > self.applying.steps
     }
 }
 
@@ -283,6 +289,11 @@ impl Source for View<'_> {
 
     fn afford(&self, steps: usize) -> Result<(), Stop<'static>> {
         View::afford(self, steps)
+    }
+
+    /// For a read, its replica decides that: it has to hold writes back meanwhile.
+    fn may_borrow_for(&self, _: usize) -> bool {
+        false
     }
 }
 

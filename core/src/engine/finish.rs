@@ -17,6 +17,7 @@ impl Engine {
         disk.check(heartbeats, partitions, context);
         if heartbeats.tick(partitions, context) {
             strays.hand_back(partitions, context);
+            strays.follow_clients(&mut self.ring.reports, partitions, context);
             verifying.go_on(partitions, context);
             self.ring.tick(partitions, context);
             neighbours::spread_ring(context);

@@ -56,6 +56,7 @@ pub struct Recovery {
     loaded: Loaded,
     /// Whether a loss is accepted, and the ring is not known yet.
     salvages_all: bool,
+    syncs_overlap: bool,
 }
 
 impl Recovery {
@@ -86,6 +87,7 @@ impl Recovery {
             begins_with: None,
             loaded,
             salvages_all,
+            syncs_overlap: false,
         }
     }
 
@@ -101,6 +103,14 @@ impl Recovery {
     #[must_use]
     pub fn with_budget(self, budget: Budget) -> Self {
         Self { budget, ..self }
+    }
+
+    /// Lets a sync of the log, a sync of a snapshot and a report be in flight at once. The driver
+    /// may finish them in any order, and a report then waits only for earlier writes of segments.
+    /// Without this call, there is one at a time.
+    #[must_use]
+    pub fn with_overlapping_syncs(self, syncs_overlap: bool) -> Self {
+        Self { syncs_overlap, ..self }
     }
 
     /// Reads only terms and votes, for [`Recovery::hard_states`]. `earlier`: the result of an
@@ -212,6 +222,7 @@ impl Recovery {
             sync_every: config.timing.sync_every,
         };
         let (mut found, mut wal) = wal.finish(begin);
+        wal.set_overlap(self.syncs_overlap);
         wal.flush(now.mono, &mut out.disk);
         out.events.append(&mut found.events);
         let users = UsersCopy::recover(&mut found);

@@ -51,10 +51,10 @@ impl Turn<'_> {
             return;
         };
         let mut durable = core::mem::take(&mut disk.durable);
-        shared.wal.synced(token, &mut self.out.disk, &mut |news| durable.push(news));
-        if disk.stalls_at.take().is_some() {
+        if disk.stalls_at.take_if(|_| shared.wal.awaits(token)).is_some() {
             clients.delays.note(LatencyEvent::DiskSync, shared.now.mono.since(disk.syncs_since));
         }
+        shared.wal.synced(token, &mut self.out.disk, &mut |news| durable.push(news));
         let mut has_ring = false;
         for news in durable.drain(..) {
             has_ring |= matches!(news, Durable::Snapshot { partition: PartitionId::RING_COPY, .. });

@@ -78,6 +78,15 @@ impl Placement {
         Self { partitioning: partitioning.expect("the partitions are the same"), ..self }
     }
 
+    /// Prefers the lowest node as the leader of a sole partition: most clients connect to that one.
+    #[must_use]
+    pub fn with_first_node_leading(mut self) -> Self {
+        if self.partitions() == 1 {
+            self.replicas.sort_unstable();
+        }
+        self
+    }
+
     /// The partitions.
     pub fn partitioning(&self) -> &Partitioning {
         &self.partitioning

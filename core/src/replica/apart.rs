@@ -5,6 +5,8 @@
 //! keys of the write do not change meanwhile, and all replicas have the same result. Reads of other
 //! keys go on, and so do heartbeats and the log.
 //!
+//! Nor does it apply anything while a read borrows a whole keyspace.
+//!
 //! Long answers are not copied within a turn either. The other thread also encodes them for the
 //! node that forwarded the command, and that node decodes them on another thread.
 
@@ -27,6 +29,8 @@ use crate::time::Instant;
 pub(super) struct LongCommands {
     /// The write that runs outside of turns.
     running: Option<Running>,
+    /// The number of the command that borrows a keyspace.
+    borrower: Option<u64>,
     /// The number of the last command that began.
     number: u64,
     /// When to tell other nodes that their commands still run.
@@ -37,6 +41,11 @@ impl LongCommands {
     /// Whether a write runs.
     pub(super) fn has_write(&self) -> bool {
         self.running.is_some()
+    }
+
+    /// Whether nothing may be applied.
+    pub(super) fn holds_store(&self) -> bool {
+        self.has_write() || self.borrower.is_some()
     }
 
     /// A command begins that takes longer than a turn may. Returns its number.
@@ -105,6 +114,10 @@ impl Replica {
         context: &mut Context<'_>,
     ) -> u64 {
         let (partition, number) = (self.id, self.long_commands.begin(context));
+        if command.borrows() {
+            assert!(!self.long_commands.holds_store(), "one command at a time borrows the keys");
+            self.long_commands.borrower = Some(number);
+        }
         command_apart(command, origin, (partition, number), context);
         number
     }
@@ -132,6 +145,7 @@ impl Replica {
         outbox: &mut Outbox,
         context: &mut Context<'_>,
     ) {
+        self.long_commands.borrower.take_if(|borrower| *borrower == number);
         let Some(running) = self.long_commands.running.take_if(|running| running.number == number)
         else {
             return self.reads.on_done(number, *result, context);

@@ -145,7 +145,7 @@ impl Replica {
     /// Whether committed entries wait for the next turn.
     pub(crate) fn is_behind(&self) -> bool {
         self.applied < self.raft.commit()
-            && !self.long_commands.has_write()
+            && !self.long_commands.holds_store()
             && !self.scripts.holds_store()
             && !self.scrub.has_dropped_keys()
     }
@@ -178,6 +178,10 @@ impl Replica {
             let position = Position { index, place: place.number };
             prefetch(place.number, &body[place.start..], &self.store);
             self.look_up_beside(&mut answer, position, context);
+            if self.long_commands.holds_store() {
+                self.applying.place = Some(place);
+                break;
+            }
             if planted!(TransactionSeenHalfDone, bug) {
                 self.show_half(position, &body[place.start..], now, context);
             }

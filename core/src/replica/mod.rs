@@ -9,12 +9,14 @@ mod channels;
 mod claims;
 mod clock;
 mod closing;
+mod demand;
 mod events;
 mod eviction;
 pub(crate) mod forwarding;
 mod freshness;
 mod held;
 mod hold;
+mod look;
 mod memory;
 mod moves;
 pub(crate) mod offline;
@@ -115,10 +117,12 @@ pub(crate) struct Replica {
     expiry: Index,
     /// The term and epoch of the last seal, or end of a seal, that was proposed here.
     seal_proposed: (Term, Epoch),
-    /// The reads and writes that it has taken as a leader.
-    pub(crate) commands: u64,
+
     /// The same for the last operation that closes keyspaces.
     close_proposed: (Term, Epoch),
+    /// The reads and writes that it has taken as a leader.
+    pub(crate) commands: u64,
+    pub(crate) demand: demand::Demand,
     pub(crate) snapshot: snapshot::Snapshots,
     scrub: scrub::Scrub,
     /// The data lost to damage, until a snapshot of the rest is on disk.
@@ -171,8 +175,10 @@ impl Replica {
             touched: Touched::default(),
             expiry: Index(0),
             seal_proposed: (Term(0), Epoch(0)),
-            commands: 0,
+
             close_proposed: (Term(0), Epoch(0)),
+            commands: 0,
+            demand: demand::Demand::default(),
             snapshot: snapshot::Snapshots::default(),
             scrub: scrub::Scrub::default(),
             loss: None,

@@ -3,23 +3,22 @@
 
 use alloc::boxed::Box;
 use alloc::vec::Vec;
-use core::cell::Cell;
 
 use crate::answer_budget::AnswerBudget;
 use crate::command::spec::flag;
-use crate::command::{self, LongCommand, LongResult, Outcome, Reading, Scope, Spec};
+use crate::command::{self, LongCommand, LongResult, Spec};
 use crate::config::{self, Flaw, planted};
-use crate::context::read_queue::{awaits_room, room_for_reply};
-use crate::context::{Context, Origin, Request, scan};
+
+use crate::context::{Context, Origin, Request};
 use crate::ids::{Index, Keyspace};
 use crate::message::Fate;
 use crate::replica::Replica;
 use crate::replica::changes::anyone_tells;
-use crate::replica::closing::refusal;
+
 use crate::replica::forwarding::{OVERTAKEN, Outbox};
 use crate::replica::read_order::{LatestReads, PASSED};
 use crate::resp::{Args, ArgsBuffer, Proto};
-use crate::ring::Level;
+
 use crate::session::Holding;
 use crate::time::{Span, WallTime};
 
@@ -76,7 +75,7 @@ enum State {
 pub(super) enum Found {
     /// This answer, with its hits and misses.
     Answer(Vec<u8>, command::Found),
-    /// Nothing, until the log's time has passed the clock, or a script or a lock has ended.
+    /// Nothing, until the log's time has passed the clock, or a script, lock or loan has ended.
     Overdue,
     /// Nothing yet: the command takes longer than a turn may.
     Long(Box<LongCommand>),
@@ -110,9 +109,9 @@ pub(super) struct Reads {
     /// The reads that have gone ahead of waiting ones.
     ahead: LatestReads,
     /// Bytes in the answers of waiting reads.
-    found_bytes: usize,
+    pub(super) found_bytes: usize,
     /// The expected size of the next reads.
-    finds: AnswerBudget,
+    pub(super) finds: AnswerBudget,
     /// The round that this turn's reads share; 0 if none was begun.
     turn_round: u64,
     /// The lease is old and reads go on, so an entry will renew it.
@@ -382,77 +381,6 @@ impl Replica {
         let may = self.raft.leading().is_some_and(|it| !it.has_ordered()) && !self.is_corrupt();
         let entry = if may { self.push_expiry(context) } else { self.raft.log.last() };
         Position::after(entry)
-    }
-
-    /// Lets a read look at the store now. If it has waited, it goes by the time when it `arrived`.
-    pub(super) fn look(
-        &mut self,
-        request: &Request<'_>,
-        arrived: Option<WallTime>,
-        context: &mut Context<'_>,
-    ) -> Found {
-        let Request { spec, keyspace, proto, args, .. } = request;
-        // The history of changes hides a script that is half done, but the keys do not.
-        if self.store.has_open_journal()
-            && planted!(spec.scope != Scope::Changes, context.config.bug, ScriptSeenHalfDone => false)
-        {
-            return Found::Overdue;
-        }
-        let is_locked = command::refuses_locked(spec, args, &self.store)
-            && !Flaw::LockedKeyRead.active(context.flaw);
-        if is_locked && self.participant.is_patient(context) {
-            return Found::Overdue;
-        }
-        let chance = if spec.is_random { context.chance.bits() } else { 0 };
-        let (found, log) = (Cell::new(command::Found::default()), self.applied_at());
-        let reading = Reading {
-            log,
-            // Without deadlines, the time matters only for idle times in streams, and for scripts.
-            clock: if self.store.may_expire() || spec.level >= Level::STREAMS {
-                planted!(arrived, context.config.bug, ReadByLateClock => None)
-                    .map_or_else(|| self.clock(context), |arrived| arrived.max(log))
-            } else {
-                log
-            },
-            chance,
-            found: &found,
-            steps: context.config.limits.steps,
-            bug: context.config.bug,
-        };
-        let mut bytes = core::mem::take(context.scratch);
-        bytes.clear();
-        let most = room_for_reply(request, self.reads.found_bytes, context);
-        let mut reply = crate::resp::Reply::new(&mut bytes, *proto).within(most);
-        let error = refusal(request, &self.store).or(is_locked.then_some(command::LOCKED));
-        let outcome = if let Some(error) = error {
-            reply.error(error);
-            Outcome::Done
-        } else if spec.scope == Scope::Scan {
-            let partitioning = context.ring.partitioning_of(self.id);
-            scan(self.id, &self.store, *keyspace, args, reading, partitioning, &mut reply)
-        } else {
-            let skew = if command::shows_moment(spec) { self.skew(context) } else { 0 };
-            command::read_with_skew(spec, *keyspace, args, (reading, skew), &self.store, &mut reply)
-        };
-        let outcome = match outcome {
-            Outcome::Long if spec.runs_script() => {
-                self.try_script(request, reading, &mut reply, context)
-            }
-            outcome => outcome,
-        };
-        if outcome != Outcome::Done
-            || (reply.is_spent() && awaits_room(request, &mut reply, context))
-        {
-            *context.scratch = bytes;
-            let waits = outcome == Outcome::Overdue;
-            return if waits { Found::Overdue } else { self.read_later(request, reading, context) };
-        }
-        if self.eviction.tracks_accesses() && found.get().hits > 0 {
-            self.note_hit(request, &mut bytes, context);
-        }
-        // With a share, replies are bounded by their real sizes.
-        self.reads.finds.note(if context.sessions.room.is_limited() { 0 } else { bytes.len() });
-        Found::Answer(bytes, found.get())
     }
 
     /// Lets the reads that waited for `position` read the store.

@@ -43,7 +43,8 @@ pub enum Change {
     Raise(Epoch, Level),
     /// From the leader of the first partition: see [`Ring::users`].
     Users(u128),
-    /// From the planner. An empty plan says that the ring is settled.
+    /// From the planner. An empty plan says that the ring is settled. From any other node, it is a
+    /// wish for another preferred leader.
     Plan {
         /// The plan is void at any other epoch.
         epoch: Epoch,

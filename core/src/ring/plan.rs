@@ -80,6 +80,26 @@ impl Ring {
         news.then_some(Change::Plan { epoch: self.epoch, away, targets })
     }
 
+    /// The plan that makes a follower the preferred leader of a partition, if the ring is settled.
+    pub(crate) fn wish_for_leader(&self, id: PartitionId, node: NodeId) -> Option<Change> {
+        if !self.is_settled() || !self.partitioning.has(id) {
+            return None;
+        }
+        let mut target = self.row(id).target.to_vec();
+        let place = target.iter().position(|it| *it == node).filter(|place| *place > 0)?;
+        target.swap(0, place);
+        Some(Change::Plan { epoch: self.epoch, away: Vec::new(), targets: [(id, target)].into() })
+    }
+
+    /// That plan, unless the next one would undo it: zones and the balance of leaders come first.
+    pub(crate) fn grant_leader(&self, id: PartitionId, node: NodeId) -> Option<Change> {
+        let (plan, mut after) = (self.wish_for_leader(id, node)?, self.clone());
+        after.apply(&plan, Bug::None);
+        let rows: Vec<_> = self.partitioning.each_partition().map(|id| after.row(id)).collect();
+        let fair = self.fair_table(&rows, self.consensus_factor(), Bug::None);
+        rows.iter().zip(fair).all(|(row, target)| row.target == target).then_some(plan)
+    }
+
     pub(super) fn wants_reshard(&self) -> bool {
         let wanted = self.wanted_partitions();
         let possible = self.reshard.is_some() || self.next_partitioning(wanted).is_some();

@@ -23,7 +23,7 @@ impl Store {
             check_entries(table);
             assert_eq!(table.digest(), digest(table), "the digest differs from the entries");
             let mut bytes = Footprint::default();
-            for segment in &table.directory.segments {
+            for segment in table.directory.segments.iter() {
                 bytes.replace(Footprint::default(), segment.memory());
             }
             assert_eq!(bytes, table.segment_bytes, "the memory count is wrong");
@@ -85,7 +85,7 @@ impl Store {
 
     /// The number of keys that changed later than `before`.
     fn count_later(&self, before: Version) -> usize {
-        let segments = self.tables.iter().flat_map(|table| &table.directory.segments);
+        let segments = self.tables.iter().flat_map(|table| table.directory.segments.iter());
         let later = |segment: &Segment| {
             let slots = segment.slots().iter();
             slots.filter(|slot| segment.entry(slot.offset).version > before).count()
@@ -96,7 +96,7 @@ impl Store {
 
 fn digest(table: &Table) -> u128 {
     let mut sum = 0u128;
-    for segment in &table.directory.segments {
+    for segment in table.directory.segments.iter() {
         for slot in segment.slots().iter() {
             sum = sum.wrapping_add(segment.recompute_entry_hash(slot.offset, &table.hasher));
         }
@@ -130,7 +130,7 @@ fn check_directory(table: &Table) {
 fn check_entries(table: &Table) {
     let mut deadlines = [BTreeSet::new(), BTreeSet::new()];
     let (mut by_kind, mut expiring) = ([0; Kind::ALL.len()], 0);
-    for segment in &table.directory.segments {
+    for segment in table.directory.segments.iter() {
         segment.check();
         for slot in segment.slots().iter() {
             let entry = segment.entry(slot.offset);

@@ -119,7 +119,7 @@ impl KeyspaceSnapshot {
 
     /// Bytes of memory of the snapshot, without the blocks that it shares with the keyspace.
     pub(super) fn memory(&self) -> usize {
-        let frozen = self.frozen.iter().flat_map(|directory| &directory.segments);
+        let frozen = self.frozen.iter().flat_map(|directory| directory.segments.iter());
         self.saved.small.capacity() + frozen.map(|segment| segment.memory().held).sum::<usize>()
     }
 

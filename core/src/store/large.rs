@@ -6,7 +6,7 @@ use alloc::vec::Vec;
 use crate::store::content::Body;
 
 /// A key and its value.
-#[derive(Debug, Default)]
+#[derive(Clone, Debug, Default)]
 pub(super) struct LargeEntry {
     pub(super) key: Box<[u8]>,
     pub(super) value: Body,
@@ -20,7 +20,7 @@ impl LargeEntry {
 }
 
 /// The large entries of one segment.
-#[derive(Debug, Default)]
+#[derive(Clone, Debug, Default)]
 pub(super) struct Large {
     entries: Vec<LargeEntry>,
     free: Vec<u32>,

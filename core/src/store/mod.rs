@@ -43,6 +43,7 @@ mod unlisted;
 mod verify;
 mod waste;
 
+use alloc::boxed::Box;
 use alloc::vec;
 use alloc::vec::Vec;
 
@@ -154,6 +155,8 @@ pub struct Store {
     shadows: Vec<u64>,
     /// See [`Store::pin_chance`].
     pinned: Option<Version>,
+    /// In a part: the other keys of the whole store, if that has lent them.
+    borrowed: Option<Box<Self>>,
 }
 
 impl Store {
@@ -190,6 +193,7 @@ impl Store {
             loading: snapshot::Loading::default(),
             shadows: Vec::new(),
             pinned: None,
+            borrowed: None,
         }
     }
 

@@ -2,7 +2,7 @@
 
 use alloc::collections::BTreeSet;
 
-use crate::ids::Key;
+use crate::ids::{Key, Keyspace};
 use crate::store::changes::Changes;
 use crate::store::content::{Body, Content};
 use crate::store::events::EVENTS_SETTING;
@@ -30,6 +30,30 @@ impl Store {
             }
         }
         part
+    }
+
+    /// Lets a part read all keys of a keyspace. Until [`Store::end_loan`], a write here would have
+    /// to copy them all.
+    pub(crate) fn lend(&self, keyspace: Keyspace, part: &mut Self) {
+        let mut borrowed = Self::sized(SEGMENT_ENTRIES, self.tables[0].layout);
+        if let Some(table) = self.table(keyspace) {
+            let copy = borrowed.table_mut(keyspace);
+            (copy.directory, copy.len) = (table.directory.clone(), table.len);
+        }
+        part.borrowed = Some(borrowed.into());
+    }
+
+    /// The store in which a command finds keys that it has not named.
+    pub(crate) fn whole(&self) -> &Self {
+        self.borrowed.as_deref().unwrap_or(self)
+    }
+
+    pub(crate) fn has_loan(&self) -> bool {
+        self.borrowed.is_some()
+    }
+
+    pub(crate) fn end_loan(&mut self) {
+        self.borrowed = None;
     }
 
     /// Takes over what a write of this version has done to these keys in a part of this store. The

@@ -54,7 +54,7 @@ impl Footprint {
 /// The entries whose hashes share the top `depth` bits of `first`. Records are contiguous in an
 /// arena. A value that outgrows its record is appended again, and the old record becomes waste.
 /// Compaction removes waste when the arena is full.
-#[derive(Debug)]
+#[derive(Clone, Debug)]
 pub(super) struct Segment {
     /// The smallest hash of this segment.
     pub(super) first: u64,

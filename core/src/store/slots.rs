@@ -50,7 +50,7 @@ pub(super) struct Slot {
 }
 
 /// The sorted hash table of one segment.
-#[derive(Debug)]
+#[derive(Clone, Debug)]
 pub(super) struct Slots {
     /// The home cells of all buckets, then as many more as the last run needs.
     cells: Vec<u64>,

@@ -32,18 +32,25 @@ const MAX_DEPTH: u8 = 28;
 const DIRECTORY_ENTRIES_PER_SEGMENT: usize = 16;
 
 /// The segments, and the index that finds them by the top bits of a hash.
-#[derive(Debug)]
+#[derive(Clone, Debug)]
 pub(super) struct Directory {
     /// The segment for each value of the top `depth` bits of a hash.
     pub(super) entries: Vec<u32>,
-    pub(super) segments: Vec<Segment>,
+    /// Shared only by [`super::Store::lend`].
+    pub(super) segments: Arc<Vec<Segment>>,
     /// The number of bits of the hash that select a segment.
     pub(super) depth: u8,
 }
 
 impl Directory {
     fn new() -> Self {
-        Self { entries: Vec::new(), segments: Vec::new(), depth: 0 }
+        Self { entries: Vec::new(), segments: Arc::default(), depth: 0 }
+    }
+
+    #[inline(always)]
+    fn segments_mut(&mut self) -> &mut Vec<Segment> {
+        debug_assert_eq!(Arc::strong_count(&self.segments), 1, "a lent table does not change");
+        Arc::make_mut(&mut self.segments)
     }
 
     /// The index of the segment for a hash; `None` if the table is empty.
@@ -77,12 +84,12 @@ impl Directory {
             self.entries = self.entries.iter().flat_map(|&at| [at, at]).collect();
             self.depth += 1;
         }
-        let right = self.segments[at].split();
+        let right = self.segments_mut()[at].split();
         let shift = 64 - u32::from(self.depth);
         let range = (right.first >> shift) as usize..=(right.last() >> shift) as usize;
         let new = u32::try_from(self.segments.len()).expect("memory ends before 2^32 segments");
         self.entries[range].fill(new);
-        self.segments.push(right);
+        self.segments_mut().push(right);
     }
 }
 
@@ -199,7 +206,7 @@ impl Table {
     pub(super) fn insert(&mut self, hash: u64, entry: Entry<'_>) {
         self.complete_digest();
         let at = self.segment_with_room(hash);
-        let segment = &mut self.directory.segments[at];
+        let segment = &mut self.directory.segments_mut()[at];
         let before = segment.memory();
         let offset = segment.insert(hash, entry);
         let entry_hash = segment.entry_hash(offset, &self.hasher);
@@ -381,7 +388,7 @@ impl Table {
     pub(super) fn trim_beside(&mut self, key: &[u8]) {
         assert!(self.unhashed.is_none(), "no place is remembered while records move");
         let at = self.directory.position(self.hasher.hash_key(key)).expect("the key was there");
-        let segment = &mut self.directory.segments[at];
+        let segment = &mut self.directory.segments_mut()[at];
         let before = segment.memory();
         segment.trim();
         self.segment_bytes.replace(before, segment.memory());
@@ -415,7 +422,7 @@ impl Table {
         if !is_unhashed {
             self.complete_digest();
         }
-        let segment = &mut self.directory.segments[at];
+        let segment = &mut self.directory.segments_mut()[at];
         let before = segment.memory();
         let may_end = !self.deadlines.iter().all(BTreeSet::is_empty);
         let old_deadlines =
@@ -452,7 +459,7 @@ impl Table {
         self.complete_digest();
         self.capture(place);
         let Place { hash, at, slot } = place;
-        let segment = &mut self.directory.segments[at];
+        let segment = &mut self.directory.segments_mut()[at];
         let before = segment.memory();
         let deadlines = segment.deadlines(slot.offset);
         let entry_hash = segment.entry_hash(slot.offset, &self.hasher);
@@ -468,7 +475,7 @@ impl Table {
     fn segment_with_room(&mut self, hash: u64) -> usize {
         if self.directory.segments.is_empty() {
             self.directory.entries = vec![0];
-            self.directory.segments.push(Segment::new(0, 0));
+            self.directory.segments_mut().push(Segment::new(0, 0));
         }
         loop {
             let at = self.directory.position(hash).expect("there is at least one segment");
@@ -510,7 +517,7 @@ impl Table {
             self.split(at);
             at = self.directory.position(hash)?;
         }
-        let segment = &mut self.directory.segments[at];
+        let segment = &mut self.directory.segments_mut()[at];
         let before = segment.memory();
         segment.expect(len, bytes);
         self.segment_bytes.replace(before, segment.memory());

@@ -85,7 +85,10 @@ impl Store {
         table.complete_digest();
         let hash = table.hasher.hash_key(key.name);
         let Some(at) = table.directory.position(hash) else { return false };
-        let segment = &mut table.directory.segments[at];
+        let Some(segments) = alloc::sync::Arc::get_mut(&mut table.directory.segments) else {
+            return false;
+        };
+        let segment = &mut segments[at];
         let Some(slot) = segment.find(hash, key.name) else { return false };
         let old = segment.entry_hash(slot.offset, &table.hasher);
         let is_spoilt = segment.spoil(slot, rehash);

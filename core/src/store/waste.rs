@@ -1,9 +1,11 @@
 //! Values and tables that are no longer used. They are freed little by little, because a large one
 //! would take longer than a turn may last.
 
+use alloc::sync::Arc;
 use alloc::vec::Vec;
 
 use crate::store::content::Body;
+use crate::store::segment::Segment;
 use crate::store::table::Directory;
 use crate::store::text::Blocks;
 use crate::store::tree::Bin;
@@ -13,7 +15,7 @@ use crate::store::tree::Bin;
 pub(super) struct Waste {
     pub(super) trees: Bin,
     texts: Vec<Blocks>,
-    tables: Vec<Directory>,
+    tables: Vec<Vec<Segment>>,
     /// Memory for the next item that a command puts together.
     pub(super) spare: Vec<u8>,
 }
@@ -39,11 +41,9 @@ impl Waste {
         }
     }
 
-    /// Takes the segments of a table.
+    /// Takes the segments of a table. If they are lent, the borrower frees them.
     pub(super) fn add_table(&mut self, directory: Directory) {
-        if !directory.segments.is_empty() {
-            self.tables.push(directory);
-        }
+        self.tables.extend(Arc::into_inner(directory.segments).filter(|all| !all.is_empty()));
     }
 
     pub(super) fn append(&mut self, other: Self) {
@@ -56,8 +56,8 @@ impl Waste {
     pub(super) fn free(&mut self, mut steps: usize) {
         while steps > 0 && !self.is_empty() {
             if let Some(table) = self.tables.last_mut() {
-                let segment = table.segments.pop();
-                if table.segments.is_empty() {
+                let segment = table.pop();
+                if table.is_empty() {
                     self.tables.pop();
                 }
                 if let Some(segment) = segment {

@@ -20,7 +20,7 @@ const FIRST_SNAPSHOT_BYTES: usize = 32;
 /// Bytes before the body of a record.
 pub(super) const HEAD: usize = 16;
 
-/// The place in the head that says how far the commit index lags behind an entry.
+/// The place in the head for the lag of an entry, or the flag of an early header.
 const LAG: usize = 13;
 
 /// Records begin at multiples of this.
@@ -93,6 +93,8 @@ pub(super) struct Header {
     /// The oldest segment that is still needed.
     pub(super) oldest: u64,
     pub(super) previous: Tail,
+    /// Whether the segment may have been written before the previous one was synced to its end.
+    pub(super) is_early: bool,
     /// Whether partitions without a record are damaged.
     pub(super) damaged: bool,
     /// The known holes when the segment was begun.
@@ -365,11 +367,13 @@ fn kind_of(record: &Record<'_>) -> u8 {
 }
 
 /// For an entry, the least n for which the entry 2^(n-1) places before it is committed. 0: none.
+/// For a header, whether it is early.
 fn lag_of(record: &Record<'_>) -> u8 {
     match *record {
         Record::Entry { index, committed, .. } if Index(0) < committed && committed < index => {
             1 + (index.0 - committed.0).next_power_of_two().ilog2() as u8
         }
+        Record::Header(Header { is_early, .. }) => is_early.into(),
         _ => 0,
     }
 }
@@ -404,7 +408,7 @@ fn put_body(buffer: &mut Vec<u8>, record: &Record<'_>) {
 fn take_body(kind: u8, lag: u8, body: &[u8]) -> Result<Record<'_>, Malformed> {
     let mut reader = Reader::new(body);
     let record = match kind {
-        KIND_HEADER => Record::Header(take_header(&mut reader)?),
+        KIND_HEADER => Record::Header(take_header(lag != 0, &mut reader)?),
         KIND_PARTITION => Record::Partition(take_partition(&mut reader)?),
         KIND_MARK => Record::Mark(reader.u64()?),
         KIND_ENTRY => {
@@ -458,7 +462,7 @@ fn put_header(buffer: &mut Vec<u8>, header: &Header) {
     }
 }
 
-fn take_header(reader: &mut Reader<'_>) -> Result<Header, Malformed> {
+fn take_header(is_early: bool, reader: &mut Reader<'_>) -> Result<Header, Malformed> {
     let version = reader.u16()?;
     let identity = Identity {
         cluster: ClusterId(reader.u64()?),
@@ -478,7 +482,7 @@ fn take_header(reader: &mut Reader<'_>) -> Result<Header, Malformed> {
     for _ in 0..reader.u32()? {
         ends.push((reader.u64()?, reader.u64()?));
     }
-    Ok(Header { version, identity, life, oldest, previous, damaged, holes, ends })
+    Ok(Header { version, identity, life, oldest, previous, is_early, damaged, holes, ends })
 }
 
 fn put_partition(buffer: &mut Vec<u8>, state: &PartitionState) {

@@ -1,5 +1,7 @@
 //! Recovers the log after a restart, and distinguishes a torn tail from damage.
 
+mod damage;
+
 use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::vec::Vec;
 use core::task::Poll;
@@ -32,6 +34,8 @@ pub struct WalRecovery {
     /// The number of segments, from the oldest, that the search for the last header has not read
     /// yet.
     unsearched: usize,
+    /// The segment with the last header, and the one that it follows.
+    last_header: (u64, u64),
     /// The holes that the last header lists.
     listed_holes: Vec<Hole>,
     /// The ends of segments: those that the last header lists, then those found.
@@ -95,6 +99,7 @@ impl WalRecovery {
             mode: Mode::All,
             salvage: false,
             unsearched: segments.len(),
+            last_header: (0, 0),
             listed_holes: Vec::new(),
             ends: BTreeMap::new(),
             segments,
@@ -307,10 +312,11 @@ impl WalRecovery {
         wal.unused_files = unused_files;
         wal.holes = self.known.holes;
         wal.oldest = oldest;
-        let last = wal.segments.back().map(|last| last.0);
-        if last == Some(self.tail.segment) && self.tail.end > 0 {
-            // It may have been read from a cache: only a sync makes it durable.
-            wal.unsynced = Some((self.tail.segment, self.tail.end));
+        // They may have been read from a cache: only a sync makes them durable.
+        for Tail { segment, end, .. } in self.known.unsynced.into_iter().chain([self.tail]) {
+            if end > 0 && wal.segments.iter().any(|needed| needed.0 == segment) {
+                wal.syncs.full_segments.push_back(Position { segment, offset: end });
+            }
         }
         let (new, last) = (Life::new(number, begin.salt), self.known.life);
         let life = planted!(new, self.bug, LifeReused => if last > Life(0) { last } else { new });
@@ -327,21 +333,21 @@ impl WalRecovery {
         if let Some(header) = scan::first_header(number, &file.bytes, chained)? {
             // A header at the start of a segment is valid whatever follows, so the search ends.
             header.check(self.version, self.identity)?;
-            self.use_header(header);
+            self.use_header(number, header);
             return Ok(());
         }
         let scanned = self.scan(newest, file)?;
         if scanned.may_be_valid()
             && let Some(header) = scanned.header()
         {
-            self.use_header(header.clone());
+            self.use_header(number, header.clone());
         }
         Ok(())
     }
 
     /// Uses the last valid header.
-    fn use_header(&mut self, header: Header) {
-        self.unsearched = 0;
+    fn use_header(&mut self, segment: u64, header: Header) {
+        (self.unsearched, self.last_header) = (0, (segment, header.previous.segment));
         self.listed_holes = header.holes;
         self.ends = header.ends.into_iter().collect();
     }
@@ -367,10 +373,22 @@ impl WalRecovery {
         let scanned = self.scan(self.fed, file)?;
         self.fed += 1;
         if let Some(header) = scanned.header() {
+            if header.is_early && self.is_void(&scanned) {
+                return Ok(());
+            }
             self.replay_before(header.previous);
         }
         self.unreplayed.push(scanned);
         Ok(())
+    }
+
+    /// Whether an early segment is part of a torn tail. A later header has the decision.
+    fn is_void(&self, early: &Scanned) -> bool {
+        let (last, before_last) = self.last_header;
+        if early.number == last {
+            return self.unreplayed.last().is_some_and(|before| early.follows_torn_tail(before));
+        }
+        early.number != before_last && !self.ends.contains_key(&early.number)
     }
 
     /// Replays the segments before a header, which records where the log ended.
@@ -501,6 +519,7 @@ impl WalRecovery {
         self.known.oldest = self.known.oldest.max(header.oldest);
         self.known.damaged = header.damaged;
         self.known.life = header.life;
+        self.known.unsynced = header.is_early.then_some(header.previous);
     }
 
     fn partition(&mut self, partition: PartitionId) -> &mut PartitionReplay {
@@ -524,68 +543,6 @@ impl WalRecovery {
         }
         // The ring comes first, because it says what the other partitions are.
         self.to_read.sort_by_key(|snapshot| snapshot.partition == PartitionId::RING_COPY);
-    }
-
-    /// Adds new holes to the known ones. Returns whether there are any.
-    fn add_new_holes(&mut self) -> bool {
-        let oldest = self.known.oldest;
-        let there = |number| self.segments.iter().any(|segment| segment.0 == number);
-        if oldest > 0 && !there(oldest) {
-            self.found_holes.push(Hole { segment: oldest, from: 0, to: u64::MAX });
-        }
-        for (&segment, &to) in &self.ends {
-            if segment >= oldest && !self.replayed.contains(&segment) {
-                self.found_holes.push(Hole { segment, from: 0, to });
-            }
-        }
-        // A life may not find all known holes: the header that lists a hole may itself be in a
-        // hole.
-        let known = &mut self.known.holes;
-        let listed = self.listed_holes.iter().filter(|hole| !hole.is_within(known)).copied();
-        let listed: Vec<Hole> = listed.collect();
-        known.extend(listed);
-        known.retain(|hole| hole.segment >= oldest);
-        let is_new = |hole: &&Hole| hole.segment >= oldest && !hole.is_within(known);
-        let new_holes: Vec<Hole> = self.found_holes.iter().filter(is_new).copied().collect();
-        known.extend_from_slice(&new_holes);
-        for hole in &new_holes {
-            let file = FileId::Segment(hole.segment);
-            self.events.push(Event::Damaged { file, offset: hole.from });
-        }
-        // Snapshots without a log mean that the log was lost.
-        let no_log = self.replayed.is_empty() && !self.snapshots.is_empty();
-        if no_log && let Some(&file) = self.snapshots.first() {
-            self.events.push(Event::Damaged { file, offset: 0 });
-        }
-        !new_holes.is_empty() || no_log
-    }
-
-    /// Applies damage to the partitions. Returns whether there is new damage.
-    fn apply_damage(&mut self) -> bool {
-        assert!(self.mode != Mode::HardStates, "damage is assessed with entries and snapshots");
-        assert!(self.wants().is_none(), "all wanted files were fed");
-        let new_damage = self.add_new_holes();
-        self.scans.retain(&self.replayed);
-        let now = Position { segment: self.next_number(), offset: 0 };
-        for replay in self.partitions.values_mut() {
-            replay.damaged |= new_damage;
-            replay.drop_without_snapshot(now);
-            replay.entries.retain(|entry| entry.position.segment >= self.known.oldest);
-        }
-        new_damage
-    }
-
-    /// Snapshot files without a record. Unreadable snapshots with a record are kept for manual
-    /// repair.
-    fn orphans(&self) -> impl Iterator<Item = FileId> {
-        let files = |(partition, replay): (&PartitionId, &PartitionReplay)| {
-            Some(replay.snapshot?.file_id(*partition))
-        };
-        let named: BTreeSet<FileId> = self.partitions.iter().filter_map(files).collect();
-        // Until a repair, a damaged snapshot may be the last copy of its keys.
-        let waits = |id| self.partitions.get(&id).is_some_and(PartitionReplay::lacks_snapshot);
-        let stays = move |it| matches!(it, FileId::Snapshot { partition, .. } if waits(partition));
-        self.snapshots.iter().copied().filter(move |file| !named.contains(file) && !stays(*file))
     }
 
     fn next_number(&self) -> u64 {

@@ -4,7 +4,7 @@ use alloc::vec::Vec;
 
 use super::load::LoggedEntry;
 use super::partition::PartitionLog;
-use super::record::{Hole, Position, SnapshotFile};
+use super::record::{Hole, Position, SnapshotFile, Tail};
 use super::scan::EntryHead;
 use super::{Entries, Outline, RecoveredPartition};
 use crate::ids::{Index, Life, NodeId, Term};
@@ -16,6 +16,8 @@ pub(super) struct Known {
     pub(super) oldest: u64,
     pub(super) damaged: bool,
     pub(super) life: Life,
+    /// The segment before the last one, if that is early.
+    pub(super) unsynced: Option<Tail>,
 }
 
 /// The state of a partition after the records replayed so far.

@@ -195,6 +195,14 @@ impl Scanned {
         (self.length, false)
     }
 
+    /// Whether this segment was written early and never synced, and a power cut has taken the end
+    /// of the one `before` it.
+    pub(super) fn follows_torn_tail(&self, before: &Self) -> bool {
+        let previous = self.header().filter(|header| header.is_early).map(|header| header.previous);
+        let is_short = |tail: Tail| tail.segment == before.number && before.end(false).0 < tail.end;
+        self.synced == 0 && before.length < u64::MAX && previous.is_some_and(is_short)
+    }
+
     /// Whether a part of the segment may be valid.
     pub(super) fn may_be_valid(&self) -> bool {
         self.length == u64::MAX || self.end(false).0 > 0

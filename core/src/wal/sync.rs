@@ -1,15 +1,68 @@
 //! Writes and syncs the log, and reports what is durable. [`Fsync`] says what each setting
 //! guarantees.
+//!
+//! **Invariant: segments are synced in order, and a synced record has only synced ones before it.**
+
+use alloc::collections::VecDeque;
 
 use super::Durable;
 use super::record::Position;
-use super::writer::{Pending, Wal};
+use super::writer::{Completion, Pending, Wal};
 use crate::config::{Fsync, planted};
 use crate::ids::PartitionId;
 use crate::outputs::{DiskBatch, DiskOp, FileId, SyncToken};
 use crate::time::Instant;
 
-/// The purpose of the sync or report in flight.
+/// The syncs and reports of a log.
+#[derive(Debug, Default)]
+pub(super) struct Syncs {
+    /// See [`crate::Recovery::with_overlapping_syncs`].
+    pub(super) overlap: bool,
+    /// Whether every release that may open the log knows early segments.
+    pub(super) allows_early: bool,
+    /// The request in flight in each [`Lane`]. Unless syncs overlap, there is at most one in all.
+    lanes: [Option<(SyncToken, InFlight)>; 3],
+    last_token: SyncToken,
+    /// Whether the last sync was for a snapshot: the next one is for the log.
+    snapshot_was_last: bool,
+    /// When to sync entries that were reported durable before a sync.
+    deadline: Option<Instant>,
+    /// The ends of earlier segments that are not synced yet, oldest first.
+    pub(super) full_segments: VecDeque<Position>,
+    /// The unsynced bytes of the last of those.
+    full_bytes: u64,
+    /// Whether the current segment may be written before they are synced.
+    pub(super) is_early: bool,
+}
+
+/// Kinds of requests that need not wait for each other.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum Lane {
+    Log,
+    Reports,
+    Snapshots,
+}
+
+impl Syncs {
+    fn is_free(&self, lane: Lane) -> bool {
+        if self.overlap {
+            self.lanes[lane as usize].is_none()
+        } else {
+            self.lanes.iter().all(Option::is_none)
+        }
+    }
+
+    /// The requests in flight that the log may have to wait for.
+    fn awaited(&self) -> impl Iterator<Item = &(SyncToken, InFlight)> {
+        self.lanes.iter().flatten().filter(|(_, it)| !self.overlap || it.lane() != Lane::Snapshots)
+    }
+
+    fn may_write(&self) -> bool {
+        self.is_early || self.full_segments.is_empty()
+    }
+}
+
+/// The purpose of a sync or report in flight.
 #[derive(Clone, Copy, Debug)]
 pub(super) enum InFlight {
     /// The log is synced up to this position.
@@ -22,8 +75,28 @@ pub(super) enum InFlight {
     Chunks(PartitionId, FileId, u64),
 }
 
+impl InFlight {
+    fn lane(self) -> Lane {
+        match self {
+            Self::Log(_) => Lane::Log,
+            Self::Written(_) => Lane::Reports,
+            Self::Snapshot | Self::Chunks(..) => Lane::Snapshots,
+        }
+    }
+}
+
 impl Wal {
-    /// Writes this turn's records, and requests a sync or report if none is in flight. Call it at
+    /// See [`crate::Recovery::with_overlapping_syncs`].
+    pub(crate) fn set_overlap(&mut self, overlap: bool) {
+        self.syncs.overlap = overlap;
+    }
+
+    /// Says whether the log may have early segments: see `FORMAT.md`.
+    pub(crate) fn allow_early_segments(&mut self, allows: bool) {
+        self.syncs.allows_early = allows;
+    }
+
+    /// Writes this turn's records, and requests the syncs and reports that are due. Call it at
     /// the end of every turn, even if the turn only handled a finished sync.
     pub fn flush(&mut self, now: Instant, disk: &mut DiskBatch) {
         self.copy();
@@ -32,7 +105,7 @@ impl Wal {
             self.prepare_segment();
             self.write(now, disk);
         }
-        self.request_sync(now, disk);
+        self.request_syncs(now, disk);
     }
 
     /// Handles a finished sync or report, and passes the results to `durable`.
@@ -42,8 +115,8 @@ impl Wal {
         disk: &mut DiskBatch,
         durable: &mut dyn FnMut(Durable),
     ) {
-        let (asked, target) = self.in_flight.take().expect("a sync or report is in flight");
-        assert!(asked == token, "the token is that of the request in flight");
+        let asked = self.syncs.lanes.iter_mut().find_map(|lane| lane.take_if(|it| it.0 == token));
+        let (_, target) = asked.expect("the token is that of a request in flight");
         match target {
             InFlight::Snapshot => {
                 self.finished.front_mut().expect("a snapshot is complete").synced = true;
@@ -53,11 +126,17 @@ impl Wal {
                 durable(self.chunks_synced(partition, file, bytes));
             }
             InFlight::Written(end) => {
-                self.complete_up_to(end, Self::needs_no_sync, disk, durable);
+                while let Some(pending) =
+                    self.next_written(end).and_then(|at| self.pending.remove(at))
+                {
+                    self.complete(pending, disk, durable);
+                }
             }
             InFlight::Log(end) => {
                 self.note_synced(end);
-                self.complete_up_to(end, |_, _| true, disk, durable);
+                while let Some(pending) = self.pending.pop_front_if(|first| first.end <= end) {
+                    self.complete(pending, disk, durable);
+                }
                 if self.trim_due {
                     self.trim();
                 }
@@ -65,13 +144,18 @@ impl Wal {
         }
     }
 
-    /// The bytes that the sync or report in flight covers, if there is one. The engine measures the
-    /// disk with it.
+    /// Whether the log may have to wait for this request.
+    pub(crate) fn awaits(&self, token: SyncToken) -> bool {
+        self.syncs.awaited().any(|(asked, _)| *asked == token)
+    }
+
+    /// The bytes that the sync or report in flight covers, if the log may have to wait for one. The
+    /// engine measures the disk with it.
     pub fn in_flight(&self) -> Option<u64> {
-        let (_, target) = self.in_flight?;
+        let &(_, target) = self.syncs.awaited().next()?;
         let log = match target {
             InFlight::Log(end) if end.segment == self.number => end.offset - self.synced,
-            InFlight::Log(_) => self.unsynced_bytes,
+            InFlight::Log(_) => self.syncs.full_bytes,
             InFlight::Written(_) | InFlight::Snapshot | InFlight::Chunks(..) => 0,
         };
         // A disk may write all pending data before it completes the sync of one file.
@@ -80,28 +164,49 @@ impl Wal {
 
     /// When [`Wal::flush`] is due even if nothing else happens.
     pub fn flush_due(&self) -> Option<Instant> {
-        if !self.buffer.is_empty() && self.unsynced.is_none() {
+        if !self.buffer.is_empty() && self.syncs.may_write() {
             // A turn writes only a part of a long buffer.
             return Some(Instant(0));
         }
-        self.sync_by.filter(|_| self.in_flight.is_none())
+        self.syncs.deadline.filter(|_| self.syncs.is_free(Lane::Log))
     }
 
-    /// Completes what waits for the log up to `end`, in order, as long as `may` allows it.
-    fn complete_up_to(
-        &mut self,
-        end: Position,
-        may: fn(&Self, &Pending) -> bool,
-        disk: &mut DiskBatch,
-        durable: &mut dyn FnMut(Durable),
-    ) {
-        while let Some(pending) = self.pending.front().copied()
-            && pending.end <= end
-            && may(self, &pending)
-        {
-            self.pending.pop_front();
-            self.complete(pending, disk, durable);
+    /// The next segment is about to begin.
+    pub(super) fn leave_segment(&mut self) {
+        let is_synced = self.synced == self.written;
+        // Recovery relies on the checkpoint of the segment before an early one.
+        self.syncs.is_early =
+            self.wants_early_segments() && self.has_checkpoint() && !is_synced && !self.life_due;
+        assert!(
+            !self.syncs.is_early || self.syncs.full_segments.is_empty(),
+            "segments are synced in order"
+        );
+        if !is_synced {
+            self.syncs.full_segments.push_back(self.written_end());
+            self.syncs.full_bytes = self.written - self.synced;
         }
+    }
+
+    fn wants_early_segments(&self) -> bool {
+        self.syncs.overlap && self.syncs.allows_early && self.fsync != Fsync::Always
+    }
+
+    fn has_checkpoint(&self) -> bool {
+        self.synced >= self.checkpoint_end
+    }
+
+    fn written_end(&self) -> Position {
+        Position { segment: self.number, offset: self.written }
+    }
+
+    /// The place of the next completion, if it only needs the log written up to `end`.
+    fn next_written(&self, end: Position) -> Option<usize> {
+        // No entry depends on these.
+        let only_compacts = |it: &Pending| {
+            matches!(it.what, Completion::Trim(_) | Completion::Snapshot { installed: false, .. })
+        };
+        let at = self.pending.iter().position(|it| !(self.syncs.overlap && only_compacts(it)))?;
+        (self.pending[at].end <= end && self.needs_no_sync(&self.pending[at])).then_some(at)
     }
 
     /// Whether this completes as soon as it is written.
@@ -110,13 +215,12 @@ impl Wal {
     }
 
     fn write(&mut self, now: Instant, disk: &mut DiskBatch) {
-        if self.unsynced.is_some() {
-            // Recovery assumes that a segment with a successor is synced to its end.
+        if !self.syncs.may_write() {
             return;
         }
         // Each sync should cover a mark of the sync before. Without further syncs, a mark is still
         // written.
-        let syncs = self.in_flight.is_none() && !self.pending.is_empty();
+        let syncs = self.syncs.is_free(Lane::Log) && !self.pending.is_empty();
         let idle = self.buffer.is_empty() && self.pending.is_empty() && !self.is_full();
         if syncs || idle {
             self.mark();
@@ -124,32 +228,52 @@ impl Wal {
         if self.buffer.is_empty() {
             return;
         }
-        let before = Position { segment: self.number, offset: self.written };
+        let before = self.written_end();
         let length = self.buffer.write(FileId::Segment(self.number), self.written, disk);
         self.written += length;
         self.bytes += length;
         self.segments.back_mut().expect("there is a current segment").1 = self.written;
         // A mark alone needs no sync.
-        let waiting = self.pending.back().is_some_and(|last| last.end > before);
-        if waiting && self.fsync == Fsync::Interval && self.sync_by.is_none() {
-            self.sync_by = Some(now.plus(self.sync_every));
+        if self.pending.back().is_some_and(|last| last.end > before) {
+            self.plan_sync(now);
         }
     }
 
-    /// Requests a sync or report if one is needed and none is in flight.
-    fn request_sync(&mut self, now: Instant, disk: &mut DiskBatch) {
-        if self.in_flight.is_some() {
-            return;
+    fn plan_sync(&mut self, now: Instant) {
+        if self.fsync == Fsync::Interval {
+            self.syncs.deadline.get_or_insert(now.plus(self.sync_every));
         }
-        let snapshot = self.snapshot_to_sync().filter(|_| self.begun);
-        let (file, target) = match (self.next_sync(now), snapshot) {
-            (None, None) => return,
-            (Some(log), None) => log,
-            (Some(log), Some(_)) if self.snapshot_was_last => log,
-            (_, Some(snapshot)) => snapshot,
+    }
+
+    /// Requests what is due in each free lane. Without overlap, the log and snapshots take turns.
+    fn request_syncs(&mut self, now: Instant, disk: &mut DiskBatch) {
+        use Lane::{Log, Reports, Snapshots};
+        let order = match self.syncs {
+            Syncs { overlap: true, .. } => [Reports, Log, Snapshots],
+            Syncs { snapshot_was_last: true, .. } => [Log, Reports, Snapshots],
+            Syncs { .. } => [Snapshots, Log, Reports],
         };
-        self.tokens += 1;
-        let token = SyncToken(self.tokens);
+        let (segment, written) = (FileId::Segment(self.number), self.written_end());
+        for lane in order {
+            let due = match lane {
+                _ if !self.syncs.is_free(lane) => None,
+                Log => self
+                    .next_sync(now)
+                    .map(|end| (FileId::Segment(end.segment), InFlight::Log(end))),
+                Reports => {
+                    self.next_written(written).map(|_| (segment, InFlight::Written(written)))
+                }
+                Snapshots => self.snapshot_to_sync().filter(|_| self.begun),
+            };
+            if let Some((file, target)) = due {
+                self.request(file, target, now, disk);
+            }
+        }
+    }
+
+    fn request(&mut self, file: FileId, target: InFlight, now: Instant, disk: &mut DiskBatch) {
+        self.syncs.last_token.0 += 1;
+        let (token, lane) = (self.syncs.last_token, target.lane());
         let skips_sync =
             planted!(false, self.bug, SnapshotNotSynced => self.fsync != Fsync::Always);
         disk.ops.push(match target {
@@ -159,42 +283,36 @@ impl Wal {
                 DiskOp::Sync { file, token }
             }
         });
-        if matches!(target, InFlight::Log(_)) {
-            self.sync_by = None;
+        match lane {
+            Lane::Log => self.syncs.deadline = None,
+            Lane::Reports => self.plan_sync(now),
+            Lane::Snapshots => {}
         }
-        self.snapshot_was_last = matches!(target, InFlight::Snapshot | InFlight::Chunks(..));
-        self.in_flight = Some((token, target));
+        self.syncs.snapshot_was_last = lane == Lane::Snapshots;
+        self.syncs.lanes[lane as usize] = Some((token, target));
     }
 
-    /// The next sync or report that the log needs.
-    fn next_sync(&mut self, now: Instant) -> Option<(FileId, InFlight)> {
-        if let Some((segment, offset)) = self.unsynced {
-            return Some((FileId::Segment(segment), InFlight::Log(Position { segment, offset })));
+    /// The position up to which the log needs a sync, if it does.
+    fn next_sync(&self, now: Instant) -> Option<Position> {
+        if let Some(end) = self.syncs.full_segments.front() {
+            return Some(*end);
         }
-        let written = Position { segment: self.number, offset: self.written };
-        // Unneeded segments can be removed once the current checkpoint is synced.
-        let trims = self.trim_due && self.written >= self.checkpoint_end;
-        let due = trims || self.sync_by.is_some_and(|by| by <= now);
-        let waiting = self.pending.front().is_some_and(|first| first.end <= written);
-        if !waiting && !due {
-            return None;
-        }
-        let needs_sync = |pending: &Pending| !self.needs_no_sync(pending);
-        let target = if due || self.pending.iter().any(needs_sync) {
-            InFlight::Log(written)
-        } else {
-            InFlight::Written(written)
-        };
-        Some((FileId::Segment(self.number), target))
+        // Only a synced checkpoint lets old segments go, and the next one begin early.
+        let needs_checkpoint =
+            self.trim_due || (self.wants_early_segments() && !self.has_checkpoint());
+        let is_due = (needs_checkpoint && self.written >= self.checkpoint_end)
+            || self.syncs.deadline.is_some_and(|by| by <= now);
+        let is_awaited = self.pending.front().is_some_and(|first| first.end <= self.written_end())
+            && self.pending.iter().any(|pending| !self.needs_no_sync(pending));
+        (is_due || is_awaited).then(|| self.written_end())
     }
 
     fn note_synced(&mut self, end: Position) {
         if end.segment == self.number {
-            let had_checkpoint = self.synced >= self.checkpoint_end;
+            self.trim_due |= !self.has_checkpoint();
             self.synced = end.offset;
-            self.trim_due |= !had_checkpoint;
-        } else if self.unsynced == Some((end.segment, end.offset)) {
-            self.unsynced = None;
+        } else {
+            self.syncs.full_segments.pop_front_if(|full| *full == end);
         }
     }
 }

@@ -8,19 +8,20 @@ use alloc::vec::Vec;
 use super::partition::PartitionLog;
 use super::record::{COPY_DISTANCE, Header, Hole, Position, Record, SnapshotFile, Tail};
 use super::snapshot::SnapshotWriter;
-use super::sync::InFlight;
+use super::sync::Syncs;
 use super::write_buffer::WriteBuffer;
 use super::{Durable, Identity};
 use crate::config::{Bug, Fsync, planted};
 use crate::ids::{Index, Life, NodeId, PartitionId, Term};
-use crate::outputs::{DiskBatch, DiskOp, FileId, SyncToken};
-use crate::time::{Instant, Span};
+use crate::outputs::{DiskBatch, DiskOp, FileId};
+use crate::time::Span;
 
 /// The log that is being written, and at most one snapshot in progress for each partition.
 ///
 /// Records are reported durable in the order in which they were written, with two exceptions. Votes
 /// and snapshot records are written twice, so they follow the rest of their turn. Entries after a
-/// snapshot from a leader follow that snapshot.
+/// snapshot from a leader follow that snapshot. If syncs overlap, unsynced entries also pass the
+/// records of other snapshots.
 ///
 /// Nothing may be promised before [`Durable::Begun`]. Until then, the number of this life and the
 /// recovered state may not be on disk.
@@ -47,10 +48,7 @@ pub struct Wal {
     pub(super) oldest: u64,
     /// Files to remove after [`Durable::Begun`].
     pub(super) unused_files: Vec<FileId>,
-    /// The previous segment and its length, if it must be synced before this one may be written.
-    pub(super) unsynced: Option<(u64, u64)>,
-    /// The number of its unsynced bytes.
-    pub(super) unsynced_bytes: u64,
+
     /// The current segment: its number, and its bytes that are written, synced, and covered by a
     /// mark.
     pub(super) number: u64,
@@ -68,18 +66,14 @@ pub struct Wal {
     pub(super) copies: Vec<(Record<'static>, Completion)>,
     pub(super) copies_from: u64,
     pub(super) pending: VecDeque<Pending>,
-    pub(super) in_flight: Option<(SyncToken, InFlight)>,
-    /// When to sync entries that were reported durable before a sync.
-    pub(super) sync_by: Option<Instant>,
-    pub(super) tokens: u64,
+    pub(super) syncs: Syncs,
     /// The number of entries written in this life.
     pub(super) records: u64,
     /// Snapshots in progress.
     pub(super) open: BTreeMap<PartitionId, OpenSnapshot>,
     /// Complete snapshots without a record, in order. The first one is synced next.
     pub(super) finished: VecDeque<FinishedSnapshot>,
-    /// Whether the last sync was for a snapshot: the next one is for the log.
-    pub(super) snapshot_was_last: bool,
+
     /// Durable entries that follow a snapshot which is not durable yet.
     pub(super) held_back: Vec<(PartitionId, Durable)>,
     pub(super) trim_due: bool,
@@ -303,8 +297,7 @@ impl Wal {
             snapshot_bytes: 0,
             oldest: 0,
             unused_files: Vec::new(),
-            unsynced: None,
-            unsynced_bytes: 0,
+
             number: 0,
             written: 0,
             synced: 0,
@@ -315,13 +308,11 @@ impl Wal {
             copies: Vec::new(),
             copies_from: 0,
             pending: VecDeque::new(),
-            in_flight: None,
-            sync_by: None,
-            tokens: 0,
+            syncs: Syncs::default(),
             records: 0,
             open: BTreeMap::new(),
             finished: VecDeque::new(),
-            snapshot_was_last: false,
+
             held_back: Vec::new(),
             trim_due: false,
             begun: false,
@@ -356,6 +347,7 @@ impl Wal {
             life: self.life,
             oldest: self.oldest,
             previous,
+            is_early: self.syncs.is_early,
             damaged: self.damaged,
             holes: self.holes.clone(),
             ends,
@@ -383,14 +375,7 @@ impl Wal {
         }
         if self.life_due || self.is_full() {
             let previous = Tail { segment: self.number, end: self.written, chain: self.chain };
-            assert!(
-                self.unsynced.is_none(),
-                "the previous segment is synced before this one is written"
-            );
-            if self.synced < self.written {
-                self.unsynced = Some((self.number, self.written));
-                self.unsynced_bytes = self.written - self.synced;
-            }
+            self.leave_segment();
             if core::mem::take(&mut self.life_due) {
                 self.begin_life(self.life.number(), self.life, previous);
             } else {

@@ -37,7 +37,7 @@ pub struct Directory {
     /// Files with unsynced writes, and the lowest offset of those. The files stay open, because
     /// closing a file can lose a write error.
     dirty: BTreeMap<FileId, u64>,
-    sweeper: Sweeper,
+    sweeper: Arc<Sweeper>,
     retention: Arc<Retention>,
 }
 
@@ -53,7 +53,7 @@ impl Directory {
             open: BTreeMap::new(),
             new_files: BTreeSet::new(),
             dirty: BTreeMap::new(),
-            sweeper: Sweeper::start()?,
+            sweeper: Arc::new(Sweeper::start()?),
             retention: Arc::default(),
         })
     }
@@ -89,6 +89,16 @@ impl Directory {
         self.new_files.remove(&file);
         self.dirty.remove(&file);
         self.path.join(file_name(file))
+    }
+
+    /// Syncs a file, and its directory entry if that is new.
+    fn sync_job(&mut self, file: FileId) -> io::Result<impl FnOnce() -> io::Result<()> + use<>> {
+        let open = Arc::clone(self.file(file)?);
+        let folder = self.new_files.remove(&file).then(|| self.path.clone());
+        Ok(move || {
+            open.sync_data()?;
+            folder.map_or(Ok(()), |path| File::open(path)?.sync_all())
+        })
     }
 
     fn file(&mut self, id: FileId) -> io::Result<&Arc<File>> {
@@ -189,12 +199,21 @@ impl Disk for Directory {
     }
 
     fn sync(&mut self, file: FileId) -> io::Result<()> {
-        self.file(file)?.sync_data()?;
-        if self.new_files.remove(&file) {
-            File::open(&self.path)?.sync_all()?;
-        }
+        self.sync_job(file)?()?;
         self.dirty.remove(&file);
         Ok(())
+    }
+
+    fn begin_sync(&mut self, file: FileId) -> io::Result<Box<dyn FnOnce() -> io::Result<()>>> {
+        let job = self.sync_job(file)?;
+        self.dirty.remove(&file);
+        Ok(Box::new(job))
+    }
+
+    fn second_handle(&self) -> Option<Box<dyn Disk>> {
+        let (open, new_files, dirty) = Default::default();
+        let (sweeper, retention) = (self.sweeper.clone(), self.retention.clone());
+        Some(Box::new(Self { path: self.path.clone(), open, new_files, dirty, sweeper, retention }))
     }
 
     fn room(&mut self) -> io::Result<u64> {

@@ -68,6 +68,18 @@ pub trait Disk: Send {
     fn start_writeback(&mut self, _file: FileId, _range: Range<u64>) {}
     /// Makes all earlier writes to the file durable, and its directory entry.
     fn sync(&mut self, file: FileId) -> io::Result<()>;
+    /// Returns [`Disk::sync`] as a job that needs no access to the disk, so that writes can go on.
+    /// A simulated disk may sync at once.
+    fn begin_sync(&mut self, file: FileId) -> io::Result<Box<dyn FnOnce() -> io::Result<()>>> {
+        self.sync(file)?;
+        Ok(Box::new(|| Ok(())))
+    }
+
+    /// A second handle, with which another thread writes other files. A simulated disk has none.
+    fn second_handle(&self) -> Option<Box<dyn Disk>> {
+        None
+    }
+
     /// Syncs all files, before a clean stop.
     fn sync_all(&mut self) -> io::Result<()>;
     /// After an error: cuts off all that was written and not synced.

@@ -1,5 +1,5 @@
-//! The disk worker of an engine, on a thread of its own. All requests that arrive while the disk is
-//! busy become one batch.
+//! The disk workers of an engine: one thread for its log, and one for its snapshots. All requests
+//! that arrive while a worker is busy become one batch.
 
 use std::collections::VecDeque;
 use std::io::{self, IoSlice};
@@ -9,6 +9,7 @@ use std::sync::atomic::{AtomicBool, AtomicU8, AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
 
+use driftless_core::config::Fsync;
 use driftless_core::latency::Histogram;
 use driftless_core::ring::Level;
 use driftless_core::{DiskBatch, DiskOp, FileId, Span, SyncToken};
@@ -41,6 +42,10 @@ pub struct DiskQueue {
     level: AtomicU8,
     /// See [`DiskQueue::room`].
     room: AtomicU64,
+    /// The queue of snapshot files, if they have one of their own.
+    snapshots: Option<Arc<Self>>,
+    /// Whether the calling thread writes the log, and leaves only syncs and removals to the worker.
+    writes_at_once: bool,
 }
 
 #[derive(Debug, Default)]
@@ -56,15 +61,32 @@ struct State {
 
 impl DiskQueue {
     /// An empty queue.
-    pub fn new(mut disk: Box<dyn Disk>) -> Arc<Self> {
+    pub fn new(disk: Box<dyn Disk>) -> Arc<Self> {
+        Arc::new(Self::in_order(disk))
+    }
+
+    /// The queues for [`driftless_core::Recovery::with_overlapping_syncs`].
+    pub(crate) fn overlapping(disk: Box<dyn Disk>, fsync: Fsync) -> Arc<Self> {
+        let snapshots = disk.second_handle().map(Self::new);
+        let writes_at_once = snapshots.is_some() && fsync != Fsync::Always;
+        Arc::new(Self { snapshots, writes_at_once, ..Self::in_order(disk) })
+    }
+
+    /// The queue of snapshot files, which needs a worker too.
+    pub(crate) fn snapshots(&self) -> Option<&Arc<Self>> {
+        self.snapshots.as_ref()
+    }
+
+    fn in_order(mut disk: Box<dyn Disk>) -> Self {
         let (state, work, reports_unsynced, level) = Default::default();
         let room = AtomicU64::new(disk.room().unwrap_or(u64::MAX));
-        Arc::new(Self { disk: Mutex::new(disk), state, work, reports_unsynced, level, room })
+        let (disk, snapshots, writes_at_once) = (Mutex::new(disk), None, false);
+        Self { disk, state, work, reports_unsynced, level, room, snapshots, writes_at_once }
     }
 
     /// [`Disk::room`], as the worker has last seen it.
     pub fn room(&self) -> u64 {
-        self.room.load(Ordering::Relaxed)
+        self.snapshots.as_deref().unwrap_or(self).room.load(Ordering::Relaxed)
     }
 
     /// Prepares the disk for requests with data of a level. If the level is new, the calling thread
@@ -84,14 +106,27 @@ impl DiskQueue {
     /// thread carries them out. That costs less than waking the worker. Their tokens are then
     /// appended to `done`.
     pub fn submit(&self, batch: &mut DiskBatch, done: &mut Vec<SyncToken>) -> io::Result<()> {
+        if self.writes_at_once && !batch.ops.is_empty() {
+            let writes = batch.steps().filter(|(op, _)| writes_log(op));
+            self.carry_out(writes, &mut |token| done.push(token))?;
+            batch.ops.retain(|op| !writes_log(op));
+            batch.shared.clear();
+        }
         if batch.ops.is_empty() {
+            batch.clear();
             return Ok(());
+        }
+        if let Some(snapshots) =
+            self.snapshots.as_ref().filter(|_| batch.ops.iter().any(is_of_snapshot))
+        {
+            self.submit(&mut take_log(batch), done)?;
+            return snapshots.submit(batch, done);
         }
         let mut state = self.lock();
         let idle = state.waiting.is_empty();
         if idle && !state.working && is_quick(batch) {
             drop(state);
-            self.carry_out(batch, &mut |token| done.push(token))?;
+            self.carry_out(batch.steps(), &mut |token| done.push(token))?;
             batch.clear();
             return Ok(());
         }
@@ -115,32 +150,39 @@ impl DiskQueue {
     }
 
     /// Syncs a file and measures the duration.
-    fn sync(&self, disk: &mut dyn Disk, file: FileId) -> io::Result<()> {
+    fn sync(&self, file: FileId) -> io::Result<()> {
         let begun = Instant::now();
-        disk.sync(file)?;
+        if self.writes_at_once {
+            let job = self.disk()?.begin_sync(file)?;
+            job()?;
+        } else {
+            self.disk()?.sync(file)?;
+        }
         let took = u64::try_from(begun.elapsed().as_nanos()).unwrap_or(u64::MAX);
         self.lock().syncs.note(Span(took));
         Ok(())
     }
 
-    /// Carries out a batch. After an error, the unsynced end of a file may be unreadable for good.
+    /// Carries out steps. After an error, the unsynced end of a file may be unreadable for good.
     /// It is cut off if nobody was told of it, so that the next start does not suspect a loss.
-    fn carry_out(&self, batch: &DiskBatch, report: &mut dyn FnMut(SyncToken)) -> io::Result<()> {
-        let mut disk = self.disk()?;
-        let done = self.carry_out_on(disk.as_mut(), batch, report);
-        if done.is_err() && !self.reports_unsynced.load(Ordering::Relaxed) {
-            disk.cut_unsynced();
+    fn carry_out<'b>(
+        &self,
+        steps: impl Iterator<Item = (&'b DiskOp, &'b [u8])>,
+        report: &mut dyn FnMut(SyncToken),
+    ) -> io::Result<()> {
+        let done = self.take_steps(steps, report);
+        if done.is_err() && !self.writes_at_once && !self.reports_unsynced.load(Ordering::Relaxed) {
+            self.disk()?.cut_unsynced();
         }
         done
     }
 
-    fn carry_out_on(
+    fn take_steps<'b>(
         &self,
-        disk: &mut dyn Disk,
-        batch: &DiskBatch,
+        steps: impl Iterator<Item = (&'b DiskOp, &'b [u8])>,
         report: &mut dyn FnMut(SyncToken),
     ) -> io::Result<()> {
-        let mut steps = batch.steps().peekable();
+        let mut steps = steps.peekable();
         while let Some((op, bytes)) = steps.next() {
             match op {
                 DiskOp::Write { file, offset, .. } => {
@@ -152,18 +194,19 @@ impl DiskQueue {
                         pieces.push(IoSlice::new(bytes));
                         end += bytes.len() as u64;
                     }
+                    let mut disk = self.disk()?;
                     disk.write_pieces(*file, *offset, &mut pieces)?;
-                    write_back(disk, *file, *offset..end);
+                    write_back(disk.as_mut(), *file, *offset..end);
                 }
                 DiskOp::Sync { file, token } => {
-                    self.sync(disk, *file)?;
+                    self.sync(*file)?;
                     report(*token);
                 }
                 DiskOp::Report { token } => {
                     self.reports_unsynced.store(true, Ordering::Relaxed);
                     report(*token);
                 }
-                DiskOp::Remove { file } => disk.remove_soon(*file)?,
+                DiskOp::Remove { file } => self.disk()?.remove_soon(*file)?,
             }
         }
         Ok(())
@@ -171,6 +214,9 @@ impl DiskQueue {
 
     /// Ends the worker once all requests are carried out and durable.
     pub fn stop(&self) {
+        if let Some(snapshots) = &self.snapshots {
+            snapshots.stop();
+        }
         self.lock().stopping = true;
         self.work.notify_one();
     }
@@ -182,7 +228,9 @@ impl DiskQueue {
         loop {
             if look.deadline() <= tokio::time::Instant::now() {
                 // The last figure stays if there is no new one. A broken disk shows in its writes.
-                if let Ok(room) = self.disk()?.room() {
+                if self.snapshots.is_none()
+                    && let Ok(room) = self.disk()?.room()
+                {
                     self.room.store(room, Ordering::Relaxed);
                 }
                 look.as_mut().reset(tokio::time::Instant::now() + ROOM_EVERY);
@@ -203,7 +251,7 @@ impl DiskQueue {
                 if !delay.is_zero() {
                     tokio::time::sleep(delay).await;
                 }
-                self.carry_out(&batch, &mut report)?;
+                self.carry_out(batch.steps(), &mut report)?;
                 self.recycle(batch);
             }
         }
@@ -245,6 +293,33 @@ fn is_quick(batch: &DiskBatch) -> bool {
         && ops.iter().all(|op| matches!(op, DiskOp::Write { .. } | DiskOp::Report { .. }))
 }
 
+fn writes_log(op: &DiskOp) -> bool {
+    matches!(op, DiskOp::Write { file: FileId::Segment(_), .. } | DiskOp::Report { .. })
+}
+
+fn is_of_snapshot(op: &DiskOp) -> bool {
+    match op {
+        DiskOp::Write { file, .. } | DiskOp::Sync { file, .. } | DiskOp::Remove { file } => {
+            matches!(file, FileId::Snapshot { .. })
+        }
+        DiskOp::Report { .. } => false,
+    }
+}
+
+/// Takes the requests for the log out of a batch. Only those have shared bytes.
+fn take_log(batch: &mut DiskBatch) -> DiskBatch {
+    let mut log = DiskBatch { shared: std::mem::take(&mut batch.shared), ..DiskBatch::default() };
+    for op in batch.ops.extract_if(.., |op| !is_of_snapshot(op)) {
+        match op {
+            DiskOp::Write { file, offset, bytes } => {
+                log.write(file, offset, &batch.bytes[bytes.start as usize..bytes.end as usize]);
+            }
+            other => log.ops.push(other),
+        }
+    }
+    log
+}
+
 /// Appends `from` to `into` and empties it.
 fn merge(into: &mut DiskBatch, from: &mut DiskBatch) {
     let shift = into.bytes.len() as u32;
@@ -263,8 +338,8 @@ fn writes_at(op: &DiskOp, of: FileId, at: u64) -> bool {
     matches!(op, DiskOp::Write { file, offset, .. } if (*file, *offset) == (of, at))
 }
 
-/// Starts to write back the blocks that a write has completed. The log waits for the sync of each
-/// segment and snapshot, with every setting of `--fsync`.
+/// Starts to write back the blocks that a write has completed. Each segment and snapshot is synced
+/// in the end, with every setting of `--fsync`.
 fn write_back(disk: &mut dyn Disk, file: FileId, written: Range<u64>) {
     let [from, to] = [written.start, written.end].map(|at| at - at % WRITEBACK_BYTES);
     if from < to {
@@ -303,6 +378,10 @@ mod tests {
             self.note(format!("sync {file:?}"));
             if file == BROKEN { Err(io::ErrorKind::StorageFull.into()) } else { Ok(()) }
         }
+        fn second_handle(&self) -> Option<Box<dyn Disk>> {
+            Some(Box::new(self.clone()))
+        }
+
         fn start_writeback(&mut self, _file: FileId, range: Range<u64>) {
             self.note(format!("write back {range:?}"));
         }
@@ -379,6 +458,31 @@ mod tests {
         let (asked, at_once) = submit(vec![batch]);
         assert_eq!(asked, ["write Segment(1) 0 ab", "sync all"]);
         assert_eq!(at_once, [SyncToken(1)]);
+    }
+
+    #[test]
+    fn the_log_waits_for_no_snapshot_and_a_report_for_no_sync() {
+        let file = FileId::Snapshot { partition: PartitionId(1), index: Index(1), second: false };
+        for (fsync, order) in [(Fsync::Always, [2, 3, 1]), (Fsync::Never, [3, 2, 1])] {
+            let (notes, mut batch, mut done) = (Notes::default(), DiskBatch::default(), Vec::new());
+            let queue = DiskQueue::overlapping(Box::new(notes.clone()), fsync);
+            batch.write(file, 0, b"chunk");
+            batch.ops.push(DiskOp::Sync { file, token: SyncToken(1) });
+            batch.ops.push(DiskOp::Sync { file: LOG, token: SyncToken(2) });
+            batch.write(LOG, 0, b"entry");
+            batch.ops.push(DiskOp::Report { token: SyncToken(3) });
+            queue.submit(&mut batch, &mut done).unwrap();
+            queue.stop();
+            run(&queue, |token| done.push(token)).unwrap();
+            run(queue.snapshots().unwrap(), |token| done.push(token)).unwrap();
+            assert_eq!(done, order.map(SyncToken));
+            let mut writes = notes.0.lock().unwrap().clone();
+            writes.retain(|call| call.starts_with("write"));
+            assert_eq!(
+                writes,
+                [format!("write {LOG:?} 0 entry"), format!("write {file:?} 0 chunk")]
+            );
+        }
     }
 
     #[test]

@@ -37,17 +37,17 @@ pub fn recover(
     clock: &mut Clock,
 ) -> Result<(Engine, Outputs), String> {
     let config = (config, Budget::default(), &AtomicUsize::new(0));
-    recover_recorded(config, placement, ring, seed, disk, clock, &mut Recorder::default())
+    recover_recorded(config, placement, ring, seed, (disk, false), clock, &mut Recorder::default())
 }
 
 /// Like [`recover`], but within a budget. Gives the recorder all that is read. The engines of a
-/// node add up the bytes of their keys in `all_keys`.
+/// node add up the bytes of their keys in `all_keys`. Syncs of the disk may `overlap`.
 pub(crate) fn recover_recorded(
     (mut config, budget, all_keys): (EngineConfig, Budget, &AtomicUsize),
     placement: &Arc<Placement>,
     (first, me): (Ring, Member),
     seed: Seed,
-    disk: &mut dyn Disk,
+    (disk, overlap): (&mut dyn Disk, bool),
     clock: &mut Clock,
     recorder: &mut Recorder,
 ) -> Result<(Engine, Outputs), String> {
@@ -65,10 +65,12 @@ pub(crate) fn recover_recorded(
     recorder.start(|| {
         let start =
             EngineStart::new(clock.now(), &config, placement, (&first, &me), seed, &listing);
-        Entry::Engine(Box::new(start.with_budget(budget)))
+        Entry::Engine(Box::new(start.with_budget(budget).with_overlapping_syncs(overlap)))
     });
-    let mut recovery =
-        Recovery::new(config, placement, seed, &listing).with_ring(first, me).with_budget(budget);
+    let mut recovery = Recovery::new(config, placement, seed, &listing)
+        .with_ring(first, me)
+        .with_budget(budget)
+        .with_overlapping_syncs(overlap);
     // Recovery reads each segment twice.
     let times = |file: &FileId| if matches!(file, FileId::Segment(_)) { 2 } else { 1 };
     let about: u64 = listing.iter().map(|(file, bytes)| times(file) * bytes).sum();

@@ -121,6 +121,7 @@ pub fn placement(shared: &Shared) -> Placement {
         .collect();
     Placement::first(&sites, shared.partitions, shared.replication_factor as usize)
         .with_whole(shared.whole_keyspaces.0)
+        .with_first_node_leading()
 }
 
 /// The ring that an engine follows until it has a later one.

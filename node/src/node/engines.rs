@@ -1,4 +1,4 @@
-//! The engines of a node. Each runs on a thread of its own, and its disk on another one.
+//! The engines of a node. Each runs on a thread of its own, and its disk on two more.
 
 use std::io;
 use std::sync::Arc;
@@ -10,6 +10,7 @@ use driftless_core::placement::Placement;
 use driftless_core::rng::Seed;
 use driftless_core::{EngineId, Span};
 use driftless_recording::Recorder;
+use futures_util::future::try_join_all;
 use tokio::sync::{mpsc, oneshot};
 
 use super::{Node, config};
@@ -147,21 +148,25 @@ impl StartingEngine {
         let mut clock = Clock::new();
         let ring = (config::first_ring(&settings, &self.placement), config::member(&settings));
         let (placement, disk, recorder) = (&self.placement, self.disk.as_mut(), &mut self.recorder);
-        let (engine, outputs) =
-            recover_recorded(config, placement, ring, self.seed, disk, &mut clock, recorder)
-                .map_err(|problem| NodeError::Log {
-                    path: settings.own.data_dir.clone(),
-                    engine: id.0,
-                    problem,
-                })?;
+        let (engine, outputs) = recover_recorded(
+            config,
+            placement,
+            ring,
+            self.seed,
+            (disk, true),
+            &mut clock,
+            recorder,
+        )
+        .map_err(|problem| NodeError::Log {
+            path: settings.own.data_dir.clone(),
+            engine: id.0,
+            problem,
+        })?;
         status.update_ring(engine.ring());
         links.check_alone(engine.ring())?;
         links.check_member(id, engine.ring())?;
-        let disk = DiskQueue::new(self.disk);
-        let worker = run_disk(disk.clone(), inbox.clone());
-        let running = net::run_on_thread(format!("disk-{}", id.0), worker)
-            .map_err(NodeError::system("starting a thread"))?;
-        net::spawn(watch_disk(running, inbox.clone()));
+        let disk = DiskQueue::overlapping(self.disk, settings.own.fsync);
+        start_disk(id, &disk, &inbox).map_err(NodeError::system("starting a thread"))?;
         let listener = self.port.map(BoundPort::listen).transpose();
         let listener = listener.map_err(NodeError::system("listening to clients"))?;
         let _ = recovered.send((engine.keys(), engine.unapplied()));
@@ -186,15 +191,20 @@ impl StartingEngine {
     }
 }
 
-async fn run_disk(queue: Arc<DiskQueue>, inbox: Arc<Inbox>) -> io::Result<()> {
-    queue.run(|token| inbox.push(Note::Synced(token))).await
-}
-
-/// Reports the end of a disk worker to its engine.
-async fn watch_disk(running: oneshot::Receiver<io::Result<()>>, inbox: Arc<Inbox>) {
+/// Starts the disk workers of an engine. The engine learns of their first error, or of their end.
+fn start_disk(id: EngineId, log: &Arc<DiskQueue>, inbox: &Arc<Inbox>) -> io::Result<()> {
     let panicked = |_| Err(io::Error::other("its thread broke an invariant and stopped"));
-    inbox.push(match running.await.unwrap_or_else(panicked) {
-        Ok(()) => Note::DiskStopped,
-        Err(error) => Note::DiskFailed(error),
+    let mut workers = Vec::new();
+    for (queue, name) in [log].into_iter().chain(log.snapshots()).zip(["disk", "snapshots"]) {
+        let (queue, inbox) = (queue.clone(), inbox.clone());
+        let work = async move { queue.run(|token| inbox.push(Note::Synced(token))).await };
+        let running = net::run_on_thread(format!("{name}-{}", id.0), work)?;
+        workers.push(async move { running.await.unwrap_or_else(panicked) });
+    }
+    let inbox = inbox.clone();
+    net::spawn(async move {
+        inbox
+            .push(try_join_all(workers).await.map_or_else(Note::DiskFailed, |_| Note::DiskStopped));
     });
+    Ok(())
 }

@@ -111,6 +111,8 @@ fn draw_features(root: Seed, options: &mut Options) {
     extremes::draw(&mut Chance::new(root, stream::EXTREMES), options);
     greedy::draw(&mut Chance::new(root, stream::GREEDY), options);
     crossing::draw(&mut Chance::new(root, stream::CROSSING), options);
+    let overlap = &mut Chance::new(root, stream::OVERLAP);
+    options.disk.set_snapshot_sync(pick(overlap, &[0, MS / 20, MS, 8 * MS]));
 }
 
 /// The configuration of a seed with a planted bug. All else is as without it.

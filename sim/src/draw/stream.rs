@@ -26,6 +26,8 @@ pub const CHECKS: u64 = 11;
 pub const FSYNC: u64 = 12;
 /// Whether there are large values.
 pub const LARGE: u64 = 13;
+/// Whether syncs overlap.
+pub(crate) const OVERLAP: u64 = 100;
 /// Whether workers use a stream.
 pub const STREAMS: u64 = 50;
 /// Events at the end of leases.

@@ -1,5 +1,5 @@
-//! The disk threads. Each carries out the disk operations of one engine in order, as in the node.
-//! Operations still in its queue are lost with the process.
+//! The disk threads of each engine. Each carries out its operations in order. Operations still in
+//! a queue are lost with the process.
 
 use std::collections::VecDeque;
 use std::mem;
@@ -19,24 +19,36 @@ use crate::pool::Pool;
 use crate::queue::{MS, Time};
 use crate::trace::{Kind, Party, tell};
 
-/// The thread of one disk.
+/// The threads of a disk. Unless syncs overlap, the first one does all the work.
+const LOG: usize = 0;
+const LOG_SYNCS: usize = 1;
+const SNAPSHOTS: usize = 2;
+
+/// The threads of one disk.
 #[derive(Debug, Default)]
 pub(crate) struct Worker {
-    waiting: VecDeque<Work>,
-    pub(crate) state: State,
+    lanes: [Lane; 3],
     /// When the oldest entry was reported durable for which no sync has been requested yet.
     unsynced_since: Option<Time>,
 }
 
-/// The state of the thread.
+#[derive(Debug, Default)]
+struct Lane {
+    waiting: VecDeque<Work>,
+    state: State,
+    /// Bytes written since the last sync was requested.
+    unwritten: Time,
+}
+
+/// The state of a thread.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub(crate) enum State {
+enum State {
     #[default]
     Idle,
     /// It has been woken.
     Waking,
-    /// It waits for the device to sync a file.
-    Syncing(SyncToken, FileId),
+    /// It waits for the device to sync this many writes of a file.
+    Syncing(SyncToken, FileId, usize),
     /// An operation has failed, and it does nothing any more.
     Failed,
 }
@@ -52,12 +64,15 @@ enum Work {
 impl Worker {
     /// Clears the queue when the process has ended.
     pub(crate) fn forget(&mut self, pool: &mut Pool) {
-        for work in self.waiting.drain(..) {
-            if let Work::Write { bytes, .. } = work {
-                pool.give(bytes);
+        for lane in &mut self.lanes {
+            for work in lane.waiting.drain(..) {
+                if let Work::Write { bytes, .. } = work {
+                    pool.give(bytes);
+                }
             }
+            lane.state = State::Idle;
         }
-        (self.state, self.unsynced_since) = (State::Idle, None);
+        self.unsynced_since = None;
     }
 }
 
@@ -94,9 +109,22 @@ impl Context<'_> {
                     Work::Remove(*file)
                 }
             };
-            self.machines.nodes[node].threads[thread].worker.waiting.push_back(work);
+            let lane = match work {
+                Work::Write { file, .. } | Work::Sync { file, .. } | Work::Remove(file)
+                    if self.syncs_overlap() && matches!(file, FileId::Snapshot { .. }) =>
+                {
+                    SNAPSHOTS
+                }
+                _ => LOG,
+            };
+            self.machines.nodes[node].threads[thread].worker.lanes[lane].waiting.push_back(work);
         }
+        self.work(node, thread, SNAPSHOTS);
         self.wake_worker(node, thread);
+    }
+
+    fn syncs_overlap(&self) -> bool {
+        self.options.disk.snapshot_sync() > 0
     }
 
     /// With [`Fsync::Always`], the moment of a write cannot be observed, so it happens at once.
@@ -104,12 +132,12 @@ impl Context<'_> {
     /// little later.
     fn wake_worker(&mut self, node: usize, thread: usize) {
         let machine = &mut self.machines.nodes[node];
-        let worker = &mut machine.threads[thread].worker;
+        let worker = &mut machine.threads[thread].worker.lanes[LOG];
         if worker.state != State::Idle {
             return;
         }
         if self.options.fsync == Fsync::Always {
-            self.work(node, thread);
+            self.work(node, thread, LOG);
             return;
         }
         worker.state = State::Waking;
@@ -125,62 +153,84 @@ impl Context<'_> {
     /// The thread of a disk has been woken.
     pub(crate) fn worker_woken(&mut self, node: usize, thread: usize, boot: u32) {
         let machine = &mut self.machines.nodes[node];
-        if machine.boot == boot && machine.threads[thread].worker.state == State::Waking {
-            machine.threads[thread].worker.state = State::Idle;
-            self.work(node, thread);
+        let state = &mut machine.threads[thread].worker.lanes[LOG].state;
+        if machine.boot == boot && *state == State::Waking {
+            *state = State::Idle;
+            self.work(node, thread, LOG);
         }
     }
 
     /// Carries out queued operations up to the next sync.
-    fn work(&mut self, node: usize, thread: usize) {
+    fn work(&mut self, node: usize, thread: usize, lane: usize) {
+        let passes_syncs_on = lane == LOG && self.syncs_overlap();
         loop {
             let place = &mut self.machines.nodes[node].threads[thread];
-            if place.worker.state != State::Idle {
+            let lanes = &mut place.worker.lanes;
+            if lanes[lane].state != State::Idle {
                 return;
             }
-            let Some(work) = place.worker.waiting.pop_front() else { return };
+            let Some(work) = lanes[lane].waiting.pop_front() else { return };
             match work {
                 Work::Write { file, offset, bytes, known_synced } => {
-                    self.machines.disk_write(node, thread, (file, offset), bytes, known_synced);
+                    self.machines.disk_write(
+                        (node, thread, lane),
+                        (file, offset),
+                        bytes,
+                        known_synced,
+                    );
                 }
-                Work::Sync { file, token } => self.disk_sync(node, thread, file, token),
+                Work::Sync { .. } if passes_syncs_on => {
+                    lanes[LOG_SYNCS].unwritten += mem::take(&mut lanes[LOG].unwritten);
+                    lanes[LOG_SYNCS].waiting.push_back(work);
+                    self.work(node, thread, LOG_SYNCS);
+                }
+                Work::Sync { file, token } => self.disk_sync((node, thread, lane), file, token),
                 Work::Report(token) => self.machines.input(node, thread, Input::Synced(token)),
                 Work::Remove(file) => place.disk.remove(&mut self.machines.pool, file),
             }
         }
     }
 
-    fn disk_sync(&mut self, node: usize, thread: usize, file: FileId, token: SyncToken) {
+    fn disk_sync(
+        &mut self,
+        (node, thread, lane): (usize, usize, usize),
+        file: FileId,
+        token: SyncToken,
+    ) {
         let settings = &self.options.disk;
         let machine = &mut self.machines.nodes[node];
         let boot = machine.boot;
         let dice = self.machines.streams.of(Concern::Syncs(node)).bits();
         let mut took = settings.latency + (dice >> 32) * (settings.spread + 1) / (1 << 32);
-        if (dice & 0xFFFF) * 10_000 < settings.hiccups << 16 {
+        if (dice & 0xFFFF) * 10_000 < settings.hiccup_rate() << 16 {
             took *= 100;
         }
-        took += mem::take(&mut machine.threads[thread].unwritten) * MS / settings.bytes;
+        let writes = machine.threads[thread].disk.unsynced_writes(file);
+        let worker = &mut machine.threads[thread].worker.lanes[lane];
+        took += if lane == SNAPSHOTS { settings.snapshot_sync() } else { 0 };
+        took += mem::take(&mut worker.unwritten) * MS / settings.bytes;
         took *= machine.disk_faults.slowness;
         let at = (self.machines.now + took).max(machine.disk_faults.stalled_until);
         let fails = mem::take(&mut machine.disk_faults.fail_sync);
-        let worker = &mut machine.threads[thread].worker;
         let (node, thread) = (node as u8, thread as u8);
         if fails {
             worker.state = State::Failed;
             self.machines.queue.push(at, SimEvent::DiskError { node, thread, boot });
             return;
         }
-        worker.state = State::Syncing(token, file);
+        worker.state = State::Syncing(token, file, writes);
         self.machines.queue.push(at, SimEvent::Synced { node, thread, boot, token });
     }
 
     /// A sync has returned.
     pub(crate) fn synced(&mut self, (node, thread): (usize, usize), boot: u32, token: SyncToken) {
         let machine = &mut self.machines.nodes[node];
-        let State::Syncing(asked, file) = machine.threads[thread].worker.state else { return };
-        if asked != token || machine.boot != boot {
-            return;
-        }
+        let mut lanes = machine.threads[thread].worker.lanes.iter().enumerate();
+        let found = lanes.find_map(|(lane, it)| match it.state {
+            State::Syncing(asked, file, writes) if asked == token => Some((lane, file, writes)),
+            _ => None,
+        });
+        let Some((lane, file, writes)) = found.filter(|_| machine.boot == boot) else { return };
         if self.machines.now < machine.disk_faults.stalled_until {
             // The disk stalled while the sync was under way.
             let at = machine.disk_faults.stalled_until;
@@ -188,10 +238,10 @@ impl Context<'_> {
             self.machines.queue.push(at, SimEvent::Synced { node, thread, boot, token });
             return;
         }
-        machine.threads[thread].worker.state = State::Idle;
-        machine.threads[thread].disk.synced(&mut self.machines.pool, file);
+        machine.threads[thread].worker.lanes[lane].state = State::Idle;
+        machine.threads[thread].disk.sync_first(writes, &mut self.machines.pool, file);
         self.machines.input(node, thread, Input::Synced(token));
-        self.work(node, thread);
+        self.work(node, thread, lane);
     }
 
     /// A write or sync has returned an error.
@@ -208,7 +258,10 @@ impl Context<'_> {
         let worker = &self.machines.nodes[node].threads[thread].worker;
         let most = 2 * self.options.timing.sync_every.0;
         let late = worker.unsynced_since.is_some_and(|since| since + most < self.machines.now);
-        if late && self.options.fsync == Fsync::Interval && worker.state == State::Idle {
+        if late
+            && self.options.fsync == Fsync::Interval
+            && worker.lanes[..SNAPSHOTS].iter().all(|lane| lane.state == State::Idle)
+        {
             let what = format!("node {} has left entries unsynced for too long", node + 1);
             self.report_violation(FSYNC_POLICY, what);
         }
@@ -239,7 +292,8 @@ impl Context<'_> {
         let machine = &self.machines.nodes[node];
         let at = self.machines.now + self.options.disk.latency;
         for (thread, place) in machine.threads.iter().enumerate() {
-            if let State::Syncing(token, _) = place.worker.state {
+            for lane in &place.worker.lanes {
+                let State::Syncing(token, ..) = lane.state else { continue };
                 let (node, thread) = (node as u8, thread as u8);
                 self.machines
                     .queue
@@ -252,8 +306,7 @@ impl Context<'_> {
 impl Machines {
     fn disk_write(
         &mut self,
-        node: usize,
-        thread: usize,
+        (node, thread, lane): (usize, usize, usize),
         (file, offset): (FileId, u64),
         mut bytes: Vec<u8>,
         known_synced: usize,
@@ -263,11 +316,11 @@ impl Machines {
         if mem::take(&mut machine.disk_faults.fail_write) {
             // A short write: part of the bytes is written, then an error is returned.
             bytes.truncate(bytes.len() / 2);
-            place.worker.state = State::Failed;
+            place.worker.lanes[lane].state = State::Failed;
             let (node, thread, boot) = (node as u8, thread as u8, machine.boot);
             self.queue.push(self.now + SOONEST, SimEvent::DiskError { node, thread, boot });
         }
-        place.unwritten += bytes.len() as Time;
+        place.worker.lanes[lane].unwritten += bytes.len() as Time;
         place.disk.write(file, offset, bytes, known_synced);
     }
 }

@@ -73,11 +73,10 @@ pub(crate) struct DiskFaults {
 pub(crate) struct Thread {
     pub(crate) engine: Option<Engine>,
     pub(crate) disk: Disk,
-    /// The thread that carries out the engine's disk operations.
+    /// The threads that carry out the engine's disk operations.
     pub(crate) worker: Worker,
     pub(crate) inbox: VecDeque<Input>,
-    /// Bytes written since the last sync was requested.
-    pub(crate) unwritten: Time,
+
     /// Whether bytes were waiting to be sent at the last turn.
     pub(crate) sends: bool,
     /// Commands that were refused by a full queue, in order.
@@ -206,7 +205,7 @@ impl Thread {
             disk: Disk::default(),
             worker: Worker::default(),
             inbox: VecDeque::new(),
-            unwritten: 0,
+
             sends: false,
             secrets: VecDeque::new(),
             work: VecDeque::new(),

@@ -213,7 +213,16 @@ const SURROUNDINGS: &[Row] = &[
     row!("hold_bytes", network.hold_bytes),
     row!("disk_latency", disk.latency as Time),
     row!("disk_jitter", disk.spread as Time),
-    row!("hiccups", disk.hiccups),
+    special(
+        "hiccups",
+        |it| Some(it.disk.hiccup_rate().show()),
+        |it, word| u64::read(word).map(|rate| it.disk.set_hiccup_rate(rate)),
+    ),
+    special(
+        "snapshot_sync",
+        |it| Some(Span(it.disk.snapshot_sync()).show()),
+        |it, word| Span::read(word).map(|time| it.disk.set_snapshot_sync(time.0)),
+    ),
     row!("disk_bytes", disk.bytes >= 1),
     row!("tearing", disk.tearing),
     row!("keeps_unsynced", disk.keeps_unsynced),

@@ -74,7 +74,9 @@ impl World {
         let seed = Seed::from_number(number);
         let limits = &self.options.limits;
         let budget = within_budget::limit(within_budget::of_process(limits), limits);
-        let mut recovery = Recovery::new(config, placement, seed, &listing).with_budget(budget);
+        let mut recovery = Recovery::new(config, placement, seed, &listing)
+            .with_budget(budget)
+            .with_overlapping_syncs(self.options.disk.snapshot_sync() > 0);
         if let Some(elastic) = &self.options.elastic {
             let first = self.machines.rings.first().clone();
             let first = if machine.joined { first.for_newcomer() } else { first };

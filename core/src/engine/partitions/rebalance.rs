@@ -1,6 +1,7 @@
 //! Returns leaderships: a partition led here goes back to the replica that should lead it. That
 //! replica must have been steady for a while. Only a few partitions move at each heartbeat, and
-//! none while its replicas come and go.
+//! none while its replicas come and go. A leader also asks the ring to prefer the node of its
+//! clients.
 
 use alloc::collections::BTreeSet;
 use alloc::vec::Vec;
@@ -10,6 +11,8 @@ use crate::config::planted;
 use crate::context::Context;
 use crate::engine::partitions::{Partition, Partitions};
 use crate::ids::PartitionId;
+use crate::ring::Change;
+use crate::time::{Instant, Span};
 
 /// Partitions that may be on their way back at once. Each costs two disks a sync.
 const AT_ONCE: usize = 8;
@@ -27,6 +30,8 @@ pub(in crate::engine) struct Strays {
     leaving: Vec<PartitionId>,
     /// The node is about to stop and transfers all leaderships anyway.
     retiring: bool,
+    /// When the present period of counting commands ends.
+    period_ends: Instant,
 }
 
 impl Strays {
@@ -60,6 +65,24 @@ impl Strays {
         let next = self.partitions.range(behind).next().or_else(|| self.partitions.first());
         self.last = next.copied();
         self.last
+    }
+
+    /// Adds a wish for each partition whose commands mostly come from one of its followers.
+    pub(in crate::engine) fn follow_clients(
+        &mut self,
+        wishes: &mut Vec<Change>,
+        partitions: &mut Partitions,
+        context: &mut Context<'_>,
+    ) {
+        if context.now.mono < self.period_ends || context.ring.is_fixed() {
+            return;
+        }
+        self.period_ends = context.now.mono.plus(Span(2 * context.config.timing.rebalance_after.0));
+        partitions.each(context, |partition, context| {
+            let node = partition.replica.as_mut().and_then(|it| it.demand.end_period(it.commands));
+            wishes.extend(node.and_then(|node| context.ring.wish_for_leader(partition.id, node)));
+            false
+        });
     }
 
     /// Hands a few partitions back to the replicas that should lead them.

@@ -23,6 +23,8 @@ use crate::ring::{Change, Level, Member, Ring, Silent, Space, State};
 
 /// Changes that wait to be proposed, at most. Senders repeat the others.
 const MOST_CHANGES: usize = 65_536;
+/// The same for wishes for leaders, each of which takes as long as a plan.
+const MOST_WISHES: usize = 8;
 
 /// The state beside the replica of partition 0.
 #[derive(Debug, Default)]
@@ -32,6 +34,8 @@ pub(in crate::engine) struct Planner {
     digest: u128,
     /// Requests of nodes, and the last plan.
     changes: Vec<Change>,
+    /// Nodes that should lead partitions, because they have their clients.
+    wishes: Vec<(PartitionId, NodeId)>,
     coordinator: Coordinator,
     closing: ClosingTally,
     /// What the last plan was made from.
@@ -48,14 +52,17 @@ impl Planner {
     /// Takes requests of a node.
     pub(in crate::engine) fn take(&mut self, changes: Vec<Change>) {
         self.due |= !changes.is_empty();
-        let room = MOST_CHANGES.saturating_sub(self.changes.len());
-        let asked = changes.into_iter().filter(|change| {
-            !matches!(
-                change,
-                Change::Plan { .. } | Change::Reshard(..) | Change::EndClosing(_, Ok(()))
-            )
-        });
-        self.changes.extend(asked.take(room));
+        for change in changes {
+            match change {
+                Change::Plan { targets, .. } => {
+                    let wishes =
+                        targets.iter().filter_map(|(id, target)| Some((*id, *target.first()?)));
+                    self.wishes.extend(wishes.take(MOST_WISHES - self.wishes.len()));
+                }
+                Change::Reshard(..) | Change::EndClosing(_, Ok(())) => {}
+                _ => self.changes.extend((self.changes.len() < MOST_CHANGES).then_some(change)),
+            }
+        }
     }
 
     /// Takes a plan. It comes first, since any other change would make it void.
@@ -98,6 +105,7 @@ impl Planner {
     ) {
         let Some(replica) = partitions.replica(PartitionId::RING).filter(|it| it.accepts()) else {
             self.changes.clear();
+            self.wishes.clear();
             self.coordinator = Coordinator::default();
             self.closing = ClosingTally::default();
             self.planned = None;
@@ -166,9 +174,13 @@ impl Planner {
             }
         }
         let inputs = Some((ring.epoch(), silent.clone(), space.clone()));
-        if self.planned != inputs && ring.pause().is_none() {
+        let wishes = core::mem::take(&mut self.wishes);
+        if (self.planned != inputs || !wishes.is_empty()) && ring.pause().is_none() {
             (self.planned, self.planning) = (inputs, true);
-            let plan = move || Done::Plan(ring.plan_within(&space, &silent, bug));
+            let plan = move || {
+                let granted = || wishes.iter().find_map(|&(id, node)| ring.grant_leader(id, node));
+                Done::Plan(ring.plan_within(&space, &silent, bug).or_else(granted))
+            };
             context.out.work.push(Work::new(plan));
         }
     }

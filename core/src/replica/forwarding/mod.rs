@@ -148,6 +148,7 @@ pub(crate) fn receive(
         Arrival::Late => return Ok(false),
     }
     let local = forward.write.is_some_and(|write| receiver.is_unbroken(write)) && forward.local;
+    replica.demand.note_forwarded(from);
     let forwarded = forward.write.map(|sequence| Forwarded { node: from, sequence, proto });
     let request = Request { origin, spec, keyspace, proto, args, forwarded, local };
     if anyone_tells(&request) {

@@ -18,10 +18,9 @@ pub(super) struct Disk {
     unreadable: BTreeSet<FileId>,
     /// From here on, a file cannot be read.
     unreadable_end: Option<(FileId, u64)>,
-    /// The sync in flight, and how many writes of the file it covers.
-    syncing: Option<(SyncToken, FileId, usize)>,
-    /// The report in flight.
-    reporting: Option<SyncToken>,
+    /// The requests in flight. A sync has its file, and how many writes it covers.
+    pub(super) in_flight: Vec<(SyncToken, Option<(FileId, usize)>)>,
+    pub(super) overlaps: bool,
 }
 
 #[derive(Default)]
@@ -49,14 +48,15 @@ impl Disk {
                 DiskOp::Sync { file, token } => {
                     assert!(!self.is_busy(), "at most one sync or report is in flight");
                     let covered = self.files.get(file).expect("the file exists").unsynced.len();
-                    self.syncing = Some((*token, *file, covered));
+                    self.in_flight.push((*token, Some((*file, covered))));
                 }
                 DiskOp::Report { token } => {
                     assert!(!self.is_busy(), "at most one sync or report is in flight");
-                    self.reporting = Some(*token);
+                    self.in_flight.push((*token, None));
                 }
                 DiskOp::Remove { file } => {
-                    let syncing = self.syncing.is_some_and(|syncing| syncing.1 == *file);
+                    let syncing =
+                        self.in_flight.iter().filter_map(|it| it.1).any(|it| it.0 == *file);
                     assert!(!syncing, "a file is not removed during its sync");
                     if let Some(gone) = self.files.remove(file)
                         && gone.durable
@@ -70,15 +70,13 @@ impl Disk {
     }
 
     fn is_busy(&self) -> bool {
-        self.syncing.is_some() || self.reporting.is_some()
+        !self.overlaps && !self.in_flight.is_empty()
     }
 
-    /// Completes the sync or report in flight.
+    /// Completes the last sync or report in flight.
     pub(super) fn complete_sync(&mut self) -> Option<SyncToken> {
-        if let Some(token) = self.reporting.take() {
-            return Some(token);
-        }
-        let (token, file, covered) = self.syncing.take()?;
+        let (token, sync) = self.in_flight.pop()?;
+        let Some((file, covered)) = sync else { return Some(token) };
         let file = self.files.get_mut(&file).expect("the file exists");
         for (offset, bytes) in file.unsynced.drain(..covered) {
             put(&mut file.synced, offset, &bytes);
@@ -89,12 +87,12 @@ impl Disk {
 
     /// Kills the process; the operating system keeps running.
     pub(super) fn crash(&mut self) {
-        (self.syncing, self.reporting) = (None, None);
+        self.in_flight.clear();
     }
 
     /// Cuts the power: a random part of unsynced writes is lost.
     pub(super) fn cut_power(&mut self, chance: &mut Chance) {
-        (self.syncing, self.reporting) = (None, None);
+        self.in_flight.clear();
         for (id, file) in core::mem::take(&mut self.removed) {
             if chance.chance(1, 4) && !self.files.contains_key(&id) {
                 self.files.insert(id, file);
@@ -113,7 +111,7 @@ impl Disk {
 
     /// Cuts the power, and loses all unsynced writes.
     pub(super) fn lose_unsynced(&mut self) {
-        (self.syncing, self.reporting) = (None, None);
+        self.in_flight.clear();
         self.files.retain(|_, file| file.durable);
         for file in self.files.values_mut() {
             file.unsynced.clear();

@@ -3,6 +3,7 @@
 extern crate std;
 
 mod disk;
+mod early;
 mod model;
 mod snapshots;
 
@@ -130,7 +131,7 @@ impl Bench {
     fn settle(&mut self) -> Vec<Durable> {
         self.flush();
         let mut reported = Vec::new();
-        while self.wal.in_flight().is_some() {
+        while !self.disk.in_flight.is_empty() {
             reported.extend(self.sync());
         }
         reported
@@ -168,5 +169,9 @@ fn recover(disk: &Disk, segment_bytes: u64, bug: Bug, fsync: Fsync) -> (Recovere
         recovery.feed(disk.read(file)).expect("the log belongs to this node");
     }
     let sync_every = SYNC_EVERY;
-    recovery.finish(Beginning { fsync, sync_every, ..Beginning::default() })
+    let (recovered, mut wal) =
+        recovery.finish(Beginning { fsync, sync_every, ..Beginning::default() });
+    wal.set_overlap(disk.overlaps);
+    wal.allow_early_segments(true);
+    (recovered, wal)
 }

@@ -31,8 +31,10 @@ impl World {
     fn new(seed: u64, bug: Bug, fsync: Fsync) -> Self {
         let mut chance = Chance::new(Seed::from_number(seed), 7);
         let segment_bytes = chance.between(1, 4) * chance.between(1, 2500);
+        let mut disk = Disk::default();
+        disk.overlaps = !seed.is_multiple_of(4);
         Self {
-            bench: Bench::start_with(Disk::default(), segment_bytes, bug, fsync),
+            bench: Bench::start_with(disk, segment_bytes, bug, fsync),
             models: (1..=PARTITIONS).map(Model::new).collect(),
             chance,
             unique: 0,
@@ -50,6 +52,9 @@ impl World {
             }
             self.bench.flush();
             while self.chance.chance(1, 2) {
+                let requests = &mut self.bench.disk.in_flight;
+                let first = self.chance.up_to(requests.len() as u64);
+                requests.rotate_left(first as usize);
                 let reported = self.bench.sync();
                 self.note(&reported);
             }
@@ -271,7 +276,7 @@ fn a_misdirected_write_is_damage() {
 
 #[test]
 fn promises_survive_any_crash() {
-    for seed in 0..SEEDS {
+    for seed in 0..5 * SEEDS {
         crashes(seed, Bug::None);
     }
 }

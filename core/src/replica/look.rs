@@ -1,0 +1,102 @@
+//! One look of a read at the store: its reply, or why it has none yet.
+
+use core::cell::Cell;
+
+use crate::command::{self, Outcome, Reading, Scope};
+use crate::config::{Flaw, planted};
+use crate::context::read_queue::{awaits_room, room_for_reply};
+use crate::context::{Context, Request, scan};
+use crate::replica::Replica;
+use crate::replica::closing::refusal;
+use crate::replica::reads::Found;
+use crate::resp::Reply;
+use crate::ring::Level;
+use crate::time::WallTime;
+
+impl Replica {
+    /// Lets a read look at the store now. If it has waited, it goes by the time when it `arrived`.
+    pub(super) fn look(
+        &mut self,
+        request: &Request<'_>,
+        arrived: Option<WallTime>,
+        context: &mut Context<'_>,
+    ) -> Found {
+        let Request { spec, proto, args, .. } = request;
+        // The history of changes hides a script that is half done, but the keys do not.
+        if self.store.has_open_journal()
+            && planted!(spec.scope != Scope::Changes, context.config.bug, ScriptSeenHalfDone => false)
+        {
+            return Found::Overdue;
+        }
+        let is_locked = command::refuses_locked(spec, args, &self.store)
+            && !Flaw::LockedKeyRead.active(context.flaw);
+        if is_locked && self.participant.is_patient(context) {
+            return Found::Overdue;
+        }
+        let chance = if spec.is_random { context.chance.bits() } else { 0 };
+        let (found, log) = (Cell::new(command::Found::default()), self.applied_at());
+        let reading = Reading {
+            log,
+            // Without deadlines, the time matters only for idle times in streams, and for scripts.
+            clock: if self.store.may_expire() || spec.level >= Level::STREAMS {
+                planted!(arrived, context.config.bug, ReadByLateClock => None)
+                    .map_or_else(|| self.clock(context), |arrived| arrived.max(log))
+            } else {
+                log
+            },
+            chance,
+            found: &found,
+            steps: context.config.limits.steps,
+            bug: context.config.bug,
+        };
+        let mut bytes = core::mem::take(context.scratch);
+        bytes.clear();
+        let most = room_for_reply(request, self.reads.found_bytes, context);
+        let mut reply = Reply::new(&mut bytes, *proto).within(most);
+        let error = refusal(request, &self.store).or(is_locked.then_some(command::LOCKED));
+        let outcome = if let Some(error) = error {
+            reply.error(error);
+            Outcome::Done
+        } else {
+            self.run_read(request, reading, &mut reply, context)
+        };
+        if outcome != Outcome::Done
+            || (reply.is_spent() && awaits_room(request, &mut reply, context))
+        {
+            *context.scratch = bytes;
+            let waits = outcome == Outcome::Overdue;
+            return if waits { Found::Overdue } else { self.read_later(request, reading, context) };
+        }
+        if self.eviction.tracks_accesses() && found.get().hits > 0 {
+            self.note_hit(request, &mut bytes, context);
+        }
+        // With a share, replies are bounded by their real sizes.
+        self.reads.finds.note(if context.sessions.room.is_limited() { 0 } else { bytes.len() });
+        Found::Answer(bytes, found.get())
+    }
+
+    #[inline(always)]
+    fn run_read(
+        &mut self,
+        request: &Request<'_>,
+        reading: Reading<'_>,
+        reply: &mut Reply<'_>,
+        context: &mut Context<'_>,
+    ) -> Outcome {
+        let (&Request { spec, keyspace, ref args, .. }, store) = (request, &self.store);
+        if spec.scope == Scope::Scan {
+            let partitioning = context.ring.partitioning_of(self.id);
+            return scan(self.id, store, keyspace, args, reading, partitioning, reply);
+        }
+        if !spec.is_plain && command::unnamed_keys(spec, keyspace, args, store) > reading.steps {
+            return if self.long_commands.holds_store() { Outcome::Overdue } else { Outcome::Long };
+        }
+        let skew = if command::shows_moment(spec) { self.skew(context) } else { 0 };
+        match command::read_with_skew(spec, keyspace, args, (reading, skew), store, reply) {
+            Outcome::Long if spec.runs_script() => {
+                self.try_script(request, reading, reply, context)
+            }
+            outcome => outcome,
+        }
+    }
+}
