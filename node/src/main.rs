@@ -3,10 +3,6 @@
 #[cfg(not(madsim))]
 mod app;
 
-#[cfg(all(feature = "mimalloc", not(madsim)))]
-#[global_allocator]
-static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
-
 #[cfg(not(madsim))]
 fn main() -> std::process::ExitCode {
     app::main()

@@ -9,6 +9,8 @@ macro_rules! say {
     }};
 }
 
+#[cfg(feature = "mimalloc")]
+mod allocator;
 mod arguments;
 mod cli;
 mod cluster;

@@ -458,7 +458,7 @@ fn the_core_has_no_standard_library() {
 }
 
 /// These files set up the allocator, which is written in C.
-const UNSAFE: [&str; 2] = ["node/src/app/memory.rs", "sim/src/memory.rs"];
+const UNSAFE: [&str; 2] = ["node/src/app/allocator.rs", "sim/src/memory.rs"];
 
 #[test]
 fn only_the_allocator_needs_unsafe_code() {
