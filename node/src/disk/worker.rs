@@ -6,7 +6,7 @@ use std::io::{self, IoSlice};
 use std::ops::Range;
 use std::pin::pin;
 use std::sync::atomic::{AtomicBool, AtomicU8, AtomicU64, Ordering};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Condvar, Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
 
 use driftless_core::config::Fsync;
@@ -36,6 +36,8 @@ pub struct DiskQueue {
     disk: Mutex<Box<dyn Disk>>,
     state: Mutex<State>,
     work: Notify,
+    /// Tells the engine that the worker has run out of work.
+    idle: Condvar,
     /// Whether writes were reported without a sync, by `--fsync interval` or `never`.
     reports_unsynced: AtomicBool,
     /// The last level that the disk was raised to.
@@ -78,10 +80,10 @@ impl DiskQueue {
     }
 
     fn in_order(mut disk: Box<dyn Disk>) -> Self {
-        let (state, work, reports_unsynced, level) = Default::default();
+        let (state, work, idle, reports_unsynced, level) = Default::default();
         let room = AtomicU64::new(disk.room().unwrap_or(u64::MAX));
         let (disk, snapshots, writes_at_once) = (Mutex::new(disk), None, false);
-        Self { disk, state, work, reports_unsynced, level, room, snapshots, writes_at_once }
+        Self { disk, state, work, idle, reports_unsynced, level, room, snapshots, writes_at_once }
     }
 
     /// [`Disk::room`], as the worker has last seen it.
@@ -142,6 +144,15 @@ impl DiskQueue {
             self.work.notify_one();
         }
         Ok(())
+    }
+
+    /// Blocks for at most this long, while the worker syncs a log whose writes wait for that. A
+    /// simulated disk has no thread, so nothing waits for it.
+    pub(crate) fn await_sync(&self, most: Duration) {
+        if self.snapshots.is_some() && !self.writes_at_once {
+            let is_busy = |state: &mut State| state.working || !state.waiting.is_empty();
+            drop(self.idle.wait_timeout_while(self.lock(), most, is_busy));
+        }
     }
 
     /// Duration of the syncs so far.
@@ -237,6 +248,7 @@ impl DiskQueue {
             }
             let (work, stopping) = self.take();
             if work.is_empty() {
+                self.idle.notify_one();
                 if stopping {
                     return self.disk()?.sync_all();
                 }

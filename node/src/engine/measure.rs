@@ -1,19 +1,35 @@
 //! What the driver measures for its engine: the process, and the capacity of the node.
 
+use std::time::Duration;
+
 use driftless_core::budget::{Holder, Report};
 use driftless_core::command::connection::Measured;
 use driftless_core::room::Capacity;
 use driftless_core::{Instant, Span};
 
 use super::Driver;
-use crate::usage::usage;
+use crate::usage::{thread_time, usage};
 
 /// Greatest age of the measurements of this process.
 const MEASURE_EVERY: Span = Span::millis(1_000);
 /// Greatest age of what a busy engine knows of the limits, and of the other engines.
 const FRESH_FOR: Span = Span::millis(5);
 
+/// A turn with more processor time than this is logged, at the level `debug`.
+const LONG_TURN: Duration = Duration::from_millis(1);
+
 impl Driver {
+    /// Reads the processor time of this thread, and logs a long turn since `before`. Does so only
+    /// if the log has such messages.
+    pub(super) fn measure_turn(&self, before: Option<Duration>) -> Option<Duration> {
+        let now = tracing::enabled!(tracing::Level::DEBUG).then(thread_time)?;
+        let took = now.saturating_sub(before.unwrap_or(now));
+        if took >= LONG_TURN {
+            tracing::debug!(engine = self.id.0, "a turn took {} us", took.as_micros());
+        }
+        Some(now)
+    }
+
     pub(super) fn measure(&mut self, now: Instant) -> Measured {
         if self.process_due <= now {
             self.process = usage();

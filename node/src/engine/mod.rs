@@ -7,6 +7,7 @@ mod backlog;
 mod clients;
 mod compression;
 mod connection;
+mod group_commit;
 mod input_claim;
 mod inputs;
 mod measure;
@@ -50,11 +51,11 @@ use crate::net::{self, Listener};
 use crate::passwords::Passwords;
 use crate::runtime_settings::RuntimeSettings;
 use crate::status::{self, NodeStatus};
-use crate::usage::thread_time;
 use acceptor::Acceptor;
 use arena::Arena;
 use clients::{Clients, KEEP_REPLY_BYTES, NewClient};
 use connection::{READ_BYTES, Stream};
+use group_commit::GroupCommit;
 use inputs::Inputs;
 use peers::Peers;
 
@@ -67,8 +68,6 @@ const RETIRE_DRAINED: Span = Span::millis(8_000);
 const LAST_ANSWERS: Span = Span::millis(500);
 /// Turns in a row before the engine looks at its sockets again.
 const TURNS_IN_A_ROW: u32 = 4;
-/// A turn with more processor time than this is logged, at the level `debug`.
-const LONG_TURN: Duration = Duration::from_millis(1);
 
 /// The parts of an engine's driver.
 pub struct EngineParts {
@@ -125,6 +124,7 @@ pub(crate) async fn drive_recorded(
         if driver.has_input() || driver.due.is_some_and(|due| due <= now.mono) {
             let before = driver.measure_turn(None);
             driver.take_turn(now);
+            driver.group_commit.note_turn(&driver.out.disk, &driver.engine.counts(), now.mono);
             if driver.out.events.iter().any(|event| matches!(event, Event::RingChanged { .. })) {
                 driver.links.check_member(driver.id, driver.engine.ring())?;
             }
@@ -161,6 +161,7 @@ struct Driver {
     disk: Arc<DiskQueue>,
     disk_error: Option<std::io::Error>,
     disk_stopped: bool,
+    group_commit: GroupCommit,
     clients: Clients,
     runtime_settings: Arc<RuntimeSettings>,
     peers: Peers,
@@ -223,6 +224,7 @@ impl Driver {
             disk: parts.disk,
             disk_error: None,
             disk_stopped: false,
+            group_commit: GroupCommit::default(),
             clients: Clients::new(settings.client_limits(), settings.memory.input.clone()),
             runtime_settings: parts.runtime_settings,
             peers,
@@ -271,6 +273,9 @@ impl Driver {
             tokio::task::yield_now().await;
             let _ = self.inbox.ready_queue().poll(Waker::noop(), &mut self.tokens);
             return;
+        }
+        if let Some(most) = self.group_commit.take_pause() {
+            self.disk.await_sync(most);
         }
         poll_fn(|context| self.poll_wait(context)).await;
     }
@@ -456,17 +461,6 @@ impl Driver {
         self.acceptor = None;
         let awaited = patience > Span(0) && self.engine.has_clients_leaving();
         self.retire_by = Some(now.mono.plus(if awaited { RETIRE_DRAINED } else { patience }));
-    }
-
-    /// Reads the processor time of this thread, and logs a long turn since `before`. Does so only
-    /// if the log has such messages.
-    fn measure_turn(&self, before: Option<Duration>) -> Option<Duration> {
-        let now = tracing::enabled!(tracing::Level::DEBUG).then(thread_time)?;
-        let took = now.saturating_sub(before.unwrap_or(now));
-        if took >= LONG_TURN {
-            tracing::debug!(engine = self.id.0, "a turn took {} us", took.as_micros());
-        }
-        Some(now)
     }
 
     fn carry_out(&mut self) {
