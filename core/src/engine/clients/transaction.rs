@@ -407,10 +407,12 @@ fn home_of(
         return Ok(Home::Scripted);
     }
     let home = home.and_then(|home| {
+        // With a wrong count of keys, it gets its error from any partition.
+        let any = (!spec.keys.is_empty()).then(|| partitioning.first());
         // Without keys, it uses all keys of its keyspace, or of all keyspaces.
         let one = partitioning.partitions() == 1;
         let all = matches!(spec.id, FLUSHALL | SWAPDB) || spec.scope == Scope::Scan;
-        home.or(partitioning.whole(keyspace).filter(|_| one || !all)).ok_or(CROSS_SLOT)
+        home.or(partitioning.whole(keyspace).filter(|_| one || !all)).or(any).ok_or(CROSS_SLOT)
     });
     match spec.scope {
         _ if !is_eventual => home.map(Home::Consensus),
