@@ -51,7 +51,10 @@ impl Command {
         if !self.spec.accepts(words.len()) {
             false
         } else if self.spec.has(WRITE) {
+            // Like Valkey, a node takes XX beside GT or LT.
+            let has = |flag: &[u8]| words.iter().any(|word| word.eq_ignore_ascii_case(flag));
             check(self.spec, &buffer.compose(&mut bytes, &words)).is_err()
+                || has(b"XX") && (has(b"GT") || has(b"LT"))
         } else {
             let count = (words.len() - 4).to_string();
             !words[2].eq_ignore_ascii_case(b"FIELDS") || words[3] != count.as_bytes()

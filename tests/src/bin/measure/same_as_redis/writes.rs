@@ -28,6 +28,12 @@ impl Writes {
         let is_kept = |command: &Command| match command.spec.name {
             "flushall" | "flushdb" | "swapdb" => false,
             "sort" => !self.has_partitions || !command.words.concat().contains(&b'*'),
+            // Redis 8.8 propagates too low an ID for these, so its own replicas differ too.
+            "xadd" | "xtrim" => {
+                let has =
+                    |word: &[u8]| command.words.iter().any(|it| it.eq_ignore_ascii_case(word));
+                !(has(b"MINID") && has(b"~") && (has(b"DELREF") || has(b"ACKED")))
+            }
             _ => true,
         };
         commands.into_iter().filter(is_kept).map(|command| command.words).collect()
