@@ -189,5 +189,12 @@ pub(crate) fn to_unsigned(number: f64) -> u64 {
 /// Lua's `%`.
 #[inline]
 pub(crate) fn modulo(left: f64, right: f64) -> f64 {
-    left - libm::floor(left / right) * right
+    let quotient = left / right;
+    // Without SSE4.1, `floor` is a call.
+    let floor = if quotient > 0.0 && quotient < 1e18 {
+        quotient as i64 as f64
+    } else {
+        libm::floor(quotient)
+    };
+    left - floor * right
 }

@@ -375,12 +375,15 @@ impl<'s> View<'s> {
     /// The value of a key, by the time of the log. Counts a hit or a miss.
     #[inline]
     pub(super) fn look(&self, name: &[u8]) -> Result<Option<Value<'s>>, Stop<'static>> {
-        let value = self.peek(name)?;
+        self.peek(name).inspect(|value| self.count_lookup(value.is_some()))
+    }
+
+    #[inline]
+    pub(super) fn count_lookup(&self, is_hit: bool) {
         let mut found = self.reading.found.get();
-        found.hits += u64::from(value.is_some());
-        found.misses += u64::from(value.is_none());
+        found.hits += u64::from(is_hit);
+        found.misses += u64::from(!is_hit);
         self.reading.found.set(found);
-        Ok(value)
     }
 
     /// The string of a key, by the time of the log. Counts a hit or a miss.

@@ -1,5 +1,7 @@
 //! Strings as a whole: SET, GET and their relatives.
 
+use alloc::vec::Vec;
+
 use crate::command::comparisons::{COMPARISONS, Test};
 use crate::command::eventual::{Merging, Reason};
 use crate::command::expiry::{DEADLINES, End, Unit, end_of};
@@ -14,7 +16,7 @@ use crate::command::texts;
 use crate::config::planted;
 use crate::resp::{Args, Reply};
 use crate::ring::Level;
-use crate::store::{EventClass, Text, Value, WrongType};
+use crate::store::{EventClass, Prefetch, TOGETHER, Text, Value, WrongType};
 use crate::time::WallTime;
 
 /// Copying this many bytes costs about as much as visiting an item.
@@ -254,18 +256,22 @@ fn getttl<'a>(args: &Args<'a>, view: &View<'_>, reply: &mut Reply<'_>) -> Done<'
 
 /// MGET key [key ...].
 fn mget<'a>(args: &Args<'a>, view: &View<'_>, reply: &mut Reply<'_>) -> Done<'a> {
-    let mut bytes = 0;
+    let (mut values, mut ahead) = (Vec::with_capacity(args.len() - 1), args.iter().skip(1));
     for name in args.iter().skip(1) {
-        let text = view.peek(name)?.and_then(|value| value.text().ok());
-        bytes += text.map_or(0, Text::len);
+        if values.len().is_multiple_of(TOGETHER) {
+            Prefetch::records(|| view.store.prefetch(view.key(ahead.next()?)));
+        }
+        values.push(view.peek(name)?.map(Value::text));
     }
+    let bytes = values.iter().flatten().flatten().map(|text| text.len()).sum();
     if !reply.takes(bytes) && reply.is_full() {
         return Ok(());
     }
     view.afford(bytes / STEP_BYTES)?;
-    reply.array(args.len() - 1);
-    for name in args.iter().skip(1) {
-        match view.look(name)?.map(Value::text) {
+    reply.array(values.len());
+    for value in values {
+        view.count_lookup(value.is_some());
+        match value {
             Some(Ok(text)) => put_text(text, reply),
             None | Some(Err(WrongType)) => reply.null(),
         }

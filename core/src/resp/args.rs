@@ -142,6 +142,8 @@ impl ArgsBuffer {
     pub fn compose<'a>(&'a mut self, bytes: &'a mut Vec<u8>, parts: &[&[u8]]) -> Args<'a> {
         self.clear();
         bytes.clear();
+        bytes.reserve(parts.iter().map(|part| part.len()).sum());
+        self.ranges.reserve(parts.len());
         for part in parts {
             let start = bytes.len();
             bytes.extend_from_slice(part);

@@ -88,15 +88,18 @@ impl<'a> Iterator for Items<'a> {
 /// Decodes the answer at the start of `bytes`. Returns it with its length, or `Ok(None)` if it is
 /// incomplete. Does not recurse or allocate.
 pub fn decode(bytes: &[u8]) -> Result<Option<(Value<'_>, usize)>, Malformed> {
+    let (kind, count, start) = match head(bytes, 0)? {
+        None => return Ok(None),
+        Some((Head::Value(value), used)) => return Ok(Some((value, used))),
+        Some((Head::Aggregate(kind, count), start)) => (kind, count, start),
+    };
     let Some(used) = measure(bytes)? else { return Ok(None) };
-    let Some((head, start)) = head(bytes, 0)? else { return Ok(None) };
-    let items = |count| Items { bytes: &bytes[start..used], count };
-    let value = match head {
-        Head::Value(value) => value,
-        Head::Aggregate(b'%', count) => Value::Map(items(count)),
-        Head::Aggregate(b'~', count) => Value::Set(items(count)),
-        Head::Aggregate(b'>', count) => Value::Push(items(count)),
-        Head::Aggregate(_, count) => Value::Array(items(count)),
+    let items = Items { bytes: &bytes[start..used], count };
+    let value = match kind {
+        b'%' => Value::Map(items),
+        b'~' => Value::Set(items),
+        b'>' => Value::Push(items),
+        _ => Value::Array(items),
     };
     Ok(Some((value, used)))
 }

@@ -12,6 +12,10 @@ pub(crate) struct Arena<T> {
 }
 
 impl<T: Default> Arena<T> {
+    pub(super) fn with_capacity(slots: usize) -> Self {
+        Self { slots: Vec::with_capacity(slots), free: Vec::new() }
+    }
+
     #[inline]
     pub(crate) fn insert(&mut self, object: T) -> u32 {
         if let Some(id) = self.free.pop() {

@@ -91,8 +91,8 @@ impl Heap {
             meter: Meter::new(limits),
             library: library.clone(),
             program: program.clone(),
-            strings: Arena::default(),
-            tables: Arena::default(),
+            strings: Arena::with_capacity(32),
+            tables: Arena::with_capacity(8),
             closures: Arena::default(),
             cells: Arena::default(),
             threads: Arena::default(),
@@ -129,7 +129,7 @@ impl Heap {
         Str::new(Home::Run, id, self.strings[id].bytes())
     }
 
-    #[inline]
+    #[inline(always)]
     pub(crate) fn bytes(&self, string: Str) -> &[u8] {
         match string.home() {
             Home::Run => self.strings[string.id()].bytes(),

@@ -68,7 +68,11 @@ impl Heap {
     }
 
     pub(crate) fn field(&self, table: Table, name: &str) -> Value {
-        let (contents, probe) = (self.contents(table), Str::new(Home::Run, 0, name.as_bytes()));
+        let contents = self.contents(table);
+        if contents.entries.is_empty() {
+            return Value::NIL;
+        }
+        let probe = Str::new(Home::Run, 0, name.as_bytes());
         let is_key = |key: Value| {
             probe.resembles(key)
                 && key.as_string().is_some_and(|k| self.bytes(k) == name.as_bytes())

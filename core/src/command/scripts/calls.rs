@@ -50,6 +50,8 @@ const ITEM_STEPS: u64 = 20;
 const STEP_BYTES: usize = 8;
 /// A read of up to this many items counts only its answer.
 const FEW_ITEMS: usize = 64;
+/// Most commands and answers fit into buffers of this size.
+const USUAL_BYTES: usize = 256;
 
 const NO_ARGUMENT: &str = "ERR Please specify at least one argument for this redis lib call";
 const NO_STRING: &str = "ERR Lua redis lib command arguments must be strings or integers";
@@ -180,8 +182,8 @@ impl Caller {
             clock,
             log: CallLog::default(),
             places: ArgsBuffer::default(),
-            words: Vec::new(),
-            answer: Vec::new(),
+            words: Vec::with_capacity(USUAL_BYTES),
+            answer: Vec::with_capacity(USUAL_BYTES),
         }
     }
 
@@ -339,7 +341,7 @@ impl Caller {
     /// Refuses a command that needs keys which the partition does not have.
     fn check_keys(&mut self, spec: &Spec, args: &Args<'_>, store: &Store) -> Result<(), Failed> {
         let Envelope { partitioning, partition, eventual, .. } = self.envelope;
-        let mut may_move = core::mem::take(&mut self.envelope.may_move);
+        let may_move = core::mem::take(&mut self.envelope.may_move);
         if spec.keys.is_empty() && matches!(spec.run, run::Run::Write(_)) {
             // The journal would have to hold all keys.
             return Err(NOT_ALLOWED.into());
@@ -351,6 +353,23 @@ impl Caller {
         if spec.keys.is_empty() && !is_whole {
             return Err(self.stray(CROSS_SLOT, None));
         }
+        let has_all_keys = partitioning.partitions() == 1 && is_whole && eventual.is_empty();
+        if !has_all_keys {
+            self.check_homes(spec, args, may_move)?;
+        }
+        if let Some(text) = strays(spec, args, partition, &partitioning).filter(|_| !is_whole) {
+            return Err(self.stray(text, None));
+        }
+        if meets_closed(spec, self.keyspace, args, store) { Err(CLOSED.into()) } else { Ok(()) }
+    }
+
+    fn check_homes(
+        &mut self,
+        spec: &Spec,
+        args: &Args<'_>,
+        mut may_move: bool,
+    ) -> Result<(), Failed> {
+        let Envelope { partitioning, partition, eventual, .. } = self.envelope;
         for key in keys_of(spec, args, self.keyspace) {
             match partitioning.home_of(key) {
                 _ if eventual.has(key.keyspace) => return Err(EVENTUAL.into()),
@@ -365,10 +384,7 @@ impl Caller {
                 }
             }
         }
-        if let Some(text) = strays(spec, args, partition, &partitioning).filter(|_| !is_whole) {
-            return Err(self.stray(text, None));
-        }
-        if meets_closed(spec, self.keyspace, args, store) { Err(CLOSED.into()) } else { Ok(()) }
+        Ok(())
     }
 
     /// The failure of a call that needs another partition, for the key `name` if that is known. In

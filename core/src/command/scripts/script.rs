@@ -52,7 +52,9 @@ pub(super) enum Progress {
 #[derive(Debug)]
 pub(super) struct Script {
     run: Run,
-    /// The SHA-1 of the script in digits, or the name of the function.
+    /// The SHA-1 of its text.
+    sha: Sha,
+    /// The name of the function; empty for a script.
     name: Vec<u8>,
     /// For a function, until its library has loaded.
     loading: Option<Loading>,
@@ -99,7 +101,7 @@ impl Script {
                 None => planted!(None, bug, CachedScriptRun => interpreter.cached(sha))
                     .ok_or(NO_SCRIPT)?,
             };
-            (sha, sha.digits().to_vec(), compiled, keys)
+            (sha, Vec::new(), compiled, keys)
         };
         let only_reads = spec.has(READONLY) && !envelope.is_trial;
         if let Some(flags) = flags.filter(|flags| !flags.forbid_writes()) {
@@ -140,7 +142,8 @@ impl Script {
         }
         caller.log.is_monitored = interpreter.calls.is_monitored;
         let loading = (is_function && callback.is_none()).then_some(loading);
-        Ok(Self { run, name, loading, caller, most_heap, flaw: interpreter.flaw, awaited: None })
+        let flaw = interpreter.flaw;
+        Ok(Self { run, sha, name, loading, caller, most_heap, flaw, awaited: None })
     }
 
     /// Goes on for about `steps` steps, and takes those that it has used from them.
@@ -296,7 +299,8 @@ impl Script {
         let Some(Position { source, line }) = position else { return reply.error_bytes(&[text]) };
         let (source, line) = (source.as_bytes(), line.to_string());
         let place = [b", on ", source, b":", line.as_bytes(), b"."].concat();
-        reply.error_bytes(&[text, b" script: ", &self.name, &place]);
+        let name = if self.name.is_empty() { &self.sha.digits()[..] } else { &self.name };
+        reply.error_bytes(&[text, b" script: ", name, &place]);
     }
 }
 

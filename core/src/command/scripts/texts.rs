@@ -89,10 +89,15 @@ impl Sha {
     /// Reads its digits, in any case.
     pub(super) fn parse(digits: &[u8]) -> Option<Self> {
         let (digits, mut bytes) = (<&[u8; Self::DIGITS]>::try_from(digits).ok()?, [0; 20]);
-        for (at, digit) in digits.iter().enumerate() {
-            bytes[at / 2] = bytes[at / 2] << 4 | char::from(*digit).to_digit(16)? as u8;
+        for (byte, pair) in bytes.iter_mut().zip(digits.as_chunks::<2>().0) {
+            let [high, low] = pair.map(|digit| (digit & 15) + 9 * (digit >> 6));
+            *byte = high << 4 | low;
         }
-        Some(Self(bytes))
+        // Without an early exit, the compiler checks many digits at once.
+        digits
+            .iter()
+            .fold(true, |all, digit| all & digit.is_ascii_hexdigit())
+            .then_some(Self(bytes))
     }
 
     pub(super) fn digits(self) -> [u8; Self::DIGITS] {

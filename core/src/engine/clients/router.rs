@@ -124,6 +124,11 @@ impl Router {
     ) {
         let Asked { spec, args, ticket, proto, .. } = *asked;
         let partitioning = partitioning_for(asked.agreed.eventual, context);
+        if let Some(partition) =
+            partitioning.whole(asked.keyspace).filter(|_| spec.keys[0].step() == 1)
+        {
+            return self.ask(partition, asked, 0, &args, partitions, context);
+        }
         // By partition: its part, once it has one.
         let mut known = vec![None; partitioning.partitions() as usize];
         let mut parts: Vec<(PartitionId, Vec<&[u8]>)> = Vec::new();
@@ -486,6 +491,7 @@ fn is_any_full(
             partitions.iter().any(|partition| asks(partition.id) && full(partition.id))
         }
         _ if spec.only_key().is_some() && home.is_some() => home.is_some_and(full),
+        _ if partitioning.partitions() == 1 => full(partitioning.first()),
         _ => {
             let mut named = false;
             for id in homes_of(spec, args, keyspace, partitioning) {

@@ -174,9 +174,9 @@ impl Clients {
         let agreed = Agreed { stale: false, moves, ..asked.agreed };
         let is_trial = route.as_read && writes(spec);
         let envelope = self.envelope(ticket.client, route, is_trial, context);
-        let name = [spec.name.as_bytes(), if is_trial { b"_ro" } else { b"" }].concat();
+        let read_only = is_trial.then(|| [spec.name, "_ro"].concat());
         let mut words: Vec<&[u8]> = asked.args.iter().chain([&envelope[..]]).collect();
-        words[0] = &name;
+        words[0] = read_only.as_deref().unwrap_or(spec.name).as_bytes();
         if route.as_read {
             let mut args = Vec::with_capacity(asked.args.encoded_len());
             asked.args.put(&mut args);
@@ -187,7 +187,8 @@ impl Clients {
         }
         let (mut buffer, mut bytes) = (ArgsBuffer::default(), Vec::new());
         let args = buffer.compose(&mut bytes, &words);
-        let spec = command::resolve(&args).expect("it is in the table");
+        let spec =
+            if is_trial { command::resolve(&args).expect("it is in the table") } else { spec };
         let asked = Asked { spec, args, agreed, ..*asked };
         self.router.ask(route.partition, &asked, 0, &args, partitions, context);
     }

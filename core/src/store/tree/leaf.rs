@@ -31,8 +31,8 @@ pub(in crate::store) trait Slot: Copy + Debug {
     fn key(self) -> u64;
     /// Where the item starts.
     fn start(self) -> usize;
-    /// The item starts elsewhere now.
-    fn set_start(&mut self, start: usize);
+    /// The item moves within its leaf.
+    fn shift(&mut self, by: isize);
     /// The pages in a bin that have such slots.
     fn pages(bin: &mut Bin) -> &mut Vec<Arc<Page<Self>>>;
 }
@@ -62,8 +62,8 @@ impl Slot for Unkeyed {
         self.0.into()
     }
 
-    fn set_start(&mut self, start: usize) {
-        self.0 = start as u16;
+    fn shift(&mut self, by: isize) {
+        self.0 = self.0.wrapping_add_signed(by as i16);
     }
 
     fn pages(bin: &mut Bin) -> &mut Vec<Arc<Page<Self>>> {
@@ -93,8 +93,8 @@ impl Slot for Keyed {
         usize::from(self.0 as u16)
     }
 
-    fn set_start(&mut self, start: usize) {
-        self.0 = self.key() << START_BITS | u64::from(start as u16);
+    fn shift(&mut self, by: isize) {
+        self.0 = self.0.wrapping_add_signed(by as i64);
     }
 
     fn pages(bin: &mut Bin) -> &mut Vec<Arc<Page<Self>>> {
@@ -129,8 +129,8 @@ impl Slot for Hashed {
         self.start.into()
     }
 
-    fn set_start(&mut self, start: usize) {
-        self.start = start as u16;
+    fn shift(&mut self, by: isize) {
+        self.start = self.start.wrapping_add_signed(by as i16);
     }
 
     fn pages(bin: &mut Bin) -> &mut Vec<Arc<Page<Self>>> {
@@ -314,7 +314,7 @@ impl<S: Slot> Leaf<S> {
             trim(&mut self.bytes);
         }
         for slot in &mut self.slots[later..] {
-            slot.set_start(slot.start() + len - old.len());
+            slot.shift(len.cast_signed() - old.len().cast_signed());
         }
     }
 }

@@ -182,3 +182,27 @@ fn a_refusal_ends_its_attempt_even_if_its_command_is_done() {
     three.run(50 * MS);
     assert_eq!(three.answers(follower), "+OK\r\n");
 }
+
+#[test]
+fn with_clients_at_all_nodes_no_leader_moves_in_an_hour() {
+    let mut three = Three::founded(1, 3);
+    three.run(20 * SECOND);
+    let before = terms(&three);
+    // Each node in turn sends two thirds of the commands, for five minutes.
+    for second in 0..3_600 {
+        for at in 0..3 {
+            let commands = if second / 300 % 3 == at { 8 } else { 2 };
+            (0..commands).for_each(|_| three.command(at, &["GET", "k"]));
+        }
+        three.run(SECOND);
+        assert_eq!([0, 1, 2].map(|at| three.answers(at)).concat(), "$-1\r\n".repeat(12));
+    }
+    assert_eq!(terms(&three), before);
+
+    let follower = leaders(&three)[0] as usize % 3;
+    for _ in 0..60 {
+        (0..12).for_each(|_| three.command(follower, &["GET", "k"]));
+        three.run(SECOND);
+    }
+    assert_eq!(leaders(&three), [follower as u32 + 1], "with all clients, that node leads");
+}
