@@ -58,14 +58,14 @@ impl WorkDone {
 }
 
 /// Lets another thread run a command and prepare the answer. The result bears `name`. A read waits
-/// until its reply has room.
+/// until its reply has room, unless it borrows a keyspace: the writes there would wait too.
 pub(crate) fn command_apart(
     command: Box<LongCommand>,
     origin: Origin,
     name: (PartitionId, u64),
     context: &mut Context<'_>,
 ) {
-    if origin == Origin::None || !context.sessions.room.is_limited() {
+    if origin == Origin::None || command.borrows() || !context.sessions.room.is_limited() {
         start_apart(command, origin, name, context);
     } else {
         read_queue::push(command, origin, name, context);

@@ -145,10 +145,16 @@ impl Replica {
         outbox: &mut Outbox,
         context: &mut Context<'_>,
     ) {
-        self.long_commands.borrower.take_if(|borrower| *borrower == number);
+        let has_borrowed =
+            self.long_commands.borrower.take_if(|borrower| *borrower == number).is_some();
         let Some(running) = self.long_commands.running.take_if(|running| running.number == number)
         else {
-            return self.reads.on_done(number, *result, context);
+            self.reads.on_done(number, *result, context);
+            if has_borrowed {
+                // A former leader must not try the read again before it applies anything.
+                self.return_reads(outbox, context);
+            }
+            return;
         };
         self.snapshot.replay_items += result.visited as u64;
         let (answer, batch) = result.rejoin(&mut self.store);

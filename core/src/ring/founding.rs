@@ -1,8 +1,9 @@
 //! The founding: how the ring that founders compute from their settings becomes the first one that
 //! partition 0 stores.
 //!
-//! Founders of several releases must compute the same ring, so it has the lowest level possible.
-//! The first leader of partition 0 knows what they speak, and adds the rest.
+//! Founders of several releases must compute the same ring, apart from its preferred leaders. So it
+//! has the lowest level possible. The first leader of partition 0 knows what they speak, and adds
+//! the rest.
 //!
 //! **Invariant: the founding changes only rows on which no node has acted, and the partitions only
 //! of keys that no node has routed.**

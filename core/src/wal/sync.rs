@@ -52,9 +52,9 @@ impl Syncs {
         }
     }
 
-    /// The requests in flight that the log may have to wait for.
-    fn awaited(&self) -> impl Iterator<Item = &(SyncToken, InFlight)> {
-        self.lanes.iter().flatten().filter(|(_, it)| !self.overlap || it.lane() != Lane::Snapshots)
+    /// The slowest request in flight that the log may have to wait for.
+    fn awaited(&self) -> Option<&(SyncToken, InFlight)> {
+        self.lanes.iter().flatten().find(|(_, it)| !self.overlap || it.lane() != Lane::Snapshots)
     }
 
     fn may_write(&self) -> bool {
@@ -144,15 +144,16 @@ impl Wal {
         }
     }
 
-    /// Whether the log may have to wait for this request.
+    /// Whether this is the request of [`Wal::in_flight`]. A report that passes a sync says nothing
+    /// about the disk.
     pub(crate) fn awaits(&self, token: SyncToken) -> bool {
-        self.syncs.awaited().any(|(asked, _)| *asked == token)
+        self.syncs.awaited().is_some_and(|(asked, _)| *asked == token)
     }
 
     /// The bytes that the sync or report in flight covers, if the log may have to wait for one. The
     /// engine measures the disk with it.
     pub fn in_flight(&self) -> Option<u64> {
-        let &(_, target) = self.syncs.awaited().next()?;
+        let &(_, target) = self.syncs.awaited()?;
         let log = match target {
             InFlight::Log(end) if end.segment == self.number => end.offset - self.synced,
             InFlight::Log(_) => self.syncs.full_bytes,

@@ -2,6 +2,7 @@
 //! that arrive while a worker is busy become one batch.
 
 use std::collections::VecDeque;
+use std::io::ErrorKind::{QuotaExceeded, StorageFull};
 use std::io::{self, IoSlice};
 use std::ops::Range;
 use std::pin::pin;
@@ -31,6 +32,10 @@ const KEEP_BYTES: usize = 8 << 20;
 /// How often the worker looks at the volume, which other programs may fill or free.
 const ROOM_EVERY: Duration = Duration::from_millis(500);
 
+/// How often a write is tried on a full volume, and the time between two tries.
+const TRIES_IF_FULL: u32 = 40;
+const PAUSE_IF_FULL: Duration = Duration::from_millis(50);
+
 /// The disk of an engine, and the queue of requests to its worker.
 pub struct DiskQueue {
     disk: Mutex<Box<dyn Disk>>,
@@ -46,7 +51,9 @@ pub struct DiskQueue {
     room: AtomicU64,
     /// The queue of snapshot files, if they have one of their own.
     snapshots: Option<Arc<Self>>,
-    /// Whether the calling thread writes the log, and leaves only syncs and removals to the worker.
+    /// Whether another queue uses the same disk.
+    has_sibling: bool,
+    /// Whether the calling thread writes the log, and leaves only its syncs to the worker.
     writes_at_once: bool,
 }
 
@@ -69,9 +76,10 @@ impl DiskQueue {
 
     /// The queues for [`driftless_core::Recovery::with_overlapping_syncs`].
     pub(crate) fn overlapping(disk: Box<dyn Disk>, fsync: Fsync) -> Arc<Self> {
-        let snapshots = disk.second_handle().map(Self::new);
-        let writes_at_once = snapshots.is_some() && fsync != Fsync::Always;
-        Arc::new(Self { snapshots, writes_at_once, ..Self::in_order(disk) })
+        let Some(second) = disk.second_handle() else { return Self::new(disk) };
+        let sibling = |disk| Self { has_sibling: true, ..Self::in_order(disk) };
+        let snapshots = Some(Arc::new(sibling(second)));
+        Arc::new(Self { snapshots, writes_at_once: fsync != Fsync::Always, ..sibling(disk) })
     }
 
     /// The queue of snapshot files, which needs a worker too.
@@ -83,7 +91,18 @@ impl DiskQueue {
         let (state, work, idle, reports_unsynced, level) = Default::default();
         let room = AtomicU64::new(disk.room().unwrap_or(u64::MAX));
         let (disk, snapshots, writes_at_once) = (Mutex::new(disk), None, false);
-        Self { disk, state, work, idle, reports_unsynced, level, room, snapshots, writes_at_once }
+        Self {
+            disk,
+            state,
+            work,
+            idle,
+            reports_unsynced,
+            level,
+            room,
+            snapshots,
+            has_sibling: false,
+            writes_at_once,
+        }
     }
 
     /// [`Disk::room`], as the worker has last seen it.
@@ -149,7 +168,7 @@ impl DiskQueue {
     /// Blocks for at most this long, while the worker syncs a log whose writes wait for that. A
     /// simulated disk has no thread, so nothing waits for it.
     pub(crate) fn await_sync(&self, most: Duration) {
-        if self.snapshots.is_some() && !self.writes_at_once {
+        if self.has_sibling && !self.writes_at_once {
             let is_busy = |state: &mut State| state.working || !state.waiting.is_empty();
             drop(self.idle.wait_timeout_while(self.lock(), most, is_busy));
         }
@@ -158,6 +177,22 @@ impl DiskQueue {
     /// Duration of the syncs so far.
     pub fn syncs(&self) -> Histogram {
         self.lock().syncs
+    }
+
+    /// On a full volume, waits a while for removals that the other worker has not come to yet.
+    fn write(&self, file: FileId, range: Range<u64>, pieces: &[IoSlice<'_>]) -> io::Result<()> {
+        let mut tries = if self.has_sibling { TRIES_IF_FULL } else { 1 };
+        loop {
+            let mut disk = self.disk()?;
+            match disk.write_pieces(file, range.start, &mut pieces.to_vec()) {
+                Err(error) if tries > 1 && matches!(error.kind(), StorageFull | QuotaExceeded) => {
+                    tries -= 1
+                }
+                done => return done.map(|()| write_back(disk.as_mut(), file, range)),
+            }
+            drop(disk);
+            std::thread::sleep(PAUSE_IF_FULL);
+        }
     }
 
     /// Syncs a file and measures the duration.
@@ -205,9 +240,7 @@ impl DiskQueue {
                         pieces.push(IoSlice::new(bytes));
                         end += bytes.len() as u64;
                     }
-                    let mut disk = self.disk()?;
-                    disk.write_pieces(*file, *offset, &mut pieces)?;
-                    write_back(disk.as_mut(), *file, *offset..end);
+                    self.write(*file, *offset..end, &pieces)?;
                 }
                 DiskOp::Sync { file, token } => {
                     self.sync(*file)?;
@@ -306,7 +339,7 @@ fn is_quick(batch: &DiskBatch) -> bool {
 }
 
 fn writes_log(op: &DiskOp) -> bool {
-    matches!(op, DiskOp::Write { file: FileId::Segment(_), .. } | DiskOp::Report { .. })
+    !is_of_snapshot(op) && !matches!(op, DiskOp::Sync { .. })
 }
 
 fn is_of_snapshot(op: &DiskOp) -> bool {
@@ -388,7 +421,7 @@ mod tests {
         }
         fn sync(&mut self, file: FileId) -> io::Result<()> {
             self.note(format!("sync {file:?}"));
-            if file == BROKEN { Err(io::ErrorKind::StorageFull.into()) } else { Ok(()) }
+            if file == BROKEN { Err(StorageFull.into()) } else { Ok(()) }
         }
         fn second_handle(&self) -> Option<Box<dyn Disk>> {
             Some(Box::new(self.clone()))

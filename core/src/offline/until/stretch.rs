@@ -76,8 +76,10 @@ pub(super) fn find(
             Logged::Entry(entry, previous) => {
                 let (own, before) =
                     (found.entry(id).or_default(), (previous, entry.index.previous()));
-                if !own.last().is_some_and(|stretch| stretch.has(before)) {
-                    own.push(Stretch::after(id, before));
+                // The log may go on before an early segment that a power cut has made void.
+                match own.iter().rposition(|stretch| stretch.has(before)) {
+                    Some(at) => own[at..].rotate_left(1),
+                    None => own.push(Stretch::after(id, before)),
                 }
                 own.last_mut().expect("there is one now").append(number, entry);
             }
