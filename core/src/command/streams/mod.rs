@@ -149,7 +149,7 @@ fn one_more_delivery(count: u64, edition: Edition) -> u64 {
 /// Whether an argument is this word, in any case.
 #[inline(always)]
 fn is(argument: &[u8], word: &str) -> bool {
-    argument.eq_ignore_ascii_case(word.as_bytes())
+    argument == word.as_bytes() || argument.eq_ignore_ascii_case(word.as_bytes())
 }
 
 fn put_id(id: StreamId, reply: &mut Reply<'_>) {

@@ -95,6 +95,8 @@ pub(crate) fn run(arguments: &BesideRedis) -> Result<(), Failure> {
         let mut headings = vec!["                load"];
         headings.extend(names.iter().map(String::as_str).chain(["ratio", "goal"]));
         let table = Table::new(&headings, loads.len() as u64);
+        // Later, snapshots of the large values would disturb it.
+        show_lone_client(&table, &contenders.services())?;
         for &(load, most) in loads {
             table.doing(load.name);
             let requests = arguments.requests / share(load, setting);
@@ -102,7 +104,6 @@ pub(crate) fn run(arguments: &BesideRedis) -> Result<(), Failure> {
             show(&table, (load, most), &figures);
             table.step();
         }
-        show_lone_client(&table, &contenders.services())?;
     }
     Ok(())
 }
