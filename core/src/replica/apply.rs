@@ -177,13 +177,9 @@ impl Replica {
             let body = shared.unwrap_or(&parts);
             let position = Position { index, place: place.number };
             prefetch(place.number, &body[place.start..], &self.store);
-            self.look_up_beside(&mut answer, position, context);
-            if self.long_commands.holds_store() {
+            if !self.look_up_beside(&mut answer, position, (&body[place.start..], now), context) {
                 self.applying.place = Some(place);
                 break;
-            }
-            if planted!(TransactionSeenHalfDone, bug) {
-                self.show_half(position, &body[place.start..], now, context);
             }
             let mut reader = Reader::new(&body[place.start..]);
             let operation = entry::take_operation(&mut reader).expect(READABLE);
@@ -258,19 +254,25 @@ impl Replica {
     }
 
     /// Lets reads look at the store between two operations. They use the same memory for their
-    /// answers.
+    /// answers. Returns false if one borrows the keys, so that the `rest` of the entry has to wait.
     #[inline]
     fn look_up_beside(
         &mut self,
         answer: &mut Vec<u8>,
         position: Position,
+        (rest, now): (&[u8], WallTime),
         context: &mut Context<'_>,
-    ) {
+    ) -> bool {
         if !self.reads.is_empty() {
             core::mem::swap(context.scratch, answer);
             self.look_up(position, context);
             core::mem::swap(context.scratch, answer);
         }
+        let goes_on = !self.long_commands.holds_store();
+        if goes_on && planted!(TransactionSeenHalfDone, context.config.bug) {
+            self.show_half(position, rest, now, context);
+        }
+        goes_on
     }
 
     /// Answers a write that was applied. Other nodes may send it again, so its answer is kept.

@@ -20,8 +20,8 @@ pub(super) struct Syncs {
     pub(super) overlap: bool,
     /// Whether every release that may open the log knows early segments.
     pub(super) allows_early: bool,
-    /// The request in flight in each [`Lane`]. Unless syncs overlap, there is at most one in all.
-    lanes: [Option<(SyncToken, InFlight)>; 3],
+    /// The request in flight in each [`Queue`]. Unless syncs overlap, there is at most one in all.
+    queues: [Option<(SyncToken, InFlight)>; 3],
     last_token: SyncToken,
     /// Whether the last sync was for a snapshot: the next one is for the log.
     snapshot_was_last: bool,
@@ -37,24 +37,24 @@ pub(super) struct Syncs {
 
 /// Kinds of requests that need not wait for each other.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum Lane {
+enum Queue {
     Log,
     Reports,
     Snapshots,
 }
 
 impl Syncs {
-    fn is_free(&self, lane: Lane) -> bool {
+    fn is_free(&self, queue: Queue) -> bool {
         if self.overlap {
-            self.lanes[lane as usize].is_none()
+            self.queues[queue as usize].is_none()
         } else {
-            self.lanes.iter().all(Option::is_none)
+            self.queues.iter().all(Option::is_none)
         }
     }
 
     /// The slowest request in flight that the log may have to wait for.
     fn awaited(&self) -> Option<&(SyncToken, InFlight)> {
-        self.lanes.iter().flatten().find(|(_, it)| !self.overlap || it.lane() != Lane::Snapshots)
+        self.queues.iter().flatten().find(|(_, it)| !self.overlap || it.queue() != Queue::Snapshots)
     }
 
     fn may_write(&self) -> bool {
@@ -76,11 +76,11 @@ pub(super) enum InFlight {
 }
 
 impl InFlight {
-    fn lane(self) -> Lane {
+    fn queue(self) -> Queue {
         match self {
-            Self::Log(_) => Lane::Log,
-            Self::Written(_) => Lane::Reports,
-            Self::Snapshot | Self::Chunks(..) => Lane::Snapshots,
+            Self::Log(_) => Queue::Log,
+            Self::Written(_) => Queue::Reports,
+            Self::Snapshot | Self::Chunks(..) => Queue::Snapshots,
         }
     }
 }
@@ -115,7 +115,8 @@ impl Wal {
         disk: &mut DiskBatch,
         durable: &mut dyn FnMut(Durable),
     ) {
-        let asked = self.syncs.lanes.iter_mut().find_map(|lane| lane.take_if(|it| it.0 == token));
+        let asked =
+            self.syncs.queues.iter_mut().find_map(|queue| queue.take_if(|it| it.0 == token));
         let (_, target) = asked.expect("the token is that of a request in flight");
         match target {
             InFlight::Snapshot => {
@@ -169,7 +170,7 @@ impl Wal {
             // A turn writes only a part of a long buffer.
             return Some(Instant(0));
         }
-        self.syncs.deadline.filter(|_| self.syncs.is_free(Lane::Log))
+        self.syncs.deadline.filter(|_| self.syncs.is_free(Queue::Log))
     }
 
     /// The next segment is about to begin.
@@ -221,7 +222,7 @@ impl Wal {
         }
         // Each sync should cover a mark of the sync before. Without further syncs, a mark is still
         // written.
-        let syncs = self.syncs.is_free(Lane::Log) && !self.pending.is_empty();
+        let syncs = self.syncs.is_free(Queue::Log) && !self.pending.is_empty();
         let idle = self.buffer.is_empty() && self.pending.is_empty() && !self.is_full();
         if syncs || idle {
             self.mark();
@@ -246,18 +247,18 @@ impl Wal {
         }
     }
 
-    /// Requests what is due in each free lane. Without overlap, the log and snapshots take turns.
+    /// Requests what is due in each free queue. Without overlap, the log and snapshots take turns.
     fn request_syncs(&mut self, now: Instant, disk: &mut DiskBatch) {
-        use Lane::{Log, Reports, Snapshots};
+        use Queue::{Log, Reports, Snapshots};
         let order = match self.syncs {
             Syncs { overlap: true, .. } => [Reports, Log, Snapshots],
             Syncs { snapshot_was_last: true, .. } => [Log, Reports, Snapshots],
             Syncs { .. } => [Snapshots, Log, Reports],
         };
         let (segment, written) = (FileId::Segment(self.number), self.written_end());
-        for lane in order {
-            let due = match lane {
-                _ if !self.syncs.is_free(lane) => None,
+        for queue in order {
+            let due = match queue {
+                _ if !self.syncs.is_free(queue) => None,
                 Log => self
                     .next_sync(now)
                     .map(|end| (FileId::Segment(end.segment), InFlight::Log(end))),
@@ -274,7 +275,7 @@ impl Wal {
 
     fn request(&mut self, file: FileId, target: InFlight, now: Instant, disk: &mut DiskBatch) {
         self.syncs.last_token.0 += 1;
-        let (token, lane) = (self.syncs.last_token, target.lane());
+        let (token, queue) = (self.syncs.last_token, target.queue());
         let skips_sync =
             planted!(false, self.bug, SnapshotNotSynced => self.fsync != Fsync::Always);
         disk.ops.push(match target {
@@ -284,13 +285,13 @@ impl Wal {
                 DiskOp::Sync { file, token }
             }
         });
-        match lane {
-            Lane::Log => self.syncs.deadline = None,
-            Lane::Reports => self.plan_sync(now),
-            Lane::Snapshots => {}
+        match queue {
+            Queue::Log => self.syncs.deadline = None,
+            Queue::Reports => self.plan_sync(now),
+            Queue::Snapshots => {}
         }
-        self.syncs.snapshot_was_last = lane == Lane::Snapshots;
-        self.syncs.lanes[lane as usize] = Some((token, target));
+        self.syncs.snapshot_was_last = queue == Queue::Snapshots;
+        self.syncs.queues[queue as usize] = Some((token, target));
     }
 
     /// The position up to which the log needs a sync, if it does.

@@ -4,10 +4,10 @@
 mod acceptor;
 mod arena;
 mod backlog;
+mod batching;
 mod clients;
 mod compression;
 mod connection;
-mod group_commit;
 mod input_claim;
 mod inputs;
 mod measure;
@@ -53,9 +53,9 @@ use crate::runtime_settings::RuntimeSettings;
 use crate::status::{self, NodeStatus};
 use acceptor::Acceptor;
 use arena::Arena;
+use batching::Batching;
 use clients::{Clients, KEEP_REPLY_BYTES, NewClient};
 use connection::{READ_BYTES, Stream};
-use group_commit::GroupCommit;
 use inputs::Inputs;
 use peers::Peers;
 
@@ -124,7 +124,7 @@ pub(crate) async fn drive_recorded(
         if driver.has_input() || driver.due.is_some_and(|due| due <= now.mono) {
             let before = driver.measure_turn(None);
             driver.take_turn(now);
-            driver.group_commit.note_turn(&driver.out.disk, &driver.engine.counts(), now.mono);
+            driver.batching.note_turn(&driver.out.disk, &driver.engine.counts(), now.mono);
             if driver.out.events.iter().any(|event| matches!(event, Event::RingChanged { .. })) {
                 driver.links.check_member(driver.id, driver.engine.ring())?;
             }
@@ -161,7 +161,7 @@ struct Driver {
     disk: Arc<DiskQueue>,
     disk_error: Option<std::io::Error>,
     disk_stopped: bool,
-    group_commit: GroupCommit,
+    batching: Batching,
     clients: Clients,
     runtime_settings: Arc<RuntimeSettings>,
     peers: Peers,
@@ -224,7 +224,7 @@ impl Driver {
             disk: parts.disk,
             disk_error: None,
             disk_stopped: false,
-            group_commit: GroupCommit::default(),
+            batching: Batching::default(),
             clients: Clients::new(settings.client_limits(), settings.memory.input.clone()),
             runtime_settings: parts.runtime_settings,
             peers,
@@ -274,7 +274,7 @@ impl Driver {
             let _ = self.inbox.ready_queue().poll(Waker::noop(), &mut self.tokens);
             return;
         }
-        if let Some(most) = self.group_commit.take_pause() {
+        if let Some(most) = self.batching.take_pause() {
             self.disk.await_sync(most);
         }
         poll_fn(|context| self.poll_wait(context)).await;

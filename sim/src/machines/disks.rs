@@ -27,13 +27,13 @@ const SNAPSHOTS: usize = 2;
 /// The threads of one disk.
 #[derive(Debug, Default)]
 pub(crate) struct Worker {
-    lanes: [Lane; 3],
+    queues: [Queue; 3],
     /// When the oldest entry was reported durable for which no sync has been requested yet.
     unsynced_since: Option<Time>,
 }
 
 #[derive(Debug, Default)]
-struct Lane {
+struct Queue {
     waiting: VecDeque<Work>,
     state: State,
     /// Bytes written since the last sync was requested.
@@ -64,13 +64,13 @@ enum Work {
 impl Worker {
     /// Clears the queue when the process has ended.
     pub(crate) fn forget(&mut self, pool: &mut Pool) {
-        for lane in &mut self.lanes {
-            for work in lane.waiting.drain(..) {
+        for queue in &mut self.queues {
+            for work in queue.waiting.drain(..) {
                 if let Work::Write { bytes, .. } = work {
                     pool.give(bytes);
                 }
             }
-            lane.state = State::Idle;
+            queue.state = State::Idle;
         }
         self.unsynced_since = None;
     }
@@ -109,7 +109,7 @@ impl Context<'_> {
                     Work::Remove(*file)
                 }
             };
-            let lane = match work {
+            let queue = match work {
                 Work::Write { file, .. } | Work::Sync { file, .. } | Work::Remove(file)
                     if self.syncs_overlap() && matches!(file, FileId::Snapshot { .. }) =>
                 {
@@ -117,7 +117,7 @@ impl Context<'_> {
                 }
                 _ => LOG,
             };
-            self.machines.nodes[node].threads[thread].worker.lanes[lane].waiting.push_back(work);
+            self.machines.nodes[node].threads[thread].worker.queues[queue].waiting.push_back(work);
         }
         self.work(node, thread, SNAPSHOTS);
         self.wake_worker(node, thread);
@@ -132,7 +132,7 @@ impl Context<'_> {
     /// little later.
     fn wake_worker(&mut self, node: usize, thread: usize) {
         let machine = &mut self.machines.nodes[node];
-        let worker = &mut machine.threads[thread].worker.lanes[LOG];
+        let worker = &mut machine.threads[thread].worker.queues[LOG];
         if worker.state != State::Idle {
             return;
         }
@@ -153,7 +153,7 @@ impl Context<'_> {
     /// The thread of a disk has been woken.
     pub(crate) fn worker_woken(&mut self, node: usize, thread: usize, boot: u32) {
         let machine = &mut self.machines.nodes[node];
-        let state = &mut machine.threads[thread].worker.lanes[LOG].state;
+        let state = &mut machine.threads[thread].worker.queues[LOG].state;
         if machine.boot == boot && *state == State::Waking {
             *state = State::Idle;
             self.work(node, thread, LOG);
@@ -161,30 +161,30 @@ impl Context<'_> {
     }
 
     /// Carries out queued operations up to the next sync.
-    fn work(&mut self, node: usize, thread: usize, lane: usize) {
-        let passes_syncs_on = lane == LOG && self.syncs_overlap();
+    fn work(&mut self, node: usize, thread: usize, queue: usize) {
+        let passes_syncs_on = queue == LOG && self.syncs_overlap();
         loop {
             let place = &mut self.machines.nodes[node].threads[thread];
-            let lanes = &mut place.worker.lanes;
-            if lanes[lane].state != State::Idle {
+            let queues = &mut place.worker.queues;
+            if queues[queue].state != State::Idle {
                 return;
             }
-            let Some(work) = lanes[lane].waiting.pop_front() else { return };
+            let Some(work) = queues[queue].waiting.pop_front() else { return };
             match work {
                 Work::Write { file, offset, bytes, known_synced } => {
                     self.machines.disk_write(
-                        (node, thread, lane),
+                        (node, thread, queue),
                         (file, offset),
                         bytes,
                         known_synced,
                     );
                 }
                 Work::Sync { .. } if passes_syncs_on => {
-                    lanes[LOG_SYNCS].unwritten += mem::take(&mut lanes[LOG].unwritten);
-                    lanes[LOG_SYNCS].waiting.push_back(work);
+                    queues[LOG_SYNCS].unwritten += mem::take(&mut queues[LOG].unwritten);
+                    queues[LOG_SYNCS].waiting.push_back(work);
                     self.work(node, thread, LOG_SYNCS);
                 }
-                Work::Sync { file, token } => self.disk_sync((node, thread, lane), file, token),
+                Work::Sync { file, token } => self.disk_sync((node, thread, queue), file, token),
                 Work::Report(token) => self.machines.input(node, thread, Input::Synced(token)),
                 Work::Remove(file) => place.disk.remove(&mut self.machines.pool, file),
             }
@@ -193,7 +193,7 @@ impl Context<'_> {
 
     fn disk_sync(
         &mut self,
-        (node, thread, lane): (usize, usize, usize),
+        (node, thread, queue): (usize, usize, usize),
         file: FileId,
         token: SyncToken,
     ) {
@@ -206,8 +206,8 @@ impl Context<'_> {
             took *= 100;
         }
         let writes = machine.threads[thread].disk.unsynced_writes(file);
-        let worker = &mut machine.threads[thread].worker.lanes[lane];
-        took += if lane == SNAPSHOTS { settings.snapshot_sync() } else { 0 };
+        let worker = &mut machine.threads[thread].worker.queues[queue];
+        took += if queue == SNAPSHOTS { settings.snapshot_sync() } else { 0 };
         took += mem::take(&mut worker.unwritten) * MS / settings.bytes;
         took *= machine.disk_faults.slowness;
         let at = (self.machines.now + took).max(machine.disk_faults.stalled_until);
@@ -225,12 +225,12 @@ impl Context<'_> {
     /// A sync has returned.
     pub(crate) fn synced(&mut self, (node, thread): (usize, usize), boot: u32, token: SyncToken) {
         let machine = &mut self.machines.nodes[node];
-        let mut lanes = machine.threads[thread].worker.lanes.iter().enumerate();
-        let found = lanes.find_map(|(lane, it)| match it.state {
-            State::Syncing(asked, file, writes) if asked == token => Some((lane, file, writes)),
+        let mut queues = machine.threads[thread].worker.queues.iter().enumerate();
+        let found = queues.find_map(|(queue, it)| match it.state {
+            State::Syncing(asked, file, writes) if asked == token => Some((queue, file, writes)),
             _ => None,
         });
-        let Some((lane, file, writes)) = found.filter(|_| machine.boot == boot) else { return };
+        let Some((queue, file, writes)) = found.filter(|_| machine.boot == boot) else { return };
         if self.machines.now < machine.disk_faults.stalled_until {
             // The disk stalled while the sync was under way.
             let at = machine.disk_faults.stalled_until;
@@ -238,10 +238,10 @@ impl Context<'_> {
             self.machines.queue.push(at, SimEvent::Synced { node, thread, boot, token });
             return;
         }
-        machine.threads[thread].worker.lanes[lane].state = State::Idle;
+        machine.threads[thread].worker.queues[queue].state = State::Idle;
         machine.threads[thread].disk.sync_first(writes, &mut self.machines.pool, file);
         self.machines.input(node, thread, Input::Synced(token));
-        self.work(node, thread, lane);
+        self.work(node, thread, queue);
     }
 
     /// A write or sync has returned an error.
@@ -260,7 +260,7 @@ impl Context<'_> {
         let late = worker.unsynced_since.is_some_and(|since| since + most < self.machines.now);
         if late
             && self.options.fsync == Fsync::Interval
-            && worker.lanes[..SNAPSHOTS].iter().all(|lane| lane.state == State::Idle)
+            && worker.queues[..SNAPSHOTS].iter().all(|queue| queue.state == State::Idle)
         {
             let what = format!("node {} has left entries unsynced for too long", node + 1);
             self.report_violation(FSYNC_POLICY, what);
@@ -292,8 +292,8 @@ impl Context<'_> {
         let machine = &self.machines.nodes[node];
         let at = self.machines.now + self.options.disk.latency;
         for (thread, place) in machine.threads.iter().enumerate() {
-            for lane in &place.worker.lanes {
-                let State::Syncing(token, ..) = lane.state else { continue };
+            for queue in &place.worker.queues {
+                let State::Syncing(token, ..) = queue.state else { continue };
                 let (node, thread) = (node as u8, thread as u8);
                 self.machines
                     .queue
@@ -306,7 +306,7 @@ impl Context<'_> {
 impl Machines {
     fn disk_write(
         &mut self,
-        (node, thread, lane): (usize, usize, usize),
+        (node, thread, queue): (usize, usize, usize),
         (file, offset): (FileId, u64),
         mut bytes: Vec<u8>,
         known_synced: usize,
@@ -316,11 +316,11 @@ impl Machines {
         if mem::take(&mut machine.disk_faults.fail_write) {
             // A short write: part of the bytes is written, then an error is returned.
             bytes.truncate(bytes.len() / 2);
-            place.worker.lanes[lane].state = State::Failed;
+            place.worker.queues[queue].state = State::Failed;
             let (node, thread, boot) = (node as u8, thread as u8, machine.boot);
             self.queue.push(self.now + SOONEST, SimEvent::DiskError { node, thread, boot });
         }
-        place.worker.lanes[lane].unwritten += bytes.len() as Time;
+        place.worker.queues[queue].unwritten += bytes.len() as Time;
         place.disk.write(file, offset, bytes, known_synced);
     }
 }

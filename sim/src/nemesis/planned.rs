@@ -233,7 +233,7 @@ impl Draw<'_> {
             Fault::PowerCut => self.hit(node, NodeFault::PowerCut(span)),
             Fault::PowerCutAll
                 if self.target.options().may_lose_writes()
-                    && self.target.chances().plan.chance(1, 3) =>
+                    && self.target.chances().plan.chance(2, 3) =>
             {
                 self.overrule(leader, span);
             }
@@ -267,7 +267,7 @@ impl Draw<'_> {
 
     /// Pauses a leader while all others lose their last writes, and elect one of themselves.
     fn overrule(&mut self, leader: usize, span: Time) {
-        let election = 3 * self.target.options().timing.election_timeout.0;
+        let election = 4 * self.target.options().timing.election_timeout.0;
         self.hit(leader, NodeFault::Pause(election + span));
         for node in (0..self.target.machines().nodes.len()).filter(|node| *node != leader) {
             self.hit(node, NodeFault::PowerCut(span.min(50 * MS)));

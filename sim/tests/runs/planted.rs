@@ -3,13 +3,8 @@
 
 use std::path::Path;
 
-use driftless_core::config::Bug;
 use driftless_sim::planted::record::{REFRESH, Record};
 use driftless_sim::planted::{flaws, select};
-
-/// No run of the simulator is known that shows these bugs, only a story among the tests of `raft`.
-/// `refresh-planted` hunts them. One that has an entry must leave this list.
-const UNGUARDED: &[Bug] = &[Bug::SnapshotDropsNewer];
 
 #[test]
 fn a_checker_finds_each_planted_bug() {
@@ -17,16 +12,7 @@ fn a_checker_finds_each_planted_bug() {
     let record = record.expect("the record is well formed");
     let bugs = select(None).into_iter().filter(|planted| planted.scenario.is_none());
     let missed: Vec<_> = bugs
-        .filter_map(|planted| {
-            let bug = planted.bug;
-            if UNGUARDED.contains(&bug) {
-                return record
-                    .entries
-                    .contains_key(&bug)
-                    .then(|| format!("{bug:?} is guarded now"));
-            }
-            Some(format!("{bug:?}: {}", record.check(bug).err()?))
-        })
+        .filter_map(|it| Some(format!("{:?}: {}", it.bug, record.check(it.bug).err()?)))
         .collect();
     assert!(
         missed.is_empty(),

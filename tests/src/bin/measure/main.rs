@@ -82,7 +82,7 @@ enum Command {
     Recording(recording::Recording),
     /// Compares processor time, throughput and latency with those of redis-server and its like.
     BesideRedis(beside_redis::BesideRedis),
-    /// Counts the instructions of the main loads, and fails above the baseline. It needs `valgrind`.
+    /// Counts the instructions of the main loads against a baseline. It needs `valgrind`.
     Instructions(instructions::Instructions),
     /// Counts how often a value of 4 KB is copied, and written to disk. It needs `valgrind`.
     Copies(copies::Copies),

@@ -17,14 +17,14 @@ const AFTER_READ: Span = Span::millis(100);
 
 /// Decides whether an engine pauses.
 #[derive(Debug, Default)]
-pub(super) struct GroupCommit {
+pub(super) struct Batching {
     /// The reads and forwarded commands so far, and when the last one stops counting.
     reads: u64,
     reading_until: Instant,
     pauses: bool,
 }
 
-impl GroupCommit {
+impl Batching {
     /// Looks at a turn: its disk work, and the counts after it.
     pub(super) fn note_turn(&mut self, disk: &DiskBatch, counts: &Counts, now: Instant) {
         let reads = counts.hits + counts.misses + counts.forwarded;
@@ -54,16 +54,16 @@ mod tests {
 
     #[test]
     fn only_small_writes_without_recent_reads_pause() {
-        let mut commit = GroupCommit::default();
+        let mut batching = Batching::default();
         let pauses = |(bytes, hits, millis)| {
             let mut disk = DiskBatch::default();
             disk.write(FileId::Segment(1), 0, &vec![0; bytes]);
-            commit.note_turn(
+            batching.note_turn(
                 &disk,
                 &Counts { hits, ..Counts::default() },
                 Instant(0).plus(Span::millis(millis)),
             );
-            commit.take_pause().is_some()
+            batching.take_pause().is_some()
         };
         let turns = [(100, 0, 0), (1 << 20, 0, 1), (100, 1, 2), (100, 1, 50), (100, 1, 200)];
         assert_eq!(turns.map(pauses), [true, false, false, false, true]);
