@@ -83,9 +83,13 @@ unsafe impl GlobalAlloc for Allocator {
 /// Arranges that freed memory returns to the system. No other thread may run yet.
 pub(super) fn return_freed() -> io::Result<()> {
     if *USES_SYSTEM {
-        // All threads share one heap, and large blocks are unmapped at once.
+        // All threads and sizes share one heap, which reuses its pages without faults.
         #[cfg(all(target_os = "linux", target_env = "gnu"))]
-        for (option, value) in [(libc::M_ARENA_MAX, 1), (libc::M_MMAP_THRESHOLD, 256 << 10)] {
+        for (option, value) in [
+            (libc::M_ARENA_MAX, 1),
+            (libc::M_MMAP_THRESHOLD, 32 << 20),
+            (libc::M_TRIM_THRESHOLD, 64 << 20),
+        ] {
             // SAFETY: the values are valid, and no other thread runs.
             unsafe { libc::mallopt(option, value) };
         }

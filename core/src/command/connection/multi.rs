@@ -36,7 +36,7 @@ pub struct Transaction {
     pub has_new_rights: bool,
     /// Whether one of its commands [replicates](Spec::replicates).
     pub replicates: bool,
-    /// Whether one of its commands runs a script.
+    /// Whether one of its commands runs a script, or needs a partition without naming a key.
     pub has_script: bool,
     /// The keyspace of the next command: SELECT counts for what follows it.
     pub keyspace: Keyspace,

@@ -328,7 +328,8 @@ fn client<'c>(ticket: Ticket, context: &'c mut Context<'_>) -> &'c mut Client {
 enum Home {
     /// It uses no keys.
     Anywhere,
-    /// A script without keys runs in the consensus partition of the other commands.
+    /// A script without keys runs in the consensus partition of the other commands. So does a
+    /// command with a wrong count of keys, which only gets its error there.
     Scripted,
     Consensus(PartitionId),
     /// In this consensus partition and others. The error is for clients that may not span them.
@@ -350,7 +351,8 @@ impl Home {
             Self::Scripted | Self::Consensus(_) | Self::Across(..) if is_eventual => {
                 return Err(BOTH_KINDS);
             }
-            Self::Anywhere | Self::Scripted => {}
+            Self::Anywhere => {}
+            Self::Scripted => transaction.has_script = true,
             Self::Consensus(home) if known.is_none_or(|known| known == home) => {
                 transaction.partition = Some(home);
             }
@@ -403,16 +405,15 @@ fn home_of(
     {
         return Ok(Home::Across(first, error));
     }
-    if spec.runs_script() && home == Ok(None) && partitioning.whole(keyspace).is_none() {
+    let may_name_keys = spec.runs_script() || !is_eventual && !spec.keys.is_empty();
+    if may_name_keys && home == Ok(None) && partitioning.whole(keyspace).is_none() {
         return Ok(Home::Scripted);
     }
     let home = home.and_then(|home| {
-        // With a wrong count of keys, it gets its error from any partition.
-        let any = (!spec.keys.is_empty()).then(|| partitioning.first());
         // Without keys, it uses all keys of its keyspace, or of all keyspaces.
         let one = partitioning.partitions() == 1;
         let all = matches!(spec.id, FLUSHALL | SWAPDB) || spec.scope == Scope::Scan;
-        home.or(partitioning.whole(keyspace).filter(|_| one || !all)).or(any).ok_or(CROSS_SLOT)
+        home.or(partitioning.whole(keyspace).filter(|_| one || !all)).ok_or(CROSS_SLOT)
     });
     match spec.scope {
         _ if !is_eventual => home.map(Home::Consensus),
