@@ -40,7 +40,8 @@ impl Checkers {
         }
     }
 
-    /// The only call of a script has failed. The log may have the script, which changed nothing.
+    /// The only call of a script has failed, or a write has met a lock. The log may have the
+    /// operation, which changed nothing.
     pub fn failed_in_script(&mut self, id: OperationId) {
         if let Some(token) = write_token(self.history.operation(id)) {
             self.replies.had_no_effect(token);

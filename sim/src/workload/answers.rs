@@ -175,7 +175,8 @@ fn check_outcome(
     clients.check_unnoticed(client, bytes);
     check_error(client, pending, bytes, clients);
     let (first, count) = pending.operations;
-    for id in (first.0..first.0 + count).filter(|_| pending.uses.has_script()) {
+    let meets_lock = bytes.ends_with(b"has locked the key; nothing was done\r\n");
+    for id in (first.0..first.0 + count).filter(|_| pending.uses.has_script() || meets_lock) {
         clients.checkers.failed_in_script(OperationId(id));
     }
 }

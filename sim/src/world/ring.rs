@@ -81,7 +81,9 @@ impl World {
     /// not.
     pub(super) fn await_silence(&mut self) -> Option<String> {
         let Options { workload, limits, .. } = &self.options;
-        let idle = workload.subscribers + workload.caches + workload.workers == 0;
+        // Greedy clients subscribe too.
+        let idle = workload.subscribers + workload.caches + workload.workers == 0
+            && limits.waiting_bytes != crate::check::within_budget::SHARE;
         let whole = self.machines.is_whole();
         if !idle || !whole || self.machines.nodes.len() <= limits.mesh_nodes {
             return None;

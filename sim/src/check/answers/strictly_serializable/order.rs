@@ -6,7 +6,7 @@
 use std::collections::{BTreeSet, VecDeque};
 
 use super::step::{ERROR, KEYS, Numbers, Step};
-use super::{Form, Request};
+use super::{Form, NEVER, Request};
 use crate::check::Moment;
 
 /// The most states that one search visits.
@@ -55,6 +55,14 @@ pub(super) fn search(requests: &[Request]) -> Verdict {
         // A read that fits now gains nothing from a later place.
         if let Some(next) = known.iter().filter(|at| requests[**at].is_read()).find_map(after) {
             queue.push_front(next);
+            // But it may close the time for a write that was answered, and perhaps lost.
+            queue.extend(
+                unknown
+                    .iter()
+                    .filter(|at| requests[**at].ended < NEVER)
+                    .filter_map(after)
+                    .filter(|next| next.keys != state.keys),
+            );
             continue;
         }
         for next in known.iter().rev().filter(|at| !requests[**at].is_read()).filter_map(after) {
