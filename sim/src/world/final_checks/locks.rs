@@ -18,7 +18,7 @@ pub(in crate::world) fn check_locks(world: &mut World) {
     let client = clients!(world).add_client();
     world.connections.start_listening(client);
     for family in 0..families {
-        if !(0..ATTEMPTS).any(|_| use_all(world, (client, family)).is_some()) {
+        if !(0..ATTEMPTS).any(|attempt| use_all(world, (client, family), attempt > 0).is_some()) {
             let (first, last) = (name(family, 0), name(family, KEYS - 1));
             let what = format!("a settled cluster refuses keys; they are among {first} to {last}");
             return world.report_violation(LIVENESS, what);
@@ -30,7 +30,7 @@ pub(in crate::world) fn check_locks(world: &mut World) {
 
 /// Reads each key of a family, writes all in a transaction, and then writes each. Returns `None`
 /// unless all of that succeeds.
-fn use_all(world: &mut World, place @ (client, _): (usize, usize)) -> Option<()> {
+fn use_all(world: &mut World, place @ (client, _): (usize, usize), is_retry: bool) -> Option<()> {
     let node = world.machines.core().find(|node| world.machines.nodes[*node].takes_clients())?;
     world.workloads.crossing.connect(client, node, &mut clients!(world));
     await_success(world, client)?;
@@ -44,6 +44,10 @@ fn use_all(world: &mut World, place @ (client, _): (usize, usize)) -> Option<()>
         await_success(world, client)?;
         let steps: Vec<_> = (0..KEYS).map(|key| world.workloads.crossing.write(key)).collect();
         world.workloads.crossing.send(place, Form::Watched(watched), &steps, &mut clients!(world));
+        if is_retry {
+            // On a slow network, even its own locks may outlast a short patience.
+            world.run_until(world.machines.now + SECOND);
+        }
     }
     for key in 0..KEYS {
         let step = world.workloads.crossing.write(key);
