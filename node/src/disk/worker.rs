@@ -186,7 +186,7 @@ impl DiskQueue {
             let mut disk = self.disk()?;
             match disk.write_pieces(file, range.start, &mut pieces.to_vec()) {
                 Err(error) if tries > 1 && matches!(error.kind(), StorageFull | QuotaExceeded) => {
-                    tries -= 1
+                    tries -= 1;
                 }
                 done => return done.map(|()| write_back(disk.as_mut(), file, range)),
             }

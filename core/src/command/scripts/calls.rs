@@ -553,8 +553,11 @@ fn compose(run: &Run, places: &mut ArgsBuffer, words: &mut Vec<u8>) -> Result<()
         let start = words.len();
         match (value.as_string(), value.as_number()) {
             (Some(string), _) => words.extend_from_slice(run.bytes(string)),
-            (_, Some(number)) if f64::from(number as u32).to_bits() == number.to_bits() => {
-                resp::put_decimal(words, number as u64);
+            (_, Some(number))
+                if let Ok(whole) = u32::try_from(number as i64)
+                    && f64::from(whole).to_bits() == number.to_bits() =>
+            {
+                resp::put_decimal(words, whole.into());
             }
             (_, Some(number)) => words.extend_from_slice(ScoreText::of(number).as_str().as_bytes()),
             (None, None) => return Err(NO_STRING.into()),
