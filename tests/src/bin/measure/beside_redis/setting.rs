@@ -49,15 +49,14 @@ impl Contenders {
         let nodes = if matches!(setting, Setting::Unsynced | Setting::Synced) { 1 } else { 3 };
         let is_synced = setting != Setting::Unsynced;
         let fsync = ["--fsync", if is_synced { "always" } else { "never" }];
-        let mut own = Cluster::start(nodes, &fsync);
-        if setting == Setting::AtFollower {
+        let (own, node) = if setting == Setting::AtFollower {
             // Otherwise the leader would follow the clients.
-            own.stop(0);
-            own.set_arguments(0, &[&fsync[..], &["--primary"]].concat());
-            own.restart(0);
-            until("the primary leads", || (leader(&own) == 0).then_some(()));
-        }
-        let node = usize::from(setting == Setting::AtFollower);
+            let own = Cluster::start(nodes, &[fsync, ["--rebalance-ms", "86400000"]].concat());
+            let follower = (leader(&own) + 1) % nodes;
+            (own, follower)
+        } else {
+            (Cluster::start(nodes, &fsync), 0)
+        };
         let start = |(number, program): (usize, &PathBuf)| {
             // These folders go with the cluster.
             let folder = own.log_path(0).with_file_name(format!("other-{number}"));
