@@ -15,6 +15,8 @@ crate::tally::counted! {
         AcceptedLoss,
         /// A copy of a write is committed while its partition may be sealed.
         Sealed,
+        /// A disk has only some entries of the turn that wrote an eventual record.
+        TurnPartlyDurable,
         /// A start or a resharding has let the time of a log jump to that of a wall clock.
         LogTimeJumped,
         /// A start, a resharding, an eviction or a loss may have ended the lock of the last holder.

@@ -10,6 +10,7 @@ use super::replica::{Replica, RowState};
 use crate::check::Moment;
 use crate::check::cluster_view::Violations;
 use crate::check::wait_is_true::NAME;
+use crate::excuse::Excuse;
 
 /// What an answer says about the disks that have a write.
 #[derive(Clone, Copy, Debug)]
@@ -44,6 +45,7 @@ pub(super) fn check(partition: &Partition, set: &Set, claim: Claim, found: &mut 
             let deleted_at = replica.handed_over.map(|(at, _)| at);
             replica.on_disk().knows(written.dot())
                 || replica.unsure_at.max(deleted_at) >= Some(written.at)
+                || Excuse::TurnPartlyDurable.count_if(replica.is_saving(written.dot()))
         };
         // The target may have changed while the write waited. Levels count no filling newcomers.
         let states = partition.replica(written.writer).states();

@@ -77,6 +77,8 @@ pub(super) struct Replica {
     /// its durable index.
     on_disk: usize,
     passed: usize,
+    /// Whether its disk has some entries of the next state too.
+    is_within_turn: bool,
     /// The records that it has held and removed, with the position of the first state without each.
     removed: BTreeMap<Dot, usize>,
     /// The last time at which its states did not tell what its disk had reported before: a fault
@@ -96,6 +98,7 @@ impl Replica {
             states,
             on_disk: 0,
             passed: 0,
+            is_within_turn: false,
             removed,
             unsure_at: None,
             handed_over: None,
@@ -115,6 +118,12 @@ impl Replica {
         &self.states[self.on_disk]
     }
 
+    /// Whether a record stems from a turn of which only some entries are durable. That happens if
+    /// another partition has logged something between them that needs a sync.
+    pub(super) fn is_saving(&self, dot: Dot) -> bool {
+        self.is_within_turn && self.states.get(self.passed + 1).is_some_and(|next| next.knows(dot))
+    }
+
     /// Whether it has held a record, and has removed it since.
     pub(super) fn has_dropped(&self, dot: Dot) -> bool {
         self.removed.contains_key(&dot)
@@ -132,6 +141,7 @@ impl Replica {
     pub(super) fn sync(&mut self, durable: Index) -> Option<(&State, &State)> {
         let later = self.states[self.passed + 1..].iter();
         let count = later.take_while(|state| state.last <= durable).count();
+        self.is_within_turn = self.states[self.passed + count].last < durable;
         if count == 0 {
             return None;
         }
