@@ -21,6 +21,7 @@ const FEATURES: &[&str] = &[
     "tracked keys",
     "backups of one moment",
     "the features of 0.3",
+    "the features of 0.4",
 ];
 
 /// A level of the protocol. A node that announces none speaks level 0.
@@ -56,6 +57,8 @@ impl Level {
     pub const BACKUPS: Self = Self::of("backups of one moment");
     /// The level of all operations, messages and parts of the ring that release 0.3 adds.
     pub const RELEASE_0_3: Self = Self::of("the features of 0.3");
+    /// The same for release 0.4. Only `RING UPGRADE` raises a cluster to it.
+    pub const RELEASE_0_4: Self = Self::of("the features of 0.4");
 
     /// The level that adds a feature. A wrong name in a constant does not compile.
     pub const fn of(feature: &str) -> Self {
