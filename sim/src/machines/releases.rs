@@ -11,8 +11,9 @@ use crate::machines::node::Input;
 use crate::machines::tracing::id_of;
 use crate::options::Options;
 
-/// The level of release 0.2.0, from which most clusters are upgraded.
-const LAST_RELEASE: Level = Level(11);
+const RELEASE_0_2: Level = Level(11);
+/// The level of release 0.3.0, from which most clusters are upgraded.
+const LAST_RELEASE: Level = Level(12);
 
 /// The engines that have begun the run with an older release, by node and thread.
 #[derive(Debug)]
@@ -22,6 +23,7 @@ impl Releases {
     /// The remainders of the seed choose the level and the nodes, so scenarios can choose too.
     pub(super) fn new(options: &Options) -> Self {
         let level = match options.seed % 5 {
+            0 => RELEASE_0_2,
             1 => Level::FIRST,
             2 => Level((options.seed / 5 % u64::from(Level::SPOKEN.0)) as u8),
             _ => LAST_RELEASE,

@@ -89,7 +89,7 @@ fn check(archive: &str, directories: &[&str], expected: &str) {
     ring::change(&cluster, &["upgrade"]);
     (0..cluster.len()).for_each(|at| cluster.kill(at));
     (0..cluster.len()).for_each(|at| cluster.restart(at));
-    check_nodes(&cluster, 16);
+    check_nodes(&cluster, 17);
 }
 
 /// All that a node serves, in the form of the lists beside the samples.

@@ -225,6 +225,7 @@ const RING_ENDS: &[Variant] = &[
     ([1, 3], 1, &[EVENTUAL_ROWS, CLOSING]),
     ([4, 11], 4, &[EVENTUAL_ROWS, CLOSING, GIVEN_UP]),
     ([12, 12], 12, &[EVENTUAL_ROWS, CLOSING, GIVEN_UP, RING_FLAGS]),
+    ([13, 13], 13, &[EVENTUAL_ROWS, CLOSING, GIVEN_UP, RING_FLAGS]),
 ];
 const RING_FLAGS: Field = OneOf("ring flags", &[([0, 7], 12, &[]), ([8, 11], 12, &[Short])]);
 const EVENTUAL_ROWS: Field = IfSet(2, &[Fixed(10), Rows]);
