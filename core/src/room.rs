@@ -4,6 +4,8 @@
 //! and tells the other nodes the [`Occupancy`] that both make.
 //!
 //! **Invariant: room decides what enters a log, never what an entry does.**
+//!
+//! **Invariant: eviction pays only for memory that evicting frees.** Writes wait for all other.
 
 use core::fmt;
 
@@ -148,7 +150,8 @@ pub struct Capacity {
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 #[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 pub struct Usage {
-    /// Memory that counts towards the limit: the keys, and what is kept beside them.
+    /// Memory that counts towards the limit: the keys, and what is kept beside them as far as the
+    /// process has no other room for that.
     pub memory: u64,
     /// The keys alone. Their snapshots are not larger.
     pub data: u64,
@@ -156,7 +159,7 @@ pub struct Usage {
     pub largest: u64,
     /// The keys that the policy may evict.
     pub evictable: u64,
-    /// Entries that are not applied yet.
+    /// Entries that are not applied yet, and what logs and snapshots have borrowed.
     pub pending: u64,
     /// Snapshots on disk.
     pub snapshots: u64,
@@ -254,10 +257,23 @@ impl Occupancy {
         self.used.memory + self.used.pending >= self.memory
     }
 
-    /// Bytes that it uses of the memory that should stay free.
+    /// Whether writes wait for an eviction.
+    pub(crate) fn awaits_eviction(&self) -> bool {
+        self.used.memory >= self.memory
+    }
+
+    /// Bytes that its keys take of the memory that should stay free.
     pub(crate) fn shortage(&self) -> u64 {
-        let wanted = self.memory - self.memory / HEADROOM_PART;
-        (self.used.memory + self.used.pending).saturating_sub(wanted)
+        self.used.memory.saturating_sub(self.threshold())
+    }
+
+    /// Whether keys and pending bytes together reach into that memory.
+    pub(crate) fn lacks_headroom(&self) -> bool {
+        self.used.memory + self.used.pending > self.threshold()
+    }
+
+    fn threshold(&self) -> u64 {
+        self.memory - self.memory / HEADROOM_PART
     }
 
     /// Whether the next snapshots would reach into the reserve of the disk.
@@ -324,6 +340,7 @@ mod tests {
             (Usage { memory: 750, evictable: 700, ..none }, None, 110),
             (Usage { memory: 800, evictable: 30, ..none }, Some(ForNow(Memory)), 30),
             (Usage { memory: 700, pending: 100, ..none }, Some(ForNow(Memory)), 0),
+            (Usage { memory: 640, evictable: 640, pending: 900, ..none }, Some(ForNow(Memory)), 0),
             (Usage { data: 400, ..none }, Some(Full(Disk)), 0),
             (Usage { data: 300, snapshots: 400, log: 350, ..none }, None, 0),
             (Usage { data: 300, snapshots: 400, log: 351, ..none }, Some(ForNow(Disk)), 0),

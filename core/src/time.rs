@@ -94,6 +94,11 @@ impl Stamp {
         WallTime(self.0 >> 16)
     }
 
+    /// The stamp `millis` later, or earlier if that is negative.
+    pub(crate) const fn shifted(self, millis: i64) -> Self {
+        Self(self.0.saturating_add_signed(millis.saturating_mul(1 << 16)))
+    }
+
     /// The next stamp that is at least `span` later.
     #[must_use]
     const fn plus(self, span: Span) -> Self {

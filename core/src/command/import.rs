@@ -12,6 +12,7 @@
 use alloc::vec::Vec;
 
 use crate::bytes::{Malformed, Reader, put_u8, put_u32, put_u64};
+use crate::command::numbers::parse_integer;
 use crate::command::run::{Apply, Done, Keys, Stop};
 use crate::command::scripts::clear_scripts;
 use crate::command::table::CommandId;
@@ -19,7 +20,8 @@ use crate::config::planted;
 use crate::ids::{Epoch, KEYSPACES, Key, Keyspace, PartitionId, Term};
 use crate::placement::Partitioning;
 use crate::resp::{Args, Reply};
-use crate::time::Stamp;
+use crate::store::retime;
+use crate::time::{Stamp, WallTime};
 
 /// The command. Only nodes may send it.
 pub const RING_IMPORT: CommandId = CommandId::named("ring|import");
@@ -30,6 +32,10 @@ const MALFORMED: &str = "ERR malformed import";
 
 /// Begins a second argument that empties a keyspace. No record begins with it.
 const CLEAR: u8 = u8::MAX;
+/// Begins a second argument of [`Import::shifted`].
+const SHIFTED: u8 = CLEAR - 1;
+/// Such an import is done if its answer is this number plus the time of the log.
+const FIRST_TIME: u64 = 16;
 /// The place of a sweep that has ended.
 const SWEPT_ALL: (Keyspace, u64) = (Keyspace::SETTINGS, 0);
 
@@ -84,9 +90,17 @@ pub(super) fn import<'a>(args: &Args<'a>, apply: Apply<'_>, reply: &mut Reply<'_
     let stored = keys.store.get(key).and_then(|it| Progress::decode(it.text().ok()?.whole()?).ok());
     let first = Progress { attempt: import.attempt, sweep: SWEPT_ALL, ..Progress::default() };
     let mut progress = stored.unwrap_or(first);
-    let answer = progress.take(&import, args.at(3), &mut keys).map_err(|_| MALFORMED)?;
+    let (shift, records) = match args.at(3).split_first_chunk::<9>() {
+        Some(([SHIFTED, shift @ ..], records)) => (Some(i64::from_le_bytes(*shift)), records),
+        _ => (None, args.at(3)),
+    };
+    let answer = progress.take(&import, (shift.unwrap_or(0), records), &mut keys);
+    let answer = answer.map_err(|_| MALFORMED)?;
     keys.store.set(key, &progress.encode(), None, keys.applying.version);
-    reply.count(answer as u64);
+    match shift {
+        Some(_) if answer == Imported::Done => reply.count(FIRST_TIME + keys.applying.now.0),
+        _ => reply.count(answer as u64),
+    }
     Ok(())
 }
 
@@ -94,7 +108,7 @@ impl Progress {
     fn take(
         &mut self,
         import: &Import,
-        records: &[u8],
+        (shift, records): (i64, &[u8]),
         keys: &mut Keys<'_>,
     ) -> Result<Imported, Malformed> {
         let bug = keys.applying.bug;
@@ -127,7 +141,10 @@ impl Progress {
         if !self.sweep(last, import, keys) {
             return Ok(Imported::Again);
         }
-        let items = keys.store.import(records, keys.applying.version)?;
+        let moved = (shift != 0).then(|| retime(records, shift, |at| at.shifted(shift)));
+        let items = keys
+            .store
+            .import(moved.transpose()?.as_deref().unwrap_or(records), keys.applying.version)?;
         keys.applying.visited.update(|visited| visited + items);
         (self.next, self.sweep) = (self.next + 1, SWEPT_ALL);
         if import.sealed_at.is_some() {
@@ -183,6 +200,12 @@ impl Import {
         [CLEAR, keyspace.0].into()
     }
 
+    /// A second argument whose times the receiver puts off by `shift` ms. The answer then has the
+    /// time of its log. It needs the level of release 0.4.
+    pub(crate) fn shifted(shift: i64, argument: &[u8]) -> Vec<u8> {
+        [&[SHIFTED][..], &shift.to_le_bytes(), argument].concat()
+    }
+
     /// Writes the fields in their order. The stamp is left out if there is none.
     pub fn encode(&self) -> Vec<u8> {
         let mut bytes = Vec::new();
@@ -217,7 +240,14 @@ impl Imported {
         match answer {
             b":0\r\n" => Self::Done,
             b":2\r\n" => Self::Refused,
+            _ if Self::time_in(answer).is_some() => Self::Done,
             _ => Self::Again,
         }
+    }
+
+    /// The time of the log at which an import with a shift was done.
+    pub(crate) fn time_in(answer: &[u8]) -> Option<WallTime> {
+        let number = parse_integer(answer.strip_prefix(b":")?.strip_suffix(b"\r\n")?)?;
+        u64::try_from(number).ok()?.checked_sub(FIRST_TIME).map(WallTime)
     }
 }

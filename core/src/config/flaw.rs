@@ -38,6 +38,24 @@ pub enum Flaw {
     BackupEndsAtEmptyKeyspace,
     /// A read does not count as an access, so LRU and LFU evict keys that are only read.
     ReadsLeaveKeysCold,
+    /// Leaders evict for the entries that a restarted node has yet to apply.
+    EvictsForUnappliedEntries,
+    /// Leaders evict for keys that only a replica which is catching up still has.
+    EvictsForStaleKeys,
+    /// Leaders evict for the copy that a resharding makes, although the process has room for it.
+    EvictsForSecondCopy,
+    /// A resharding copies deadlines unchanged into a log with another time.
+    ReshardingKeepsDeadlines,
+    /// A key that moves between partitions gains or loses the time between their locks.
+    LockGapShiftsTtl,
+    /// The pause of a resharding holds a client between its WATCH and its EXEC.
+    PauseHoldsWatchers,
+    /// A transaction across partitions fails if it watches any key.
+    WatchAcrossAlwaysFails,
+    /// Each new leader closes the tracking clients in broadcast mode.
+    NewLeaderClosesTrackers,
+    /// The restart of any node closes the subscribers of the others.
+    RestartClosesSubscribers,
     /// `volatile-ttl` evicts the keys with the longest TTL.
     LongestTtlEvicted,
     /// A leader evicts all the candidates that it has sampled.

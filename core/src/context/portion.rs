@@ -7,9 +7,8 @@ pub(crate) struct Footprint {
     pub(crate) log: usize,
     /// Old values that its snapshot and its backups have not written yet.
     pub(crate) kept: usize,
-    /// The keys of a snapshot on its way in, and those of them beyond the size of the present keys.
+    /// The keys of a snapshot on its way in.
     pub(crate) received: usize,
-    pub(crate) gained: usize,
 }
 
 impl Footprint {
@@ -18,7 +17,6 @@ impl Footprint {
             log: self.log + other.log,
             kept: self.kept + other.kept,
             received: self.received + other.received,
-            gained: self.gained + other.gained,
         }
     }
 }

@@ -77,7 +77,7 @@ impl Victims {
             return Vec::new();
         }
         // At the limit, writes wait for the eviction, so no key is spared.
-        let spares = !room.is_at_limit();
+        let spares = !room.awaits_eviction();
         // Chance rounds a demand for a part of a key. Otherwise a small partition would lose as
         // many keys as a large one. All partitions together still give about one key, or more.
         let (key_bytes, all) = (own.div_ceil(count(store, room.policy)), room.used.evictable);

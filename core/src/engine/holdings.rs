@@ -32,7 +32,7 @@ impl Holdings {
         for footprint in partitions.iter().filter_map(footprint_of) {
             (self.sum, self.replicas) = (self.sum.plus(footprint), self.replicas + 1);
         }
-        let Footprint { log, kept, received, gained } = self.sum;
+        let Footprint { log, kept, received } = self.sum;
         books.set(Holder::Log, log);
         let scripts =
             context.interpreter.memory() + context.interpreter.heaps.bytes(context.now.mono);
@@ -42,7 +42,7 @@ impl Holdings {
         let beyond =
             |bytes: usize, holder| bytes.saturating_sub(books.budget().share(holder)) as u64;
         let old_values = beyond(kept, Holder::Snapshots);
-        usage.pending = usage.pending.max(beyond(log, Holder::Log)) + old_values + gained as u64;
+        usage.pending = usage.pending.max(beyond(log, Holder::Log)) + old_values;
         if old_values > 0 {
             // An eviction would only move values from the keys to the snapshot.
             usage.evictable = usage.evictable.min(EVICTION_PAUSED);
@@ -60,12 +60,13 @@ impl Holdings {
         let fair = budget.share(Holder::Log) / self.replicas.max(1);
         // A cache with a low limit has to load all keys before its leaders can evict any for it.
         let limit = room.hard_limit().max(budget.share(Holder::Keys) as u64);
-        let free = limit.saturating_sub(room.used.memory) / u64::from(context.config.engines);
+        let held = room.used.memory.max(room.used.data);
+        let free = limit.saturating_sub(held) / u64::from(context.config.engines);
         let borrowed = self.sum.received.saturating_sub(budget.share(Holder::Snapshots));
         Portion {
             replicas,
             open_log: fair.max(free_log / 2),
-            kept_log: if free_log == 0 && room.shortage() > 0 { fair } else { usize::MAX },
+            kept_log: if free_log == 0 && room.lacks_headroom() { fair } else { usize::MAX },
             keeps_spare_log: free_log > self.sum.log,
             lacks_snapshot_room: borrowed as u64 > free,
         }

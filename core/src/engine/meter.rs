@@ -4,6 +4,7 @@
 
 use alloc::collections::BTreeMap;
 
+use crate::budget::Holder;
 use crate::config::planted;
 use crate::context::Context;
 use crate::engine::holdings::Holdings;
@@ -11,11 +12,11 @@ use crate::engine::partitions::{Partition, Partitions};
 use crate::engine::{Engine, Turn};
 use crate::event::Event;
 use crate::eventual::{EventualReplica, Relief};
-use crate::ids::{EngineId, Life, NodeId};
+use crate::ids::{EngineId, Life, NodeId, PartitionId};
 use crate::message::{self, Memo, Message};
 use crate::outputs::Outputs;
 use crate::ring::Level;
-use crate::room::{Capacity, Lack, Occupancy, Policy, Resource, SPARE_PART, Usage};
+use crate::room::{Capacity, EVICTION_PAUSED, Lack, Occupancy, Resource, SPARE_PART, Usage};
 use crate::time::{Instant, Span};
 
 /// The least time between two measurements: a few megabytes at 10 Gbit/s.
@@ -27,6 +28,8 @@ const GROWTH_BETWEEN_REPORTS: u64 = 1 << 20;
 const REPEAT_EVERY: Span = Span::millis(1_000);
 /// A report counts for this long.
 const VALID_FOR: Span = Span::millis(3_000);
+/// Every process has room for overhead of this part of the memory limit.
+const OVERHEAD_PART: u64 = 10;
 
 /// The measurements of one engine.
 #[derive(Debug)]
@@ -43,8 +46,10 @@ pub(super) struct Meter {
     /// Bytes by which the keys have grown since the last measurement.
     growth: u64,
     most_growth: u64,
-    /// After the limit has fallen, engines shorten their histories. Until then only keys count.
-    trims_until: Instant,
+    /// The first partition at the last measurement.
+    first: Option<PartitionId>,
+    /// After a resharding, other engines may count the old partitions until then.
+    settles_at: Instant,
     /// The last report to each node.
     told: BTreeMap<NodeId, Told>,
     /// The last [`Event::Full`], and the earliest time for the next one.
@@ -62,7 +67,7 @@ struct Told {
 impl Default for Meter {
     fn default() -> Self {
         let (capacity, usage, is_stale, is_urgent, growth, told, event) = <_>::default();
-        let (next, most_growth, trims_until) = (Instant(u64::MAX), u64::MAX, Instant(0));
+        let (next, most_growth, settles_at) = (Instant(u64::MAX), u64::MAX, Instant(0));
         Self {
             capacity,
             usage,
@@ -72,7 +77,8 @@ impl Default for Meter {
             is_urgent,
             growth,
             most_growth,
-            trims_until,
+            first: None,
+            settles_at,
             told,
             event,
         }
@@ -86,10 +92,6 @@ impl Turn<'_> {
         let Engine { shared, meter, .. } = &mut *self.engine;
         let limits = |it: Capacity| (it.memory, it.policy);
         let before = meter.capacity.replace(capacity);
-        if before.is_some_and(|before| before.memory > capacity.memory) {
-            let heartbeats = Span(3 * shared.config.timing.heartbeat_every.0);
-            meter.trims_until = shared.now.mono.plus(heartbeats);
-        }
         if before.map(limits) != Some(limits(capacity)) {
             // The commands of this turn meet the new limits.
             meter.next = shared.now.mono;
@@ -148,15 +150,21 @@ impl Engine {
         let context = &mut shared.context(out);
         let was_tight = context.peers.rooms.is_tight();
         meter.next = context.now.mono.plus(MEASURE_EVERY);
+        let held = partitions.with_keys(context.partitioning).count().max(1) as u64;
+        let replicas = held * u64::from(context.config.engines);
+        let spare = meter.capacity.map_or(u64::MAX, |it| it.memory) / SPARE_PART / replicas;
+        partitions.each(context, |partition, _| {
+            if let Some(replica) = &mut partition.replica {
+                replica.limit_spare_memory(usize::try_from(spare).unwrap_or(usize::MAX));
+            }
+            false
+        });
         let mut room = meter.report(partitions, context);
         // No live key goes while this engine has expired keys or tombstones to give.
         let mut relief = Relief::new(room.shortage());
         if room.shortage() > 0 && relieve(partitions, &mut relief, context) {
             room = meter.report(partitions, context);
         }
-        let held = partitions.with_keys(context.partitioning).count().max(1) as u64;
-        let replicas = held * u64::from(context.config.engines);
-        let spare = room.memory / SPARE_PART / replicas;
         if has_budget(context) {
             let portion = meter.holdings.portion(&room, replicas, context);
             partitions.each(context, |partition, context| {
@@ -172,7 +180,6 @@ impl Engine {
                 return replica.evict((!relief.is_cut_short()).then_some(&room), context);
             }
             let Some(replica) = &mut partition.replica else { return false };
-            replica.limit_spare_memory(usize::try_from(spare).unwrap_or(usize::MAX));
             let Some(demand) = replica.eviction_demand(context) else { return false };
             evicts = true;
             let allowed = context.ring.level() >= Level::EVICTION || context.ring.is_fixed();
@@ -221,15 +228,19 @@ impl Meter {
     fn report(&mut self, partitions: &Partitions, context: &mut Context<'_>) -> Occupancy {
         let capacity = self.capacity.expect("a measurement is due only with a capacity");
         let (now, me) = (context.now.mono, context.config.node);
-        (self.usage, self.growth) = (usage_of(partitions, capacity.policy, context), 0);
+        (self.usage, self.growth) = (usage_of(partitions, &capacity, context), 0);
         note_peak(partitions, context);
         if has_budget(context) {
             self.holdings.book(partitions, &mut self.usage, context);
         }
-        let mut room = Occupancy::new(capacity, self.usage);
-        if now < self.trims_until {
-            room.used.memory = room.used.data;
+        let first = context.partitioning.first();
+        if self.first.replace(first).is_some_and(|before| before != first) {
+            self.settles_at = now.plus(Span(3 * context.config.timing.heartbeat_every.0));
         }
+        if now < self.settles_at && context.config.engines > 1 {
+            self.usage.evictable = EVICTION_PAUSED;
+        }
+        let room = Occupancy::new(capacity, self.usage);
         self.most_growth = room.tolerance().clamp(1, GROWTH_BETWEEN_REPORTS);
         context.peers.rooms.note(me, room, now);
         context.peers.rooms.storable =
@@ -305,13 +316,19 @@ fn is_news(room: &Occupancy, known: &Occupancy) -> bool {
     basis(room) != basis(known)
 }
 
-fn usage_of(partitions: &Partitions, policy: Policy, context: &Context<'_>) -> Usage {
-    let of_partition = |partition: &Partition| {
-        let eventual = || Some(partition.eventual.as_ref()?.replica()?.usage(policy, context));
-        let consensus = partition.replica.as_ref().map(|replica| replica.usage(policy, context));
+fn usage_of(partitions: &Partitions, capacity: &Capacity, context: &Context<'_>) -> Usage {
+    let (mut sum, mut overhead) = (Usage { log: context.wal.bytes(), ..Usage::default() }, 0);
+    for partition in partitions.iter() {
+        let eventual =
+            || Some((partition.eventual.as_ref()?.replica()?.usage(capacity.policy, context), 0));
+        let consensus = partition.replica.as_ref().map(|it| it.usage(capacity.policy, context));
+        let (usage, more) = consensus.or_else(eventual).unwrap_or_default();
         let snapshots = context.wal.snapshot_bytes_of(partition.id);
-        Usage { snapshots, ..consensus.or_else(eventual).unwrap_or_default() }
-    };
-    let log = Usage { log: context.wal.bytes(), ..Usage::default() };
-    partitions.iter().map(of_partition).fold(log, Usage::plus)
+        (sum, overhead) = (sum.plus(Usage { snapshots, ..usage }), overhead + more);
+    }
+    // Overhead first takes what the limit leaves of the process's share for keys.
+    let unused =
+        (context.books.budget().share(Holder::Keys) as u64).saturating_sub(capacity.memory);
+    let free = unused.max(capacity.memory / OVERHEAD_PART) / u64::from(context.config.engines);
+    Usage { memory: sum.memory + overhead.saturating_sub(free), ..sum }
 }

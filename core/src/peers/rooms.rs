@@ -26,6 +26,8 @@ struct Report {
     at: Instant,
     /// When the node last had room, or made some.
     progress_at: Instant,
+    /// The fewest pending bytes since it last had room.
+    least_pending: u64,
 }
 
 impl Default for Rooms {
@@ -84,14 +86,18 @@ impl Rooms {
         let is_stuck = |before: &&Report| {
             let (old, new) = (before.room.used, room.used);
             match before.room.lack().filter(|lack| Some(*lack) == room.lack()) {
-                Some(Lack::ForNow(Resource::Memory)) => new.memory >= old.memory,
+                Some(Lack::ForNow(Resource::Memory)) => {
+                    new.memory >= old.memory && new.pending >= before.least_pending
+                }
                 Some(Lack::ForNow(Resource::Disk)) => new.files() >= old.files(),
                 Some(Lack::Full(_)) | None => false,
             }
         };
         let stuck = self.reports.get(&node).filter(is_stuck);
         let progress_at = stuck.map_or(now, |before| before.progress_at);
-        self.reports.insert(node, Report { room, at: now, progress_at });
+        let lacked = self.reports.get(&node).filter(|before| before.room.lack().is_some());
+        let least_pending = lacked.map_or(u64::MAX, |it| it.least_pending).min(room.used.pending);
+        self.reports.insert(node, Report { room, at: now, progress_at, least_pending });
         self.surely_fits = self.surely_fits.min(fitting(&room));
     }
 
@@ -116,6 +122,18 @@ fn fitting(room: &Occupancy) -> u64 {
 mod tests {
     use super::*;
     use crate::room::{Policy, Usage};
+
+    #[test]
+    fn writes_wait_while_a_node_works_off_its_entries() {
+        let (mut rooms, node) = (Rooms::default(), NodeId(2));
+        let waits = [(0, 900), (20, 800), (25, 850), (30, 800)].map(|(at, pending)| {
+            let used = Usage { memory: 50, pending, ..Usage::default() };
+            let room = Occupancy { memory: 100, policy: Policy::NoEviction, disk: u64::MAX, used };
+            rooms.note(node, room, Instant(at));
+            rooms.lack(node, Instant(at), Span(10)) == Some(Lack::ForNow(Resource::Memory))
+        });
+        assert_eq!(waits, [true, true, true, false]);
+    }
 
     #[test]
     fn writes_wait_for_eviction_only_while_it_makes_room() {

@@ -16,7 +16,7 @@ use crate::command;
 use crate::config::planted;
 use crate::context::{Context, Request};
 use crate::entry;
-use crate::ids::Index;
+use crate::ids::{Index, PartitionId};
 use crate::replica::Replica;
 use crate::replica::propose::encode_write;
 use crate::resp::ArgsBuffer;
@@ -67,7 +67,8 @@ impl Replica {
         let Context { now, config, .. } = *context;
         let is_current = self.raft.leads() && self.applied == self.raft.log.last();
         // A piece may bring deadlines that count from the time of its locks.
-        if is_current && self.store.next_deadline().is_none() && !self.store.has_locks() {
+        let is_free = self.store.next_deadline().is_none() && !self.store.has_locks();
+        if is_current && is_free && !self.is_resharded(context) {
             return self.log_clock.nearest(now.wall);
         }
         if self.log_clock.is_running() {
@@ -83,6 +84,11 @@ impl Replica {
             );
         let millis = planted!(millis, config.bug, OffsetForgotten => 0);
         self.log_clock.read(Now { wall: now.wall.shifted(millis), ..now })
+    }
+
+    /// A resharding relies on the differences between its logs, so none of them may jump.
+    fn is_resharded(&self, context: &Context<'_>) -> bool {
+        context.ring.reshard().is_some() && self.id != PartitionId::RING
     }
 
     /// The last offset in the log, applied or not. Each is the first operation of its entry.
@@ -126,7 +132,8 @@ impl Replica {
     pub(super) fn note_offset(&mut self, context: &mut Context<'_>) {
         self.noting.lacks_level = false;
         let noted = self.store.offset();
-        if noted.is_none() && !self.store.may_expire() {
+        let matters = noted.is_some() || self.is_resharded(context);
+        if !matters && !self.store.may_expire() {
             return;
         }
         let (node, millis) = (context.config.node, self.clock(context).ahead_of(context.now.wall));
@@ -135,7 +142,7 @@ impl Replica {
             return;
         }
         cold_path();
-        let matters = noted.is_some() || self.store.next_deadline().is_some();
+        let matters = matters || self.store.next_deadline().is_some();
         // A piece must translate Unix times as its draft did.
         let is_free = self.participant.locks().is_none() && !self.is_proposing();
         if !matters || !self.serves() || !is_free || self.noting.proposed > self.applied {

@@ -14,7 +14,7 @@ use crate::ids::{Index, Key, NodeId};
 use crate::replica::Replica;
 use crate::replica::changes::version_of;
 use crate::resp::Reply;
-use crate::room::{Occupancy, Policy, Usage};
+use crate::room::Occupancy;
 use crate::store::Candidate;
 use crate::time::Instant;
 
@@ -42,6 +42,10 @@ pub(crate) struct Demand {
 }
 
 impl Eviction {
+    pub(super) fn memory(&self) -> usize {
+        self.victims.memory()
+    }
+
     #[inline]
     pub(super) fn tracks_accesses(&self) -> bool {
         self.victims.accesses.is_some()
@@ -49,26 +53,6 @@ impl Eviction {
 }
 
 impl Replica {
-    /// What this replica uses in memory, at a node with this policy.
-    pub(crate) fn usage(&self, policy: Policy, context: &Context<'_>) -> Usage {
-        let data = self.store.live_memory() as u64;
-        let accesses = self.eviction.victims.memory();
-        Usage {
-            memory: data + (self.store.changes().memory() + accesses) as u64,
-            data,
-            largest: data,
-            evictable: self.evictable(policy, context),
-            pending: self.raft.log.bytes_after(self.applied),
-            ..Usage::default()
-        }
-    }
-
-    /// Bytes of the keys that a policy may evict. A new partition of a resharding evicts none,
-    /// because it has to mirror the old ones.
-    fn evictable(&self, policy: Policy, context: &Context<'_>) -> u64 {
-        if context.partitioning.has(self.id) { victims::evictable(&self.store, policy) } else { 0 }
-    }
-
     /// Follows the policies of the nodes with a replica. Returns the largest of their demands.
     pub(crate) fn eviction_demand(&mut self, context: &Context<'_>) -> Option<Demand> {
         let leads = self.raft.leads();

@@ -31,12 +31,10 @@ pub(super) struct Memory {
 
 impl Replica {
     pub(crate) fn footprint(&self) -> Footprint {
-        let received = self.snapshot.received().unwrap_or(0);
         Footprint {
             log: self.raft.log.bytes() as usize + self.batch.bytes(),
             kept: self.store.snapshot_memory() + self.store.memory_of_shadows(),
-            received,
-            gained: received.saturating_sub(self.store.live_memory()),
+            received: self.snapshot.received().unwrap_or(0),
         }
     }
 

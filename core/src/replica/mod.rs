@@ -38,6 +38,7 @@ pub(crate) mod submissions;
 mod touched;
 mod tracking;
 mod unclean;
+mod usage;
 mod users;
 
 use alloc::collections::{BTreeMap, VecDeque};
@@ -91,6 +92,7 @@ pub(crate) struct Replica {
     scripts: scripts::Scripts,
     /// See [`Replica::clock`].
     log_clock: LogClock,
+    catch_up: usage::CatchUp,
     noting: clock::Noting,
     /// The largest stamp of the entries applied.
     applied_stamp: Stamp,
@@ -153,6 +155,7 @@ impl Replica {
             answers: snapshot.answers,
             receivers: BTreeMap::new(),
             log_clock: LogClock::new(snapshot.stamp, now),
+            catch_up: usage::CatchUp::default(),
             noting: clock::Noting::default(),
             applied_stamp: snapshot.stamp,
             batch: propose::Batch::default(),
@@ -284,9 +287,11 @@ impl Replica {
         while let Some((_, bytes)) = take_entry(&mut reader)? {
             verify(bytes)?;
         }
+        let last = self.raft.log.last();
         self.raft.on_append(from, append, &mut context.raft())?;
         if self.raft.is_led_by(from) {
             self.log_clock.follow(self.last_stamp(), append.age, context.now.mono);
+            self.catch_up.hear(append.commit, last, context);
         }
         Ok(())
     }
@@ -343,6 +348,7 @@ impl Replica {
         self.raft.has_readers = self.reads.needs_leader();
         self.raft.send_appends(&mut context.raft());
         self.work_on_snapshot(context);
+        self.follow_catch_up();
         self.release_log(context);
         self.store.free(context.config.limits.freed_pages);
         self.reads.end_turn();

@@ -9,6 +9,7 @@ use crate::context::{Context, Origin};
 use crate::ids::{KEYSPACES, NodeId};
 use crate::message::{ChangedKeys, Finding, Query, QueryReply};
 use crate::replica::Replica;
+use crate::replica::changes::{index_of, version_of};
 use crate::ring::Level;
 use crate::store::{CLOSED, ChangeKind, Changes, Version};
 use crate::time::{Instant, Span};
@@ -40,10 +41,16 @@ impl Replica {
         over: bool,
         context: &mut Context<'_>,
     ) -> bool {
-        let (last, term) = (self.store.changes().last().0, self.raft.term());
-        if after == Some(last) && !over {
+        // A node whose place is from an earlier leader has waited already.
+        let is_current = |after| {
+            after >= self.store.changes().last()
+                && self.raft.log.term(index_of(after)) == Some(self.raft.term())
+        };
+        if after.map(Version).is_some_and(is_current) && !over {
             return false;
         }
+        // The history of the next leader may begin at a snapshot behind the last change.
+        let (last, term) = (version_of(self.applied, u16::MAX.into()).0, self.raft.term());
         let since = |after| keys_since(Version(after), self.store.changes(), context.flaw);
         let keys = after.map_or(Err(Unlisted::Unknown), since);
         let is_flush = keys == Err(Unlisted::Flushed) && context.ring.level() >= Level::RELEASE_0_3;

@@ -26,6 +26,7 @@ mod prefetch;
 mod record;
 mod removals;
 mod retention;
+mod retime;
 mod scan;
 mod segment;
 mod shadow;
@@ -60,6 +61,7 @@ pub(crate) use order::Due;
 pub(crate) use patch::{Baseline, Patch};
 pub(crate) use prefetch::{Prefetch, TOGETHER};
 use record::INLINE_MOST;
+pub(crate) use retime::retime;
 pub(crate) use shadow::ChunkEnd;
 pub use stream::{
     Consumer, ConsumerGroup, Pending, Stream, StreamEdit, StreamEntry, StreamHead, StreamId, Word,

@@ -74,6 +74,27 @@ impl Record {
     }
 }
 
+/// A record that was read.
+#[derive(Debug)]
+pub(super) struct Parsed<'a> {
+    pub(super) key: Key<'a>,
+    pub(super) part: Part,
+    pub(super) kind: Kind,
+    pub(super) expires_at: Option<WallTime>,
+    pub(super) body: &'a [u8],
+}
+
+impl<'a> Parsed<'a> {
+    pub(super) fn take(reader: &mut Reader<'a>) -> Result<Self, Malformed> {
+        let key = Key { keyspace: Keyspace(reader.u8()?), name: reader.short()? };
+        let parts = [Part::Later, Part::First, Part::Patch, Part::Blocks];
+        let part = parts.get(usize::from(reader.u8()?)).copied().unwrap_or(Part::First);
+        let kind = Kind::numbered(reader.u8()?).ok_or(Malformed)?;
+        let deadline = Deadline::from_bytes(reader.take(6)?.try_into().map_err(|_| Malformed)?);
+        Ok(Self { key, part, kind, expires_at: deadline.time(), body: reader.bytes()? })
+    }
+}
+
 /// Whether a key describes its own partition, so that no other takes it over.
 fn is_local(key: Key<'_>) -> bool {
     key.keyspace > Keyspace::SETTINGS && key.keyspace != Keyspace::SCRIPTS && key != CLOSED
@@ -132,17 +153,14 @@ impl Store {
     pub fn import(&mut self, records: &[u8], version: Version) -> Result<usize, Malformed> {
         let (mut reader, mut count) = (Reader::new(records), 0);
         while !reader.is_empty() {
-            let key = Key { keyspace: Keyspace(reader.u8()?), name: reader.short()? };
-            let (part, kind) = (reader.u8()?, Kind::numbered(reader.u8()?).ok_or(Malformed)?);
-            let first = part != Part::Later as u8;
-            let deadline = reader.take(6)?.try_into().map_err(|_| Malformed)?;
-            let (deadline, body) = (Deadline::from_bytes(deadline).time(), reader.bytes()?);
+            let Parsed { key, part, kind, expires_at: deadline, body } = Parsed::take(&mut reader)?;
+            let first = part != Part::Later;
             match kind {
                 _ if is_local(key) => return Err(Malformed),
-                _ if part == Part::Patch as u8 => {
+                _ if part == Part::Patch => {
                     count += self.import_patch((key, kind), body, deadline, version)?;
                 }
-                _ if part == Part::Blocks as u8 => {
+                _ if part == Part::Blocks => {
                     self.import_blocks(key, body, deadline, version)?;
                 }
                 Kind::String if first => self.set(key, body, deadline, version),

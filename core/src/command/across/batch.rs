@@ -15,6 +15,7 @@ use crate::config::Flaw;
 use crate::ids::PartitionId;
 use crate::placement::Partitioning;
 use crate::store::LockSet;
+use crate::time::Span;
 
 /// All other transactions wait for these rounds.
 const MOST_ROUNDS: usize = 4_096;
@@ -74,6 +75,11 @@ impl Batch {
         results: &[u8],
     ) -> Result<(), Malformed> {
         self.rounds.take(round, results)
+    }
+
+    /// All participants have taken their locks within this time.
+    pub(crate) fn note_lock_gap(&mut self, gap: Span) {
+        self.rounds.lock_gap = Some(gap);
     }
 
     /// Refuses the transactions that need a partition. The batch has to restart.

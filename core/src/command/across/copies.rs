@@ -11,12 +11,16 @@ use crate::bytes::{Malformed, Reader, put_bytes, put_short, put_u8, put_u64};
 use crate::command::across::call::{Action, take_keyspace};
 use crate::command::run::Applying;
 use crate::ids::Key;
-use crate::store::{Content, Field, Kind, Store, Version};
+use crate::store::{Content, Kind, Store, Version, retime};
 use crate::time::WallTime;
 
-/// Two logs whose locks are at most this far apart agree on the time. Then a copy keeps its Unix
-/// expiry times, and otherwise its TTLs.
+/// Two logs agree on the time if their locks are at most this much further apart than the *gap*,
+/// the time that it took to lock all partitions. Then a copy keeps its Unix expiry times, and
+/// otherwise its TTLs.
 const SAME_TIME_MS: u64 = 100;
+/// Begins the copies of a call, before the gap. Entries from before release 0.4 have neither, and
+/// leave the times in streams as they are.
+const GAP: u8 = u8::MAX;
 
 /// Appends the copy of a key to `out`. Returns false if it would have more than `most` bytes.
 pub(super) fn make(
@@ -59,6 +63,13 @@ pub(super) fn make(
     true
 }
 
+/// Adds the gap, before the first copy of a call.
+pub(super) fn put_gap(millis: u64, copies: &mut Vec<u8>) {
+    assert!(copies.is_empty(), "the gap comes first");
+    put_u8(copies, GAP);
+    put_u64(copies, millis);
+}
+
 /// Adds a copy to those of a call: `keyspace u8 | name | copy`, the last two with their lengths.
 pub(super) fn put(key: Key<'_>, copy: &[u8], copies: &mut Vec<u8>) {
     put_u8(copies, key.keyspace.0);
@@ -72,43 +83,35 @@ pub(super) fn load<'a>(
     store: &mut Store,
     applying: Applying<'_>,
 ) -> Result<BTreeSet<Key<'a>>, Malformed> {
+    let (gap, copies) = match copies.split_first_chunk::<9>() {
+        Some(([GAP, gap @ ..], copies)) => (Some(u64::from_le_bytes(*gap)), copies),
+        _ => (None, copies),
+    };
     let (mut reader, mut keys) = (Reader::new(copies), BTreeSet::new());
     while !reader.is_empty() {
         let key = Key { keyspace: take_keyspace(&mut reader)?, name: reader.short()? };
         let mut copy = Reader::new(reader.bytes()?);
         if !copy.is_empty() {
             let clock = (WallTime(copy.u64()?), copy.u64()?.cast_signed());
-            store.import(copy.rest(), applying.version)?;
-            translate_deadlines(key, clock, store, applying);
+            let records = translate(copy.rest(), [clock, (applying.now, store.skew())], gap)?;
+            store.import(&records, applying.version)?;
         }
         keys.insert(key);
     }
     Ok(keys)
 }
 
-/// Moves the deadlines of a copy from the time of its log to that of this one. Whatever is alive
+/// Moves the times of a copy from the clock of its log to that of this one. Whatever is alive
 /// there is alive here, so both partitions run the command alike.
-fn translate_deadlines(
-    key: Key<'_>,
-    (then, skew): (WallTime, i64),
-    store: &mut Store,
-    Applying { now, version, .. }: Applying<'_>,
-) {
-    let (by_ttl, by_unix_time) = (now.ahead_of(then), store.skew().saturating_sub(skew));
-    let shift = if by_ttl.abs_diff(by_unix_time) <= SAME_TIME_MS { by_unix_time } else { by_ttl };
-    let translate =
+fn translate(
+    records: &[u8],
+    [(then, skew), (now, own_skew)]: [(WallTime, i64); 2],
+    gap: Option<u64>,
+) -> Result<Vec<u8>, Malformed> {
+    let (by_ttl, by_unix_time) = (now.ahead_of(then), own_skew.saturating_sub(skew));
+    let agree = by_ttl.abs_diff(by_unix_time) <= SAME_TIME_MS.saturating_add(gap.unwrap_or(0));
+    let shift = if agree { by_unix_time } else { by_ttl };
+    let deadline =
         |at: WallTime| if at <= then { now } else { at.shifted(shift).max(now.shifted(1)) };
-
-    let Some(value) = store.get(key) else { return };
-    let (deadline, mut items) = (value.expires_at.map(translate), Vec::new());
-    let fields = value.items(Kind::Hash).into_iter().flat_map(|hash| hash.iter().map(Field::of));
-    for field in fields.filter(|field| field.expires_at.is_some()) {
-        let mut item = Vec::new();
-        Field { expires_at: field.expires_at.map(translate), ..field }.put(&mut item);
-        items.push(item);
-    }
-    for item in &items {
-        store.edit(key, Kind::Hash, None, version, &mut |hash| hash.put(item));
-    }
-    store.set_expiry(key, deadline, version);
+    retime(records, gap.map_or(0, |_| shift), deadline)
 }

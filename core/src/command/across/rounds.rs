@@ -12,6 +12,7 @@ use crate::command::across::call::{Action, Call};
 use crate::ids::{Key, PartitionId};
 use crate::placement::Partitioning;
 use crate::resp::Proto;
+use crate::time::Span;
 
 /// The numbers of some calls of one round.
 pub(super) type Calls = Range<usize>;
@@ -51,12 +52,14 @@ pub(super) struct Rounds {
     /// The rounds that have ended, and the bytes of all calls and results.
     pub(super) count: usize,
     pub(super) bytes: usize,
+    /// How long the first round took, if all nodes can read that in a call.
+    pub(super) lock_gap: Option<Span>,
 }
 
 impl Rounds {
     pub(super) fn new(partitioning: &Partitioning, sites: BTreeMap<PartitionId, Site>) -> Self {
         let (partitioning, results) = (*partitioning, Vec::new());
-        Self { partitioning, sites, results, answered: 0, count: 0, bytes: 0 }
+        Self { partitioning, sites, results, answered: 0, count: 0, bytes: 0, lock_gap: None }
     }
 
     /// Returns the calls that `add` adds.

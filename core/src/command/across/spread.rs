@@ -186,6 +186,9 @@ impl<'a> Spread<'a> {
         Some(Pending::Agreed(rounds.collect(|rounds| {
             for runner in &runners {
                 let (mut words, mut foreign) = (self.args.iter().collect::<Vec<_>>(), Vec::new());
+                if let Some(gap) = rounds.lock_gap {
+                    copies::put_gap(gap.as_millis(), &mut foreign);
+                }
                 for (named, copy) in needed.values().zip(&found).filter(|it| it.0.home != *runner) {
                     copies::put(named.key, copy, &mut foreign);
                     // MSETNX needs the values of its own keys only.

@@ -288,7 +288,7 @@ impl Clients {
             return admission;
         }
         let cramped = self.room_check.holds(client, (spec, args), &mut bar, partitions, context);
-        let paused = (self.resharding.holds(spec, args, now.mono) && eventual.is_none())
+        let paused = (self.resharding.holds(client, (spec, args), context) && eventual.is_none())
             || (spec.scope == Scope::WriteRing && self.removals.holds(spec, args, context));
         let partitioning = router::partitioning_for(eventual, context);
         let home = router::home_of_only_key(spec, args, keyspace, partitioning);

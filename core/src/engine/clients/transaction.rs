@@ -18,6 +18,7 @@ use crate::command::spec::flag::NO_MULTI;
 use crate::command::{
     Merge, SWAPDB, Scope, Spec, answers_most, answers_too_long, may_cross, may_join,
 };
+use crate::config::Flaw;
 use crate::context::Context;
 use crate::engine::clients::blocking::put_nothing;
 use crate::engine::clients::eventual::{FLUSHALL, level_of};
@@ -131,7 +132,10 @@ impl Clients {
         if transaction.has_new_rights && !self.still_allows(&transaction, ticket, context) {
             return context.reply(ticket, proto, |reply| reply.error(ABORTED_BY_RIGHTS));
         }
-        if transaction.outdated {
+        let watches_across = transaction.is_across && transaction.collected.watched() > 0;
+        if transaction.outdated
+            || Flaw::WatchAcrossAlwaysFails.active(context.flaw) && watches_across
+        {
             return context.reply(ticket, proto, put_nothing);
         }
         if transaction.spread {

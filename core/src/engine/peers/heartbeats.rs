@@ -228,7 +228,8 @@ impl Heartbeats {
         }
         peer.life = heartbeat.life;
         let received = if restarted { 0 } else { peer.received };
-        let lost = heartbeat.published > received;
+        let lost = heartbeat.published > received
+            || restarted && Flaw::RestartClosesSubscribers.active(context.flaw);
         peer.received = received.max(heartbeat.published);
         peer.stalled = heartbeat.stalled;
         peer.hears = heartbeat.hears;

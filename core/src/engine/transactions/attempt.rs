@@ -4,11 +4,13 @@ use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::string::String;
 
 use crate::command::{Batch, Host, Next};
+use crate::config::Flaw;
 use crate::context::Context;
 use crate::engine::partitions::Partitions;
 use crate::engine::transactions::send;
 use crate::ids::{BatchId, PartitionId};
 use crate::message::{Order, Report};
+use crate::ring::Level;
 use crate::time::{Instant, Span, WallTime};
 
 /// The reply to a transaction with a failed participant. The engine of its client tries again.
@@ -27,6 +29,8 @@ pub(super) struct Attempt {
     pub(super) locked_at: WallTime,
     /// When its first round was answered.
     locked_since: Option<Instant>,
+    /// Whether calls may say how long that round took.
+    tells_gap: bool,
     /// The participants that owe results, and when each was last heard.
     awaited: BTreeMap<PartitionId, Instant>,
     /// When the round began, and when it is sent again.
@@ -46,6 +50,7 @@ impl Attempt {
             batch,
             locked_at: WallTime(0),
             locked_since: None,
+            tells_gap: false,
             awaited: BTreeMap::new(),
             begun: Instant(0),
             resend_at: Instant(0),
@@ -63,6 +68,9 @@ impl Attempt {
                 self.failed.extend(self.batch.take((from, number), results).err().map(|_| from));
                 if !self.batch.sites()[&from].is_awaited() {
                     self.awaited.remove(&from);
+                    if self.locked_since.is_none() && self.tells_gap {
+                        self.batch.note_lock_gap(now.since(self.begun));
+                    }
                     if self.awaited.is_empty()
                         && now.since(*self.locked_since.get_or_insert(now)) > LONG_BATCH
                     {
@@ -85,6 +93,8 @@ impl Attempt {
     ) -> Instant {
         let sites = self.batch.sites().iter().filter(|(_, site)| site.is_awaited());
         self.begun = context.now.mono;
+        self.tells_gap = context.ring.level() >= Level::RELEASE_0_4
+            && !Flaw::LockGapShiftsTtl.active(context.flaw);
         self.way = context.config.way_of(sites.clone().map(|(_, it)| it.calls.len() as u64).sum());
         self.awaited = sites.map(|(id, _)| (*id, self.begun)).collect();
         self.resend(partitions, context);

@@ -37,7 +37,7 @@ impl<'a> Field<'a> {
 
     /// Reads an item of unknown origin.
     #[inline]
-    pub(super) fn parse(item: &'a [u8]) -> Option<Self> {
+    pub(in crate::store) fn parse(item: &'a [u8]) -> Option<Self> {
         let (mut number, mut shift, mut rest) = (0_u64, 0, item);
         loop {
             let (&byte, later) = rest.split_first().filter(|_| shift < 35)?;

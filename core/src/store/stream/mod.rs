@@ -29,7 +29,7 @@ pub use edit::StreamEdit;
 pub use id::StreamId;
 pub use read::{Stream, StreamEntry};
 pub use record::Word;
-pub(super) use record::{ends_with_value, is_entry, is_record, name_of};
+pub(super) use record::{ends_with_value, is_entry, is_record, name_of, put_shifted};
 
 use crate::time::WallTime;
 

@@ -326,6 +326,27 @@ pub(super) fn pending(record: &[u8]) -> Option<Pending> {
     })
 }
 
+/// Appends a record with its times `shift` ms later. A released entry has no time.
+pub(in crate::store) fn put_shifted(record: &[u8], shift: i64, out: &mut Vec<u8>) {
+    let shifted = match Parts(record).within().filter(|_| record[0] == WITHIN_GROUP) {
+        Some((_, CONSUMER)) => consumer(record).map(|(name, old)| {
+            let active_at = old.active_at.map(|at| at.shifted(shift));
+            Record::of_consumer(
+                name,
+                Consumer { seen_at: old.seen_at.shifted(shift), active_at, ..old },
+            )
+        }),
+        Some((group, PENDING)) => pending(record).filter(|old| !old.is_released()).map(|old| {
+            Record::of_pending(
+                group,
+                Pending { delivered_at: old.delivered_at.shifted(shift), ..old },
+            )
+        }),
+        _ => None,
+    };
+    out.extend_from_slice(shifted.as_deref().unwrap_or(record));
+}
+
 /// The id in the index of a consumer.
 pub(super) fn owned(record: &[u8]) -> Option<StreamId> {
     let mut parts = Parts(record);

@@ -13,6 +13,7 @@ use crate::context::Context;
 use crate::engine::clients::Asked;
 use crate::engine::clients::raising::Raising;
 use crate::engine::clients::reshard::exporter::{Exporter, OwnedKey};
+use crate::engine::clients::reshard::shift::Shift;
 use crate::engine::clients::router::Router;
 use crate::engine::partitions::Partitions;
 use crate::ids::{Epoch, KEYSPACES, Key, Keyspace, PartitionId, Term};
@@ -23,7 +24,7 @@ use crate::resp::{ArgsBuffer, Proto};
 use crate::ring::{Level, Phase, Reshard};
 use crate::session::ENGINE;
 use crate::store::{CLOSED, EVENTS_SETTING, KeySet, Store};
-use crate::time::{Instant, Span, Stamp};
+use crate::time::{Instant, Span, Stamp, WallTime};
 
 /// Keys that the scan finds at a time.
 const SCANNED: usize = 64;
@@ -53,6 +54,8 @@ pub(super) struct Copier {
     /// The seal under which the last imports were made.
     completed: Option<Epoch>,
     refused: bool,
+    /// Whether keys were sent with a wrong shift, so that the next pass takes all.
+    is_mistimed: bool,
     /// The phase for which this copier has reported that it is ready.
     pub(super) reported: Option<Epoch>,
 }
@@ -66,8 +69,8 @@ struct Pass {
     /// The cost of the records so far.
     cost: usize,
     begun: Instant,
-    /// The seal that was in force then.
-    seal: Option<Epoch>,
+    /// The seal that was in force then, and the time of the log.
+    seal: Option<(Epoch, Stamp)>,
 }
 
 /// The imports for one new partition. One at a time is on its way.
@@ -78,6 +81,10 @@ struct Stream {
     number: u64,
     sent_at: Option<Instant>,
     awaits_answer: bool,
+    has_sent_records: bool,
+    shift: Shift,
+    /// The time of the old log at the last sending, and that of the new one in an unused answer.
+    clocks: (WallTime, Option<WallTime>),
 }
 
 /// The content of one import.
@@ -119,6 +126,7 @@ impl Copier {
             caught_up: None,
             completed: None,
             refused: false,
+            is_mistimed: false,
             reported: None,
         })
     }
@@ -174,6 +182,16 @@ impl Copier {
         }
     }
 
+    /// Corrects the shifts by the answers of this turn. The log here shows `clock`.
+    pub(super) fn compare_clocks(&mut self, clock: WallTime) {
+        for stream in self.streams.values_mut() {
+            if let Some(there) = stream.clocks.1.take() {
+                let was_wrong = stream.shift.measure([stream.clocks.0, clock], there);
+                self.is_mistimed |= was_wrong && stream.has_sent_records;
+            }
+        }
+    }
+
     /// Makes as many records as this turn may.
     pub(super) fn fill(&mut self, replica: &mut Replica, context: &mut Context<'_>) {
         let waits = context.ring.level() < Level::PATCHES && !replica.store.cleared().is_empty();
@@ -204,6 +222,7 @@ impl Copier {
     pub(super) fn send(
         &mut self,
         room: &mut usize,
+        clock: WallTime,
         router: &Router,
         partitions: &mut Partitions,
         context: &mut Context<'_>,
@@ -218,12 +237,16 @@ impl Copier {
             let Some(batch) = stream.batches.front().filter(|_| free) else { continue };
             *room = room.saturating_sub(batch.cost);
             (stream.sent_at, stream.awaits_answer) = (Some(now), true);
-            let (since, sealed_at) =
-                batch.seal.map_or((present, None), |(since, at)| (since, Some(at)));
+            stream.clocks = (clock, None);
+            stream.has_sent_records |= !batch.records.is_empty();
+            let shift = stream.shift.millis();
+            let since = batch.seal.map_or(present, |(since, _)| since);
+            let sealed_at = batch.seal.map(|(_, at)| at.shifted(shift));
+            let shifted = shifts_times(context).then(|| Import::shifted(shift, &batch.records));
+            let records = shifted.as_ref().unwrap_or(&batch.records);
             let import = Import { from, source, since, attempt, number: stream.number, sealed_at };
             let (mut buffer, mut bytes) = (ArgsBuffer::default(), Vec::new());
-            let args =
-                buffer.compose(&mut bytes, &[b"ring", b"import", &import.encode(), &batch.records]);
+            let args = buffer.compose(&mut bytes, &[b"ring", b"import", &import.encode(), records]);
             let spec = command::resolve(&args).expect("it is in the table");
             let ticket =
                 Ticket { client: ENGINE, generation: source.0, sequence: attempt.1, part: 0 };
@@ -237,7 +260,7 @@ impl Copier {
     pub(super) fn take_answer(&mut self, ticket: Ticket, answer: &[u8]) {
         let stream = self.streams.get_mut(&PartitionId(ticket.part.into()));
         let Some(stream) = stream.filter(|_| ticket.sequence == self.attempt.1) else { return };
-        stream.awaits_answer = false;
+        (stream.awaits_answer, stream.clocks.1) = (false, Imported::time_in(answer));
         match Imported::of(answer) {
             Imported::Done => {
                 self.queued -= stream.batches.pop_front().expect("it was sent").cost;
@@ -269,9 +292,10 @@ impl Copier {
     fn end_pass(&mut self, replica: &mut Replica, context: &mut Context<'_>) {
         let (now, seal) = (context.now.mono, self.open_seal(replica, context));
         let since = seal.map(|(since, _)| since);
-        let was_last =
-            planted!(self.pass.seal == since, context.config.bug, LastPassSkipped => true);
-        if seal.is_some() && was_last {
+        let was_last = self.pass.seal.map(|(since, _)| since) == since && !self.is_mistimed;
+        if seal.is_some() && planted!(was_last, context.config.bug, LastPassSkipped => true) {
+            // The new logs catch up with this time. The answers since have shown that they are near.
+            let seal = self.pass.seal.filter(|_| was_last && shifts_times(context)).or(seal);
             for (id, stream) in &mut self.streams {
                 let mut last = Batch { seal, ..Batch::default() };
                 if context.partitioning.partition_of_slot(self.to.slots_of(*id).0) == self.source {
@@ -299,7 +323,15 @@ impl Copier {
                 self.clear(keyspace, context);
             }
             let keys = core::mem::take(replica.store.dirty_keys().expect("the attempt goes on"));
-            self.pass = Pass { keys, begun: now, seal: since, ..Pass::default() };
+            self.pass = Pass { keys, begun: now, seal, ..Pass::default() };
+            if core::mem::take(&mut self.is_mistimed) {
+                context.drop_apart(core::mem::take(&mut self.exporter));
+                (self.pass.cursor, self.caught_up) = (Some((Keyspace(0), 0)), None);
+            }
+            if seal.is_some() && shifts_times(context) {
+                // Each shift is measured once more, even if no key has changed.
+                self.streams.values_mut().for_each(|it| it.batches.push_back(Batch::default()));
+            }
         }
     }
 
@@ -328,6 +360,11 @@ impl Copier {
         batch.cost += cost;
         Some(cost)
     }
+}
+
+fn shifts_times(context: &Context<'_>) -> bool {
+    context.ring.level() >= Level::RELEASE_0_4
+        && !Flaw::ReshardingKeepsDeadlines.active(context.flaw)
 }
 
 /// When the speed of moves allows the next record. It does not count while clients wait.
@@ -364,10 +401,11 @@ impl Stream {
         self.batches.extend(Some(batch).filter(|batch| !batch.records.is_empty()));
     }
 
-    /// A batch that was never sent, and costs less than `most`.
+    /// A batch that was never sent, and costs less than `most`. The first import has no records,
+    /// because its answer tells the shift.
     fn open_batch(&mut self, most: usize) -> &mut Batch {
-        let sent = self.batches.len() == 1 && self.sent_at.is_some();
-        if sent || self.batches.back().is_none_or(|batch| batch.cost >= most) {
+        let is_closed = self.batches.len() == 1 && (self.sent_at.is_some() || self.number == 0);
+        if is_closed || self.batches.back().is_none_or(|batch| batch.cost >= most) {
             self.batches.push_back(Batch::default());
         }
         self.batches.back_mut().expect("there is one now")

@@ -2,6 +2,7 @@
 //!
 //! * `copier`: the leader of each old partition sends its keys to the new ones.
 //! * `exporter`: the records of these keys.
+//! * `shift`: the difference between the clocks of an old and a new log.
 //! * `pause`: each engine holds commands back for a moment, and moves its clients over.
 //! * `ring::coordinator`: the leader of partition 0 begins the next phase once all of these are
 //!   ready.
@@ -11,6 +12,7 @@
 mod copier;
 mod exporter;
 mod pause;
+mod shift;
 
 use alloc::collections::BTreeMap;
 use alloc::vec::Vec;
@@ -112,8 +114,10 @@ impl Clients {
         for (id, copier) in copiers {
             let replica = partitions.replica_mut(*id).expect("its replica leads");
             copier.ask_for_level(raising, &replica.store, context);
+            let clock = replica.clock(context);
+            copier.compare_clocks(clock);
             copier.fill(replica, context);
-            copier.send(&mut room, router, partitions, context);
+            copier.send(&mut room, clock, router, partitions, context);
         }
     }
 

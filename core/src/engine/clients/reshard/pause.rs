@@ -3,23 +3,29 @@
 //! The engine takes no commands on keys, and waits for the answers to those that it has. So no
 //! command has to find its way from an old partition to a new one. Meanwhile, the new partitions
 //! count the subscribers.
+//!
+//! The versions of watched keys mean nothing in the new partitions. So a client that watches keys
+//! may go on for a moment, to reach its EXEC.
 
 use crate::command::{Scope, Spec};
-use crate::config::planted;
+use crate::config::{Flaw, planted};
 use crate::context::Context;
 use crate::engine::clients::shared_settings::names_shared_setting;
 use crate::engine::clients::{Clients, transaction};
 use crate::engine::partitions::Partitions;
+use crate::ids::ClientId;
 use crate::message::Ticket;
 use crate::resp::Args;
 use crate::ring::{Phase, Reshard, Ring};
-use crate::session::ENGINE;
-use crate::time::Instant;
+use crate::session::{Client, ENGINE};
+use crate::time::{Instant, Span};
 
 use crate::engine::clients::reshard::Resharding;
 
 /// Marks the tickets of a pause, instead of the generation of a client.
 pub(super) const SENDER: u32 = u32::MAX;
+/// How long a pause waits for clients that watch keys.
+const WATCH_GRACE: Span = Span::millis(100);
 
 /// The pause of one engine.
 #[derive(Debug)]
@@ -28,12 +34,21 @@ pub(super) struct Pause {
     reshard: Reshard,
     /// If the ring is stuck, commands go on then. They get an error if their partition is sealed.
     until: Instant,
+    /// Clients that watch keys go on until then.
+    spares_until: Instant,
     /// The number of answers that the new partitions owe for subscribers.
     uncounted: usize,
     pub(super) reported: bool,
 }
 
 impl Pause {
+    fn spares(&self, client: &Client, context: &Context<'_>) -> bool {
+        let transaction = client.connection.transaction.as_ref();
+        context.now.mono < self.spares_until
+            && context.ring.pause() == Some(&self.reshard)
+            && transaction.is_some_and(|it| it.collected.watched() > 0 && !it.outdated)
+    }
+
     pub(super) fn take_answer(&mut self, ticket: Ticket, answer: &[u8]) {
         if ticket.sequence == self.reshard.since.0 && answer.starts_with(b"+") {
             self.uncounted -= 1;
@@ -50,8 +65,17 @@ impl Resharding {
 
     /// Whether this command has to wait.
     #[inline]
-    pub(in crate::engine) fn holds(&self, spec: &Spec, args: &Args<'_>, now: Instant) -> bool {
-        self.is_paused(now)
+    pub(in crate::engine) fn holds(
+        &self,
+        client: ClientId,
+        (spec, args): (&Spec, &Args<'_>),
+        context: &Context<'_>,
+    ) -> bool {
+        let spares = |pause: &Pause| {
+            context.sessions.client(client).is_some_and(|it| pause.spares(it, context))
+        };
+        self.is_paused(context.now.mono)
+            && !self.pause.as_ref().is_some_and(spares)
             && match spec.scope {
                 Scope::Connection => names_shared_setting(spec, args),
                 scope => scope != Scope::WriteRing,
@@ -89,7 +113,10 @@ impl Clients {
             let longest = context.now.mono.plus(reshard.longest_pause());
             let until = longest.plus(context.config.timing.patience);
             let until = planted!(until, context.config.bug, SealWithoutPause => Instant(0));
-            Pause { reshard, until, uncounted, reported: false }
+            let spares =
+                reshard.phase == Phase::Pausing && !Flaw::PauseHoldsWatchers.active(context.flaw);
+            let spares_until = if spares { context.now.mono.plus(WATCH_GRACE) } else { Instant(0) };
+            Pause { reshard, until, spares_until, uncounted, reported: false }
         });
         self.resharding.pause = Some(pause);
     }
@@ -99,6 +126,10 @@ impl Clients {
         let pausing = context.ring.pause().is_some_and(|reshard| reshard.phase == Phase::Pausing);
         let pause = self.resharding.pause.as_mut().filter(|pause| pausing && !pause.reported);
         let Some(pause) = pause.filter(|pause| pause.uncounted == 0) else { return false };
+        if context.sessions.iter().any(|(_, client)| pause.spares(client, context)) {
+            self.resharding.due = Some(pause.spares_until);
+            return false;
+        }
         let open: usize = context.sessions.iter().map(|(_, client)| client.unanswered()).sum();
         pause.reported = open <= self.blocked.len() + self.waits.len() && !self.blocked.is_taking();
         pause.reported

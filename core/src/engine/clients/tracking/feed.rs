@@ -9,6 +9,7 @@ use alloc::collections::BTreeMap;
 use alloc::vec::Vec;
 use core::ops::Bound;
 
+use crate::config::{Flaw, Fsync};
 use crate::context::Context;
 use crate::engine::clients::tracking::trackers::Reader;
 use crate::ids::{PartitionId, Term};
@@ -120,7 +121,8 @@ impl Feed {
         if asked < self.ask_at {
             return None;
         }
-        let hold = if self.has_place() { CHANGES_HOLD } else { Span(0) };
+        let is_overdue = asked.since(self.as_of).0 > 2 * CHANGES_HOLD.0;
+        let hold = if self.has_place() && !is_overdue { CHANGES_HOLD } else { Span(0) };
         (self.asked_at, self.ask_at) = (asked, asked.plus(hold).plus(LATE));
         let after = self.place.map(|(_, version)| version);
         let question = Question::Changes { asked, after, wants_authors };
@@ -128,7 +130,11 @@ impl Feed {
     }
 
     /// Takes an answer, and moves on to its end.
-    pub(super) fn take<'a>(&mut self, changed: &ChangedKeys<'a>, now: Instant) -> News<'a> {
+    pub(super) fn take<'a>(
+        &mut self,
+        changed: &ChangedKeys<'a>,
+        context: &Context<'_>,
+    ) -> News<'a> {
         if changed.after != self.place.map(|(_, version)| version) {
             return News::Late;
         }
@@ -136,10 +142,9 @@ impl Feed {
         self.as_of = if before.is_some() { self.as_of.max(changed.asked) } else { changed.asked };
         // Otherwise the answer to a later question from this place is on its way.
         if before != self.place || changed.asked == self.asked_at {
-            self.ask_at = now;
+            self.ask_at = context.now.mono;
         }
-        // Without syncs, a new leader may lack entries, and give their versions to other writes.
-        if before.is_none_or(|(term, _)| term != changed.term) {
+        if before.is_none_or(|(term, _)| !continues(term, changed.term, context)) {
             self.authors.clear();
             return News::Gap;
         }
@@ -217,6 +222,16 @@ impl Feed {
         let later = self.readers.range::<[u8], _>((Bound::Excluded(name), Bound::Unbounded));
         later.chain(&self.readers).next().map(|(name, _)| name.clone())
     }
+}
+
+/// Whether the leader of a term has all that an earlier one has committed. Without syncs or after
+/// an accepted loss, it may lack entries, and give their versions to other writes.
+fn continues(before: Term, term: Term, context: &Context<'_>) -> bool {
+    let all_sync = context.config.fsync == Fsync::Always && !context.peers.some_skip_syncs;
+    before == term
+        || all_sync
+            && before.generation() == term.generation()
+            && !Flaw::NewLeaderClosesTrackers.active(context.flaw)
 }
 
 fn bytes_of(name: &[u8], readers: usize) -> usize {

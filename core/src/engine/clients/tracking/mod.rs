@@ -321,7 +321,7 @@ impl Tracking {
         let Some(feed) = self.feeds.get_mut(&id) else { return };
         // Commands may wait for its place.
         context.sessions.urgent |= !feed.has_place();
-        let changes = match feed.take(changed, context.now.mono) {
+        let changes = match feed.take(changed, context) {
             News::Late => return,
             News::Gap => return self.lose_changes(id, context),
             News::Flush => {
