@@ -17,9 +17,9 @@ crate::tally::counted! {
         Sealed,
         /// A disk has only some entries of the turn that wrote an eventual record.
         TurnPartlyDurable,
-        /// A start or a resharding has let the time of a log jump to that of a wall clock.
+        /// A log was seen to jump under a leader that had just started, or by a resharding.
         LogTimeJumped,
-        /// A start, a resharding, an eviction or a loss may have ended the lock of the last holder.
+        /// Such a jump, an eviction or a lost entry may have ended the lock of the last holder.
         LockEndedEarly,
         /// A node has taken an element for a client, and has stopped or lost the reply.
         PopUnanswered,
@@ -43,7 +43,7 @@ crate::tally::counted! {
         EffectUnspecified,
         /// A write has named a watched or evicted key without changing it.
         VersionUnknown,
-        /// A transaction across partitions got nil, and no log has the versions that it watched.
+        /// A transaction got nil, and has watched a key outside the keyspaces of the model.
         WatchedAcross,
         /// A script may have reached the step limit or the memory limit.
         ScriptNearLimit,
@@ -61,7 +61,7 @@ crate::tally::counted! {
         OutcomeUnknown,
         /// The rules of the client's user have changed.
         UserChanged,
-        /// A resharding has aborted a transaction.
+        /// A resharding came between WATCH and EXEC, or has split a transaction.
         TransactionResharded,
         /// An engine has put back an element that it took for a client that has left.
         ElementPutBack,

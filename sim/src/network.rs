@@ -190,6 +190,8 @@ struct LinkState {
     waiting: usize,
     /// Up to then, it has lost, delayed or reordered messages.
     hindered_until: Time,
+    /// The same, without the connections that ended with a process.
+    faulty_until: Option<Time>,
     /// When the last message arrives that was not late.
     prompt_at: Time,
 }
@@ -246,7 +248,25 @@ impl Network {
     }
 
     /// Notes that a link is not prompt up to some time. One to itself stands for a node.
-    pub(crate) fn hinder(&mut self, (from, to): (usize, usize), until: Time) {
+    pub(crate) fn hinder(&mut self, link: (usize, usize), until: Time) {
+        self.note_fault(link, until);
+        self.interrupt(link, until);
+    }
+
+    /// Notes that a link between running nodes mistreats messages up to some time.
+    pub(crate) fn note_fault(&mut self, (from, to): (usize, usize), until: Time) {
+        let state = &mut self.state[from * MOST_NODES + to];
+        state.faulty_until = state.faulty_until.max(Some(until));
+    }
+
+    /// Whether two nodes have been prompt since some time, as long as both ran.
+    pub(crate) fn is_faultless(&self, one: usize, other: usize, since: Time) -> bool {
+        let links = [(one, one), (one, other), (other, one), (other, other)];
+        links.iter().all(|(from, to)| self.state[from * MOST_NODES + to].faulty_until < Some(since))
+    }
+
+    /// Notes that a link is not prompt up to some time, perhaps because a process has ended.
+    pub(crate) fn interrupt(&mut self, (from, to): (usize, usize), until: Time) {
         let state = &mut self.state[from * MOST_NODES + to];
         state.hindered_until = until.max(state.hindered_until);
     }

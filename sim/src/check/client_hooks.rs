@@ -65,8 +65,10 @@ impl Checkers {
             waiting.retain(|waits| *waits != id);
         }
         if self.linearizable.expiring(operation.key) {
+            let name = self.history.name(operation.key);
+            let home = self.ring.as_ref().map(|it| it.partitioning().partition_of(name.as_bytes()));
+            self.ttl_bounds.jumps = home.map(|id| self.ttl_kept.clocks.jumps(id).collect());
             if !self.losses.evictions().is_empty() {
-                let name = self.history.name(operation.key);
                 self.ttl_bounds.evicted_until = self.losses.evicted_until(&name);
             }
             self.ttl_bounds.completed(id, &self.history, &self.replies, &mut self.found);

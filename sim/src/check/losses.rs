@@ -151,9 +151,9 @@ impl Losses {
         Excuse::LostWrite.count_if(self.has_lost_between(name, sent, answered))
     }
 
-    /// A number that grows with each loss of entries.
-    pub(crate) fn count(&self) -> usize {
-        self.lost.len()
+    /// A number that grows with each loss of entries that name a key. The empty name fits all.
+    pub(crate) fn count_of(&self, name: &str) -> usize {
+        self.lost.iter().filter(|end| end.names(name)).count()
     }
 
     /// Whether a replica may have shown lost entries of a partition since some moment.

@@ -64,7 +64,9 @@ pub use answers::{
     popped, reply_matches_commit, search, ttl_bounds, unix_time_kept, users_known, wait_is_true,
     waiter_first, watch_guarantees, whole_answer, whole_transaction,
 };
-pub(crate) use answers::{retry_is_safe, strictly_serializable, victims};
+pub(crate) use answers::{
+    retry_is_safe, sizes, stays_connected, strictly_serializable, ttl_kept, victims,
+};
 pub use cluster::{
     false_suspicion, life_grows, liveness, members_converged, membership_lattice, message_loop,
     one_owner, restraint, rings,
@@ -170,6 +172,7 @@ pub struct Checkers {
     linearizable: Linearizable,
     exactly_once: ExactlyOnce,
     ttl_bounds: TtlBounds,
+    pub(crate) ttl_kept: ttl_kept::TtlKept,
     membership: MembershipLattice,
     false_suspicion: FalseSuspicion,
     lives: LifeGrows,
@@ -209,6 +212,7 @@ impl Checkers {
             linearizable: Linearizable::default(),
             exactly_once: ExactlyOnce::default(),
             ttl_bounds: TtlBounds::new(setup.clock_errors),
+            ttl_kept: ttl_kept::TtlKept::default(),
             membership: MembershipLattice::default(),
             false_suspicion: FalseSuspicion::default(),
             lives: LifeGrows::default(),
@@ -262,6 +266,7 @@ impl Checkers {
                 let is_astray = self.setup.may_lose_writes && self.note_astray(node, new);
                 self.replies.follow_seal(partition, view.store());
                 self.owners.observe(view, &mut self.found);
+                self.ttl_kept.observe(at, node, view);
                 self.check_evictions(view.store());
                 if let Some(changes) = &mut self.watched_changes
                     && !is_astray
@@ -375,6 +380,7 @@ impl Checkers {
     pub fn recovered(&mut self, at: Moment, node: NodeId, id: EngineId, engine: &Engine) {
         self.found.at = at;
         self.ttl_bounds.starts(at);
+        self.ttl_kept.clocks.started(node);
         let life = engine.life();
         let disk_damaged = self.cluster.on_node(node).any(|replica| replica.disk_damaged);
         self.lives.started(node, id, life, disk_damaged, &mut self.found);

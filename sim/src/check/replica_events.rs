@@ -64,9 +64,11 @@ impl Checkers {
             self.ttl_bounds.starts(self.found.at);
             self.ttl_bounds.leads(self.found.at);
             if !self.has_lost_rings {
+                self.ttl_kept.switches(&mut self.found);
                 self.owners.switches(before.partitioning(), ring.partitioning(), &mut self.found);
             }
         }
+        self.ttl_kept.follow(self.found.at, ring);
         self.owners.seals(sealing.map(|reshard| (reshard.since, reshard.to)));
     }
 

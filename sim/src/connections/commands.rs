@@ -51,6 +51,9 @@ impl Clients<'_> {
         self.connections.observed.may_be_flushed |=
             sent.spec.is_some_and(|it| matches!(it.name, "flushall" | "flushdb" | "swapdb"));
         let bytes = self.encode(parts);
+        let harm = &mut self.connections.harm;
+        harm.longest = harm.longest.max(bytes.len());
+        sent.spec.inspect(|spec| harm.closes.sent(client, spec, parts));
         let mut text = text;
         if self.trace.enabled() && text.is_empty() {
             text = trace::show_words(parts.iter().copied());

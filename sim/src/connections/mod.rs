@@ -6,6 +6,7 @@ pub(crate) mod client;
 pub(crate) mod commands;
 pub(crate) mod exchange;
 mod features;
+mod harm;
 mod model;
 mod rare_states;
 mod scripted;
@@ -56,6 +57,7 @@ pub(crate) struct Connections {
     pub(crate) victims: Victims,
     pub(crate) journals: AppendedOnce,
     pub(crate) serializable: StrictlySerializable,
+    harm: harm::Harm,
     followed: Followed,
     ambush: Ambush,
     features: Features,
@@ -222,6 +224,7 @@ impl Clients<'_> {
         self.connections.model.gone(client as u32);
         self.findings.eventual.gone(client as u32);
         self.connections.heard.gone(client);
+        self.connections.harm.closes.gone(client);
         self.connections.features.gone(client);
         self.connections.journals.gone(client);
         self.connections.observed.gone(client);
@@ -272,6 +275,7 @@ impl Connections {
             followed: Followed::default(),
             ambush: Ambush::default(),
             features: Features::default(),
+            harm: harm::Harm::default(),
             model: AsModelled::new(*placement.partitioning()),
             // A run without a workload is a scenario, whose clients may select those keyspaces.
             follows_logs: workload.modelled + workload.caches > 0

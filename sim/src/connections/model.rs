@@ -3,7 +3,7 @@
 use driftless_core::NodeId;
 
 use crate::check::as_modelled::{self, Finding, Missed, Reader};
-use crate::check::{Moment, evicts_by_policy, strictly_serializable};
+use crate::check::{Moment, strictly_serializable};
 use crate::connections::Clients;
 use crate::connections::client::{Pending, role};
 use crate::excuse::Excuse;
@@ -83,11 +83,6 @@ impl Clients<'_> {
     /// An engine has finished a turn.
     pub(crate) fn follow_logs(&mut self, node: usize, thread: usize, is_thorough: bool) {
         let engine = self.machines.nodes[node].threads[thread].engine.as_ref();
-        if let Some(engine) = engine.filter(|it| it.room().is_some())
-            && let Err(what) = self.connections.victims.after_turn(engine)
-        {
-            return self.report_violation(evicts_by_policy::NAME, what);
-        }
         let Some(engine) = engine.filter(|_| self.connections.follows_logs) else { return };
         let busy_until = self.machines.nodes[node].threads[thread].busy_until;
         if busy_until > self.machines.now + 5 * MS

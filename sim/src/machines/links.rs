@@ -131,6 +131,7 @@ impl Machines {
     /// Breaks the connection between two nodes. Bytes in flight are lost, and both ends are
     /// notified.
     pub(crate) fn reset(&mut self, a: usize, b: usize) {
+        self.network.note_fault((a, b), self.now);
         self.lose_connection(a, b);
         self.tell_of_reset(a, b);
         self.tell_of_reset(b, a);
@@ -138,7 +139,7 @@ impl Machines {
 
     fn lose_connection(&mut self, a: usize, b: usize) {
         let nodes = self.nodes.len();
-        self.network.hinder((a, b), self.now);
+        self.network.interrupt((a, b), self.now);
         self.epochs[a * nodes + b] += 1;
         self.epochs[b * nodes + a] += 1;
         self.held.retain(|message| {

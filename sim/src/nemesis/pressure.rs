@@ -10,7 +10,7 @@ use crate::nemesis::Nemesis;
 use crate::options::Options;
 
 /// Limits of memory, in bytes. The keys of a node take a few kilobytes to a few dozen.
-const MEMORY: [u64; 8] = [1, 8 << 10, 10 << 10, 12 << 10, 16 << 10, 24 << 10, 40 << 10, 1 << 20];
+const MEMORY: [u64; 8] = [1, 3 << 10, 5 << 10, 7 << 10, 10 << 10, 16 << 10, 32 << 10, 1 << 20];
 /// Limits of the disk. The first ones make a node full, and the last ones shorten its log.
 const DISK: [u64; 4] = [1, 16 << 10, 128 << 10, 1 << 20];
 

@@ -193,7 +193,7 @@ fn check_error(client: usize, pending: &Pending, error: &[u8], clients: &mut Cli
     let causes = Causes {
         has_waited: (clients.machines.now - pending.since + MS) * fastest / 1_000_000
             >= options.timing.patience.0,
-        may_be_full: options.pressure.is_some(),
+        may_be_full: clients.may_be_full(client, pending.since),
         wants_all: sends_all || clients.ack_of(client) == Ack::All,
         in_cluster_mode: state.in_cluster_mode,
         has_users: sends_all || options.workload.users > 0,

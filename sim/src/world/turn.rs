@@ -105,6 +105,7 @@ impl World {
         self.machines.nodes[node].threads[thread].busy_until = self.machines.leaves_at + cost;
         context!(self).check_older((node, thread), OlderEngine::after_turn);
         self.after_turn(node, thread, &out);
+        clients!(self).follow_harm((node, thread), capacity);
         self.after_eventual_turn((node, thread), lone, &out);
         self.nemesis.late_messages.deliver_late_receipts(node, thread, &out, &mut context!(self));
         self.extend_chain(node, thread, &out);
@@ -243,6 +244,7 @@ impl World {
         }
         for &client in &out.closes {
             self.hash.number(tag::CLOSE, u64::from(client.0));
+            clients!(self).check_close((node, client.0 as usize));
             self.workloads.connection_closed(client, &mut clients!(self));
         }
         if let Some(peer) = malformed {
@@ -380,6 +382,9 @@ impl World {
         self.nemesis.trigger_on_message(&bytes, &mut context!(self));
         self.trace.sent(self.machines.now, id_of(from), id_of(to), &bytes);
         let changed = self.machines.nodes[to].up && self.machines.drop_by_kind(&mut bytes);
+        if changed {
+            self.machines.network.note_fault((from, to), self.machines.now);
+        }
         if !self.machines.nodes[to].up || bytes.is_empty() {
             self.machines.pool.give(bytes);
             return;

@@ -3,8 +3,8 @@
 //!
 //! A client surely holds a lock from the answer that grants it until a client sends the script that
 //! frees it. The lock ends by itself, so half of its time to live bounds that span, counted from
-//! the request. That holds however wall clocks are set. Only a start of a process or a resharding
-//! may end a key sooner: see `TtlBounds`.
+//! the request. That holds however wall clocks are set. Only an eviction, a lost write or a jump
+//! that `TtlBounds` allows may end a lock sooner.
 
 use crate::excuse::Excuse;
 use crate::queue::Time;
@@ -46,7 +46,8 @@ impl OneHolder {
         let holders = self.granted.iter().map(|it| requests[*it]).filter(is_rival);
         Excuse::LockEndedEarly
             .count_if(holders.clone().count() > 1 && holders.clone().any(|it| it.era != era));
-        self.granted.retain(|token| now < requests[*token].until && requests[*token].era == era);
+        let may_hold = |it: Request| now < it.until && (it.lock != own.lock || it.era == era);
+        self.granted.retain(|token| may_hold(requests[*token]));
         let lock = requests[token].lock;
         match self.granted.iter().filter(|it| requests[**it].lock == lock).collect::<Vec<_>>()[..] {
             [one, other] => Err(format!(
@@ -54,6 +55,11 @@ impl OneHolder {
             )),
             _ => Ok(()),
         }
+    }
+
+    /// The lock that a token was asked for.
+    pub(crate) fn lock_of(&self, token: usize) -> usize {
+        self.requests[token].lock
     }
 
     /// The latest holder of a lock, unless its time is over.

@@ -3,14 +3,13 @@
 //!
 //! The rule is Driftless's own: a key expires when the *log's* stamp passes its deadline. A leader
 //! that finds an overdue key waits for the log. Log time runs with the monotonic clocks, to one
-//! part in a thousand. So whatever wall clocks show, a key may expire **too early** only if a
-//! process has started since it was written, and the differences of wall clocks explain it. It
+//! part in a thousand. So whatever wall clocks show, a key may expire **too early** only by what
+//! its log has gained under a leader that had just started, if wall clocks explain that. It
 //! expires **too late** if the errors of all clocks do not explain the delay. Under a single
 //! leader, the errors of the monotonic clocks must explain it. Real-time order is that of Herlihy
 //! and Wing: the result of one read binds every read that begins after it.
 //!
-//! A resharding joins logs, and the latest time wins. So across one, any clock that was ever ahead
-//! explains an early end.
+//! Across a resharding, a key may also end early by what `TtlKept` has measured and allowed.
 //!
 //! Finds: `SpanFromWallClock`, `LogClockStandsStill`, `LogClockJumps`, `OldDeadlineStays`,
 //! `ExpireByOwnClock`, `StampGoesBack`, `FieldDeadlineStays`; also `ReadWithoutLease` on such keys.
@@ -59,6 +58,8 @@ pub struct TtlBounds {
     writes: Vec<Write>,
     /// The latest moment at which the key of the next answer may be evicted.
     pub(in crate::check) evicted_until: Option<Moment>,
+    /// When that key may have lost how many milliseconds, if the clocks of logs are followed.
+    pub(in crate::check) jumps: Option<Vec<(Moment, u64)>>,
 }
 
 /// How fast log time approaches a wall clock, in parts per million.
@@ -77,6 +78,7 @@ impl TtlBounds {
             resharded_at: Moment(0),
             writes: Vec::new(),
             evicted_until: None,
+            jumps: None,
         }
     }
 
@@ -236,8 +238,12 @@ impl TtlBounds {
             let explained =
                 written_at.is_none_or(was_shown) || passed + self.clocks.spread() >= ttl;
             let fastest = 1_000_000 + self.errors.ppm + SLEW_PPM;
-            let over = passed + ROUNDING_MS >= ttl * 1_000_000 / fastest;
-            !(over || Excuse::LogTimeJumped.count_if(restarted && explained))
+            let early = (ttl * 1_000_000 / fastest).saturating_sub(passed + ROUNDING_MS);
+            let has_lost = self.jumps.as_ref().is_none_or(|jumps| {
+                jumps.iter().filter(|it| it.0 >= giver.invoked_at).map(|it| it.1).sum::<u64>()
+                    >= early
+            });
+            early > 0 && !Excuse::LogTimeJumped.count_if(restarted && explained && has_lost)
         };
         let mut givers = givers(write, on_key, history).peekable();
         let endless = givers.peek().is_none();

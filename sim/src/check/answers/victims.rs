@@ -2,6 +2,7 @@
 //! evicts with those that it keeps.
 //!
 //! * It evicts only for a node above 80% of its limit, and at most one key beyond that excess.
+//!   [`Sizes`](super::sizes::Sizes) tells the excess.
 //! * Under `volatile-ttl`, it keeps no key with an earlier deadline than a victim.
 //! * Under LRU and LFU, it keeps no *cold* key, which was written once and never read, instead of a
 //!   *hot* one, which was read twice since then.
@@ -15,7 +16,7 @@ use std::collections::BTreeMap;
 
 use driftless_core::engine::part_of_batch;
 use driftless_core::ids::KEYSPACES;
-use driftless_core::room::{Occupancy, Policy};
+use driftless_core::room::Policy;
 use driftless_core::{
     Engine, Index, Instant, Key, Keyspace, PartitionId, ReplicaView, Role, Span, Term, WallTime,
 };
@@ -80,8 +81,13 @@ impl Victims {
         }
     }
 
-    /// An engine has finished a turn. `Err` describes a violation.
-    pub(crate) fn after_turn(&mut self, engine: &Engine) -> Result<(), String> {
+    /// An engine has finished a turn. `excess` tells that of the nodes with some limit. `Err`
+    /// describes a violation.
+    pub(crate) fn after_turn(
+        &mut self,
+        engine: &Engine,
+        excess: &dyn Fn(u64) -> u64,
+    ) -> Result<(), String> {
         let views = engine.finished().iter().filter_map(|id| engine.view(*id));
         for view in views.filter(|view| view.role == Role::Leader) {
             let leader = self.0.entry(view.partition).or_default();
@@ -91,7 +97,7 @@ impl Victims {
             } else if leader.term == view.term {
                 let id = view.partition.0;
                 leader
-                    .follow(&view)
+                    .follow(&view, excess)
                     .map_err(|what| format!("the leader of partition {id} {what}"))?;
             }
         }
@@ -100,7 +106,11 @@ impl Victims {
 }
 
 impl Leader {
-    fn follow(&mut self, view: &ReplicaView<'_>) -> Result<(), String> {
+    fn follow(
+        &mut self,
+        view: &ReplicaView<'_>,
+        excess: &dyn Fn(u64) -> u64,
+    ) -> Result<(), String> {
         let (now, mut victims) = (view.known_accesses().map(|known| known.end), Vec::new());
         for index in self.last.0 + 1..=view.last.0 {
             let Some((_, entry)) = view.entry(Index(index)) else {
@@ -122,9 +132,16 @@ impl Leader {
         let applied = (!view.within_entry).then_some(view.applied);
         let cause = view.last_eviction();
         if let Some((index, room)) = cause.filter(|_| !victims.is_empty()) {
+            let (excess, limit) = (excess(room.memory), room.memory);
+            if excess == 0 {
+                let key = victims[0].1.escape_ascii();
+                return Err(format!(
+                    "evicts `{key}`, although the keys fit into 80% of {limit} bytes"
+                ));
+            }
             let has_same_keys = applied.is_some() && applied == self.applied && index > self.chosen;
             if !Excuse::EvictedAmidWrites.count_if(!has_same_keys) {
-                check_amount(&victims, &room, view)?;
+                check_amount(&victims, excess, view)?;
                 self.check_choice(&victims, room.policy, view)?;
             }
         }
@@ -184,9 +201,7 @@ impl Leader {
     }
 }
 
-fn check_amount(victims: &[Place], room: &Occupancy, view: &ReplicaView<'_>) -> Result<(), String> {
-    let (used, limit) = (room.used.memory + room.used.pending, room.memory);
-    let excess = used.saturating_sub(limit - limit / 5);
+fn check_amount(victims: &[Place], excess: u64, view: &ReplicaView<'_>) -> Result<(), String> {
     let sizes = victims.iter().filter_map(|(keyspace, name)| {
         view.store().memory_of(Key { keyspace: Keyspace(*keyspace), name })
     });
@@ -195,7 +210,5 @@ fn check_amount(victims: &[Place], room: &Occupancy, view: &ReplicaView<'_>) -> 
         return Ok(());
     }
     let keys = victims.len();
-    Err(format!(
-        "evicts {keys} keys with {bytes} bytes to free {excess}; the node uses {used} of {limit}"
-    ))
+    Err(format!("evicts {keys} keys with {bytes} bytes to free {excess}"))
 }

@@ -1,11 +1,11 @@
 //! **`OneOwner`**: the keys of a sealed partition do not change. When new partitions take over, all
-//! old ones are sealed, and the new ones have the same keys. Their logs show no earlier time.
+//! old ones are sealed, and the new ones have the same keys. `TtlKept` judges their times.
 //!
 //! Keys with a deadline may end on either side meanwhile, so they are compared only if both sides
 //! have them.
 //!
 //! Finds: `WritesAfterSeal`, `LastPassSkipped`, `FirstSourceSwitches`, `EarlierImportsStay`,
-//! `PatchEndsEarly`, `FlushNotCopied`, `NewLogTimeBehind`.
+//! `PatchEndsEarly`, `FlushNotCopied`.
 
 use std::collections::BTreeMap;
 
@@ -13,6 +13,7 @@ use driftless_core::placement::Partitioning;
 use driftless_core::store::{Content, Field, Kind, Value};
 use driftless_core::{Epoch, Index, Keyspace, PartitionId, ReplicaView, Term, WallTime};
 
+use crate::check::as_modelled::item_of;
 use crate::check::cluster_view::Violations;
 use crate::check::hash;
 use crate::trace::{show_bytes, show_value};
@@ -38,7 +39,6 @@ pub struct OneOwner {
 #[derive(Debug)]
 struct State {
     applied: (Term, Index),
-    stamp_ms: u64,
     digest: u128,
     keys: Keys,
 }
@@ -71,7 +71,7 @@ impl OneOwner {
         {
             return;
         }
-        let ReplicaView { stamp_ms, digest, .. } = *view;
+        let digest = view.digest;
         match known {
             Some(sealed) if !is_new => {
                 if std::mem::replace(&mut sealed.digest, digest) != digest
@@ -81,11 +81,9 @@ impl OneOwner {
                     found.report(NAME, || format!("{key} in sealed partition {id}"));
                 }
             }
-            Some(same) if same.digest == digest => {
-                (same.applied, same.stamp_ms) = (applied, stamp_ms);
-            }
+            Some(same) if same.digest == digest => same.applied = applied,
             _ => {
-                self.states.insert(id, State { applied, stamp_ms, digest, keys: keys_of(view) });
+                self.states.insert(id, State { applied, digest, keys: keys_of(view) });
             }
         }
     }
@@ -97,16 +95,12 @@ impl OneOwner {
             return found.report(NAME, || format!("partition {} has missed the seal", id.0));
         }
         let union = |side: &Partitioning| -> Keys {
-            side.each_partition().flat_map(|id| self.states[&id].keys.clone()).collect()
+            let keys = side.each_partition().flat_map(|id| self.states[&id].keys.clone());
+            keys.map(|(key, (hash, ends, text))| (key, (hash, ends.and(Some(WallTime(0))), text)))
+                .collect()
         };
         if let Some(key) = difference(&union(from), &union(to)) {
             found.report(NAME, || format!("{key} in the new partitions"));
-        }
-        for id in to.each_partition() {
-            let source = from.partition_of_slot(to.slots_of(id).0);
-            if self.states[&id].stamp_ms < self.states[&source].stamp_ms {
-                found.report(NAME, || format!("the time of partition {} has gone back", id.0));
-            }
         }
     }
 }
@@ -136,6 +130,11 @@ fn keys_of(view: &ReplicaView<'_>) -> Keys {
 fn hash_of(value: Value<'_>) -> u64 {
     match value.content {
         Content::Text(text) => hash::of_bytes(&text.to_vec()),
+        Content::Items(items) if items.kind() == Kind::Stream => {
+            let mut stream = item_of(value);
+            stream.each_time(|_, time| *time = 0);
+            hash::of_bytes(format!("{:?}", stream.value).as_bytes())
+        }
         Content::Items(items) => {
             let kind = items.kind();
             let lasts = |item: &&[u8]| kind != Kind::Hash || Field::of(item).expires_at.is_none();

@@ -9,3 +9,4 @@ pub mod register_model;
 pub mod wall_clocks;
 
 pub use crate::compat::model::*;
+pub(crate) mod log_clocks;

@@ -154,7 +154,7 @@ pub(super) const GENERAL: &[Planted] = table! {
         "keys with a time to live, and clocks that step back under a leader";
     SpanFromWallClock: TtlBounds AsModelled,
         "a leader whose wall clock is behind the log, and locks or keys that expire soon";
-    LogClockStandsStill: TtlBounds OneOwner,
+    LogClockStandsStill: TtlBounds TtlKept,
         "a leader whose wall clock is behind the log for longer than keys live";
     LogClockJumps: TtlBounds, "a leader whose wall clock is put forward by more than locks live";
     SkewIgnored: UnixTimeKept, "Unix times in commands, after a clock was put back";
@@ -250,7 +250,7 @@ pub(super) const MOVES: &[Planted] = table! {
     LastPassSkipped: OneOwner, "a write shortly before a seal";
     FirstSourceSwitches: OneOwner, "any resharding of several partitions";
     EarlierImportsStay: OneOwner, "a key that is copied, then deleted under a new leader";
-    NewLogTimeBehind: OneOwner, "a resharding while clocks differ";
+    NewLogTimeBehind: TtlKept, "a resharding while clocks differ";
     SealWithoutPause: MovesUnnoticed, "commands during a resharding without faults";
     ConfigCountsLate: DurableQuorum, "new voters that are slower than the old ones";
     LearnerPromotedEarly: ConfigOverlap, "a learner that gets the log in several messages";

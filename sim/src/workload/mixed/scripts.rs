@@ -79,7 +79,7 @@ impl Mixed {
             let words = ["EVAL", FREE, "1", LOCKS[lock], &token.to_string()];
             return send_texts(client, &words, OnAnswer::Nothing, clients);
         }
-        let token = self.locks.asked(lock, clients.machines.now, millis * MS, era(clients));
+        let token = self.locks.asked(lock, clients.machines.now, millis * MS, era(lock, clients));
         let [value, millis, idle] = [token.to_string(), millis.to_string(), idle(clients)];
         let words = ["EVAL", TAKE, "1", LOCKS[lock], &value, &millis, &idle];
         send_texts(client, &words, OnAnswer::Locked(token), clients);
@@ -90,7 +90,11 @@ impl Mixed {
         if answer != b":1\r\n" {
             return;
         }
-        match self.locks.granted(token, clients.machines.now, era(clients)) {
+        match self.locks.granted(
+            token,
+            clients.machines.now,
+            era(self.locks.lock_of(token), clients),
+        ) {
             Ok(()) => clients.counts.coverage.reach(Situation::LockTakenByScript),
             Err(what) => clients.report_violation(one_holder::NAME, what),
         }
@@ -132,15 +136,14 @@ pub(super) fn undone(answer: &[u8], clients: &mut Clients<'_>) {
     }
 }
 
-/// A number that grows when a process starts, new partitions take over, a lock is evicted, or
-/// entries are lost.
-fn era(clients: &Clients<'_>) -> u64 {
-    let starts: u64 = clients.machines.nodes.iter().map(|node| u64::from(node.boot)).sum();
-    let evictions = clients.checkers.losses().evictions().iter();
-    let evicted = evictions.filter(|it| it.key().name.starts_with(b"lock")).count();
-    starts
-        + u64::from(clients.machines.partitioning().first().0)
-        + (evicted + clients.checkers.losses().count()) as u64
+/// A number that grows when a lock is evicted, when an entry with it is lost, and with each 100 ms
+/// by which its log has had reason to jump. The checker's margin covers shorter jumps.
+fn era(lock: usize, clients: &Clients<'_>) -> u64 {
+    let (name, losses) = (LOCKS[lock], clients.checkers.losses());
+    let home = clients.machines.partitioning().partition_of(name.as_bytes());
+    let jumped: u64 = clients.checkers.ttl_kept.clocks.jumps(home).map(|(_, millis)| millis).sum();
+    let evicted = losses.evictions().iter().filter(|it| it.key().name == name.as_bytes()).count();
+    jumped / 100 + (evicted + losses.count_of(name)) as u64
 }
 
 /// The rounds of an idle loop: none in half of the scripts.

@@ -45,7 +45,7 @@ impl Line {
 impl Queues {
     /// Takes back the replies that new losses have made void.
     pub(crate) fn forget_lost_entries(&mut self, clients: &mut Clients<'_>) {
-        let losses = clients.checkers.losses().count();
+        let losses = clients.checkers.losses().count_of("");
         if std::mem::replace(&mut self.transcript.losses, losses) == losses {
             return;
         }

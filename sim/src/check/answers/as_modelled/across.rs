@@ -23,10 +23,10 @@ use crate::check::observe::Moment;
 use crate::excuse::Excuse;
 use crate::rare::Rare;
 
-type Logs = BTreeMap<PartitionId, Log>;
+pub(super) type Logs = BTreeMap<PartitionId, Log>;
 
-/// The participants of a batch, each with the time of its locks.
-pub(super) type Participants = BTreeMap<PartitionId, LogTime>;
+/// The participants of a batch, each with the time of its locks and the gap in its calls.
+pub(super) type Participants = BTreeMap<PartitionId, (LogTime, Option<u64>)>;
 
 /// A reply that no single partition explains.
 #[derive(Debug)]
@@ -43,8 +43,7 @@ pub(super) struct Reply {
 impl Reply {
     /// Whether all batches that may have given it have ended.
     pub(super) fn is_due(&self, logs: &Logs) -> bool {
-        let followed = logs.values().filter(|log| !log.is_lost);
-        followed.filter_map(|log| log.state().locks.as_ref()).all(|it| it.since > self.span[1])
+        have_batches_ended(logs, self.span[1])
     }
 
     /// `Err` is the violation.
@@ -77,6 +76,12 @@ impl Reply {
     }
 }
 
+/// Whether all batches that had locks at some moment have ended.
+pub(super) fn have_batches_ended(logs: &Logs, at: Moment) -> bool {
+    let followed = logs.values().filter(|log| !log.is_lost);
+    followed.filter_map(|log| log.state().locks.as_ref()).all(|it| it.since > at)
+}
+
 /// The search for the place of a transaction.
 struct Search<'a> {
     reply: &'a Reply,
@@ -92,7 +97,7 @@ impl Search<'_> {
     fn is_explained_by(&mut self, batch: &[(PartitionId, &Finished)]) -> bool {
         let (work, first) = (&self.reply.work, &self.logs[&batch[0].0]);
         let Some(partitioning) = &first.partitioning else { return false };
-        let time = |it: &Finished| (it.locks.now, it.states[0].skew);
+        let time = |it: &Finished| ((it.locks.now, it.states[0].skew), it.gap);
         let participants = batch.iter().map(|(id, it)| (*id, time(it))).collect();
         // A payload may be known to the model of one participant only.
         let (across, dumps) = (Some(&participants), &Dumps::new());
@@ -171,14 +176,14 @@ pub(super) fn run(
     homes.extend(homes.is_empty().then_some(site.partition));
     let (before, mut answers) = (union.clone(), Vec::new());
     for partition in homes {
-        let Some(&(now, skew)) = participants.get(&partition) else {
+        let Some(&((now, skew), gap)) = participants.get(&partition) else {
             return Answer::Error("the partition of a key is not locked");
         };
         let foreign = before.database.iter().filter(|it| site.home_of(it.0) != partition);
         let copies = foreign.map(|(place, item)| {
-            (place.clone(), Rc::clone(item), participants[&site.home_of(place)])
+            (place.clone(), Rc::clone(item), participants[&site.home_of(place)].0)
         });
-        let call = Call { request: request.clone(), copies: copies.collect() };
+        let call = Call { request: request.clone(), copies: copies.collect(), gap };
         let mut own = State { now, skew, ..before.clone() };
         answers.push(call.run(&mut own, Site { partition, across: None, ..site }));
         union.database = part(&union.database, |place| site.home_of(place) != partition);

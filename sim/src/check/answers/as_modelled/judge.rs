@@ -71,7 +71,10 @@ impl Judge<'_> {
     pub(super) fn explain(&self, work: &Work, got: &Value<'_>) -> Result<Explanation, String> {
         let mut homes: BTreeSet<_> =
             work.requests.iter().flat_map(|it| it.homes(self.partitioning)).collect();
-        if homes.is_empty() {
+        if homes.is_empty() && work.is_transaction {
+            // Its watched keys decide where it runs.
+            homes.extend(self.partitioning.each_partition());
+        } else if homes.is_empty() {
             // A wrong count of keys names none.
             homes.insert(self.partitioning.first());
         }

@@ -56,6 +56,8 @@ pub(super) struct Finished {
     pub(super) until: Moment,
     /// The states before its piece, and after each write of that.
     pub(super) states: Vec<State>,
+    /// That of its calls.
+    pub(super) gap: Option<u64>,
 }
 
 /// A command in one partition.
@@ -64,6 +66,8 @@ pub(super) struct Call {
     pub(super) request: Request,
     /// The keys that exist in other partitions.
     pub(super) copies: Vec<(Place, Rc<Item>, LogTime)>,
+    /// The milliseconds that it took to lock all partitions. Older releases do not log them.
+    pub(super) gap: Option<u64>,
 }
 
 impl Call {
@@ -75,7 +79,10 @@ impl Call {
 
     fn decode(reader: &mut Reader<'_>) -> Result<Self, Malformed> {
         let (_action, keyspace, _protocol) = (reader.u8()?, reader.u8()?, reader.u8()?);
-        let (mut words, mut foreign) = (Reader::new(reader.bytes()?), Reader::new(reader.bytes()?));
+        let (mut words, foreign) = (Reader::new(reader.bytes()?), reader.bytes()?);
+        let behind_mark = foreign.strip_prefix(&[u8::MAX]);
+        let mut foreign = Reader::new(behind_mark.unwrap_or(foreign));
+        let gap = behind_mark.map(|_| foreign.u64()).transpose()?;
         let words = (0..words.u32()?).map(|_| words.bytes().map(Vec::from));
         let request = Request::new(keyspace, words.collect::<Result<_, _>>()?).ok_or(Malformed)?;
         let mut copies = Vec::new();
@@ -90,13 +97,13 @@ impl Call {
                 copies.extend(item.map(|item| (place, item, time)));
             }
         }
-        Ok(Self { request, copies })
+        Ok(Self { request, copies, gap })
     }
 
     /// Runs it beside its copies, and keeps only the keys of the partition.
     pub(super) fn run(&self, state: &mut State, site: Site<'_>) -> Answer {
         for (place, item, time) in &self.copies {
-            let item = translate(item, *time, (state.now, state.skew));
+            let item = translate(item, *time, (state.now, state.skew), self.gap);
             state.database.put(place.clone(), Some(Rc::new(item)));
         }
         let answer = state.run_one(&self.request, site, state.skew);
@@ -113,11 +120,19 @@ pub(super) fn part(database: &Database, wanted: impl Fn(&Place) -> bool) -> Data
 }
 
 /// A key in the time of another log. It keeps its Unix times if the logs agree, or else its TTLs.
-fn translate(item: &Item, from: LogTime, to: LogTime) -> Item {
+fn translate(item: &Item, from: LogTime, to: LogTime, gap: Option<u64>) -> Item {
     let (by_ttl, by_unix_time) = (to.0 - from.0, to.1 - from.1);
-    let shift = if by_ttl.abs_diff(by_unix_time) <= SAME_TIME_MS { by_unix_time } else { by_ttl };
+    let shift = if by_ttl.abs_diff(by_unix_time) <= SAME_TIME_MS + gap.unwrap_or(0) {
+        by_unix_time
+    } else {
+        by_ttl
+    };
     let moved = |deadline: Option<i64>| deadline.map(|at| (at + shift).clamp(to.0 + 1, LATEST));
-    let mut value = item.value.clone();
+    let mut shifted = item.clone();
+    if gap.is_some() && matches!(item.value, Value::Stream(_)) {
+        shifted.each_time(|_, time| *time = time.saturating_add(shift).max(0));
+    }
+    let mut value = shifted.value;
     if let Value::Hash(fields) = &mut value {
         for field in fields.values_mut() {
             field.deadline = moved(field.deadline);

@@ -28,6 +28,8 @@ use crate::generate::KEYSPACES;
 /// A committed entry, and all that follows from the log up to it.
 #[derive(Clone, Debug, Default)]
 struct Link {
+    /// When it was known to be committed.
+    at: Moment,
     term: Term,
     state: State,
     streams: Rc<Streams>,
@@ -85,8 +87,8 @@ pub(super) struct Log {
     parts: Vec<u8>,
     /// The number of steps when a replica was last compared with the model.
     compared: usize,
-    /// Whether it evicted keys while it was filled.
-    has_evicted_early: bool,
+    /// Whether it evicted keys while it was filled, or shifted their times.
+    differs_from_sources: bool,
     /// Whether committed entries were replaced.
     pub(super) has_lost_writes: bool,
     /// Whether an entry was committed that the checker has not seen. Then it follows no more.
@@ -116,7 +118,7 @@ impl Log {
             proposed: BTreeMap::new(),
             parts: Vec::new(),
             compared: 0,
-            has_evicted_early: false,
+            differs_from_sources: false,
             has_lost_writes: false,
             is_lost: false,
         }
@@ -145,6 +147,17 @@ impl Log {
         self.steps.partition_point(|(at, _)| *at < since).saturating_sub(1)..self.steps.len()
     }
 
+    /// Whether a key may have got a new version since some moment.
+    pub(super) fn may_have_changed(&self, place: &Place, since: Moment) -> bool {
+        let (steps, now) = (&self.steps[self.steps_since(since)], self.state().database.get(place));
+        let first = (self.links.partition_point(|link| link.at < since) as u64) << 16;
+        steps.iter().any(|(_, state)| state.database.get(place) != now)
+            || self.versions.may_be_written_from(place, first)
+            || Excuse::KeysUnsure.count_if(steps.iter().any(|(_, state)| state.is_unsure))
+            || Excuse::LogNotFollowed.count_if(self.is_lost)
+            || Excuse::LostWrite.count_if(self.replaced_at >= Some(self.steps_since(since).start))
+    }
+
     /// The site of a command that is not in the log.
     pub(super) fn site<'a>(&'a self, partitioning: &'a Partitioning) -> Site<'a> {
         let (partition, dumps) = (self.id, &self.dumps);
@@ -168,7 +181,7 @@ impl Log {
     /// A new partition begins to serve. It must have its share of the keys of the old ones.
     pub(super) fn take_over(&mut self, at: Moment, partitioning: Partitioning, share: State) {
         let State { now, skew, is_sealed, trims_by_size, .. } = *self.state();
-        let is_unsure = share.is_unsure || self.has_evicted_early || self.has_lost_writes;
+        let is_unsure = share.is_unsure || self.differs_from_sources || self.has_lost_writes;
         let texts = if self.has_lost_writes { Texts::default() } else { share.texts.clone() };
         let mut state = State { now, skew, texts, trims_by_size, is_sealed, is_unsure, ..share };
         state.database.expire(now);
@@ -240,7 +253,7 @@ impl Log {
         entry: &[u8],
         store: Option<&Store>,
     ) -> Vec<Applied> {
-        let mut link = Link { term, ..self.links[self.links.len() - 1].clone() };
+        let mut link = Link { at, term, ..self.links[self.links.len() - 1].clone() };
         link.state.now = stamp_of(entry).expect("an entry has a stamp").wall().0.cast_signed();
         // New partitions go on from the time of the seal, however long this log goes on.
         if !link.state.is_sealed {
@@ -291,6 +304,7 @@ impl Log {
         state: &mut State,
     ) {
         let Some(partitioning) = self.partitioning else { return };
+        let gap = calls.iter().find_map(|call| call.gap);
         calls.retain(|call| KEYSPACES.contains(&call.request.keyspace));
         let now = std::mem::replace(&mut state.now, locks.now);
         // The witness may have removed a set that has expired since.
@@ -310,7 +324,7 @@ impl Log {
             self.steps.push((at, state.clone()));
             self.writes.push((self.links.len(), work));
         }
-        self.finished.push(Finished { locks, until: at, states });
+        self.finished.push(Finished { locks, until: at, states, gap });
         self.expire(at, state);
     }
 
@@ -374,6 +388,7 @@ impl Log {
         (work, watched): (&Work, &[Watched]),
         state: &mut State,
     ) -> Answer {
+        self.differs_from_sources |= work.requests.iter().any(shifts_times);
         let concerns_model = work.requests.iter().any(|it| {
             KEYSPACES.contains(&it.keyspace) || it.spec.keys.is_empty() && it.spec.name != "flushdb"
         });
@@ -391,7 +406,7 @@ impl Log {
     }
 
     fn evict(&mut self, key: &(Place, u64), state: &mut State) {
-        self.has_evicted_early |= self.partitioning.is_none();
+        self.differs_from_sources |= self.partitioning.is_none();
         match self.versions.has(&state.database, key) {
             _ if state.locks.as_ref().is_some_and(|locks| locks.cover(&key.0.1)) => {}
             Some(true) => state.database.put(key.0.clone(), None),
@@ -475,4 +490,10 @@ impl Log {
         }
         Ok(())
     }
+}
+
+/// Whether a command is an import whose records begin with a shift other than 0.
+fn shifts_times(request: &Request) -> bool {
+    let records = request.words.last().filter(|_| request.spec.name == "ring|import");
+    records.is_some_and(|it| it.len() > 9 && it[0] == u8::MAX - 1 && it[1..9] != [0; 8])
 }

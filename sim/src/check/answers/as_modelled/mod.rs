@@ -12,8 +12,10 @@
 //! It then allows any answer, until a replica has applied that entry, and takes over its keys.
 //!
 //! Finds: `CopyForgetsDeadline`, `MSetNxSetsSome`, `FlushMissesKeyspace`, `EvictedByName`,
-//! `ScriptIgnoresKeyPatterns`, `FailedScriptUndone`, `OnlyFirstStreamAwaited`.
+//! `ScriptIgnoresKeyPatterns`, `FailedScriptUndone`, `OnlyFirstStreamAwaited`,
+//! `WatchAcrossAlwaysFails`.
 
+mod aborts;
 mod across;
 mod fits;
 mod judge;
@@ -54,6 +56,7 @@ use scans::{Progress, Scans};
 use session::{Due, Session};
 use state::State;
 pub use stored::database as keys_in;
+pub(crate) use stored::item_of;
 use texts::Texts;
 use users::Users;
 pub(crate) use waits::Missed;
@@ -112,6 +115,7 @@ pub struct AsModelled {
     waits: Waits,
     /// The replies that wait for the pieces of their transactions.
     undecided: Vec<across::Reply>,
+    aborts: Vec<aborts::Abort>,
     /// The last reply, if it is a timeout that only a fault can excuse, with its violation.
     pub(crate) missed: Option<(Missed, String)>,
     /// When CLIENT UNBLOCK last named a client that may exist.
@@ -136,6 +140,7 @@ impl AsModelled {
             users: Users::default(),
             waits: Waits::default(),
             undecided: Vec::new(),
+            aborts: Vec::new(),
             missed: None,
             unblocked_at: None,
             drift_ppm: 1_000_000,
@@ -191,6 +196,9 @@ impl AsModelled {
                 self.writes.applied(at, applied)?;
             }
             log.compare(at, &view, is_thorough).map_err(|what| (NAME, what))?;
+        }
+        for abort in self.aborts.extract_if(.., |abort| abort.is_due(&self.logs)) {
+            abort.judge(&self.logs).map_err(|what| (NAME, what))?;
         }
         let mut due = self.undecided.extract_if(.., |reply| reply.is_due(&self.logs));
         due.try_for_each(|reply| reply.judge(&self.logs)).map_err(|what| (NAME, what))
@@ -276,6 +284,7 @@ impl AsModelled {
             self.partitionings[session.outdated..].iter().map(|it| it.0).collect();
         let (user, way) = (session.user.clone(), Way::Direct(session.proto));
         let watched = session.watched.clone();
+        session.watches_since = if watched.is_empty() { sent.at } else { session.watches_since };
         session.must_cross = self.must_cross && !reader.in_cluster_mode;
         let due = session.answered(words, answer, (&partitionings, &self.users), rows);
         let wrong = |shown: String, right: String| {
@@ -285,6 +294,17 @@ impl AsModelled {
             (NAME, format!("{who} got `{got}` for {shown}, but should get {right}"))
         };
         let alone = || format!("`{}`", request::show(words));
+        let is_exec = sent.spec.is_some_and(|spec| spec.name == "exec");
+        if is_exec && matches!(answer, b"*-1\r\n" | b"_\r\n") && partitionings.len() == 1 {
+            let watched = Work { requests: watched.clone(), is_transaction: false }.places();
+            let complaint =
+                wrong(alone(), "its replies, since no watched key has changed".into()).1;
+            self.aborts.push(aborts::Abort {
+                watched,
+                span: [session.watches_since, at],
+                complaint,
+            });
+        }
         match due {
             Due::Nothing => Ok(()),
             Due::Wrong(right) => Err(wrong(alone(), format!("`{right}`"))),

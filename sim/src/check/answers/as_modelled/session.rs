@@ -62,6 +62,8 @@ pub(super) struct Session {
     pub(super) must_cross: bool,
     connection: Connection,
     pub(super) watched: Vec<Request>,
+    /// When it sent the first of these.
+    pub(super) watches_since: Moment,
     transaction: Option<Transaction>,
 }
 
@@ -79,6 +81,7 @@ impl Default for Session {
             user: "default".into(),
             connection,
             watched: Vec::new(),
+            watches_since: Moment(0),
             transaction: None,
         }
     }
@@ -255,10 +258,14 @@ impl Session {
         let Transaction { queued, has_failed } = self.transaction.take().unwrap_or_default();
         let of_keys = queued.iter().filter(|it| may_join(it.spec));
         let is_across = spans(of_keys.chain(&self.watched), partitionings);
-        // A resharding ends transactions whose keys it moves apart, and changes watched keys.
+        // A resharding changes watched keys, and ends a transaction that cannot span partitions.
         let (has_resharded, watches) =
             (partitionings.len() > 1, !std::mem::take(&mut self.watched).is_empty());
-        let is_aborted = is_error(answer, &["EXECABORT"]) && (has_failed || has_resharded);
+        let may_cross =
+            |it: &Request| !may_join(it.spec) || it.names_its_keys() && !it.keys().is_empty();
+        let is_torn =
+            has_resharded && (is_across && !self.must_cross || !queued.iter().all(may_cross));
+        let is_aborted = is_error(answer, &["EXECABORT"]) && (has_failed || is_torn);
         if is_error(&reason_of(answer), &REFUSALS) {
             return Due::Refused(queued);
         }
@@ -337,7 +344,7 @@ fn is_refused_across(work: &Work, watches: bool, answer: &[u8]) -> bool {
         None => is_unnamed(request),
     };
     let is_nil = matches!(decode(answer), Ok(Some((Value::Null, _))));
-    work.requests.iter().any(explains) || Excuse::WatchedAcross.count_if(watches && is_nil)
+    work.requests.iter().any(explains) || watches && is_nil
 }
 
 fn excused(reason: Excuse) -> Due {

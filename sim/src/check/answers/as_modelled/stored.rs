@@ -52,6 +52,11 @@ fn id(id: StreamId) -> Id {
     (id.millis, id.sequence)
 }
 
+/// A stored value as the model has it, whether or not it has ended.
+pub(crate) fn item_of(stored: store::Value<'_>) -> Item {
+    Item { value: value(stored.content), deadline: stored.expires_at.map(time) }
+}
+
 fn value(content: Content<'_>) -> Value {
     let items = match content {
         Content::Text(text) => return Value::String(text.to_vec()),

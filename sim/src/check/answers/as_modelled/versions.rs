@@ -46,6 +46,12 @@ impl Versions {
         (named.max(self.swapped).max(self.all_touched) <= since).then_some(true)
     }
 
+    /// Whether a write of this version or a later one may have touched a key.
+    pub(super) fn may_be_written_from(&self, place: &Place, first: u64) -> bool {
+        let last = self.named.get(&place.1).max(self.touched.get(place)).copied().unwrap_or(0);
+        last.max(self.swapped) >= first || self.all_touched > first
+    }
+
     pub(super) fn wrote(&mut self, version: u64, work: &Work, [before, after]: [&Database; 2]) {
         for request in &work.requests {
             for word in &request.words {

@@ -4,6 +4,8 @@
 //!
 //! Two pipelined requests keep their order if they share a key, or if one spans partitions.
 //!
+//! An EXEC gets nil only after a resharding, or a write that names a watched key.
+//!
 //! The checker sees only what clients see. Its search grows exponentially with the requests of
 //! unknown outcome, so clients move on to a new *family* of keys before there are many.
 
@@ -72,6 +74,10 @@ struct Request {
 pub(crate) struct StrictlySerializable {
     families: Vec<BTreeMap<usize, Request>>,
     requests: usize,
+    /// Each transaction that got nil, with its family. It counts as sent with its WATCH.
+    aborted: Vec<(usize, Request)>,
+    /// The moments at which engines have switched to new partitions.
+    switches: Vec<Moment>,
 }
 
 /// The keys of all families in a backup.
@@ -139,7 +145,14 @@ impl StrictlySerializable {
         let gives_up = value == Value::Null && (blocks || matches!(request.form, Form::Watched(_)));
         let (meaning, ..) = resp::take(reply)?;
         if gives_up || meaning == Answer::One(Reply::Refused) {
-            self.families[family].remove(&number);
+            let request = self.families[family].remove(&number).expect("it was just seen");
+            let is_watch = |it: &&Request| {
+                it.connection == request.connection && matches!(it.form, Form::Watch(_))
+            };
+            let watch = self.families[family].range(..number).map(|it| it.1).rfind(is_watch);
+            if let Some(watch) = watch.filter(|_| gives_up && !blocks) {
+                self.aborted.push((family, Request { sent: watch.sent, ended: at, ..request }));
+            }
             return Ok(false);
         }
         if Excuse::OutcomeUnknown.count_if(meaning == Answer::One(Reply::Unknown)) {
@@ -172,8 +185,33 @@ impl StrictlySerializable {
         }
     }
 
+    /// An engine has switched to new partitions.
+    pub(crate) fn switched(&mut self, at: Moment) {
+        self.switches.push(at);
+    }
+
+    /// Whether a watched key may have got another version during a transaction.
+    fn explains_abort(&self, family: usize, aborted: &Request, losses: &Losses) -> bool {
+        let Request { form: Form::Watched(keys), sent, ended, .. } = *aborted else { return false };
+        let rivals =
+            self.families[family].values().filter(|it| it.sent <= ended && sent <= it.ended);
+        let mut written =
+            rivals.flat_map(|it| &it.steps).filter(|it| !it.is_read()).flat_map(|it| it.keys());
+        written.any(|key| keys.contains(&key))
+            || Excuse::TransactionResharded
+                .count_if(self.switches.iter().any(|at| (sent..=ended).contains(at)))
+            || losses.excuses("", (sent, ended))
+    }
+
     /// Judges the history of a family so far. `Err` describes a violation.
     pub(crate) fn judge(&self, family: usize, losses: &Losses) -> Result<(), String> {
+        let mut aborted = self.aborted.iter().filter(|it| it.0 == family).map(|it| &it.1);
+        if let Some(needless) = aborted.find(|it| !self.explains_abort(family, it, losses)) {
+            return Err(format!(
+                "EXEC gets nil without a write of a watched key: {}",
+                needless.show(family)
+            ));
+        }
         let (mut requests, prefix) = (Vec::new(), step::prefix(family));
         for mut request in self.families[family].values().cloned() {
             if request.reply.is_none() && matches!(request.steps[..], [Step::Blpop(..)]) {

@@ -58,6 +58,7 @@ fn a_change_of_a_watched_key_aborts() {
         ])
     };
     assert_eq!([(2, "*1 +OK"), (1, "*-1"), (1, "*1 +OK")].map(check), [true, true, false]);
+    assert!(!check((2, "*-1")), "no watched key was written");
 }
 
 #[test]

@@ -22,6 +22,34 @@ pub struct Item {
     pub deadline: Option<i64>,
 }
 
+impl Item {
+    /// Visits all that counts in the time of its log, each with a name for people.
+    pub(crate) fn each_time(&mut self, mut visit: impl FnMut(fmt::Arguments<'_>, &mut i64)) {
+        let mut note = |name: fmt::Arguments<'_>, time: Option<&mut i64>| {
+            if let Some(time) = time.filter(|it| **it != Pending::RELEASED) {
+                visit(name, time);
+            }
+        };
+        note(format_args!("the deadline"), self.deadline.as_mut());
+        if let Value::Hash(fields) = &mut self.value {
+            for (name, field) in fields {
+                note(format_args!("field {}", name.escape_ascii()), field.deadline.as_mut());
+            }
+        }
+        let Value::Stream(stream) = &mut self.value else { return };
+        for (of, group) in stream.groups.iter_mut().map(|(name, it)| (name.escape_ascii(), it)) {
+            for (name, consumer) in &mut group.consumers {
+                let name = name.escape_ascii();
+                note(format_args!("the last attempt of {name} in {of}"), Some(&mut consumer.seen));
+                note(format_args!("the last read of {name} in {of}"), consumer.active.as_mut());
+            }
+            for (id, pending) in &mut group.pending {
+                note(format_args!("the delivery of {id:?} in {of}"), Some(&mut pending.since));
+            }
+        }
+    }
+}
+
 /// A value of any type.
 #[derive(Clone, Debug, PartialEq)]
 pub enum Value {

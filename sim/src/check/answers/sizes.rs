@@ -1,0 +1,118 @@
+//! The part of [`EvictsByPolicy`](super::evicts_by_policy) that knows how full nodes are. It measures
+//! their stores after each turn, and takes their limits from the nemesis.
+//!
+//! Only keys count, since a simulated process has room for all else. Those of a resharding count
+//! once, and a replica that catches up after a start counts no more than its leader has.
+//!
+//! Finds: `EvictsForUnappliedEntries`, `EvictsForStaleKeys`, `EvictsForSecondCopy`.
+
+use std::collections::BTreeMap;
+
+use driftless_core::room::Capacity;
+use driftless_core::{Engine, Index, PartitionId, Role, Term};
+
+use crate::queue::Time;
+
+/// The most that an eventual replica keeps beside its keys: for each of them, and at least.
+const ACCESS_BYTES: u64 = 16;
+const LEAST_ACCESS_BYTES: u64 = 1 << 10;
+
+/// The sizes of all nodes over time.
+#[derive(Debug, Default)]
+pub(crate) struct Sizes {
+    /// By node and thread.
+    engines: BTreeMap<(usize, usize), Series>,
+    /// The newest state of each partition, and its bytes.
+    newest: BTreeMap<PartitionId, ((Term, Index), u64)>,
+}
+
+#[derive(Debug, Default)]
+struct Series {
+    /// Each holds from its time on.
+    samples: Vec<(Time, Sample)>,
+    /// The run of its process, and the states that it has to reach since that began.
+    boot: u32,
+    owed: BTreeMap<PartitionId, (Term, Index)>,
+    most_keys: u64,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+struct Sample {
+    /// The bytes of its keys, and those together with old keys and entries in memory.
+    keys: u64,
+    all: u64,
+    /// The limits of its node.
+    memory: u64,
+    disk: u64,
+}
+
+impl Sizes {
+    /// An engine with these limits has finished a turn, in some run of its process.
+    pub(crate) fn measure(
+        &mut self,
+        (now, boot): (Time, u32),
+        place: (usize, usize),
+        engine: &Engine,
+        capacity: &Capacity,
+    ) {
+        let series = self.engines.entry(place).or_default();
+        if std::mem::replace(&mut series.boot, boot) != boot {
+            series.owed = self.newest.iter().map(|(id, (state, _))| (*id, *state)).collect();
+        }
+        let (mut keys, mut all) = (0, 0);
+        for view in engine.partitions().filter_map(|id| engine.view(id)) {
+            let (id, state, own) =
+                (view.partition, (view.term, view.applied), view.store().live_memory() as u64);
+            let newest = self.newest.entry(id).or_default();
+            if view.role == Role::Leader && view.has_caught_up() && state >= newest.0 {
+                *newest = (state, own);
+            }
+            if view.has_caught_up() && series.owed.get(&id).is_some_and(|owed| *owed <= state) {
+                series.owed.remove(&id);
+            }
+            if !engine.ring().reshard().is_some_and(|reshard| reshard.to.has(id)) {
+                keys += if series.owed.contains_key(&id) { own.min(newest.1) } else { own };
+                all +=
+                    own.max(newest.1) + if view.applied < view.last { view.log_bytes } else { 0 };
+            }
+        }
+        let (mut eventual, mut replicas) = (0, 0);
+        for view in engine.eventual_views() {
+            (eventual, replicas) = (eventual + view.crdt.live_memory() as u64, replicas + 1);
+        }
+        if replicas > 0 {
+            series.most_keys = series.most_keys.max(engine.keys());
+            eventual += replicas * LEAST_ACCESS_BYTES + series.most_keys * ACCESS_BYTES;
+        }
+        let Capacity { memory, disk, .. } = *capacity;
+        let sample = Sample { keys: keys + eventual, all: all + eventual, memory, disk };
+        if series.samples.last().is_none_or(|(_, last)| *last != sample) {
+            series.samples.push((now, sample));
+        }
+    }
+
+    /// The most bytes by which the keys of a node have exceeded 80% of a limit since some time. It
+    /// is 0 if the node has not had that limit.
+    pub(crate) fn excess(&self, node: usize, limit: u64, since: Time) -> u64 {
+        let has_had = self.since(node, since).flatten().any(|(_, it)| it.memory == limit);
+        let keys = if has_had { self.peak(node, since, |it| it.keys) } else { 0 };
+        keys.saturating_sub(limit - limit / 5)
+    }
+
+    /// Whether a node may have lacked the room for this many bytes since some time.
+    pub(crate) fn was_full(&self, node: usize, bytes: u64, since: Time) -> bool {
+        let needed = self.peak(node, since, |it| it.all) + bytes;
+        self.since(node, since).flatten().any(|(_, it)| needed >= it.memory || it.disk < u64::MAX)
+    }
+
+    fn peak(&self, node: usize, since: Time, bytes: fn(&Sample) -> u64) -> u64 {
+        self.since(node, since).filter_map(|all| all.iter().map(|(_, it)| bytes(it)).max()).sum()
+    }
+
+    /// For each engine of a node: the samples that have held at some time from `since` on.
+    fn since(&self, node: usize, since: Time) -> impl Iterator<Item = &[(Time, Sample)]> {
+        self.engines.range((node, 0)..(node + 1, 0)).map(move |(_, Series { samples, .. })| {
+            &samples[samples.partition_point(|(at, _)| *at < since).saturating_sub(1)..]
+        })
+    }
+}
