@@ -201,7 +201,12 @@ pub(super) const ENVELOPE: Format = &[
 /// The keys that a resharding copies.
 pub(super) const IMPORT: Format = &[Each(&[OneOf(
     "import",
-    &[([0, 19], 0, RECORD), ([20, 20], 9, RECORD), ([255, 255], 4, &[KEYSPACE])],
+    &[
+        ([0, 19], 0, RECORD),
+        ([20, 20], 9, RECORD),
+        ([254, 254], 13, &[Fixed(8)]),
+        ([255, 255], 4, &[KEYSPACE]),
+    ],
 )])];
 const RECORD: Format = &[Short, OneOf("part of a value", PARTS), TYPE, Fixed(6), Bytes];
 const PARTS: &[Variant] = &[([0, 1], 0, &[]), ([2, 2], 4, &[]), ([3, 3], 7, &[])];
