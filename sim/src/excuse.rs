@@ -15,7 +15,7 @@ crate::tally::counted! {
         AcceptedLoss,
         /// A copy of a write is committed while its partition may be sealed.
         Sealed,
-        /// A disk has only some entries of the turn that wrote an eventual record.
+        /// A disk has the entry with an eventual record, but not yet the rest of that turn.
         TurnPartlyDurable,
         /// A log was seen to jump under a leader that had just started, or by a resharding.
         LogTimeJumped,
@@ -31,7 +31,7 @@ crate::tally::counted! {
         CorruptionKept,
         /// The search for a linearization has run out of steps.
         SearchTooLong,
-        /// A tombstone was swept without waiting for the peers.
+        /// A tombstone was swept without waiting for the peers, and a limit was reached.
         EarlySweep,
         /// The writer of a record was outside the row of the replica that swept.
         WriterOutsideRow,
@@ -77,5 +77,9 @@ crate::tally::counted! {
         EvictedAmidWrites,
         /// A leader chose victims among more keys than it compares.
         EvictedFromSample,
+        /// A string lost to another type before the cluster had the level of release 0.4.
+        FloorBeforeUpgrade,
+        /// A record has the same time as a string that lost to another type.
+        TiedWithFloor,
     }
 }

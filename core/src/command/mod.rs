@@ -53,6 +53,7 @@ mod sets;
 mod shared_settings;
 mod sort;
 mod sorted_sets;
+mod spanning;
 pub mod spec;
 mod stream_payload;
 mod streams;
@@ -111,6 +112,7 @@ pub(crate) use scripts::{
     ScriptRead, ScriptWrite, Sha, UNKILLABLE, keeps_script, read_without_scripts, steps_of_turn,
 };
 pub use sort::{patterns, strays};
+pub(crate) use spanning::{Spanning, Stage, each_reply, may_span};
 pub use spec::Spec;
 pub(crate) use streams::waiting::{Awaited, first_try, later_try};
 pub use table::{CommandId, Unresolved, all, every, lookup, resolve, subcommand};

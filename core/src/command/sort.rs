@@ -1,5 +1,6 @@
 //! SORT and `SORT_RO`.
 
+use alloc::collections::BTreeSet;
 use alloc::vec::Vec;
 use core::ops::Range;
 
@@ -307,18 +308,44 @@ fn follow<'s>(
     if pattern == b"#" {
         return Ok(Some(Text::Whole(element)));
     }
-    let Some(star) = pattern.iter().position(|&byte| byte == b'*') else { return Ok(None) };
+    let Some((name, field)) = form(pattern, element) else { return Ok(None) };
+    let Some(value) = source.value(&name)? else { return Ok(None) };
+    let Some(field) = field else { return Ok(value.text().ok()) };
+    let Ok(hash) = value.items(Kind::Hash) else { return Ok(None) };
+    let Some(item) = hash.get(field) else { return Ok(None) };
+    let field = Field::of(item);
+    let sees = source.sees(Value { expires_at: field.expires_at, ..value })?;
+    Ok(sees.then_some(Text::Whole(field.value)))
+}
+
+/// The key that a pattern names for an element, and the field if it has one.
+fn form<'p>(pattern: &'p [u8], element: &[u8]) -> Option<(Vec<u8>, Option<&'p [u8]>)> {
+    let star = pattern.iter().position(|&byte| byte == b'*')?;
     let (before, behind) = (&pattern[..star], &pattern[star + 1..]);
     let arrow = behind.windows(2).position(|pair| pair == b"->");
     let arrow = arrow.filter(|arrow| arrow + 2 < behind.len());
     let name = [before, element, &behind[..arrow.unwrap_or(behind.len())]].concat();
-    let Some(value) = source.value(&name)? else { return Ok(None) };
-    let Some(arrow) = arrow else { return Ok(value.text().ok()) };
-    let Ok(hash) = value.items(Kind::Hash) else { return Ok(None) };
-    let Some(item) = hash.get(&behind[arrow + 2..]) else { return Ok(None) };
-    let field = Field::of(item);
-    let sees = source.sees(Value { expires_at: field.expires_at, ..value })?;
-    Ok(sees.then_some(Text::Whole(field.value)))
+    Some((name, arrow.map(|arrow| &behind[arrow + 2..])))
+}
+
+/// The other keys that the patterns of `SORT_RO` name for the elements of its `source`. `None` if
+/// they take more than `most` bytes.
+pub(super) fn formed_keys(
+    args: &Args<'_>,
+    source: Option<Value<'_>>,
+    mut most: usize,
+) -> Option<BTreeSet<Vec<u8>>> {
+    let mut names = BTreeSet::new();
+    let Some(Value { content: Content::Items(items), .. }) = source else { return Some(names) };
+    let member = |item| if items.kind() == Kind::SortedSet { score_of(item).1 } else { item };
+    for (_, pattern) in patterns(SORT_RO.spec(), args) {
+        for (name, _) in items.iter().filter_map(|item| form(pattern, member(item))) {
+            most = most.checked_sub(name.len() + ELEMENT_BYTES)?;
+            names.insert(name);
+        }
+    }
+    names.remove(args.at(1));
+    Some(names)
 }
 
 fn has_star(pattern: &[u8]) -> bool {

@@ -92,6 +92,14 @@ pub enum Flaw {
     ColocatedKeysNotCopied,
     /// A script that reaches a key of another partition keeps its earlier writes.
     StrayScriptKept,
+    /// An eventual string that loses to another type takes its floor along.
+    FloorLostWithType,
+    /// The elements that a replica lacked when it ended an expired key live on.
+    OrphansLiveOn,
+    /// A write that waits for its eventual replica to catch up delays all other clients.
+    HeldWriteDelaysAll,
+    /// A sweep does not wait for a silent peer, although no limit is reached.
+    SweptEarlyWithoutNeed,
 }
 
 impl Flaw {

@@ -13,7 +13,7 @@
 //! | 1 + 17 + 17 | the version, and the positions at which it begins and ends |
 //! | 2 | for each range that differs: its number |
 //! | 4 + 8 n | the hashes of the dots of its records that the receiver has seen |
-//! | 4 + n | deltas with its other records |
+//! | 4 + n | deltas with its other records, and with the deadlines that cover those (R21) |
 //!
 //! The first and the last range of a piece may be incomplete. Empty ranges cost nothing, so small
 //! replicas need one request.
@@ -27,11 +27,12 @@ use crate::config::planted;
 use crate::crdt::delta::{Delta, Deltas, Dots};
 use crate::crdt::draft::hash_of;
 use crate::crdt::entry::{Entry, VERSION};
+use crate::crdt::orphans::deciding;
 use crate::crdt::position::{ALL_RANGES, Position};
-use crate::crdt::record::{Record, Records};
+use crate::crdt::record::{Cell, Form, Record, Records};
 use crate::crdt::rules::{Source, State};
 use crate::crdt::shelf::Shelf;
-use crate::dots::Seen;
+use crate::dots::{Dot, Seen};
 use crate::ids::Key;
 
 /// The most sums in a request.
@@ -117,16 +118,16 @@ impl Request {
 
 /// Appends the piece that answers a request. It has about `most` bytes, and at least one cell.
 pub(super) fn answer(
-    shelf: &Shelf,
+    state: &State,
     request: &[u8],
     most: usize,
     out: &mut Vec<u8>,
 ) -> Result<(), Malformed> {
     let request = Request::decode(request)?;
     let (mut lists, mut end) = (Vec::new(), request.span.end);
-    for range in request.differences(shelf) {
+    for range in request.differences(&state.shelf) {
         let span = Position::within(&request.span, range);
-        let reached = list(shelf, span.clone(), &request.seen, most, &mut lists);
+        let reached = list(state, span.clone(), &request.seen, most, &mut lists);
         if reached < span.end || lists.len() >= most {
             end = reached;
             break;
@@ -142,7 +143,7 @@ pub(super) fn answer(
 /// Appends the list of a span within one range, until `out` has `most` bytes. Returns how far the
 /// list goes.
 fn list(
-    shelf: &Shelf,
+    state: &State,
     span: Range<Position>,
     seen: &Seen,
     most: usize,
@@ -151,6 +152,7 @@ fn list(
     put_u16(out, span.start.range());
     put_u32(out, 0);
     let (start, mut deltas, mut unknown) = (out.len(), Vec::new(), Vec::new());
+    let (shelf, mut covering) = (&state.shelf, None);
     let reached = shelf.walk(span, |cell, records| {
         unknown.clear();
         for record in records {
@@ -162,6 +164,9 @@ fn list(
         }
         if !unknown.is_empty() {
             Delta { cell, removed: Dots::default(), added: Records(&unknown) }.put(&mut deltas);
+            if state.keeps_ends {
+                put_deadlines(shelf, (cell, records), seen, &mut covering, &mut deltas);
+            }
         }
         out.len() + deltas.len() < most
     });
@@ -169,6 +174,31 @@ fn list(
     patch_u32(out, start - 4, hashes as u32);
     put_bytes(out, &deltas);
     reached
+}
+
+/// Appends the deadlines of a cell and of its key, since the receiver may have removed them. `last`
+/// is the one of a key that was appended before.
+fn put_deadlines(
+    shelf: &Shelf,
+    (cell, records): (Cell<'_>, Records<'_>),
+    seen: &Seen,
+    last: &mut Option<Dot>,
+    out: &mut Vec<u8>,
+) {
+    let mut put = |cell, record: Record<'_>| {
+        if (record.form() == Form::Deadline || record.deadline().is_some()) && !record.is_apart() {
+            Delta { cell, removed: Dots::default(), added: Records(record.bytes()) }.put(out);
+        }
+    };
+    if let Some(own) = deciding(records).filter(|own| seen.contains(own.dot())) {
+        put(cell, own);
+    }
+    if let Cell::Element(key, _) = cell
+        && let Some(of_key) = deciding(shelf.head(key).own)
+        && last.replace(of_key.dot()) != Some(of_key.dot())
+    {
+        put(Cell::Key(key), of_key);
+    }
 }
 
 /// A piece, of which every byte is checked.
@@ -221,8 +251,15 @@ impl<'a> Piece<'a> {
         !self.skipped.is_empty()
     }
 
-    /// Applies it. If it changes anything, appends the entry that does the same.
-    pub(super) fn apply(&self, state: &mut State, summary: &Seen, entry: &mut Vec<u8>) -> Taken {
+    /// Applies it. If it changes anything, appends the entry that does the same. `prepare` gets
+    /// its deltas first.
+    pub(super) fn apply(
+        &self,
+        state: &mut State,
+        summary: &Seen,
+        entry: &mut Vec<u8>,
+        prepare: impl FnOnce(&mut State, Deltas<'_>),
+    ) -> Taken {
         let start = entry.len();
         Entry::begin_repair(entry);
         let (deltas, mut end, mut room) = (entry.len(), self.span.end, UNLISTED_MOST);
@@ -244,6 +281,7 @@ impl<'a> Piece<'a> {
                 }
             }
         }
+        prepare(state, Deltas::trusted(&entry[deltas..]));
         let effect = state.apply(Deltas::trusted(&entry[deltas..]), Source::Piece);
         if !effect.changed {
             entry.truncate(start);

@@ -51,7 +51,7 @@ pub enum RecordContent {
         /// The sum. For a sorted set, the bits of a double.
         amount: i128,
     },
-    /// A deadline, or none.
+    /// A deadline, none, or [`super::RENEWAL`].
     Deadline(Option<WallTime>),
     /// The key or keyspace was deleted.
     Tombstone,

@@ -27,10 +27,12 @@
 //! | R8 | A cell shows its highest value, plus the slots and the deadline above it. | `view` |
 //! | R9 | A write removes what it replaces. A key that shows nothing loses its records first. | `write` |
 //! | R11 | A comparison lists the ranges whose sums differ, piece by piece. | `compare` |
-//! | R12 | After the last piece, the `seen` of the summary is added. | here |
+//! | R12 | After the last piece, the `seen` of the summary is added. | `merge` |
 //! | R14 | A sweep removes what has ended, and old tombstones that all peers have. | `sweep` |
 //! | R17 | A snapshot has the records and `seen` of one moment. | `snapshot` |
 //! | R18 | An eviction leaves a tombstone no later than just above the key. | `write` |
+//! | R20 | A string that loses to another type leaves a tombstone. | `floors` |
+//! | R21 | Records end with their key, even if the replica that ends it lacks them. | `orphans` |
 //!
 //! An increment that no slot can express is written as a value. That happens to a counter that has
 //! saturated, and to a score that is infinite or would lose the increment to rounding.
@@ -51,8 +53,10 @@ mod compare;
 mod delta;
 mod draft;
 mod entry;
+mod floors;
 mod history;
 mod inspect;
+mod merge;
 mod orphans;
 mod position;
 mod purge;
@@ -74,23 +78,25 @@ pub use compare::Taken;
 pub use entry::actor_of_batch;
 pub(crate) use entry::batch_stores;
 pub use inspect::{BatchView, RecordContent, RecordView};
+pub(crate) use merge::Receiving;
 pub use position::Position;
+pub use record::RENEWAL;
 pub(crate) use snapshot::Loading;
 pub(crate) use sweep::Keeps;
 pub use sweep::{Sweep, Swept};
 
 use crate::bytes::Malformed;
 use crate::command::{Applying, Budget, Merging, Notes, Queued, Spec, items_for};
-use crate::config::{EngineConfig, Flaw, planted};
-use crate::crdt::compare::Piece;
-use crate::crdt::entry::{Batch, Entry, OpenBatch};
+use crate::config::{EngineConfig, Flaw};
+use crate::crdt::entry::OpenBatch;
 use crate::crdt::history::History;
-use crate::crdt::rules::{Source, State};
+use crate::crdt::rules::State;
 use crate::crdt::sweep::Sweeper;
 use crate::crdt::write::Writer;
 use crate::dots::{Actor, Dot, Seen};
 use crate::ids::{Key, Keyspace};
 use crate::resp::{Args, Reply};
+use crate::ring::Level;
 use crate::store::Store;
 use crate::time::WallTime;
 
@@ -194,8 +200,9 @@ impl Crdt {
         }
     }
 
-    /// Takes the planted bug of its engine.
-    pub(crate) fn plant(&mut self, flaw: Flaw) {
+    /// Takes the level of its cluster, and the planted bug of its engine.
+    pub(crate) fn follow(&mut self, level: Level, flaw: Flaw) {
+        self.state.keeps_ends = level >= Level::RELEASE_0_4;
         self.state.flaw = flaw;
     }
 
@@ -342,16 +349,6 @@ impl Crdt {
         )
     }
 
-    /// Removes its own increments of the counters that the last batch or piece has ended, if their
-    /// deadlines have passed at `now`. The removals enter the open batch.
-    #[inline]
-    pub(crate) fn end_orphans(&mut self, now: WallTime) {
-        let Self { state, batch, removed, .. } = self;
-        while let Some(orphan) = state.orphans.pop() {
-            orphan.end(&mut Writer { state, batch, removed, now, steps: 0 });
-        }
-    }
-
     /// Removes keys of the view, into the open batch (R18).
     pub(crate) fn evict<'k>(&mut self, keys: impl Iterator<Item = Key<'k>>, now: WallTime) {
         self.finish_change();
@@ -395,85 +392,6 @@ impl Crdt {
         if self.has_open_batch() {
             let (first, last) = self.batch.close(most_bytes, each);
             self.state.history.add_run(first, last);
-        }
-    }
-
-    /// Takes a batch of a peer, unless one of its records has a dot in `unless` (R13). Returns
-    /// whether anything has changed; then the batch belongs into the log. An error changes nothing.
-    pub fn take_batch(&mut self, batch: &[u8], unless: Option<&Seen>) -> Result<bool, Malformed> {
-        let batch = Batch::decode(batch)?;
-        let mut records = batch.deltas.flat_map(|delta| delta.added);
-        let is_late = unless.is_some_and(|seen| records.any(|record| seen.contains(record.dot())));
-        Ok(!is_late && self.apply_batch(batch))
-    }
-
-    /// Applies an entry of its own log. An error changes nothing.
-    pub fn replay(&mut self, entry: &[u8]) -> Result<(), Malformed> {
-        let entry = Entry::decode(entry)?;
-        self.finish_change();
-        match entry {
-            Entry::Batch(batch) => _ = self.apply_batch(batch),
-            Entry::Repair(deltas) => _ = self.state.apply(deltas, Source::Piece),
-            Entry::Merged(seen) => _ = self.state.history.add(&seen),
-        }
-        self.state.orphans.clear();
-        self.finish_work();
-        Ok(())
-    }
-
-    fn apply_batch(&mut self, Batch { first, last, deltas }: Batch<'_>) -> bool {
-        self.finish_change();
-        let effect = self.state.apply(deltas, Source::Batch);
-        let first = planted!(first, self.state.bug, BatchClosesGap => Dot { sequence: 1, ..first });
-        self.state.history.add_run(first, last) | effect.changed
-    }
-
-    /// Appends the request for the piece at a position.
-    pub fn ask(&self, at: &Position, out: &mut Vec<u8>) {
-        compare::ask(&self.state.shelf, self.seen(), *at, out);
-    }
-
-    /// Appends the piece that answers a request. It ends with the cell that reaches `most_bytes`.
-    pub fn piece(&self, ask: &[u8], most_bytes: usize, out: &mut Vec<u8>) -> Result<(), Malformed> {
-        compare::answer(&self.state.shelf, ask, most_bytes, out)
-    }
-
-    /// Takes the piece that answers the request at a position (R11). `summary` is what the source
-    /// had seen before the comparison. Appends an entry for the log if anything has changed. An
-    /// error changes nothing, and neither does a piece of another position, which gives `None`.
-    pub fn take_piece(
-        &mut self,
-        at: &Position,
-        piece: &[u8],
-        summary: &Seen,
-        entry: &mut Vec<u8>,
-    ) -> Result<Option<Taken>, Malformed> {
-        Ok(self.take_piece_within(at, piece, summary, true, entry)?.map(|(taken, _)| taken))
-    }
-
-    /// The same, but takes data only if the node `has_memory`. Also says if it left any out.
-    pub(crate) fn take_piece_within(
-        &mut self,
-        at: &Position,
-        piece: &[u8],
-        summary: &Seen,
-        has_memory: bool,
-        entry: &mut Vec<u8>,
-    ) -> Result<Option<(Taken, bool)>, Malformed> {
-        let mut piece = Piece::decode(piece)?;
-        if piece.start() != *at {
-            return Ok(None);
-        }
-        self.finish_change();
-        let has_skipped = !has_memory && piece.skip_data();
-        Ok(Some((piece.apply(&mut self.state, summary, entry), has_skipped)))
-    }
-
-    /// Adds the `seen` of a summary whose records it has (R12). Appends an entry for the log if
-    /// anything has changed.
-    pub fn merge_seen(&mut self, summary: &Seen, entry: &mut Vec<u8>) {
-        if self.state.history.add(summary) {
-            Entry::put_merged(summary, entry);
         }
     }
 

@@ -1,62 +1,249 @@
-//! A replica that ends a counter removes its deadline, but no increments that it has not seen (R9).
-//! If nobody has extended the key, those have expired too, and would live on without a deadline.
-//! Their writer knows that, so it removes its slot when it learns of the end.
+//! A replica that ends a key removes its deadline, but no records that it has not seen (R9). If
+//! nobody has extended the key, those *orphans* have expired too, and must not live on (R21).
+//!
+//! Orphans show when the two sides meet. Either this replica holds the deadline, and a peer sends
+//! the end. Or this replica knows the end, and a piece brings the deadline with the orphans.
+//!
+//! **Invariant: orphans are removed before the deltas that would reveal them are applied**, in the
+//! log too. So no read and no crash comes between the two.
 
+use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::vec::Vec;
 
-use crate::crdt::delta::Dots;
+use crate::config::Flaw;
+use crate::crdt::delta::{Delta, Deltas, Dots};
 use crate::crdt::record::{Cell, Form, Record, Records};
-use crate::crdt::rules::{Source, State};
+use crate::crdt::rules::State;
 use crate::crdt::write::Writer;
-use crate::ids::{Key, Keyspace};
+use crate::dots::{Actor, Dot, Seen};
 use crate::time::{Stamp, WallTime};
 
-/// A counter whose deadline another replica has removed.
-#[derive(Debug)]
-pub(super) struct Orphan {
-    keyspace: Keyspace,
-    name: Vec<u8>,
-    deadline: WallTime,
-    /// The time of the record with that deadline.
-    time: Stamp,
-    source: Source,
+/// Deltas of a peer that are about to be applied.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct Arrival<'a> {
+    pub(super) deltas: Deltas<'a>,
+    /// What the source of a piece has seen. A batch does not tell.
+    pub(super) summary: Option<&'a Seen>,
+    pub(super) now: WallTime,
 }
 
-impl Orphan {
-    /// The orphan that a delta of a peer makes of the cell of a key, if any.
-    pub(super) fn of(
-        (key, mut cell): (Key<'_>, Records<'_>),
-        (mut removed, new): (Dots<'_>, Option<Record<'_>>),
-        source: Source,
-    ) -> Option<Self> {
-        let last = cell.filter(|record| record.form() != Form::Slot).last()?;
-        let (keyspace, deadline, time) = (key.keyspace, last.deadline()?, last.rank().time);
-        let is_orphan = new.is_none_or(|new| new.form() == Form::Tombstone)
-            && removed.any(|dot| dot == last.dot())
-            && cell.any(|record| record.form() == Form::Slot);
-        is_orphan.then(|| Self { keyspace, name: key.name.to_vec(), deadline, time, source })
+/// The orphans of one arrival.
+#[derive(Debug, Default)]
+pub(super) struct Orphans {
+    /// A delta for each of them. That of a string also has the string, without its bytes.
+    removals: Vec<u8>,
+    /// Whether the arrival overrides a deadline that has run out, without removing it. That is an
+    /// extension, unless a missing batch has ended the key.
+    pub(super) revives: bool,
+}
+
+/// The deadline of a cell, and the record that gives it.
+#[derive(Clone, Copy, Debug)]
+struct Expiry {
+    at: WallTime,
+    time: Stamp,
+    dot: Dot,
+}
+
+/// What the other side knows about an [`Expiry`].
+#[derive(Clone, Copy, Debug)]
+struct Fate {
+    /// It has a later deadline, value or floor.
+    is_replaced: bool,
+    /// It has begun the key anew after the deadline had passed.
+    is_outlived: bool,
+    /// If the key has ended: the time before which records have ended with it.
+    ended_before: Option<Stamp>,
+}
+
+struct Search<'a> {
+    state: &'a State,
+    actor: Actor,
+    arrival: Arrival<'a>,
+    added: BTreeMap<Cell<'a>, Vec<Record<'a>>>,
+    /// The dots that the arrival removes, and those of the orphans so far.
+    removed: BTreeSet<Dot>,
+    found: Orphans,
+}
+
+/// The record that decides the deadline of a cell (R8).
+pub(super) fn deciding<'a>(records: impl Iterator<Item = Record<'a>>) -> Option<Record<'a>> {
+    records.filter(|record| record.decides_deadline()).max_by_key(|record| record.rank())
+}
+
+impl Orphans {
+    /// Finds them at a replica that writes as `actor`.
+    pub(super) fn find(state: &State, actor: Actor, arrival: Arrival<'_>) -> Self {
+        let held = expiries_at_stake(state, arrival);
+        let brings_deadlines = state.keeps_ends
+            && arrival.summary.is_some()
+            && arrival.deltas.flat_map(|delta| delta.added).any(|it| it.deadline().is_some());
+        if held.is_empty() && !brings_deadlines {
+            return Self::default();
+        }
+        let mut search = Search::new(state, actor, arrival);
+        for (delta, expiry) in held {
+            search.among_held(delta, expiry);
+        }
+        if brings_deadlines {
+            search.among_arriving();
+        }
+        search.found
     }
 
-    /// Removes the slot of the writer's actor, if it has expired by the writer's time.
-    pub(super) fn end(&self, writer: &mut Writer<'_>) {
-        let (key, actor) =
-            (Key { keyspace: self.keyspace, name: &self.name }, writer.batch.actor());
-        writer.state.finish_purges_of(key);
-        // A piece does not say why a record went. A later one may have replaced it.
-        let is_later = |it: Record<'_>| it.form() != Form::Slot && it.rank().time > self.time;
-        let is_replaced =
-            self.source == Source::Piece && writer.state.shelf.cell(Cell::Key(key)).any(is_later);
-        let has_expired = |it: Record<'_>| {
-            it.form() == Form::Slot
-                && it.dot().actor == actor
-                && it.rank().time.wall() < self.deadline
-        };
-        if self.deadline <= writer.now
-            && !is_replaced
-            && writer.remove(Cell::Key(key), has_expired) > 0
-        {
-            let State { view, shelf, .. } = writer.state;
-            view.show(key, None, shelf);
+    /// Removes them, into the open batch.
+    pub(super) fn remove(&self, writer: &mut Writer<'_>) {
+        for Delta { cell, removed, mut added } in Deltas::trusted(&self.removals) {
+            writer.retract(cell, removed, added.next().map(|string| string.rank().time));
         }
+    }
+}
+
+/// The deadlines here that have run out, each with a delta that may remove or override it.
+fn expiries_at_stake<'a>(state: &State, arrival: Arrival<'a>) -> Vec<(Delta<'a>, Expiry)> {
+    let Some(first) = state.view.store.next_deadline() else { return Vec::new() };
+    // The clock of the peer may be far ahead.
+    let renewals = arrival.deltas.flat_map(|delta| delta.added).filter(|it| it.is_renewal());
+    let horizon = renewals.map(|it| it.rank().time.wall()).fold(arrival.now, WallTime::max);
+    if first > horizon {
+        return Vec::new();
+    }
+    let matters = |delta: &Delta<'_>| {
+        !delta.removed.0.is_empty() || { delta.added }.any(|it| it.form() == Form::Deadline)
+    };
+    let at_stake = |delta: Delta<'a>| {
+        let expiry = Expiry::of(state.shelf.cell(delta.cell))?;
+        (expiry.at <= horizon).then_some((delta, expiry))
+    };
+    arrival.deltas.filter(matters).filter_map(at_stake).collect()
+}
+
+impl Expiry {
+    fn of<'a>(records: impl Iterator<Item = Record<'a>>) -> Option<Self> {
+        let record = deciding(records)?;
+        Some(Self { at: record.deadline()?, time: record.rank().time, dot: record.dot() })
+    }
+}
+
+impl<'a> Search<'a> {
+    fn new(state: &'a State, actor: Actor, arrival: Arrival<'a>) -> Self {
+        let mut added = BTreeMap::<_, Vec<_>>::new();
+        for delta in arrival.deltas.filter(|delta| !delta.added.0.is_empty()) {
+            added.entry(delta.cell).or_default().extend(delta.added);
+        }
+        let removed = arrival.deltas.flat_map(|delta| delta.removed).collect();
+        Self { state, actor, arrival, added, removed, found: Orphans::default() }
+    }
+
+    /// Looks under a deadline that this replica holds.
+    fn among_held(&mut self, mut delta: Delta<'a>, expiry: Expiry) {
+        let is_gone = delta.removed.any(|dot| dot == expiry.dot);
+        // In a batch, an extension is the very delta that removes the old deadline.
+        let fate = if self.arrival.summary.is_some() {
+            self.fate((delta.cell, expiry), is_gone, self.arriving(delta.cell))
+        } else {
+            self.fate((delta.cell, expiry), is_gone, delta.added)
+        };
+        self.found.revives |= fate.is_replaced && !is_gone && fate.ended_before.is_none();
+        self.take_held(delta.cell, fate, self.arrival.summary.filter(|_| fate.is_replaced));
+    }
+
+    /// Looks under the deadlines that a piece brings.
+    fn among_arriving(&mut self) {
+        let State { shelf, history, .. } = self.state;
+        let expiry_of = |cell: &Cell<'a>| Some((*cell, Expiry::of(self.arriving(*cell))?));
+        for (cell, expiry) in self.added.keys().filter_map(expiry_of).collect::<Vec<_>>() {
+            let is_gone = history.seen().contains(expiry.dot)
+                && shelf.cell(cell).all(|held| held.dot() != expiry.dot);
+            let fate = self.fate((cell, expiry), is_gone, shelf.cell(cell));
+            if fate.ended_before.is_none() {
+                continue;
+            }
+            let mut cells = alloc::vec![cell];
+            if let Cell::Key(key) = cell {
+                let elements = self.added.range(Cell::Element(key, b"")..).map(|(at, _)| *at);
+                cells.extend(elements.take_while(|element| element.key() == Some(key)));
+            }
+            for at in cells {
+                let news = self.arriving(at).filter(|it| !history.seen().contains(it.dot()));
+                for record in news.collect::<Vec<_>>() {
+                    self.take(at, record, fate, at == cell);
+                }
+            }
+            if fate.is_outlived && !fate.is_replaced && !is_gone {
+                self.take_held(cell, fate, None);
+            }
+        }
+    }
+
+    /// Judges a deadline by the records that the other side has in its cell.
+    fn fate(
+        &self,
+        (cell, expiry): (Cell<'a>, Expiry),
+        is_gone: bool,
+        others: impl Iterator<Item = Record<'a>>,
+    ) -> Fate {
+        let key = cell.key().expect("a keyspace has no deadline");
+        let later = |cell| {
+            let both = self.state.shelf.cell(cell).chain(self.arriving(cell));
+            both.filter(move |record| record.rank().time > expiry.time)
+        };
+        let around = || [Cell::Keyspace(key.keyspace), Cell::Key(key), cell].map(later);
+        let renewals = around().into_iter().flatten().filter(|record| record.is_renewal());
+        let renewal = renewals.map(|record| record.rank().time).max();
+        let successor = deciding(others.filter(|record| record.dot() != expiry.dot));
+        let successor = successor.map(|it| it.rank().time).filter(|time| *time >= expiry.time);
+
+        let end = Stamp::at(expiry.at.min(Stamp(u64::MAX).wall()));
+        let is_replaced =
+            successor.is_some() || around().into_iter().flatten().any(Record::is_floor);
+        let is_outlived = renewal >= Some(end) && successor.is_none_or(|time| time >= end);
+        let has_ended = is_outlived || (is_gone && !is_replaced && expiry.at <= self.arrival.now);
+        let ended_before = has_ended.then(|| renewal.unwrap_or(end).min(end));
+        Fate { is_replaced, is_outlived, ended_before }
+    }
+
+    /// Takes the orphans that this replica holds under the deadline of a cell, except `spared`.
+    fn take_held(&mut self, cell: Cell<'a>, fate: Fate, spared: Option<&Seen>) {
+        if fate.ended_before.is_none() {
+            return;
+        }
+        let shelf = &self.state.shelf;
+        let key = cell.key().filter(|key| cell == Cell::Key(*key) && self.state.keeps_ends);
+        let elements = key.into_iter().flat_map(|key| {
+            shelf.elements_from(key, 0).map(move |(_, name, held)| (Cell::Element(key, name), held))
+        });
+        // The deadline goes last, so that the rest of the key stays hidden after a crash.
+        for (at, held) in elements.chain([(cell, shelf.cell(cell))]) {
+            for record in held.filter(|it| !spared.is_some_and(|seen| seen.contains(it.dot()))) {
+                self.take(at, record, fate, at == cell);
+            }
+        }
+    }
+
+    /// Takes a record if it is an orphan. `is_beside_deadline`: its cell has the deadline.
+    fn take(&mut self, cell: Cell<'_>, record: Record<'_>, fate: Fate, is_beside_deadline: bool) {
+        let may_go = if self.state.keeps_ends && !Flaw::OrphansLiveOn.active(self.state.flaw) {
+            // A deadline of the old key would hide the new one.
+            let hides = is_beside_deadline && fate.is_outlived && record.decides_deadline();
+            record.kind().is_some() || hides
+        } else {
+            matches!((cell, record.form()), (Cell::Key(_), Form::Slot))
+                && record.dot().actor == self.actor
+        };
+        let has_ended = Some(record.rank().time) < fate.ended_before;
+        if may_go && has_ended && self.removed.insert(record.dot()) {
+            let (mut dot, mut string) = (Vec::new(), Vec::new());
+            record.dot().put(&mut dot);
+            if record.is_string() {
+                record.put_apart(&mut string);
+            }
+            Delta { cell, removed: Dots(&dot), added: Records(&string) }
+                .put(&mut self.found.removals);
+        }
+    }
+
+    fn arriving(&self, cell: Cell<'a>) -> impl Iterator<Item = Record<'a>> {
+        self.added.get(&cell).into_iter().flatten().copied()
     }
 }

@@ -19,7 +19,7 @@ use crate::store::{Kind, Score, Text};
 use crate::time::{Stamp, WallTime};
 
 /// The place of a record.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) enum Cell<'a> {
     /// Holds the tombstone of FLUSHDB.
     Keyspace(Keyspace),
@@ -91,6 +91,10 @@ pub(super) enum Form {
     /// The key or the keyspace was deleted.
     Tombstone,
 }
+
+/// A deadline record with this deadline is a *renewal*: a write has begun its key or field anew
+/// (R21). It gives no deadline. No command stores this one, because it is in the past.
+pub const RENEWAL: WallTime = WallTime(0);
 
 const KIND_SHIFT: u32 = 2;
 const HAS_DEADLINE: u8 = 1 << 5;
@@ -261,6 +265,17 @@ impl<'a> Record<'a> {
     #[inline]
     pub(super) fn is_string(self) -> bool {
         self.form() == Form::Value && self.kind() == Some(Kind::String)
+    }
+
+    /// Whether it is a [`RENEWAL`].
+    #[inline]
+    pub(super) fn is_renewal(self) -> bool {
+        self.form() == Form::Deadline && self.deadline() == Some(RENEWAL)
+    }
+
+    /// Whether it overrides the deadlines of the lower records in its cell (R8).
+    pub(super) fn decides_deadline(self) -> bool {
+        matches!(self.form(), Form::Value | Form::Deadline) && !self.is_renewal()
     }
 
     /// Whether both are slots of one actor, and this one is the later (R6).

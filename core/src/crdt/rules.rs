@@ -8,8 +8,8 @@ use alloc::vec::Vec;
 use crate::config::{Bug, EngineConfig, Flaw, planted};
 use crate::crdt::delta::{Delta, Dots};
 use crate::crdt::draft::{Draft, Part};
+use crate::crdt::floors::LostFloors;
 use crate::crdt::history::History;
-use crate::crdt::orphans::Orphan;
 use crate::crdt::purge::{Doom, Purge};
 use crate::crdt::record::{Cell, Record};
 use crate::crdt::shelf::Shelf;
@@ -47,8 +47,9 @@ pub(super) struct State {
     pub(super) history: History,
     /// Removals that take several turns. The last one goes on first.
     pub(super) purges: Vec<Purge>,
-    /// Those of the last batch or piece.
-    pub(super) orphans: Vec<Orphan>,
+    pub(super) lost_floors: LostFloors,
+    /// Whether the cluster has the level for R20 and R21. Deltas apply alike at any level.
+    pub(super) keeps_ends: bool,
     /// The key that is being changed.
     pub(super) draft: Draft,
     /// The cells that a purge visits before it waits for later turns.
@@ -69,7 +70,8 @@ impl State {
             view: View::new(config),
             history: History::new(seen, config.bug),
             purges: Vec::new(),
-            orphans: Vec::new(),
+            lost_floors: LostFloors::default(),
+            keeps_ends: false,
             draft: Draft::default(),
             steps: config.limits.write_steps.max(1),
             bug: config.bug,
@@ -84,7 +86,6 @@ impl State {
         source: Source,
     ) -> Effect {
         let mut effect = Effect::default();
-        self.orphans.clear();
         for Delta { cell, removed, mut added } in deltas {
             self.change(cell, removed, added.next(), source, &mut effect);
             for record in added {
@@ -130,13 +131,6 @@ impl State {
         let part = part_of(element);
         self.finish_purges_of(key);
         self.shelf.open(key, element, &mut self.draft);
-        if source != Source::Own && part == Part::Own && !removed.0.is_empty() {
-            self.orphans.extend(Orphan::of(
-                (key, self.draft.records(part)),
-                (removed, new),
-                source,
-            ));
-        }
         for dot in removed {
             let by_name = planted!(RemovedByName, self.bug) && source == Source::Batch;
             let by_name = by_name && part == Part::Element;
@@ -197,6 +191,11 @@ impl State {
             self.remove(part, |held| continues(new, held));
             (self.clashes(new) && rank > self.draft.head().top()).then_some(Doom::Typed)
         };
+        if matches!(doom, Some(Doom::Typed))
+            && let Some(string) = self.draft.records(Part::Own).find(|held| held.is_string())
+        {
+            self.lost_floors.note_lost(key, string.rank());
+        }
         if let Some(doom) = doom
             && !self.purge_at_once(key, doom)
         {
@@ -217,8 +216,14 @@ impl State {
         source: Source,
     ) -> bool {
         if self.clashes(new) {
+            if new.is_string() {
+                self.lost_floors.note_lost(key, new.rank());
+            }
             self.history.note_gone(new.dot());
             return false;
+        }
+        if new.is_floor() {
+            self.lost_floors.note_floor(key, new.rank().time);
         }
         if matches!(source, Source::Piece | Source::Snapshot) {
             self.history.note_held(new.dot());

@@ -45,8 +45,8 @@ impl<'a> Shown<'a> {
                 (Form::Slot, false) => {
                     shown.added = Some(shown.added.unwrap_or(0).saturating_add(record.amount()));
                 }
-                (Form::Deadline, _) => shown.deadline = record.deadline(),
-                (Form::Tombstone, _) => {}
+                (Form::Deadline, _) if !record.is_renewal() => shown.deadline = record.deadline(),
+                (Form::Deadline | Form::Tombstone, _) => {}
             }
             shown.kind = shown.kind.or(kind);
         }

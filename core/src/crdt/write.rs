@@ -9,7 +9,8 @@ use crate::command::{Merging, Note, parse_integer};
 use crate::config::{Flaw, planted};
 use crate::crdt::delta::Dots;
 use crate::crdt::entry::OpenBatch;
-use crate::crdt::record::{Cell, Content, Form, Record};
+use crate::crdt::floors::just_below;
+use crate::crdt::record::{Cell, Content, Form, RENEWAL, Record};
 use crate::crdt::rules::{Effect, Source, State};
 use crate::crdt::view::Shown;
 use crate::dots::Actor;
@@ -48,13 +49,14 @@ impl Writer<'_> {
     pub(super) fn record(&mut self, note: Note<'_>, merging: Merging, keyspaces: u16) -> bool {
         match note {
             Note::Key(key) => {
-                if matches!(merging, Merging::Add) && !self.has_string(key) && !self.end_key(key) {
+                if matches!(merging, Merging::Add) && !self.has_string(key) && !self.renew_key(key)
+                {
                     return false;
                 }
                 self.record_cell(key, None, merging);
             }
             Note::Element(key, name) => self.record_cell(key, Some(name), merging),
-            Note::Creation(key) => return self.end_key(key),
+            Note::Creation(key) => return self.renew_key(key),
             Note::Flush(Some(keyspace)) => self.flush(keyspace),
             Note::Flush(None) => {
                 let all = (0..KEYSPACES).filter(|number| keyspaces >> number & 1 == 1);
@@ -67,6 +69,24 @@ impl Writer<'_> {
     /// Removes the records of a key that shows nothing, by their dots (R9). So all writes survive
     /// that this replica has not seen. Returns false if it has run out of steps before the end.
     pub(super) fn end_key(&mut self, key: Key<'_>) -> bool {
+        self.end_key_with(key, |_| New::Nothing)
+    }
+
+    /// The same for a write that begins the key anew.
+    fn renew_key(&mut self, key: Key<'_>) -> bool {
+        self.end_key_with(key, |writer| writer.renewal(key))
+    }
+
+    /// The record by which peers tell the deadline of a new key from an extension (R21).
+    fn renewal(&self, key: Key<'_>) -> New {
+        if self.state.keeps_ends {
+            New::Other(self.time_for(key), Content::Deadline(Some(RENEWAL)))
+        } else {
+            New::Nothing
+        }
+    }
+
+    fn end_key_with(&mut self, key: Key<'_>, last: impl Fn(&Self) -> New) -> bool {
         self.state.finish_purges_of(key);
         if !self.state.shelf.head(key).has_content() {
             return true;
@@ -75,6 +95,7 @@ impl Writer<'_> {
             self.bury(key);
             return true;
         }
+        let last = last(self);
         // The deadline goes last, so that the rest of the key stays hidden after a crash.
         while let Some(name) = self.first_element(key) {
             let Some(steps) = self.steps.checked_sub(1) else { return false };
@@ -86,13 +107,23 @@ impl Writer<'_> {
         let string = shelf.cell(cell).find(|it| it.is_string()).map(|it| it.rank().time);
         let flushed = shelf.floor(key.keyspace).map(|floor| floor.time);
         let time = string.filter(|_| string > flushed);
-        if self.mark(cell, |record| record.form() != Form::Tombstone) > 0 {
-            self.write(
-                cell,
-                time.map_or(New::Nothing, |time| New::Other(time, Content::Tombstone)),
-            );
+        self.mark(cell, |record| record.form() != Form::Tombstone);
+        if let Some(time) = time {
+            self.write(cell, New::Other(time, Content::Tombstone));
+        }
+        if !self.removed.is_empty() || !matches!(last, New::Nothing) {
+            self.write(cell, last);
         }
         true
+    }
+
+    /// Removes records by their dots, whether they are held or not. A tombstone keeps the floor of
+    /// a `string` with that time. No command has changed the view, so it follows as at a peer.
+    pub(super) fn retract(&mut self, cell: Cell<'_>, removed: Dots<'_>, string: Option<Stamp>) {
+        assert!(self.removed.is_empty(), "no other delta is half written");
+        let new = string.map(|time| (just_below(time), Content::Tombstone));
+        let record = self.batch.add(cell, removed, new).next();
+        self.state.change(cell, removed, record, Source::Batch, &mut Effect::default());
     }
 
     /// Removes a live key, to free its memory (R18).
@@ -171,7 +202,7 @@ impl Writer<'_> {
             // A deadline in the past has removed it.
             _ => return self.assign(key, element),
         };
-        self.mark(cell, |record| record.form() == Form::Deadline);
+        self.mark(cell, |record| record.form() == Form::Deadline && !record.is_renewal());
         self.write(cell, New::Other(self.time_for(key), Content::Deadline(deadline)));
     }
 
@@ -185,8 +216,11 @@ impl Writer<'_> {
     /// Records an increment in the slot of this actor (R6).
     fn add(&mut self, key: Key<'_>, element: Option<&[u8]>) {
         let cell = Cell::of(key, element);
-        if element.is_some() && !Shown::of(self.state.shelf.cell(cell)).is_live(self.now) {
-            self.remove(cell, |_| true);
+        if element.is_some()
+            && !Shown::of(self.state.shelf.cell(cell)).is_live(self.now)
+            && self.mark(cell, |_| true) > 0
+        {
+            self.write(cell, self.renewal(key));
         }
         let records = self.state.shelf.cell(cell);
         let shown = Shown::of(records);

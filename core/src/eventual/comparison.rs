@@ -9,7 +9,7 @@ use xxhash_rust::xxh3::xxh3_64_with_seed;
 use crate::bytes::Malformed;
 use crate::config::planted;
 use crate::context::Context;
-use crate::crdt::{Crdt, Position};
+use crate::crdt::{Crdt, Position, Receiving};
 use crate::dots::Actor;
 use crate::event::Event;
 use crate::eventual::log::Log;
@@ -125,25 +125,21 @@ impl Comparison {
         self.until = context.now.mono.plus(context.config.timing.patience);
     }
 
-    /// Takes a piece. Nothing changes if it is malformed, or is not the next one.
+    /// Takes a piece, and returns its entry for the log, which may be empty. Nothing changes if it
+    /// is malformed, or is not the next one.
     pub(super) fn take(
         &mut self,
         piece: &[u8],
         crdt: &mut Crdt,
-        log: &mut Log,
+        receiving: Receiving,
         context: &mut Context<'_>,
-    ) -> Result<(), Malformed> {
-        let Some(position) = &self.position else { return Ok(()) };
+    ) -> Result<Vec<u8>, Malformed> {
         let mut entry = Vec::new();
-        let has_memory = !context.peers.rooms.is_overfull();
-        let taken =
-            crdt.take_piece_within(position, piece, &self.offer.seen, has_memory, &mut entry)?;
-        let Some((taken, has_skipped)) = taken else { return Ok(()) };
+        let Some(position) = &self.position else { return Ok(entry) };
+        let taken = crdt.receive_piece(position, piece, &self.offer.seen, receiving, &mut entry)?;
+        let Some((taken, has_skipped)) = taken else { return Ok(entry) };
         self.has_skipped |= has_skipped;
         context.peers.rooms.note_stored(entry.len());
-        if !entry.is_empty() {
-            log.append(&entry, context);
-        }
         self.position = taken.next;
         self.added += taken.added;
         self.removed += taken.removed;
@@ -152,7 +148,7 @@ impl Comparison {
         self.count_bytes(piece.len(), context);
         self.ask_at = context.pace(piece.len());
         self.until = self.ask_at.max(context.now.mono).plus(context.config.timing.patience);
-        Ok(())
+        Ok(entry)
     }
 
     fn count_bytes(&mut self, bytes: usize, context: &mut Context<'_>) {

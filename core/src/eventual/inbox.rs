@@ -11,6 +11,7 @@ use crate::eventual::uses_keys;
 use crate::ids::{NodeId, PartitionId, Term};
 use crate::message::{Command, Fate};
 use crate::resp::ArgsBuffer;
+use crate::ring::Level;
 use crate::time::Instant;
 
 /// The attempts of other nodes. They outlast the replica, so that no command runs twice.
@@ -27,12 +28,13 @@ impl Inbox {
         self.receivers.contains_key(&node)
     }
 
-    /// Returns whether a command has to run now. With [`Fate::Done`], the replica can run it.
+    /// Returns whether a command has to run now. With [`Fate::Done`], the replica can run it. If it
+    /// `is_held`, the refusal names this node, which lets the sender go on with other clients.
     pub(super) fn admits(
         &mut self,
         (from, partition): (NodeId, PartitionId),
         command: &Command<'_>,
-        fate: Fate,
+        (fate, is_held): (Fate, bool),
         context: &mut Context<'_>,
     ) -> bool {
         let Command { life, attempt, place, id, .. } = *command;
@@ -58,7 +60,8 @@ impl Inbox {
             Arrival::Late => return false,
         };
         let origin = Origin::Peer { node: from, life, attempt, id };
-        context.not_taken(partition, origin, fate, Term(0), None);
+        let serves = is_held && context.ring.level() >= Level::RELEASE_0_4;
+        context.not_taken(partition, origin, fate, Term(0), serves.then_some(context.config.node));
         false
     }
 

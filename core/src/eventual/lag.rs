@@ -2,14 +2,16 @@
 //! peer. Meanwhile a key that has expired here may be alive there.
 //!
 //! A write that begins such a key anew would remove its records everywhere (R9). So it waits for
-//! the merge, for a limited time. No write waits for a peer that is known to be silent.
+//! the merge, for a limited time. No write waits for a peer that is known to be silent. Only the
+//! later commands of its own client wait with it.
 
 use crate::config::Flaw;
 use crate::context::{Context, Request, always_answers_ok, victims, writes};
+use crate::crdt::Receiving;
 use crate::eventual::peers::RowPeers;
 use crate::eventual::rounds::Rounds;
 use crate::store::{Kind, Store};
-use crate::time::{Instant, Span};
+use crate::time::{Instant, Span, WallTime};
 
 /// Whether a replica is about to learn of writes that it has missed.
 #[inline]
@@ -20,6 +22,18 @@ pub(super) fn lags(peers: &RowPeers, rounds: &Rounds, context: &Context<'_>) -> 
         rounds.has_summary_of(node)
             || (may_send && !context.peers.steady(node, context.now.mono, moment))
     })
+}
+
+/// The circumstances in which a replica takes a batch or a piece now.
+#[inline]
+pub(super) fn receiving(peers: &RowPeers, rounds: &Rounds, context: &Context<'_>) -> Receiving {
+    // The clock of the peer that has ended a key may be a little ahead.
+    let ahead = context.config.timing.resend_every.as_millis();
+    Receiving {
+        now: Some(WallTime(context.now.wall.0.saturating_add(ahead))),
+        lags: lags(peers, rounds, context),
+        is_full: context.peers.rooms.is_overfull(),
+    }
 }
 
 /// The wait of writes during one lag.

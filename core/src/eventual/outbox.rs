@@ -3,21 +3,22 @@
 //!
 //! Commands leave in attempts, of which a replica takes a prefix (see
 //! [`Receiver`](crate::context::Receiver)). The next attempt begins only when none is on its way.
-//! So commands take effect in their order.
+//! So commands take effect in their order. A client whose write has to wait for a replica that lags
+//! is *deferred*: all its commands step aside for a while, and then queue again.
 //!
 //! **Invariant: a write that a replica may have taken is sent again only if it replaces whole keys
 //! and always answers OK, and only once that replica would refuse it as late.** So no copy of it
 //! runs behind later writes of its client. Replicas do not share their answers, so the outcome of
 //! any other such write is lost.
 
-use alloc::collections::{BTreeSet, VecDeque};
+use alloc::collections::{BTreeMap, BTreeSet, VecDeque};
 use alloc::vec::Vec;
 
 use crate::answer_budget::AnswerBudget;
 use crate::command::Spec;
 use crate::config::{EngineConfig, planted};
 use crate::context::{Context, Origin, Request, Written, always_answers_ok, writes};
-use crate::ids::{Keyspace, Life, NodeId, PartitionId};
+use crate::ids::{ClientId, EngineId, Keyspace, Life, NodeId, PartitionId};
 use crate::message::{Answer, Command, Eventual, Fate};
 use crate::resp::{ArgsBuffer, Proto};
 use crate::ring::Ack;
@@ -33,8 +34,11 @@ const MOST_DOUBLINGS: u32 = 2;
 const NO_REPLICA: &str = "CLUSTERDOWN No replica of the partition is reachable; nothing was done";
 const OVERTAKEN: &str = "TRYAGAIN The replica was lost before it answered, and the key was written since: read it again";
 
+/// See [`Origin::client`].
+type Client = (Option<EngineId>, ClientId, u32);
+
 /// A command of a client.
-#[derive(Debug)]
+#[derive(Clone, Debug)]
 pub(super) struct Item {
     origin: Origin,
     spec: &'static Spec,
@@ -57,6 +61,10 @@ impl Item {
         let Self { origin, spec, keyspace, proto, .. } = *self;
         let args = buffer.decode(&self.args).expect("it was encoded here");
         Request { origin, spec, keyspace, proto, args, forwarded: None, local: false }
+    }
+
+    fn client(&self) -> Client {
+        self.origin.client().expect("only commands of clients come here")
     }
 
     /// No replica can run it.
@@ -86,6 +94,9 @@ pub(super) struct Outbox {
     /// Their ids are consecutive. The first one is not done.
     items: VecDeque<Item>,
     first: u64,
+    /// The commands of deferred clients, and when they queue again.
+    deferred: BTreeMap<Client, Vec<Item>>,
+    resume_at: Instant,
     /// The number of items at the front that the attempt has passed, and of those not done.
     sent: usize,
     flying: usize,
@@ -114,6 +125,8 @@ impl Default for Outbox {
         Self {
             items: VecDeque::new(),
             first: 0,
+            deferred: BTreeMap::new(),
+            resume_at: Instant(0),
             sent: 0,
             flying: 0,
             paced: BTreeSet::new(),
@@ -133,7 +146,7 @@ impl Default for Outbox {
 
 impl Outbox {
     pub(super) fn is_empty(&self) -> bool {
-        self.items.is_empty()
+        self.items.is_empty() && self.deferred.is_empty()
     }
 
     /// Visits the id and origin of each read that is not done. Returns the node that gets them.
@@ -145,7 +158,8 @@ impl Outbox {
 
     /// The memory of its commands.
     pub(super) fn memory(&self) -> usize {
-        self.bytes + self.items.len() * size_of::<Item>()
+        let deferred: usize = self.deferred.values().map(Vec::len).sum();
+        self.bytes + (self.items.len() + deferred) * size_of::<Item>()
     }
 
     /// Whether its limits are reached.
@@ -162,7 +176,7 @@ impl Outbox {
         let until = context.now.mono.plus(context.config.timing.patience);
         let is_harmless = level == Ack::Local && always_answers_ok(spec, &request.args);
         let (is_in_doubt, is_done) = (false, false);
-        self.items.push_back(Item {
+        let item = Item {
             origin,
             spec,
             keyspace,
@@ -173,7 +187,33 @@ impl Outbox {
             is_in_doubt,
             is_repeatable: planted!(is_harmless, context.config.bug, TakenWriteRepeated => writes(spec)),
             is_done,
-        });
+        };
+        match self.deferred.get_mut(&item.client()) {
+            Some(earlier) => earlier.push(item),
+            None => self.items.push_back(item),
+        }
+    }
+
+    /// Defers the client of the first command that is not on its way. Its commands get new ids
+    /// later, so that a late answer fits no other command.
+    pub(super) fn defer(&mut self, context: &Context<'_>) {
+        let mut waiting = self.items.range_mut(self.sent..).filter(|it| !it.is_done).peekable();
+        let Some(client) = waiting.peek().map(|item| item.client()) else { return };
+        if self.deferred.is_empty() {
+            self.resume_at = context.now.mono.plus(Span(context.config.timing.resend_every.0 / 4));
+        }
+        let mut own = Vec::new();
+        for item in waiting.filter(|item| item.client() == client) {
+            self.bytes += item.args.len();
+            own.push(item.clone());
+            item.is_done = true;
+        }
+        self.deferred.entry(client).or_default().splice(..0, own);
+        self.remove_done();
+    }
+
+    fn resume(&mut self) {
+        self.items.extend(core::mem::take(&mut self.deferred).into_values().flatten());
     }
 
     /// The oldest command, if none is on its way to another node.
@@ -286,8 +326,10 @@ impl Outbox {
         }
     }
 
-    /// The replica has taken no command from `id` on, so they wait again.
-    pub(super) fn take_back(&mut self, id: u64, fate: Fate, context: &Context<'_>) {
+    /// The replica has taken no command from that of an answer on, so they wait again. A busy
+    /// replica that names itself would take those of other clients.
+    pub(super) fn take_back(&mut self, answer: &Answer<'_>, context: &Context<'_>) {
+        let Answer { id, fate, leader, .. } = *answer;
         let kept = usize::try_from(id.saturating_sub(self.first))
             .map_or(self.sent, |at| at.min(self.sent));
         self.flying -= self.items.range(kept..self.sent).filter(|item| !item.is_done).count();
@@ -295,7 +337,9 @@ impl Outbox {
         self.paced.retain(|paced| *paced < id);
         self.attempt.iter_mut().for_each(|attempt| attempt.is_over = true);
         self.is_alone |= fate == Fate::Gap;
-        if fate == Fate::Busy {
+        if fate == Fate::Busy && leader.is_some() {
+            self.defer(context);
+        } else if fate == Fate::Busy {
             let pause = Span(context.config.timing.resend_every.0 / 4);
             self.pause_until = context.now.mono.plus(pause);
         }
@@ -318,6 +362,9 @@ impl Outbox {
                 self.give_up_attempt(id, context);
             }
         }
+        if self.resume_at <= context.now.mono {
+            self.resume();
+        }
         context.now.mono >= self.held_until
     }
 
@@ -336,6 +383,7 @@ impl Outbox {
 
     /// The commands on their way or their answers may be lost. Keeps those that can be sent again.
     pub(super) fn give_up_attempt(&mut self, id: PartitionId, context: &mut Context<'_>) {
+        self.resume();
         // The keys that later writes of the attempt may have changed, and surely have.
         let (mut perhaps, mut surely) = (Written::default(), Written::default());
         let (mut lost, mut buffer) = (BTreeSet::new(), ArgsBuffer::default());
@@ -344,7 +392,7 @@ impl Outbox {
         let may_repeat = self.late_at <= until;
         for item in self.items.range_mut(..self.sent).rev() {
             let Item { origin, spec, proto, .. } = *item;
-            let client = origin.client().expect("only commands of clients come here");
+            let client = item.client();
             let args = buffer.decode(&item.args).expect("it was encoded here");
             if writes(spec) {
                 if item.is_done {

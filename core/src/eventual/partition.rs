@@ -5,7 +5,7 @@ use alloc::vec::Vec;
 
 use crate::bytes::Malformed;
 use crate::command::{self, LongResult};
-use crate::config::EngineConfig;
+use crate::config::{EngineConfig, Flaw};
 use crate::context::read_queue::is_swamped;
 use crate::context::{Context, Origin, Request, writes};
 use crate::event::Event;
@@ -150,7 +150,11 @@ impl EventualPartition {
                 {
                     let request = item.request(&mut buffer);
                     if self.replica.as_mut().is_some_and(|it| it.holds(&request, context)) {
-                        return false;
+                        if Flaw::HeldWriteDelaysAll.active(context.flaw) {
+                            return false;
+                        }
+                        self.outbox.defer(context);
+                        continue;
                     }
                     let item = self.outbox.pop().expect("it was just looked at");
                     self.run_own(&item.request(&mut buffer), item.level, context);
@@ -216,14 +220,16 @@ impl EventualPartition {
         let (config, mut buffer) = (context.config, ArgsBuffer::default());
         let request = inbox::open(from, command, &mut buffer)?;
         let takes = |replica: &&mut EventualReplica| replica.serves(config) && !self.is_retiring;
+        let mut is_held = false;
         let fate = match self.replica.as_mut().filter(takes) {
             None => Fate::NotLeader,
             Some(replica) if replica.has_room(config) && !is_swamped(from, context) => {
-                if replica.holds(&request, context) { Fate::Busy } else { Fate::Done }
+                is_held = replica.holds(&request, context);
+                if is_held { Fate::Busy } else { Fate::Done }
             }
             Some(_) => Fate::Busy,
         };
-        if self.inbox.admits((from, self.id), command, fate, context)
+        if self.inbox.admits((from, self.id), command, (fate, is_held), context)
             && !refuse(self.id, &request, context)
         {
             self.run(&request, command.level, context);
@@ -258,9 +264,9 @@ impl EventualPartition {
             (Fate::Running, _) => self.outbox.note_running(answer.id, context),
             (Fate::NotLeader, Some(node)) => {
                 self.choice.note_refusal(node, context);
-                self.outbox.take_back(answer.id, answer.fate, context);
+                self.outbox.take_back(answer, context);
             }
-            (Fate::Busy | Fate::Gap, _) => self.outbox.take_back(answer.id, answer.fate, context),
+            (Fate::Busy | Fate::Gap, _) => self.outbox.take_back(answer, context),
         }
     }
 }

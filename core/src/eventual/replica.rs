@@ -18,7 +18,7 @@ use crate::dots::{Actor, Seen};
 use crate::event::Event;
 use crate::eventual::backlog::Backlog;
 use crate::eventual::eviction::{ACCESSES, Eviction};
-use crate::eventual::lag::{Hold, lags};
+use crate::eventual::lag::{Hold, lags, receiving};
 use crate::eventual::log::Log;
 use crate::eventual::peers::{Merged, RowPeers};
 use crate::eventual::reads;
@@ -26,7 +26,7 @@ use crate::eventual::recover::{Recovered, new_actor};
 use crate::eventual::rounds::{Outcome, Rounds};
 use crate::eventual::snapshot::Snapshots;
 use crate::eventual::standing::Standing;
-use crate::eventual::sweep::{Sweeper, end_orphans};
+use crate::eventual::sweep::Sweeper;
 use crate::eventual::waiters::{Wait, Waiters};
 use crate::ids::{Key, NodeId, PartitionId};
 use crate::message::{Eventual, Query, Question, Receipt, Summary, SummaryHead};
@@ -249,13 +249,25 @@ impl EventualReplica {
         self.close_batch(context);
         let compared = self.rounds.compared().map(|offer| &offer.seen);
         let compared = planted!(compared, context.config.bug, LateBatchTaken => None);
-        if self.crdt.take_batch(batch, compared)? {
-            self.log.append(batch, context);
+        if self.crdt.receive_batch(
+            batch,
+            compared,
+            receiving(&self.peers, &self.rounds, context),
+        )? {
+            self.log_merge(batch, context);
             context.peers.rooms.note_stored(batch.len());
-            end_orphans(&mut self.crdt, context);
         }
         self.backlog.report(from, actor_of_batch(batch)?);
         Ok(())
+    }
+
+    /// Logs the entry of a batch or piece, if any, between the writes that it has caused.
+    fn log_merge(&mut self, entry: &[u8], context: &mut Context<'_>) {
+        self.close_batch(context);
+        if !entry.is_empty() {
+            self.log.append(entry, context);
+        }
+        self.crdt.restore_floors(context.now.wall);
     }
 
     pub(super) fn on_batch_reply(&mut self, from: NodeId, actor: Actor, through: u64) {
@@ -301,8 +313,9 @@ impl EventualReplica {
         context: &mut Context<'_>,
     ) -> Result<(), Malformed> {
         self.close_batch(context);
-        self.rounds.on_piece(comparison, piece, (&mut self.crdt, &mut self.log), context)?;
-        end_orphans(&mut self.crdt, context);
+        let target = (&mut self.crdt, receiving(&self.peers, &self.rounds, context));
+        let entry = self.rounds.on_piece(comparison, piece, target, context)?;
+        self.log_merge(&entry, context);
         Ok(())
     }
 
@@ -371,7 +384,7 @@ impl EventualReplica {
 impl EventualReplica {
     /// Follows the row in the ring.
     pub(super) fn follow_row(&mut self, context: &mut Context<'_>) {
-        self.crdt.plant(context.flaw);
+        self.crdt.follow(context.ring.level(), context.flaw);
         self.peers.follow(context.ring.row(self.id), context.config.node);
         self.sweeper.follow_ring(&self.rounds, self.log.bytes(), context);
         if self.standing.keeps_corrupt(&self.peers, context) {
@@ -504,6 +517,9 @@ impl EventualReplica {
             self.hold = Hold::default();
         }
         self.crdt.work(config.limits.write_steps);
+        if !self.snapshots.is_salvage() {
+            self.crdt.restore_floors(context.now.wall);
+        }
         self.close_batch(context);
         if !self.serves(config) {
             self.sweeper.cancel();

@@ -9,7 +9,7 @@ use alloc::vec::Vec;
 use crate::bytes::Malformed;
 use crate::config::planted;
 use crate::context::Context;
-use crate::crdt::Crdt;
+use crate::crdt::{Crdt, Receiving};
 use crate::dots::Seen;
 use crate::eventual::comparison::Comparison;
 use crate::eventual::log::Log;
@@ -103,17 +103,17 @@ impl Rounds {
         self.comparison.as_ref().map(Comparison::offer)
     }
 
-    /// Takes a piece of a comparison.
+    /// Takes a piece of a comparison. Returns its entry for the log, which may be empty.
     pub(super) fn on_piece(
         &mut self,
         (from, number): (NodeId, u64),
         piece: &[u8],
-        (crdt, log): (&mut Crdt, &mut Log),
+        (crdt, receiving): (&mut Crdt, Receiving),
         context: &mut Context<'_>,
-    ) -> Result<(), Malformed> {
+    ) -> Result<Vec<u8>, Malformed> {
         match self.comparison.as_mut().filter(|it| it.is_named(from, number, context)) {
-            Some(comparison) if !crdt.is_busy() => comparison.take(piece, crdt, log, context),
-            Some(_) | None => Ok(()),
+            Some(comparison) if !crdt.is_busy() => comparison.take(piece, crdt, receiving, context),
+            Some(_) | None => Ok(Vec::new()),
         }
     }
 

@@ -175,7 +175,9 @@ impl Sweeper {
         let (mut settled, mut seen_by_peers, mut is_early) = (now, Vec::new(), false);
         for peer in peers.iter() {
             let unsettled = log_bytes - peer.merged().map_or(0, |merged| merged.log_bytes);
-            if unsettled > config.limits.unsettled_bytes && !context.peers.connected(peer.node()) {
+            let is_too_much = unsettled > config.limits.unsettled_bytes
+                || Flaw::SweptEarlyWithoutNeed.active(context.flaw);
+            if is_too_much && !context.peers.connected(peer.node()) {
                 is_early = true;
                 continue;
             }
@@ -203,13 +205,6 @@ impl Sweeper {
             context.out.events.push(Event::Swept { partition: id, settled, early });
         }
     }
-}
-
-/// Follows a peer that has just ended counters. Its clock may be a little ahead.
-#[inline]
-pub(super) fn end_orphans(crdt: &mut Crdt, context: &Context<'_>) {
-    let ahead = context.config.timing.resend_every.as_millis();
-    crdt.end_orphans(WallTime(context.now.wall.0.saturating_add(ahead)));
 }
 
 fn count(swept: Swept, context: &mut Context<'_>) {

@@ -29,6 +29,8 @@ pub(crate) struct Gather {
     /// The bound of the answer, and whether the parts have outgrown it.
     most: usize,
     outgrown: bool,
+    /// Whether the answers only follow one another, errors included.
+    is_apart: bool,
     /// Whether the engine takes the merged answer.
     pub(super) is_caught: bool,
 }
@@ -47,6 +49,7 @@ impl Gather {
             repeats,
             most,
             outgrown: false,
+            is_apart: false,
             is_caught: false,
         }
     }
@@ -55,6 +58,12 @@ impl Gather {
     /// key of the command its number among those.
     pub(crate) fn bound(&mut self, most: usize, repeats: Vec<u32>) {
         (self.most, self.repeats) = (most, repeats);
+    }
+
+    /// Leaves the answers unmerged, for the engine. Together they have at most `most` bytes.
+    pub(crate) fn keep_apart(&mut self, most: usize) {
+        assert!(self.is_caught, "a client gets one answer to a command");
+        (self.most, self.is_apart) = (most, true);
     }
 
     /// Takes the answer to a part. Returns its length.
@@ -115,6 +124,9 @@ impl Gather {
 
     fn merge_parts(&self, bug: Bug, out: &mut Vec<u8>) {
         let parts: Vec<&[u8]> = self.parts.iter().map(|part| &self.bytes[part.clone()]).collect();
+        if self.is_apart {
+            return out.extend_from_slice(&parts.concat());
+        }
         if parts.contains(&LOST) {
             return out.extend_from_slice(LOST);
         }

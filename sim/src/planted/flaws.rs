@@ -74,6 +74,10 @@ const WITNESSES: &[Witness] = &[
     witness!(TransactionsNotCounted, "WithinBudget", "greedy_clients_stay_within_their_share"),
     witness!(ColocatedKeysNotCopied, "OneOwner", "colocation_brings_keys_together"),
     witness!(StrayScriptKept, "AsModelled", "a_script_that_leaves_its_partition_is_undone"),
+    witness!(FloorLostWithType, "LastWriteWins", "eventual_floor_outlasts_a_change_of_type"),
+    witness!(OrphansLiveOn, "NoResurrection", "eventual_expired_elements_stay_expired"),
+    witness!(HeldWriteDelaysAll, "Prompt", "eventual_held_write_delays_no_other_client"),
+    witness!(SweptEarlyWithoutNeed, "LastWriteWins", "eventual_tombstone_waits_for_a_dead_peer"),
 ];
 
 thread_local! {

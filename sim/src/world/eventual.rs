@@ -1,10 +1,11 @@
 //! Eventual partitions: what their checkers get to see.
 
 use driftless_core::engine::EventualView;
+use driftless_core::room::Capacity;
 use driftless_core::{Event, Index, Key, NodeId, Outputs, PartitionId, WallTime};
 
 use crate::check::Moment;
-use crate::check::eventual::{CommandId, Shown};
+use crate::check::eventual::{CommandId, Shown, SweepLimits};
 use crate::coverage::Situation;
 use crate::machines::node::Input;
 use crate::world::World;
@@ -54,11 +55,20 @@ impl World {
     pub(super) fn after_eventual_turn(
         &mut self,
         (node, thread): (usize, usize),
-        lone: Option<LoneWrite>,
+        (lone, capacity): (Option<LoneWrite>, Option<Capacity>),
         out: &Outputs,
     ) {
         let engine =
             self.machines.nodes[node].threads[thread].engine.as_ref().expect("it has taken a turn");
+        let spare = |Capacity { memory, elsewhere, .. }| {
+            let used = engine.usage().plus(elsewhere);
+            (memory - memory / 5).saturating_sub(used.memory + used.pending)
+        };
+        self.findings.eventual.limits = SweepLimits {
+            spare_memory: capacity.map_or(u64::MAX, spare),
+            tombstones: self.options.limits.tombstones,
+            unsettled_bytes: self.options.limits.unsettled_bytes,
+        };
         self.findings.eventual.after_turn(
             Moment(self.machines.now),
             NodeId(node as u32 + 1),

@@ -106,7 +106,7 @@ impl World {
         context!(self).check_older((node, thread), OlderEngine::after_turn);
         self.after_turn(node, thread, &out);
         clients!(self).follow_harm((node, thread), capacity);
-        self.after_eventual_turn((node, thread), lone, &out);
+        self.after_eventual_turn((node, thread), (lone, capacity), &out);
         self.nemesis.late_messages.deliver_late_receipts(node, thread, &out, &mut context!(self));
         self.extend_chain(node, thread, &out);
         self.carry_out(node, thread, &mut out);

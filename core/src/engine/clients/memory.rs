@@ -155,7 +155,7 @@ impl Clients {
             held.add(partition.count_for_clients(&mut kept));
             false
         });
-        held.commands += self.submitter.memory();
+        held.commands += self.submitter.memory() + self.spans.memory();
         held.sessions += self.tracking.count_memory(context);
         let counts = [held.commands, held.replies, held.sessions, held.output];
         let mut share = 0_usize;

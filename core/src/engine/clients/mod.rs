@@ -34,6 +34,7 @@ mod saves;
 mod scripts;
 mod sentinel;
 mod shared_settings;
+mod spanning;
 mod tracking;
 mod transaction;
 pub(super) mod users;
@@ -116,6 +117,7 @@ pub(super) struct Clients {
     pub(super) blocked: Blocked,
     pub(super) backups: Backups,
     pub(super) submitter: across::Submitter,
+    spans: spanning::Spans,
     pub(super) transactions: super::transactions::Transactions,
     pub(super) savers: Savers,
     pub(super) census: Census,
@@ -165,6 +167,7 @@ impl Clients {
             blocked: Blocked::default(),
             backups: Backups::default(),
             submitter: <_>::default(),
+            spans: <_>::default(),
             transactions: <_>::default(),
             savers: Savers::default(),
             census: Census::default(),
@@ -227,6 +230,7 @@ impl Clients {
         self.room_check.client_gone(client);
         self.scripts.client_gone(client);
         self.submitter.client_gone(client);
+        self.spans.client_gone(client);
         context.out.replies.drop_buffer(client.0);
     }
 
@@ -430,6 +434,9 @@ impl Clients {
             }
             _ if across::crosses(asked, context) => {
                 self.submitter.submit(asked, Collected::of(asked.keyspace, &asked.args), context);
+            }
+            _ if spanning::spans(asked, context) => {
+                self.spans.begin(asked, &self.router, partitions, context);
             }
             _ => self.router.route(asked, partitions, context),
         }

@@ -23,6 +23,7 @@ use crate::context::Context;
 use crate::engine::clients::blocking::put_nothing;
 use crate::engine::clients::eventual::{FLUSHALL, level_of};
 use crate::engine::clients::router::{CROSS_SLOT, homes_of, partition_of};
+use crate::engine::clients::spanning::{self, Rest};
 use crate::engine::clients::{Asked, Clients, WATCH, across, kind_of};
 use crate::engine::partitions::Partitions;
 use crate::eventual::uses_keys;
@@ -143,7 +144,7 @@ impl Clients {
         }
         let first = transaction.has_script.then(|| context.partitioning.first());
         let Some(home) = transaction.partition.or(first) else {
-            return self.run_others(ticket, &transaction.others, b"*0\r\n", partitions, context);
+            return self.run_others(ticket, transaction.others, b"*0\r\n", partitions, context);
         };
         if transaction.has_script {
             let home = Some(home).filter(|_| !transaction.is_across);
@@ -205,6 +206,12 @@ impl Clients {
                 }
                 continue;
             }
+            if let Some(rest) =
+                self.spans.take((ticket, &answer), &self.router, partitions, context)
+            {
+                self.run_rest(rest, partitions, context);
+                continue;
+            }
             if self.end_trial(ticket, &answer, partitions, context)
                 || self.submitter.take(ticket, &answer, context)
             {
@@ -214,7 +221,7 @@ impl Clients {
             // Only EXEC leaves other commands to run.
             match own.take_if(|transaction| !transaction.others.is_empty()) {
                 Some(transaction) => {
-                    self.run_others(ticket, &transaction.others, &answer, partitions, context);
+                    self.run_others(ticket, transaction.others, &answer, partitions, context);
                 }
                 None => take_watched(ticket, &answer, context),
             }
@@ -225,7 +232,7 @@ impl Clients {
     fn run_others(
         &mut self,
         ticket: Ticket,
-        others: &[Other],
+        others: Vec<Other>,
         answer: &[u8],
         partitions: &mut Partitions,
         context: &mut Context<'_>,
@@ -239,7 +246,7 @@ impl Clients {
         let mut tickets = Vec::new();
         let mut place = 0;
         Reply::new(&mut pieces[0].1, Proto::Resp2).array(others.len() + answers.len());
-        for other in others {
+        for other in &others {
             let piece = &mut pieces.last_mut().expect("there is a first one").1;
             while place < other.place {
                 piece.extend_from_slice(answers.next_encoded().unwrap_or_default());
@@ -255,9 +262,15 @@ impl Clients {
         for (ticket, bytes) in &pieces {
             context.reply_bytes(*ticket, bytes);
         }
-        let (most, long) = (answers_most(context.config.limits.result_bytes), context.counts.long);
+        let most = answers_most(context.config.limits.result_bytes);
         client(ticket, context).joined.begin(most);
-        for (other, ticket) in others.iter().zip(tickets) {
+        self.run_rest(others.into_iter().zip(tickets).collect(), partitions, context);
+    }
+
+    /// Begins such commands in their order, up to one that spans eventual partitions.
+    fn run_rest(&mut self, mut rest: Rest, partitions: &mut Partitions, context: &mut Context<'_>) {
+        let (most, long) = (answers_most(context.config.limits.result_bytes), context.counts.long);
+        while let Some((other, ticket)) = rest.pop_front() {
             let running = context.counts.long.saturating_sub(long) as usize;
             let is_full = client(ticket, context).joined.is_full() || running > most / LONG_BYTES;
             if is_full && other.spec.only_answers() {
@@ -275,6 +288,7 @@ impl Clients {
                 partitions,
                 context,
             );
+            self.spans.hold_behind(ticket, &mut rest);
         }
     }
 }
@@ -421,7 +435,9 @@ fn home_of(
     });
     match spec.scope {
         _ if !is_eventual => home.map(Home::Consensus),
-        Scope::Read | Scope::Write => home.map(|home| Home::Eventual(Some(home))),
+        Scope::Read | Scope::Write if !spanning::is_offered(spec, ring) => {
+            home.map(|home| Home::Eventual(Some(home)))
+        }
         _ => Ok(Home::Eventual(home.ok())),
     }
 }

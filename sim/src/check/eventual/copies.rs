@@ -45,7 +45,7 @@ pub(super) fn check(partition: &Partition, set: &Set, claim: Claim, found: &mut 
             let deleted_at = replica.handed_over.map(|(at, _)| at);
             replica.on_disk().knows(written.dot())
                 || replica.unsure_at.max(deleted_at) >= Some(written.at)
-                || Excuse::TurnPartlyDurable.count_if(replica.is_saving(written.dot()))
+                || Excuse::TurnPartlyDurable.count_if(replica.entries.has_saved(written.dot()))
         };
         // The target may have changed while the write waited. Levels count no filling newcomers.
         let states = partition.replica(written.writer).states();

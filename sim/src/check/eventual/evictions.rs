@@ -5,7 +5,6 @@
 //!
 //! Finds: `PermanentEventualKeyEvicted`.
 
-use driftless_core::crdt::RecordContent;
 use driftless_core::dots::Dot;
 use driftless_core::room::{Occupancy, Policy};
 use driftless_core::{NodeId, WallTime};
@@ -41,13 +40,7 @@ fn was_permanent(partition: &Partition, node: NodeId, tombstone: &Written) -> bo
     let replica = partition.replica(node);
     let [.., before, after] = replica.states() else { return false };
     let records = || partition.ledger.at(&Place::of(&tombstone.record));
-    let has_deadline = |it: &&Written| {
-        let content = &it.record.content;
-        matches!(
-            content,
-            RecordContent::Deadline(Some(_)) | RecordContent::Value { deadline: Some(_), .. }
-        )
-    };
+    let has_deadline = |it: &&Written| it.deadline().is_some();
     // Commands and batches of the same turn may have changed the key first.
     let is_new = |it: &Written| {
         it.dot() != tombstone.dot() && after.knows(it.dot()) && !before.knows(it.dot())

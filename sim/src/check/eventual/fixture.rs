@@ -91,8 +91,8 @@ impl Fixture {
     /// A replica sweeps up to now, and perhaps removes a tombstone.
     pub(super) fn sweep(&mut self, node: u32, tombstone: Option<Dot>, early: bool) {
         tombstone.inspect(|dot| self.remove(node, *dot));
-        let event = Event::Swept { partition: PARTITION, settled: WallTime(self.now), early };
-        self.checkers.on_event(&event, NodeId(node), tombstone.as_slice());
+        let settled = Some(WallTime(self.now));
+        self.checkers.swept((PARTITION, NodeId(node)), settled, early, tombstone.as_slice());
     }
 
     /// A replica takes a record, whatever the rules say.
@@ -131,7 +131,7 @@ impl Fixture {
     pub(super) fn claim_merged(&mut self, node: u32, source: u32, last: Index) {
         let (partition, actor) = (PARTITION, Actor(source.into()));
         let event = Event::Merged { partition, node: NodeId(source), actor, last, whole: true };
-        self.checkers.on_event(&event, NodeId(node), &[]);
+        self.checkers.on_event(&event, NodeId(node));
     }
 
     pub(super) fn sync(&mut self, node: u32) {

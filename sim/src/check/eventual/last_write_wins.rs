@@ -4,7 +4,7 @@
 //! It rests on two things that always hold. Each of these commands leaves a record, even if its key
 //! is missing. And only an early sweep removes a tombstone that a peer lacks (R14).
 //!
-//! Finds: `NoTombstones`, `SweptUnseen`.
+//! Finds: `NoTombstones`, `SweptUnseen`, `FloorLostWithType`.
 
 use driftless_core::crdt::RecordContent;
 use driftless_core::dots::Dot;
@@ -58,12 +58,7 @@ pub(super) fn at_end(partition: &Partition, end: &State, found: &mut Violations)
     let ledger = &partition.ledger;
     let records = end.dots.iter().filter_map(|dot| ledger.get(*dot));
     for left in records.filter(|it| it.kind().is_some()) {
-        // R7 may remove a string before it has met all lower records.
-        let has_one_type =
-            ledger.rivals(left).all(|it| it.kind().is_none_or(|_| it.kind() == left.kind()));
-        let wins = |it: &&Written| {
-            it.itself == Kept::Promised && it.buries(left) && (has_one_type || it.kind().is_none())
-        };
+        let wins = |it: &&Written| it.itself == Kept::Promised && it.buries(left);
         if let Some(floor) = ledger.rivals(left).find(wins) {
             let id = partition.id.0;
             match ledger.rivals(left).find_map(|rival| excuse(partition, left, rival)) {
@@ -88,6 +83,21 @@ fn excuse(partition: &Partition, left: &Written, rival: &Written) -> Option<Excu
     }
     if rival.itself == Kept::Excused {
         return Some(Excuse::ReplicaGone);
+    }
+    if partition.ledger.rivals(left).any(|other| other.displaces(rival)) {
+        if Some(rival.at) <= partition.older_until {
+            return Some(Excuse::FloorBeforeUpgrade);
+        }
+        // The tombstone that takes the place of a string is one tick below it (R20).
+        let is_heir = |it: &Written| {
+            it.record.content == RecordContent::Tombstone
+                && it.record.time.0 + 1 == rival.record.time.0
+        };
+        if rival.record.time.0 <= left.record.time.0 + 1
+            && partition.ledger.rivals(left).any(is_heir)
+        {
+            return Some(Excuse::TiedWithFloor);
+        }
     }
     // A slot keeps the time of the first one that it continues.
     let is_backdated = partition

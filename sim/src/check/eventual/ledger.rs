@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use driftless_core::crdt::{RecordContent, RecordView};
+use driftless_core::crdt::{RENEWAL, RecordContent, RecordView};
 use driftless_core::dots::Dot;
 use driftless_core::store::{Kind, Score};
 use driftless_core::{Key, Keyspace, NodeId, Stamp, WallTime};
@@ -85,6 +85,21 @@ impl Written {
         }
     }
 
+    /// Whether it says that a write has begun its key or field anew (R21).
+    pub(super) fn is_renewal(&self) -> bool {
+        self.record.content == RecordContent::Deadline(Some(RENEWAL))
+    }
+
+    /// The deadline that it gives its cell.
+    pub(super) fn deadline(&self) -> Option<WallTime> {
+        match self.record.content {
+            RecordContent::Deadline(deadline) | RecordContent::Value { deadline, .. } => {
+                deadline.filter(|_| !self.is_renewal())
+            }
+            RecordContent::Slot { .. } | RecordContent::Tombstone => None,
+        }
+    }
+
     pub(super) fn is_floor(&self) -> bool {
         let content = &self.record.content;
         matches!(
@@ -107,7 +122,7 @@ impl Written {
     }
 
     /// Whether it may remove a record of its key by R7.
-    fn displaces(&self, other: &Self) -> bool {
+    pub(super) fn displaces(&self, other: &Self) -> bool {
         let differ = self.kind().zip(other.kind()).is_some_and(|(own, other)| own != other);
         differ && self.rank() > other.rank()
     }
@@ -132,6 +147,7 @@ impl std::fmt::Display for Written {
                 format!("ZINCRBY {key} {} {member}", f64::from_bits(*amount as u64))
             }
             RecordContent::Slot { amount, .. } => format!("{hash}INCRBY {cell} {amount}"),
+            RecordContent::Deadline(Some(RENEWAL)) => format!("renewal of {cell}"),
             RecordContent::Deadline(Some(at)) => format!("{hash}PEXPIREAT {cell} {}", at.0),
             RecordContent::Deadline(None) => format!("{hash}PERSIST {cell}"),
             RecordContent::Tombstone if *is_flush => "FLUSHDB".into(),

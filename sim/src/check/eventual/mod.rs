@@ -1,4 +1,4 @@
-//! Checkers of eventual keyspaces. `core/EVENTUAL.md` has the rules R1 to R17 that they cite.
+//! Checkers of eventual keyspaces. `core/EVENTUAL.md` has the rules R1 to R21 that they cite.
 //!
 //! They read every batch where it is written, and keep its records in a ledger. For each replica
 //! they keep all states that it has had, and know which one is on its disk. So most promises are
@@ -20,16 +20,19 @@ mod clock;
 mod commands;
 mod converged;
 mod copies;
+mod entries;
 mod evictions;
 #[cfg(test)]
 mod fixture;
 mod implicit_ends;
 mod kind_change;
 mod ledger;
+mod limits;
 mod observe;
 mod partition;
 mod replica;
 mod shown;
+mod stays_expired;
 mod sweeps;
 
 use std::collections::BTreeMap;
@@ -37,6 +40,7 @@ use std::collections::BTreeMap;
 use driftless_core::crdt::BatchView;
 use driftless_core::dots::Dot;
 use driftless_core::placement::{KeyspaceSet, Partitioning};
+use driftless_core::ring::Level;
 use driftless_core::store::Store;
 use driftless_core::{Engine, Event, Key, NodeId, Outputs, PartitionId, WallTime};
 
@@ -53,6 +57,7 @@ use sums::Sums;
 use sweeps::Sweep;
 
 pub use commands::{CommandId, KEPT, OPEN, Sender, UNIQUE};
+pub(crate) use limits::SweepLimits;
 pub use shown::Shown;
 
 /// All checkers of eventual keyspaces. Each hook says when to call it.
@@ -66,6 +71,8 @@ pub struct EventualCheckers {
     clocks: [Clock; MOST_NODES],
     commands: Commands,
     sums: Sums,
+    /// Those of the engine whose turn is checked next.
+    pub(crate) limits: SweepLimits,
 }
 
 impl EventualCheckers {
@@ -92,6 +99,7 @@ impl EventualCheckers {
         if !self.begin(at, node, engine) {
             return;
         }
+        self.read_logs(node, out);
         let (mut added, mut evicted, mut removed) = (Vec::new(), Vec::new(), Vec::new());
         let limit = engine.room().filter(|room| room.memory < u64::MAX);
         for (id, batch) in &out.batches {
@@ -109,12 +117,6 @@ impl EventualCheckers {
                 }
             }
             self.wrote(*id, node, batch);
-            // A node that is short of memory sweeps tombstones early, perhaps without an event.
-            let is_regular =
-                |it: &Event| matches!(it, Event::Swept { partition, .. } if partition == id);
-            if limit.is_some() && !removed.is_empty() && !out.events.iter().any(is_regular) {
-                self.partition(*id).sweeps.note(Sweep { node, at }, true);
-            }
         }
         for event in &out.events {
             if let Event::HandedOver { partition } = *event {
@@ -122,6 +124,9 @@ impl EventualCheckers {
             }
         }
         for view in engine.eventual_views() {
+            if engine.ring().level() < Level::RELEASE_0_4 {
+                self.partition(view.partition).older_until = Some(at);
+            }
             let before = self.partitions[&view.partition].replica(node).now();
             self.look(view.partition, node, Observed::of(&view, engine.ring(), before, at));
         }
@@ -135,7 +140,10 @@ impl EventualCheckers {
             }
         }
         for event in &out.events {
-            self.on_event(event, node, &removed);
+            self.on_event(event, node);
+        }
+        if !removed.is_empty() {
+            self.check_sweeps(node, engine, out, &removed);
         }
     }
 
@@ -265,23 +273,67 @@ impl EventualCheckers {
         partition.synced(node, new.durable);
     }
 
-    /// Checks an event of a turn, whose own batches have removed these dots.
-    fn on_event(&mut self, event: &Event, node: NodeId, removed: &[Dot]) {
-        if let Event::Swept { partition, early, .. } = *event {
-            let sweep = Sweep { node, at: self.found.at };
-            self.partition(partition).sweeps.note(sweep, early);
+    /// Follows the logs of an engine's replicas.
+    fn read_logs(&mut self, node: NodeId, out: &Outputs) {
+        for event in &out.events {
+            if let Event::Merged { partition, node: peer, .. } = *event {
+                let replica = self.partition(partition).replica_mut(node);
+                replica.merged_at.insert(peer, replica.entries.bytes);
+            }
         }
-        let found = &mut self.found;
-        match *event {
-            Event::Merged { partition, node: source, actor, last, whole: true } => {
-                let summary = (source, actor, last);
-                merge_is_complete::check(&self.partitions[&partition], node, summary, found);
+        entries::each_written(out, |id, index, entry| {
+            if let Some(partition) = self.partitions.get_mut(&id) {
+                partition.replica_mut(node).entries.add(index, entry);
             }
-            Event::Swept { partition, settled, early: false } => {
-                expiry_is_informed::check(&self.partitions[&partition], node, settled, found);
-                last_write_wins::swept(&self.partitions[&partition], node, removed, found);
-            }
-            _ => {}
+        });
+    }
+
+    /// Checks what the batches of a turn have removed, by the limits that were reached.
+    fn check_sweeps(&mut self, node: NodeId, engine: &Engine, out: &Outputs, removed: &[Dot]) {
+        let ledgers = self.partitions.values().map(|partition| &partition.ledger);
+        let records = ledgers.flat_map(|ledger| removed.iter().filter_map(|dot| ledger.get(*dot)));
+        let lacked_memory = self.limits.lacked_memory(records);
+        let rows = self.partitions.keys().map(|id| row_of(engine.ring(), *id));
+        let replicas = rows.filter(|row| row.nodes.has(node)).count();
+        for view in engine.eventual_views() {
+            let (id, own) = (view.partition, (&self.partitions[&view.partition], &view));
+            let may_be_early = lacked_memory
+                || self.limits.was_crowded(own, removed, replicas)
+                || self.limits.has_waited_enough(own, (node, row_of(engine.ring(), id)));
+            let told = out.events.iter().find_map(|event| match *event {
+                Event::Swept { partition, settled, early } if partition == id => {
+                    Some((settled, early))
+                }
+                _ => None,
+            });
+            // A sweep that claims to have waited is held to that. One for memory may say nothing.
+            let is_early = told.map_or(lacked_memory, |(_, early)| early && may_be_early);
+            self.swept((id, node), told.map(|(settled, _)| settled), is_early, removed);
+        }
+    }
+
+    /// A replica has removed these dots, perhaps by a sweep of what ended before some time.
+    fn swept(
+        &mut self,
+        (id, node): (PartitionId, NodeId),
+        settled: Option<WallTime>,
+        is_early: bool,
+        removed: &[Dot],
+    ) {
+        let partition = self.partitions.get_mut(&id).expect("a ring has had it");
+        if is_early {
+            return partition.sweeps.note_early(Sweep { node, at: self.found.at });
+        }
+        if let Some(settled) = settled {
+            expiry_is_informed::check(partition, node, settled, &mut self.found);
+        }
+        last_write_wins::swept(partition, node, removed, &mut self.found);
+    }
+
+    fn on_event(&mut self, event: &Event, node: NodeId) {
+        if let Event::Merged { partition, node: source, actor, last, whole: true } = *event {
+            let summary = (source, actor, last);
+            merge_is_complete::check(&self.partitions[&partition], node, summary, &mut self.found);
         }
     }
 

@@ -12,7 +12,7 @@ use super::ledger::{Kept, Ledger, Place, Written};
 use super::replica::{Replica, RowState, State};
 use super::shown::Shown;
 use super::sweeps::{Sweep, Sweeps};
-use super::{as_in_redis, no_resurrection, nothing_lost, one_type};
+use super::{as_in_redis, no_resurrection, nothing_lost, one_type, stays_expired};
 use crate::check::Moment;
 use crate::check::cluster_view::Violations;
 use crate::network::MOST_NODES;
@@ -31,6 +31,8 @@ pub(super) struct Partition {
     pub(super) backdated: BTreeSet<Dot>,
     /// The keys that some replica has evicted.
     pub(super) evicted: BTreeSet<Place>,
+    /// The last turn of a replica whose ring was below the level of R20 and R21.
+    pub(super) older_until: Option<Moment>,
 }
 
 impl Partition {
@@ -45,6 +47,7 @@ impl Partition {
             sweeps: Sweeps::default(),
             backdated: BTreeSet::new(),
             evicted: BTreeSet::new(),
+            older_until: None,
         }
     }
 
@@ -114,6 +117,7 @@ impl Partition {
     ) -> Vec<(Place, Option<Shown>)> {
         nothing_lost::check(self, node, &state, found);
         no_resurrection::check(self, node, &state, found);
+        stays_expired::check(self, (node, now), &state, found);
         let before = self.replica(node).now();
         let dots = state.beyond(before).chain(before.beyond(&state));
         let written = dots.filter_map(|dot| self.ledger.get(dot));

@@ -5,6 +5,7 @@ use std::collections::BTreeMap;
 use driftless_core::dots::{Actor, Dot, Seen};
 use driftless_core::{Epoch, Index, NodeId};
 
+use super::entries::Entries;
 use crate::check::Moment;
 use crate::check::observe::NodeSet;
 
@@ -77,8 +78,9 @@ pub(super) struct Replica {
     /// its durable index.
     on_disk: usize,
     passed: usize,
-    /// Whether its disk has some entries of the next state too.
-    is_within_turn: bool,
+    pub(super) entries: Entries,
+    /// By peer: the bytes of its entries before it last merged a summary of that peer.
+    pub(super) merged_at: BTreeMap<NodeId, u64>,
     /// The records that it has held and removed, with the position of the first state without each.
     removed: BTreeMap<Dot, usize>,
     /// The last time at which its states did not tell what its disk had reported before: a fault
@@ -98,7 +100,8 @@ impl Replica {
             states,
             on_disk: 0,
             passed: 0,
-            is_within_turn: false,
+            entries: Entries::default(),
+            merged_at: BTreeMap::new(),
             removed,
             unsure_at: None,
             handed_over: None,
@@ -118,12 +121,6 @@ impl Replica {
         &self.states[self.on_disk]
     }
 
-    /// Whether a record stems from a turn of which only some entries are durable. That happens if
-    /// another partition has logged something between them that needs a sync.
-    pub(super) fn is_saving(&self, dot: Dot) -> bool {
-        self.is_within_turn && self.states.get(self.passed + 1).is_some_and(|next| next.knows(dot))
-    }
-
     /// Whether it has held a record, and has removed it since.
     pub(super) fn has_dropped(&self, dot: Dot) -> bool {
         self.removed.contains_key(&dot)
@@ -133,6 +130,7 @@ impl Replica {
     pub(super) fn advance(&mut self, state: State) {
         let (position, before) = (self.states.len(), &self.states[self.states.len() - 1]);
         self.removed.extend(before.beyond(&state).map(|dot| (dot, position)));
+        self.merged_at.retain(|peer, _| state.row.nodes.has(*peer));
         self.states.push(state);
     }
 
@@ -141,7 +139,7 @@ impl Replica {
     pub(super) fn sync(&mut self, durable: Index) -> Option<(&State, &State)> {
         let later = self.states[self.passed + 1..].iter();
         let count = later.take_while(|state| state.last <= durable).count();
-        self.is_within_turn = self.states[self.passed + count].last < durable;
+        self.entries.sync(self.states[self.passed + count].last, durable);
         if count == 0 {
             return None;
         }
@@ -152,6 +150,7 @@ impl Replica {
 
     /// Its process has ended. Only the disk remains.
     pub(super) fn stop(&mut self, at: Moment) {
+        self.entries.stop();
         let on_disk = self.on_disk;
         self.removed.retain(|_, position| *position <= on_disk);
         self.passed = self.states.len();
@@ -162,6 +161,7 @@ impl Replica {
     pub(super) fn clear(&mut self, at: Moment) {
         self.stop(at);
         self.removed.clear();
+        (self.entries, self.merged_at) = <_>::default();
         self.cleared_at = Some(at);
         self.on_disk = self.passed;
     }

@@ -104,8 +104,8 @@ fn read_cell(records: &[&Written]) -> (Option<Vec<u8>>, Option<WallTime>) {
                 (value, deadline, added) = (Some(&bytes[..]), *own, None);
             }
             RecordContent::Slot { amount, .. } => *added.get_or_insert(0) += amount,
-            RecordContent::Deadline(later) => deadline = *later,
-            RecordContent::Tombstone => {}
+            RecordContent::Deadline(later) if !written.is_renewal() => deadline = *later,
+            RecordContent::Deadline(_) | RecordContent::Tombstone => {}
         }
     }
     let sum =

@@ -1,6 +1,6 @@
 //! Who has swept each tombstone, and why a sweep may not have known a record (R14).
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use driftless_core::NodeId;
 use driftless_core::dots::Dot;
@@ -42,24 +42,23 @@ impl Sweep {
 #[derive(Debug, Default)]
 pub(super) struct Sweeps {
     by_tombstone: BTreeMap<Dot, Vec<Sweep>>,
-    is_early: BTreeMap<Sweep, bool>,
+    early: BTreeSet<Sweep>,
 }
 
 impl Sweeps {
-    pub(super) fn note(&mut self, sweep: Sweep, is_early: bool) {
-        *self.is_early.entry(sweep).or_default() |= is_early;
+    /// A limit was reached, so the sweep need not wait for its peers.
+    pub(super) fn note_early(&mut self, sweep: Sweep) {
+        self.early.insert(sweep);
     }
 
-    /// A batch has removed a tombstone. It belongs to the latest sweep of its node.
+    /// A batch has removed a tombstone.
     pub(super) fn removed(&mut self, sweep: Sweep, tombstone: Dot) {
         self.by_tombstone.entry(tombstone).or_default().push(sweep);
     }
 
     /// The sweeps that have removed a tombstone, each with whether it was early.
     pub(super) fn of(&self, tombstone: Dot) -> impl Iterator<Item = (Sweep, bool)> {
-        self.by_tombstone.get(&tombstone).into_iter().flatten().map(|&sweep| {
-            let latest = self.is_early.range(Sweep { at: Moment(0), ..sweep }..=sweep).next_back();
-            (sweep, latest.is_some_and(|(_, is_early)| *is_early))
-        })
+        let sweeps = self.by_tombstone.get(&tombstone).into_iter().flatten();
+        sweeps.map(|sweep| (*sweep, self.early.contains(sweep)))
     }
 }

@@ -43,6 +43,9 @@ impl Eventual {
             36..38 => (format!("DEL t{some} h{other}"), true),
             38..40 => (format!("{} h{some}", ["HGETALL", "EXISTS"][other as usize % 2]), false),
             40..43 if clients.options.workload.users > 0 => return log_in(client, clients),
+            43 => (format!("SUNION s{some} s{other} s0"), false),
+            44 => (format!("SMOVE s{some} s{other} {other}"), true),
+            45 => (format!("MSETEX 2 t{some} {other} c{other} {some} KEEPTTL"), true),
             _ => (eventual_write(workload, clients), true),
         };
         self.send_line(client, line, writes, clients);

@@ -6,6 +6,7 @@ mod clients;
 mod failures;
 mod gossip_store;
 mod operators;
+mod spanning;
 
 use std::collections::BTreeMap;
 use std::net::SocketAddr;

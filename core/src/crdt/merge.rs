@@ -1,0 +1,156 @@
+//! How a replica takes the changes of others: batches, pieces, summaries, and its own log.
+//!
+//! A merge can make the replica write. The removals of orphans (R21) belong into the log before
+//! the entry of the merge, and the tombstones for lost floors (R20) behind it.
+
+use alloc::vec::Vec;
+
+use crate::bytes::Malformed;
+use crate::config::planted;
+use crate::crdt::compare::{self, Piece};
+use crate::crdt::entry::{Batch, Entry};
+use crate::crdt::floors::LostFloors;
+use crate::crdt::orphans::{Arrival, Orphans};
+use crate::crdt::rules::Source;
+use crate::crdt::write::Writer;
+use crate::crdt::{Crdt, Position, Taken};
+use crate::dots::{Dot, Seen};
+use crate::time::WallTime;
+
+/// The circumstances of a merge.
+#[derive(Clone, Copy, Debug, Default)]
+pub(crate) struct Receiving {
+    /// Deadlines up to this time have run out. Without it, no orphans are removed.
+    pub(crate) now: Option<WallTime>,
+    /// Whether the replica is about to learn of writes that it has missed.
+    pub(crate) lags: bool,
+    /// Whether the node has no memory for the data of a piece (R19).
+    pub(crate) is_full: bool,
+}
+
+impl Crdt {
+    /// Takes a batch of a peer, unless one of its records has a dot in `unless` (R13). Returns
+    /// whether anything has changed; then the batch belongs into the log. An error changes nothing.
+    pub fn take_batch(&mut self, batch: &[u8], unless: Option<&Seen>) -> Result<bool, Malformed> {
+        self.receive_batch(batch, unless, Receiving::default())
+    }
+
+    /// The same, but first removes orphans, into the open batch.
+    pub(crate) fn receive_batch(
+        &mut self,
+        batch: &[u8],
+        unless: Option<&Seen>,
+        receiving: Receiving,
+    ) -> Result<bool, Malformed> {
+        let batch = Batch::decode(batch)?;
+        let mut records = batch.deltas.flat_map(|delta| delta.added);
+        let is_late = unless.is_some_and(|seen| records.any(|record| seen.contains(record.dot())));
+        Ok(!is_late && self.prepare_for(batch, receiving) && self.apply_batch(batch))
+    }
+
+    /// Removes the orphans of a batch. Returns false if only a comparison can tell whether the
+    /// batch extends an expired key, or belongs to a new one.
+    fn prepare_for(
+        &mut self,
+        Batch { first, deltas, .. }: Batch<'_>,
+        receiving: Receiving,
+    ) -> bool {
+        let Some(now) = receiving.now else { return true };
+        self.finish_change();
+        let Self { state, batch, removed, .. } = self;
+        let orphans = Orphans::find(state, batch.actor(), Arrival { deltas, summary: None, now });
+        let has_gap = || state.history.seen().without_gap(first.actor) + 1 < first.sequence;
+        if orphans.revives && state.keeps_ends && (receiving.lags || has_gap()) {
+            return false;
+        }
+        orphans.remove(&mut Writer { state, batch, removed, now, steps: 0 });
+        true
+    }
+
+    /// Applies an entry of its own log. An error changes nothing.
+    pub fn replay(&mut self, entry: &[u8]) -> Result<(), Malformed> {
+        let entry = Entry::decode(entry)?;
+        self.finish_change();
+        match entry {
+            Entry::Batch(batch) => _ = self.apply_batch(batch),
+            Entry::Repair(deltas) => _ = self.state.apply(deltas, Source::Piece),
+            Entry::Merged(seen) => _ = self.state.history.add(&seen),
+        }
+        self.finish_work();
+        Ok(())
+    }
+
+    fn apply_batch(&mut self, Batch { first, last, deltas }: Batch<'_>) -> bool {
+        self.finish_change();
+        let effect = self.state.apply(deltas, Source::Batch);
+        let first = planted!(first, self.state.bug, BatchClosesGap => Dot { sequence: 1, ..first });
+        self.state.history.add_run(first, last) | effect.changed
+    }
+
+    /// Appends the request for the piece at a position.
+    pub fn ask(&self, at: &Position, out: &mut Vec<u8>) {
+        compare::ask(&self.state.shelf, self.seen(), *at, out);
+    }
+
+    /// Appends the piece that answers a request. It ends with the cell that reaches `most_bytes`.
+    pub fn piece(&self, ask: &[u8], most_bytes: usize, out: &mut Vec<u8>) -> Result<(), Malformed> {
+        compare::answer(&self.state, ask, most_bytes, out)
+    }
+
+    /// Takes the piece that answers the request at a position (R11). `summary` is what the source
+    /// had seen before the comparison. Appends an entry for the log if anything has changed. An
+    /// error changes nothing, and neither does a piece of another position, which gives `None`.
+    pub fn take_piece(
+        &mut self,
+        at: &Position,
+        piece: &[u8],
+        summary: &Seen,
+        entry: &mut Vec<u8>,
+    ) -> Result<Option<Taken>, Malformed> {
+        let taken = self.receive_piece(at, piece, summary, Receiving::default(), entry)?;
+        Ok(taken.map(|(taken, _)| taken))
+    }
+
+    /// The same, but first removes orphans, into the open batch. Also says if it left data out.
+    pub(crate) fn receive_piece(
+        &mut self,
+        at: &Position,
+        piece: &[u8],
+        summary: &Seen,
+        receiving: Receiving,
+        entry: &mut Vec<u8>,
+    ) -> Result<Option<(Taken, bool)>, Malformed> {
+        let mut piece = Piece::decode(piece)?;
+        if piece.start() != *at {
+            return Ok(None);
+        }
+        self.finish_change();
+        let has_skipped = receiving.is_full && piece.skip_data();
+        let Self { state, batch, removed, .. } = self;
+        let taken = piece.apply(state, summary, entry, |state, deltas| {
+            if let Some(now) = receiving.now {
+                let arrival = Arrival { deltas, summary: Some(summary), now };
+                let orphans = Orphans::find(state, batch.actor(), arrival);
+                orphans.remove(&mut Writer { state, batch, removed, now, steps: 0 });
+            }
+        });
+        Ok(Some((taken, has_skipped)))
+    }
+
+    /// Adds the `seen` of a summary whose records it has (R12). Appends an entry for the log if
+    /// anything has changed.
+    pub fn merge_seen(&mut self, summary: &Seen, entry: &mut Vec<u8>) {
+        if self.state.history.add(summary) {
+            Entry::put_merged(summary, entry);
+        }
+    }
+
+    /// Writes tombstones for the strings that have lost to another type, into the open batch (R20).
+    #[inline]
+    pub(crate) fn restore_floors(&mut self, now: WallTime) {
+        if !self.is_busy() {
+            let Self { state, batch, removed, .. } = self;
+            LostFloors::restore(&mut Writer { state, batch, removed, now, steps: 0 });
+        }
+    }
+}
