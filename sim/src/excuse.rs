@@ -65,9 +65,9 @@ crate::tally::counted! {
         TransactionResharded,
         /// An engine has put back an element that it took for a client that has left.
         ElementPutBack,
-        /// A blocked client got nil, and its element had been there for under 350 ms of its wait.
+        /// A blocked client has waited until its timeout, and its element came in the last 350 ms.
         ElementCameLate,
-        /// A blocked client got nil while its node, the leader or a link between them had a fault.
+        /// It has waited that long while its node, the leader or a link between them had a fault.
         WaitDisturbed,
         /// The model does not know all notifications between two markers.
         UnknownNotifications,
@@ -81,5 +81,7 @@ crate::tally::counted! {
         FloorBeforeUpgrade,
         /// A record has the same time as a string that lost to another type.
         TiedWithFloor,
+        /// A refused write is committed between the locks of a transaction and their end.
+        Locked,
     }
 }

@@ -479,3 +479,11 @@ pub(super) fn command_of(op: &[u8]) -> Option<Command<'_>> {
         _ => None,
     }
 }
+
+/// The keyspace and the words of the command in an operation, as a client would send them.
+pub(crate) fn words_of(op: &[u8]) -> Option<(Keyspace, Vec<&[u8]>)> {
+    let command = command_of(op)?;
+    let mut words = Vec::from([command.spec.name.split('|').next()?.as_bytes()]);
+    command.walk(|start, end| words.push(&op[start..end])).ok()?;
+    Some((if command.keyspace == Keyspace::USERS { Keyspace(0) } else { command.keyspace }, words))
+}

@@ -100,6 +100,18 @@ pub enum Flaw {
     HeldWriteDelaysAll,
     /// A sweep does not wait for a silent peer, although no limit is reached.
     SweptEarlyWithoutNeed,
+    /// A deposed leader refuses the writes of its own clients whose entries were replaced.
+    DeposedLeaderRefuses,
+    /// A deposed leader forwards a later command of a client before it knows the fate of a write.
+    RecalledWritePassed,
+    /// A snapshot replaces the log of a deposed leader that has not learnt where its term ended.
+    TermStartsNotSent,
+    /// A leader answers a repeated read although it has applied a later write of the same client.
+    RepeatedReadSeesLaterWrite,
+    /// A blocking command returns nil at its timeout, without a look at its keys.
+    NilWithoutLook,
+    /// The replies to forwarded writes end with the partitions that a resharding replaces.
+    RepliesEndWithPartition,
 }
 
 impl Flaw {

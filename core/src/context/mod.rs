@@ -32,12 +32,12 @@ use crate::raft::{self, Journal};
 use crate::resp::{Proto, Reply};
 use crate::ring::{Level, Ring};
 use crate::rng::Chance;
-use crate::session::{ENGINE, Sessions};
+use crate::session::{ENGINE, LAST_LOOK, Sessions};
 use crate::time::{Instant, Now, Span};
 use crate::wal::Wal;
 
 pub(crate) use receiver::{Arrival, Receiver};
-pub(crate) use request::{Origin, Request, always_answers_ok, writes};
+pub(crate) use request::{Caller, Origin, Request, StoredRequest, always_answers_ok, writes};
 pub(crate) use scan::{cursor_of, is_within_partition, partition_of_cursor, scan};
 pub(crate) use work::{Done, command_apart, open_apart};
 pub(crate) use written::Written;
@@ -446,8 +446,16 @@ impl Context<'_> {
             let answer = Answer { partition, life, attempt, id, fate, term, leader, bytes };
             return self.send_any_length(node, &Message::Answer(answer), bytes.len());
         }
-        self.counts.add_lookups((hits, misses));
+        self.count_lookups(origin, (hits, misses));
         self.answer_bytes(partition, origin, bytes);
+    }
+
+    /// Counts the hits and misses of a read, unless no client has asked for it.
+    #[inline(always)]
+    pub(crate) fn count_lookups(&mut self, origin: Origin, lookups: (u64, u64)) {
+        if origin.ticket().is_none_or(|it| it.client != ENGINE || it.part != LAST_LOOK) {
+            self.counts.add_lookups(lookups);
+        }
     }
 
     /// Answers a command of a partition with many bytes, which are not copied. For another node
@@ -522,7 +530,7 @@ impl Context<'_> {
         }
     }
 
-    /// A command was not applied. A client gets an error; another node may send the command again.
+    /// A command was not applied. Its sender may try again: another node, or a part of an engine.
     pub(crate) fn not_taken(
         &mut self,
         partition: PartitionId,

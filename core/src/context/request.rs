@@ -6,7 +6,8 @@ use crate::command::{Scope, Spec};
 use crate::entry::Forwarded;
 use crate::ids::{ClientId, EngineId, Keyspace, Life, NodeId, PartitionId, Term};
 use crate::message::{self, Answer, Fate, Message, Ticket};
-use crate::resp::{Args, Proto};
+use crate::resp::{Args, ArgsBuffer, Proto};
+use crate::time::Instant;
 
 /// A command for a partition, from any sender.
 #[derive(Clone, Copy, Debug)]
@@ -16,11 +17,44 @@ pub(crate) struct Request<'a> {
     pub(crate) keyspace: Keyspace,
     pub(crate) proto: Proto,
     pub(crate) args: Args<'a>,
-    /// Its permanent name, if it is a forwarded write.
+    /// Its permanent name, if it is a forwarded write. A read that is sent again may have the name
+    /// of a later write of its client, which it must not see.
     pub(crate) forwarded: Option<Forwarded>,
     /// Whether it is answered with OK once the leader has it on disk.
     pub(crate) local: bool,
 }
+
+/// A [`Request`] that owns its arguments.
+#[derive(Debug)]
+pub(crate) struct StoredRequest {
+    pub(crate) origin: Origin,
+    pub(crate) spec: &'static Spec,
+    keyspace: Keyspace,
+    pub(crate) proto: Proto,
+    pub(crate) args: Vec<u8>,
+    pub(crate) forwarded: Option<Forwarded>,
+    local: bool,
+    /// When it began to wait.
+    pub(crate) since: Instant,
+}
+
+impl StoredRequest {
+    pub(crate) fn new(request: &Request<'_>, since: Instant) -> Self {
+        let mut args = Vec::new();
+        request.args.put(&mut args);
+        let Request { origin, spec, keyspace, proto, forwarded, local, .. } = *request;
+        Self { origin, spec, keyspace, proto, args, forwarded, local, since }
+    }
+
+    pub(crate) fn request<'a>(&'a self, buffer: &'a mut ArgsBuffer) -> Request<'a> {
+        let Self { origin, spec, keyspace, proto, forwarded, local, .. } = *self;
+        let args = buffer.decode(&self.args).expect("it was encoded here");
+        Request { origin, spec, keyspace, proto, args, forwarded, local }
+    }
+}
+
+/// A connection of this node: its engine if that is another one, its id and its generation.
+pub(crate) type Caller = (Option<EngineId>, ClientId, u32);
 
 /// Whether a command changes anything.
 pub(crate) fn writes(spec: &Spec) -> bool {
@@ -74,7 +108,7 @@ impl Origin {
     }
 
     /// The client that waits for the answer, if it is connected to this node.
-    pub(crate) fn client(self) -> Option<(Option<EngineId>, ClientId, u32)> {
+    pub(crate) fn client(self) -> Option<Caller> {
         match self {
             Self::Client(ticket) => Some((None, ticket.client, ticket.generation)),
             Self::Engine(engine, ticket) => Some((Some(engine), ticket.client, ticket.generation)),
@@ -82,8 +116,12 @@ impl Origin {
         }
     }
 
-    /// Whether it is a command of this node's client that came after `earlier`, of the same client.
-    pub(crate) fn is_after(self, earlier: Ticket) -> bool {
-        matches!(self, Self::Client(ticket) | Self::Engine(_, ticket) if ticket.sequence > earlier.sequence)
+    /// The ticket of that client.
+    #[inline]
+    pub(crate) fn ticket(self) -> Option<Ticket> {
+        match self {
+            Self::Client(ticket) | Self::Engine(_, ticket) => Some(ticket),
+            Self::None | Self::Peer { .. } => None,
+        }
     }
 }

@@ -39,6 +39,7 @@ impl Engine {
         }
         // Answers of this turn end the round in the next one, which takes the held commands.
         clients.census.end_round(context.now.mono);
+        clients.reroute(partitions, context);
         clients.take_caught(partitions, context);
         clients.submitter.go_on(&clients.router, partitions, context);
         clients.transactions.go_on(partitions, context);
@@ -139,6 +140,7 @@ impl Engine {
         sooner(self.planner.due.then_some(now), "planner");
         sooner(self.ring.is_asked().then_some(now), "ring");
         sooner(clients.resharding.due, "resharding");
+        sooner(partitions.stranded.due(), "stranded");
         sooner(clients.blocked.wake(), "element");
         sooner(clients.census.wake(now), "census");
         sooner(clients.tracking.wake(now), "tracking");

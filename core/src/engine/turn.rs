@@ -340,12 +340,7 @@ impl Turn<'_> {
                 context.answer_long(Origin::Client(ticket), bytes);
             }
             Done::Opened { answer: Ok((answer, bytes)), .. } => {
-                if let Some(eventual) = partitions.touch_eventual(answer.partition) {
-                    eventual.on_answer(&answer, Some(bytes), context);
-                } else if let Some(partition) = partitions.get_mut(answer.partition) {
-                    partition.outbox.on_long_answer(&answer, bytes, context);
-                    partitions.touch(answer.partition);
-                }
+                partitions.on_long_answer(&answer, bytes, context);
             }
             Done::Plan(plan) => planner.take_plan(plan),
             Done::Freed => {}
@@ -424,7 +419,10 @@ impl Turn<'_> {
             let asked = Asked { spec, args, ticket, keyspace, proto, agreed, home: None };
             return clients.on_part(from, &asked, partitions, context);
         }
-        let origin = Origin::Engine(from, ticket);
+        // The engine of a partition that is gone returns the commands of the clients here.
+        let is_returned = partition.engine(context.config.engines) != context.config.engine;
+        let origin =
+            if is_returned { Origin::Client(ticket) } else { Origin::Engine(from, ticket) };
         let request =
             Request { origin, spec, keyspace, proto, args, forwarded: None, local: agreed.local };
         clients.router.dispatch(partition, &request, agreed, partitions, context);

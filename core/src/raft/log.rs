@@ -6,6 +6,7 @@ use alloc::sync::Arc;
 use alloc::vec::Vec;
 
 use crate::ids::{Index, Term};
+use crate::raft::term_starts::TermStarts;
 
 /// Entries share chunks of about this many bytes, so that dropping old ones moves nothing.
 const CHUNK: usize = 64 << 10;
@@ -25,6 +26,7 @@ pub(crate) struct Log {
     spare: Vec<Vec<u8>>,
     /// Bytes of all entries up to `before`.
     dropped: u64,
+    pub(super) starts: TermStarts,
 }
 
 #[derive(Clone, Debug)]
@@ -173,6 +175,10 @@ impl Log {
             let Some(entry) = self.entries.pop_front() else {
                 return;
             };
+            if entry.term > self.before_term && self.before > Index(0) {
+                let bytes = self.bytes_of(&entry).to_vec();
+                self.starts.keep((self.before, self.before_term), entry.term, bytes);
+            }
             self.before = self.before.next();
             self.before_term = entry.term;
             self.dropped = entry.end;

@@ -17,6 +17,7 @@ mod progress;
 mod repair;
 mod resend;
 mod sole;
+mod term_starts;
 #[cfg(test)]
 mod tests;
 mod unclean;

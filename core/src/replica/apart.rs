@@ -152,7 +152,7 @@ impl Replica {
             self.reads.on_done(number, *result, context);
             if has_borrowed {
                 // A former leader must not try the read again before it applies anything.
-                self.return_reads(outbox, context);
+                super::recall::all(self, outbox, context);
             }
             return;
         };

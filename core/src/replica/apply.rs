@@ -14,7 +14,7 @@ use crate::message::Fate;
 use crate::replica::changes::version_of;
 use crate::replica::forwarding::{Outbox, Verdict};
 use crate::replica::reads::Position;
-use crate::replica::{Replica, Waiter, verify_batch};
+use crate::replica::{Replica, Waiter, recall, verify_batch};
 use crate::resp::{ArgsBuffer, Proto, Reply};
 use crate::store::{Prefetch, Store, TOGETHER};
 use crate::time::{Stamp, WallTime};
@@ -198,6 +198,7 @@ impl Replica {
                 place = next;
                 continue;
             }
+            self.answer_earlier_reads(&waiter, forwarded, outbox, context);
             let mut reply = reply_for(&waiter, forwarded, &mut answer, context.config);
             let applying = command::Applying { now, version, steps, visited: context.visited, bug };
             let before = context.visited.get();
@@ -226,6 +227,34 @@ impl Replica {
         }
         (*context.scratch, self.applying.parts) = (answer, parts);
         self.note_cost(from, place, context);
+    }
+
+    /// A write is applied next. Answers the earlier reads of its client that have lost their leader,
+    /// because no other one could repeat them afterwards.
+    #[inline(always)]
+    fn answer_earlier_reads(
+        &mut self,
+        waiter: &Waiter,
+        forwarded: Option<Forwarded>,
+        outbox: &mut Outbox,
+        context: &mut Context<'_>,
+    ) {
+        match forwarded {
+            Some(write) if waiter.term < self.raft.term() || outbox.commands().is_rewound() => {
+                outbox.answer_reads_before(write, self, context);
+            }
+            None if !self.recalled.is_empty() => recall::committed(self, waiter.origin, context),
+            Some(_) | None => {}
+        }
+    }
+
+    /// The position that the store has reached. A write outside of turns counts as a whole entry.
+    pub(super) fn position(&self) -> Position {
+        match self.applying.place {
+            Some(place) => Position { index: self.applied.next(), place: place.number },
+            None if self.is_within_entry() => Position::after(self.applied.next()),
+            None => Position::after(self.applied),
+        }
     }
 
     /// Operations are applied up to `place`. `from`: their first place, and the items before them.
@@ -367,10 +396,9 @@ impl Replica {
         if planted!(WaiterByIndex, context.config.bug) {
             return;
         }
-        let (newest, leader) = (self.raft.term(), self.raft.leader());
         let dead = |waiter: &mut Waiter| waiter.index < index || waiter.term < term;
         while let Some(waiter) = self.waiters.pop_front_if(dead) {
-            context.not_taken(self.id, waiter.origin, Fate::Overwritten, newest, leader);
+            recall::overwritten(self, waiter.origin, context);
         }
     }
 
@@ -384,6 +412,7 @@ impl Replica {
             context.lose(self.id, waiter.origin);
         }
         while let Some(waiter) = self.waiters.pop_front_if(|waiter| waiter.index <= index) {
+            recall::forget(self, waiter.origin, context);
             context.lose(self.id, waiter.origin);
         }
     }

@@ -198,9 +198,12 @@ impl Replica {
         let lease = context.config.reads == Reads::Lease && self.raft.lease_holds(&context.raft());
         for mut command in waiting {
             if let Origin::Peer { node, .. } = command.origin {
-                // A node that does not hear this one gets no answer. It sends the command again.
+                // A node that does not hear this one gets no answer. It sends the command again,
+                // unless that is a message. After a cut, those arrive ahead of its next heartbeat.
                 let (peers, bug) = (&*context.peers, context.config.bug);
-                if !planted!(peers.connected(node), bug, DeafSubscriberWaits => peers.alive(node)) {
+                let stays = peers.connected(node)
+                    || command.spec.scope == Scope::Publish && peers.alive(node);
+                if !planted!(stays, bug, DeafSubscriberWaits => peers.alive(node)) {
                     continue;
                 }
             }

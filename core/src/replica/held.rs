@@ -14,17 +14,15 @@
 //! sends both again in the right order. A node that repeats the old order loses its claims.
 
 use alloc::collections::{BTreeMap, VecDeque};
-use alloc::vec::Vec;
 use core::hint::cold_path;
 
 use crate::command::Spec;
 use crate::config::planted;
-use crate::context::{Context, Origin, Request, writes};
-use crate::entry::Forwarded;
-use crate::ids::{ClientId, EngineId, Keyspace, Life, NodeId};
+use crate::context::{Context, Origin, Request, StoredRequest, writes};
+use crate::ids::{ClientId, EngineId, Life, NodeId};
 use crate::message::Fate;
 use crate::replica::{Outbox, Replica};
-use crate::resp::{ArgsBuffer, Proto};
+use crate::resp::ArgsBuffer;
 use crate::session::Holding;
 use crate::time::{Instant, Span};
 
@@ -34,7 +32,7 @@ const MOST_HELD: Span = Span::millis(250);
 /// The commands that a leader holds back.
 #[derive(Debug, Default)]
 pub(super) struct Held {
-    commands: VecDeque<Command>,
+    commands: VecDeque<StoredRequest>,
     /// The number of commands of each sender.
     senders: BTreeMap<Sender, usize>,
     /// Bytes of all commands.
@@ -56,35 +54,6 @@ impl Sender {
             Origin::Peer { node, .. } => Self::Node(node),
             Origin::None | Origin::Client(_) | Origin::Engine(..) => Self::Client(origin.client()),
         }
-    }
-}
-
-/// A [`Request`] that owns its arguments.
-#[derive(Debug)]
-pub(super) struct Command {
-    pub(super) origin: Origin,
-    pub(super) spec: &'static Spec,
-    keyspace: Keyspace,
-    pub(super) proto: Proto,
-    pub(super) args: Vec<u8>,
-    pub(super) forwarded: Option<Forwarded>,
-    local: bool,
-    /// When it first came.
-    since: Instant,
-}
-
-impl Command {
-    pub(super) fn new(request: &Request<'_>, since: Instant) -> Self {
-        let mut args = Vec::new();
-        request.args.put(&mut args);
-        let Request { origin, spec, keyspace, proto, forwarded, local, .. } = *request;
-        Self { origin, spec, keyspace, proto, args, forwarded, local, since }
-    }
-
-    pub(super) fn request<'a>(&'a self, buffer: &'a mut ArgsBuffer) -> Request<'a> {
-        let Self { origin, spec, keyspace, proto, forwarded, local, .. } = *self;
-        let args = buffer.decode(&self.args).expect("it was encoded here");
-        Request { origin, spec, keyspace, proto, args, forwarded, local }
     }
 }
 
@@ -129,18 +98,18 @@ impl Held {
     }
 
     /// Adds a command. One that comes again keeps its place, as far as its sender allows.
-    fn add(&mut self, command: Command, comes_again: bool) {
+    fn add(&mut self, command: StoredRequest, comes_again: bool) {
         let is_first = comes_again && !self.senders.contains_key(&Sender::of(command.origin));
         self.insert(if is_first { 0 } else { self.commands.len() }, command);
     }
 
-    fn insert(&mut self, at: usize, command: Command) {
+    fn insert(&mut self, at: usize, command: StoredRequest) {
         *self.senders.entry(Sender::of(command.origin)).or_default() += 1;
         self.bytes += command.args.len();
         self.commands.insert(at, command);
     }
 
-    fn remove(&mut self, at: usize) -> Command {
+    fn remove(&mut self, at: usize) -> StoredRequest {
         let command = self.commands.remove(at).expect("the caller has seen it");
         let sender = Sender::of(command.origin);
         let count = self.senders.get_mut(&sender).expect("its commands are counted");
@@ -169,7 +138,7 @@ impl Held {
     /// Drops the write at `at` and all later commands of its node, up to the one from `last`.
     /// Returns the origin of that write, or `None` if the node would not change the order.
     fn return_from(&mut self, at: usize, last: Origin) -> Option<Origin> {
-        let Command { origin, since, .. } = self.commands[at];
+        let StoredRequest { origin, since, .. } = self.commands[at];
         let Origin::Peer { node, life, id, .. } = origin else { return None };
         let repeated = self.returned.get(&node).is_some_and(|before| before.name == (life, id));
         // One refusal ends one attempt.
@@ -220,6 +189,7 @@ impl Replica {
     pub(crate) fn holding(&self) -> Holding {
         let mut held = self.reads.holding();
         held.commands += self.submissions.bytes + self.held.bytes + self.channels.memory();
+        held.commands += self.recalled.bytes();
         held
     }
 
@@ -255,7 +225,7 @@ impl Replica {
         if waits {
             context.sessions.room.take(request.args.encoded_len());
             context.sessions.tally.across.lock_waits += u64::from(self.participant.is_active);
-            self.held.add(Command::new(request, since), again.is_some());
+            self.held.add(StoredRequest::new(request, since), again.is_some());
         }
         waits
     }
@@ -281,7 +251,7 @@ impl Replica {
             let waits = held.first_write(sender, 0).is_some()
                 || is_next && self.participant.delays(request, context);
             if waits {
-                held.insert(ahead, Command::new(request, context.now.mono));
+                held.insert(ahead, StoredRequest::new(request, context.now.mono));
             }
             return waits;
         };
@@ -293,7 +263,7 @@ impl Replica {
             }
             self.blocked.claims.cancel(|waiter| waiter.node == node);
         }
-        self.held.add(Command::new(request, context.now.mono), false);
+        self.held.add(StoredRequest::new(request, context.now.mono), false);
         true
     }
 
@@ -356,23 +326,14 @@ impl Replica {
         if waits { self.held.deadline() } else { Some(now) }
     }
 
-    /// Passes the held commands on to the next leader, if this replica can no longer take them.
-    #[inline]
+    /// Passes the held commands on to the next leader.
     pub(super) fn return_held(&mut self, outbox: &mut Outbox, context: &mut Context<'_>) {
-        let leads = || self.raft.leads() && !self.is_corrupt();
-        if !self.held.commands.is_empty() && !leads() {
-            self.return_all_held(outbox, context);
-        }
-    }
-
-    #[cold]
-    fn return_all_held(&mut self, outbox: &mut Outbox, context: &mut Context<'_>) {
         let (term, leader, mut buffer) =
             (self.raft.term(), self.raft.leader(), ArgsBuffer::default());
         for command in core::mem::take(&mut self.held).commands {
             if let Origin::Peer { .. } = command.origin {
                 context.not_taken(self.id, command.origin, Fate::Overwritten, term, leader);
-            } else {
+            } else if !self.recalled.add(&command.request(&mut buffer), context) {
                 outbox.accept(self.id, &command.request(&mut buffer), context);
             }
         }

@@ -1,5 +1,6 @@
 //! One look of a read at the store: its reply, or why it has none yet.
 
+use alloc::vec::Vec;
 use core::cell::Cell;
 
 use crate::command::{self, Outcome, Reading, Scope};
@@ -8,6 +9,7 @@ use crate::context::read_queue::{awaits_room, room_for_reply};
 use crate::context::{Context, Request, scan};
 use crate::replica::Replica;
 use crate::replica::closing::refusal;
+use crate::replica::forwarding::OVERTAKEN;
 use crate::replica::reads::Found;
 use crate::resp::Reply;
 use crate::ring::Level;
@@ -54,7 +56,9 @@ impl Replica {
         let most = room_for_reply(request, self.reads.found_bytes, context);
         let mut reply = Reply::new(&mut bytes, *proto).within(most);
         let error = refusal(request, &self.store).or(is_locked.then_some(command::LOCKED));
-        let outcome = if let Some(error) = error {
+        let is_overtaken = request.forwarded.is_some_and(|write| self.answers.has_applied(write))
+            && !Flaw::RepeatedReadSeesLaterWrite.active(context.flaw);
+        let outcome = if let Some(error) = error.or(is_overtaken.then_some(OVERTAKEN)) {
             reply.error(error);
             Outcome::Done
         } else {
@@ -73,6 +77,19 @@ impl Replica {
         // With a share, replies are bounded by their real sizes.
         self.reads.finds.note(if context.sessions.room.is_limited() { 0 } else { bytes.len() });
         Found::Answer(bytes, found.get())
+    }
+
+    /// The reply to a read at the present place and time of the log, unless it takes longer.
+    pub(super) fn read_at_once(
+        &mut self,
+        request: &Request<'_>,
+        context: &mut Context<'_>,
+    ) -> Option<(Vec<u8>, command::Found)> {
+        let may = !self.is_corrupt() && !request.spec.runs_script();
+        match may.then(|| self.look(request, Some(self.applied_at()), context))? {
+            Found::Answer(reply, lookups) => Some((reply, lookups)),
+            Found::Overdue | Found::Long(_) | Found::Script => None,
+        }
     }
 
     #[inline(always)]

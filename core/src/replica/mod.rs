@@ -26,6 +26,7 @@ mod queries;
 mod reactions;
 mod read_order;
 mod reads;
+mod recall;
 mod recover;
 mod replay;
 mod reshard;
@@ -103,6 +104,7 @@ pub(crate) struct Replica {
     /// Whether some of them wait only for the disk here.
     has_local_writes: bool,
     reads: Reads,
+    recalled: recall::Recalled,
     queries: Vec<WaitingQuery>,
     authors: tracking::Authors,
     pub(crate) freshness: Freshness,
@@ -165,6 +167,7 @@ impl Replica {
             waiters: VecDeque::new(),
             has_local_writes: false,
             reads: Reads::default(),
+            recalled: recall::Recalled::default(),
             queries: Vec::new(),
             authors: tracking::Authors::default(),
             freshness: Freshness::default(),
@@ -237,6 +240,7 @@ impl Replica {
         (writes && !self.memory.write_order.admits(from, !takes_no_write, context))
             || open as usize + self.batch.bytes() + self.held.bytes() + self.submissions.bytes
                 > config.limits.uncommitted_bytes
+            || self.recalled.bytes() > config.limits.outbox_bytes
             || self.reads.len() + self.channels.len() + self.held.len()
                 >= config.limits.waiting_reads
             || !self.reads.fits(config.limits.waiting_bytes)
@@ -288,6 +292,9 @@ impl Replica {
             verify(bytes)?;
         }
         let last = self.raft.log.last();
+        if !self.waiters.is_empty() && self.raft.term() <= append.term {
+            recall::copy_writes(self, context);
+        }
         self.raft.on_append(from, append, &mut context.raft())?;
         if self.raft.is_led_by(from) {
             self.log_clock.follow(self.last_stamp(), append.age, context.now.mono);
@@ -311,6 +318,7 @@ impl Replica {
     /// Ends a turn of this partition: proposes, commits, applies, answers and sends, each once.
     pub(crate) fn finish(&mut self, outbox: &mut Outbox, context: &mut Context<'_>) {
         self.open_term(context);
+        self.pass_on_recalled(outbox, context);
         if self.participant.is_active {
             participant::unlock(self, context);
         }
@@ -324,6 +332,10 @@ impl Replica {
         self.mark_damage(context);
         self.raft.advance_commit(&mut context.raft());
         self.apply(outbox, context);
+        if outbox.awaits_own_log() {
+            outbox.flush_into(self, context);
+            self.propose_batch(context);
+        }
         if self.participant.is_active {
             participant::serve(self, context);
         } else if self.id == PartitionId::RING {
@@ -335,7 +347,6 @@ impl Replica {
         self.serve_reads(outbox, context);
         self.serve_channels(outbox, context);
         self.serve_blocked(context);
-        self.return_held(outbox, context);
         self.report_running(context);
         self.serve_queries(context);
         if self.raft.leads() {
@@ -352,6 +363,16 @@ impl Replica {
         self.release_log(context);
         self.store.free(context.config.limits.freed_pages);
         self.reads.end_turn();
+        recall::all(self, outbox, context);
+    }
+
+    /// Gives the outbox those commands of a former leadership that can go to the next leader.
+    #[inline]
+    fn pass_on_recalled(&mut self, outbox: &mut Outbox, context: &mut Context<'_>) {
+        recall::all(self, outbox, context);
+        if self.recalled.is_due() {
+            self.recalled.pass_on(self.id, outbox, context);
+        }
     }
 
     /// When this replica needs a turn even if nothing arrives.
@@ -386,7 +407,8 @@ impl Replica {
             sooner(repair);
         }
         let runs_script = self.scripts.has_reads() && !self.long_commands.has_write();
-        if self.has_part_due(config) || self.store.has_waste() || self.is_behind() || runs_script {
+        let has_work = runs_script || self.recalled.is_due() || self.is_behind();
+        if has_work || self.has_part_due(config) || self.store.has_waste() {
             sooner(Instant(now.mono.0 + 1));
         }
         if let Some(report) = self.long_commands.deadline() {

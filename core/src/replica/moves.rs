@@ -7,7 +7,7 @@ use crate::context::Context;
 use crate::context::read_queue::refuse_where;
 use crate::event::Event;
 use crate::ids::{Epoch, Index, PartitionId};
-use crate::replica::Replica;
+use crate::replica::{Outbox, Replica};
 use crate::wal::RecoveredPartition;
 
 impl Replica {
@@ -89,11 +89,12 @@ impl Replica {
         !self.raft.leads() && answered && applied && !is_read && context.wal.is_idle(self.id)
     }
 
-    /// Deletes this replica from memory.
-    pub(crate) fn delete(mut self, context: &mut Context<'_>) {
+    /// Deletes this replica from memory. The commands that it has kept go to the outbox.
+    pub(crate) fn delete(mut self, outbox: &mut Outbox, context: &mut Context<'_>) {
         // The next replica here numbers its reads anew.
         refuse_where(|partition, _| partition == self.id, context);
         self.lose_waiters(Index(u64::MAX), context);
+        self.pass_on_recalled(outbox, context);
         context.out.events.push(Event::ReplicaDeleted { partition: self.id });
         context.drop_apart(self);
     }

@@ -11,11 +11,10 @@ use crate::context::{Context, Origin, Request};
 use crate::entry::{self, Forwarded, Kind};
 use crate::event::{Event, MoveStep};
 use crate::ids::{Index, Keyspace, PartitionId};
-use crate::message::Fate;
 use crate::quorum::Config;
 use crate::raft::Raft;
 use crate::replica::retention::Retention;
-use crate::replica::{Replica, Waiter, participant};
+use crate::replica::{Replica, Waiter, participant, recall};
 use crate::resp::{Args, Proto};
 use crate::ring::Level;
 use crate::time::Stamp;
@@ -69,6 +68,21 @@ impl Batch {
 
     pub(crate) fn bytes(&self) -> usize {
         self.entry.len()
+    }
+
+    /// Its operations, back to back.
+    pub(super) fn operations(&self) -> &[u8] {
+        self.entry.get(entry::HEADER..).unwrap_or_default()
+    }
+
+    /// The receivers of their replies.
+    pub(super) fn origins(&self) -> impl DoubleEndedIterator<Item = (Origin, Proto)> {
+        self.waiters.iter().map(|&(origin, proto, _)| (origin, proto))
+    }
+
+    /// None of its writes is answered early, whatever its ack level is.
+    pub(super) fn reply_after_commit(&mut self) {
+        self.waiters.iter_mut().for_each(|(.., local)| *local = false);
     }
 
     /// Whether one more operation fits into it.
@@ -145,7 +159,10 @@ impl Replica {
         }
         match translated {
             None => encode_write(spec, *keyspace, args, entry, context),
-            Some(operation) => entry.extend_from_slice(&operation),
+            Some(operation) => {
+                entry.extend_from_slice(&operation);
+                self.recalled.keep_original(request, context);
+            }
         }
         command::spoil(entry, start + 4, context.config.bug, context.now.wall, &self.store);
         entry::finish_operation(entry, start);
@@ -368,7 +385,7 @@ impl Replica {
         planted!(stamp, context.config.bug, StampGoesBack => Stamp::at(context.now.wall))
     }
 
-    /// Proposes the batch, or its next part. If leadership was lost, refuses its writes.
+    /// Proposes the batch, or its next part. If leadership was lost, passes its writes on.
     pub(crate) fn propose_batch(&mut self, context: &mut Context<'_>) {
         if self.batch.is_empty() {
             return;
@@ -475,9 +492,9 @@ impl Replica {
     /// Proposes the rest of the batch as one entry.
     fn propose_rest(&mut self, context: &mut Context<'_>) {
         if !self.raft.leads() {
-            let (term, leader) = (self.raft.term(), self.raft.leader());
+            recall::copy_writes(self, context);
             for (origin, ..) in core::mem::take(&mut self.batch.waiters) {
-                context.not_taken(self.id, origin, Fate::Overwritten, term, leader);
+                recall::overwritten(self, origin, context);
             }
             self.batch.clear();
             return;

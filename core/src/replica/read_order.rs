@@ -5,13 +5,14 @@
 //! the earlier read a newer state.
 //!
 //! **Invariant: a read is not repeated once a later read of its client has seen the partition.**
-//! This file serves the clients of the leader's node. The outbox does the same for forwarded reads.
+//! So the reply to the later read stays with the leader or the outbox until the earlier one has its
+//! own, and both can be repeated. That delays nothing, because the client gets them in order.
 
 use alloc::collections::BTreeMap;
 
 use crate::command::spec::flag;
 use crate::command::{Scope, Spec};
-use crate::context::{Origin, writes};
+use crate::context::{Caller, Origin, writes};
 use crate::ids::{ClientId, EngineId};
 use crate::session::ENGINE;
 
@@ -44,9 +45,21 @@ impl LatestReads {
         })
     }
 
+    /// Whether a command is a read, and its client has one here.
+    pub(super) fn has_any(&self, origin: Origin, spec: &Spec) -> bool {
+        place_of(origin, spec).is_some_and(|(client, place)| {
+            self.0.get(&client).is_some_and(|latest| latest.0 == place.0)
+        })
+    }
+
     pub(super) fn clear(&mut self) {
         self.0.clear();
     }
+}
+
+/// The client of a command, if that is a read whose order matters.
+pub(super) fn reader(origin: Origin, spec: &Spec) -> Option<Caller> {
+    place_of(origin, spec).and(origin.client())
 }
 
 fn place_of(origin: Origin, spec: &Spec) -> Option<(Client, Place)> {

@@ -9,12 +9,13 @@ use crate::command::spec::flag;
 use crate::command::{self, LongCommand, LongResult, Spec};
 use crate::config::{self, Flaw, planted};
 use crate::context::{Context, Origin, Request};
+use crate::entry::Forwarded;
 use crate::ids::{Index, Keyspace};
 use crate::message::Fate;
-use crate::replica::Replica;
 use crate::replica::changes::anyone_tells;
 use crate::replica::forwarding::{OVERTAKEN, Outbox};
 use crate::replica::read_order::{LatestReads, PASSED};
+use crate::replica::{Replica, recall};
 use crate::resp::{Args, ArgsBuffer, Proto};
 use crate::session::Holding;
 use crate::time::{Span, WallTime};
@@ -50,6 +51,10 @@ pub(crate) struct WaitingRead {
     /// The clock of the log when it arrived. Writes that its client has sent since are no earlier,
     /// so the read never has to wait for the time to pass them.
     arrived: WallTime,
+    /// The first entry that may hold such a write.
+    next_entry: Index,
+    /// See [`Request::forwarded`].
+    forwarded: Option<Forwarded>,
     state: State,
     /// The round to confirm before it is answered; 0 if the lease held, or once it is confirmed.
     pub(super) round: u64,
@@ -90,12 +95,38 @@ impl WaitingRead {
         self.round > 0 || matches!(self.state, State::Waits)
     }
 
-    fn new(request: &Request<'_>, at: (Position, WallTime), state: State, round: u64) -> Self {
+    /// Whether it needs the leader, or an earlier read of its client does. Call it for all reads in
+    /// their order.
+    fn is_unfinished(&self, earlier: &mut LatestReads) -> bool {
+        if self.needs_leader() {
+            earlier.add(self.origin, self.spec);
+        }
+        self.needs_leader() || earlier.has_any(self.origin, self.spec)
+    }
+
+    fn new(
+        request: &Request<'_>,
+        at: (Position, WallTime, Index),
+        state: State,
+        round: u64,
+    ) -> Self {
         let mut args = Vec::new();
         request.args.put(&mut args);
-        let Request { origin, spec, keyspace, proto, .. } = *request;
-        let (position, arrived) = at;
-        Self { origin, spec, keyspace, proto, args, position, arrived, state, round }
+        let Request { origin, spec, keyspace, proto, forwarded, .. } = *request;
+        let (position, arrived, next_entry) = at;
+        Self {
+            origin,
+            spec,
+            keyspace,
+            proto,
+            args,
+            position,
+            arrived,
+            next_entry,
+            forwarded,
+            state,
+            round,
+        }
     }
 }
 
@@ -103,8 +134,8 @@ impl WaitingRead {
 #[derive(Debug)]
 pub(super) struct Reads {
     waiting: Vec<WaitingRead>,
-    /// The reads that have gone ahead of waiting ones.
-    ahead: LatestReads,
+    /// Those that still need this replica to lead. Later reads of their clients wait for them.
+    unfinished: LatestReads,
     /// Bytes in the answers of waiting reads.
     pub(super) found_bytes: usize,
     /// The expected size of the next reads.
@@ -118,8 +149,8 @@ pub(super) struct Reads {
 impl Default for Reads {
     fn default() -> Self {
         let finds = AnswerBudget::new(FIRST_FIND, 1);
-        let ahead = LatestReads::default();
-        Self { waiting: Vec::new(), ahead, found_bytes: 0, finds, turn_round: 0, renew: false }
+        let unfinished = LatestReads::default();
+        Self { waiting: Vec::new(), unfinished, found_bytes: 0, finds, turn_round: 0, renew: false }
     }
 }
 
@@ -220,15 +251,14 @@ impl Reads {
         self.waiting.iter().filter(runs).map(|read| read.origin)
     }
 
-    /// Takes out the reads that only a leader can finish. The others have seen the store under a
-    /// confirmed leadership, so their answers stay true.
+    /// Takes out the reads that only a leader can finish, and the later ones of their clients. The
+    /// others have seen the store under a confirmed leadership, so their answers stay true.
     fn take_unfinished(&mut self, corrupt: bool, context: &Context<'_>) -> Vec<WaitingRead> {
         let all = planted!(corrupt, context.config.bug, LongReadDropped => true);
-        let open = |read: &mut WaitingRead| all || read.needs_leader();
+        self.unfinished.clear();
+        let mut unfinished = LatestReads::default();
+        let open = |read: &mut WaitingRead| all || read.is_unfinished(&mut unfinished);
         let taken: Vec<WaitingRead> = self.waiting.extract_if(.., open).collect();
-        for read in &self.waiting {
-            self.ahead.add(read.origin, read.spec);
-        }
         for read in &taken {
             if let State::Found(bytes, _) | State::Ran(bytes) = &read.state {
                 self.found_bytes -= bytes.len();
@@ -248,7 +278,7 @@ impl Replica {
         }
         let lease = self.use_lease(context);
         if request.spec.has(flag::PUBSUB) {
-            let at = (Position::after(self.applied), self.applied_at());
+            let at = (Position::after(self.applied), self.applied_at(), self.batch_index());
             let command = WaitingRead::new(request, at, State::Waits, 0);
             context.sessions.room.take(command.memory());
             return self.accept_channel_command(command);
@@ -259,11 +289,11 @@ impl Replica {
         self.prepare_watch(request.spec, context);
         let needed = self.needed_by(request.spec, &request.args, context);
         let now = needed <= Position::after(self.applied);
+        let is_next = self.reads.is_empty()
+            || !self.reads.unfinished.has_any(request.origin, request.spec)
+            || Flaw::PassedReadRepeated.active(context.flaw);
         match now.then(|| self.look(request, None, context)) {
-            Some(Found::Answer(bytes, lookups)) if lease => {
-                if !self.reads.is_empty() {
-                    self.reads.ahead.add(request.origin, request.spec);
-                }
+            Some(Found::Answer(bytes, lookups)) if lease && is_next => {
                 context.answer_read(self.id, request.origin, &bytes, lookups);
                 *context.scratch = bytes;
             }
@@ -298,9 +328,13 @@ impl Replica {
             self.reads.waiting.iter().rev().find(|read| matches!(read.state, State::Waits));
         position = waiting.map_or(position, |read| position.max(read.position));
         self.batch.awaited |= position == Position::after(self.batch_index());
-        let at = (position, self.clock(context));
+        let at = (position, self.clock(context), self.batch_index());
         context.sessions.room.take(request.args.encoded_len());
-        self.reads.waiting.push(WaitingRead::new(request, at, state, round));
+        let read = WaitingRead::new(request, at, state, round);
+        if read.needs_leader() {
+            self.reads.unfinished.add(read.origin, read.spec);
+        }
+        self.reads.waiting.push(read);
     }
 
     /// Whether the lease holds. If it does not, or not for long, an entry will renew it: more reads
@@ -391,9 +425,8 @@ impl Replica {
         let mut waiting = reads.iter_mut().filter(|read| matches!(read.state, State::Waits));
         while let Some(read) = waiting.next().filter(|read| read.position <= position) {
             let args = buffer.decode(&read.args).expect("it was encoded here");
-            let WaitingRead { origin, spec, keyspace, proto, arrived, .. } = *read;
-            let request =
-                Request { origin, spec, keyspace, proto, args, forwarded: None, local: false };
+            let WaitingRead { origin, spec, keyspace, proto, arrived, forwarded, .. } = *read;
+            let request = Request { origin, spec, keyspace, proto, args, forwarded, local: false };
             read.state = match self.look(&request, Some(arrived), context) {
                 Found::Answer(bytes, lookups) => self.reads.keep(bytes, lookups, context),
                 Found::Long(command) => State::Runs(self.run_apart(command, origin, context)),
@@ -410,10 +443,8 @@ impl Replica {
         if self.reads.is_empty() {
             return;
         }
-        if !self.raft.leads() || self.is_corrupt() {
-            let unfinished = self.reads.take_unfinished(self.is_corrupt(), context);
-            self.give_back(unfinished, outbox, context);
-        }
+        recall::all(self, outbox, context);
+        self.reads.unfinished.clear();
         let waiting = core::mem::take(&mut self.reads.waiting);
         let confirmed = self.raft.confirmed_round();
         // A read that has met an overdue key looks again before each later write, which may be its
@@ -424,15 +455,13 @@ impl Replica {
             if read.round <= confirmed {
                 read.round = 0;
             }
-            if !self.reads.is_empty() && !read.needs_leader() {
-                self.reads.ahead.add(read.origin, read.spec);
-            }
+            let is_final = !read.is_unfinished(&mut self.reads.unfinished);
             match &mut read.state {
-                State::Found(found, lookups) if read.round <= confirmed => {
+                State::Found(found, lookups) if is_final => {
                     self.reads.found_bytes -= found.len();
                     context.answer_read(self.id, read.origin, found, *lookups);
                 }
-                State::Ran(found) if read.round <= confirmed => {
+                State::Ran(found) if is_final => {
                     self.reads.found_bytes -= found.len();
                     context.answer_long(read.origin, core::mem::take(found));
                 }
@@ -446,31 +475,27 @@ impl Replica {
                 }
             }
         }
-        if self.reads.is_empty() {
-            self.reads.ahead.clear();
-        }
         // Reads may have asked for another entry in this turn.
         self.propose_batch(context);
     }
 
-    /// Returns waiting reads to the outbox if this replica no longer leads, before later commands
-    /// of their clients.
-    pub(crate) fn return_reads(&mut self, outbox: &mut Outbox, context: &mut Context<'_>) {
-        let none = self.reads.is_empty() && self.channels.len() == 0;
-        if !none && (!self.raft.leads() || self.is_corrupt()) {
-            let mut waiting = self.reads.take_unfinished(self.is_corrupt(), context);
-            waiting.append(&mut self.channels.take_waiting());
+    /// Returns the reads and the commands on channels that only a leader can finish.
+    pub(super) fn return_reads(&mut self, outbox: &mut Outbox, context: &mut Context<'_>) {
+        let mut waiting = self.reads.take_unfinished(self.is_corrupt(), context);
+        waiting.append(&mut self.channels.take_waiting());
+        if !waiting.is_empty() {
             self.give_back(waiting, outbox, context);
         }
     }
 
-    /// Whether the client of a waiting read may have written one of its keys after it.
+    /// Whether a later write of its client may have changed the keys of a waiting read already.
     fn is_overtaken(&self, read: &WaitingRead, args: &Args<'_>, context: &Context<'_>) -> bool {
+        let reached = self.position();
+        let is_ahead = matches!(read.state, State::Waits) && read.position >= reached;
         let written = match read.origin {
+            _ if is_ahead || reached.index < read.next_entry => false,
             Origin::Client(ticket) => context.sessions.writes_after(ticket),
-            Origin::Engine(_, ticket) => self.waiters.iter().any(|waiter| {
-                waiter.origin.client() == read.origin.client() && waiter.origin.is_after(ticket)
-            }),
+            Origin::Engine(..) => !read.spec.has(flag::PUBSUB),
             Origin::None | Origin::Peer { .. } => false,
         };
         let last = |at| self.touched.last_write(args.at(at)).max(self.touched.last_write_of_all());
@@ -479,7 +504,7 @@ impl Replica {
         written && read.spec.keys_in(args).any(|(at, _)| after(at))
     }
 
-    /// Returns reads to the outbox, or to the node that forwarded them.
+    /// Passes reads on to the next leader, or returns them to the node that forwarded them.
     pub(super) fn give_back(
         &mut self,
         waiting: Vec<WaitingRead>,
@@ -488,9 +513,7 @@ impl Replica {
     ) {
         let (term, leader) = (self.raft.term(), self.raft.leader());
         let mut buffer = ArgsBuffer::default();
-        // The commands in the outbox came after these reads.
-        let written = outbox.commands().written();
-        outbox.commands().add_reads_to(&mut self.reads.ahead);
+        let sent = outbox.commands().sent_reads();
         for read in waiting {
             match read.origin {
                 Origin::Peer { .. } => {
@@ -499,20 +522,19 @@ impl Replica {
                 Origin::None => {}
                 Origin::Client(_) | Origin::Engine(..) => {
                     let args = buffer.decode(&read.args).expect("it was encoded here");
-                    let mut client = read.origin.client().into_iter();
-                    let overtaken = self.is_overtaken(&read, &args, context)
-                        || client.any(|client| written.by(client, read.spec, &args));
+                    let overtaken =
+                        read.forwarded.is_some() || self.is_overtaken(&read, &args, context);
                     let WaitingRead { origin, spec, keyspace, proto, .. } = read;
-                    let is_passed = self.reads.ahead.has_later(origin, spec)
-                        && !Flaw::PassedReadRepeated.active(context.flaw);
-                    if overtaken || is_passed {
+                    if overtaken || sent.has_later(origin, spec) {
                         let text = if overtaken { OVERTAKEN } else { PASSED };
                         context.answer(self.id, origin, proto, |reply| reply.error(text));
                         continue;
                     }
                     let (forwarded, local) = (None, false);
                     let request = Request { origin, spec, keyspace, proto, args, forwarded, local };
-                    outbox.push(&request, context);
+                    if !self.recalled.add(&request, context) {
+                        outbox.push(&request, context);
+                    }
                 }
             }
         }

@@ -7,7 +7,7 @@ use crate::config::{Bug, Flaw, planted};
 use crate::context::Context;
 use crate::event::StepDown;
 use crate::ids::Epoch;
-use crate::replica::{Outbox, Replica};
+use crate::replica::{Outbox, Replica, recall};
 use crate::resp::Args;
 use crate::ring::Phase;
 use crate::time::{Stamp, WallTime};
@@ -87,6 +87,6 @@ impl Replica {
         let mut reads = self.reads.take_waiting();
         reads.append(&mut self.channels.take_waiting());
         self.give_back(reads, outbox, context);
-        self.return_held(outbox, context);
+        recall::all(self, outbox, context);
     }
 }

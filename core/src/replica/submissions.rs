@@ -9,18 +9,17 @@ use alloc::vec::Vec;
 
 use crate::command::{Scope, Step};
 use crate::config::Flaw;
-use crate::context::{Context, Request};
+use crate::context::{Context, Request, StoredRequest};
 use crate::ids::{BatchId, PartitionId, Term};
 use crate::message::Fate;
 use crate::replica::Replica;
 use crate::replica::forwarding::Verdict;
-use crate::replica::held::Command;
 use crate::resp::ArgsBuffer;
 
 /// What the leader of partition 0 has got for its coordinator.
 #[derive(Debug, Default)]
 pub(crate) struct Submissions {
-    waiting: VecDeque<Command>,
+    waiting: VecDeque<StoredRequest>,
     /// Their bytes.
     pub(super) bytes: usize,
     /// Whether the first of them are in the coordinator's batch.
@@ -42,12 +41,12 @@ impl Submissions {
         if takes {
             self.bytes += request.args.encoded_len();
             context.sessions.room.take(request.args.encoded_len());
-            self.waiting.push_back(Command::new(request, context.now.mono));
+            self.waiting.push_back(StoredRequest::new(request, context.now.mono));
         }
         takes
     }
 
-    fn pop(&mut self) -> Command {
+    fn pop(&mut self) -> StoredRequest {
         let command = self.waiting.pop_front().expect("the caller has seen it");
         self.bytes -= command.args.len();
         command
@@ -106,7 +105,7 @@ pub(crate) fn propose<'a>(
     replica.propose_whole(context);
     steps.for_each(|step| replica.push_operation(|entry| step.put(entry)));
     for reply in replies {
-        let Command { origin, proto, forwarded, .. } = replica.submissions.pop();
+        let StoredRequest { origin, proto, forwarded, .. } = replica.submissions.pop();
         replica.batch.push((origin, proto), forwarded, |entry| Step::Reply(reply).put(entry));
     }
     replica.submissions.has_batch &= replies.is_empty();

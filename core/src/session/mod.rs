@@ -47,6 +47,8 @@ const FIRST_OPEN: usize = 16;
 
 /// Stands for the engine itself: it sends commands on behalf of clients that wait, and to reshard.
 pub(crate) const ENGINE: ClientId = ClientId(u32::MAX);
+/// The part in its tickets when it looks at the keys of a blocking command that has timed out.
+pub(crate) const LAST_LOOK: u16 = u16::MAX;
 
 /// The clients of one engine.
 #[derive(Debug, Default)]

@@ -40,12 +40,18 @@ impl Checkers {
         }
     }
 
-    /// The only call of a script has failed, or a write has met a lock. The log may have the
-    /// operation, which changed nothing.
+    /// The only call of a script has failed. The log may have the operation, which
+    /// changed nothing.
     pub fn failed_in_script(&mut self, id: OperationId) {
         if let Some(token) = write_token(self.history.operation(id)) {
             self.replies.had_no_effect(token);
         }
+    }
+
+    /// Whether a write is in a committed entry, or the logs cannot tell.
+    pub(crate) fn may_be_committed(&self, id: OperationId) -> bool {
+        let token = write_token(self.history.operation(id)).filter(|_| !self.replies.is_blind());
+        token.is_none_or(|token| self.replies.copies(token).is_some())
     }
 
     /// Checks the evictions that have just entered the log of a replica with this store.

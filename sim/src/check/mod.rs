@@ -6,6 +6,7 @@
 pub mod cluster_view;
 pub mod eventual;
 pub mod history;
+pub(crate) mod incidents;
 pub mod losses;
 pub mod lost_writes;
 pub mod observe;

@@ -75,6 +75,10 @@ pub(crate) struct Client {
     pub(crate) keyspace: Keyspace,
     /// The user that it is logged in as.
     pub(crate) user: Option<u8>,
+    /// When it got its last answer.
+    pub(crate) answered_at: Time,
+    /// When it asked for its last backup.
+    pub(crate) backup_since: Time,
     /// The last answer, for scenarios.
     pub(crate) last_answer: Option<String>,
     /// Whether its last answer was `CLUSTERDOWN`.
@@ -184,6 +188,8 @@ pub(crate) struct Known {
 pub(crate) struct Transaction {
     /// The counter that it watches.
     pub(crate) counter: Option<String>,
+    /// When its MULTI was answered, unless a command has got an error since.
+    pub(crate) clean_since: Option<Time>,
     /// The commands of a scenario since MULTI.
     pub(crate) queued: Option<Vec<Vec<String>>>,
 }

@@ -2,6 +2,7 @@
 
 mod ambush;
 mod answers;
+mod causes;
 pub(crate) mod client;
 pub(crate) mod commands;
 pub(crate) mod exchange;
@@ -22,6 +23,7 @@ use crate::check::appended_once::AppendedOnce;
 use crate::check::as_modelled::AsModelled;
 use crate::check::as_modelled::observers::Observed;
 use crate::check::heard::Heard;
+use crate::check::incidents::Incidents;
 pub(crate) use crate::check::resp as reply;
 use crate::check::retry_is_safe::RetryIsSafe;
 use crate::check::strictly_serializable::StrictlySerializable;
@@ -58,6 +60,7 @@ pub(crate) struct Connections {
     pub(crate) journals: AppendedOnce,
     pub(crate) serializable: StrictlySerializable,
     harm: harm::Harm,
+    incidents: Incidents,
     followed: Followed,
     ambush: Ambush,
     features: Features,
@@ -124,6 +127,8 @@ impl Clients<'_> {
             works: false,
             keyspace: Keyspace(0),
             user: None,
+            answered_at: 0,
+            backup_since: 0,
             last_answer: None,
             met_no_leader: false,
             served: BTreeSet::new(),
@@ -272,6 +277,7 @@ impl Connections {
             victims: Victims::default(),
             journals: AppendedOnce::default(),
             serializable: StrictlySerializable::default(),
+            incidents: Incidents::default(),
             followed: Followed::default(),
             ambush: Ambush::default(),
             features: Features::default(),

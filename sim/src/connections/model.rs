@@ -59,10 +59,10 @@ impl Clients<'_> {
         }
     }
 
-    /// Why a blocked client of a node may have got nil, although its keys had something for it.
+    /// Why a blocked client of a node may have waited until its timeout, although its keys had something for it.
     fn excuse_timeout(&self, node: usize, missed: &Missed) -> Option<Excuse> {
         let (machines, since) = (&*self.machines, missed.began.minus_ms(RECOVERS_MS));
-        let has_had = |millis| missed.ready.plus_ms(millis) <= Moment(machines.now);
+        let has_had = |millis| missed.ready.plus_ms(millis) <= missed.until;
         if !has_had(WAKES_MS) {
             return Some(Excuse::ElementCameLate);
         }
@@ -83,13 +83,17 @@ impl Clients<'_> {
     /// An engine has finished a turn.
     pub(crate) fn follow_logs(&mut self, node: usize, thread: usize, is_thorough: bool) {
         let engine = self.machines.nodes[node].threads[thread].engine.as_ref();
-        let Some(engine) = engine.filter(|_| self.connections.follows_logs) else { return };
+        if let Some(engine) = engine {
+            let (at, patience) = (Moment(self.machines.now), self.options.timing.patience);
+            self.connections.incidents.after_turn(at, (node, thread), engine, patience);
+        }
         let busy_until = self.machines.nodes[node].threads[thread].busy_until;
         if busy_until > self.machines.now + 5 * MS
             || !matches!(self.machines.drop_kind, DropKind::Off)
         {
             self.machines.network.hinder((node, node), busy_until);
         }
+        let Some(engine) = engine.filter(|_| self.connections.follows_logs) else { return };
         let (at, checker) = (Moment(self.machines.now), &mut self.connections.model);
         checker.clock_shows(at, NodeId(node as u32 + 1), engine.wall());
         let verdict = checker.after_turn(at, engine, is_thorough, &mut self.counts.rows);

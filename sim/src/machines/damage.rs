@@ -28,6 +28,7 @@ impl Context<'_> {
         let disk = &mut self.machines.nodes[node].threads[thread].disk;
         let Some((file, at)) = disk.damage(how, chance) else { return };
         self.machines.nodes[node].damaged = true;
+        self.machines.nodes[node].has_lost_disk = true;
         self.checkers.disk_damaged(NodeId(node as u32 + 1));
         self.eventual_disk_lost(node);
         let line = format_args!("disk: {} in {file:?} at {at}", how.name());
@@ -49,6 +50,7 @@ impl Context<'_> {
         }
         self.eventual_disk_lost(node);
         self.machines.nodes[node].damaged = true;
+        self.machines.nodes[node].has_lost_disk = true;
         tell!(self, Party::node(node), Kind::Harm, "disk: {}", how.name());
     }
 

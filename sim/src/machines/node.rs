@@ -45,6 +45,8 @@ pub(crate) struct Node {
     pub(crate) abandoned: bool,
     /// Whether bytes that it had acknowledged were damaged and not repaired yet.
     pub(crate) damaged: bool,
+    /// Whether that has ever happened. Then logs may know later lives of it than its disk does.
+    pub(crate) has_lost_disk: bool,
     /// Whether it is shutting down gracefully.
     pub(crate) retiring: bool,
     /// Whether its settings list no other node.
@@ -172,6 +174,7 @@ impl Node {
             disk_faults: DiskFaults { slowness: 1, ..DiskFaults::default() },
             abandoned: false,
             damaged: false,
+            has_lost_disk: false,
             retiring: false,
             alone: false,
             joined: false,

@@ -78,6 +78,12 @@ const WITNESSES: &[Witness] = &[
     witness!(OrphansLiveOn, "NoResurrection", "eventual_expired_elements_stay_expired"),
     witness!(HeldWriteDelaysAll, "Prompt", "eventual_held_write_delays_no_other_client"),
     witness!(SweptEarlyWithoutNeed, "LastWriteWins", "eventual_tombstone_waits_for_a_dead_peer"),
+    witness!(DeposedLeaderRefuses, "ErrorFits", "a_write_of_a_former_leader_is_overwritten"),
+    witness!(RecalledWritePassed, "expect", "a_deposed_leader_keeps_the_order_of_a_pipeline"),
+    witness!(TermStartsNotSent, "expect", "a_deposed_leader_learns_where_its_term_ended"),
+    witness!(RepeatedReadSeesLaterWrite, "Linearizable", "a_read_is_not_repeated_behind_a_write"),
+    witness!(NilWithoutLook, "AsModelled", "a_blocking_pop_outlasts_a_failover"),
+    witness!(RepliesEndWithPartition, "expect", "a_cut_off_node_misses_a_resharding"),
 ];
 
 thread_local! {

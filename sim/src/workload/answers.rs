@@ -10,7 +10,6 @@ use crate::connections::Clients;
 use crate::connections::client::{Pending, role};
 use crate::connections::reply::{self, Answer};
 use crate::coverage::Situation;
-use crate::queue::MS;
 use crate::workload::Workloads;
 use crate::workload::mixed::other_commands::OnAnswer;
 use crate::workload::mixed::transactions::outcome_of_exec;
@@ -32,6 +31,7 @@ impl Workloads {
                 Ok((answer, failed, used)) => {
                     let command = clients.begin_judging(client);
                     clients.check_retry(client, &rest[..used]);
+                    clients.check_cause(client, &rest[..used]);
                     if clients.connections[client].name.is_none()
                         && reply::has_lost_outcome(&rest[..used])
                     {
@@ -175,8 +175,7 @@ fn check_outcome(
     clients.check_unnoticed(client, bytes);
     check_error(client, pending, bytes, clients);
     let (first, count) = pending.operations;
-    let meets_lock = bytes.ends_with(b"has locked the key; nothing was done\r\n");
-    for id in (first.0..first.0 + count).filter(|_| pending.uses.has_script() || meets_lock) {
+    for id in (first.0..first.0 + count).filter(|_| pending.uses.has_script()) {
         clients.checkers.failed_in_script(OperationId(id));
     }
 }
@@ -187,12 +186,10 @@ fn check_error(client: usize, pending: &Pending, error: &[u8], clients: &mut Cli
     if state.name.is_some() || state.has(role::EVENTUAL) {
         return;
     }
-    let fastest = 1_000_000 + options.clocks.ppm.max(options.clocks.fault_ppm);
     // The clients of the model send all commands, some of them with mistakes.
     let sends_all = state.has(role::MODELLED);
     let causes = Causes {
-        has_waited: (clients.machines.now - pending.since + MS) * fastest / 1_000_000
-            >= options.timing.patience.0,
+        has_waited: clients.has_waited(pending),
         may_be_full: clients.may_be_full(client, pending.since),
         wants_all: sends_all || clients.ack_of(client) == Ack::All,
         in_cluster_mode: state.in_cluster_mode,

@@ -11,23 +11,29 @@
 //! **Invariant: no element is taken for a client that has got a timeout.** So a timeout waits for
 //! the answer of a write that has begun. If the client disconnects meanwhile, the engine puts the
 //! element back.
+//!
+//! **Invariant: a client gets nil only if its keys had nothing for it after its timeout.** A silent
+//! leader proves nothing, so the engine then reads their lengths, and tries once more unless all
+//! are 0. Without a leader, the client gets the error of that read.
+
+mod wait;
 
 use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::vec::Vec;
 
-use crate::command::{self, Collected, Spec, awaited_keys, put_back, timeout};
-use crate::config::planted;
+use crate::command::{self, put_back, timeout};
+use crate::config::{Flaw, planted};
 use crate::context::{Context, writes};
 use crate::engine::clients::questions::{Place, Questions};
-use crate::engine::clients::router::{Router, homes_of, partition_of};
+use crate::engine::clients::router::homes_of;
 use crate::engine::clients::{Asked, Clients, across};
 use crate::engine::partitions::Partitions;
 use crate::event::Event;
-use crate::ids::{ClientId, Key, Keyspace, PartitionId};
-use crate::message::{Agreed, Query, Question, Ticket};
-use crate::resp::{Args, ArgsBuffer, Proto, Reply, Value, decode};
-use crate::session::ENGINE;
+use crate::ids::{ClientId, PartitionId};
+use crate::message::{Query, Question};
+use crate::resp::{ArgsBuffer, Reply, Value, decode};
 use crate::time::{Instant, Span};
+use wait::{Homes, State, Wait};
 
 /// Clients of one engine that may wait at a time.
 const MOST: usize = 65_536;
@@ -50,106 +56,6 @@ pub(in crate::engine) struct Blocked {
     pub(in crate::engine) questions: Questions,
 }
 
-#[derive(Debug)]
-struct Wait {
-    ticket: Ticket,
-    homes: Homes,
-    keyspace: Keyspace,
-    proto: Proto,
-    args: Vec<u8>,
-    /// When the leader was first asked.
-    since: Option<Instant>,
-    /// `None`: no timeout.
-    until: Option<Instant>,
-    /// Whether CLIENT UNBLOCK has ended it with an error.
-    unblocked: bool,
-    /// Whether the command puts elements back.
-    puts_back: bool,
-    /// Whether the command has to run before the leader is asked.
-    runs_first: bool,
-    state: State,
-    /// When the engine checks the command again.
-    timer: Option<Instant>,
-}
-
-/// The partitions of a command.
-#[derive(Debug)]
-struct Homes {
-    /// Those of the keys that it waits for. There is at least one.
-    awaited: Vec<PartitionId>,
-    /// Whether its keys lie in several.
-    is_across: bool,
-}
-
-impl Homes {
-    /// `Err` is the error to reply with.
-    fn of(
-        (spec, keyspace, args): (&Spec, Keyspace, &Args<'_>),
-        client: ClientId,
-        context: &Context<'_>,
-    ) -> Result<Self, &'static str> {
-        let (partitioning, client) = (context.partitioning, context.sessions.client(client));
-        match partition_of(spec, args, keyspace, partitioning) {
-            Ok(home) => {
-                let awaited = [home.expect("the command names a key")].into();
-                Ok(Self { awaited, is_across: false })
-            }
-            Err(_) if across::is_offered(client, context.ring) => {
-                let keys = awaited_keys(spec, args).map(|name| Key { keyspace, name });
-                let homes: BTreeSet<_> = keys.map(|key| partitioning.home_of(key)).collect();
-                Ok(Self { awaited: homes.into_iter().collect(), is_across: true })
-            }
-            Err(text) => Err(text),
-        }
-    }
-}
-
-impl Wait {
-    /// Sends the command, which has this number, on behalf of its client.
-    fn run(
-        &self,
-        number: u64,
-        router: &Router,
-        partitions: &mut Partitions,
-        context: &mut Context<'_>,
-    ) {
-        let (Self { keyspace, proto, .. }, mut buffer) = (self, ArgsBuffer::default());
-        let args = buffer.decode(&self.args).expect("it was encoded here");
-        let ticket = Ticket { client: ENGINE, generation: 0, sequence: number, part: 0 };
-        if self.homes.is_across {
-            let words = Collected::of(*keyspace, &args).finish();
-            return across::send((ticket, *proto), &words, router, partitions, context);
-        }
-        let Ok(spec) = command::resolve(&args) else { unreachable!("it was resolved") };
-        let (keyspace, proto, agreed) = (*keyspace, *proto, Agreed::default());
-        let asked = Asked { spec, args, ticket, keyspace, proto, agreed, home: None };
-        router.ask(self.homes.awaited[0], &asked, 0, &args, partitions, context);
-    }
-
-    /// Whether its element goes into another list, or stays in a stream. Then it is safe, whatever
-    /// happens to the client.
-    fn moves(&self) -> bool {
-        let mut buffer = ArgsBuffer::default();
-        let name = buffer.decode(&self.args).expect("it was encoded here").at(0);
-        name.eq_ignore_ascii_case(b"blmove")
-            || name.eq_ignore_ascii_case(b"brpoplpush")
-            || command::lookup(name).is_some_and(Spec::may_wait_for_entries)
-    }
-}
-
-/// The progress of a command.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum State {
-    /// The client has earlier commands without an answer.
-    Behind,
-    /// The leader was asked for an element.
-    Asked,
-    /// There is an element.
-    Ready,
-    /// The command was sent to take the element.
-    Running,
-}
-
 impl Blocked {
     pub(super) fn len(&self) -> usize {
         self.clients.len()
@@ -157,7 +63,7 @@ impl Blocked {
 
     /// Whether a command is on its way to take an element, or to put it back.
     pub(super) fn is_taking(&self) -> bool {
-        self.waits.values().any(|wait| wait.state == State::Running)
+        self.waits.values().any(|wait| matches!(wait.state, State::Running | State::Looking { .. }))
     }
 
     /// When a turn is needed even if nothing arrives.
@@ -194,7 +100,7 @@ impl Blocked {
     pub(in crate::engine) fn end(&mut self, client: ClientId, error: bool, now: Instant) -> bool {
         let Some(number) = self.clients.get(&client).copied() else { return false };
         let wait = self.waits.get_mut(&number).expect("its client waits");
-        (wait.until, wait.unblocked) = (Some(now), error);
+        (wait.until, wait.unblocked, wait.may_end) = (Some(now), error, true);
         if wait.state == State::Asked {
             self.set(number, State::Asked, Some(now));
         }
@@ -222,7 +128,7 @@ impl Blocked {
     /// A command has found nothing, so the leader is asked. XREAD may have found the last ids.
     fn ask_next(&mut self, number: u64, last_ids: Option<&[u8]>, now: Instant) {
         let wait = self.waits.get_mut(&number).expect("its answer has come");
-        wait.runs_first = false;
+        (wait.runs_first, wait.may_end) = (false, wait.may_end || wait.is_last_try);
         if let Some(last_ids) = last_ids {
             let mut buffer = ArgsBuffer::default();
             let first = buffer.decode(&wait.args).expect("it was encoded here");
@@ -282,7 +188,6 @@ impl Clients {
         let number = blocked.last;
         let (since, until) = (None, span.map(|span| now.plus(span)));
         let (state, timer, args) = (State::Behind, Some(now), command::first_try(spec, args));
-        let (unblocked, puts_back) = (false, false);
         let wait = Wait {
             ticket,
             homes,
@@ -291,8 +196,10 @@ impl Clients {
             args,
             since,
             until,
-            unblocked,
-            puts_back,
+            unblocked: false,
+            may_end: Flaw::NilWithoutLook.active(context.flaw),
+            is_last_try: false,
+            puts_back: false,
             runs_first,
             state,
             timer,
@@ -383,9 +290,14 @@ impl Clients {
             State::Behind if !context.sessions.is_first(wait.ticket) => {
                 self.blocked.set(number, State::Behind, Some(now.plus(CHECK_EVERY)));
             }
-            State::Behind if wait.runs_first && (wait.since.is_none() || !over) => {
+            State::Behind
+                if wait.runs_first && (wait.since.is_none() || !over || !wait.may_end) =>
+            {
                 wait.since.get_or_insert(now);
                 self.blocked.set(number, State::Ready, Some(now));
+            }
+            State::Behind | State::Asked if over && !wait.may_end => {
+                self.look_once_more(number, partitions, context);
             }
             State::Behind | State::Asked => {
                 if over {
@@ -399,6 +311,7 @@ impl Clients {
                 self.blocked.set(number, State::Asked, until);
             }
             State::Ready => {
+                wait.is_last_try = over;
                 wait.run(number, &self.router, partitions, context);
                 self.withdraw(number, partitions, context);
                 self.blocked.set(number, State::Running, None);
@@ -406,8 +319,24 @@ impl Clients {
                     self.end_blocked(number, put_nothing, context);
                 }
             }
-            State::Running => {}
+            State::Running | State::Looking { .. } => {}
         }
+    }
+
+    /// The time of a command is over.
+    fn look_once_more(
+        &mut self,
+        number: u64,
+        partitions: &mut Partitions,
+        context: &mut Context<'_>,
+    ) {
+        let now = context.now.mono;
+        self.withdraw(number, partitions, context);
+        if self.resharding.is_paused(now) {
+            return self.blocked.set(number, State::Behind, Some(now.plus(RETRY_AFTER)));
+        }
+        let state = self.blocked.waits[&number].look(number, &self.router, partitions, context);
+        self.blocked.set(number, state, None);
     }
 
     /// Asks the leader for an element.
@@ -449,10 +378,26 @@ impl Clients {
     pub(super) fn take_popped(&mut self, number: u64, answer: &[u8], context: &mut Context<'_>) {
         let Some(wait) = self.blocked.waits.get(&number) else { return };
         let (now, ticket) = (context.now.mono, wait.ticket);
+        let gone = !context.sessions.is_open(ticket);
         let answer = if wait.homes.is_across { across::only_reply(answer) } else { answer };
         let decoded = decode(answer).ok().flatten().map(|(value, _)| value);
-        let gone = !context.sessions.is_open(ticket);
+        let is_refused = matches!(decoded, Some(Value::Error(text)) if is_temporary(text));
         match decoded {
+            _ if is_refused && !gone && wait.has_lost_patience(context) => {
+                self.end_blocked(number, |reply| reply.raw(answer), context);
+            }
+            _ if let State::Looking { left, found } = wait.state => {
+                // A key of another type has nothing for the client. Other errors prove nothing.
+                let is_empty = answer == b":0\r\n" || answer.starts_with(b"-WRONGTYPE");
+                match (left - 1, found || !is_empty) {
+                    (0, true) => self.blocked.set(number, State::Ready, Some(now)),
+                    (0, false) if wait.unblocked => {
+                        self.end_blocked(number, put_unblocked, context)
+                    }
+                    (0, false) => self.end_blocked(number, put_nothing, context),
+                    (left, found) => self.blocked.set(number, State::Looking { left, found }, None),
+                }
+            }
             None => {
                 // The outcome is lost.
                 if gone && !wait.moves() {
@@ -469,13 +414,13 @@ impl Clients {
             }
             Some(Value::Null) if !gone => self.blocked.ask_next(number, None, now),
             Some(Value::Simple(ids)) if !gone => self.blocked.ask_next(number, Some(ids), now),
-            Some(Value::Error(text)) if !gone && is_temporary(text) => {
+            Some(_) if is_refused && !gone => {
                 self.blocked.set(number, State::Behind, Some(now.plus(RETRY_AFTER)));
             }
             Some(_) if !gone => {
                 self.end_blocked(number, |reply| reply.raw(answer), context);
             }
-            Some(Value::Error(text)) if wait.puts_back && is_temporary(text) => {
+            Some(_) if is_refused && wait.puts_back => {
                 self.blocked.set(number, State::Ready, Some(now.plus(RETRY_AFTER)));
             }
             Some(_) if planted!(TakenForNobody, context.config.bug) => {

@@ -371,7 +371,7 @@ pub(super) fn pass(
         partitions.touch(id);
     } else {
         // The engine of the client has another ring.
-        context.answer(id, request.origin, request.proto, |reply| reply.error(command::SEALED));
+        partitions.stranded.add(id, request, context.now.mono);
     }
 }
 

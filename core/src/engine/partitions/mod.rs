@@ -45,6 +45,7 @@ pub(super) struct Partitions {
     /// Bytes of log that are cheaper to keep than to replace by snapshots.
     cheap_log: u64,
     pub(super) shadows: shadows::Shadows,
+    pub(super) stranded: forwarding::Stranded,
 }
 
 impl Partitions {
@@ -236,6 +237,9 @@ impl Partitions {
         forward: &Forward<'_>,
         context: &mut Context<'_>,
     ) -> Result<(), Malformed> {
+        if self.stranded.on_forward(from, forward, context) {
+            return Ok(());
+        }
         let replica = self.replica_mut(forward.partition);
         if forwarding::receive(from, forward, replica, context)? {
             self.touch(forward.partition);
@@ -247,10 +251,29 @@ impl Partitions {
     pub(super) fn on_answer(&mut self, answer: &Answer<'_>, context: &mut Context<'_>) {
         if let Some(eventual) = self.touch_eventual(answer.partition) {
             eventual.on_answer(answer, None, context);
-        } else if let Some(partition) = self.get_mut(answer.partition)
-            && partition.outbox.on_answer(answer, context)
-        {
+        } else if let Some(partition) = self.get_mut(answer.partition) {
+            if partition.outbox.on_answer(answer, context) {
+                self.touch(answer.partition);
+            }
+        } else {
+            self.stranded.on_answer(answer, answer.bytes, context);
+        }
+    }
+
+    /// The same for a long answer, which is not copied.
+    pub(super) fn on_long_answer(
+        &mut self,
+        answer: &Answer<'_>,
+        bytes: Vec<u8>,
+        context: &mut Context<'_>,
+    ) {
+        if let Some(eventual) = self.touch_eventual(answer.partition) {
+            eventual.on_answer(answer, Some(bytes), context);
+        } else if let Some(partition) = self.get_mut(answer.partition) {
+            partition.outbox.on_long_answer(answer, bytes, context);
             self.touch(answer.partition);
+        } else {
+            self.stranded.on_answer(answer, &bytes, context);
         }
     }
 

@@ -48,12 +48,18 @@ impl Coordinator {
         let mut sources = ring.partitioning().each_partition().map(Participant::Source);
         let copied = planted!(sources.all(is_ready), config.bug, FirstSourceSwitches => sources.any(is_ready));
         match reshard.phase {
-            Phase::Copying => return (copied && now >= self.not_before).then_some(Step::Pause),
+            Phase::Copying => {
+                let awaits = ring.nodes().any(|node| may_return(node, context));
+                return (copied && now >= self.not_before && !awaits).then_some(Step::Pause);
+            }
             Phase::Pausing => {
                 let has_paused = |node: &NodeId| {
                     (0..config.engines).all(|it| is_ready(Participant::Engine(*node, EngineId(it))))
                 };
                 let (paused, others): (Vec<_>, Vec<_>) = ring.nodes().partition(has_paused);
+                if !reshard.is_overdue() && others.iter().any(|node| may_return(*node, context)) {
+                    return Some(Step::Resume);
+                }
                 let awaited = |node: &NodeId| *node == config.node || context.seems_fit(*node);
                 if !others.iter().any(awaited) || (late && reshard.is_overdue()) {
                     self.paused_at.take_if(|_| late);
@@ -72,4 +78,10 @@ impl Coordinator {
             Step::Resume
         })
     }
+}
+
+/// Whether a node has fallen silent so recently that its clients still wait for the old partitions.
+fn may_return(node: NodeId, context: &Context<'_>) -> bool {
+    let peer = context.peers.peer(node).filter(|_| !context.seems_fit(node));
+    peer.is_some_and(|it| context.now.mono.since(it.changed_at) < context.config.timing.patience)
 }

@@ -205,7 +205,7 @@ impl RingFollower {
                     replica.resign(context);
                 } else if let Some(mut idle) = partition.replica.take_if(|it| it.is_idle(context)) {
                     self.former.keep(&mut idle, context.config.bug);
-                    idle.delete(context);
+                    idle.delete(&mut partition.outbox, context);
                     context.wal.clear(id, &mut context.out.disk);
                     (partition.deleted_at, partition.condemned) =
                         (Some(context.ring.epoch()), false);
@@ -282,7 +282,7 @@ impl Engine {
         if ring.is_fixed() {
             return;
         }
-        self.drop_partitions(out);
+        self.drop_partitions(before, out);
         let Self { shared, partitions, strays, clients, ring: follower, .. } = self;
         let context = &mut shared.context(out);
         neighbours::choose(context);
@@ -318,18 +318,27 @@ impl Engine {
     }
 
     /// Ends the partitions that the ring no longer has.
-    fn drop_partitions(&mut self, out: &mut Outputs) {
+    fn drop_partitions(&mut self, before: Option<&Ring>, out: &mut Outputs) {
         let context = &mut self.shared.context(out);
         for mut partition in self.partitions.take_dropped(context) {
             let id = partition.id;
+            let served = before.filter(|before| before.partitioning().has(id));
             if let Some(mut replica) = partition.replica.take() {
                 replica.abandon(&mut partition.outbox, context);
                 self.partitions.shadows.inherit(replica.take_shadowed());
                 self.ring.former.keep(&mut replica, context.config.bug);
-                replica.delete(context);
+                served
+                    .inspect(|it| self.partitions.stranded.keep_answers(&mut replica, it, context));
+                replica.delete(&mut partition.outbox, context);
                 self.ring.leftovers.insert(id, RecoveredPartition::default());
             }
-            partition.outbox.abandon(id, context);
+            if let Some(before) = served {
+                let nodes = before.row(id).nodes().collect();
+                self.partitions.stranded.add_all((id, nodes), &mut partition.outbox, context);
+            } else {
+                // Only the resharding that has been cancelled has sent commands there.
+                partition.outbox.lose_all(id, context);
+            }
             self.heartbeats.leads.note(id, partition.new_leader().unwrap_or_default());
             self.strays.note_target(&partition, context);
             self.ring.unsettled.remove(&id);

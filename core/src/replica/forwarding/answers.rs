@@ -6,6 +6,7 @@ use alloc::collections::{BTreeMap, VecDeque};
 use alloc::vec::Vec;
 
 use crate::bytes::{Malformed, Reader, put_bytes, put_u32, put_u64};
+use crate::entry::Forwarded;
 use crate::ids::{Life, NodeId};
 use crate::message::Sequence;
 use crate::session::LOST;
@@ -86,6 +87,12 @@ impl Answers {
         let length = *stream.lengths.get(at)? as usize;
         let start: usize = stream.lengths.iter().take(at).map(|length| *length as usize).sum();
         Some(stream.bytes.range(start..start + length).copied().collect())
+    }
+
+    /// Whether a write may have been applied: it was, or a later one of its node.
+    pub(crate) fn has_applied(&self, Forwarded { node, sequence, .. }: Forwarded) -> bool {
+        let stream = self.streams.get(&node);
+        stream.is_some_and(|it| (it.life, it.last) >= (sequence.life, sequence.number))
     }
 
     /// A copy that gives the same verdicts.

@@ -19,31 +19,35 @@
 //! answer to a later command says nothing about earlier ones.
 
 mod answers;
+mod early;
 mod former;
 mod no_leader;
 mod outbox;
 mod queue;
+mod stranded;
 mod write_order;
 
 use core::hint::cold_path;
 
 use crate::bytes::Malformed;
-use crate::command;
+use crate::command::{self, Spec};
 use crate::config::{Flaw, planted};
 use crate::context::read_queue::is_swamped;
 use crate::context::{Arrival, Context, Origin, Request, writes};
 use crate::entry::Forwarded;
 use crate::ids::{NodeId, PartitionId, Term};
 use crate::message::{Fate, Forward};
-use crate::replica::{Replica, anyone_tells};
+use crate::replica::{Replica, anyone_tells, recall};
 use crate::resp::{Args, ArgsBuffer};
 use crate::ring::Level;
 use crate::session::ENGINE;
 
 pub(crate) use answers::{Answers, LARGE_ANSWER, Verdict};
 pub(crate) use former::FormerReceivers;
+pub(super) use no_leader::NO_LEADER;
 pub(crate) use outbox::Outbox;
 pub(crate) use queue::OVERTAKEN;
+pub(crate) use stranded::Stranded;
 pub(super) use write_order::WriteOrder;
 
 /// Takes a command of this node's client. If the replica here cannot run it, the outbox sends it to
@@ -60,6 +64,10 @@ pub(crate) fn dispatch(
     if anyone_tells(request) {
         return replica.tell_changes(request, context);
     }
+    recall::all(replica, outbox, context);
+    if !replica.recalled.is_empty() && replica.recalled.holds(request, context) {
+        return;
+    }
     let reads = !write && replica.raft.leads();
     let accepts = replica.serves();
     let accepts = planted!(accepts, context.config.bug, ReadsAfterOrder => accepts || reads);
@@ -67,9 +75,11 @@ pub(crate) fn dispatch(
     let is_next = accepts
         && outbox.may_be_passed()
         && !(write && (replica.is_proposing() || replica.is_held()));
-    if write && moves_element(request) && !Flaw::PopWithoutNumber.active(context.flaw) {
+    if write
+        && moves_element(request.origin, request.spec)
+        && !Flaw::PopWithoutNumber.active(context.flaw)
+    {
         cold_path();
-        replica.return_reads(outbox, context);
         outbox.push_unordered(request, context);
         if is_next {
             context.counts.forwarded -= 1;
@@ -81,7 +91,6 @@ pub(crate) fn dispatch(
         return;
     }
     if !is_next {
-        replica.return_reads(outbox, context);
         outbox.accept(id, request, context);
     } else if write {
         replica.accept_write(request, context);
@@ -93,8 +102,8 @@ pub(crate) fn dispatch(
 /// Whether a write takes an element for a waiting client, or puts one back. Only its reply has the
 /// element. So it gets a number even at the leader, whose entry a snapshot may replace.
 #[inline]
-fn moves_element(request: &Request<'_>) -> bool {
-    matches!(request.origin.client(), Some((_, ENGINE, 0))) && !request.spec.may_wait_for_entries()
+fn moves_element(origin: Origin, spec: &Spec) -> bool {
+    matches!(origin.client(), Some((_, ENGINE, 0))) && !spec.may_wait_for_entries()
 }
 
 /// Takes a command of another node's client, or refuses it. Returns whether it was taken.
@@ -107,7 +116,7 @@ pub(crate) fn receive(
     let mut buffer = ArgsBuffer::default();
     let args: Args<'_> = buffer.decode(forward.args)?;
     let spec = command::resolve(&args).map_err(|_| Malformed)?;
-    if writes(spec) != forward.write.is_some() || spec.id == command::RING_APPLY {
+    if writes(spec) && forward.write.is_none() || spec.id == command::RING_APPLY {
         return Err(Malformed);
     }
     let Forward { partition, life, attempt, id, proto, keyspace, .. } = *forward;
@@ -147,7 +156,8 @@ pub(crate) fn receive(
         }
         Arrival::Late => return Ok(false),
     }
-    let local = forward.write.is_some_and(|write| receiver.is_unbroken(write)) && forward.local;
+    let write = forward.write.filter(|_| writes(spec));
+    let local = write.is_some_and(|write| receiver.is_unbroken(write)) && forward.local;
     replica.demand.note_forwarded(from);
     let forwarded = forward.write.map(|sequence| Forwarded { node: from, sequence, proto });
     let request = Request { origin, spec, keyspace, proto, args, forwarded, local };
@@ -155,7 +165,7 @@ pub(crate) fn receive(
         replica.tell_changes(&request, context);
     } else if replica.holds(&request, true, context) {
         return Ok(true);
-    } else if forwarded.is_some() {
+    } else if write.is_some() {
         replica.accept_write(&request, context);
     } else {
         replica.accept_read(&request, context);

@@ -3,7 +3,7 @@
 use crate::peers::Peers;
 use crate::raft::Raft;
 
-pub(super) const NO_LEADER: &str = "CLUSTERDOWN The partition has no leader; nothing was done";
+pub(crate) const NO_LEADER: &str = "CLUSTERDOWN The partition has no leader; nothing was done";
 
 /// Explains why there is no leader, and what the user can do.
 pub(super) fn why_no_leader(raft: &Raft, peers: &Peers) -> &'static str {

@@ -1,23 +1,26 @@
 //! The commands of this node's clients on their way to the leader of one partition.
 
+mod own_replica;
+mod replies;
+
 use alloc::vec::Vec;
 
 use crate::answer_budget::AnswerBudget;
 use crate::command;
 use crate::config::{Bug, EngineConfig, Timing, planted};
-use crate::context::{Context, Origin, Request, writes};
+use crate::context::{Context, Request, StoredRequest, writes};
 use crate::entry::Forwarded;
 use crate::ids::{Life, NodeId, PartitionId, Term};
 use crate::message::{Answer, Fate, Forward, Sequence};
 use crate::replica::Replica;
 use crate::replica::channels::repeat_latest_change;
+use crate::replica::forwarding::early::EarlyReplies;
 use crate::replica::forwarding::no_leader::{NO_LEADER, why_no_leader};
-use crate::replica::forwarding::queue::Queue;
-use crate::resp::{ArgsBuffer, Proto};
+use crate::replica::forwarding::queue::{Queue, Resend};
+use crate::resp::ArgsBuffer;
+use crate::ring::Level;
 use crate::time::{Instant, Span};
 
-/// Commands that may always be on their way, whatever the expected size of their answers.
-const LEAST_FLYING: usize = 16;
 /// The expected size of the first answers, in bytes.
 const FIRST_ANSWERS: usize = 64 << 10;
 
@@ -25,11 +28,14 @@ const FIRST_ANSWERS: usize = 64 << 10;
 #[derive(Debug)]
 pub(crate) struct Outbox {
     queue: Queue,
+    early: EarlyReplies,
     /// The receiver, the number of the attempt, and how many of its commands were sent.
     target: Option<(NodeId, Term)>,
     attempt: u64,
     place: u64,
-    /// The node that got the last command, unless its answers may be lost.
+    /// When the receiver last changed.
+    aimed_at: Instant,
+    /// The node that got the last command, unless it has restarted since.
     sent_to: Option<NodeId>,
     /// The first command of an attempt was lost or overtaken, so it travels alone now. Otherwise
     /// short commands might overtake a long one again and again.
@@ -46,15 +52,18 @@ pub(crate) struct Outbox {
     pause_until: Option<Instant>,
     /// Whether all its commands have come by [`Outbox::push_unordered`].
     is_unordered: bool,
+    awaits_own_log: bool,
 }
 
 impl Default for Outbox {
     fn default() -> Self {
         Self {
             queue: Queue::default(),
+            early: EarlyReplies::default(),
             target: None,
             attempt: 1,
             place: 0,
+            aimed_at: Instant::default(),
             sent_to: None,
             alone: false,
             quiet_since: Instant::default(),
@@ -64,6 +73,7 @@ impl Default for Outbox {
             ask: 0,
             pause_until: None,
             is_unordered: false,
+            awaits_own_log: false,
         }
     }
 }
@@ -125,54 +135,9 @@ impl Outbox {
         &self.queue
     }
 
-    /// Gives all commands to the replica here, in order, if it leads.
-    pub(crate) fn flush_into(&mut self, replica: &mut Replica, context: &mut Context<'_>) {
-        let here = self.target.is_some_and(|(node, _)| node == context.config.node);
-        if here && replica.is_corrupt() {
-            // It withholds answers. So all commands are sent again, even if it remains the leader.
-            self.target = None;
-        }
-        if self.queue.is_empty() || !replica.serves() || replica.is_proposing() || replica.is_held()
-        {
-            return;
-        }
-        let (node, life) = (context.config.node, context.life);
-        self.aim((node, replica.raft.term()));
-        if !self.resolve_unrepeatable(replica.id, context) {
-            return;
-        }
-        let settled = self.queue.settled();
-        let mut buffer = ArgsBuffer::default();
-        while !(replica.may_hold() && self.waits_for_claim(replica, context))
-            && let Some((id, item)) = self.queue.send_next(self.attempt)
-        {
-            let args = buffer.decode(&item.args).expect("it was encoded here");
-            let (spec, keyspace, proto) = (item.spec, item.keyspace, item.proto);
-            if let Some(number) = item.number {
-                let sequence = Sequence { life, number, settled };
-                let forwarded = Some(Forwarded { node, sequence, proto });
-                let origin = Origin::None;
-                let request =
-                    Request { origin, spec, keyspace, proto, args, forwarded, local: false };
-                replica.accept_write(&request, context);
-            } else {
-                let origin = item.origin;
-                let request =
-                    Request { origin, spec, keyspace, proto, args, forwarded: None, local: false };
-                replica.accept_read(&request, context);
-                self.queue.finish_here(id, self.attempt);
-            }
-        }
-    }
-
-    /// Whether the next command has to wait for a woken client, or for the end of a lock.
-    #[cold]
-    fn waits_for_claim(&mut self, replica: &Replica, context: &Context<'_>) -> bool {
-        let Some((item, deadline)) = self.queue.peek() else { return false };
-        let since = Instant(deadline.0.saturating_sub(context.config.timing.patience.0));
-        let mut buffer = ArgsBuffer::default();
-        replica.must_wait(&item.request(&mut buffer), since, replica.held.is_idle(), context)
-            && (!self.queue.advance_woken() || self.waits_for_claim(replica, context))
+    /// The memory of its commands, and of the replies that wait here.
+    pub(crate) fn memory(&self) -> usize {
+        self.queue.memory() + self.early.bytes()
     }
 
     /// Sends waiting commands to the known leader, as long as there is room for their answers.
@@ -185,6 +150,9 @@ impl Outbox {
     ) {
         if !self.queue.is_empty() {
             self.give_up_overdue(id, replica, context);
+        }
+        if self.early.bytes() > 0 {
+            self.release_early(context);
         }
         if self.queue.freed.capacity() > 0 {
             context.pool.offer(&mut core::mem::take(&mut self.queue.freed));
@@ -207,10 +175,10 @@ impl Outbox {
             None => self.whom_to_ask(id, context),
         };
         let Some(target) = target.filter(|(node, _)| *node != context.config.node) else { return };
-        self.aim(target);
+        self.aim(target, context);
         // A node that may not lead gets one command; its refusal names the leader.
         let most = if target.1 == Term(0) || self.alone { 1 } else { usize::MAX };
-        if !self.resolve_unrepeatable(id, context) {
+        if !self.resolve_unrepeatable(id, replica, context) {
             return;
         }
         let settled = self.queue.settled();
@@ -224,6 +192,7 @@ impl Outbox {
                 self.quiet_since = context.now.mono;
             }
             let (number, item) = self.queue.send_next(self.attempt).expect("it was just seen");
+            let named = item.number.or(item.before);
             let forward = Forward {
                 partition: id,
                 term: target.1,
@@ -231,7 +200,7 @@ impl Outbox {
                 attempt: self.attempt,
                 place: self.place,
                 id: number,
-                write: item.number.map(|number| Sequence { life: context.life, number, settled }),
+                write: named.map(|number| Sequence { life: context.life, number, settled }),
                 local: item.local,
                 proto: item.proto,
                 keyspace: item.keyspace,
@@ -252,19 +221,42 @@ impl Outbox {
     }
 
     /// Refuses commands that were sent and cannot be repeated. Returns false instead while their
-    /// receiver may still answer: a node may hear of a new leader before the last answers of the
-    /// old one arrive.
-    fn resolve_unrepeatable(&mut self, id: PartitionId, context: &mut Context<'_>) -> bool {
-        let EngineConfig { timing, bug, .. } = context.config;
-        let may_answer = || {
-            let recent = context.now.mono.since(self.quiet_since) < usual_silence(timing);
-            let connected = self.sent_to.is_some_and(|node| context.peers.connected(node));
-            planted!(recent && connected, *bug, OldLeaderNotAwaited => false)
+    /// replies may still come. A node may hear of a new leader before the last answers of the old
+    /// one arrive, and the replica here answers some reads when it applies the rest of that term.
+    fn resolve_unrepeatable(
+        &mut self,
+        id: PartitionId,
+        replica: Option<&Replica>,
+        context: &mut Context<'_>,
+    ) -> bool {
+        let Some((leader, term)) = self.target.filter(|_| self.queue.is_rewound()) else {
+            return true;
         };
-        let next = (self.attempt, self.sent_to == self.target.map(|(node, _)| node));
-        let Some(refusals) = self.queue.unrepeatable(next, may_answer) else {
-            return false;
+        let EngineConfig { timing, bug, node, .. } = context.config;
+        let is_recent = |since| context.now.mono.since(since) < usual_silence(timing);
+        // After a cut, the commands may only now reach their receiver.
+        let receiver = self.sent_to.and_then(|node| context.peers.peer(node));
+        let may_answer =
+            receiver.is_some_and(|it| it.alive && is_recent(it.changed_at.max(self.quiet_since)));
+        let lags = replica.is_some_and(|it| it.raft.log.term(it.applied) < Some(term));
+        let may_come = may_answer || lags && is_recent(self.aimed_at);
+        let may_come = planted!(may_come, *bug, OldLeaderNotAwaited => false);
+        let resend = Resend {
+            attempt: self.attempt,
+            is_same: self.sent_to == Some(leader),
+            checks_reads: leader == *node || context.ring.level() >= Level::RELEASE_0_4,
         };
+        self.refuse_unrepeatable(id, resend, may_come, context)
+    }
+
+    fn refuse_unrepeatable(
+        &mut self,
+        id: PartitionId,
+        resend: Resend,
+        may_come: bool,
+        context: &mut Context<'_>,
+    ) -> bool {
+        let Some(refusals) = self.queue.unrepeatable(resend, may_come) else { return false };
         for (refused, proto, text) in refusals {
             if let Some(origin) = self.queue.finish(refused) {
                 context.answer(id, origin, proto, |reply| reply.error(text));
@@ -274,9 +266,9 @@ impl Outbox {
     }
 
     /// Sends all commands to `target` from now on.
-    fn aim(&mut self, target: (NodeId, Term)) {
+    fn aim(&mut self, target: (NodeId, Term), context: &Context<'_>) {
         if self.target != Some(target) {
-            self.target = Some(target);
+            (self.target, self.aimed_at) = (Some(target), context.now.mono);
             self.pause_until = None;
             self.quiet_rounds = 0;
             self.queue.rewind();
@@ -386,17 +378,15 @@ impl Outbox {
         if answer.life != context.life {
             return false;
         }
-        if fate != Fate::Done {
+        // Word of later commands must not hide for ever that the oldest one is lost.
+        if fate != Fate::Done
+            && (id <= self.queue.first() || !self.queue.is_first_overdue(context.now.mono))
+        {
             self.heard(context);
         }
         match fate {
-            Fate::Done if !self.queue.admits(answer, context) => {}
-            Fate::Done => {
-                if let Some(origin) = self.complete(id, answer.bytes.len(), context) {
-                    context.counts.add_lookups(answer.lookups());
-                    context.answer_bytes(answer.partition, origin, answer.bytes);
-                }
-            }
+            Fate::Done if self.keeps(answer, answer.bytes, context) => {}
+            Fate::Done => self.deliver(answer, answer.bytes, context),
             Fate::Running => self.queue.note_running(id, attempt, context),
             Fate::Overwritten => {
                 if self.queue.rewind_to(id, attempt) {
@@ -456,60 +446,6 @@ impl Outbox {
         self.quiet_rounds = 0;
     }
 
-    /// Takes a long answer, without a copy.
-    pub(crate) fn on_long_answer(
-        &mut self,
-        answer: &Answer<'_>,
-        bytes: Vec<u8>,
-        context: &mut Context<'_>,
-    ) {
-        if answer.life == context.life
-            && self.queue.admits(answer, context)
-            && let Some(origin) = self.complete(answer.id, bytes.len(), context)
-        {
-            context.counts.add_lookups(answer.lookups());
-            context.answer_long(origin, bytes);
-        }
-    }
-
-    /// A command has an answer of `length` bytes. Returns its origin unless it was done before.
-    fn complete(&mut self, id: u64, length: usize, context: &mut Context<'_>) -> Option<Origin> {
-        let (oldest, length) = (self.queue.first(), self.queue.weight(id, length, context));
-        let origin = self.queue.finish(id)?;
-        self.alone = false;
-        if self.queue.first() != oldest {
-            self.heard(context);
-        }
-        // After a long answer, a few commands may still be on their way at a time. Otherwise all
-        // would wait behind the next long one.
-        self.answer_budget.note(length.min(context.config.limits.forwarded_bytes / LEAST_FLYING));
-        if self.queue.flying() == 0 {
-            // The leader has finished all work for this node.
-            self.pause_until = None;
-        }
-        Some(origin)
-    }
-
-    /// The origin of a command of the present attempt that has no answer yet.
-    pub(crate) fn origin(&self, attempt: u64, id: u64) -> Option<Origin> {
-        self.queue.origin(id).filter(|_| attempt == self.attempt)
-    }
-
-    /// Answers a write of this node that was applied here, whichever leader took it.
-    pub(crate) fn complete_write(
-        &mut self,
-        number: u64,
-        answer: &[u8],
-        partition: PartitionId,
-        context: &mut Context<'_>,
-    ) {
-        if let Some(id) = self.queue.find(number)
-            && let Some(origin) = self.complete(id, answer.len(), context)
-        {
-            context.answer_bytes(partition, origin, answer);
-        }
-    }
-
     /// Gives all commands up, because their outcomes are lost.
     pub(crate) fn lose_all(&mut self, id: PartitionId, context: &mut Context<'_>) {
         while let Some(origin) = self.queue.finish_first() {
@@ -518,23 +454,31 @@ impl Outbox {
         self.begin_attempt();
     }
 
-    /// Gives all commands up, because the ring has dropped their partition.
-    pub(crate) fn abandon(&mut self, id: PartitionId, context: &mut Context<'_>) {
-        while let (in_doubt, Some(origin)) =
-            (self.queue.is_first_in_doubt(), self.queue.finish_first())
-        {
-            if in_doubt {
-                context.lose(id, origin);
-            } else {
-                context.answer(id, origin, Proto::Resp2, |reply| reply.error(command::SEALED));
-            }
+    /// Takes out all commands, because the ring has dropped their partition. A write that a leader
+    /// may have taken has its name.
+    pub(super) fn drain(
+        &mut self,
+        id: PartitionId,
+        context: &mut Context<'_>,
+    ) -> Vec<StoredRequest> {
+        self.queue.rewind();
+        self.refuse_unrepeatable(id, Resend::default(), false, context);
+        let (node, life, settled) = (context.config.node, context.life, self.queue.settled());
+        let (mut all, mut buffer) = (Vec::new(), ArgsBuffer::default());
+        while let Some(item) = self.queue.item(self.queue.first()) {
+            let sequence = item.number.map(|number| Sequence { life, number, settled });
+            let forwarded =
+                sequence.map(|sequence| Forwarded { node, sequence, proto: item.proto });
+            let request = Request { forwarded, ..item.request(&mut buffer) };
+            all.push(StoredRequest::new(&request, context.now.mono));
+            self.queue.finish_first();
         }
+        all
     }
 
     /// Sends the commands to a node again, because they may be lost.
     pub(crate) fn peer_reset(&mut self, node: NodeId, bug: Bug) {
-        let was_receiver = self.sent_to.take_if(|sent_to| *sent_to == node).is_some();
-        if was_receiver && !planted!(RefusalOutlivesLife, bug) {
+        if self.sent_to == Some(node) && !planted!(RefusalOutlivesLife, bug) {
             self.queue.doubt_sent();
         }
         if self.target.is_some_and(|(target, _)| target == node) {
@@ -548,6 +492,12 @@ impl Outbox {
         }
     }
 
+    /// The same, and none of its answers will come.
+    pub(crate) fn peer_restarted(&mut self, node: NodeId, bug: Bug) {
+        self.peer_reset(node, bug);
+        self.sent_to.take_if(|sent_to| *sent_to == node);
+    }
+
     /// Answers commands that found no leader for too long with an error. A write that a leader may
     /// have taken waits until its outcome is known.
     fn give_up_overdue(
@@ -558,6 +508,9 @@ impl Outbox {
     ) {
         let mut unanswered = false;
         while let Some((overdue, proto)) = self.queue.next_overdue(context.now.mono) {
+            if self.deliver_early(overdue, context) {
+                continue;
+            }
             unanswered |= self.queue.is_flying(overdue);
             if let Some((spec, change)) = self.queue.subscription(overdue) {
                 repeat_latest_change(id, spec, &change, self, context);

@@ -1,24 +1,25 @@
 //! The commands of an outbox, in order, with their state. Positions in the queue move only over
 //! changed commands, so no turn visits all of them.
 
+mod repeat;
+
 use alloc::collections::{BTreeSet, VecDeque};
 use alloc::vec::Vec;
 
 use crate::bytes::BufferPool;
 use crate::command::{Scope, Spec};
-use crate::context::{Context, Origin, Request, Written, writes};
-use crate::ids::Keyspace;
-use crate::message::Answer;
-use crate::replica::read_order::{LatestReads, PASSED};
+use crate::context::{Caller, Context, Origin, Request, writes};
+use crate::ids::{Keyspace, PartitionId};
+use crate::replica::forwarding::moves_element;
+use crate::replica::read_order::{self, PASSED};
 use crate::resp::{ArgsBuffer, Proto};
 use crate::time::Instant;
+
+pub(super) use repeat::Resend;
 
 /// The answer to a read that cannot be repeated, because its client may have written the key since.
 pub(crate) const OVERTAKEN: &str =
     "TRYAGAIN The leader was lost before it answered, and the key was written since: read it again";
-/// The answer to a message that cannot be repeated, because subscribers may have it.
-const PERHAPS_PUBLISHED: &str =
-    "UNKNOWN The leader was lost before it answered: some subscribers may have the message";
 
 /// Buffers kept for later, at most, and their largest capacity.
 const SPARE: usize = 64;
@@ -37,6 +38,8 @@ pub(super) struct Item {
     pub(super) args: Vec<u8>,
     /// Its number among the writes, once a leader may have taken it.
     pub(super) number: Option<u64>,
+    /// For a read that is sent again: the number of a later write that it must not see.
+    pub(super) before: Option<u64>,
     /// See [`Request::local`].
     pub(super) local: bool,
     writes: bool,
@@ -44,6 +47,8 @@ pub(super) struct Item {
     attempt: u64,
     /// The leader of an earlier attempt may have taken it.
     in_doubt: bool,
+    /// The first attempt whose leader may have taken it.
+    first_attempt: u64,
     /// An earlier read of its client was sent again in this attempt.
     least_attempt: u64,
     /// A later read of its client was answered before this attempt.
@@ -93,6 +98,8 @@ pub(crate) struct Queue {
     overdue: u64,
     /// The latest attempt that has brought an answer.
     newest_answer: u64,
+    /// The same for the answers of leaders to reads, which may be ahead of the replica here.
+    newest_read: u64,
     /// Some items will be sent again.
     rewound: bool,
     /// The items before this id were here when a leader last refused some.
@@ -180,10 +187,12 @@ impl Queue {
             proto: request.proto,
             args,
             number: None,
+            before: None,
             local: request.local,
             writes: writes(request.spec),
             attempt: 0,
             in_doubt: false,
+            first_attempt: 0,
             least_attempt: 0,
             passed_before: u64::MAX,
             done: false,
@@ -225,6 +234,11 @@ impl Queue {
 
     /// Takes the next command to send, with its id. A write gets its number.
     pub(super) fn send_next(&mut self, attempt: u64) -> Option<(u64, &Item)> {
+        self.take_next(attempt, true)
+    }
+
+    /// The same, but a write gets a number only if it `needs_number`.
+    pub(super) fn take_next(&mut self, attempt: u64, needs_number: bool) -> Option<(u64, &Item)> {
         let (id, at) = loop {
             let (id, at) = (self.next, (self.next - self.first) as usize);
             if !self.items.get(at)?.done {
@@ -237,8 +251,9 @@ impl Queue {
         self.flying += 1;
         let item = &mut self.items[at];
         item.in_doubt |= item.attempt != 0;
+        item.first_attempt = if item.in_doubt { item.first_attempt } else { attempt };
         item.attempt = attempt;
-        if item.writes && item.number.is_none() {
+        if needs_number && item.writes && item.number.is_none() {
             self.numbered += 1;
             item.number = Some(self.numbered);
         }
@@ -276,10 +291,35 @@ impl Queue {
         self.item(id).filter(|item| !item.done).map(|item| item.origin)
     }
 
+    /// The client of a read that is not done, if its order matters.
+    pub(super) fn reader(&self, id: u64) -> Option<Caller> {
+        self.item(id).filter(|it| !it.done).and_then(|it| read_order::reader(it.origin, it.spec))
+    }
+
+    /// Whether a client waits for a write that has a number.
+    pub(super) fn has_numbered_write(&self) -> bool {
+        let mut sent = self.items.range(..(self.reached - self.first) as usize);
+        sent.any(|it| !it.done && it.number.is_some() && !moves_element(it.origin, it.spec))
+    }
+
+    /// Offers the commands that no leader can have taken, and finishes those that `take` takes.
+    pub(super) fn withdraw_unsent(&mut self, take: &mut dyn FnMut(&Request<'_>) -> bool) {
+        let mut buffer = ArgsBuffer::default();
+        for id in self.reached..self.first + self.items.len() as u64 {
+            if self.item(id).is_some_and(|item| !item.done && take(&item.request(&mut buffer))) {
+                self.finish(id);
+            }
+        }
+    }
+
     /// Whether an answer counts. Along the reads of a client, the attempts that answer them never
     /// fall. So an answer that is too old is ignored, and one that is too new fails its read.
-    pub(super) fn admits(&mut self, answer: &Answer<'_>, context: &mut Context<'_>) -> bool {
-        let Answer { partition, id, attempt, .. } = *answer;
+    pub(super) fn admits(
+        &mut self,
+        partition: PartitionId,
+        (id, attempt): (u64, u64),
+        context: &mut Context<'_>,
+    ) -> bool {
         let item = id.checked_sub(self.first).and_then(|at| self.items.get_mut(at as usize));
         let Some(item) = item.filter(|item| !item.done) else { return false };
         if attempt >= item.passed_before {
@@ -296,9 +336,17 @@ impl Queue {
         true
     }
 
-    /// Finishes a read that the replica here has taken in `attempt`.
+    /// A leader has answered a command in `attempt`.
+    #[inline]
+    pub(super) fn note_answer(&mut self, id: u64, attempt: u64) {
+        if attempt > self.newest_read && self.reader(id).is_some() {
+            self.newest_read = attempt;
+        }
+    }
+
+    /// Finishes a command that the replica here has taken in `attempt`.
     pub(super) fn finish_here(&mut self, id: u64, attempt: u64) {
-        self.newest_answer = attempt;
+        (self.newest_answer, self.newest_read) = (attempt, attempt);
         self.finish(id);
     }
 
@@ -329,9 +377,9 @@ impl Queue {
         Some(origin)
     }
 
-    /// Whether the oldest command may have had an effect.
-    pub(super) fn is_first_in_doubt(&self) -> bool {
-        self.items.front().is_some_and(|item| item.number.is_some() || item.may_be_published())
+    /// Whether the oldest command has waited for its whole patience.
+    pub(super) fn is_first_overdue(&self, now: Instant) -> bool {
+        self.items.front().is_some_and(|item| item.deadline <= now)
     }
 
     /// Gives up the oldest command.
@@ -414,85 +462,9 @@ impl Queue {
                 assert_eq!(number, self.numbered, "numbers rise along the queue");
                 self.numbered -= 1;
             }
+            item.before = None;
             self.reached -= 1;
         }
-    }
-
-    /// Commands that cannot be sent again, each with the error to answer. These are messages that a
-    /// leader may have published, and reads whose client has written the same key after them. That
-    /// write may be applied already, and the read must not find it. Nor may a read find a newer
-    /// state than a later one of its client. The other commands are sent again in `attempt`. If
-    /// the receiver `is_same`, so is such a passed read: its first answer may only be slow.
-    ///
-    /// `None` if one of them is unanswered, and its receiver `may_answer`.
-    pub(super) fn unrepeatable(
-        &mut self,
-        (attempt, is_same): (u64, bool),
-        may_answer: impl FnOnce() -> bool,
-    ) -> Option<Vec<(u64, Proto, &'static str)>> {
-        let (mut written, mut refused) = (Written::default(), Vec::new());
-        if !self.rewound {
-            return Some(refused);
-        }
-        let (mut buffer, mut answered) = (ArgsBuffer::default(), LatestReads::default());
-        for id in (self.next..self.reached).rev() {
-            let item = &mut self.items[(id - self.first) as usize];
-            let Some(client) = item.origin.client() else { continue };
-            if item.writes && item.number.is_some() {
-                written.add(
-                    client,
-                    item.spec,
-                    &buffer.decode(&item.args).expect("it was encoded here"),
-                );
-            } else if item.may_be_published() {
-                refused.push((id, item.proto, PERHAPS_PUBLISHED));
-            } else if item.is_answered {
-                answered.add(item.origin, item.spec);
-            } else if !item.writes && !item.done {
-                let args = buffer.decode(&item.args).expect("it was encoded here");
-                if written.by(client, item.spec, &args) {
-                    refused.push((id, item.proto, OVERTAKEN));
-                } else if answered.has_later(item.origin, item.spec) {
-                    item.passed_before = item.passed_before.min(attempt);
-                    refused.extend((!is_same).then_some((id, item.proto, PASSED)));
-                }
-            }
-        }
-        let unanswered = |id| self.item(id).is_some_and(|item| item.attempt != 0);
-        self.rewound = refused.iter().any(|(id, ..)| unanswered(*id)) && may_answer();
-        if self.rewound {
-            return None;
-        }
-        let mut repeated = LatestReads::default();
-        let again = (self.next - self.first) as usize..(self.reached - self.first) as usize;
-        for item in self.items.range_mut(again).filter(|item| !item.done) {
-            if repeated.add(item.origin, item.spec) && attempt < item.passed_before {
-                item.least_attempt = attempt;
-            }
-        }
-        Some(refused)
-    }
-
-    /// Adds the reads that are here to some others.
-    pub(in crate::replica) fn add_reads_to(&self, reads: &mut LatestReads) {
-        for item in &self.items {
-            reads.add(item.origin, item.spec);
-        }
-    }
-
-    /// The keys that the commands here will write, by client.
-    pub(in crate::replica) fn written(&self) -> Written {
-        let (mut written, mut buffer) = (Written::default(), ArgsBuffer::default());
-        for item in self.items.iter().filter(|item| item.writes) {
-            if let Some(client) = item.origin.client() {
-                written.add(
-                    client,
-                    item.spec,
-                    &buffer.decode(&item.args).expect("it was encoded here"),
-                );
-            }
-        }
-        written
     }
 
     /// The next overdue command that can be given up: a read, or a write that no leader can have
@@ -537,7 +509,7 @@ impl Queue {
         self.item(self.overdue.max(self.first)).map(|item| item.deadline)
     }
 
-    fn item(&self, id: u64) -> Option<&Item> {
+    pub(super) fn item(&self, id: u64) -> Option<&Item> {
         self.items.get(id.checked_sub(self.first)? as usize)
     }
 }

@@ -5,7 +5,7 @@ use alloc::vec::Vec;
 
 use super::{Making, Snapshots, stuck_after, unheard_after};
 use crate::bytes::{put_u64, put_u128};
-use crate::config::{EngineConfig, planted};
+use crate::config::{EngineConfig, Flaw, planted};
 use crate::context::Context;
 use crate::event::Event;
 use crate::ids::{Index, NodeId};
@@ -196,6 +196,9 @@ impl Replica {
         let Some(to) = making.to else { return };
         for (place, bytes) in making.window.iter().enumerate().skip(at) {
             let number = making.acked + place as u32;
+            if number == 0 && !making.force && !Flaw::TermStartsNotSent.active(context.flaw) {
+                self.raft.send_term_starts(to, &mut context.raft());
+            }
             let (right, bug) = (making.index_term, context.config.bug);
             let chunk = InstallSnapshot {
                 partition: self.id,

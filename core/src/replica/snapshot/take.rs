@@ -46,9 +46,12 @@ impl Replica {
             }
             return Ok(());
         }
+        // A deposed leader first applies what is committed, because its clients need the replies.
+        let owes_replies =
+            !self.waiters.is_empty() && self.applied < self.raft.commit() && !self.is_corrupt();
         let taking = self.snapshot.taking.as_mut().expect("it takes this snapshot");
         taking.heard_at = context.now.mono;
-        if self.memory.portion.lacks_snapshot_room {
+        if self.memory.portion.lacks_snapshot_room || chunk.done && owes_replies {
             // The leader sends the chunk again, and later a new snapshot, which may be smaller.
             return Ok(());
         }

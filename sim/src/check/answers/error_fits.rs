@@ -3,7 +3,7 @@
 //! Other checkers accept any refusal, as long as the command has no effect. So without this one, a
 //! cluster could refuse whatever it finds difficult.
 //!
-//! Finds: `GivesUpEarly`.
+//! Finds: `GivesUpEarly`, `DeposedLeaderRefuses`.
 
 /// The name in violations.
 pub const NAME: &str = "ErrorFits";
@@ -31,6 +31,74 @@ pub struct Causes {
     pub is_faultless: bool,
 }
 
+/// What the simulator has seen while a command waited.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Seen {
+    /// It has waited for the whole patience.
+    LongWait,
+    /// Its client had sent nothing for that long before it.
+    Idle,
+    /// A partition had no working leader, or its node no prompt link to one.
+    Outage,
+    /// The same, within the patience before it was sent.
+    EarlierOutage,
+    /// A later write of its connection may be committed.
+    LaterWrite,
+    /// Its connection has a later command, and an earlier release or a second fault is involved.
+    LaterCommandLost,
+    /// Its node had outdated partitions, or a leader had a seal.
+    Switch,
+    /// The locks of one batch have lasted for the whole patience.
+    StuckLocks,
+    /// The ring closes a keyspace, or has done so.
+    KindChange,
+    /// Its node has lost the entry or the number of a write, and no other node could tell it more.
+    RecordLost,
+    /// Clients have a limit of memory.
+    MemoryLimit,
+    /// It is of a kind that is never repeated: a message, or a command of a subscriber.
+    Unrepeatable,
+    /// A command of its transaction has got an error.
+    QueueError,
+}
+
+/// The errors that say nothing about the command itself: a part of the text, and the sets of causes
+/// of which one must be complete. The first row that matches counts.
+const TRANSIENT: [(&str, &[&[Seen]]); 16] = {
+    use Seen::{
+        EarlierOutage, Idle, KindChange, LaterCommandLost, LaterWrite, LongWait, MemoryLimit,
+        Outage, QueueError, RecordLost, StuckLocks, Switch, Unrepeatable,
+    };
+    [
+        ("has not asked for the next page", &[&[Idle]]),
+        ("TRYAGAIN The backup has failed", &[&[Outage], &[Switch], &[MemoryLimit], &[LongWait]]),
+        ("the key was written since", &[&[Outage, LaterWrite], &[LaterCommandLost]]),
+        ("a later read went ahead", &[&[LaterCommandLost]]),
+        ("TRYAGAIN The keys move", &[&[Switch]]),
+        ("has locked the key", &[&[StuckLocks]]),
+        ("TRYAGAIN The keyspace changes", &[&[KindChange]]),
+        ("no memory for the reply", &[&[MemoryLimit]]),
+        ("TRYAGAIN The ring cannot raise", &[&[EarlierOutage]]),
+        ("still being founded", &[&[EarlierOutage]]),
+        ("TRYAGAIN", &[&[LongWait, Outage]]),
+        ("CLUSTERDOWN", &[&[LongWait, Outage], &[LongWait, MemoryLimit]]),
+        ("LOADING", &[&[EarlierOutage]]),
+        ("UNKNOWN The leader was lost", &[&[Outage], &[Switch]]),
+        ("UNKNOWN The outcome", &[&[RecordLost], &[MemoryLimit], &[Unrepeatable, EarlierOutage]]),
+        ("because of previous errors", &[&[QueueError], &[KindChange]]),
+    ]
+};
+
+/// Checks an error that a failure or a change of the cluster has to explain. [`judge`] checks the
+/// others. Returns what is wrong, if anything.
+pub(crate) fn judge_transient(error: &[u8], is_seen: impl Fn(Seen) -> bool) -> Option<String> {
+    let error = String::from_utf8_lossy(error[1..].trim_ascii_end());
+    let (_, causes) = TRANSIENT.iter().find(|(part, _)| error.contains(part))?;
+    let lacks = causes.iter().map(|all| all.iter().find(|cause| !is_seen(**cause)));
+    let lacks: Vec<_> = lacks.collect::<Option<_>>()?;
+    Some(format!("a command gets `{error}`, but the run has shown none of {lacks:?}"))
+}
+
 /// Checks an error, with its leading `-`. Returns what is wrong, if anything.
 pub fn judge(error: &[u8], causes: Causes) -> Option<String> {
     let error = String::from_utf8_lossy(error[1..].trim_ascii_end());
@@ -55,6 +123,14 @@ pub fn judge(error: &[u8], causes: Causes) -> Option<String> {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_failover_alone_explains_no_refused_write() {
+        let error = b"-TRYAGAIN The write was not applied: leadership was lost";
+        assert!(judge_transient(error, |it| it != Seen::LongWait).is_some());
+        assert!(judge_transient(error, |it| it != Seen::Outage).is_some());
+        assert_eq!(judge_transient(error, |_| true), None);
+    }
 
     #[test]
     fn an_error_needs_its_cause() {

@@ -34,6 +34,9 @@ pub const NAME: &str = "ReplyMatchesCommit";
 
 /// The operation with which partition 0 logs a reply.
 const REPLY: u8 = 39;
+/// The operations that take and end the locks of a transaction across partitions.
+const LOCK: u8 = 36;
+const FINISH: u8 = 37;
 
 /// The place of a write in the log: larger is later, for one key.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -78,6 +81,9 @@ pub struct ReplyMatchesCommit {
     sealed: BTreeMap<PartitionId, Epoch>,
     /// The writes among `effects` that were committed there.
     under_seal: BTreeSet<LogPosition>,
+    /// The partitions whose committed logs end with locks, and the writes committed under locks.
+    locked: BTreeSet<PartitionId>,
+    under_locks: BTreeSet<LogPosition>,
     /// Where and when logs have lost their ends, and with them the numbers of forwarded writes.
     rollbacks: Vec<(PartitionId, Index, Moment)>,
     /// The tokens in committed decisions on transactions across partitions. They may be
@@ -87,12 +93,12 @@ pub struct ReplyMatchesCommit {
     evictions: Vec<Eviction>,
 }
 
-/// An entry with writes: its time, the offset of each token, and the end offset of each write.
+/// An entry with writes: its time, the offset of each token, and each write's end offset and kind.
 #[derive(Debug)]
 struct Written {
     at: Option<WallTime>,
     tokens: Vec<(u32, u32)>,
-    writes: Vec<(Option<Forwarded>, u32)>,
+    writes: Vec<(Option<Forwarded>, u32, Option<u8>)>,
 }
 
 impl ReplyMatchesCommit {
@@ -135,7 +141,7 @@ impl ReplyMatchesCommit {
             for (key, version) in batch::evicted(operation).unwrap_or_default() {
                 self.evictions.push(Eviction::new((partition, index), key, version));
             }
-            writes.push((forwarded, (start + end) as u32));
+            writes.push((forwarded, (start + end) as u32, operation.first().copied()));
         });
         if !writes.is_empty() || !tokens.is_empty() {
             vacant.insert(Written { at, tokens, writes });
@@ -168,13 +174,19 @@ impl ReplyMatchesCommit {
             }
         };
         let streams = self.streams.entry(partition).or_default();
-        for (forwarded, end) in written.writes {
+        for (forwarded, end, kind) in written.writes {
+            match kind {
+                Some(LOCK) => _ = self.locked.insert(partition),
+                Some(FINISH) => _ = self.locked.remove(&partition),
+                _ => {}
+            }
             let fresh = streams.take(forwarded);
             while let Some((token, place)) = tokens.next_if(|(_, place)| *place < end) {
                 note(token, place, fresh);
                 if fresh {
                     let write = LogPosition { partition, index, place: end };
                     self.effects.entry(token).or_default().insert(write);
+                    self.under_locks.extend(self.locked.get(&partition).map(|_| write));
                     if self.sealed.contains_key(&partition) {
                         self.under_seal.insert(write);
                     }
@@ -242,6 +254,8 @@ impl ReplyMatchesCommit {
                         && operation.invoked_at <= at
                 });
                 Excuse::Sealed.count_if(self.under_seal.contains(write))
+                    || Excuse::Locked
+                        .count_if(operation.refused() && self.under_locks.contains(write))
                     || Excuse::LostWrite.count_if(may_repeat)
             };
             let show =

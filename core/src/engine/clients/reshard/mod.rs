@@ -4,6 +4,7 @@
 //! * `exporter`: the records of these keys.
 //! * `shift`: the difference between the clocks of an old and a new log.
 //! * `pause`: each engine holds commands back for a moment, and moves its clients over.
+//! * `reroute`: an engine that has missed the pause sends its commands to the new partitions.
 //! * `ring::coordinator`: the leader of partition 0 begins the next phase once all of these are
 //!   ready.
 //!
@@ -12,6 +13,7 @@
 mod copier;
 mod exporter;
 mod pause;
+mod reroute;
 mod shift;
 
 use alloc::collections::BTreeMap;
@@ -38,6 +40,7 @@ pub(in crate::engine) struct Resharding {
     /// By old partition that is led here.
     copiers: BTreeMap<PartitionId, Copier>,
     pause: Option<Pause>,
+    pub(super) rerouting: reroute::Rerouting,
     /// Numbers the attempts of all copiers.
     attempts: u64,
     /// When a copier has more to do.
@@ -86,6 +89,18 @@ impl Resharding {
 }
 
 impl Clients {
+    /// Goes on with the commands whose partitions are gone.
+    #[inline]
+    pub(in crate::engine) fn reroute(
+        &self,
+        partitions: &mut Partitions,
+        context: &mut Context<'_>,
+    ) {
+        if partitions.stranded.due().is_some_and(|due| due <= context.now.mono) {
+            reroute::go_on(&self.router, partitions, context);
+        }
+    }
+
     /// Copies some keys. Partitions finish after this, and send them.
     #[inline]
     pub(in crate::engine) fn copy_keys(

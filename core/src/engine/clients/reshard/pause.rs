@@ -144,5 +144,6 @@ impl Clients {
         self.router.leaders_lost += 1;
         self.waits.switch(context);
         self.switch_blocked(context);
+        self.resharding.rerouting.begin(context.sessions);
     }
 }

@@ -1,8 +1,11 @@
 //! Tests of the queue of an outbox.
 
+use super::repeat::PERHAPS_PUBLISHED;
 use super::*;
 use crate::ids::ClientId;
 use crate::message::Ticket;
+
+const RESEND: Resend = Resend { attempt: 2, is_same: false, checks_reads: false };
 
 fn push(queue: &mut Queue, words: &[&[u8]]) {
     let (mut buffer, mut bytes) = (ArgsBuffer::default(), Vec::new());
@@ -65,7 +68,7 @@ fn writes_are_numbered_when_they_are_sent_and_keep_their_numbers_while_in_doubt(
 fn a_read_is_not_sent_again_behind_a_write_of_its_key() {
     let mut queue = queue("rwr");
     let overtaken = |queue: &mut Queue| -> Vec<u64> {
-        queue.unrepeatable((2, false), || false).unwrap().into_iter().map(|(id, ..)| id).collect()
+        queue.unrepeatable(RESEND, false).unwrap().into_iter().map(|(id, ..)| id).collect()
     };
     send(&mut queue, 1, 9);
     assert_eq!(overtaken(&mut queue), [], "nothing is sent again");
@@ -95,11 +98,8 @@ fn a_message_is_sent_again_only_if_no_leader_has_published_it() {
     assert_eq!(send(&mut queue, 1, 2).len(), 2);
     // The leader gives the first one back, and is lost before it answers the second one.
     assert!(queue.rewind_to(0, 1));
-    assert_eq!(queue.unrepeatable((2, false), || true), None, "the answer may still come");
-    assert_eq!(
-        queue.unrepeatable((2, false), || false).unwrap(),
-        [(1, Proto::Resp2, PERHAPS_PUBLISHED)]
-    );
+    assert_eq!(queue.unrepeatable(RESEND, true), None, "the answer may still come");
+    assert_eq!(queue.unrepeatable(RESEND, false).unwrap(), [(1, Proto::Resp2, PERHAPS_PUBLISHED)]);
     assert_eq!(queue.next_overdue(Instant(9)).map(|(id, _)| id), Some(0));
 }
 

@@ -311,6 +311,13 @@ impl AsModelled {
             Due::Permitted => Err(wrong(alone(), "no NOPERM by its rules".into())),
             Due::Refused(requests) => requests.iter().try_for_each(|it| self.writes.refused(it)),
             Due::Answer(work, answer) => {
+                let request = work.requests.first().filter(|_| !work.is_transaction);
+                if let Some((request, millis @ 1..)) =
+                    request.and_then(|it| Some((it, it.timeout()?)))
+                {
+                    let over = began.plus_ms(self.shortest(millis)).minus_ms(1);
+                    self.check_wait(request, [began, over, at], &partitionings);
+                }
                 let shown = || format!("`{work}` in keyspace {}", work.requests[0].keyspace);
                 let Err(right) = self.judge(client, reader, sent.at, &work, &answer) else {
                     return Ok(());
@@ -323,28 +330,52 @@ impl AsModelled {
                 Ok(())
             }
             Due::Timeout(request, millis) => {
-                let least = millis.saturating_mul(1_000_000) / (1_000_000 + self.drift_ppm);
+                let least = self.shortest(millis);
                 let shown = format!("`{request}` after {} ms", (at.0 - sent.at.0) / 1_000_000);
                 if (millis == 0 || at.plus_ms(1) < sent.at.plus_ms(least))
                     && self.unblocked_at < Some(sent.at)
                 {
                     return Err(wrong(shown, "no nil before its timeout".into()));
                 }
-                self.missed = self.look_back(&request, [began, at], &partitionings).map(|it| {
-                    let millis = (at.0 - it.ready.0) / 1_000_000;
-                    let right = format!("`{}`, which has been there for {millis} ms", it.right);
-                    (it, wrong(shown, right).1)
-                });
+                let over = sent.at.plus_ms(least).minus_ms(1).max(began);
+                let missed = self.look_back(&request, [began, at, at], &partitionings);
+                if let Some(it) =
+                    missed.filter(|it| it.ready <= over && self.unblocked_at < Some(sent.at))
+                {
+                    return Err(wrong(
+                        shown,
+                        format!("`{}`, which is there all the time", it.right),
+                    ));
+                }
+                self.check_wait(&request, [began, over, at], &partitionings);
                 self.writes.refused(&request)
             }
         }
     }
 
-    /// What a command has missed that has waited for a span of time, and has got nil.
+    /// How many milliseconds a timeout lasts by the fastest clock.
+    fn shortest(&self, millis: u64) -> u64 {
+        millis.min(u32::MAX.into()) * 1_000_000 / (1_000_000 + self.drift_ppm)
+    }
+
+    /// Notes it if nothing but its timeout has woken a client. The moments: when it began to wait,
+    /// its timeout, and its reply.
+    fn check_wait(&mut self, request: &Request, span: [Moment; 3], partitionings: &[Partitioning]) {
+        let missed = (span[1] <= span[2]).then(|| self.look_back(request, span, partitionings));
+        self.missed = missed.flatten().map(|it| {
+            let (right, millis) = (&it.right, it.until.0.saturating_sub(it.ready.0) / 1_000_000);
+            let what = format!(
+                "`{request}` waits until its timeout, but `{right}` was there for {millis} ms"
+            );
+            (it, what)
+        });
+    }
+
+    /// What a command has missed between the first two moments. The third is the present.
     fn look_back(
         &self,
         request: &Request,
-        span: [Moment; 2],
+        span: [Moment; 3],
         partitionings: &[Partitioning],
     ) -> Option<Missed> {
         let partitioning = partitionings.last()?;
@@ -360,7 +391,7 @@ impl AsModelled {
         let mut missed = logs.find_map(|log| self.waits.missed(request, span, (log, partitioning)));
         // A batch of transactions waits for its coordinator and for each participant.
         if let Some(missed) = missed.as_mut().filter(|_| needs_all) {
-            missed.stalled = self.logs.values().map(|log| log.pace.stalled(span[1])).max()?;
+            missed.stalled = self.logs.values().map(|log| log.pace.stalled(span[2])).max()?;
             missed.needs_majority = true;
         }
         missed.filter(|_| !Excuse::WaitDisturbed.count_if(partitionings.len() > 1))

@@ -201,7 +201,6 @@ impl Session {
             self.proto = if self.connection.speaks_resp3 { Proto::Resp3 } else { Proto::Resp2 };
             return self.expect(right, answer);
         }
-        // A client may reach its timeout without any word from a leader.
         if let (Some(millis), Ok(Some((Value::Null, _)))) = (request.timeout(), decode(answer)) {
             return Due::Timeout(request, millis);
         }

@@ -1,10 +1,10 @@
 //! Blocking commands. One may return nil only at its timeout, and only if its keys had nothing for
-//! it while their leader could have served it.
+//! it at some moment after that. It may wait that long only if their leader could not serve it.
 
 use std::collections::VecDeque;
 
+use driftless_core::PartitionId;
 use driftless_core::placement::Partitioning;
-use driftless_core::{Index, NodeId, PartitionId, ReplicaView, Role, Term};
 
 use super::log::Log;
 use super::request::{Request, Work};
@@ -12,14 +12,12 @@ use super::state::State;
 use crate::check::model::database::{Answer, Bytes, Value};
 use crate::check::observe::Moment;
 
-/// A leader that needs longer to apply an entry is stalled.
-const APPLIES_MS: u64 = 60;
 /// The time in which an undisturbed cluster serves a read.
 const READS_MS: u64 = 250;
 /// How long a leader may remember a client that waits no more, if messages are lost.
 const LINGERS_MS: u64 = 4_000;
 
-/// A blocking command has returned nil, although its keys have something for it.
+/// A blocking command has waited, although its keys have something for it.
 #[derive(Debug)]
 pub(crate) struct Missed {
     pub(crate) partition: PartitionId,
@@ -27,6 +25,8 @@ pub(crate) struct Missed {
     pub(crate) began: Moment,
     /// From then on, it has waited and could have had a reply.
     pub(crate) ready: Moment,
+    /// The end of the time that was looked at.
+    pub(crate) until: Moment,
     /// When the partition last had no leader, or a stalled one.
     pub(crate) stalled: Moment,
     /// The number of other commands to which the leader may have offered its element.
@@ -47,17 +47,19 @@ impl Waits {
         self.0.push_back((at, request.keys()));
     }
 
-    /// What a command has missed that has waited since `began`, and gets nil now.
+    /// What a command has missed that has waited since `began`, up to `until`.
     pub(super) fn missed(
         &self,
         request: &Request,
-        [began, now]: [Moment; 2],
+        [began, until, now]: [Moment; 3],
         (log, partitioning): (&Log, &Partitioning),
     ) -> Option<Missed> {
         let (site, keys) = (log.site(partitioning), request.keys());
         let steps = &log.steps[log.steps_since(began)];
+        let steps = &steps[..steps.partition_point(|(at, _)| *at <= until)];
         // An entry counts only if it comes after each id that `$` may stand for.
-        let first = steps.iter().take_while(|(at, _)| *at <= began.plus_ms(READS_MS));
+        let first =
+            steps.iter().take_while(|(at, _)| until == now || *at <= began.plus_ms(READS_MS));
         let mut forms: Vec<_> = first.filter_map(|it| with_last_ids(request, &it.1)).collect();
         forms.dedup_by(|one, other| one.words == other.words);
         let needs_majority = !forms.is_empty();
@@ -75,7 +77,7 @@ impl Waits {
         let rivals = self.0.iter().filter(|(_, others)| others.iter().any(|it| keys.contains(it)));
         let rivals = rivals.skip(1).count() as u64;
         let (partition, stalled) = (site.partition, log.pace.stalled(now));
-        Some(Missed { partition, began, ready, stalled, rivals, needs_majority, right })
+        Some(Missed { partition, began, ready, until, stalled, rivals, needs_majority, right })
     }
 }
 
@@ -96,31 +98,4 @@ pub(super) fn with_last_ids(request: &Request, state: &State) -> Option<Request>
         };
     }
     (fixed.words != request.words).then_some(fixed)
-}
-
-/// Watches whether the replicas of a partition follow one leader that keeps up with its log.
-#[derive(Debug, Default)]
-pub(super) struct Pace {
-    leader: (Term, Option<NodeId>),
-    /// An entry that the leader has yet to apply, and since when.
-    due: Option<(Index, Moment)>,
-    stalled: Moment,
-}
-
-impl Pace {
-    pub(super) fn follow(&mut self, at: Moment, view: &ReplicaView<'_>) {
-        let leader = (view.term, view.leader);
-        if leader != self.leader || view.leader.is_none() || view.corrupt {
-            *self = Self { leader, due: None, stalled: at };
-        }
-        if view.role == Role::Leader && self.due.is_none_or(|(index, _)| index <= view.applied) {
-            self.stalled = self.stalled(at);
-            self.due = (view.applied < view.last).then_some((view.last, at));
-        }
-    }
-
-    pub(super) fn stalled(&self, now: Moment) -> Moment {
-        let is_late = self.due.is_some_and(|(_, since)| since.plus_ms(APPLIES_MS) < now);
-        if is_late { now } else { self.stalled }
-    }
 }

@@ -1,0 +1,62 @@
+//! Replies to reads that arrive before the reply to an earlier read of the same client.
+//!
+//! They wait here, as if the network had delayed them. If the leader is lost meanwhile, all these
+//! reads go to the next one together, and so keep their order.
+
+use alloc::collections::{BTreeMap, BTreeSet};
+use alloc::vec::Vec;
+
+use crate::context::Caller;
+use crate::message::Answer;
+use crate::replica::forwarding::queue::Queue;
+
+/// An answer, and its bytes.
+pub(super) type Reply = (Answer<'static>, Vec<u8>);
+
+/// The early replies of one outbox.
+#[derive(Debug, Default)]
+pub(super) struct EarlyReplies {
+    /// By the id of the read.
+    replies: BTreeMap<u64, Reply>,
+    bytes: usize,
+    /// The reads with ids below `listed` that were open when a later reply came.
+    passed: BTreeSet<(Caller, u64)>,
+    listed: u64,
+}
+
+impl EarlyReplies {
+    pub(super) fn bytes(&self) -> usize {
+        self.bytes
+    }
+
+    /// Whether a command is a read, and its client waits for an earlier one.
+    pub(super) fn is_early(&mut self, id: u64, queue: &Queue) -> bool {
+        let Some(client) = queue.reader(id) else { return false };
+        if self.passed.len() > 2 * queue.len() {
+            self.passed.retain(|(_, read)| *read >= queue.first());
+        }
+        let unlisted = self.listed.max(queue.first())..id;
+        self.passed.extend(unlisted.filter_map(|read| Some((queue.reader(read)?, read))));
+        self.listed = self.listed.max(id);
+        let mut earlier = self.passed.range((client, queue.first())..(client, id));
+        earlier.next_back().is_some_and(|(_, read)| queue.reader(*read) == Some(client))
+    }
+
+    /// Keeps a reply, unless a later attempt has brought one.
+    pub(super) fn keep(&mut self, answer: &Answer<'_>, bytes: &[u8]) {
+        if self.replies.get(&answer.id).is_none_or(|(kept, _)| kept.attempt < answer.attempt) {
+            self.take(answer.id);
+            self.bytes += bytes.len();
+            self.replies.insert(answer.id, (Answer { bytes: &[], ..*answer }, bytes.to_vec()));
+        }
+    }
+
+    /// The lowest id from `from` on that has a reply here.
+    pub(super) fn next(&self, from: u64) -> Option<u64> {
+        self.replies.range(from..).next().map(|(id, _)| *id)
+    }
+
+    pub(super) fn take(&mut self, id: u64) -> Option<Reply> {
+        self.replies.remove(&id).inspect(|(_, bytes)| self.bytes -= bytes.len())
+    }
+}

@@ -1,0 +1,117 @@
+//! The outbox and the replica of its own node, which may lead, and applies its writes in any case.
+//!
+//! **Invariant: no client has writes with and without numbers in flight in one partition.** A new
+//! leader first finishes those that its predecessor may have taken. So it can pass the others on
+//! in their order if it is deposed in turn.
+
+use alloc::vec::Vec;
+
+use crate::context::{Context, Origin, Request, writes};
+use crate::entry::Forwarded;
+use crate::message::Sequence;
+use crate::replica::Replica;
+use crate::replica::forwarding::{Outbox, moves_element};
+use crate::resp::ArgsBuffer;
+use crate::time::Instant;
+
+impl Outbox {
+    /// Gives the commands to the replica here, in order, if it leads.
+    pub(crate) fn flush_into(&mut self, replica: &mut Replica, context: &mut Context<'_>) {
+        let here = self.target.is_some_and(|(node, _)| node == context.config.node);
+        if here && replica.is_corrupt() {
+            // It withholds answers. So all commands are sent again, even if it remains the leader.
+            self.target = None;
+        }
+        self.awaits_own_log = false;
+        if self.queue.is_empty() || !replica.serves() || replica.is_proposing() || replica.is_held()
+        {
+            return;
+        }
+        let (node, life) = (context.config.node, context.life);
+        self.aim((node, replica.raft.term()), context);
+        if !self.resolve_unrepeatable(replica.id, Some(replica), context) {
+            return self.awaits_own_log = true;
+        }
+        let (settled, mut buffer) = (self.queue.settled(), ArgsBuffer::default());
+        let mut has_numbered = None;
+        while !(replica.may_hold() && self.waits_for_claim(replica, context))
+            && let Some((next, _)) = self.queue.peek()
+        {
+            let needs_number = next.number.is_some() || moves_element(next.origin, next.spec);
+            if writes(next.spec)
+                && !needs_number
+                && *has_numbered.get_or_insert_with(|| self.queue.has_numbered_write())
+            {
+                return self.awaits_own_log = true;
+            }
+            let next = self.queue.take_next(self.attempt, needs_number);
+            let (id, item) = next.expect("it was just seen");
+            let sequence =
+                item.number.or(item.before).map(|number| Sequence { life, number, settled });
+            let forwarded =
+                sequence.map(|sequence| Forwarded { node, sequence, proto: item.proto });
+            let request = Request { forwarded, ..item.request(&mut buffer) };
+            if item.number.is_some() {
+                let request = Request { origin: Origin::None, local: false, ..request };
+                replica.accept_write(&request, context);
+                continue;
+            }
+            if writes(item.spec) {
+                replica.accept_write(&request, context);
+            } else {
+                replica.accept_read(&request, context);
+            }
+            self.queue.finish_here(id, self.attempt);
+        }
+    }
+
+    /// Whether further commands wait until the leader here has applied more entries.
+    #[inline]
+    pub(crate) fn awaits_own_log(&self) -> bool {
+        self.awaits_own_log
+    }
+
+    /// Whether the next command has to wait for a woken client, or for the end of a lock.
+    #[cold]
+    fn waits_for_claim(&mut self, replica: &Replica, context: &Context<'_>) -> bool {
+        let Some((item, deadline)) = self.queue.peek() else { return false };
+        let since = Instant(deadline.0.saturating_sub(context.config.timing.patience.0));
+        let mut buffer = ArgsBuffer::default();
+        replica.must_wait(&item.request(&mut buffer), since, replica.held.is_idle(), context)
+            && (!self.queue.advance_woken() || self.waits_for_claim(replica, context))
+    }
+
+    /// Offers the commands that no leader can have taken. Those that `take` takes are gone.
+    pub(crate) fn withdraw_unsent(&mut self, take: &mut dyn FnMut(&Request<'_>) -> bool) {
+        self.queue.withdraw_unsent(take);
+    }
+
+    /// The replica here applies a forwarded write next, whose leader may be lost. It answers the
+    /// reads before that write in its place: all of them, or none.
+    #[cold]
+    pub(crate) fn answer_reads_before(
+        &mut self,
+        Forwarded { node, sequence, .. }: Forwarded,
+        replica: &mut Replica,
+        context: &mut Context<'_>,
+    ) {
+        let is_own = node == context.config.node && sequence.life == context.life;
+        let reads = is_own.then(|| self.queue.reads_before(sequence.number));
+        let Some((attempt, ids)) = reads.flatten() else { return };
+        let mut buffer = ArgsBuffer::default();
+        let read = |id| {
+            let reply =
+                replica.read_at_once(&self.queue.item(id)?.request(&mut buffer), context)?;
+            context.sessions.room.take(reply.0.len());
+            Some((id, reply))
+        };
+        let replies: Option<Vec<_>> = ids.into_iter().map(read).collect();
+        for (id, (reply, lookups)) in replies.into_iter().flatten() {
+            if self.queue.admits(replica.id, (id, attempt), context)
+                && let Some(origin) = self.complete(id, reply.len(), context)
+            {
+                context.answer_read(replica.id, origin, &reply, lookups);
+            }
+        }
+    }
+}

@@ -1,0 +1,112 @@
+//! Decides which commands of an outbox can be sent again after their replies were lost.
+//!
+//! A write always can, because it has a number. A message cannot, if a leader may have published
+//! it. A read can, unless it would see a later write of its client, or a newer state than a later
+//! read of that client has seen.
+
+use alloc::collections::BTreeMap;
+use alloc::vec::Vec;
+
+use crate::context::Written;
+use crate::replica::forwarding::queue::{OVERTAKEN, Queue};
+use crate::replica::read_order::{self, LatestReads, PASSED};
+use crate::resp::{ArgsBuffer, Proto};
+
+/// The answer to a message that cannot be repeated, because subscribers may have it.
+pub(super) const PERHAPS_PUBLISHED: &str =
+    "UNKNOWN The leader was lost before it answered: some subscribers may have the message";
+
+/// The attempt that sends commands again.
+#[derive(Clone, Copy, Debug, Default)]
+pub(crate) struct Resend {
+    pub(crate) attempt: u64,
+    /// Whether it goes to the same node, whose first replies may only be slow.
+    pub(crate) is_same: bool,
+    /// Whether that node checks that a read comes before a given write.
+    pub(crate) checks_reads: bool,
+}
+
+impl Queue {
+    /// Whether some commands will be sent again.
+    #[inline]
+    pub(in crate::replica) fn is_rewound(&self) -> bool {
+        self.rewound
+    }
+
+    /// Prepares the commands for another attempt. Returns those that cannot be sent again, each
+    /// with its error. `None` if a command at risk is unanswered, and its reply `may_come`.
+    pub(crate) fn unrepeatable(
+        &mut self,
+        Resend { attempt, is_same, checks_reads }: Resend,
+        may_come: bool,
+    ) -> Option<Vec<(u64, Proto, &'static str)>> {
+        let (mut written, mut refused) = (Written::default(), Vec::new());
+        if !self.rewound {
+            return Some(refused);
+        }
+        let (mut buffer, mut answered) = (ArgsBuffer::default(), LatestReads::default());
+        let (mut next_writes, mut is_awaited) = (BTreeMap::new(), false);
+        for id in (self.next..self.reached).rev() {
+            let item = &mut self.items[(id - self.first) as usize];
+            let Some(client) = item.origin.client() else { continue };
+            let (args, mut error) = (buffer.decode(&item.args).expect("it was encoded here"), None);
+            if let Some(number) = item.number {
+                written.add(client, item.spec, &args);
+                next_writes.insert(client, number);
+            } else if item.may_be_published() {
+                error = Some(PERHAPS_PUBLISHED);
+            } else if item.is_answered {
+                answered.add(item.origin, item.spec);
+            } else if !item.done && read_order::reader(item.origin, item.spec).is_some() {
+                item.before = written.by(client, item.spec, &args).then(|| next_writes[&client]);
+                is_awaited |= item.before.is_some() && item.attempt != 0;
+                if item.before.is_some() && !checks_reads {
+                    error = Some(OVERTAKEN);
+                } else if answered.has_later(item.origin, item.spec) {
+                    item.passed_before = item.passed_before.min(attempt);
+                    error = (!is_same).then_some(PASSED);
+                }
+            }
+            is_awaited |= error.is_some() && item.attempt != 0;
+            refused.extend(error.map(|error| (id, item.proto, error)));
+        }
+        self.rewound = is_awaited && may_come;
+        if self.rewound {
+            return None;
+        }
+        let mut repeated = LatestReads::default();
+        let again = (self.next - self.first) as usize..(self.reached - self.first) as usize;
+        for item in self.items.range_mut(again).filter(|item| !item.done) {
+            if repeated.add(item.origin, item.spec) && attempt < item.passed_before {
+                item.least_attempt = attempt;
+            }
+        }
+        Some(refused)
+    }
+
+    /// The last attempt that has sent a write, and the open reads that its client has sent just
+    /// before. All of them may see the state before that write. `None` if that could break their
+    /// order: an earlier read is still open, or a later attempt may have shown one a newer state.
+    pub(crate) fn reads_before(&mut self, number: u64) -> Option<(u64, Vec<u64>)> {
+        let last = self.find(number)?;
+        let write = self.item(last).filter(|write| self.newest_read <= write.first_attempt)?;
+        let earlier = (self.first..last).rev().filter_map(|id| Some((id, self.item(id)?)));
+        let own = earlier.filter(|(_, item)| item.origin.client() == write.origin.client()).filter(
+            |(_, item)| item.writes || read_order::reader(item.origin, item.spec).is_some(),
+        );
+        let reads = own.clone().take_while(|(_, item)| !item.writes && !item.done);
+        let mut ids: Vec<u64> = reads.map(|(id, _)| id).collect();
+        ids.reverse();
+        let attempt = write.attempt.max(write.first_attempt);
+        own.skip(ids.len()).all(|(_, item)| item.done).then_some((attempt, ids))
+    }
+
+    /// The open reads that a leader may have taken.
+    pub(in crate::replica) fn sent_reads(&self) -> LatestReads {
+        let mut reads = LatestReads::default();
+        for item in self.items.range(..(self.reached - self.first) as usize).filter(|it| !it.done) {
+            reads.add(item.origin, item.spec);
+        }
+        reads
+    }
+}

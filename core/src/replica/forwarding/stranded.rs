@@ -1,0 +1,234 @@
+//! The commands of a node that has missed the pause of a resharding, after their partition is gone.
+//!
+//! A leader may have applied some of their writes before its seal. So the former replicas keep
+//! their [`Answers`], and this node asks them. All other commands go back to the engines of their
+//! clients, which send them to the new partitions.
+//!
+//! **Invariant: only a replica that has applied the last seal says that a write was not applied.**
+
+use alloc::collections::BTreeMap;
+use alloc::format;
+use alloc::vec::Vec;
+
+use crate::command::SEALED;
+use crate::config::Flaw;
+use crate::context::{Context, Origin, Request, StoredRequest};
+use crate::entry::Forwarded;
+use crate::ids::{NodeId, PartitionId, Term};
+use crate::message::{Answer, Fate, Forward};
+use crate::replica::Replica;
+use crate::replica::forwarding::{Answers, Outbox};
+use crate::resp::ArgsBuffer;
+use crate::ring::{Phase, Ring};
+use crate::time::{Instant, Span};
+
+/// The attempt that only asks for outcomes. No leader takes its commands, since it names no term.
+const INQUIRY: u64 = u64::MAX;
+/// The changes of the ring from a seal to a switch under a later one: resume, pause, seal, switch.
+const EPOCHS_OF_RETRY: u64 = 4;
+
+/// What one engine keeps of the partitions that a resharding has replaced.
+#[derive(Debug, Default)]
+pub(crate) struct Stranded {
+    waiting: BTreeMap<PartitionId, Waiting>,
+    /// The answers of its replicas before the last resharding, and whether they are complete.
+    answers: BTreeMap<PartitionId, (Answers, bool)>,
+    due: Option<Instant>,
+}
+
+/// The commands of one partition, in order. Those in doubt have their names.
+#[derive(Debug, Default)]
+struct Waiting {
+    commands: Vec<Option<StoredRequest>>,
+    /// The former replicas. The first one is asked next, at `ask_at`.
+    nodes: Vec<NodeId>,
+    ask_at: Instant,
+}
+
+/// The outcome of a write in doubt: its reply, or `None` if it was not applied.
+type Outcome = Option<Vec<u8>>;
+
+impl Stranded {
+    /// When [`Self::go_on`] has work.
+    #[inline]
+    pub(crate) fn due(&self) -> Option<Instant> {
+        self.due
+    }
+
+    /// Keeps the answers of a replica whose partition has served keys in the ring `before`.
+    pub(crate) fn keep_answers(
+        &mut self,
+        replica: &mut Replica,
+        before: &Ring,
+        context: &Context<'_>,
+    ) {
+        let ring = context.ring;
+        let seal = before.reshard().filter(|it| it.phase == Phase::Sealing).map(|it| it.since);
+        let is_complete = seal.is_some_and(|since| replica.store.seal() == (since, true))
+            && ring.epoch().0 < before.epoch().0 + EPOCHS_OF_RETRY;
+        let mut answers = core::mem::take(&mut replica.answers);
+        let is_missed = ring.nodes().any(|node| !ring.had_paused(node));
+        answers.shed(if is_missed { context.config.limits.forwarded_bytes } else { 0 });
+        self.answers.retain(|id, _| before.has(*id));
+        if !replica.is_corrupt() && !Flaw::RepliesEndWithPartition.active(context.flaw) {
+            self.answers.insert(replica.id, (answers, is_complete));
+        }
+    }
+
+    /// Takes the commands of a partition that these nodes have held.
+    pub(crate) fn add_all(
+        &mut self,
+        (id, nodes): (PartitionId, Vec<NodeId>),
+        outbox: &mut Outbox,
+        context: &mut Context<'_>,
+    ) {
+        assert!(!context.ring.has(id), "no leader takes these commands any more");
+        let commands: Vec<_> = outbox.drain(id, context).into_iter().map(Some).collect();
+        if !commands.is_empty() {
+            self.waiting.insert(id, Waiting { commands, nodes, ask_at: Instant(0) });
+            self.due = Some(context.now.mono);
+        }
+    }
+
+    /// Takes a command that no leader has seen, for a partition that some engine here has dropped.
+    #[cold]
+    pub(crate) fn add(&mut self, id: PartitionId, request: &Request<'_>, now: Instant) {
+        self.waiting.entry(id).or_default().commands.push(Some(StoredRequest::new(request, now)));
+        self.due = Some(now);
+    }
+
+    /// Tells another node the outcome of a write. Returns false if the message asks for none.
+    #[inline]
+    pub(crate) fn on_forward(
+        &self,
+        node: NodeId,
+        forward: &Forward<'_>,
+        context: &mut Context<'_>,
+    ) -> bool {
+        let &Forward {
+            partition, life, attempt: INQUIRY, id, write: Some(sequence), proto, ..
+        } = forward
+        else {
+            return false;
+        };
+        let origin = Origin::Peer { node, life, attempt: INQUIRY, id };
+        match outcome(self.answers.get(&partition), Forwarded { node, sequence, proto }) {
+            Some(Some(reply)) => context.answer_bytes(partition, origin, &reply),
+            Some(None) => context.not_taken(partition, origin, Fate::Overwritten, Term(0), None),
+            None => {}
+        }
+        true
+    }
+
+    /// Takes the answer of a former replica.
+    #[cold]
+    pub(crate) fn on_answer(
+        &mut self,
+        answer: &Answer<'_>,
+        bytes: &[u8],
+        context: &mut Context<'_>,
+    ) {
+        let waiting = self.waiting.get_mut(&answer.partition);
+        if let Some(write) = waiting.and_then(|it| it.commands.get_mut(answer.id as usize))
+            && answer.attempt == INQUIRY
+            && matches!(answer.fate, Fate::Done | Fate::Overwritten)
+            && name_of(write.as_ref()).is_some_and(|name| name.sequence.life == answer.life)
+        {
+            let outcome = (answer.fate == Fate::Done).then(|| bytes.to_vec());
+            settle(answer.partition, write, outcome, context);
+            self.due = Some(context.now.mono);
+        }
+    }
+
+    /// Asks for outcomes. Returns the commands of the partitions with no write in doubt, in order.
+    #[cold]
+    pub(crate) fn go_on(&mut self, context: &mut Context<'_>) -> Vec<(PartitionId, StoredRequest)> {
+        let (now, mut ready) = (context.now.mono, Vec::new());
+        let again = now.plus(Span(context.config.timing.resend_every.0 / 4));
+        self.waiting.retain(|id, waiting| {
+            if waiting.ask_at <= now {
+                waiting.ask_at = again;
+                waiting.ask(*id, self.answers.get(id), context);
+            }
+            let stays = context.ring.has(*id)
+                || waiting.commands.iter().any(|it| name_of(it.as_ref()).is_some());
+            if !stays {
+                ready.extend(waiting.commands.drain(..).flatten().map(|it| (*id, it)));
+            }
+            stays
+        });
+        self.due = self.waiting.values().map(|waiting| waiting.ask_at).min();
+        ready
+    }
+}
+
+impl Waiting {
+    /// Asks the next former replica about all writes in doubt, as long as their patience lasts.
+    fn ask(
+        &mut self,
+        partition: PartitionId,
+        own: Option<&(Answers, bool)>,
+        context: &mut Context<'_>,
+    ) {
+        self.nodes.iter().for_each(|node| context.need(*node));
+        let next = self.nodes.iter().position(|node| context.peers.connected(*node));
+        let (to, mut buffer) = (next.map(|at| self.nodes[at]), ArgsBuffer::default());
+        self.nodes.rotate_left(next.map_or(0, |at| at + 1));
+        for (id, place) in (0..).zip(&mut self.commands) {
+            let Some((write, name)) = place.as_ref().zip(name_of(place.as_ref())) else { continue };
+            if let Some(outcome) = outcome(own, name) {
+                settle(partition, place, outcome, context);
+            } else if context.now.mono.since(write.since) >= context.config.timing.patience {
+                context.lose(partition, write.origin);
+                *place = None;
+            } else if let Some(to) = to.filter(|to| !context.clogged(*to))
+                && context.lines.unsent(to) == 0
+            {
+                let Request { keyspace, proto, .. } = write.request(&mut buffer);
+                let forward = Forward {
+                    partition,
+                    term: Term(0),
+                    life: name.sequence.life,
+                    attempt: INQUIRY,
+                    place: 0,
+                    id,
+                    write: Some(name.sequence),
+                    local: false,
+                    proto,
+                    keyspace,
+                    args: &write.args,
+                };
+                context.forward(to, forward, true);
+            }
+        }
+    }
+}
+
+fn name_of(command: Option<&StoredRequest>) -> Option<Forwarded> {
+    command?.forwarded
+}
+
+/// `None` if these answers do not tell.
+fn outcome(kept: Option<&(Answers, bool)>, write: Forwarded) -> Option<Outcome> {
+    let (answers, is_complete) = kept?;
+    match answers.answer(write.node, write.sequence) {
+        Some(reply) => Some((reply != format!("-{SEALED}\r\n").as_bytes()).then_some(reply)),
+        None => (*is_complete && !answers.has_applied(write)).then_some(None),
+    }
+}
+
+/// Answers a write in doubt, or frees it for a new partition.
+fn settle(
+    id: PartitionId,
+    place: &mut Option<StoredRequest>,
+    outcome: Outcome,
+    context: &mut Context<'_>,
+) {
+    let mut write = place.take().expect("it was in doubt");
+    if let Some(reply) = outcome {
+        context.answer_bytes(id, write.origin, &reply);
+    } else {
+        write.forwarded = None;
+        *place = Some(write);
+    }
+}

@@ -1,0 +1,163 @@
+//! When things last happened to replicas that can explain an error.
+
+use std::collections::BTreeMap;
+
+use driftless_core::store::Version;
+use driftless_core::{
+    Engine, Index, Key, Keyspace, NodeId, PartitionId, ReplicaView, Role, Span, Term,
+};
+
+use crate::check::Moment;
+
+/// A leader that needs longer to apply an entry is stalled.
+const APPLIES_MS: u64 = 60;
+/// The hidden key with the locks of transactions across partitions.
+const LOCKS: Key<'_> = Key { keyspace: Keyspace::SEAL, name: b"locks" };
+
+/// The incidents of one run.
+#[derive(Debug, Default)]
+pub(crate) struct Incidents {
+    partitions: BTreeMap<PartitionId, Partition>,
+    /// By node and engine.
+    engines: BTreeMap<(usize, usize), EngineState>,
+    /// When a replica was last known to be corrupt.
+    pub(crate) corrupt: Moment,
+}
+
+#[derive(Debug, Default)]
+struct Partition {
+    pace: Pace,
+    /// When a leader last had a seal, and whether it still has.
+    sealed: (Moment, bool),
+    /// The locks at its leader, and when that last was free of them and of unapplied entries.
+    locks: Option<Version>,
+    free: Moment,
+    /// When it has last been held up by the same locks for a whole patience.
+    stuck: Moment,
+}
+
+#[derive(Debug, Default)]
+struct EngineState {
+    first: Option<PartitionId>,
+    /// When its ring last replaced the partitions.
+    switched: Moment,
+    /// The last applied entry of each log, and whether others follow.
+    ends: BTreeMap<PartitionId, (Index, bool)>,
+    /// When one of these logs was last deleted, or replaced before its end was known to count.
+    log_lost: Moment,
+}
+
+impl Incidents {
+    /// An engine has finished a turn.
+    pub(crate) fn after_turn(
+        &mut self,
+        at: Moment,
+        place: (usize, usize),
+        engine: &Engine,
+        patience: Span,
+    ) {
+        let (own, first) =
+            (self.engines.entry(place).or_default(), engine.ring().partitioning().first());
+        if own.first.replace(first).is_some_and(|before| before != first) {
+            own.switched = at;
+        }
+        for &id in engine.finished() {
+            let Some(view) = engine.view(id) else {
+                own.ends.remove(&id).inspect(|_| own.log_lost = at);
+                continue;
+            };
+            let before = own.ends.insert(id, (view.applied, view.applied < view.last));
+            if before.is_some_and(|(applied, open)| open && view.before > applied)
+                && view.role != Role::Leader
+            {
+                own.log_lost = at;
+            }
+            self.corrupt = if view.corrupt { at } else { self.corrupt };
+            self.partitions.entry(id).or_default().follow(at, &view, patience);
+        }
+    }
+
+    /// When one of these partitions last had no leader, or one that could not serve.
+    pub(crate) fn stalled(&self, ids: impl Iterator<Item = PartitionId>, now: Moment) -> Moment {
+        let of = |it: &Partition| it.pace.stalled(now).max(it.stuck).max(it.sealed_until(now));
+        ids.map(|id| self.partitions.get(&id).map_or(now, of)).max().unwrap_or_default()
+    }
+
+    /// When a leader last had a seal.
+    pub(crate) fn sealed(&self) -> Moment {
+        self.partitions.values().map(|it| it.sealed.0).max().unwrap_or_default()
+    }
+
+    /// When some locks have last been older than the patience.
+    pub(crate) fn stuck(&self) -> Moment {
+        self.partitions.values().map(|it| it.stuck).max().unwrap_or_default()
+    }
+
+    /// When an engine of a node last went over to new partitions. It is `now` while one has not.
+    pub(crate) fn switched(&self, node: usize, first: PartitionId, now: Moment) -> Moment {
+        self.latest(node, |it| if it.first == Some(first) { it.switched } else { now })
+    }
+
+    /// When a node has last lost entries that it had not applied.
+    pub(crate) fn log_lost(&self, node: usize) -> Moment {
+        self.latest(node, |it| it.log_lost)
+    }
+
+    fn latest(&self, node: usize, of: impl Fn(&EngineState) -> Moment) -> Moment {
+        self.engines.range((node, 0)..(node + 1, 0)).map(|(_, it)| of(it)).max().unwrap_or_default()
+    }
+}
+
+impl Partition {
+    fn follow(&mut self, at: Moment, view: &ReplicaView<'_>, patience: Span) {
+        self.pace.follow(at, view);
+        let store = view.store();
+        if view.role != Role::Leader && !store.is_sealed() {
+            return;
+        }
+        if store.is_sealed() || self.sealed.1 {
+            self.sealed = (at, store.is_sealed());
+        }
+        let locks = store.get(LOCKS).map(|value| value.version);
+        // Clocks may run fast by a third.
+        if locks.or(self.locks).is_some() && at.0 - self.free.0 >= patience.0 * 2 / 3 {
+            self.stuck = at;
+        }
+        let has_ended =
+            std::mem::replace(&mut self.locks, locks).is_some_and(|it| Some(it) != locks);
+        if (locks.is_none() || has_ended) && self.pace.stalled(at) < at {
+            self.free = at;
+        }
+    }
+
+    fn sealed_until(&self, now: Moment) -> Moment {
+        if self.sealed.1 { now } else { self.sealed.0 }
+    }
+}
+
+/// Watches whether the replicas of a partition follow one leader that keeps up with its log.
+#[derive(Debug, Default)]
+pub(crate) struct Pace {
+    leader: (Term, Option<NodeId>),
+    /// An entry that the leader has yet to apply, and since when.
+    due: Option<(Index, Moment)>,
+    stalled: Moment,
+}
+
+impl Pace {
+    pub(crate) fn follow(&mut self, at: Moment, view: &ReplicaView<'_>) {
+        let leader = (view.term, view.leader);
+        if leader != self.leader || view.leader.is_none() || view.corrupt {
+            *self = Self { leader, due: None, stalled: at };
+        }
+        if view.role == Role::Leader && self.due.is_none_or(|(index, _)| index <= view.applied) {
+            self.stalled = self.stalled(at);
+            self.due = (view.applied < view.last).then_some((view.last, at));
+        }
+    }
+
+    pub(crate) fn stalled(&self, now: Moment) -> Moment {
+        let is_late = self.due.is_some_and(|(_, since)| since.plus_ms(APPLIES_MS) < now);
+        if is_late { now } else { self.stalled }
+    }
+}
