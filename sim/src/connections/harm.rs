@@ -2,9 +2,9 @@
 
 use std::collections::BTreeMap;
 
-use driftless_core::PartitionId;
 use driftless_core::config::Fsync;
 use driftless_core::room::Capacity;
+use driftless_core::{PartitionId, Role};
 
 use crate::check::sizes::Sizes;
 use crate::check::stays_connected::{self, NOTICES, StaysConnected, Surroundings};
@@ -26,11 +26,18 @@ pub(crate) struct Harm {
     pub(super) closes: StaysConnected,
     /// By node and thread: the first partition of its ring.
     firsts: BTreeMap<(usize, usize), PartitionId>,
+    /// The same for its count of evicted keys.
+    evicted: BTreeMap<(usize, usize), u64>,
 }
 
 impl Clients<'_> {
     /// An engine with these limits has finished a turn.
-    pub(crate) fn follow_harm(&mut self, (node, thread): (usize, usize), limits: Option<Capacity>) {
+    pub(crate) fn follow_harm(
+        &mut self,
+        (node, thread): (usize, usize),
+        limits: Option<Capacity>,
+        had_input: bool,
+    ) {
         let (machines, harm) = (&*self.machines, &mut self.connections.harm);
         let Some(engine) = &machines.nodes[node].threads[thread].engine else { return };
         let (now, first) = (machines.now, engine.ring().partitioning().first());
@@ -48,7 +55,19 @@ impl Clients<'_> {
                 |other| harm.sizes.excess(other, limit, heard_since(node, other, now, machines));
             (0..machines.nodes.len()).map(of).max().unwrap_or(0)
         };
-        if let Err(what) = self.connections.victims.after_turn(engine, &excess) {
+        let mut verdict = self.connections.victims.after_turn(engine, &excess);
+        // An eventual replica evicts in the turn that fills it, which hides its size. So only turns
+        // without input are judged.
+        let evicted = engine.counts().evicted;
+        let mut views = engine.finished().iter().filter_map(|id| engine.view(*id));
+        if harm.evicted.insert((node, thread), evicted).is_some_and(|before| before < evicted)
+            && !had_input
+            && views.all(|view| view.role != Role::Leader)
+            && excess(limits.memory) == 0
+        {
+            verdict = Err(format!("node {} evicts eventual keys that fit", node + 1));
+        }
+        if let Err(what) = verdict {
             self.report_violation(evicts_by_policy::NAME, what);
         }
     }

@@ -34,6 +34,7 @@ impl Clients<'_> {
     /// An answer for any client leaves a node.
     pub(crate) fn ask_model(&mut self, client: usize, pending: &Pending, answer: &[u8]) {
         self.connections.model.must_cross = self.must_cross();
+        pending.sent.spec.inspect(|it| self.connections.harm.closes.answered(client, it, answer));
         let stale = self.staleness(client).unwrap_or_default();
         let (state, rows) = (&mut self.connections.clients[client], &mut self.counts.rows);
         let reader = Reader { stale, in_cluster_mode: state.in_cluster_mode };

@@ -105,7 +105,7 @@ impl World {
         self.machines.nodes[node].threads[thread].busy_until = self.machines.leaves_at + cost;
         context!(self).check_older((node, thread), OlderEngine::after_turn);
         self.after_turn(node, thread, &out);
-        clients!(self).follow_harm((node, thread), capacity);
+        clients!(self).follow_harm((node, thread), capacity, caused);
         self.after_eventual_turn((node, thread), (lone, capacity), &out);
         self.nemesis.late_messages.deliver_late_receipts(node, thread, &out, &mut context!(self));
         self.extend_chain(node, thread, &out);

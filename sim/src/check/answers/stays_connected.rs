@@ -35,7 +35,8 @@ pub(crate) struct StaysConnected {
 /// What one connection has asked for.
 #[derive(Clone, Copy, Debug, Default)]
 struct Asked {
-    quit: bool,
+    /// QUIT, or a subscription that has failed in some partition.
+    end: bool,
     login: bool,
     messages: bool,
     broadcast: bool,
@@ -65,7 +66,7 @@ impl StaysConnected {
         let has = |word: &str| words.iter().any(|it| it.eq_ignore_ascii_case(word.as_bytes()));
         let asked = self.clients.entry(client).or_default();
         match spec.name {
-            "quit" => asked.quit = true,
+            "quit" => asked.end = true,
             "auth" | "hello" => asked.login |= has("auth"),
             "client|tracking" => asked.broadcast |= has("bcast"),
             "acl|setuser" | "acl|deluser" => self.has_changed_users = true,
@@ -73,6 +74,13 @@ impl StaysConnected {
             "client|kill" => self.has_killed |= !["nowhere:1", "99999", "0"].into_iter().any(has),
             "config|set" => self.has_killed |= has("timeout") && !has("0"),
             _ => asked.messages |= matches!(spec.scope, Scope::Subscribe(_)),
+        }
+    }
+
+    /// A reply leaves a node. `ErrorFits` judges whether an error has a cause.
+    pub(crate) fn answered(&mut self, client: usize, spec: &Spec, answer: &[u8]) {
+        if matches!(spec.scope, Scope::Subscribe(_)) && answer.starts_with(b"-") {
+            self.clients.entry(client).or_default().end = true;
         }
     }
 
@@ -122,7 +130,7 @@ impl StaysConnected {
         let asked = self.clients.get(&client).copied().unwrap_or_default();
         let has_gap = self.gap_at.is_some_and(|at| now <= at + NOTICES)
             || self.leaders.values().any(|it| it.awaited.1 + OUTAGE <= now);
-        let has_cause = asked.quit
+        let has_cause = asked.end
             || self.has_killed
             || around.is_crowded
             || asked.login && self.has_changed_users
