@@ -1,10 +1,10 @@
 //! Chooses the replica that gets the commands of this node, if the one here does not serve.
 
-use alloc::vec::Vec;
+use alloc::collections::BTreeMap;
 
 use crate::config::planted;
 use crate::context::Context;
-use crate::ids::{Epoch, NodeId, PartitionId};
+use crate::ids::{Epoch, Life, NodeId, PartitionId};
 use crate::time::{Instant, Span};
 
 /// What this node knows of the replicas of a partition on other nodes.
@@ -15,7 +15,8 @@ pub(super) struct Choice {
     chosen: Option<NodeId>,
     /// Nodes without a filled replica. They are tried again once no other is left, and after a
     /// pause. So a command notices that all have refused, however long their answers take.
-    refused: Vec<NodeId>,
+    /// A refusal ends with the life of its node.
+    refused: BTreeMap<NodeId, Option<Life>>,
     retry_at: Instant,
     /// When commands first found no replica, and when last.
     deserted: Option<(Instant, Instant)>,
@@ -39,13 +40,14 @@ impl Choice {
                     !peer.stalled && !peer.doubted && peer.life.0 != 0 && peer.epoch >= known_at
                 })
         };
-        let is_left = |node| may_serve(&node) && !self.refused.contains(&node);
+        self.refused.retain(|node, life| *life == life_of(*node, context));
+        let is_left = |node| may_serve(&node) && !self.refused.contains_key(&node);
         let is_due =
             planted!(!row.nodes().any(is_left), context.config.bug, RefusersRotate => true);
         if is_due && now >= self.retry_at {
             self.refused.clear();
         }
-        let may_serve = |node: &NodeId| may_serve(node) && !self.refused.contains(node);
+        let may_serve = |node: &NodeId| may_serve(node) && !self.refused.contains_key(node);
         let zone = |node| ring.member(node).map(|(member, _)| &member.zone);
         // Nodes begin at different places of the row, so that its replicas share the work.
         let rank = |(place, node): &(usize, NodeId)| {
@@ -57,9 +59,9 @@ impl Choice {
         self.chosen
     }
 
-    /// A node has no filled replica.
+    /// A node has no filled replica, or is about to stop.
     pub(super) fn note_refusal(&mut self, node: NodeId, context: &Context<'_>) {
-        self.refused.push(node);
+        self.refused.insert(node, life_of(node, context));
         self.retry_at = context.now.mono.plus(context.config.timing.resend_every);
     }
 
@@ -81,4 +83,8 @@ impl Choice {
         self.deserted = Some((since, now));
         now.since(since) >= moment || others.clone().next().is_some() && others.all(is_gone)
     }
+}
+
+fn life_of(node: NodeId, context: &Context<'_>) -> Option<Life> {
+    context.peers.peer(node).map(|peer| peer.life)
 }

@@ -94,6 +94,21 @@ impl Inbox {
     }
 }
 
+/// Tells other nodes that the replica here takes no more commands, by a refusal that belongs to no
+/// attempt. Otherwise a node that is idle now could send a write just as this one stops.
+pub(super) fn announce_stop(partition: PartitionId, context: &mut Context<'_>) {
+    let (ring, me) = (context.ring, context.config.node);
+    if !context.begun || ring.level() < Level::RELEASE_0_4 {
+        return;
+    }
+    for node in ring.nodes().filter(|node| *node != me) {
+        if let Some(peer) = context.peers.peer(node).filter(|_| context.peers.connected(node)) {
+            let origin = Origin::Peer { node, life: peer.life, attempt: 0, id: 0 };
+            context.not_taken(partition, origin, Fate::NotLeader, Term(0), Some(me));
+        }
+    }
+}
+
 /// Reads a forwarded command. It must be one that an eventual keyspace allows.
 pub(super) fn open<'a>(
     from: NodeId,

@@ -255,6 +255,11 @@ impl EventualPartition {
                     (None, _) => {}
                 }
             }
+            (Fate::NotLeader, None) => {
+                if let Some(stopping) = answer.leader {
+                    self.choice.note_refusal(stopping, context);
+                }
+            }
             (_, None) => {}
             (Fate::Overwritten | Fate::Outlived, _) => {
                 if let Some(origin) = self.outbox.complete(answer, 0, context) {
@@ -465,8 +470,11 @@ impl EventualPartition {
 
     /// The node is about to stop. Other nodes turn to another replica, because they could not
     /// repeat a write that stays unanswered here.
-    pub(crate) fn retire(&mut self) {
+    pub(crate) fn retire(&mut self, context: &mut Context<'_>) {
         self.is_retiring = true;
+        if self.replica.is_some() {
+            inbox::announce_stop(self.id, context);
+        }
     }
 
     pub(crate) fn note_durable(&mut self, news: &Durable, context: &mut Context<'_>) {

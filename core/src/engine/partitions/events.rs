@@ -145,7 +145,7 @@ impl Partition {
 
     /// The node is about to stop.
     pub(in crate::engine) fn retire(&mut self, context: &mut Context<'_>) -> bool {
-        self.eventual.iter_mut().for_each(|eventual| eventual.retire());
+        self.eventual.iter_mut().for_each(|eventual| eventual.retire(context));
         self.with_replica(context, |replica, context| {
             replica.retire(context);
             true
