@@ -1,4 +1,5 @@
 // BullMQ: `add FROM TO` adds jobs, and `work` completes them.
+const timers = require("node:timers/promises");
 const { Queue, Worker } = require("bullmq");
 
 const connection = { url: process.env.REDIS_URL };
@@ -15,7 +16,8 @@ async function add() {
 }
 
 function work() {
-  const worker = new Worker("echo", async (job) => job.data.number, { connection, concurrency: 4 });
+  const echo = (job) => timers.setTimeout(Number(process.env.JOB_MS ?? 0), job.data.number);
+  const worker = new Worker("echo", echo, { connection, concurrency: 4 });
   worker.on("error", console.error);
 }
 

@@ -1,6 +1,7 @@
 """The application of Celery's workers. Its job returns its number."""
 
 import os
+import time
 
 from celery import Celery
 
@@ -9,4 +10,5 @@ app = Celery("jobs", broker=os.environ["REDIS_URL"], backend=os.environ["REDIS_U
 
 @app.task
 def echo(number):
+    time.sleep(int(os.environ.get("JOB_MS", "0")) / 1000)
     return number

@@ -10,6 +10,7 @@ class Echo
   include Sidekiq::Job
 
   def perform(number)
+    sleep(ENV["JOB_MS"].to_i / 1000.0)
     Sidekiq.redis { |redis| redis.rpush("completed", number) }
   end
 end

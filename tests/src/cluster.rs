@@ -43,6 +43,7 @@ struct Node {
     http_port: u16,
     grpc_port: u16,
     arguments: Vec<String>,
+    environment: Vec<(String, String)>,
 }
 
 impl Node {
@@ -58,6 +59,7 @@ impl Node {
             http_port: free_port(),
             grpc_port: free_port(),
             arguments: Vec::new(),
+            environment: Vec::new(),
         }
     }
 }
@@ -94,22 +96,30 @@ impl Cluster {
         Self::found(Some(program), None, nodes, arguments)
     }
 
+    /// A cluster without nodes. `data`: an existing directory for their data directories.
+    pub fn empty(data: Option<&Path>) -> Self {
+        static NEXT: AtomicU32 = AtomicU32::new(0);
+        let number = NEXT.fetch_add(1, Ordering::Relaxed);
+        let name = format!("driftless-test-{}-{number}", std::process::id());
+        let directory = std::env::temp_dir().join(name);
+        fs::create_dir_all(&directory).expect("the system has a directory for temporary files");
+        Self { nodes: Vec::new(), data: data.unwrap_or(&directory).to_owned(), directory }
+    }
+
+    /// Reserves ports for one more node, and returns its place. [`Cluster::restart`] starts it.
+    pub fn reserve(&mut self) -> usize {
+        self.nodes.push(Node::new());
+        self.len() - 1
+    }
+
     fn found(
         program: Option<&Path>,
         data: Option<&Path>,
         nodes: usize,
         arguments: &[&str],
     ) -> Self {
-        static NEXT: AtomicU32 = AtomicU32::new(0);
-        let number = NEXT.fetch_add(1, Ordering::Relaxed);
-        let name = format!("driftless-test-{}-{number}", std::process::id());
-        let directory = std::env::temp_dir().join(name);
-        fs::create_dir_all(&directory).expect("the system has a directory for temporary files");
-        let mut cluster = Self {
-            nodes: (0..nodes).map(|_| Node::new()).collect(),
-            data: data.unwrap_or(&directory).to_owned(),
-            directory,
-        };
+        let mut cluster = Self::empty(data);
+        cluster.nodes.resize_with(nodes, Node::new);
         let peers: Vec<_> = (0..nodes).map(|at| cluster.nodes_address(at).to_string()).collect();
         let (peers, total) = (peers.join(","), nodes.to_string());
         for (at, node) in cluster.nodes.iter_mut().enumerate() {
@@ -141,7 +151,8 @@ impl Cluster {
     /// own, and the first node's port for Redis clients.
     pub fn join_from_another_host(&mut self) -> usize {
         let host = Ipv4Addr::from_bits(Ipv4Addr::LOCALHOST.to_bits() + self.len() as u32);
-        let node = Node { host, port: self.nodes[0].port, ..Node::new() };
+        let (port, program) = (self.nodes[0].port, self.nodes[0].program.clone());
+        let node = Node { program, host, port, ..Node::new() };
         self.add(node, &["--bind", &host.to_string()])
     }
 
@@ -172,6 +183,11 @@ impl Cluster {
     /// Replaces the program of a node for its next start.
     pub fn set_program(&mut self, at: usize, program: &Path) {
         self.nodes[at].program = Some(program.to_owned());
+    }
+
+    /// Sets an environment variable of a node for its next start.
+    pub fn set_variable(&mut self, at: usize, name: &str, value: &str) {
+        self.nodes[at].environment.push((name.to_owned(), value.to_owned()));
     }
 
     /// The nodes that were started, and not killed or stopped.
@@ -272,10 +288,15 @@ impl Cluster {
 
     /// Sends SIGTERM to a node, and does not wait.
     pub fn begin_stop(&self, at: usize) {
+        self.signal(at, Signal::TERM);
+    }
+
+    /// Sends a signal to a node.
+    pub fn signal(&self, at: usize, signal: Signal) {
         // The end of a `kill` program could interrupt the reads of other threads with its SIGCHLD.
         let process =
             Pid::from_raw(self.process(at).cast_signed()).expect("a process has a number");
-        kill_process(process, Signal::TERM).expect("a child can be signalled");
+        kill_process(process, signal).expect("a child can be signalled");
     }
 
     /// Stops a node by SIGTERM, as a service manager does. Returns its exit code.
@@ -314,6 +335,7 @@ impl Cluster {
             .arg("--data-dir")
             .arg(data)
             .args(&node.arguments)
+            .envs(node.environment.iter().cloned())
             .stdin(Stdio::null())
             .stdout(log.try_clone().expect("a file has more than one handle"))
             .stderr(log);

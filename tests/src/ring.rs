@@ -64,6 +64,11 @@ impl Layout {
         self.0["epoch"].as_u64().expect("a ring has an epoch")
     }
 
+    /// The number of consensus partitions with keys.
+    pub fn partitions(&self) -> u64 {
+        self.0["partition_count"].as_u64().expect("a ring has partitions")
+    }
+
     /// Whether the ring has not settled with this many members yet.
     pub fn is_changing(&self, members: usize) -> bool {
         self.0["state"] != "settled" || self.member(members - 1, "state").is_empty()

@@ -39,6 +39,7 @@ mod nonsense;
 mod recording;
 mod releases;
 mod room;
+mod routine;
 mod settings;
 mod tls;
 mod transfers;

@@ -366,6 +366,7 @@ const OLD_WORDS: &[(&str, &str, &[&str])] = &[
             "sim/src/workload/queues/streams.rs",
             "sim/src/world/final_checks/streams.rs",
             "tests/src/bin/measure/dump_restore.rs",
+            "tests/src/bin/measure/harness/workloads/streams.rs",
             "tests/src/bin/measure/same_as_redis/",
             "tests/src/bin/measure/types/time.rs",
             "tests/tests/nodes/bounds/",

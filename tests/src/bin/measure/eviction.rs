@@ -3,18 +3,21 @@
 use std::time::Duration;
 
 use driftless_core::rng::{Chance, Seed};
-use driftless_tests::cluster::{Cluster, until};
+use driftless_tests::cluster::Cluster;
 use driftless_tests::http::get;
 use driftless_tests::info::{Info, connect};
 use driftless_tests::process::peak_bytes;
 use redis::{Connection, cmd};
 
 use crate::Failure;
+use crate::harness::{Launch, Program};
 use crate::redis_server::{RedisServer, version_of};
 use crate::table::{Table, pause};
 
 #[derive(clap::Args, Debug)]
 pub(crate) struct Eviction {
+    #[command(flatten)]
+    pub(crate) program: Program,
     /// The limit of each node, in MB
     #[arg(long, default_value_t = 256)]
     maxmemory_mb: u64,
@@ -51,11 +54,10 @@ pub(crate) fn run(arguments: &Eviction) -> Result<(), Failure> {
         "--maxmemory {maxmemory_mb}mb --maxmemory-policy {policy} --partitions {partitions} --anti-entropy-ms {}",
         COMPARE_EVERY.as_millis()
     );
-    let cluster = Cluster::start(3, &flags.split(' ').collect::<Vec<_>>());
+    let cluster = Launch::new(&arguments.program, 3, &flags).start()?;
     println!("three nodes with {flags} take {written_mb} MB, beside {version}");
     let client = Client::new(arguments);
     let mut own = connect(&cluster.url(0))?;
-    until("the cluster serves", || cmd("DBSIZE").exec(&mut own).ok());
     let ours = client.play(&mut own)?;
 
     let redis = RedisServer::start()?;

@@ -4,11 +4,8 @@
 mod across;
 mod beside_redis;
 mod big_key;
-mod channels;
 mod copies;
 mod costs;
-mod counters;
-mod crashes;
 #[cfg(not(madsim))]
 mod doors;
 mod dump_restore;
@@ -18,14 +15,16 @@ mod eviction;
 mod follow;
 #[cfg(not(madsim))]
 mod greedy;
+mod harness;
 #[cfg(not(madsim))]
 mod hollow;
 mod idle;
 mod instructions;
+mod job_queues;
 mod loads;
 mod machine;
 mod power_cuts;
-mod queue;
+mod publish_cost;
 mod rdb_files;
 mod recording;
 mod redis_server;
@@ -33,7 +32,6 @@ mod restart;
 mod same_as_redis;
 mod same_lua;
 mod table;
-mod transfers;
 mod types;
 mod upgrade;
 
@@ -41,6 +39,8 @@ use std::process::ExitCode;
 
 use clap::{Parser, Subcommand};
 use driftless_tests::cluster::binary;
+
+use harness::{presets, routine};
 
 /// Measures real nodes of Driftless on this machine. A command fails on a wrong answer or count.
 /// It prints times beside their goals.
@@ -53,14 +53,19 @@ struct Arguments {
 
 #[derive(Subcommand, Debug)]
 enum Command {
+    /// Runs every workload under every routine event, in every configuration. No client of a
+    /// running node may get an error or lose a key. A clock step needs libfaketime.
+    Routine(routine::Routine),
+    /// Cuts the leader off while the workers of four job queues use it. All jobs must complete.
+    JobQueues(job_queues::JobQueues),
     /// Kills nodes under load, first the one with the most leaderships, then all at once, and
     /// counts lost writes.
-    Crashes(crashes::Crashes),
+    Crashes(presets::Crashes),
     /// Clients add to one key by transactions while its leaders are killed. The sum must be exact.
-    Counters(counters::Counters),
+    Counters(presets::Counters),
     /// Moves money across partitions during kills, pauses, moves and reshardings. Each transaction
     /// and each backup must show the right sum.
-    Transfers(transfers::Transfers),
+    Transfers(presets::Transfers),
     /// Compares transactions on two hot keys in one partition and in two.
     HotKeys(across::Across),
     /// Measures pipelines with and without `--ordered-pipelines`.
@@ -70,7 +75,7 @@ enum Command {
     /// Replaces three nodes of the last release one by one. Writers may get no error.
     Upgrade(upgrade::Upgrade),
     /// Publishes to many subscribers, also while a leader dies. Each message must arrive once.
-    Channels(channels::Channels),
+    Channels(presets::Channels),
     /// Cuts the power of a volume while nodes write to it, and checks the promise of each `--fsync`
     /// setting. It needs `mkfs.ext4`, and the permission to mount a volume.
     PowerCuts(power_cuts::PowerCuts),
@@ -111,7 +116,7 @@ enum Command {
         _seconds: Option<u64>,
     },
     /// Uses lists and sorted sets as queues while leaders are killed: every element is taken once.
-    Queue(queue::Queue),
+    Queue(presets::Queue),
     /// Compares the memory and the processor time of collections with those of redis-server.
     Types(types::Types),
     /// Sends random commands to a node and to redis-server, and compares the answers.
@@ -137,7 +142,15 @@ impl Command {
     fn measures(&self) -> bool {
         match self {
             Self::HotKeys(it) | Self::OrderedPipelines(it) => it.program.is_none(),
-            Self::Upgrade(_)
+            Self::Crashes(presets::Crashes { program, .. })
+            | Self::Counters(presets::Counters { program, .. })
+            | Self::Queue(presets::Queue { program, .. })
+            | Self::Channels(presets::Channels { program, .. })
+            | Self::Elastic(elastic::Elastic { program, .. })
+            | Self::Eviction(eviction::Eviction { program, .. }) => program.given.is_none(),
+            Self::Routine(_)
+            | Self::JobQueues(_)
+            | Self::Upgrade(_)
             | Self::Transfers(_)
             | Self::PowerCuts(_)
             | Self::Ipv6
@@ -173,14 +186,16 @@ fn run(command: Command) -> Result<(), Failure> {
         refuse_planted_bugs()?;
     }
     match command {
-        Command::Crashes(arguments) => crashes::run(&arguments),
-        Command::Counters(arguments) => counters::run(&arguments),
-        Command::Transfers(arguments) => transfers::run(&arguments),
+        Command::Routine(arguments) => routine::run(&arguments),
+        Command::JobQueues(arguments) => job_queues::run(&arguments),
+        Command::Crashes(preset) => preset.run(),
+        Command::Counters(preset) => preset.run(),
+        Command::Transfers(preset) => preset.run(),
         Command::HotKeys(arguments) => across::hot_keys(&arguments),
         Command::OrderedPipelines(arguments) => across::ordered_pipelines(&arguments),
         Command::Elastic(arguments) => elastic::run(&arguments),
         Command::Upgrade(arguments) => upgrade::run(&arguments),
-        Command::Channels(arguments) => channels::run(&arguments),
+        Command::Channels(preset) => preset.run(),
         Command::PowerCuts(arguments) => power_cuts::run(&arguments),
         Command::BesideRedis(arguments) => beside_redis::run(&arguments),
         Command::Instructions(arguments) => instructions::run(&arguments),
@@ -201,7 +216,7 @@ fn run(command: Command) -> Result<(), Failure> {
         Command::Ipv6 => machine::ipv6(),
         Command::Certificates => machine::certificates(),
         Command::Recording(arguments) => recording::run(&arguments),
-        Command::Queue(arguments) => queue::run(&arguments),
+        Command::Queue(preset) => preset.run(),
         Command::Types(arguments) => types::run(&arguments),
         Command::SameAsRedis(arguments) => same_as_redis::run(&arguments),
         Command::SameLua(arguments) => same_lua::run(&arguments),

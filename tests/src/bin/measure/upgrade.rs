@@ -237,3 +237,8 @@ fn output(command: &mut Command) -> Result<String, Failure> {
     }
     Ok(text(&output.stdout))
 }
+
+/// The program of the last release.
+pub(crate) fn last_release() -> Result<PathBuf, Failure> {
+    build(RELEASE, true)
+}

@@ -4,69 +4,74 @@ use std::collections::BTreeSet;
 use std::process::Command;
 use std::time::Instant;
 
-use driftless_tests::cluster::{Cluster, SEVERAL, binary};
-use driftless_tests::counting::{Counting, fill};
+use driftless_tests::cluster::{Cluster, binary};
+use driftless_tests::counting::Counting;
 use driftless_tests::info::connect;
 use driftless_tests::ring;
 use redis::cluster::ClusterClient;
 use redis::{Connection, RedisResult, cmd};
 
-use super::{KEYS, Report, filled};
+use super::{KEYS, Report, SEVERAL, filled};
 use crate::Failure;
+use crate::harness::{Launch, Program};
 
 /// The names of the clients that count begin with this.
 const COUNTER: &str = "counter";
 
-pub(super) fn partitions(report: &mut Report) -> Result<(), Failure> {
+pub(super) fn partitions(program: &Program, report: &mut Report) -> Result<(), Failure> {
     const MANY: u64 = 1_000_000;
-    let cluster = Cluster::start(3, SEVERAL);
-    fill(&cluster.url(0), MANY);
-    let before = backup(&cluster)?;
+    let mut run = filled(Launch::new(program, 3, SEVERAL), MANY)?;
+    let cluster = &run.nodes;
+    let before = backup(cluster)?;
     let client = ClusterClient::new([format!("redis://{}/", cluster.cluster_address(0))])?;
     let smart = Counting::start("counter-smart", move || client.get_connection());
-    let plain = Counting::plain("counter-plain", cluster.url(1));
     let scanner = &mut connect(&cluster.url(2))?;
     for count in [256, 16] {
-        let (mut cursor, mut met) = (0, BTreeSet::new());
-        while met.len() < MANY as usize / 3 {
-            cursor = scan(scanner, cursor, &mut met)?;
-        }
-        let begun = Instant::now();
-        ring::change(&cluster, &["set", "partitions", &count.to_string()]);
-        let (took, now) = (begun.elapsed(), ring::number(&cluster, "partitions"));
-        report.check(now == count, format!("{now} partitions after {took:.1?}"));
-        while cursor != 0 {
-            cursor = scan(scanner, cursor, &mut met)?;
-        }
-        let result = format!("a SCAN across the change meets {} of {MANY} keys", met.len());
-        report.check(met.len() as u64 == MANY, result);
-        let equal = before.len() as u64 == MANY && backup(&cluster)? == before;
-        report.check(equal, format!("`cli --save` has the same {} keys as before", before.len()));
+        run.during("resharding", |cluster| {
+            let (mut cursor, mut met) = (0, BTreeSet::new());
+            while met.len() < MANY as usize / 3 {
+                cursor = scan(scanner, cursor, &mut met)?;
+            }
+            let begun = Instant::now();
+            ring::change(cluster, &["set", "partitions", &count.to_string()]);
+            let (took, now) = (begun.elapsed(), ring::number(cluster, "partitions"));
+            report.check(now == count, format!("{now} partitions after {took:.1?}"));
+            while cursor != 0 {
+                cursor = scan(scanner, cursor, &mut met)?;
+            }
+            let result = format!("a SCAN across the change meets {} of {MANY} keys", met.len());
+            report.check(met.len() as u64 == MANY, result);
+            let equal = before.len() as u64 == MANY && backup(cluster)? == before;
+            report
+                .check(equal, format!("`cli --save` has the same {} keys as before", before.len()));
+            Ok(())
+        })?;
     }
-    report.undisturbed("plain client", &plain.stop());
     report.undisturbed("redis crate in cluster mode", &smart.stop());
     Ok(())
 }
 
 /// More nodes than all exchange heartbeats.
-pub(super) fn nodes(report: &mut Report) {
+pub(super) fn nodes(program: &Program, report: &mut Report) -> Result<(), Failure> {
     const NODES: usize = 20;
-    let mut cluster = filled(3, &[]);
-    let early = Counting::plain("early", cluster.url(0));
-    while cluster.len() < NODES {
-        cluster.join(&[]);
-    }
-    ring::settled(&cluster, 0);
-    let late = Counting::plain("late", cluster.url(NODES - 1));
-    let layout = ring::change(&cluster, &["set", "partitions", "auto"]);
-    let least = (0..NODES).map(|at| layout.held(at).len()).min().unwrap_or(0);
-    let count = ring::number(&cluster, "partitions");
-    let result = format!("{NODES} nodes: {count} partitions, at least {least} on each node");
-    report.check(least == 3 * count as usize / NODES, result);
-    report.undisturbed("plain client at node 1", &early.stop());
-    report.undisturbed("plain client at the last node", &late.stop());
-    cluster.kill(0);
-    report.complete(&cluster, KEYS);
+    let mut run = filled(Launch::new(program, 3, ""), KEYS)?;
+    run.during("joins", |cluster| {
+        while cluster.len() < NODES {
+            cluster.join("")?;
+        }
+        ring::settled(cluster, 0);
+        Ok(())
+    })?;
+    run.during("resharding and a kill", |cluster| {
+        let layout = ring::change(cluster, &["set", "partitions", "auto"]);
+        let least = (0..NODES).map(|at| layout.held(at).len()).min().unwrap_or(0);
+        let count = ring::number(cluster, "partitions");
+        let result = format!("{NODES} nodes: {count} partitions, at least {least} on each node");
+        report.check(least == 3 * count as usize / NODES, result);
+        cluster.kill(&[0]);
+        report.complete(cluster, KEYS);
+        Ok(())
+    })
 }
 
 /// One step of a scan. Returns the next cursor.

@@ -1,8 +1,8 @@
-//! Nodes join, are drained and die while clients count.
+//! `measure elastic`: nodes join, are drained and die. Each story is a run of the harness with
+//! events of its own, and with a client at each node that counts.
 
 mod clients;
 mod failures;
-mod kills;
 mod large;
 mod planned;
 mod speed;
@@ -15,8 +15,11 @@ use driftless_tests::counting::{Counted, fill, missing};
 use driftless_tests::ring;
 
 use crate::Failure;
+use crate::harness::workloads::Counters;
+use crate::harness::{Event, Launch, Pace, Program, Run};
 use crate::table::goal;
 
+const SEVERAL: &str = "--partitions 16";
 /// Keys that each cluster holds besides the counters.
 const KEYS: u64 = 10_000;
 /// The goal for the longest wait of a command during a planned change.
@@ -24,6 +27,8 @@ const LONGEST: Duration = Duration::from_secs(1);
 
 #[derive(clap::Args, Debug)]
 pub(crate) struct Elastic {
+    #[command(flatten)]
+    pub(crate) program: Program,
     /// Plays only this story.
     #[arg(long)]
     only: Option<Story>,
@@ -70,12 +75,15 @@ pub(crate) fn run(wanted: &Elastic) -> Result<(), Failure> {
     if wanted.only == Some(Story::Notices) && !wanted.clients {
         return Err("this story needs --clients".into());
     }
-    let mut report = Report::default();
+    let (program, mut report) = (&wanted.program, Report::default());
     if let Some(rounds) = wanted.kill {
-        kills::run(rounds, &mut report)?;
+        let launch = Launch { events: vec![Event::KillInMove], ..Launch::new(program, 4, "") };
+        let mut run = filled(launch, KEYS)?;
+        (0..rounds).try_for_each(|_| run.play(Event::KillInMove).report())?;
+        report.complete(&run.nodes, KEYS);
     }
     if let Some(megabytes) = wanted.copy {
-        speed::run(megabytes, &mut report)?;
+        speed::run(program, megabytes, &mut report)?;
     }
     let plays = wanted.kill.is_none() && wanted.copy.is_none();
     let chosen = |it: &&Story| plays && wanted.only.is_none_or(|only| only == **it);
@@ -84,19 +92,19 @@ pub(crate) fn run(wanted: &Elastic) -> Result<(), Failure> {
     for story in Story::value_variants().iter().filter(chosen) {
         println!("{story:?}");
         match story {
-            Story::Found => planned::found(),
-            Story::Writes => speed::under_writes(&mut report)?,
-            Story::Grow => planned::grow(&mut report),
-            Story::Replace => planned::replace(wanted.clients, &mut report)?,
-            Story::Notices if wanted.clients => planned::notices(&mut report)?,
+            Story::Found => planned::found(program)?,
+            Story::Writes => speed::under_writes(program, &mut report)?,
+            Story::Grow => planned::grow(program, &mut report)?,
+            Story::Replace => planned::replace(program, wanted.clients, &mut report)?,
+            Story::Notices if wanted.clients => planned::notices(program, &mut report)?,
             Story::Notices => println!("  skipped without --clients"),
-            Story::Death => failures::death(&mut report),
-            Story::Factor => planned::factor(&mut report)?,
-            Story::Zones => failures::zones(&mut report)?,
-            Story::Weights => planned::weights(&mut report),
-            Story::Partitions => large::partitions(&mut report)?,
-            Story::Nodes => large::nodes(&mut report),
-            Story::Gateways => failures::gateways(&mut report)?,
+            Story::Death => failures::death(program, &mut report)?,
+            Story::Factor => planned::factor(program, &mut report)?,
+            Story::Zones => failures::zones(program, &mut report)?,
+            Story::Weights => planned::weights(program, &mut report)?,
+            Story::Partitions => large::partitions(program, &mut report)?,
+            Story::Nodes => large::nodes(program, &mut report)?,
+            Story::Gateways => failures::gateways(program, &mut report)?,
         }
     }
     if report.broken.is_empty() { Ok(()) } else { Err(report.broken.join("; ").into()) }
@@ -134,12 +142,6 @@ impl Report {
         Self::took("its longest wait is", *longest, LONGEST);
     }
 
-    /// A client may get errors while nodes die, but no wrong number.
-    fn exact(&mut self, counted: &Counted) {
-        let Counted { answered, wrong, .. } = counted;
-        self.check(*wrong == 0, format!("{answered} INCRs, {wrong} lost or done twice"));
-    }
-
     fn complete(&mut self, cluster: &Cluster, keys: u64) {
         let running = cluster.running();
         let lost = missing(&cluster.url(running[0]), keys);
@@ -155,10 +157,10 @@ impl Report {
     }
 }
 
-/// A settled cluster with [`KEYS`] keys.
-fn filled(nodes: usize, arguments: &[&str]) -> Cluster {
-    let cluster = Cluster::start(nodes, arguments);
-    ring::settled(&cluster, 0);
-    fill(&cluster.url(0), KEYS);
-    cluster
+/// A settled cluster with this many keys, and clients that count.
+fn filled(launch: Launch, keys: u64) -> Result<Run, Failure> {
+    let nodes = launch.start()?;
+    fill(&nodes.url(0), keys);
+    let pace = Pace { pause: Duration::from_millis(5), operations: 200 };
+    Ok(Run::new(nodes, vec![Box::new(Counters::new(None, false))], pace))
 }

@@ -2,7 +2,7 @@
 
 use std::time::{Duration, Instant};
 
-use driftless_tests::cluster::{Cluster, SEVERAL, until};
+use driftless_tests::cluster::until;
 use driftless_tests::counting::{Counting, fill};
 use driftless_tests::info::connect;
 use driftless_tests::ring;
@@ -10,46 +10,52 @@ use redis::cluster::ClusterClient;
 use redis::cmd;
 
 use super::clients::Library;
-use super::{KEYS, Report, filled};
+use super::{KEYS, Report, SEVERAL, filled};
 use crate::Failure;
+use crate::harness::{Launch, Program};
 
 /// Replicas of 16 partitions.
 const REPLICAS: usize = 48;
 
-pub(super) fn found() {
+pub(super) fn found(program: &Program) -> Result<(), Failure> {
     let begun = Instant::now();
-    let cluster = Cluster::start(3, SEVERAL);
+    let cluster = Launch::new(program, 3, SEVERAL).start()?;
     // These keys reach all partitions.
     fill(&cluster.url(0), 200);
     Report::took("three new nodes serve after", begun.elapsed(), Duration::from_secs(5));
+    Ok(())
 }
 
-pub(super) fn grow(report: &mut Report) {
+pub(super) fn grow(program: &Program, report: &mut Report) -> Result<(), Failure> {
     const MANY: u64 = 100_000;
-    let mut cluster = Cluster::start(1, &[]);
-    fill(&cluster.url(0), MANY);
-    let client = Counting::plain("plain", cluster.url(0));
-    let through_kills = Counting::plain("kills", cluster.url(0));
-    client.progress();
-    let begun = Instant::now();
-    cluster.join(&[]);
-    cluster.join(&[]);
-    ring::settled(&cluster, 0);
-    let (took, copies) = (begun.elapsed(), ring::number(&cluster, "live-copies"));
-    report.check(copies == 3, format!("{copies} copies"));
-    Report::took("they are there after", took, Duration::from_secs(30));
-    report.undisturbed("plain client", &client.stop());
-    for at in 0..3 {
-        cluster.kill(at);
-        report.complete(&cluster, MANY);
-        cluster.restart(at);
-    }
-    report.exact(&through_kills.stop());
+    let mut run = filled(Launch::new(program, 1, ""), MANY)?;
+    run.during("two joins", |cluster| {
+        let begun = Instant::now();
+        cluster.join("")?;
+        cluster.join("")?;
+        ring::settled(cluster, 0);
+        let (took, copies) = (begun.elapsed(), ring::number(cluster, "live-copies"));
+        report.check(copies == 3, format!("{copies} copies"));
+        Report::took("they are there after", took, Duration::from_secs(30));
+        Ok(())
+    })?;
+    run.during("a kill of each node", |cluster| {
+        for at in 0..3 {
+            cluster.kill(&[at]);
+            report.complete(cluster, MANY);
+            cluster.start(&[at]);
+        }
+        Ok(())
+    })
 }
 
-pub(super) fn replace(with_libraries: bool, report: &mut Report) -> Result<(), Failure> {
-    let mut cluster = filled(3, SEVERAL);
-    let door = cluster.cluster_address(0);
+pub(super) fn replace(
+    program: &Program,
+    with_libraries: bool,
+    report: &mut Report,
+) -> Result<(), Failure> {
+    let mut run = filled(Launch::new(program, 3, SEVERAL), KEYS)?;
+    let door = run.nodes.cluster_address(0);
     let mut libraries = Vec::new();
     if with_libraries {
         libraries.extend(Library::go_redis(door)?);
@@ -57,47 +63,49 @@ pub(super) fn replace(with_libraries: bool, report: &mut Report) -> Result<(), F
     }
     let client = ClusterClient::new([format!("redis://{door}/")])?;
     let smart = Counting::start("smart", move || client.get_connection());
-    let early = Counting::plain("early", cluster.url(0));
-    for nodes in 4..=7 {
-        smart.progress();
-        let before = ring::number(&cluster, "moved");
-        cluster.join(&[]);
-        ring::settled(&cluster, 0);
-        report.moved(&cluster, &format!("node {nodes} joins"), before, REPLICAS / nodes);
-    }
-    report.undisturbed("plain client at node 1", &early.stop());
-    let late = Counting::plain("late", cluster.url(6));
-    for at in 0..4 {
-        let (node, before) = ((at + 1).to_string(), ring::number(&cluster, "moved"));
-        let held = ring::settled(&cluster, 0).held(at).len();
-        ring::change(&cluster, &["drain", &node]);
-        report.moved(&cluster, &format!("node {node} is drained"), before, held);
-        // Clients in cluster mode learn of a move when they use the partition.
-        smart.progress();
-        late.progress();
-        let begun = Instant::now();
-        cluster.stop(at);
-        println!("  node {node} stops after {:.1?}", begun.elapsed());
-    }
-    report.undisturbed("plain client at node 7", &late.stop());
+    run.during("four joins", |cluster| {
+        for nodes in 4..=7 {
+            smart.progress();
+            let before = ring::number(cluster, "moved");
+            cluster.join("")?;
+            ring::settled(cluster, 0);
+            report.moved(cluster, &format!("node {nodes} joins"), before, REPLICAS / nodes);
+        }
+        Ok(())
+    })?;
+    run.during("four drains", |cluster| {
+        for at in 0..4 {
+            let (node, before) = ((at + 1).to_string(), ring::number(cluster, "moved"));
+            let held = ring::settled(cluster, 0).held(at).len();
+            ring::change(cluster, &["drain", &node]);
+            report.moved(cluster, &format!("node {node} is drained"), before, held);
+            // Clients in cluster mode learn of a move when they use the partition.
+            smart.progress();
+            let begun = Instant::now();
+            cluster.stop(at)?;
+            println!("  node {node} stops after {:.1?}", begun.elapsed());
+        }
+        Ok(())
+    })?;
     report.undisturbed("redis crate in cluster mode", &smart.stop());
     for library in libraries {
         report.undisturbed(&library.name.clone(), &library.stop()?);
     }
     // The peers in their settings are gone for good.
-    (4..7).for_each(|at| cluster.kill(at));
-    (4..7).rev().for_each(|at| cluster.restart(at));
-    report.complete(&cluster, KEYS);
+    run.nodes.kill(&[4, 5, 6]);
+    run.nodes.start(&[6, 5, 4]);
+    report.complete(&run.nodes, KEYS);
     Ok(())
 }
 
-pub(super) fn notices(report: &mut Report) -> Result<(), Failure> {
-    let mut cluster = filled(1, SEVERAL);
+pub(super) fn notices(program: &Program, report: &mut Report) -> Result<(), Failure> {
+    let mut run = filled(Launch::new(program, 1, SEVERAL), KEYS)?;
+    let cluster = &mut run.nodes;
     // redis-py takes only the host from `MOVING`, and keeps its port.
     for _ in 0..3 {
         cluster.join_from_another_host();
     }
-    ring::settled(&cluster, 0);
+    ring::settled(cluster, 0);
     let smart = Library::redis_py("cluster", cluster.cluster_address(0))?;
     let plain = Library::redis_py("plain", cluster.address(0))?;
     let go = Library::recent_go_redis(cluster.cluster_address(0))?;
@@ -113,7 +121,7 @@ pub(super) fn notices(report: &mut Report) -> Result<(), Failure> {
         }
     };
     progress();
-    ring::change(&cluster, &["drain", "1"]);
+    ring::change(cluster, &["drain", "1"]);
     // By then, a client that ignores notices has got `MOVED`.
     let late = Instant::now() + Duration::from_secs(4);
     while Instant::now() < late {
@@ -126,7 +134,7 @@ pub(super) fn notices(report: &mut Report) -> Result<(), Failure> {
         let result = format!("node {} has answered MOVED {} times", at + 1, moved.unwrap_or("0"));
         report.check(moved.is_none(), result);
     }
-    cluster.stop(0);
+    cluster.stop(0)?;
     progress();
     for library in [smart].into_iter().chain(go) {
         report.undisturbed(&format!("{} in cluster mode", library.name), &library.stop()?);
@@ -135,39 +143,43 @@ pub(super) fn notices(report: &mut Report) -> Result<(), Failure> {
     Ok(())
 }
 
-pub(super) fn factor(report: &mut Report) -> Result<(), Failure> {
-    let mut cluster = filled(5, &["--replication-factor", "3"]);
-    let client = Counting::plain("plain", cluster.url(0));
-    let mut connection = connect(&cluster.url(0))?;
+pub(super) fn factor(program: &Program, report: &mut Report) -> Result<(), Failure> {
+    let mut run = filled(Launch::new(program, 5, "--replication-factor 3"), KEYS)?;
+    let mut connection = connect(&run.nodes.url(0))?;
     for factor in [5_u64, 1, 3] {
-        client.progress();
-        ring::change(&cluster, &["set", "factor", &factor.to_string()]);
-        let copies = ring::number(&cluster, "live-copies");
-        cmd("SET").arg("waited").arg(factor).exec(&mut connection)?;
-        let others: u64 = cmd("WAIT").arg(5).arg(500).query(&mut connection)?;
-        let result = format!("factor {factor}: {copies} copies, WAIT counts {others} others");
-        report.check(copies == factor && others + 1 == factor, result);
-        if factor == 5 {
-            cluster.stop(3);
-            cluster.restart(3);
-            until("it warns", || cluster.log(3).contains("an outdated setting").then_some(()));
-            println!("  node 4 restarts with the old factor, and warns");
-        }
+        run.during("a change of the factor", |cluster| {
+            ring::change(cluster, &["set", "factor", &factor.to_string()]);
+            let copies = ring::number(cluster, "live-copies");
+            cmd("SET").arg("waited").arg(factor).exec(&mut connection)?;
+            let others: u64 = cmd("WAIT").arg(5).arg(500).query(&mut connection)?;
+            let result = format!("factor {factor}: {copies} copies, WAIT counts {others} others");
+            report.check(copies == factor && others + 1 == factor, result);
+            if factor == 5 {
+                cluster.stop(3)?;
+                cluster.start(&[3]);
+                until("it warns", || cluster.log(3).contains("an outdated setting").then_some(()));
+                println!("  node 4 restarts with the old factor, and warns");
+            }
+            Ok(())
+        })?;
     }
-    report.undisturbed("plain client", &client.stop());
-    report.complete(&cluster, KEYS);
+    report.complete(&run.nodes, KEYS);
     Ok(())
 }
 
-pub(super) fn weights(report: &mut Report) {
+pub(super) fn weights(program: &Program, report: &mut Report) -> Result<(), Failure> {
     const WEIGHTS: [usize; 7] = [100, 100, 100, 50, 200, 50, 200];
-    let mut cluster = filled(3, SEVERAL);
-    for weight in &WEIGHTS[3..] {
-        cluster.join(&["--weight", &weight.to_string()]);
-    }
-    let layout = ring::settled(&cluster, 0);
-    let held: Vec<_> = (0..WEIGHTS.len()).map(|at| layout.held(at).len()).collect();
-    let fair = WEIGHTS.map(|weight| REPLICAS * weight / WEIGHTS.iter().sum::<usize>());
-    let holds = held.iter().zip(fair).all(|(held, fair)| held.abs_diff(fair) <= 1);
-    report.check(holds, format!("weights {WEIGHTS:?}: replicas {held:?}, fair shares {fair:?}"));
+    let mut run = filled(Launch::new(program, 3, SEVERAL), KEYS)?;
+    run.during("four joins", |cluster| {
+        for weight in &WEIGHTS[3..] {
+            cluster.join(&format!("--weight {weight}"))?;
+        }
+        let layout = ring::settled(cluster, 0);
+        let held: Vec<_> = (0..WEIGHTS.len()).map(|at| layout.held(at).len()).collect();
+        let fair = WEIGHTS.map(|weight| REPLICAS * weight / WEIGHTS.iter().sum::<usize>());
+        let holds = held.iter().zip(fair).all(|(held, fair)| held.abs_diff(fair) <= 1);
+        report
+            .check(holds, format!("weights {WEIGHTS:?}: replicas {held:?}, fair shares {fair:?}"));
+        Ok(())
+    })
 }

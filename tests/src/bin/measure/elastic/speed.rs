@@ -2,15 +2,16 @@
 
 use std::time::{Duration, Instant};
 
-use driftless_tests::cluster::{Cluster, SEVERAL};
+use driftless_tests::cluster::Cluster;
 use driftless_tests::info::connect;
 use driftless_tests::process::resident_bytes;
 use driftless_tests::ring::{self, Layout};
 use indicatif::ProgressIterator as _;
 use redis::{Connection, RedisResult, cmd};
 
-use super::{LONGEST, Report};
+use super::{LONGEST, Report, SEVERAL};
 use crate::Failure;
+use crate::harness::{Launch, Nodes, Program};
 
 const VALUE: [u8; 10_000] = [b'x'; _];
 const CLIENTS: usize = 8;
@@ -20,8 +21,8 @@ const ROUND: Duration = Duration::from_millis(250);
 const ROUNDS_IN_A_ROW: usize = 4;
 
 /// A node with this many megabytes sends them all to a newcomer, twice. Clients write meanwhile.
-pub(super) fn run(megabytes: u32, report: &mut Report) -> Result<(), Failure> {
-    let mut cluster = Cluster::start(1, &[SEVERAL, &["--engines", "1"]].concat());
+pub(super) fn run(program: &Program, megabytes: u32, report: &mut Report) -> Result<(), Failure> {
+    let mut cluster = Launch::new(program, 1, SEVERAL).start()?;
     ring::change(&cluster, &["set", "factor", "1"]);
     let mut connection = connect(&cluster.url(0))?;
     (0..megabytes).progress().try_for_each(|at| write_megabyte(at, &mut connection))?;
@@ -32,11 +33,11 @@ pub(super) fn run(megabytes: u32, report: &mut Report) -> Result<(), Failure> {
 }
 
 /// Measures the speed, and the memory of the sender.
-fn copy_at_once(cluster: &mut Cluster, megabytes: u32, report: &mut Report) -> Result<(), Failure> {
+fn copy_at_once(cluster: &mut Nodes, megabytes: u32, report: &mut Report) -> Result<(), Failure> {
     let (url, sender) = (cluster.url(0), cluster.process(0));
     let (before, begun) = (resident_bytes(sender), Instant::now());
     let mut most = before;
-    cluster.join(&[]);
+    cluster.join("")?;
     while Layout::at(cluster, 0).is_changing(2) {
         Waits::default().add_round(&url)?;
         most = most.max(resident_bytes(sender));
@@ -67,14 +68,14 @@ fn copy_with_breaks(cluster: &Cluster) -> Result<(), Failure> {
 }
 
 /// The writes must not outrun the snapshot, or the leader would need another one.
-pub(super) fn under_writes(report: &mut Report) -> Result<(), Failure> {
+pub(super) fn under_writes(program: &Program, report: &mut Report) -> Result<(), Failure> {
     const MEGABYTES: u32 = 600;
     const MEGABYTES_A_SECOND: u32 = 30;
-    let mut cluster = Cluster::start(1, &[]);
+    let mut cluster = Launch::new(program, 1, "").start()?;
     let mut connection = connect(&cluster.url(0))?;
     (0..MEGABYTES).progress().try_for_each(|at| write_megabyte(at, &mut connection))?;
     let (begun, mut written, mut longest) = (Instant::now(), 0, Duration::ZERO);
-    cluster.join(&[]);
+    cluster.join("")?;
     while Layout::at(&cluster, 0).is_changing(2) {
         let due = begun + Duration::from_secs(written.into()) / MEGABYTES_A_SECOND;
         std::thread::park_timeout(due.saturating_duration_since(Instant::now()));

@@ -4,12 +4,13 @@ use std::io::{Write as _, copy, sink};
 use std::net::{Ipv4Addr, TcpStream};
 use std::thread::spawn;
 
-use driftless_tests::cluster::{Cluster, until};
+use driftless_tests::cluster::until;
 use driftless_tests::info::connect;
 use redis::Commands as _;
 
 use crate::Failure;
 use crate::costs::{Costs, Server};
+use crate::harness::{Launch, Program};
 use crate::redis_server::{RedisServer, version_of};
 use crate::table::{Table, goal};
 
@@ -21,7 +22,7 @@ const SUBSCRIBERS: [usize; 2] = [0, 10];
 const MOST: f64 = 1.3;
 
 /// Prints a table.
-pub(super) fn run(rounds: u32) -> Result<(), Failure> {
+pub(crate) fn run(program: &Program, rounds: u32) -> Result<(), Failure> {
     let version = version_of("redis-server")?;
     version_of("redis-benchmark")?;
     println!("\nPUBLISH at one node beside {version}");
@@ -29,7 +30,7 @@ pub(super) fn run(rounds: u32) -> Result<(), Failure> {
     let headings = ["subscribers", "redis", "driftless", "ratio", "goal"];
     let table = Table::new(&headings, u64::from(rounds) * SUBSCRIBERS.len() as u64);
     let redis = RedisServer::start()?;
-    let own = Cluster::start(1, &["--fsync", "never"]);
+    let own = Launch::new(program, 1, "--fsync never").start()?;
     let servers = [redis.server(), Server::node(&own, 0)];
     let mut subscribed = 0;
     for subscribers in SUBSCRIBERS {

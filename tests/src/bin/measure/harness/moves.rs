@@ -7,18 +7,16 @@ use std::time::{Duration, Instant};
 use driftless::disk::parse_name;
 use driftless_core::FileId;
 use driftless_tests::cluster::{Cluster, PATIENCE, until};
-use driftless_tests::counting::Counting;
-use driftless_tests::info::{Info, connect};
+use driftless_tests::info::Info;
 use driftless_tests::ring::{self, Layout};
 
-use super::{KEYS, Report, filled};
+use super::Nodes;
 use crate::Failure;
 
 /// The steps in the words of the log. The leader reports a move between the last two.
 const STEPS: [&str; 5] =
     ["created a replica", "step=\"learners", "step=\"joint", "step=\"final", "deleted a replica"];
 const VICTIMS: [Victim; 4] = [Victim::Leader, Victim::Newcomer, Victim::Planner, Victim::All];
-const NODES: usize = 4;
 
 #[derive(Clone, Copy, Debug)]
 enum Victim {
@@ -31,48 +29,29 @@ enum Victim {
     All,
 }
 
-pub(super) fn run(rounds: usize, report: &mut Report) -> Result<(), Failure> {
-    let mut cluster = filled(NODES, &["--log-level", "info,driftless::events=debug"]);
-    let clients = [Counting::plain("a", cluster.url(0)), Counting::plain("b", cluster.url(2))];
-    for round in 0..rounds {
-        let (step, victim) = (STEPS[round / 2 % 5], VICTIMS[round / 10 % 4]);
-        let (verb, node) = (["drain", "undrain"][round % 2], round / 2 % NODES + 1);
-        let elected: Vec<_> = (0..=16).map(|partition| leader(&cluster, partition)).collect();
-        let mut logs = Logs::from_now(&cluster)?;
-        let mut connection = connect(&cluster.url(0))?;
-        let mut change = || redis::cmd("RING").arg(verb).arg(node).query(&mut connection).ok();
-        let epoch = until("the ring changes", &mut change);
-        let (at, partition) = logs.wait_for(step, None)?;
-        let victims = match victim {
-            Victim::Leader if step.starts_with("step") => vec![at],
-            Victim::Leader => vec![elected[partition]],
-            Victim::Newcomer => vec![logs.wait_for(STEPS[0], Some(partition))?.0],
-            Victim::Planner => vec![elected[0]],
-            Victim::All => cluster.running(),
-        };
-        for at in &victims {
-            cluster.kill(*at);
-        }
-        let begun = Instant::now();
-        for at in victims {
-            cluster.restart(at);
-        }
-        let layout = ring::settled(&cluster, epoch);
-        let is_tidy = |at| is_tidy(&cluster, &layout, at);
-        until("no replica is left over", || (0..NODES).all(is_tidy).then_some(()));
-        println!(
-            "  round {}: {verb} {node}, {victim:?} killed at `{}`, at rest after {:.1?}",
-            round + 1,
-            step.trim_start_matches("step=\""),
-            begun.elapsed()
-        );
-        clients.iter().for_each(Counting::progress);
-    }
-    for client in clients {
-        report.exact(&client.stop());
-    }
-    report.complete(&cluster, KEYS);
-    Ok(())
+/// Drains or undrains a node, and kills. Forty rounds have each victim at each step of both.
+pub(super) fn kill_at_a_step(nodes: &mut Nodes, round: usize) -> Result<String, Failure> {
+    let (step, victim) = (STEPS[round / 2 % 5], VICTIMS[round / 10 % 4]);
+    let change = format!("{} {}", ["drain", "undrain"][round % 2], round / 2 % nodes.len() + 1);
+    let earlier: Vec<_> = (0..nodes.len()).map(|at| nodes.log(at)).collect();
+    let mut logs = Logs::from_now(nodes)?;
+    let epoch = nodes.begin_change(&change)?;
+    let (at, partition) = logs.wait_for(step, None)?;
+    let victims = match victim {
+        Victim::Leader if step.starts_with("step") => vec![at],
+        Victim::Leader => vec![leader(&earlier, partition)],
+        Victim::Newcomer => vec![logs.wait_for(STEPS[0], Some(partition))?.0],
+        Victim::Planner => vec![leader(&earlier, 0)],
+        Victim::All => nodes.running(),
+    };
+    nodes.kill(&victims);
+    let begun = Instant::now();
+    nodes.start(&victims);
+    let layout = ring::settled(nodes, epoch);
+    let is_tidy = |at| is_tidy(nodes, &layout, at);
+    until("no replica is left over", || (0..nodes.len()).all(is_tidy).then_some(()));
+    let (step, took) = (step.trim_start_matches("step=\""), begun.elapsed());
+    Ok(format!("{change}, {victim:?} killed at `{step}`, at rest after {took:.1?}"))
 }
 
 /// Whether a node has just the replicas of the ring, and no snapshot of others.
@@ -80,17 +59,18 @@ fn is_tidy(cluster: &Cluster, layout: &Layout, at: usize) -> bool {
     let held = layout.held(at);
     let files = fs::read_dir(cluster.data_dir(at).join("engine-0")).expect("an engine has files");
     let mut files = files.flatten().filter_map(|file| parse_name(file.file_name().to_str()?));
-    let moved = |id: u32| (1..=16).contains(&id) && !held.contains(&id.into());
+    let moved =
+        |id: u32| (1..=layout.partitions()).contains(&id.into()) && !held.contains(&id.into());
     !files.any(|file| matches!(file, FileId::Snapshot { partition, .. } if moved(partition.0)))
         && Info::ask(&cluster.url(at))
             .is_ok_and(|info| info.number("driftless_partitions") == held.len() as u64)
 }
 
 /// The node that has won the last election of a partition.
-fn leader(cluster: &Cluster, partition: usize) -> usize {
+fn leader(logs: &[String], partition: usize) -> usize {
     let won = format!("won an election engine=0 partition={partition} ");
-    let term = |at: &usize| field(cluster.log(*at).rsplit_once(&won)?.1, "term=");
-    (0..NODES).max_by_key(term).expect("there are nodes")
+    let term = |at: &usize| field(logs[*at].rsplit_once(&won)?.1, "term=");
+    (0..logs.len()).max_by_key(term).expect("there are nodes")
 }
 
 fn field(text: &str, name: &str) -> Option<usize> {
@@ -106,7 +86,7 @@ impl Logs {
             let mut file = File::open(cluster.log_path(at))?;
             file.seek(SeekFrom::End(0)).map(|_| (file, String::new()))
         };
-        (0..NODES).map(open).collect::<Result<_, _>>().map(Self)
+        (0..cluster.len()).map(open).collect::<Result<_, _>>().map(Self)
     }
 
     /// Waits for a step of a partition, or of any. Returns the node and the partition.

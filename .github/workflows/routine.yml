@@ -1,0 +1,40 @@
+# Plays every workload under every routine event on real nodes. A failure keeps the nodes' logs.
+name: Routine events
+
+on:
+  schedule:
+    - cron: "47 2 * * *"
+  workflow_dispatch:
+
+permissions:
+  contents: read
+
+jobs:
+  table:
+    runs-on: ubuntu-latest
+    timeout-minutes: 120
+    env:
+      RUSTUP_TOOLCHAIN: "1.95"
+    steps:
+      - uses: actions/checkout@v4
+        with:
+          # The rolling upgrade builds the last release from the history.
+          fetch-depth: 0
+      - name: Install the tools and the libraries
+        run: |
+          rustup toolchain install 1.95 --profile minimal
+          sudo apt-get update
+          sudo apt-get install --yes libfaketime ruby-sidekiq
+          python3 -m venv target/clients/python
+          target/clients/python/bin/pip install redis celery rq packaging
+          npm install --prefix target/clients bullmq ioredis
+      - name: Play the whole table
+        run: cargo run --locked --release -p driftless-tests -- routine
+      - name: Cut off the leader of busy job queues
+        if: ${{ !cancelled() }}
+        run: cargo run --locked --release -p driftless-tests -- job-queues
+      - uses: actions/upload-artifact@v4
+        if: failure()
+        with:
+          name: logs
+          path: /tmp/driftless-test-*.logs

@@ -1,0 +1,222 @@
+//! A client of one node. Every error passes through it, so no workload can overlook one.
+
+use std::fmt::Display;
+use std::net::SocketAddr;
+use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::{Arc, Mutex};
+use std::time::{Duration, Instant};
+
+use driftless_core::rng::{Chance, Seed};
+use driftless_tests::cluster::PATIENCE;
+use redis::{
+    Connection, ConnectionLike as _, FromRedisValue, Pipeline, RedisError, RedisResult,
+    ToRedisArgs, Value, cmd,
+};
+
+use super::excuses::Excuse;
+use super::lock;
+use super::round::{Round, Server};
+use super::tally::Tally;
+use crate::table::pause;
+
+/// The keyspace that is eventual, in configurations that have one.
+pub(super) const EVENTUAL_KEYSPACE: u8 = 1;
+/// The errors which promise that a command has no effect, now or later.
+const REFUSALS: [&str; 6] = ["TRYAGAIN", "CLUSTERDOWN", "NORETRY", "LOADING", "EXECABORT", "OOM"];
+/// The pause after an error, and between two looks at a state.
+pub(super) const RETRY: Duration = Duration::from_millis(50);
+
+/// A request without a proper reply. The client has judged it already.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Failed {
+    Refused,
+    Unknown,
+}
+
+pub(super) type Answer<T = ()> = Result<T, Failed>;
+
+/// Where a client sits, and where it reports.
+pub(super) struct Seat<'r> {
+    pub(super) node: usize,
+    pub(super) server: Arc<Server>,
+    pub(super) round: &'r Round,
+    pub(super) tally: &'r Mutex<Tally>,
+    pub(super) is_eventual: bool,
+    /// The mean pause between two operations.
+    pub(super) pause: Duration,
+    /// The operations that the client has begun.
+    pub(super) attempts: AtomicU64,
+}
+
+pub(crate) struct Client<'r> {
+    /// Counts the clients of a workload from 0.
+    pub(super) number: usize,
+    seat: &'r Seat<'r>,
+    chance: Chance,
+    connection: Option<Connection>,
+    /// That of the node when the connection was made.
+    incarnation: Option<u64>,
+    protocol: u8,
+}
+
+impl<'r> Client<'r> {
+    pub(super) fn new(number: usize, seat: &'r Seat<'r>, seed: u64) -> Self {
+        let chance = Chance::new(Seed::from_number(seed), number as u64);
+        Self { number, seat, chance, connection: None, incarnation: None, protocol: 2 }
+    }
+
+    /// Repeats an operation until the round ends, except while the node is down.
+    pub(super) fn repeat(&mut self, mut operation: impl FnMut(&mut Self) -> Answer) {
+        self.assist(|client| operation(client).map(|()| client.count(1)));
+    }
+
+    /// Like [`Client::repeat`], but a success does not count as an operation by itself.
+    pub(super) fn assist(&mut self, mut work: impl FnMut(&mut Self) -> Answer) {
+        while !self.round().is_over() {
+            let serves = self.seat.server.incarnation().is_some();
+            self.seat.attempts.fetch_add(u64::from(serves), Ordering::SeqCst);
+            if !serves || work(self).is_err() {
+                pause(RETRY);
+            }
+            pause(self.seat.pause * self.draw(200) as u32 / 100);
+        }
+    }
+
+    /// Sends one command.
+    pub(super) fn ask<T: FromRedisValue>(
+        &mut self,
+        name: &str,
+        words: impl ToRedisArgs,
+    ) -> Answer<T> {
+        self.call(name, |connection| cmd(name).arg(words).query(connection))
+    }
+
+    /// Sends a pipeline or a transaction.
+    pub(super) fn send<T: FromRedisValue>(&mut self, name: &str, all: &Pipeline) -> Answer<T> {
+        if !all.is_transaction() {
+            // One refusal says nothing about the other commands of a pipeline.
+            return self.call(name, |connection| all.query(connection)).or(Err(Failed::Unknown));
+        }
+        // `query` would lose the text of an error that EXEC itself returns.
+        self.call(name, |connection| {
+            let replies =
+                connection.req_packed_commands(&all.get_packed_pipeline(), 0, all.len() + 2)?;
+            let last = replies.into_iter().try_fold(Value::Nil, |_, it| it.extract_error())?;
+            Ok(T::from_redis_value(last)?)
+        })
+    }
+
+    /// Uses the connection. It is made on demand, and dropped after an error.
+    pub(super) fn call<T>(
+        &mut self,
+        name: &str,
+        request: impl FnOnce(&mut Connection) -> RedisResult<T>,
+    ) -> Answer<T> {
+        let mut connection = self.connection.take().map_or_else(|| self.connect(), Ok)?;
+        let begun = Instant::now();
+        let reply = request(&mut connection);
+        lock(self.seat.tally).add_wait(begun.elapsed());
+        let reply = reply.map_err(|error| self.judge(name, begun, &error))?;
+        self.connection = Some(connection);
+        Ok(reply)
+    }
+
+    /// Reports what `look` finds wrong. Eventual keys get time to converge first.
+    pub(super) fn verify(
+        &mut self,
+        mut look: impl FnMut(&mut Self) -> Answer<Option<String>>,
+    ) -> Answer {
+        let begun = Instant::now();
+        while let Some(wrong) = look(self)? {
+            if !self.seat.is_eventual || begun.elapsed() > PATIENCE || self.is_harmed() {
+                self.harm(wrong);
+                break;
+            }
+            pause(5 * RETRY);
+        }
+        Ok(())
+    }
+
+    pub(super) fn count(&self, operations: u64) {
+        lock(self.seat.tally).operations += operations;
+    }
+
+    pub(super) fn harm(&self, text: impl Display) {
+        lock(self.seat.tally).add_harm(format!("at node {}: {text}", self.seat.node + 1));
+    }
+
+    pub(super) fn excuse(&self, excuse: Excuse) {
+        *lock(self.seat.tally).excused.entry(excuse).or_default() += 1;
+    }
+
+    /// A random number below `count`.
+    pub(super) fn draw(&mut self, count: usize) -> usize {
+        self.chance.up_to(count as u64 - 1) as usize
+    }
+
+    pub(super) fn use_resp3(&mut self) {
+        (self.protocol, self.connection) = (3, None);
+    }
+
+    pub(super) fn is_connected(&self) -> bool {
+        self.connection.is_some()
+    }
+
+    pub(super) fn address(&self) -> SocketAddr {
+        self.seat.server.address
+    }
+
+    pub(super) fn round(&self) -> &'r Round {
+        self.seat.round
+    }
+
+    fn is_harmed(&self) -> bool {
+        lock(self.seat.tally).is_harmed()
+    }
+
+    fn connect(&mut self) -> Answer<Connection> {
+        self.incarnation = Some(self.seat.server.incarnation().ok_or(Failed::Refused)?);
+        let keyspace = if self.seat.is_eventual { EVENTUAL_KEYSPACE } else { 0 };
+        let url = format!("redis://{}/{keyspace}?protocol={}", self.address(), self.protocol);
+        let made = redis::Client::open(url).and_then(|client| {
+            let connection = client.get_connection_with_timeout(PATIENCE)?;
+            connection.set_read_timeout(Some(PATIENCE)).map(|()| connection)
+        });
+        made.map_err(|error| {
+            self.judge("connecting", Instant::now(), &error);
+            Failed::Refused
+        })
+    }
+
+    fn judge(&self, name: &str, begun: Instant, error: &RedisError) -> Failed {
+        // The error of a pipeline holds those of its commands.
+        let replies = error.clone().into_server_errors().unwrap_or_default();
+        let reply = replies.first().map(|(_, it)| (it.code(), it.details().unwrap_or_default()));
+        let code = reply.map(|(code, _)| code);
+        let is_in_doubt =
+            code == Some("UNKNOWN") && self.round().met_failure(begun, Instant::now());
+        let is_isolated = self.round().isolated.get() == Some(&self.seat.node);
+        let lacks_replica = reply.is_some_and(|it| it.1.contains("No replica of the partition"));
+        let is_dropped = error.is_connection_dropped() && self.round().failure.get().is_some();
+        if self.seat.server.incarnation() != self.incarnation {
+            self.excuse(Excuse::OwnNodeStopped);
+        } else if (name == "PUBLISH" && is_in_doubt) || (name == "SUBSCRIBE" && is_dropped) {
+            self.excuse(Excuse::MessageInFailure);
+        } else if self.seat.is_eventual && is_in_doubt {
+            self.excuse(Excuse::EventualWriteInFailure);
+        } else if self.seat.is_eventual && is_isolated && lacks_replica {
+            self.excuse(Excuse::NoEventualReplica);
+        } else if let Some((code, details)) = reply {
+            self.harm(format!("{name}: {code} {details}"));
+        } else if error.is_timeout() {
+            self.harm(format!("{name}: no reply within {PATIENCE:?}"));
+        } else {
+            self.harm(format!("{name}: {error}"));
+        }
+        if code.is_some_and(|it| REFUSALS.contains(&it)) {
+            Failed::Refused
+        } else {
+            Failed::Unknown
+        }
+    }
+}

@@ -1,0 +1,43 @@
+//! The harm that the design cannot avoid, as `docs/routine.md` lists it. Nothing else is excused.
+
+/// A kind of such harm.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) enum Excuse {
+    OwnNodeStopped,
+    MessageInFailure,
+    EventualWriteInFailure,
+    NoEventualReplica,
+    FurtherCopies,
+    WatchAcrossCutover,
+}
+
+impl Excuse {
+    pub(super) fn reason(self) -> &'static str {
+        match self {
+            Self::OwnNodeStopped => {
+                "A client's own node stopped. Its connection ends, with the reply or the popped \
+                 element that was on its way."
+            }
+            Self::MessageInFailure => {
+                "A message was in flight when a node was killed, paused or cut off. Messages are \
+                 not stored, so PUBLISH gets UNKNOWN, or a subscriber misses it or is disconnected."
+            }
+            Self::EventualWriteInFailure => {
+                "An eventual write got UNKNOWN when a node was killed, paused or cut off. Only the \
+                 replica that took it knows its outcome, and a second try could count twice."
+            }
+            Self::NoEventualReplica => {
+                "A node that was paused or cut off replied CLUSTERDOWN for an eventual key. It \
+                 reached no replica, and an eventual keyspace does not wait for one."
+            }
+            Self::WatchAcrossCutover => {
+                "EXEC returned nil for a WATCH that was open at the cutover of a resharding. A \
+                 version is a place in one log, so the new partition cannot compare it."
+            }
+            Self::FurtherCopies => {
+                "A full cache evicted keys for the copies that a resharding or a drain puts on a \
+                 node. Both do not fit within its limit."
+            }
+        }
+    }
+}

@@ -1,0 +1,72 @@
+//! What the harness has done to the nodes in one round. Verdicts rest on this record, not on what
+//! nodes say about themselves.
+
+use std::net::SocketAddr;
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
+use std::sync::{Arc, Mutex, OnceLock};
+use std::time::{Duration, Instant};
+
+use super::lock;
+
+/// A node as its clients see it.
+pub(super) struct Server {
+    pub(super) address: SocketAddr,
+    /// Counts starts and stops, so it is odd while the node serves.
+    changes: AtomicU64,
+}
+
+impl Server {
+    pub(super) fn new(address: SocketAddr) -> Arc<Self> {
+        Arc::new(Self { address, changes: AtomicU64::new(0) })
+    }
+
+    /// A number that differs after each restart. `None` while the node is down.
+    pub(super) fn incarnation(&self) -> Option<u64> {
+        Some(self.changes.load(Ordering::SeqCst)).filter(|changes| changes % 2 == 1)
+    }
+
+    pub(super) fn set_serving(&self, serves: bool) {
+        assert_ne!(self.incarnation().is_some(), serves, "starts and stops alternate");
+        self.changes.fetch_add(1, Ordering::SeqCst);
+    }
+}
+
+/// The record of a round.
+#[derive(Default)]
+pub(super) struct Round {
+    /// When a node was first killed, paused or cut off.
+    pub(super) failure: OnceLock<Instant>,
+    /// The node that was paused or cut off.
+    pub(super) isolated: OnceLock<usize>,
+    /// When the other nodes served all keys again.
+    pub(super) failover: OnceLock<Instant>,
+    /// The part of their keys that full nodes had room for, if they had to take further copies.
+    pub(super) room: OnceLock<f64>,
+    /// The number of reshardings that have begun.
+    pub(super) reshardings: AtomicU64,
+    /// The backups that were saved.
+    pub(super) backups: Mutex<Vec<Vec<u8>>>,
+    is_over: AtomicBool,
+}
+
+impl Round {
+    /// Whether something that began at this time may have been in flight during a failure.
+    pub(super) fn met_failure(&self, begun: Instant, ended: Instant) -> bool {
+        /// A message is still on its way to other nodes after its acknowledgement.
+        const IN_FLIGHT: Duration = Duration::from_secs(1);
+        self.failure.get().is_some_and(|failure| *failure <= ended + IN_FLIGHT)
+            && self.failover.get().is_none_or(|failover| begun <= *failover + IN_FLIGHT)
+    }
+
+    pub(super) fn add_backup(&self, backup: Vec<u8>) {
+        lock(&self.backups).push(backup);
+    }
+
+    pub(super) fn end(&self) {
+        self.is_over.store(true, Ordering::SeqCst);
+    }
+
+    pub(super) fn is_over(&self) -> bool {
+        self.is_over.load(Ordering::SeqCst)
+    }
+}

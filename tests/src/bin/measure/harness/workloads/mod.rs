@@ -1,0 +1,89 @@
+//! What applications do. A workload is one file, with its clients and its verdict.
+
+mod cache;
+mod channels;
+mod counters;
+mod ledger;
+mod locks;
+mod queues;
+mod scripts;
+mod sessions;
+mod streams;
+mod tracking;
+mod transfers;
+mod watches;
+
+pub(super) use channels::Channels;
+pub(crate) use counters::Counters;
+pub(super) use queues::Queues;
+pub(super) use transfers::Transfers;
+pub(super) use watches::Watches;
+
+use super::client::{Answer, Client};
+use super::configuration::Configuration;
+
+/// An application. Its clients judge errors, so it judges only the contents of replies.
+pub(crate) trait Workload: Sync {
+    /// The number of clients in each role. They are dealt out to the nodes in turn.
+    fn roles(&self, nodes: usize) -> Vec<usize> {
+        vec![nodes]
+    }
+
+    /// Whether its keys are in the eventual keyspace.
+    fn is_eventual(&self) -> bool {
+        false
+    }
+
+    /// Runs before the clients of each round start.
+    fn prepare(&mut self, _client: &mut Client<'_>) -> Answer {
+        Ok(())
+    }
+
+    /// Runs one client until the round ends.
+    fn run(&self, role: usize, client: &mut Client<'_>);
+
+    /// Runs after the clients have stopped, with one judge at each node.
+    fn verdict(&mut self, judges: &mut [Client<'_>]) -> Answer;
+}
+
+/// The workloads by name.
+#[derive(clap::ValueEnum, Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Kind {
+    Cache,
+    Sessions,
+    Counters,
+    Watches,
+    Locks,
+    Queues,
+    Streams,
+    Channels,
+    Tracking,
+    Scripts,
+    Transfers,
+}
+
+impl Kind {
+    pub(super) fn workload(self, configuration: &Configuration) -> Box<dyn Workload> {
+        let (is_eventual, capacity) = (configuration.eventual, configuration.capacity());
+        match self {
+            Self::Cache => Box::new(cache::Cache::new(capacity, is_eventual)),
+            Self::Sessions => Box::new(sessions::Sessions::new(is_eventual)),
+            Self::Counters => Box::new(Counters::new(None, is_eventual)),
+            Self::Watches => Box::new(Watches::new(None)),
+            // A full node may evict any key with a TTL.
+            Self::Locks => Box::new(locks::Locks::new(capacity.is_none())),
+            Self::Queues => Box::new(Queues::new(None)),
+            Self::Streams => Box::<streams::Streams>::default(),
+            Self::Channels => Box::new(Channels::new(4, None)),
+            Self::Tracking => Box::<tracking::Tracking>::default(),
+            Self::Scripts => Box::<scripts::Scripts>::default(),
+            Self::Transfers => Box::new(Transfers::new(None, "", None)),
+        }
+    }
+}
+
+/// A TTL in milliseconds that outlasts a run. Eventual keys expire by the wall clock, so theirs
+/// outlasts the clock steps too.
+fn ttl_ms(hours: i64, is_eventual: bool) -> i64 {
+    hours * 3_600_000 * if is_eventual { 1_000 } else { 1 }
+}
