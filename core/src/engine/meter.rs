@@ -174,10 +174,14 @@ impl Engine {
                 partition.replica.as_mut().is_some_and(|replica| replica.fit(portion, context))
             });
         }
+        // A lagging eventual replica may yet learn of deletions, so the headroom goes first.
+        let eventual = || partitions.iter().filter_map(|it| it.eventual.as_ref()?.replica());
+        let waits = relief.is_cut_short()
+            || !room.awaits_eviction() && eventual().any(|it| it.is_lagging(context));
         let mut evicts = false;
         partitions.each(context, |partition, context| {
             if let Some(replica) = eventual_replica(partition) {
-                return replica.evict((!relief.is_cut_short()).then_some(&room), context);
+                return replica.evict((!waits).then_some(&room), context);
             }
             let Some(replica) = &mut partition.replica else { return false };
             let Some(demand) = replica.eviction_demand(context) else { return false };

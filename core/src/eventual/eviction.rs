@@ -50,21 +50,11 @@ impl Eviction {
         self.victims.follow(policies, crdt.view(), context);
     }
 
-    /// Evicts its share of the excess of this node, into the open batch. A replica that `lags`
-    /// spares its expired keys while it can, because a peer may have extended them.
-    pub(super) fn evict(
-        &mut self,
-        crdt: &mut Crdt,
-        room: &Occupancy,
-        lags: bool,
-        context: &mut Context<'_>,
-    ) {
+    /// Evicts its share of the excess of this node, into the open batch.
+    pub(super) fn evict(&mut self, crdt: &mut Crdt, room: &Occupancy, context: &mut Context<'_>) {
         let any = Occupancy { policy: Policy::AllKeysRandom, ..*room };
         let room = if Flaw::PermanentEventualKeyEvicted.active(context.flaw) { &any } else { room };
-        let mut chosen = self.victims.choose(crdt.view(), room, context);
-        if lags && !room.is_at_limit() {
-            chosen.retain(|it| it.expires_at.is_none_or(|at| at > context.now.wall));
-        }
+        let chosen = self.victims.choose(crdt.view(), room, context);
         let names: Vec<_> =
             chosen.iter().map(|it| (it.key.keyspace, it.key.name.to_vec())).collect();
         if !names.is_empty() {

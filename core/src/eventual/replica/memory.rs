@@ -12,6 +12,11 @@ impl EventualReplica {
         self.eviction.usage(&self.crdt, policy, context.now.wall)
     }
 
+    /// Whether it is about to learn of writes that it has missed.
+    pub(crate) fn is_lagging(&self, context: &Context<'_>) -> bool {
+        lags(&self.peers, &self.rounds, context)
+    }
+
     /// Bytes of the replies that wait for the disk or for peers.
     pub(crate) fn reply_bytes(&self) -> usize {
         self.waiters.bytes()
@@ -41,8 +46,7 @@ impl EventualReplica {
         self.eviction.follow(&self.crdt, &self.peers, context);
         self.eviction.tell(self.id, &self.peers, context);
         if let Some(room) = room.filter(|room| room.excess() > 0 && self.may_free(context)) {
-            let lags = lags(&self.peers, &self.rounds, context);
-            self.eviction.evict(&mut self.crdt, room, lags, context);
+            self.eviction.evict(&mut self.crdt, room, context);
         }
         self.crdt.has_open_batch()
     }
