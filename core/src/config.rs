@@ -2,6 +2,7 @@
 
 mod bug;
 mod flaw;
+mod size;
 
 use alloc::string::String;
 use alloc::vec::Vec;
@@ -12,6 +13,7 @@ use crate::time::Span;
 pub use bug::Bug;
 pub(crate) use bug::planted;
 pub use flaw::Flaw;
+pub(crate) use size::Size;
 
 /// The version of Driftless.
 pub const VERSION: &str = env!("CARGO_PKG_VERSION");

@@ -2,12 +2,16 @@
 //! damage synced ones. A page cache in front of it outlives the process. After a failed sync it
 //! still shows the lost bytes.
 
+mod page_cache;
+mod retained;
+
 use std::collections::VecDeque;
 
 use driftless_core::rng::Chance;
 use driftless_core::{FileContent, FileId};
 
 use crate::pool::Pool;
+use retained::Retained;
 
 /// Unit in which a disk writes or loses bytes.
 const SECTOR: usize = 512;
@@ -28,6 +32,9 @@ pub struct Disk {
     /// Whether durable bytes were changed, other than by appending, since the last call of
     /// [`Disk::has_changed`].
     changed: bool,
+    /// Whether a fault has ever damaged or replaced durable bytes.
+    was_damaged: bool,
+    retained: Retained,
 }
 
 /// One file: its durable bytes, and its writes that are still in memory.
@@ -168,6 +175,7 @@ impl Disk {
     pub fn remove(&mut self, pool: &mut Pool, id: FileId) {
         let Some(at) = self.files.iter().position(|file| file.id == id) else { return };
         let mut file = self.files.remove(at);
+        self.retained.keep(&file);
         for write in file.pending.drain(..) {
             pool.give(write.bytes);
         }
@@ -176,15 +184,11 @@ impl Disk {
         }
     }
 
-    /// The process has ended, but the machine runs on: the system writes back all that was written.
+    /// Makes all written bytes durable, as a clean stop does. A kill leaves the disk as it is.
     pub fn process_gone(&mut self, pool: &mut Pool) {
         for file in &mut self.files {
-            while let Some(write) = file.pending.pop_front() {
-                put(&mut file.durable, write.offset as usize, &write.bytes);
-                pool.give(write.bytes);
-            }
+            file.write_back(pool);
             file.named = true;
-            file.synced = file.durable.len();
         }
         self.removed.clear();
     }
@@ -215,11 +219,7 @@ impl Disk {
     pub fn failed(&mut self, pool: &mut Pool, chance: &mut Chance) {
         self.changed = true;
         for file in self.files.iter_mut().filter(|file| !file.pending.is_empty()) {
-            let mut cached = file.durable.clone();
-            for write in &file.pending {
-                put(&mut cached, write.offset as usize, &write.bytes);
-            }
-            file.cached = Some(cached);
+            file.cached = Some(file.written());
             file.lose_pending(pool, Cut::Torn, chance);
         }
     }
@@ -245,7 +245,8 @@ impl Disk {
 
     /// Removes everything.
     pub fn wipe(&mut self) {
-        self.changed = true;
+        (self.changed, self.was_damaged) = (true, true);
+        self.retained = Retained::default();
         self.files.clear();
         self.removed.clear();
     }
@@ -296,7 +297,7 @@ impl Disk {
         }
         let chosen = chance.up_to(count - 1) as usize;
         let file = self.files.iter_mut().filter(|file| can(file)).nth(chosen)?;
-        self.changed = true;
+        (self.changed, self.was_damaged) = (true, true);
         let at = file.damage(how, chance);
         Some((file.id, at as u64))
     }
@@ -340,6 +341,15 @@ impl Disk {
     /// Whether durable bytes were changed, other than by appending, since the last call.
     pub fn has_changed(&mut self) -> bool {
         std::mem::take(&mut self.changed)
+    }
+
+    pub(crate) fn was_damaged(&self) -> bool {
+        self.was_damaged
+    }
+
+    /// Whether an engine has completed a sync of any of its files.
+    pub(crate) fn was_synced(&self) -> bool {
+        self.files.iter().any(|file| !file.placed.is_empty())
     }
 
     /// Total bytes of all files.

@@ -83,5 +83,11 @@ crate::tally::counted! {
         TiedWithFloor,
         /// A refused write is committed between the locks of a transaction and their end.
         Locked,
+        /// No replica has ended a turn with the last entry of an export applied.
+        ExportedStateUnseen,
+        /// A disk has lost acknowledged writes, and its files do not show that.
+        LossWithoutTrace,
+        /// A failover or a clock step has shifted the time of a log.
+        LogTimeLagged,
     }
 }

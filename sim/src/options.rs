@@ -336,7 +336,7 @@ impl Options {
             partitions: 1,
             eventual: KeyspaceSet::default(),
             engines: 1,
-            limits: Limits::default(),
+            limits: Limits { shares_entries: true, ..Limits::default() },
             pressure: None,
             timing: Timing::default(),
             gossip: GossipTiming::default(),

@@ -40,6 +40,11 @@ impl<T> Queue<T> {
         self.events.pop()
     }
 
+    /// Drops the events that are not wanted.
+    pub(crate) fn retain(&mut self, is_wanted: impl Fn(&T) -> bool) {
+        self.events.retain(|(_, event)| is_wanted(event));
+    }
+
     /// Takes the first event that is wanted, among those of the next moment, `at`.
     #[inline]
     pub(crate) fn pop_wanted(&mut self, at: Time, is_wanted: impl Fn(&T) -> bool) -> Option<T> {

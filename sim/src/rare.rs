@@ -77,6 +77,16 @@ crate::tally::counted! {
         BackupCompared,
         /// A leader evicts by LRU or LFU, and keeps a hot key and a cold one.
         HotKeySpared,
+        /// A machine loses power while it has unsynced bytes of a killed process.
+        PowerCutAfterKill,
+        /// All nodes start with another number of engines.
+        EnginesChanged,
+        /// The keys of a partition in an export are compared with the history.
+        ExportCompared,
+        /// The same for a point-in-time export.
+        PastExportCompared,
+        /// An export finishes a transaction across partitions.
+        ExportAppliedPiece,
     }
 }
 

@@ -112,6 +112,16 @@ pub enum Flaw {
     NilWithoutLook,
     /// The replies to forwarded writes end with the partitions that a resharding replaces.
     RepliesEndWithPartition,
+    /// A start takes the bytes that a killed process has written for durable.
+    KilledWritesNeverSynced,
+    /// An export leaves out the pieces of transactions that partition 0 keeps.
+    ExportDropsPieces,
+    /// An export counts as complete without the nodes that may have stood in for a replica.
+    ExportIgnoresStandIns,
+    /// A point-in-time export cuts each log by its own clock, even within a transaction.
+    UntilSplitsTransactions,
+    /// A change of the number of engines drops the votes.
+    NewEnginesForgetVotes,
 }
 
 impl Flaw {

@@ -23,7 +23,7 @@ use alloc::vec::Vec;
 use core::ops::Range;
 
 use crate::bytes::{Malformed, Reader, patch_u32, put_bytes, put_u8, put_u16, put_u32, put_u64};
-use crate::config::planted;
+use crate::config::{Size, planted};
 use crate::crdt::delta::{Delta, Deltas, Dots};
 use crate::crdt::draft::hash_of;
 use crate::crdt::entry::{Entry, VERSION};
@@ -38,9 +38,9 @@ use crate::ids::Key;
 /// The most sums in a request.
 const SUMS: usize = 64;
 /// A request has at most this many runs of `seen`, besides the first run of each actor.
-const RUNS_MOST: usize = 256;
+pub(super) const RUNS_MOST: Size = Size::new(256, 1);
 /// The receiver visits at most this many records more than a piece lists: about a millisecond.
-const UNLISTED_MOST: usize = 1024;
+pub(super) const UNLISTED_MOST: Size = Size::new(1024, 2);
 
 /// What a piece has done.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -54,7 +54,7 @@ pub struct Taken {
 }
 
 /// Appends the request for the piece at a position.
-pub(super) fn ask(shelf: &Shelf, seen: &Seen, at: Position, out: &mut Vec<u8>) {
+pub(super) fn ask(shelf: &Shelf, seen: &Seen, at: Position, most_runs: usize, out: &mut Vec<u8>) {
     let mut filled = shelf.sums_from(at.range());
     let sums: Vec<_> = filled.by_ref().take(SUMS).collect();
     put_u8(out, VERSION);
@@ -70,7 +70,7 @@ pub(super) fn ask(shelf: &Shelf, seen: &Seen, at: Position, out: &mut Vec<u8>) {
     let (mut part, mut later) = (Seen::default(), 0);
     for (first, last) in seen.runs() {
         later += usize::from(first.sequence > 1);
-        if first.sequence == 1 || later <= RUNS_MOST {
+        if first.sequence == 1 || later <= most_runs {
             part.insert_run(first, last);
         }
     }
@@ -257,12 +257,13 @@ impl<'a> Piece<'a> {
         &self,
         state: &mut State,
         summary: &Seen,
+        most_unlisted: usize,
         entry: &mut Vec<u8>,
         prepare: impl FnOnce(&mut State, Deltas<'_>),
     ) -> Taken {
         let start = entry.len();
         Entry::begin_repair(entry);
-        let (deltas, mut end, mut room) = (entry.len(), self.span.end, UNLISTED_MOST);
+        let (deltas, mut end, mut room) = (entry.len(), self.span.end, most_unlisted);
         let mut removed = 0;
         for list in &self.lists {
             let reached = list.find_removed(state, summary, &mut room, &mut removed, entry);

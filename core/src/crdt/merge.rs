@@ -89,7 +89,7 @@ impl Crdt {
 
     /// Appends the request for the piece at a position.
     pub fn ask(&self, at: &Position, out: &mut Vec<u8>) {
-        compare::ask(&self.state.shelf, self.seen(), *at, out);
+        compare::ask(&self.state.shelf, self.seen(), *at, self.most_runs, out);
     }
 
     /// Appends the piece that answers a request. It ends with the cell that reaches `most_bytes`.
@@ -127,7 +127,7 @@ impl Crdt {
         self.finish_change();
         let has_skipped = receiving.is_full && piece.skip_data();
         let Self { state, batch, removed, .. } = self;
-        let taken = piece.apply(state, summary, entry, |state, deltas| {
+        let taken = piece.apply(state, summary, self.most_unlisted, entry, |state, deltas| {
             if let Some(now) = receiving.now {
                 let arrival = Arrival { deltas, summary: Some(summary), now };
                 let orphans = Orphans::find(state, batch.actor(), arrival);

@@ -148,6 +148,8 @@ pub struct Crdt {
     verifying: usize,
     /// The steps of freeing memory in a turn.
     freed_pages: usize,
+    most_runs: usize,
+    most_unlisted: usize,
     last_eviction: Range<Dot>,
     cleanups: u64,
 }
@@ -195,6 +197,8 @@ impl Crdt {
             removed,
             verifying: 0,
             freed_pages,
+            most_runs: compare::RUNS_MOST.within(limits),
+            most_unlisted: compare::UNLISTED_MOST.within(limits),
             last_eviction,
             cleanups: 0,
         }

@@ -63,7 +63,7 @@ impl Totals {
 
 /// An empty store with the layout of this engine.
 pub(super) fn new_store(config: &EngineConfig) -> Store {
-    Store::with_layout(config.secret, config.limits.packed_bytes, config.limits.page_bytes)
+    Store::of_engine(config)
 }
 
 /// The bytes of a head.

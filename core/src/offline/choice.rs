@@ -7,10 +7,11 @@ use alloc::collections::BTreeSet;
 use alloc::vec::Vec;
 
 use super::{Extent, Survey};
+use crate::config::Flaw;
 use crate::ids::{Index, KEYSPACES, Keyspace, NodeId, PartitionId};
 use crate::placement::Partitioning;
 use crate::quorum::Config;
-use crate::ring::{Ack, Phase, Ring};
+use crate::ring::{Ack, NodeRole, Phase, Ring};
 
 /// Where the keys of a partition come from.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -59,7 +60,13 @@ pub fn choose(ring: &Ring, surveys: &[(NodeId, &Survey)]) -> Vec<Choice> {
         copies.choose_one(doubt.or_else(|| may_have_switched.then(|| away.clone())))
     });
     let eventual = ring.eventual_partitioning().into_iter().flat_map(Partitioning::each_partition);
-    let eventual = eventual.map(|id| Copies::of(id, surveys).choose_all(ring.row(id).nodes()));
+    // A ring does not learn of a stand-in that is cut off.
+    let may_stand_in = |node: &NodeId| {
+        ring.member(*node).is_some_and(|(member, _)| member.role != NodeRole::Gateway)
+            && !is_planted(Flaw::ExportIgnoresStandIns, surveys)
+    };
+    let writers = |id| ring.row(id).nodes().chain(away.iter().copied().filter(may_stand_in));
+    let eventual = eventual.map(|id| Copies::of(id, surveys).choose_all(writers(id)));
     consensus.chain(eventual).collect()
 }
 
@@ -107,6 +114,10 @@ pub fn nodes_in_format_1(surveys: &[(NodeId, &Survey)]) -> BTreeSet<NodeId> {
         nodes.insert(*node);
     }
     nodes
+}
+
+pub(super) fn is_planted(flaw: Flaw, surveys: &[(NodeId, &Survey)]) -> bool {
+    surveys.iter().any(|(_, survey)| flaw.active(survey.flaw))
 }
 
 fn is_majority(nodes: &[NodeId], of: &[NodeId]) -> bool {

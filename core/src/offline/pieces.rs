@@ -2,10 +2,10 @@
 
 use core::cell::Cell;
 
-use super::choice::choose_decisions;
+use super::choice::{choose_decisions, is_planted};
 use super::{Content, Keys, Survey, Verdict};
 use crate::command::{Applying, Piece, Step};
-use crate::config::Bug;
+use crate::config::{Bug, Flaw};
 use crate::ids::{NodeId, PartitionId};
 use crate::resp::Reply;
 use crate::ring::Ring;
@@ -24,6 +24,7 @@ impl Keys {
         let Some(Locks { batch, .. }) = store.locks() else { return true };
         let choice = choose_decisions(ring, surveys);
         let decisions = choice.sources.first().and_then(|at| surveys[*at].1.decisions.as_ref());
+        let decisions = decisions.filter(|_| !is_planted(Flaw::ExportDropsPieces, surveys));
         let piece = decisions.map(|store| Piece::kept(store, id, batch)).unwrap_or_default();
         finish(store, &piece);
         !piece.is_empty() || choice.verdict == Verdict::Complete

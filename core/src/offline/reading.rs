@@ -8,7 +8,7 @@ use alloc::vec::Vec;
 use super::format1;
 use crate::bytes::{Malformed, Reader};
 use crate::command::stored_ring;
-use crate::config::{Bug, EngineConfig};
+use crate::config::{Bug, EngineConfig, Flaw};
 use crate::crdt::{Crdt, Position};
 use crate::entry;
 use crate::event::Event;
@@ -89,9 +89,15 @@ pub struct Survey {
     pub(super) needed_peers: bool,
     /// The keys of its copy of partition 0, with the pieces of decided transactions.
     pub(super) decisions: Option<Box<Store>>,
+    pub(super) flaw: Flaw,
 }
 
 impl Survey {
+    /// See [`crate::Engine::plant`].
+    pub fn plant(&mut self, flaw: Flaw) {
+        self.flaw = flaw;
+    }
+
     /// Adds the survey of another engine of the node.
     pub fn add(&mut self, mut other: Self) {
         self.ring = self.ring.take().into_iter().chain(other.ring).max_by_key(Ring::epoch);

@@ -6,7 +6,7 @@ use alloc::vec::Vec;
 use core::hint::cold_path;
 
 use crate::command::{self, CommandId, Spec};
-use crate::config::{Bug, EngineConfig, Flaw, planted};
+use crate::config::{Bug, EngineConfig, Flaw, Size, planted};
 use crate::context::{Context, Origin, Request};
 use crate::entry::{self, Forwarded, Kind};
 use crate::event::{Event, MoveStep};
@@ -22,7 +22,7 @@ use crate::time::Stamp;
 const WATCH: CommandId = CommandId::named("watch");
 
 /// Operations in one entry, at most. A version has 16 bits for their place.
-const MOST: usize = 60_000;
+const MOST: Size = Size::new(60_000, 3);
 
 /// The most bytes that a usual operation has beside its arguments.
 const BESIDE_ARGUMENTS: usize = 48;
@@ -31,7 +31,7 @@ const BESIDE_ARGUMENTS: usize = 48;
 const KEPT: usize = 1 << 20;
 
 /// If a batch has more bytes, its first part waits for the next turn: this turn has copied enough.
-const ENOUGH: usize = 512 << 10;
+const ENOUGH: Size = Size::new(512 << 10, 256);
 
 /// Accepted writes that are not proposed yet.
 #[derive(Debug, Default)]
@@ -87,7 +87,7 @@ impl Batch {
 
     /// Whether one more operation fits into it.
     pub(super) fn has_place(&self) -> bool {
-        self.waiters.len() < MOST && !self.awaited && !self.is_cut()
+        self.waiters.len() < MOST.usual() && !self.awaited && !self.is_cut()
     }
 
     /// Adds an operation, and the receiver of its reply.
@@ -130,7 +130,7 @@ impl Replica {
             return;
         }
         let Request { spec, keyspace, args, .. } = request;
-        if self.batch.waiters.len() >= MOST
+        if self.batch.waiters.len() >= MOST.within(&context.config.limits)
             || self.batch.awaited
             || self.fills_entry(args, context.config)
         {
@@ -394,7 +394,8 @@ impl Replica {
         let long = self.batch.entry.len() > most;
         let parts = planted!(long, context.config.bug, EntryUncut => false);
         if parts && self.raft.leads() {
-            let waits = !self.batch.is_cut() && self.batch.entry.len() > ENOUGH;
+            let waits = !self.batch.is_cut()
+                && self.batch.entry.len() > ENOUGH.within(&context.config.limits);
             self.cut_batch(most);
             if !waits && self.may_propose_part(context.config) {
                 self.propose_part(most, context);

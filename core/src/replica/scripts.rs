@@ -17,7 +17,7 @@ use crate::command::{
     self, Applied, Applying, CommandId, Effects, Micros, NOT_BUSY, Outcome, Queued, Reading,
     ScriptRead, ScriptWrite, UNKILLABLE,
 };
-use crate::config::planted;
+use crate::config::{Size, planted};
 use crate::context::{Context, Request};
 use crate::ids::Index;
 use crate::replica::Replica;
@@ -26,7 +26,7 @@ use crate::resp::{ArgsBuffer, Reply};
 use crate::time::{Instant, LogClock};
 
 /// A script with a heap up to this size never holds up other partitions.
-const SMALL_HEAP: u64 = 256 << 10;
+const SMALL_HEAP: Size = Size::new(256 << 10, 1 << 10);
 
 const KILLS: [CommandId; 2] = [CommandId::named("script|kill"), CommandId::named("function|kill")];
 
@@ -192,7 +192,7 @@ impl Replica {
             context.books.budget().share(Holder::Scripts) as u64 / self.memory.portion.replicas;
         context.interpreter.heaps.note(
             self.id,
-            (bytes > part.max(SMALL_HEAP)).then_some(bytes),
+            (bytes > part.max(SMALL_HEAP.within(&context.config.limits) as u64)).then_some(bytes),
             context.now.mono,
         );
     }

@@ -11,7 +11,7 @@
 
 use alloc::vec::Vec;
 
-use crate::config::{Bug, EngineConfig, planted};
+use crate::config::{Bug, EngineConfig, Size, planted};
 use crate::context::Context;
 use crate::entry::Kind;
 use crate::event::Event;
@@ -21,7 +21,7 @@ use crate::replica::Replica;
 use crate::time::Instant;
 
 /// Bytes of keys and values that one turn verifies, at most: a tenth of a millisecond.
-pub(crate) const VERIFIED_A_TURN: usize = 256 << 10;
+pub(crate) const VERIFIED_A_TURN: Size = Size::new(256 << 10, 4 << 10);
 
 /// The state of the checks of one replica.
 #[derive(Debug, Default)]
@@ -172,7 +172,7 @@ impl Replica {
     /// Takes the next step against wrong keys.
     pub(super) fn repair_if_due(&mut self, context: &mut Context<'_>) {
         if self.scrub.urgent {
-            let mut budget = VERIFIED_A_TURN;
+            let mut budget = VERIFIED_A_TURN.within(&context.config.limits);
             self.verify_keys(&mut budget, context);
         }
         let (sought_at, pause) = (self.scrub.sought_at, context.config.timing.resend_every);

@@ -2,7 +2,7 @@
 //! the store.
 
 use crate::bytes::{Malformed, Reader};
-use crate::config::{EngineConfig, Limits};
+use crate::config::EngineConfig;
 use crate::quorum::Config;
 use crate::replica::forwarding::Answers;
 use crate::store::Store;
@@ -21,8 +21,7 @@ pub(crate) struct Snapshot {
 
 impl Snapshot {
     pub(crate) fn empty(settings: &EngineConfig, config: Config) -> Self {
-        let Limits { packed_bytes, page_bytes, .. } = settings.limits;
-        let store = Store::with_layout(settings.secret, packed_bytes, page_bytes);
+        let store = Store::of_engine(settings);
         let answers = Answers::default();
         Self { store, answers, config, stamp: Stamp(0), digest: 0 }
     }

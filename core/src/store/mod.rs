@@ -73,7 +73,7 @@ pub(crate) use unlisted::{BUILT, SCRIPT_TIME};
 
 use xxhash_rust::xxh3::xxh3_64_with_seed;
 
-use crate::config::Limits;
+use crate::config::{EngineConfig, Limits, Size};
 use crate::ids::{KEYSPACES, Key, Keyspace};
 use crate::store::deadline::Deadline;
 use crate::store::events::Events;
@@ -132,7 +132,7 @@ pub struct Version(pub u64);
 
 /// A segment splits beyond this many entries. Few, so that a split is short; many, so that the
 /// fixed cost of a segment is small. The allocator rounds an arena up to a multiple of 64 KB.
-const SEGMENT_ENTRIES: usize = 4096;
+const SEGMENT_ENTRIES: Size = Size::new(4096, 4);
 
 /// The keys and values of one partition.
 #[derive(Debug)]
@@ -171,7 +171,13 @@ impl Store {
     /// An empty store with packed collections of at most `packed` bytes, and pages of `page` bytes.
     /// All replicas must have the same `packed`. No result depends on `page`.
     pub fn with_layout(secret: u64, packed: usize, page: usize) -> Self {
-        Self::sized(SEGMENT_ENTRIES, Layout { seed: secret, packed, page })
+        Self::sized(SEGMENT_ENTRIES.usual(), Layout { seed: secret, packed, page })
+    }
+
+    /// An empty store with the layout of an engine.
+    pub(crate) fn of_engine(EngineConfig { secret, limits, .. }: &EngineConfig) -> Self {
+        let layout = Layout { seed: *secret, packed: limits.packed_bytes, page: limits.page_bytes };
+        Self::sized(SEGMENT_ENTRIES.within(limits), layout)
     }
 
     /// An empty store whose segments split beyond `most` entries. No result depends on `most`;

@@ -10,14 +10,14 @@ use crate::store::offset::OFFSET;
 use crate::store::removals::{TRACING, hidden, witnesses};
 use crate::store::retention::RETENTION;
 use crate::store::segment::Entry;
-use crate::store::{BUILT, SEGMENT_ENTRIES, Store, Text, Version};
+use crate::store::{BUILT, Store, Text, Version};
 use crate::time::WallTime;
 
 impl Store {
     /// A store with only these keys. Large values are shared, not copied.
     #[must_use]
     pub fn part<'k>(&self, keys: impl Iterator<Item = Key<'k>>) -> Self {
-        let mut part = Self::sized(SEGMENT_ENTRIES, self.tables[0].layout);
+        let mut part = Self::sized(self.tables[0].segment_entries, self.tables[0].layout);
         part.changes = Changes::begin(self.changes.most(), self.changes.last());
         let traces = self.traces_removals();
         // The setting decides which writes leave events, and the offset translates Unix times.
@@ -35,7 +35,7 @@ impl Store {
     /// Lets a part read all keys of a keyspace. Until [`Store::end_loan`], a write here would have
     /// to copy them all.
     pub(crate) fn lend(&self, keyspace: Keyspace, part: &mut Self) {
-        let mut borrowed = Self::sized(SEGMENT_ENTRIES, self.tables[0].layout);
+        let mut borrowed = Self::sized(self.tables[0].segment_entries, self.tables[0].layout);
         if let Some(table) = self.table(keyspace) {
             let copy = borrowed.table_mut(keyspace);
             (copy.directory, copy.len) = (table.directory.clone(), table.len);

@@ -13,7 +13,7 @@ use alloc::vec::Vec;
 use super::partition::PartitionLog;
 use super::record::SnapshotFile;
 use super::{Beginning, FileContent, Identity, Loader, LoggedEntry, Wal, WalError, WalRecovery};
-use crate::config::{Bug, EngineConfig};
+use crate::config::{Bug, EngineConfig, Flaw};
 use crate::event::Event;
 use crate::ids::{EngineId, Index, Life, PartitionId, Term};
 use crate::outputs::{DiskBatch, DiskOp, FileId};
@@ -51,6 +51,7 @@ pub struct Regrouping {
     life: Life,
     /// Whether partitions without a record are damaged in any old log.
     damaged: bool,
+    flaw: Flaw,
 }
 
 /// By engine.
@@ -70,8 +71,13 @@ impl Regrouping {
             WalRecovery::new(identity, segment_bytes, &[], Bug::None).finish(Beginning::default()).1
         };
         let logs = NewLogs((0..engines).map(log).collect());
-        let (reading, moves, copies, ring, life, damaged) = <_>::default();
-        Self { old, segment_bytes, reading, logs, moves, copies, ring, life, damaged }
+        let (reading, moves, copies, ring, life, damaged, flaw) = <_>::default();
+        Self { old, segment_bytes, reading, logs, moves, copies, ring, life, damaged, flaw }
+    }
+
+    /// See [`crate::Engine::plant`].
+    pub fn plant(&mut self, flaw: Flaw) {
+        self.flaw = flaw;
     }
 
     /// Begins to read an old engine, which has these files and sizes.
@@ -119,6 +125,9 @@ impl Regrouping {
                 let new = self.logs.of(id);
                 self.moves.extend(log.logged.map(|it| (it.file_id(id), from, new.identity.engine)));
                 take_over(log, new.partition(id));
+                if Flaw::NewEnginesForgetVotes.active(self.flaw) {
+                    new.partition(id).hard_state.1 = None;
+                }
             } else if let Some(file) = log.logged
                 && self.copies.get(&id).is_none_or(|(known, _)| known.index < file.index)
             {

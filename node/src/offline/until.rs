@@ -1,6 +1,6 @@
 //! The keys of an earlier time, from the files that stopped nodes have retained.
 
-use driftless_core::offline::{Choice, Cut, Format, History, Keys, OutOfReach, Verdict};
+use driftless_core::offline::{Choice, Cut, Format, History, Keys, OutOfReach};
 use driftless_core::{EngineId, FileId, WallTime};
 
 use super::{PIECE_BYTES, Sources, Tell, engine_config, problem};
@@ -86,15 +86,8 @@ impl Sources {
         Ok(history)
     }
 
-    /// A cut at the end of a log is as complete as the present keys are.
     fn judge(&self, cut: &Cut) -> Choice {
-        let present = self.choices.iter().find(|choice| choice.partition == cut.partition);
-        let verdict = match present.map(|choice| &choice.verdict) {
-            _ if cut.is_certain => Verdict::Complete,
-            Some(Verdict::Missing(nodes)) => Verdict::MayLackWrites(nodes.clone()),
-            Some(verdict) => verdict.clone(),
-            None => Verdict::MayLackWrites(Vec::new()),
-        };
+        let verdict = cut.verdict(&self.choices);
         let (own, _) = self.engines().nth(cut.source).expect("the source was added");
         let directory = self.directories.iter().take_while(|it| it.path != own.path).count();
         Choice { partition: cut.partition, sources: vec![directory], verdict }

@@ -3,6 +3,7 @@
 use driftless_core::{EngineId, Index, NodeId, Role, Term};
 
 use super::cluster_view::{Change, Committed, Partition, Replica, Violations};
+use super::export_fits::Past;
 use super::log_matching::LogMatching;
 use super::losses::Losses;
 use super::observe::Observed;
@@ -20,6 +21,7 @@ struct Readers<'a> {
     replies: &'a mut ReplyMatchesCommit,
     replay: Option<&'a mut Replay>,
     losses: &'a mut Losses,
+    past: &'a mut Past,
 }
 
 impl Checkers {
@@ -46,8 +48,8 @@ impl Checkers {
         if fresh {
             restarted(&change, partition, may_lose && !self.killed.contains(&node), found);
         }
-        let (replies, losses) = (&mut self.replies, &mut self.losses);
-        let readers = &mut Readers { replies, replay: self.replay.as_mut(), losses };
+        let (replies, losses, past) = (&mut self.replies, &mut self.losses, &mut self.exports.past);
+        let readers = &mut Readers { replies, replay: self.replay.as_mut(), losses, past };
         follow_log(&change, partition, &mut self.log_matching, readers, found);
         take_note(&change, &mut partition.replicas[place]);
         if old.role == Role::Leader && new.state.role != Role::Leader {
@@ -163,6 +165,7 @@ fn follow_log(
             readers.losses.entered(found.at, (partition.id, index, term), bytes);
         }
         if partition.committed.get(index.0 as usize - 1).is_none_or(is_other) {
+            readers.past.entered(found.at, (partition.id, index, term), bytes);
             readers.replies.entered(partition.id, index, term, bytes);
             if let Some(replay) = &mut readers.replay {
                 replay.entered(index, term, bytes);
@@ -236,6 +239,7 @@ fn follow_commit(
         }
         partition.commit_next(entry, mirrored.unwrap_or_default(), new.term);
         let term = entry.map(|(term, _)| term).or(mirrored);
+        readers.past.committed(found.at, (partition.id, index, term.unwrap_or_default()));
         readers.replies.committed(partition.id, index, term.unwrap_or_default(), term.is_some());
         if let Some(replay) = &mut readers.replay {
             replay.committed(index, term.unwrap_or_default(), found);

@@ -5,6 +5,7 @@
 
 pub mod cluster_view;
 pub mod eventual;
+pub(crate) mod export_fits;
 pub mod history;
 pub(crate) mod incidents;
 pub mod losses;
@@ -189,6 +190,7 @@ pub struct Checkers {
     /// The replay against a model, if all commands are recorded.
     replay: Option<Replay>,
     losses: losses::Losses,
+    exports: export_fits::ExportFits,
     /// What the nodes may evict.
     policy: Policy,
     /// The nodes whose last process has ended without a loss of written bytes.
@@ -226,6 +228,7 @@ impl Checkers {
             watched_changes: None,
             replay: setup.replays.then(Replay::new),
             losses: losses::Losses::default(),
+            exports: <_>::default(),
             policy: Policy::NoEviction,
             killed: Vec::new(),
             setup,
@@ -235,6 +238,7 @@ impl Checkers {
     /// An engine begins a turn, and has read its wall clock.
     pub fn clock_shows(&mut self, at: Moment, node: NodeId, wall: WallTime) {
         self.ttl_bounds.clock_shows(at, node, wall);
+        self.exports.past.clock_shows(at, wall);
         if let Some(replay) = &mut self.replay {
             replay.unix_times.clock_shows(at, node, wall);
         }
@@ -265,6 +269,9 @@ impl Checkers {
                 let new = &Observed::of(view);
                 self.look(node, id, new, false);
                 let is_astray = self.setup.may_lose_writes && self.note_astray(node, new);
+                if !is_astray {
+                    self.exports.past.applied(view);
+                }
                 self.replies.follow_seal(partition, view.store());
                 self.owners.observe(view, &mut self.found);
                 self.ttl_kept.observe(at, node, view);
@@ -475,6 +482,7 @@ impl Checkers {
         }
         self.replies.at_end(&self.history, &mut self.found);
         self.search();
+        self.judge_exports();
     }
 
     /// All violations so far, in order. Look after every hook: the first violation is the most

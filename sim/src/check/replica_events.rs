@@ -63,6 +63,7 @@ impl Checkers {
             // The time of the keys may jump, as after a start.
             self.ttl_bounds.starts(self.found.at);
             self.ttl_bounds.leads(self.found.at);
+            self.exports.past.switched(self.found.at, ring.partitioning().first());
             if !self.has_lost_rings {
                 self.ttl_kept.switches(&mut self.found);
                 self.owners.switches(before.partitioning(), ring.partitioning(), &mut self.found);

@@ -43,6 +43,11 @@ impl Clients<'_> {
             >= self.options.timing.patience.0
     }
 
+    /// Whether a client has chosen the ack level `all`, or the operator has for keyspace 0.
+    pub(crate) fn may_wait_for_all(&self, client: usize) -> bool {
+        [self.ack_of(client), self.machines.rings.newest().settings().ack[0]].contains(&Ack::All)
+    }
+
     fn is_seen(&self, cause: Seen, client: usize, pending: &Pending) -> bool {
         let (state, incidents) = (&self.connections[client], &self.connections.incidents);
         let is_page = pending.sent.spec.is_some_and(|spec| spec.name == "backup|next");
@@ -77,7 +82,7 @@ impl Clients<'_> {
                 switched.max(incidents.corrupt) >= sent
                     || has_lost_log
                     || machines.nodes[state.node].has_lost_disk
-                    || self.ack_of(client) == Ack::All && self.has_waited(pending)
+                    || self.may_wait_for_all(client) && self.has_waited(pending)
             }
             Seen::MemoryLimit => {
                 options.pressure.is_some() || within_budget::applies(&options.limits)

@@ -39,7 +39,19 @@ fn a_new_file_that_was_never_synced_may_vanish() {
 }
 
 #[test]
-fn a_killed_process_loses_nothing_it_wrote() {
+fn a_start_syncs_only_the_files_that_it_reads() {
+    let (mut disk, mut pool, unread) = (Disk::default(), Pool::default(), FileId::Segment(2));
+    disk.write(LOG, 0, b"first".to_vec(), 0);
+    disk.write(unread, 0, b"second".to_vec(), 0);
+    disk.open(false);
+    assert_eq!(disk.written_listing(), [(LOG, 5), (unread, 6)]);
+    assert_eq!(*disk.sync_and_read(&mut pool, LOG).bytes, *b"first");
+    disk.power_cut(&mut pool, Cut::Clean, &mut chance(1));
+    assert_eq!(disk.written_listing(), [(LOG, 5), (unread, 0)]);
+}
+
+#[test]
+fn a_clean_stop_loses_nothing() {
     let (mut disk, mut pool) = (Disk::default(), Pool::default());
     disk.write(LOG, 0, b"first".to_vec(), 0);
     disk.process_gone(&mut pool);

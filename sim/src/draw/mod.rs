@@ -12,6 +12,7 @@ mod length;
 mod modelled;
 mod pressure;
 mod scripts;
+mod small;
 pub mod stream;
 mod streams;
 mod together;
@@ -111,6 +112,7 @@ fn draw_features(root: Seed, options: &mut Options) {
     extremes::draw(&mut Chance::new(root, stream::EXTREMES), options);
     greedy::draw(&mut Chance::new(root, stream::GREEDY), options);
     crossing::draw(&mut Chance::new(root, stream::CROSSING), options);
+    small::draw(&mut Chance::new(root, stream::SMALL), options);
     let overlap = &mut Chance::new(root, stream::OVERLAP);
     options.disk.set_snapshot_sync(pick(overlap, &[0, MS / 20, MS, 8 * MS]));
 }

@@ -96,6 +96,12 @@ pub(crate) const LENGTH: u64 = 99;
 pub(crate) const CROSSING: u64 = 156;
 /// When the operator colocates which prefixes.
 pub(crate) const COLOCATION: u64 = 143;
+/// Whether fixed sizes are small, and the settings that no feature draws.
+pub(crate) const SMALL: u64 = 171;
+/// When the operator changes the speed of moves or an ack level.
+pub(crate) const RING_SETTINGS: u64 = 172;
+/// What happens to the files of stopped nodes, from this number on by the moment.
+pub(crate) const OFFLINE: u64 = 1 << 56;
 /// Settings of each run of a node, from this number on.
 pub const SETTINGS: u64 = 1 << 32;
 /// The limits of each node in each period, from this number on.

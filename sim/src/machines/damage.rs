@@ -19,6 +19,7 @@ impl Context<'_> {
     /// Damages a disk of a node whose process does not run.
     pub(crate) fn damage_disk(&mut self, node: usize, how: Damage) {
         assert!(!self.machines.nodes[node].up, "disks are read at a start only");
+        self.machines.nodes[node].sync_disks(&mut self.machines.pool);
         if Damage::WHOLE.contains(&how) {
             self.lose_disk(node, how);
             return;
@@ -46,6 +47,7 @@ impl Context<'_> {
             self.checkers.disk_damaged(name);
         } else {
             disks.for_each(Disk::put_back);
+            self.machines.nodes[node].has_hidden_loss = true;
             self.checkers.put_back(name);
         }
         self.eventual_disk_lost(node);

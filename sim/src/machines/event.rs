@@ -41,5 +41,22 @@ pub(crate) enum SimEvent {
     Start { node: u8 },
 }
 
+impl SimEvent {
+    /// Whether it names the thread of an engine.
+    pub(crate) fn is_of_engine(&self) -> bool {
+        matches!(
+            self,
+            Self::Tail { .. }
+                | Self::Turn { .. }
+                | Self::Wake { .. }
+                | Self::Synced { .. }
+                | Self::Worker { .. }
+                | Self::DiskError { .. }
+                | Self::Secrets { .. }
+                | Self::Worked { .. }
+        )
+    }
+}
+
 // The queue holds and moves many of them.
 const _: () = assert!(size_of::<SimEvent>() <= 16);

@@ -87,7 +87,8 @@ impl Machines {
         let (boot, epoch) = (self.nodes[to].boot, self.epochs[from * self.nodes.len() + to]);
         // Drivers pass no bytes to a later run. The founding of a partition relies on that.
         let is_blank = |frame| kind_of_frame(frame) == "Blank";
-        if boot != message.boot && frames(&message.bytes).any(is_blank) {
+        let is_for_other_engines = message.boot < self.nodes[to].first_boot;
+        if is_for_other_engines || boot != message.boot && frames(&message.bytes).any(is_blank) {
             return self.pool.give(message.bytes);
         }
         self.plan_delivery(at, Message { boot, epoch, ..message });

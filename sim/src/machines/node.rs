@@ -47,6 +47,10 @@ pub(crate) struct Node {
     pub(crate) damaged: bool,
     /// Whether that has ever happened. Then logs may know later lives of it than its disk does.
     pub(crate) has_lost_disk: bool,
+    /// Whether acknowledged bytes may be gone without a trace in its files.
+    pub(crate) has_hidden_loss: bool,
+    /// The first run with the present number of engines.
+    pub(crate) first_boot: u32,
     /// Whether it is shutting down gracefully.
     pub(crate) retiring: bool,
     /// Whether its settings list no other node.
@@ -175,6 +179,8 @@ impl Node {
             abandoned: false,
             damaged: false,
             has_lost_disk: false,
+            has_hidden_loss: false,
+            first_boot: 0,
             retiring: false,
             alone: false,
             joined: false,
@@ -185,6 +191,16 @@ impl Node {
     /// Whether it takes turns.
     pub(crate) fn runs(&self) -> bool {
         self.up && !self.paused
+    }
+
+    /// Whether a power cut could change its files.
+    pub(crate) fn has_unsynced(&self) -> bool {
+        self.threads.iter().any(|thread| thread.disk.has_unsynced())
+    }
+
+    /// Makes all that its last process has written durable.
+    pub(crate) fn sync_disks(&mut self, pool: &mut Pool) {
+        self.threads.iter_mut().for_each(|thread| thread.disk.process_gone(pool));
     }
 
     /// Whether clients may choose it.
@@ -202,7 +218,7 @@ impl Node {
 }
 
 impl Thread {
-    fn new(nodes: usize) -> Self {
+    pub(super) fn new(nodes: usize) -> Self {
         Self {
             engine: None,
             disk: Disk::default(),

@@ -1,6 +1,6 @@
 //! The settings of a process, its pauses and its graceful shutdown.
 
-use driftless_core::config::{Bug, EngineConfig, Fsync, Limits, Server};
+use driftless_core::config::{Bug, EngineConfig, Fsync, Server};
 use driftless_core::ring::Level;
 use driftless_core::rng::{Chance, Seed};
 use driftless_core::{EngineId, NodeId};
@@ -77,7 +77,7 @@ impl Machines {
             engine: EngineId(thread as u8),
             engines: options.engines,
             secret: 0x0DD5_EC2E,
-            limits: Limits { shares_entries: true, ..options.limits.clone() },
+            limits: options.limits.clone(),
             timing: options.timing.clone(),
             reads: options.reads,
             fsync: options.fsync,

@@ -21,6 +21,10 @@ pub(crate) enum Action {
     Reset(usize, usize),
     /// Messages of one kind are lost for some time.
     Lose(String, Time),
+    /// The files of some nodes, one bit each, are exported: as they are, or as of this long ago.
+    Export(u8, Option<Time>),
+    /// All nodes stop for some time, and start with this number of engines.
+    Engines(u8, Time),
     /// All links work again.
     Heal,
     /// The older nodes announce the newest level.
@@ -111,6 +115,7 @@ impl Action {
         match self {
             Self::Links(.., span)
             | Self::Lose(_, span)
+            | Self::Engines(_, span)
             | Self::Quiet(span)
             | Self::Node(
                 _,
@@ -141,6 +146,14 @@ impl Action {
             Self::Reset(one, other) => format!("reset n{} <-> n{}", one + 1, other + 1),
             Self::Lose(kind, span) => format!("lose {kind} {}", For(*span)),
             Self::Upgrade => "upgrade".into(),
+            Self::Export(chosen, ago) => {
+                let mut words = vec!["export".to_owned()];
+                words.extend(ago.map(|ago| format!("until {} ago", Span(ago).show())));
+                let chosen = (0..nodes).filter(|node| chosen >> node & 1 == 1);
+                words.extend(chosen.map(|node| format!("n{}", node + 1)));
+                words.join(" ")
+            }
+            Self::Engines(engines, span) => format!("engines {engines} {}", For(*span)),
             Self::Heal => "heal".into(),
             Self::Quiet(span) => format!("quiet {}", For(*span)),
             Self::Send { client, node, words } => {

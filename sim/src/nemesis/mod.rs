@@ -10,6 +10,7 @@ mod late_messages;
 mod late_replies;
 mod lease_end;
 mod lost_nodes;
+mod offline;
 mod operator;
 mod planned;
 mod pressure;
@@ -156,6 +157,9 @@ impl Draw<'_> {
             );
         }
         self.target.apply(&action);
+        if let Action::Node(node, NodeFault::Crash(span)) = action {
+            self.cut_power_after_kill(node, span);
+        }
         self.target.nemesis().emitted.push((now, action));
     }
 
@@ -192,7 +196,12 @@ impl Draw<'_> {
     pub(crate) fn step_due(&mut self, id: u32) {
         let (cause, step) =
             self.target.nemesis().steps.remove(&id).expect("each step has one event");
-        if self.target.nemesis().draws {
+        if !self.target.nemesis().draws {
+            return;
+        }
+        if let FaultStep::Aside(action) = step {
+            self.because_of(cause, |it| it.emit(action));
+        } else {
             let outer = self.target.context().machines.begin_act(Actor::Step);
             self.because_of(cause, |it| it.run_fault_step(step));
             self.target.context().machines.end_act(outer);
@@ -203,6 +212,11 @@ impl Draw<'_> {
         use NodeFault::{Crash, Drift, NoSpace, Pause, PowerCut, Start, Suspend, SyncError};
         match *action {
             Action::Links(links, ..) => links.is_empty(),
+            Action::Node(node, PowerCut(_))
+                if self.target.machines().nodes[node].has_unsynced() =>
+            {
+                false
+            }
             Action::Node(node, Crash(_) | PowerCut(_) | SyncError | NoSpace) => {
                 !self.target.machines().is_up(node)
             }

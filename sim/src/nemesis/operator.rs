@@ -1,7 +1,7 @@
 //! Nodes that join, and an operator who drains and removes nodes and changes settings.
 
 use driftless_core::NodeId;
-use driftless_core::ring::State;
+use driftless_core::ring::{Ack, State};
 use driftless_core::rng::{Chance, Seed};
 
 use crate::draw::stream;
@@ -17,6 +17,7 @@ impl Draw<'_> {
         let Some(elastic) = self.target.options().elastic.clone() else { return };
         if !elastic.only_joins && elastic.gap > 0 {
             self.later(1, FaultStep::Operate);
+            self.schedule_settings();
             if elastic.reshards {
                 self.schedule_colocations();
             }
@@ -28,6 +29,20 @@ impl Draw<'_> {
         }
         if self.target.options().older_node && self.target.chances().operator.chance(1, 2) {
             self.schedule_upgrade();
+        }
+    }
+
+    /// In some seeds, slows moves down, or raises the ack level of keyspace 0.
+    fn schedule_settings(&mut self) {
+        let options = self.target.options();
+        let (most, nodes) = (options.phases.faults / 2, options.founders() as u64);
+        let mut chance = Chance::new(Seed::from_number(options.seed), stream::RING_SETTINGS);
+        let slows = chance.chance(1, 6).then_some(["move-mb", "1"]);
+        let raises = (options.workload.ack == Ack::All).then_some(["ack.0", "all"]);
+        for [name, value] in slows.into_iter().chain(raises) {
+            let words = ["RING", "SET", name, value].map(String::from).into();
+            let (client, node) = ("operator".into(), chance.up_to(nodes - 1) as usize);
+            self.later(chance.up_to(most), FaultStep::Aside(Action::Send { client, node, words }));
         }
     }
 

@@ -17,6 +17,8 @@ use crate::queue::{MS, Time};
 pub(crate) enum FaultStep {
     /// An action whose choices are all made.
     Emit(Action),
+    /// The same, without a shift of the random numbers of other steps.
+    Aside(Action),
     /// A process is killed.
     Crash { node: usize },
     /// A node loses power.
@@ -69,6 +71,7 @@ impl Nemesis {
             let step = FaultStep::ForgetVote { partition, candidate: node };
             return self.trigger(Fault::ForgottenVote, 1, step, context);
         }
+        self.export_after(event, context);
         self.retire_successor(node, event, context);
         self.late_replies.trigger_on_return(node, event, context);
         if self.draws
@@ -145,7 +148,7 @@ impl Draw<'_> {
     pub(super) fn run_fault_step(&mut self, step: FaultStep) {
         let span = self.any_span();
         match step {
-            FaultStep::Emit(action) => self.emit(action),
+            FaultStep::Emit(action) | FaultStep::Aside(action) => self.emit(action),
             FaultStep::Crash { node } => self.hit(node, NodeFault::Crash(span)),
             FaultStep::PowerCut { node } => self.hit(node, NodeFault::PowerCut(span)),
             FaultStep::Isolate { node } => self.isolate(node, span),

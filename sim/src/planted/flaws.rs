@@ -84,6 +84,11 @@ const WITNESSES: &[Witness] = &[
     witness!(RepeatedReadSeesLaterWrite, "Linearizable", "a_read_is_not_repeated_behind_a_write"),
     witness!(NilWithoutLook, "AsModelled", "a_blocking_pop_outlasts_a_failover"),
     witness!(RepliesEndWithPartition, "expect", "a_cut_off_node_misses_a_resharding"),
+    witness!(KilledWritesNeverSynced, "Recovery", "a_start_syncs_what_a_kill_has_left"),
+    witness!(ExportDropsPieces, "ExportFits", "export_finishes_a_decided_transaction"),
+    witness!(ExportIgnoresStandIns, "ExportFits", "export_warns_without_a_stand_in"),
+    witness!(UntilSplitsTransactions, "ExportFits", "export_until_keeps_a_transaction_whole"),
+    witness!(NewEnginesForgetVotes, "TermMonotonic", "engines_change_with_all_promises"),
 ];
 
 thread_local! {

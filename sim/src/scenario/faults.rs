@@ -4,7 +4,9 @@
 use super::parse::{Parsed, Parser, drift, span, step};
 use super::syntax::{Action, Arrow, Side};
 use crate::disk::Damage;
+use crate::options::MOST_ENGINES;
 use crate::queue::Time;
+use crate::settings::Value as _;
 use crate::world::{self, LinkFault, NodeFault};
 
 impl Parser<'_> {
@@ -22,6 +24,10 @@ impl Parser<'_> {
         let fault = match verb {
             "lose" => return Ok(Action::Apply(world::Action::Lose(self.word()?, lasts))),
             "copy" => return Ok(Action::CopyMessages(self.arrows()?, lasts)),
+            "engines" => {
+                let engines = u8::read(&self.word()?)?.clamp(1, MOST_ENGINES as u8);
+                return Ok(Action::Apply(world::Action::Engines(engines, lasts)));
+            }
             "quiet" => return Ok(Action::Apply(world::Action::Quiet(lasts))),
             "slow-cpu" | "drift" | "clock" | "disk" => return self.fault_with_detail(verb, lasts),
             "crash" => NodeFault::Crash(lasts),
@@ -63,6 +69,16 @@ impl Parser<'_> {
         let key = name.strip_prefix('s').and_then(|digits| digits.parse().ok());
         let key = key.ok_or_else(|| format!("`{name}` is not a key from s0 to s255"))?;
         Ok(Action::OnNodes(targets, NodeFault::Contend { key, writes }))
+    }
+
+    /// The rest of `export n1 n2`, or of `export until 2s ago all`.
+    pub(super) fn export(&mut self) -> Parsed<Action> {
+        let mut ago = None;
+        if self.optional("until") {
+            ago = Some(span(&self.word()?)?);
+            self.expect("ago")?;
+        }
+        Ok(Action::Export(self.targets()?, ago))
     }
 
     /// The rest of `clock n1 off +5s`.

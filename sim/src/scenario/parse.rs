@@ -110,6 +110,7 @@ impl Parser<'_> {
             "end" => Action::Run(0),
             "finish" => Action::Finish,
             "upgrade" => Action::Apply(world::Action::Upgrade),
+            "export" => self.export()?,
             "visit" => self.visit()?,
             _ if lasts => {
                 self.words = tokens(&text.replace(',', " , "));

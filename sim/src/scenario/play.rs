@@ -120,6 +120,10 @@ impl Runner<'_> {
                     self.world.apply(&world::Action::Node(node, *fault));
                 }
             }
+            Action::Export(targets, ago) => {
+                let nodes = self.nodes(targets)?.iter().fold(0, |all, node| all | 1 << node);
+                self.world.apply(&world::Action::Export(nodes, *ago));
+            }
             Action::Apply(action) => self.world.apply(action),
             Action::OnWorld(effect) => effect(self.world),
             Action::OnNode(target, effect) => {

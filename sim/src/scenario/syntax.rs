@@ -79,6 +79,8 @@ pub(super) enum Action {
     OnProcesses(Vec<Target>, Effect<usize>),
     /// The phases and checks that end the run of a seed.
     Finish,
+    /// The files of some nodes are exported, perhaps as of this long ago.
+    Export(Vec<Target>, Option<Time>),
     /// Sends a command and waits a while for the answer.
     Ask {
         client: String,

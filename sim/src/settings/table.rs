@@ -169,6 +169,7 @@ const LIMITS: &[Row] = &[
     row!("mesh_nodes", limits.mesh_nodes),
     row!("unsettled_bytes", limits.unsettled_bytes),
     row!("tombstones", limits.tombstones),
+    row!("shares_entries", limits.shares_entries),
 ];
 
 const TIMING: &[Row] = &[
@@ -194,6 +195,14 @@ const TIMING: &[Row] = &[
     row!("probe_timeout", gossip.probe_timeout),
     row!("digest_every", gossip.digest_every),
     row!("join_every", gossip.join_every),
+    row!("indirect", gossip.indirect),
+    row!("suspicion_min", gossip.suspicion_min),
+    row!("suspicion_max", gossip.suspicion_max),
+    row!("confirmations", gossip.confirmations),
+    row!("retransmit_factor", gossip.retransmit_factor),
+    row!("health_max", gossip.health_max),
+    row!("forget_after", gossip.forget_after),
+    row!("members_max", gossip.members_max),
 ];
 
 /// Links, disks, clocks and processors.

@@ -137,6 +137,7 @@ fn among(nodes: usize, action: &Action) -> Option<Action> {
             let links = Links(links.0 & Links::all(nodes).0);
             (!links.is_empty()).then_some(Action::Links(links, fault, span))
         }
+        Action::Export(chosen, _) if chosen.trailing_zeros() as usize >= nodes => None,
         Action::Reset(one, other) if one.max(other) >= nodes => None,
         _ => action.victim().is_none_or(|node| node < nodes).then(|| action.clone()),
     }

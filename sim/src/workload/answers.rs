@@ -191,7 +191,7 @@ fn check_error(client: usize, pending: &Pending, error: &[u8], clients: &mut Cli
     let causes = Causes {
         has_waited: clients.has_waited(pending),
         may_be_full: clients.may_be_full(client, pending.since),
-        wants_all: sends_all || clients.ack_of(client) == Ack::All,
+        wants_all: sends_all || clients.may_wait_for_all(client),
         in_cluster_mode: state.in_cluster_mode,
         has_users: sends_all || options.workload.users > 0,
         publishes: sends_all || matches!(pending.tag(), Some(OnAnswer::Published(_))),

@@ -75,6 +75,7 @@ impl World {
             Draw::on(world).schedule_node_loss();
             Draw::on(world).schedule_changes();
             Draw::on(world).schedule_disk_copy();
+            Draw::on(world).schedule_offline_work();
         });
     }
 

@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use driftless_core::config::{Bug, Fsync};
+use driftless_core::config::{Bug, Flaw, Fsync};
 use driftless_core::rng::{Chance, Seed};
 use driftless_core::wal::WalError;
 use driftless_core::{EngineId, FileContent, NodeId, Now, Recovery};
@@ -14,6 +14,7 @@ use crate::machines::chances::Concern;
 use crate::machines::node::Input;
 use crate::machines::setup::placement_of;
 use crate::queue::SECOND;
+use crate::rare::Rare;
 use crate::trace::{Kind, Party, Process, tell};
 use crate::world::World;
 
@@ -23,7 +24,7 @@ const PIECES: u64 = 2;
 /// How a process ends.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Stop {
-    /// It is killed. The machine runs on, and keeps all written bytes.
+    /// It is killed. The machine runs on, and keeps the unsynced bytes in its page cache.
     Killed,
     /// Its machine loses power.
     PowerCut,
@@ -70,7 +71,10 @@ impl World {
         let placement = alone.as_ref().unwrap_or(&self.machines.placement);
         let state = &mut machine.threads[thread];
         state.disk.open(Bug::CacheTrusted.active(config.bug));
-        let listing = state.disk.listing();
+        if crate::planted::flaws::planted() == Flaw::KilledWritesNeverSynced {
+            state.disk.skip_syncs();
+        }
+        let listing = state.disk.written_listing();
         let seed = Seed::from_number(number);
         let limits = &self.options.limits;
         let budget = within_budget::limit(within_budget::of_process(limits), limits);
@@ -84,7 +88,8 @@ impl World {
         }
         let (mut refused, mut pieces) = (None, Chance::new(seed, PIECES));
         while let Some(file) = recovery.wants() {
-            if let Err(error) = feed_in_pieces(&state.disk.read(file), &mut pieces, &mut recovery) {
+            let content = state.disk.sync_and_read(&mut self.machines.pool, file);
+            if let Err(error) = feed_in_pieces(&content, &mut pieces, &mut recovery) {
                 refused = Some(error);
                 break;
             }
@@ -137,9 +142,16 @@ impl World {
         self.start(node);
     }
 
-    /// Ends a process, if it is running.
+    /// Ends a process, if it is running. A power cut also takes what a killed one has not synced.
     pub fn stop(&mut self, node: usize, how: Stop) {
         if !self.machines.nodes[node].up {
+            if how == Stop::PowerCut && self.machines.nodes[node].has_unsynced() {
+                tell!(self, Party::node(node), Kind::Harm, "loses power while it is down");
+                Rare::PowerCutAfterKill.count();
+                self.lose_unsynced(node, how);
+                self.checkers.crashed(NodeId(node as u32 + 1));
+                self.eventual_stopped(node, how);
+            }
             return;
         }
         let word = match how {
@@ -149,15 +161,9 @@ impl World {
         };
         tell!(self, Party::node(node), Kind::Process(Process::Down), "{word}");
         self.connections.heard.crashed(Moment(self.machines.now), node);
-        let keeps_unsynced = self.options.disk.keeps_unsynced && how != Stop::Killed;
-        if keeps_unsynced {
-            context!(self).check_power_cut(node);
+        if how != Stop::Killed {
+            self.lose_unsynced(node, how);
         }
-        let chance = self.machines.streams.of(Concern::Damage(node));
-        // After a disk error, the node tries to cut off what was not synced.
-        let cuts =
-            self.options.fsync == Fsync::Always && how == Stop::DiskFailed && chance.chance(1, 2);
-        let tearing = if self.options.disk.tearing { Cut::Torn } else { Cut::Clean };
         let machine = &mut self.machines.nodes[node];
         machine.up = false;
         machine.paused = false;
@@ -166,17 +172,6 @@ impl World {
         machine.gossip.machine = None;
         for thread in &mut machine.threads {
             thread.forget(&mut self.machines.pool);
-            match how {
-                _ if keeps_unsynced => thread.disk.process_gone(&mut self.machines.pool),
-                Stop::Killed => thread.disk.process_gone(&mut self.machines.pool),
-                Stop::PowerCut => {
-                    thread.disk.power_cut(&mut self.machines.pool, tearing, chance);
-                }
-                _ if cuts => {
-                    thread.disk.cut_unsynced(&mut self.machines.pool, chance);
-                }
-                Stop::DiskFailed => thread.disk.failed(&mut self.machines.pool, chance),
-            }
         }
         for (_, bytes) in machine.gossip.inbox.drain(..) {
             self.machines.pool.give(bytes);
@@ -196,6 +191,29 @@ impl World {
         }
         self.eventual_stopped(node, how);
         clients!(self).server_stopped(node, how != Stop::PowerCut);
+    }
+
+    /// A power cut or a disk error hits the unsynced writes of a node.
+    fn lose_unsynced(&mut self, node: usize, how: Stop) {
+        let keeps_unsynced = self.options.disk.keeps_unsynced;
+        if keeps_unsynced {
+            context!(self).check_power_cut(node);
+        }
+        let chance = self.machines.streams.of(Concern::Damage(node));
+        // After a disk error, the node tries to cut off what was not synced.
+        let cuts =
+            self.options.fsync == Fsync::Always && how == Stop::DiskFailed && chance.chance(1, 2);
+        let tearing = if self.options.disk.tearing { Cut::Torn } else { Cut::Clean };
+        let (machine, pool) = (&mut self.machines.nodes[node], &mut self.machines.pool);
+        machine.has_hidden_loss |= self.options.may_lose_writes() && machine.has_unsynced();
+        for disk in machine.threads.iter_mut().map(|thread| &mut thread.disk) {
+            match how {
+                _ if keeps_unsynced => disk.process_gone(pool),
+                Stop::PowerCut => _ = disk.power_cut(pool, tearing, chance),
+                _ if cuts => disk.cut_unsynced(pool, chance),
+                _ => disk.failed(pool, chance),
+            }
+        }
     }
 }
 

@@ -21,6 +21,14 @@ impl World {
         }
     }
 
+    /// All settings of the core as the last engine has them now, with one line for each field.
+    pub fn core_settings(&self) -> String {
+        let Self { options, machines, .. } = self;
+        let (node, thread) = (options.nodes - 1, usize::from(options.engines) - 1);
+        let engine = machines.engine_config(node, thread, options);
+        format!("{engine:#?}\n{:#?}\n{:#?}", options.gossip, machines.rings.newest().settings())
+    }
+
     /// Cuts links until the network is healed.
     pub fn cut(&mut self, links: Links) {
         self.begin(Effect::Cut(links), FOR_GOOD);

@@ -6,6 +6,7 @@ mod older_nodes;
 mod planted;
 mod promises;
 mod seeds;
+mod settings;
 mod shards;
 mod trace;
 

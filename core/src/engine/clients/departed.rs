@@ -4,6 +4,7 @@
 use alloc::collections::BTreeSet;
 use alloc::vec::Vec;
 
+use crate::config::Size;
 use crate::context::read_queue::refuse_where;
 use crate::context::{Context, Origin};
 use crate::engine::partitions::Partitions;
@@ -13,7 +14,7 @@ use crate::ring::Level;
 use crate::session::ENGINE;
 
 /// The most reads of a partition that one heartbeat withdraws.
-const MOST: usize = 4_096;
+const MOST: Size = Size::new(4_096, 1);
 
 /// The clients of this node that have left open reads behind.
 #[derive(Debug, Default)]
@@ -51,7 +52,10 @@ impl Departed {
             let receiver = partition.each_forwarded_read(&mut |id, origin| {
                 if let Some(client) = departed(origin) {
                     self.clients.insert(*client);
-                    ids.extend((ids.len() < MOST).then_some(id.to_le_bytes()));
+                    ids.extend(
+                        (ids.len() < MOST.within(&context.config.limits))
+                            .then_some(id.to_le_bytes()),
+                    );
                 }
             });
             let is_understood = context.ring.level() >= Level::RELEASE_0_3;

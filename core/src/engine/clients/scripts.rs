@@ -11,7 +11,7 @@ use xxhash_rust::xxh3::xxh3_64;
 
 use crate::budget::Holder;
 use crate::command::{self, Collected, CommandId, Envelope, MOST_TEXT, Retry, Sha, Spec};
-use crate::config::Flaw;
+use crate::config::{Flaw, Size};
 use crate::context::{Context, writes};
 use crate::engine::clients::router::partition_of;
 use crate::engine::clients::{Asked, Clients, across};
@@ -32,7 +32,7 @@ const LOAD: CommandId = CommandId::named("script|load");
 const FLUSH: CommandId = CommandId::named("script|flush");
 
 /// Scripts that an engine remembers. Beyond, it forgets all.
-const MOST_REMEMBERED: usize = 10_000;
+const MOST_REMEMBERED: Size = Size::new(10_000, 2);
 /// The least time until a text of EVAL is sent to all partitions again: if it seems to be missing,
 /// and otherwise. A partition may have missed it, or may be about to drop it.
 const MISSING_AFTER: Span = Span::millis(1_000);
@@ -148,7 +148,7 @@ impl Clients {
             }
             Some(Retry::At(partition)) => Route { partition, may_move: false, ..route },
             Some(Retry::AsWrite) => {
-                if self.scripts.writers.len() == MOST_REMEMBERED {
+                if self.scripts.writers.len() == MOST_REMEMBERED.within(&context.config.limits) {
                     self.scripts.writers.clear();
                 }
                 self.scripts.writers.insert(xxh3_64(args.at(1)));
@@ -290,7 +290,7 @@ impl Clients {
         let is_due =
             age.is_none_or(|age| age >= REFRESH_AFTER || age >= MISSING_AFTER && is_missing());
         if is_due && text.len() <= MOST_TEXT && !is_congested(partitions, context) {
-            if spread.len() == MOST_REMEMBERED {
+            if spread.len() == MOST_REMEMBERED.within(&context.config.limits) {
                 spread.clear();
             }
             spread.insert(sha, now);

@@ -1,6 +1,7 @@
 //! When snapshots begin: early on a disk with little room or after costly writes, and
 //! late with large writes.
 
+use crate::config::Size;
 use crate::context::Context;
 use crate::engine::partitions::{Partition, Partitions};
 use crate::ids::PartitionId;
@@ -16,7 +17,7 @@ const LARGE_WRITE: usize = 1 << 10;
 /// that are written, and there are none while the keys only grow.
 const LOG_TO_KEYS: u64 = 3;
 /// The items that a restart may have to visit again: about a second of scripts.
-const REPLAY_ITEMS: u64 = 250_000;
+const REPLAY_ITEMS: Size = Size::new(250_000, 100);
 /// A snapshot writes this many bytes in a tenth of the time of an item.
 const BYTES_AN_ITEM: u64 = 64;
 
@@ -41,7 +42,8 @@ impl Partitions {
             let items = partition.replica.as_ref()?.snapshot.replay_items;
             Some((items.checked_sub(partition.data() / BYTES_AN_ITEM)?, partition.id))
         };
-        if self.iter().filter_map(excess).map(|(items, _)| items).sum::<u64>() > REPLAY_ITEMS {
+        let most = REPLAY_ITEMS.within(&context.config.limits) as u64;
+        if self.iter().filter_map(excess).map(|(items, _)| items).sum::<u64>() > most {
             let (_, id) = self.iter().filter_map(excess).max().expect("the sum has a term");
             self.begin_snapshot(id, context);
         }

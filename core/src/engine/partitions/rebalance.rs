@@ -7,7 +7,7 @@ use alloc::collections::BTreeSet;
 use alloc::vec::Vec;
 use core::ops::Bound;
 
-use crate::config::planted;
+use crate::config::{Size, planted};
 use crate::context::Context;
 use crate::engine::partitions::{Partition, Partitions};
 use crate::ids::PartitionId;
@@ -15,10 +15,10 @@ use crate::ring::Change;
 use crate::time::{Instant, Span};
 
 /// Partitions that may be on their way back at once. Each costs two disks a sync.
-const AT_ONCE: usize = 8;
+const AT_ONCE: Size = Size::new(8, 1);
 
 /// Partitions checked at one heartbeat, at most.
-const CHECKED: usize = 64;
+const CHECKED: Size = Size::new(64, 2);
 
 /// The partitions led here that another replica should lead.
 #[derive(Debug, Default)]
@@ -98,8 +98,8 @@ impl Strays {
             let replica = partitions.replica(*id);
             replica.is_some_and(|replica| replica.raft().leads() && !replica.accepts())
         });
-        for _ in 0..self.partitions.len().min(CHECKED) {
-            if self.leaving.len() >= AT_ONCE {
+        for _ in 0..self.partitions.len().min(CHECKED.within(&context.config.limits)) {
+            if self.leaving.len() >= AT_ONCE.within(&context.config.limits) {
                 break;
             }
             let id = self.next().expect("there are strays");

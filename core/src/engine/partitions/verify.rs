@@ -30,7 +30,7 @@ impl Verifying {
         if self.place.is_none() && now >= self.next_round {
             *self = Self { place: Some(0), next_round: now.plus(pause) };
         }
-        let mut budget = VERIFIED_A_TURN;
+        let mut budget = VERIFIED_A_TURN.within(&context.config.limits);
         while let Some(place) = self.place.filter(|_| budget > 0) {
             let Some(id) = partitions.nth(place) else {
                 self.place = None;

@@ -16,7 +16,7 @@ use alloc::vec::Vec;
 use core::hint::cold_path;
 
 use crate::bytes::Malformed;
-use crate::config::planted;
+use crate::config::{Size, planted};
 use crate::context::Context;
 use crate::engine::Engine;
 use crate::engine::partitions::{Partition, Partitions};
@@ -34,7 +34,7 @@ use crate::wal::RecoveredPartition;
 /// The engine that has partition 0.
 pub(super) const FIRST: EngineId = EngineId(0);
 /// A turn stops sending rings once it has sent this many bytes.
-const SENT_A_TURN: usize = 256 << 10;
+const SENT_A_TURN: Size = Size::new(256 << 10, 1);
 
 /// The state of an engine that follows the ring.
 #[derive(Debug)]
@@ -110,7 +110,8 @@ impl RingFollower {
         }
         cold_path();
         let bytes = context.ring.encode();
-        let count = SENT_A_TURN.div_ceil(bytes.len()).min(self.askers.len());
+        let count =
+            SENT_A_TURN.within(&context.config.limits).div_ceil(bytes.len()).min(self.askers.len());
         for to in self.askers.drain(..count) {
             if !context.clogged(to) && !context.ring.is_fixed() {
                 message::send(&mut context.out.sends, to.0, &Message::Ring(&bytes));

@@ -13,7 +13,7 @@ use alloc::vec::Vec;
 use crate::command::{
     Batch, Execution, Host, Micros, Next, Piece, Publication, Step, steps_of_turn,
 };
-use crate::config::Flaw;
+use crate::config::{Flaw, Size};
 use crate::context::Context;
 use crate::engine::partitions::Partitions;
 use crate::ids::{BatchId, PartitionId, Term};
@@ -25,10 +25,10 @@ use attempt::{Attempt, UNAVAILABLE};
 const RING: PartitionId = PartitionId::RING;
 
 /// A batch takes no further transactions once it has this many, or this many bytes.
-const BATCH_LEN: usize = 1_024;
-const BATCH_BYTES: usize = 1 << 20;
+const BATCH_LEN: Size = Size::new(1_024, 3);
+const BATCH_BYTES: Size = Size::new(1 << 20, 256);
 /// The same for dependent ones, each of which may take rounds of its own.
-const BATCH_DEPENDENT: usize = 32;
+const BATCH_DEPENDENT: Size = Size::new(32, 1);
 
 /// The times of batches rise, unless a clock was set back by more than this.
 const CLOCK_STEP_MS: i64 = 10_000;
@@ -216,7 +216,10 @@ impl Coordinator {
                 Execution::refused(UNAVAILABLE)
             });
             missed.extend(suspects);
-            all.len() < BATCH_LEN && bytes < BATCH_BYTES && dependent < BATCH_DEPENDENT
+            let limits = &context.config.limits;
+            all.len() < BATCH_LEN.within(limits)
+                && bytes < BATCH_BYTES.within(limits)
+                && dependent < BATCH_DEPENDENT.within(limits)
         });
         for id in missed {
             send(id, Order::Probe, partitions, context);

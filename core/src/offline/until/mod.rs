@@ -12,10 +12,10 @@ use alloc::boxed::Box;
 use alloc::collections::BTreeSet;
 use alloc::vec::Vec;
 
-use super::{Content, Keys, pieces};
+use super::{Choice, Content, Keys, Verdict, pieces};
 use crate::command::stored_ring;
-use crate::config::EngineConfig;
-use crate::ids::{BatchId, Index, PartitionId};
+use crate::config::{EngineConfig, Flaw};
+use crate::ids::{BatchId, Index, PartitionId, Term};
 use crate::outputs::FileId;
 use crate::replica::offline::Replay;
 use crate::ring::Ring;
@@ -35,6 +35,7 @@ pub struct History {
     until: WallTime,
     sources: Vec<EngineConfig>,
     logs: Vec<Log>,
+    flaw: Flaw,
 }
 
 /// A stretch at a source. Without a readable base, it has no timeline.
@@ -62,6 +63,18 @@ pub struct Cut {
     limit: Option<BatchId>,
 }
 
+impl Cut {
+    /// What it may lack. At the end of a log, it is as complete as the `present` keys are.
+    pub fn verdict(&self, present: &[Choice]) -> Verdict {
+        match present.iter().find(|it| it.partition == self.partition).map(|it| &it.verdict) {
+            _ if self.is_certain => Verdict::Complete,
+            Some(Verdict::Missing(nodes)) => Verdict::MayLackWrites(nodes.clone()),
+            Some(verdict) => verdict.clone(),
+            None => Verdict::MayLackWrites(Vec::new()),
+        }
+    }
+}
+
 /// The files do not reach the time.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[non_exhaustive]
@@ -75,7 +88,12 @@ pub struct OutOfReach {
 impl History {
     /// A history without sources, for the keys at the end of this millisecond.
     pub fn new(until: WallTime) -> Self {
-        Self { until, sources: Vec::new(), logs: Vec::new() }
+        Self { until, sources: Vec::new(), logs: Vec::new(), flaw: Flaw::None }
+    }
+
+    /// See [`crate::Engine::plant`].
+    pub fn plant(&mut self, flaw: Flaw) {
+        self.flaw = flaw;
     }
 
     /// Surveys the files of one engine of a node. `ring` tells which partitions are eventual.
@@ -130,6 +148,11 @@ impl History {
         }
         let reach = ids().chain(needs_ring.then_some(PartitionId::RING)).map(|id| self.reach(id));
         Err(reach.max_by_key(|it| (it.earliest.is_none(), it.earliest)).expect("there is one"))
+    }
+
+    /// The last entry that a cut includes.
+    pub fn last_of(&self, cut: &Cut) -> (Term, Index) {
+        (self.logs[cut.log].stretch.term_at(cut.last).unwrap_or_default(), cut.last)
     }
 
     /// Builds the keys of those cuts that are read from a source. If a log ends with locks, they
@@ -200,6 +223,7 @@ impl History {
     /// Makes all cuts agree on the transactions across partitions.
     fn between_batches(&self, mut cuts: Vec<Cut>) -> Result<Vec<Cut>, OutOfReach> {
         let limit = cuts.iter().filter_map(|cut| self.batches(cut).limit()).min();
+        let limit = limit.filter(|_| !Flaw::UntilSplitsTransactions.active(self.flaw));
         let Some(limit) = limit else { return Ok(cuts) };
         let earliest = Some(self.until.shifted(UNCERTAIN_MS));
         for cut in &mut cuts {

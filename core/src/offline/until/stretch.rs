@@ -40,9 +40,13 @@ impl Stretch {
         empty.into_iter().chain(self.snapshots.iter().copied().map(Some))
     }
 
-    fn has(&self, (term, index): (Term, Index)) -> bool {
+    pub(super) fn term_at(&self, index: Index) -> Option<Term> {
         let own = self.terms.iter().rfind(|(_, first)| *first <= index);
-        index <= self.last.1 && own.is_some_and(|own| own.0 == term)
+        own.filter(|_| index <= self.last.1).map(|(term, _)| *term)
+    }
+
+    fn has(&self, (term, index): (Term, Index)) -> bool {
+        self.term_at(index) == Some(term)
     }
 
     fn append(&mut self, segment: u64, entry: LoggedEntry<'_>) {

@@ -22,6 +22,7 @@ mod converged;
 mod copies;
 mod entries;
 mod evictions;
+mod exported;
 #[cfg(test)]
 mod fixture;
 mod implicit_ends;

@@ -9,6 +9,7 @@ use crate::nemesis::action::{Action, LinkFault, NodeFault};
 use crate::queue::{MS, Time};
 use crate::world::World;
 use crate::world::faults::effects::Effect;
+use crate::world::faults::engines::change_engines;
 use crate::world::process::Stop;
 
 impl World {
@@ -34,6 +35,8 @@ impl World {
                 self.begin(Effect::DropKind, *span);
             }
             Action::Upgrade => self.upgrade_older_node(),
+            &Action::Export(nodes, ago) => context!(self).export(nodes, ago),
+            &Action::Engines(engines, span) => change_engines(self, engines, span),
             Action::Heal => self.heal_links(),
             Action::Quiet(span) => self.machines.quiet_until = self.machines.now + span,
             Action::Send { client, node, words } => {
@@ -89,8 +92,9 @@ impl World {
     }
 
     pub(in crate::world) fn stop_for(&mut self, node: usize, how: Stop, span: Time) {
-        if self.machines.nodes[node].up {
-            self.stop(node, how);
+        let was_up = self.machines.nodes[node].up;
+        self.stop(node, how);
+        if was_up {
             self.machines.start_in(node, span);
         }
     }

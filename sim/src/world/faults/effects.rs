@@ -178,6 +178,7 @@ impl World {
             self.begin(Effect::Retiring(node, until), 10 * MS);
         } else {
             self.stop(node, Stop::Killed);
+            self.machines.nodes[node].sync_disks(&mut self.machines.pool);
             self.machines.start_in(node, 100 * MS);
         }
     }

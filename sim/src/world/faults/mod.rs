@@ -4,6 +4,7 @@ pub(super) mod accepted_loss;
 mod apply;
 mod damage;
 pub(super) mod effects;
+mod engines;
 pub(super) mod lasting;
 pub(super) mod long_split;
 pub(super) mod lost_majority;

@@ -9,7 +9,7 @@ use alloc::string::String;
 
 use super::is_all_eventual;
 use super::part::{Part, Stage};
-use crate::config::planted;
+use crate::config::{Size, planted};
 use crate::context::Context;
 use crate::engine::partitions::Partitions;
 use crate::ids::{NodeId, PartitionId};
@@ -19,7 +19,7 @@ use crate::resp::Reply;
 use crate::time::Instant;
 
 /// Partitions that have a page on its way or waiting. More hide more of the latency.
-const WINDOW: usize = 8;
+const WINDOW: Size = Size::new(8, 2);
 
 /// The partitions that a backup reads.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -134,7 +134,7 @@ impl Run {
             if all_held {
                 part.go(Stage::Held, Stage::Releasing, now);
             }
-            if self.has_moment && place < WINDOW {
+            if self.has_moment && place < WINDOW.within(&context.config.limits) {
                 part.go(Stage::Readable, Stage::Reading, now);
             }
         }

@@ -8,7 +8,7 @@ use alloc::collections::{BTreeMap, VecDeque};
 use alloc::vec::Vec;
 
 use crate::command::{self, Import, Imported};
-use crate::config::{Bug, Flaw, planted};
+use crate::config::{Bug, Flaw, Size, planted};
 use crate::context::Context;
 use crate::engine::clients::Asked;
 use crate::engine::clients::raising::Raising;
@@ -27,7 +27,7 @@ use crate::store::{CLOSED, EVENTS_SETTING, KeySet, Store};
 use crate::time::{Instant, Span, Stamp, WallTime};
 
 /// Keys that the scan finds at a time.
-const SCANNED: usize = 64;
+const SCANNED: Size = Size::new(64, 2);
 /// After this many passes, further ones will not get shorter.
 const MOST_PASSES: u32 = 4;
 /// Bytes of scripts in one import. They are copied under the seal, so few imports are better.
@@ -351,7 +351,9 @@ impl Copier {
 
     /// Adds the next record of the pass to its stream. Returns its cost.
     fn add_record(&mut self, store: &Store, context: &mut Context<'_>) -> Option<usize> {
-        let key = self.exporter.unfinished().cloned().or_else(|| self.pass.next_key(store))?;
+        let scanned = SCANNED.within(&context.config.limits);
+        let key =
+            self.exporter.unfinished().cloned().or_else(|| self.pass.next_key(store, scanned))?;
         // No client could reach a key in a wrong partition.
         let keeper = self.to.keeper_of(Key { keyspace: key.0, name: &key.1 });
         let Some(stream) = self.streams.get_mut(&keeper) else { return Some(0) };
@@ -373,10 +375,10 @@ fn earliest_copy(context: &Context<'_>) -> Instant {
 }
 
 impl Pass {
-    fn next_key(&mut self, store: &Store) -> Option<OwnedKey> {
+    fn next_key(&mut self, store: &Store, scanned: usize) -> Option<OwnedKey> {
         while self.keys.is_empty() {
             let (keyspace, cursor) = self.cursor?;
-            let next = store.scan(keyspace, cursor, SCANNED, &mut |name, _| {
+            let next = store.scan(keyspace, cursor, scanned, &mut |name, _| {
                 self.keys.insert((keyspace, name.to_vec()));
             });
             let next = next.map_or((Keyspace(keyspace.0 + 1), 0), |cursor| (keyspace, cursor));

@@ -27,7 +27,7 @@ use crate::command::access::Users;
 use crate::command::connection::{Connection, TrackingCounts, TrackingMode, TrackingOptions};
 use crate::command::spec::{access, category, flag};
 use crate::command::{Scope, Spec};
-use crate::config::planted;
+use crate::config::{Size, planted};
 use crate::context::Context;
 use crate::engine::partitions::Partitions;
 use crate::ids::{ClientId, EngineId, Epoch, Key, Keyspace, PartitionId, Term};
@@ -41,7 +41,7 @@ use trackers::{Reader, Trackers, engine_of};
 use writes::{OpenWrite, OpenWrites};
 
 /// Bytes for the names of all tracked keys of an engine, with their readers.
-const TABLE_BYTES: usize = 32 << 20;
+const TABLE_BYTES: Size = Size::new(32 << 20, 1 << 10);
 
 const NO_LEADER: &str = "CLUSTERDOWN BCAST needs the leaders of all partitions; nothing was done";
 const NO_TARGET: &str = "ERR The client ID you want redirect to does not exist";
@@ -251,7 +251,8 @@ impl Tracking {
     /// Forgets keys as if they had changed, while the tables are too large. The neighbours of the
     /// newest key go first, so no range of names is preferred.
     fn make_room(&mut self, id: Option<PartitionId>, newest: &[u8], context: &mut Context<'_>) {
-        while self.bytes > TABLE_BYTES.min(context.sessions.room.portion())
+        while self.bytes
+            > TABLE_BYTES.within(&context.config.limits).min(context.sessions.room.portion())
             && let Some((id, name)) =
                 id.and_then(|id| Some((id, self.feeds.get(&id)?.key_after(newest)?)))
         {

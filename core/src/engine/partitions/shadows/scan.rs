@@ -3,11 +3,12 @@
 use alloc::boxed::Box;
 use alloc::vec::Vec;
 
+use crate::config::{Limits, Size};
 use crate::ids::{KEYSPACES, Key, Keyspace};
 use crate::store::{ChunkEnd, Store, Version};
 
 /// Keys that one step takes from the replica.
-const STEP_KEYS: usize = 256;
+const STEP_KEYS: Size = Size::new(256, 2);
 /// The only shadow of a step.
 const SHADOW: u64 = 0;
 
@@ -22,9 +23,9 @@ pub(super) struct Scan {
 
 impl Scan {
     /// Appends the next chunk, as [`Store::shadow_chunk`] does.
-    pub(super) fn chunk(&mut self, view: &Store, out: &mut Vec<u8>, budget: usize) -> ChunkEnd {
-        let mut step = self.step.take().unwrap_or_else(|| self.next_step(view));
-        match step.shadow_chunk(SHADOW, out, budget) {
+    pub(super) fn chunk(&mut self, view: &Store, out: &mut Vec<u8>, limits: &Limits) -> ChunkEnd {
+        let mut step = self.step.take().unwrap_or_else(|| self.next_step(view, limits));
+        match step.shadow_chunk(SHADOW, out, limits.chunk_bytes) {
             ChunkEnd::Last if self.keyspace.0 == KEYSPACES => ChunkEnd::Last,
             ChunkEnd::Last => ChunkEnd::Whole,
             end @ (ChunkEnd::Cut | ChunkEnd::Whole) => {
@@ -34,13 +35,14 @@ impl Scan {
         }
     }
 
-    fn next_step(&mut self, view: &Store) -> Box<Store> {
+    fn next_step(&mut self, view: &Store, limits: &Limits) -> Box<Store> {
         let mut keys = Vec::new();
         while keys.is_empty() && self.keyspace.0 < KEYSPACES {
             let keyspace = self.keyspace;
-            let next = view.scan(keyspace, self.cursor, STEP_KEYS, &mut |name, _| {
-                keys.push((keyspace, name.to_vec()));
-            });
+            let next =
+                view.scan(keyspace, self.cursor, STEP_KEYS.within(limits), &mut |name, _| {
+                    keys.push((keyspace, name.to_vec()));
+                });
             (self.keyspace, self.cursor) =
                 next.map_or((Keyspace(keyspace.0 + 1), 0), |cursor| (keyspace, cursor));
         }

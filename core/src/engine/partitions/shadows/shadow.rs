@@ -177,7 +177,7 @@ impl Shadow {
             return Some(scan.chunk(
                 partition?.eventual.as_ref()?.scanned()?,
                 &mut self.chunk,
-                budget,
+                &context.config.limits,
             ));
         }
         let replica = || partition?.replica.as_mut().filter(|replica| !replica.is_corrupt());

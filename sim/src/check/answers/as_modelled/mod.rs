@@ -51,6 +51,7 @@ use crate::rows::RowCounts;
 use fits::Way;
 use judge::{Floors, Judge};
 use log::Log;
+pub(crate) use request::is_flush;
 use request::{Request, Work};
 use scans::{Progress, Scans};
 use session::{Due, Session};

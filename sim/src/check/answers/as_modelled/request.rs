@@ -319,6 +319,12 @@ impl Operation {
     }
 }
 
+/// Whether an operation of a log has FLUSHDB or FLUSHALL, outside of scripts.
+pub(crate) fn is_flush(operation: &[u8]) -> bool {
+    let Ok(Operation::Write(work, _)) = Operation::decode(operation) else { return false };
+    work.requests.iter().any(|it| it.spec.name.starts_with("flush"))
+}
+
 /// A command for people.
 pub(super) fn show(words: &[Bytes]) -> String {
     let shown = |word: &Bytes| match word.len() {

@@ -1,0 +1,32 @@
+//! An operator stops all nodes, and starts them with another number of engines.
+
+use driftless_core::ring::Level;
+
+use crate::queue::Time;
+use crate::rare::Rare;
+use crate::trace::{Kind, Party, tell};
+use crate::world::World;
+use crate::world::process::Stop;
+
+/// If a node refuses the change, all start with the old number.
+pub(super) fn change_engines(world: &mut World, engines: u8, pause: Time) {
+    let is_too_old = world.machines.releases.were_mixed()
+        && world.machines.rings.newest().level() < Level::RELEASE_0_3;
+    if engines == world.options.engines || world.options.older_node || is_too_old {
+        return;
+    }
+    for node in 0..world.options.nodes {
+        world.stop_for(node, Stop::Killed, pause);
+        // The clients of a node without power would not notice.
+        clients!(world).server_stopped(node, true);
+    }
+    if !context!(world).spread_logs(engines) {
+        return;
+    }
+    tell!(world, Party::Cluster, Kind::Harm, "the number of engines is now {engines}");
+    Rare::EnginesChanged.count();
+    (world.options.engines, world.effects.copied) = (engines, None);
+    for (number, client) in world.connections.clients.iter_mut().enumerate() {
+        client.thread = number % usize::from(engines);
+    }
+}
