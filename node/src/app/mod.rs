@@ -241,7 +241,7 @@ fn serve(
         .enable_all()
         .build()
         .map_err(NodeError::system("starting"))?;
-    let _context = runtime.enter();
+    let context = runtime.enter();
     let mut stop = pin!(signals::of_node().map_err(NodeError::system("listening to signals"))?);
     let (settings, joined) = if let Some((flags, membership)) = kept {
         let settings = Settings { membership, ..Settings::check_founded(&flags)? };
@@ -275,7 +275,11 @@ fn serve(
         }
         Stage::Serving => announce(settings, recovered),
     };
-    match runtime.block_on(node::run_with(settings, extras, claim, stop, report)) {
+    let ended = runtime.block_on(node::run_with(settings, extras, claim, stop, report));
+    drop(context);
+    // The lookup of a peer's name may hang.
+    runtime.shutdown_background();
+    match ended {
         Err(NodeError::FoundedApart { peer, .. }) if !interactive => {
             tracing::info!(%peer, "starts again, to follow a founder that began apart");
             Err(start_again())

@@ -1,22 +1,24 @@
 //! DNS names of peers. They are resolved at the start and then regularly, since machines return
 //! with other addresses.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
 use tokio::net::lookup_host;
 use tokio::sync::mpsc;
-use tokio::time::sleep;
+use tokio::time::{sleep, timeout};
 
 use super::Links;
 use crate::net;
 
-/// Attempts to resolve the name of a peer at the start, and the pause between them.
+/// How long a start waits for a lookup.
+const START_WAITS: Duration = Duration::from_secs(1);
+/// The first attempts to resolve the name of a peer, and the pause between them.
 const RESOLVE_TRIES: u32 = 10;
 const RESOLVE_PAUSE: Duration = Duration::from_millis(500);
-/// Time between two lookups of all names.
+/// Time between two lookups of a name.
 const LOOKUP_EVERY: Duration = Duration::from_secs(5);
 
 /// Resolves the address of a peer. A name may be unknown while all machines start, so this tries
@@ -36,54 +38,51 @@ pub async fn resolve(peer: &str) -> Option<SocketAddr> {
     None
 }
 
-/// The addresses of each name at the last lookup.
-#[derive(Debug, Default)]
-struct Names {
-    addresses: BTreeMap<String, BTreeSet<SocketAddr>>,
-}
-
-impl Names {
-    /// Stores the current addresses of a name, and returns the new ones among them.
-    fn update(&mut self, name: &str, now: BTreeSet<SocketAddr>) -> Vec<SocketAddr> {
-        let before = self.addresses.entry(name.to_owned()).or_default();
-        let new = now.difference(before).copied().collect();
-        *before = now;
-        new
+/// One attempt, for a node that starts. The name of a dead peer may be gone, and its server may
+/// hang. Neither holds the node up for longer than a silent address would.
+pub(crate) async fn resolve_once(peer: &str) -> Option<SocketAddr> {
+    if let Ok(address) = peer.parse() {
+        return Some(address);
     }
+    timeout(START_WAITS, lookup_host(peer)).await.ok()?.ok()?.next()
 }
 
 impl Links {
     /// Resolves all names regularly, and contacts the nodes at new addresses. Sends their node
     /// addresses to `tell`. Peers that are given by address need no lookup.
     pub fn keep_looking_up(self: &Arc<Self>, peers: &[String], tell: mpsc::Sender<SocketAddr>) {
-        let named = peers.iter().filter(|peer| peer.parse::<SocketAddr>().is_err());
-        let named: Vec<String> = named.cloned().collect();
-        if named.is_empty() {
-            return;
+        // A name whose lookups hang holds up no other.
+        for name in peers.iter().filter(|peer| peer.parse::<SocketAddr>().is_err()) {
+            net::spawn(self.clone().follow_name(name.clone(), tell.clone()));
         }
-        let links = self.clone();
-        net::spawn(async move {
-            let mut names = Names::default();
-            loop {
-                for name in &named {
-                    // If a lookup fails, the name keeps its addresses.
-                    let Ok(addresses) = lookup_host(name).await else { continue };
-                    let new = names.update(name, addresses.collect());
-                    let (silent, found) = links.discover(&new).await;
-                    for address in found {
-                        if tell.send(address).await.is_err() {
-                            return;
-                        }
-                    }
-                    // A node that did not answer is contacted again after the next lookup.
-                    if let Some(addresses) = names.addresses.get_mut(name) {
-                        addresses.retain(|address| !silent.contains(address));
-                    }
-                }
-                sleep(LOOKUP_EVERY).await;
-            }
-        });
     }
+
+    async fn follow_name(self: Arc<Self>, name: String, tell: mpsc::Sender<SocketAddr>) {
+        let mut known = BTreeSet::new();
+        // Its machine may be starting too, so the first attempts come sooner.
+        resolve(&name).await;
+        while !tell.is_closed() {
+            // If a lookup fails, the name keeps its addresses.
+            if let Ok(addresses) = lookup_host(name.as_str()).await {
+                let new = update(&mut known, addresses.collect());
+                let (silent, found) = self.discover(&new).await;
+                for address in found {
+                    // The receiver is gone once the node stops.
+                    let _ = tell.send(address).await;
+                }
+                // A node that did not answer is contacted again after the next lookup.
+                known.retain(|address| !silent.contains(address));
+            }
+            sleep(LOOKUP_EVERY).await;
+        }
+    }
+}
+
+/// Stores the current addresses of a name, and returns the new ones among them.
+fn update(known: &mut BTreeSet<SocketAddr>, now: BTreeSet<SocketAddr>) -> Vec<SocketAddr> {
+    let new = now.difference(known).copied().collect();
+    *known = now;
+    new
 }
 
 #[cfg(test)]
@@ -93,12 +92,11 @@ mod tests {
     #[test]
     fn only_new_addresses_of_a_name_are_returned() {
         let at = |port: u16| SocketAddr::from(([127, 0, 0, 1], port));
-        let mut names = Names::default();
-        assert_eq!(names.update("a:1", [at(1)].into()), [at(1)]);
-        assert_eq!(names.update("a:1", [at(1)].into()), []);
-        assert_eq!(names.update("a:1", [at(1), at(2)].into()), [at(2)]);
-        assert_eq!(names.update("b:1", [at(2)].into()), [at(2)], "another name");
-        assert_eq!(names.update("a:1", [at(2)].into()), []);
-        assert_eq!(names.update("a:1", [at(1)].into()), [at(1)]);
+        let known = &mut BTreeSet::new();
+        assert_eq!(update(known, [at(1)].into()), [at(1)]);
+        assert_eq!(update(known, [at(1)].into()), []);
+        assert_eq!(update(known, [at(1), at(2)].into()), [at(2)]);
+        assert_eq!(update(known, [at(2)].into()), []);
+        assert_eq!(update(known, [at(1)].into()), [at(1)]);
     }
 }

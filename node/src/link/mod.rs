@@ -37,6 +37,7 @@ pub use guard::Guard;
 pub use hello::{Admission, Hello, HelloError, VERSION};
 pub use join::Newcomer;
 pub use lookup::resolve;
+pub(crate) use lookup::resolve_once;
 pub use returning::REMOVED;
 
 pub use crate::compat::link::*;

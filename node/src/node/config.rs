@@ -12,7 +12,7 @@ use driftless_core::{EngineId, NodeId};
 
 use crate::bounds::Bounds;
 use crate::error::NodeError;
-use crate::link::resolve;
+use crate::link::resolve_once;
 use crate::settings::{Extras, Settings, Shared};
 use crate::status::DoorPorts;
 use crate::{clock, disk, gossip, net};
@@ -63,7 +63,7 @@ pub(super) async fn cluster(settings: &Settings, extras: &Extras) -> ClusterConf
         .iter()
         .map(|peer| {
             let name = peer.clone();
-            (peer, net::spawn(async move { resolve(&name).await }))
+            (peer, net::spawn(async move { resolve_once(&name).await }))
         })
         .collect();
     for (peer, asked) in asked {
