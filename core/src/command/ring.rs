@@ -91,9 +91,9 @@ pub(super) const ROWS: &[Spec] = &[
         "Gives a drained node its share of replicas again.",
     )
     .arguments(NODE),
-    // The level of its row does the work.
+    // The engine holds it until the level has risen. Its row has the level that knows its name.
     Spec::new("ring|upgrade", 2, Run::Answer(|_, _, reply| reply.ok()), OPERATOR | NO_MULTI)
-        .level(Level::SPOKEN)
+        .level(Level::RELEASE_0_3)
         .docs(
             "cluster",
             "0.3.0",

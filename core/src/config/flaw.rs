@@ -30,6 +30,14 @@ pub enum Flaw {
     OperationAboveLevel,
     /// Heartbeats carry a flag of release 0.3, whatever the level of the cluster.
     MessageAboveLevel,
+    /// The first use of a feature raises the cluster to the newest level.
+    UseFinishesUpgrade,
+    /// A move waits for its dead receiver until the grace period ends.
+    MoveAwaitsDeadReceiver,
+    /// WAIT counts replicas although a write of level `local` was lost with its leader.
+    LostLocalWriteCounted,
+    /// A write of level `local` counts as lost whenever its leader is replaced.
+    KeptLocalWriteDoubted,
     /// Tracking clients get no invalidation when only the TTL of a key changes.
     NewTtlNotInvalidated,
     /// All notifications of a write have one place in the log, so nodes drop the later ones.

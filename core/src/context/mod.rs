@@ -2,6 +2,7 @@
 
 mod accesses;
 mod channels;
+mod early;
 pub(crate) mod portion;
 pub(crate) mod read_queue;
 mod receiver;
@@ -228,6 +229,7 @@ impl Context<'_> {
 
     /// Whether the ring is below a level that all its members have announced.
     pub(crate) fn may_rise_to(&self, level: Level) -> bool {
+        debug_assert!(level <= Level::LAST_ON_USE, "no command waits for an operator");
         let is_ready = |node| self.level_of(node) >= Some(level);
         self.ring.level() < level && self.ring.nodes().all(is_ready)
     }
@@ -492,6 +494,16 @@ impl Context<'_> {
             self.send_any_length(to, &message, long_part.map_or(0, <[u8]>::len));
         } else if reply.engine != self.config.engine {
             message::send(&mut self.out.handoffs, reply.engine.0.into(), &message);
+        } else if let Finding::Early { ticket, term, index } = reply.finding {
+            // It passes the inbox, because a WAIT may follow in this turn.
+            if self.sessions.is_open(ticket) {
+                self.sessions.unconfirmed.add(
+                    ticket,
+                    reply.partition,
+                    (term, index),
+                    self.now.mono,
+                );
+            }
         } else {
             message::put(self.inbox, &message);
         }

@@ -133,6 +133,7 @@ impl Engine {
         sooner(clients.users.wake(now), "users");
         sooner(shared.lines.wake(now), "long message");
         sooner(clients.waits.wake(), "wait");
+        sooner(shared.sessions.unconfirmed.wake(), "local write");
         sooner(clients.backups.wake(), "backup");
         sooner(clients.submitter.wake(&shared.sessions), "submission");
         sooner(clients.transactions.due, "coordinator");

@@ -53,6 +53,7 @@ pub use crate::quorum::Config;
 pub use crate::raft::Role;
 pub use crate::session::{AcrossCounts, Kind, Standing};
 pub use clients::flushes::Flush;
+pub use clients::rise::Rise;
 pub use recovery::Recovery;
 pub use turn::{Admission, Turn};
 pub use view::{

@@ -103,7 +103,7 @@ impl Turn<'_> {
     }
 
     /// Asks once to raise the level of the cluster. This has no effect while a member is silent or
-    /// too old.
+    /// too old. It goes no further than [`Level::RELEASE_0_3`]: only `RING UPGRADE` does.
     pub fn raise(&mut self, level: Level) {
         self.engine.clients.raising.want(level);
     }

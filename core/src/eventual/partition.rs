@@ -260,7 +260,7 @@ impl EventualPartition {
                     self.choice.note_refusal(stopping, context);
                 }
             }
-            (_, None) => {}
+            (_, None) | (Fate::Early, _) => {}
             (Fate::Overwritten | Fate::Outlived, _) => {
                 if let Some(origin) = self.outbox.complete(answer, 0, context) {
                     context.lose(self.id, origin);

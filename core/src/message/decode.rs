@@ -329,6 +329,7 @@ fn take_answer<'a>(reader: &mut Reader<'a>) -> Result<Answer<'a>, Malformed> {
             4 => Fate::Gap,
             5 => Fate::Outlived,
             6 => Fate::Running,
+            7 => Fate::Early,
             _ => return Err(Malformed),
         },
         term: Term(reader.u64()?),

@@ -344,6 +344,7 @@ fn put_answer(buffer: &mut Vec<u8>, answer: &Answer<'_>) -> usize {
             Fate::Gap => 4,
             Fate::Outlived => 5,
             Fate::Running => 6,
+            Fate::Early => 7,
         },
     );
     put_u64(buffer, answer.term.0);

@@ -353,6 +353,9 @@ pub(crate) enum Fate {
     Busy,
     /// The attempt ends before this command: an earlier one was lost.
     Gap,
+    /// A write of level `local` is on the leader's disk, and its reply is OK. The bytes are the
+    /// index of its entry. Needs [`crate::ring::Level::RELEASE_0_4`].
+    Early,
     /// The command takes long, and the leader is still at it.
     Running,
     /// The command was not applied, because a later life of its sender has written here. The bytes
@@ -376,6 +379,11 @@ pub(crate) struct Answer<'a> {
 }
 
 impl Answer<'_> {
+    /// The entry that [`Fate::Early`] names. Malformed bytes name one that no log has.
+    pub(crate) fn entry(&self) -> (Term, Index) {
+        (self.term, Index(self.bytes.try_into().map_or(u64::MAX, u64::from_le_bytes)))
+    }
+
     /// The hits and misses of a read that is done. They travel in place of the term, which no
     /// release reads there.
     pub(crate) fn lookups(&self) -> (u64, u64) {

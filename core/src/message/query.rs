@@ -82,6 +82,9 @@ pub(crate) enum Question<'a> {
         /// Whether its node wants to know the versions of its writes.
         wants_authors: bool,
     },
+    /// How far the entries of a term are committed, once the fate of this one is decided. Needs
+    /// [`crate::ring::Level::RELEASE_0_4`].
+    Kept { term: Term, index: Index },
     /// A step of a backup.
     Backup(BackupQuestion),
     /// A step of transactions across partitions.
@@ -135,6 +138,10 @@ pub(crate) enum Finding<'a> {
     Forwarded { attempt: u64, id: u64, term: Term, version: u64 },
     /// The same for the engine of its client.
     Written { ticket: Ticket, term: Term, version: u64 },
+    /// The entry of a write that is answered before its commit, for the engine of its client.
+    Early { ticket: Ticket, term: Term, index: Index },
+    /// Answers [`Question::Kept`], with 0 if no entry of the term is known to be committed.
+    Kept { term: Term, index: Index, kept: Index },
     /// Answers [`Question::Backup`].
     Backup(BackupAnswer<'a>),
     /// Answers [`Question::Transaction`].
@@ -249,6 +256,7 @@ fn put_question(buffer: &mut Vec<u8>, question: &Question<'_>) {
             put_place(buffer, asked, after);
             put_u8(buffer, u8::from(wants_authors));
         }
+        Question::Kept { term, index } => put_numbers(buffer, 10, &[term.0, index.0]),
         Question::Backup(question) => {
             put_u8(buffer, 8);
             question.put(buffer);
@@ -288,6 +296,7 @@ fn take_question<'a>(reader: &mut Reader<'a>) -> Result<Question<'a>, Malformed>
         }
         8 => Question::Backup(BackupQuestion::take(reader)?),
         9 => Question::Transaction(Order::take(reader)?),
+        10 => Question::Kept { term: Term(reader.u64()?), index: Index(reader.u64()?) },
         _ => return Err(Malformed),
     })
 }
@@ -327,10 +336,7 @@ fn put_finding(buffer: &mut Vec<u8>, finding: &Finding<'_>) {
             put_u64(buffer, number);
         }
         Finding::Received { series, sent, received, answered } => {
-            put_u8(buffer, 5);
-            for number in [series, sent, received, answered] {
-                put_u64(buffer, number);
-            }
+            put_numbers(buffer, 5, &[series, sent, received, answered]);
         }
         Finding::Changes(ChangedKeys { asked, after, term, last, keys, is_flush }) => {
             put_u8(buffer, 6);
@@ -341,10 +347,7 @@ fn put_finding(buffer: &mut Vec<u8>, finding: &Finding<'_>) {
             put_bytes(buffer, keys.unwrap_or(if is_flush { FLUSH } else { &[] }));
         }
         Finding::Forwarded { attempt, id, term, version } => {
-            put_u8(buffer, 7);
-            for number in [attempt, id, term.0, version] {
-                put_u64(buffer, number);
-            }
+            put_numbers(buffer, 7, &[attempt, id, term.0, version]);
         }
         Finding::Written { ticket, term, version } => {
             put_u8(buffer, 8);
@@ -352,6 +355,11 @@ fn put_finding(buffer: &mut Vec<u8>, finding: &Finding<'_>) {
             put_u64(buffer, term.0);
             put_u64(buffer, version);
         }
+        Finding::Early { ticket, term, index } => {
+            put_numbers(buffer, 12, &[term.0, index.0]);
+            put_ticket(buffer, ticket);
+        }
+        Finding::Kept { term, index, kept } => put_numbers(buffer, 13, &[term.0, index.0, kept.0]),
         Finding::Backup(answer) => {
             put_u8(buffer, 9);
             answer.put(buffer);
@@ -360,6 +368,13 @@ fn put_finding(buffer: &mut Vec<u8>, finding: &Finding<'_>) {
             put_u8(buffer, 11);
             report.put(buffer);
         }
+    }
+}
+
+fn put_numbers(buffer: &mut Vec<u8>, kind: u8, numbers: &[u64]) {
+    put_u8(buffer, kind);
+    for number in numbers {
+        put_u64(buffer, *number);
     }
 }
 
@@ -425,6 +440,16 @@ pub(super) fn take_query_reply<'a>(reader: &mut Reader<'a>) -> Result<QueryReply
         },
         9 => Finding::Backup(BackupAnswer::take(reader)?),
         11 => Finding::Transaction(Report::take(reader)?),
+        12 => Finding::Early {
+            term: Term(reader.u64()?),
+            index: Index(reader.u64()?),
+            ticket: take_ticket(reader)?,
+        },
+        13 => Finding::Kept {
+            term: Term(reader.u64()?),
+            index: Index(reader.u64()?),
+            kept: Index(reader.u64()?),
+        },
         _ => return Err(Malformed),
     };
     Ok(QueryReply { partition, engine, life, finding })

@@ -200,6 +200,14 @@ fn queries_and_their_answers_come_back() {
         check_reply(Finding::Backup(BackupAnswer { backup, node, shadow, outcome }));
     }
     check_reply(Finding::Replicas { ticket: TICKET, reached: 2 });
+    let (term, index) = (Term(3), Index(9));
+    check_reply(Finding::Early { ticket: TICKET, term, index });
+    check_reply(Finding::Kept { term, index, kept: Index(8) });
+    check_reply(Finding::NotLeader {
+        question: Question::Kept { term, index },
+        term,
+        leader: None,
+    });
     check_reply(Finding::Elements { series, place, number });
     check_reply(Finding::Received { series, sent: 7, received: 6, answered: 5 });
     for users in [None, Some(b"".as_slice()), Some(b"names and rules")] {
@@ -354,6 +362,7 @@ fn commands_and_their_answers_come_back() {
         (Fate::Gap, Some(NodeId(1))),
         (Fate::Outlived, None),
         (Fate::Running, None),
+        (Fate::Early, None),
     ] {
         check(&Message::Answer(Answer {
             partition: PARTITION,

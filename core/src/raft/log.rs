@@ -85,6 +85,16 @@ impl Log {
         self.slot(index).map(|entry| entry.term)
     }
 
+    /// The last entry of a term, held or dropped. `None` if the log has none, or has forgotten it.
+    pub(crate) fn last_of(&self, term: Term) -> Option<Index> {
+        let held = self.entries.partition_point(|entry| entry.term <= term);
+        let last = Index(self.before.0 + held as u64);
+        if self.term(last) == Some(term) {
+            return Some(last);
+        }
+        self.starts.last_of(term)
+    }
+
     /// The record of the entry at `index`, if it is held.
     pub(crate) fn record(&self, index: Index) -> Option<u64> {
         self.slot(index).map(|entry| entry.record)
@@ -246,6 +256,19 @@ mod tests {
         assert_eq!((log.bytes(), log.last_term()), (0, Term(4)));
         log.append(Term(9), 1, b"x");
         assert_eq!(log.entry(Index(401)), Some((Term(9), &b"x"[..])));
+    }
+
+    #[test]
+    fn the_end_of_a_term_outlasts_its_entries() {
+        let mut log = Log::after(Index(4), Term(2));
+        for term in [3, 3, 5] {
+            log.append(Term(term), 0, b"entry");
+        }
+        for released in 4..=7 {
+            log.release(Index(released));
+            let ends = [1, 2, 3, 4, 5, 6].map(|term| log.last_of(Term(term)).map(|it| it.0));
+            assert_eq!(ends, [None, Some(4), Some(6), None, Some(7), None]);
+        }
     }
 
     #[test]

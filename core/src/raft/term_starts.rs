@@ -35,6 +35,11 @@ impl TermStarts {
         }
         self.0.push(Start { previous, term, bytes });
     }
+
+    /// The last entry of a term that one of them has ended.
+    pub(super) fn last_of(&self, term: Term) -> Option<Index> {
+        self.0.iter().find(|start| start.previous.1 == term).map(|start| start.previous.0)
+    }
 }
 
 impl Raft {

@@ -482,11 +482,8 @@ impl Replica {
                 self.has_local_writes = true;
                 return;
             }
-            context.answer_bytes(
-                self.id,
-                core::mem::replace(&mut waiter.origin, Origin::None),
-                b"+OK\r\n",
-            );
+            let origin = core::mem::replace(&mut waiter.origin, Origin::None);
+            context.answer_early(self.id, origin, (waiter.term, waiter.index));
         }
     }
 

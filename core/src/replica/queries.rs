@@ -6,7 +6,7 @@ use core::hint::cold_path;
 
 use crate::bytes::put_bytes;
 use crate::command::kept_users;
-use crate::config::{Reads, planted};
+use crate::config::{Flaw, Reads, planted};
 use crate::context::Context;
 use crate::ids::{Index, Keyspace, NodeId, Term};
 use crate::message::{Finding, Query, Question, UserList};
@@ -76,6 +76,7 @@ impl Replica {
                 (Question::Replicas { ticket, wanted, hold }, hold.min(MOST_HOLD))
             }
             Question::LastChange { asked } => (Question::LastChange { asked }, MOST_HOLD),
+            Question::Kept { term, index } => (Question::Kept { term, index }, MOST_HOLD),
             Question::Users { known } => (Question::Users { known }, MOST_HOLD),
             Question::Backup(_) | Question::Transaction(_) => unreachable!("others answer it"),
             Question::Changes { asked, after, wants_authors } => {
@@ -151,6 +152,12 @@ impl Replica {
                 Finding::Replicas { ticket, reached }
             }
             _ if !applied => return false,
+            Question::Kept { term, index } => {
+                let doubts =
+                    Flaw::KeptLocalWriteDoubted.active(context.flaw) && term < self.raft.term();
+                let kept = self.kept(term, index).filter(|_| !doubts).unwrap_or_default();
+                Finding::Kept { term, index, kept }
+            }
             // Its place in the log would be wrong.
             Question::Users { .. } | Question::Changes { .. } if self.is_within_entry() => {
                 return false;
@@ -181,6 +188,14 @@ impl Replica {
         };
         context.answer_query(waiting.from, &waiting.query.reply(finding));
         true
+    }
+
+    /// How far the entries of a term are known to be committed. `None` while the one at `index` may
+    /// still become so.
+    pub(crate) fn kept(&self, term: Term, index: Index) -> Option<Index> {
+        let (log, commit) = (&self.raft.log, self.raft.commit());
+        let is_decided = commit >= index || log.term(commit) > Some(term);
+        is_decided.then(|| log.last_of(term).unwrap_or_default().min(commit))
     }
 
     /// The number of other voters that have the log up to `index` on disk.

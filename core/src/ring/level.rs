@@ -1,7 +1,8 @@
 //! The levels of the protocol. They let nodes of several releases share a cluster.
 //!
 //! Each node announces the highest level that it speaks. The ring holds the level of the cluster.
-//! It rises when a command first needs that, and only once all members speak the new level.
+//! It rises only once all members speak the new level: up to that of release 0.3 when a feature
+//! first needs that, and further only by `RING UPGRADE`.
 //!
 //! **Invariant: nothing of a level enters a log or a message before the ring has that level.**
 //! Only the report of a node's room and the queries of backups go to each node that has announced
@@ -59,6 +60,8 @@ impl Level {
     pub const RELEASE_0_3: Self = Self::of("the features of 0.3");
     /// The same for release 0.4. Only `RING UPGRADE` raises a cluster to it.
     pub const RELEASE_0_4: Self = Self::of("the features of 0.4");
+    /// The highest level that the use of a feature brings. Programs rely on that, so it stays.
+    pub(crate) const LAST_ON_USE: Self = Self::RELEASE_0_3;
 
     /// The level that adds a feature. A wrong name in a constant does not compile.
     pub const fn of(feature: &str) -> Self {

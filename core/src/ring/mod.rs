@@ -11,6 +11,7 @@ mod change;
 mod chosen;
 mod codec;
 mod colocate;
+mod detour;
 mod eventual;
 mod founding;
 mod kind;

@@ -8,6 +8,7 @@ use alloc::format;
 use alloc::string::String;
 use alloc::vec::Vec;
 
+use super::detour::awaits_any;
 use super::{Change, Closing, Level, Member, PRIMARY_ZONE, Ring, Row, Space, State, Step};
 use crate::config::{Bug, planted};
 use crate::ids::{NodeId, PartitionId};
@@ -56,6 +57,17 @@ impl Ring {
 
     /// Like [`Ring::plan`], but no move or resharding begins without the room for it.
     pub fn plan_within(&self, space: &Space, silent: &Silent, bug: Bug) -> Option<Change> {
+        self.plan_around(&[], space, silent, bug)
+    }
+
+    /// Like [`Ring::plan_within`], but no move waits for one of the `absent` nodes to receive it.
+    pub(crate) fn plan_around(
+        &self,
+        absent: &[NodeId],
+        space: &Space,
+        silent: &Silent,
+        bug: Bug,
+    ) -> Option<Change> {
         let dead = planted!(&silent.overdue, bug, NoGracePeriod => &silent.nodes);
         let away = self.replaceable(dead, silent, bug);
         if !away.is_empty() {
@@ -75,7 +87,9 @@ impl Ring {
         let done = rows.iter().zip(&table).all(|(row, it)| row.reached && row.target == *it)
             && !self.wants_reshard()
             && self.closing().is_none();
-        let targets = self.next_targets(table, space, silent);
+        let absent = if self.has_too_many_missing(silent) { &[] } else { absent };
+        self.replace_receivers(&mut table, absent, space, silent);
+        let targets = self.next_targets(table, absent, space, silent);
         let news = !targets.is_empty() || (done && !self.is_settled());
         news.then_some(Change::Plan { epoch: self.epoch, away, targets })
     }
@@ -184,6 +198,7 @@ impl Ring {
     fn next_targets(
         &self,
         table: Vec<Vec<NodeId>>,
+        absent: &[NodeId],
         space: &Space,
         silent: &Silent,
     ) -> Vec<(PartitionId, Vec<NodeId>)> {
@@ -205,7 +220,8 @@ impl Ring {
             let possible = silent.allows(*row, target, self.is_eventual(*id));
             let takes = |node| space.takes_replica(node, traffic.arriving(node));
             let has_room = *id == PartitionId::RING || newcomers(*row, target).all(takes);
-            let free = row.reached && possible && has_room && traffic.fits(*row, target);
+            let may_turn = row.reached || awaits_any(*row, absent);
+            let free = may_turn && possible && has_room && traffic.fits(*row, target);
             let starts = free || (row.is_moving() && useless);
             if starts {
                 traffic.add(*row, target);
@@ -218,7 +234,7 @@ impl Ring {
         chosen.into_iter().map(|((id, _), target)| (id, target)).collect()
     }
 
-    fn are_in(&self, nodes: &[NodeId]) -> bool {
+    pub(super) fn are_in(&self, nodes: &[NodeId]) -> bool {
         nodes.iter().all(|node| self.member(*node).is_some_and(|(_, state)| *state == State::In))
     }
 
@@ -296,6 +312,6 @@ impl Traffic {
 }
 
 /// The nodes of a target that have to receive the partition.
-fn newcomers(row: Row<'_>, target: &[NodeId]) -> impl Iterator<Item = NodeId> {
+pub(super) fn newcomers(row: Row<'_>, target: &[NodeId]) -> impl Iterator<Item = NodeId> {
     target.iter().copied().filter(move |node| !row.voters().contains(node))
 }

@@ -11,6 +11,7 @@ mod room;
 mod sent;
 mod standing;
 mod tally;
+mod unconfirmed;
 mod written;
 
 use alloc::collections::{BTreeSet, VecDeque};
@@ -40,6 +41,7 @@ use pause::Pause;
 use retries::Pipeline;
 use sent::Sent;
 use tally::Tally;
+use unconfirmed::Unconfirmed;
 use written::WrittenPartitions;
 
 /// Open commands of a new client, at most.
@@ -72,6 +74,7 @@ pub(crate) struct Sessions {
     pub(crate) channels: Channels,
     pub(crate) pause: Pause,
     pub(crate) room: ClientShare,
+    pub(crate) unconfirmed: Unconfirmed,
     bug: Bug,
 }
 
@@ -121,9 +124,8 @@ pub(crate) struct Client {
     pipeline: Pipeline,
     pub(crate) joined: Joined,
     pub(crate) written: WrittenPartitions,
-    /// The number of leaders lost before its first write of level `local`.
-    pub(crate) unconfirmed_since: Option<u64>,
-    /// An eventual replica has run some of its writes, and runs them no longer.
+    /// No replica can count some of its writes: a leader has lost one of level `local`, or an
+    /// eventual replica runs them no longer.
     pub(crate) has_lost_writer: bool,
     /// Further commands of the client wait while one of its passwords is checked, or an answer is
     /// caught.
@@ -208,7 +210,6 @@ impl Sessions {
             pipeline: Pipeline::default(),
             joined: Joined::default(),
             written: WrittenPartitions::default(),
-            unconfirmed_since: None,
             has_lost_writer: false,
             held: false,
             closing: false,

@@ -189,8 +189,9 @@ impl Sessions {
         }
     }
 
-    /// The reply that waits behind a ticket of [`Self::step_back`] will never be confirmed.
-    pub(crate) fn lose_next(&mut self, ticket: Ticket, out: &mut Outputs) {
+    /// The reply that waits behind a ticket of [`Self::step_back`] will never be confirmed. The
+    /// reply to that ticket takes its place.
+    pub(crate) fn discard_next(&mut self, ticket: Ticket) {
         let Some(client) = self.client_mut(ticket.client) else { return };
         if client.generation != ticket.generation {
             return;
@@ -200,6 +201,5 @@ impl Sessions {
         let parts = 1 + client.slots.range(at + 2..).take_while(|it| it.continues).count();
         client.slots[at].mute = client.slots[at + 1].mute;
         client.slots.range_mut(at + 1..=at + parts).for_each(Slot::discard_reply);
-        self.lose(ticket, out);
     }
 }

@@ -48,6 +48,9 @@ impl Checkers {
     /// client had written anything.
     pub fn waited(&mut self, at: Moment, client: u32, since: Moment, count: i64) -> bool {
         self.found.at = at;
+        if count > 0 {
+            self.waits.confirm(client, &self.replies, &mut self.found);
+        }
         self.waits.answered(client, since, count, &self.cluster, &mut self.found)
     }
 

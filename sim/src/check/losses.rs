@@ -36,6 +36,9 @@ impl Checkers {
         let token = write_token(self.history.operation(id));
         if token.and_then(|token| self.replies.copies(token)).is_none() {
             Excuse::LocalAck.count();
+            if let Some(token) = token {
+                self.waits.wrote_early(self.history.operation(id).client, token);
+            }
             self.losses.voids(id);
         }
     }

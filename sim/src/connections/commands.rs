@@ -90,6 +90,7 @@ impl Clients<'_> {
     }
 
     pub(super) fn encode(&mut self, parts: &[&[u8]]) -> Vec<u8> {
+        self.machines.releases.note_command(parts);
         let mut bytes = self.machines.pool.take();
         put_u32(&mut bytes, parts.len() as u32);
         for part in parts {

@@ -12,12 +12,18 @@ use crate::machines::tracing::id_of;
 use crate::options::Options;
 
 const RELEASE_0_2: Level = Level(11);
-/// The level of release 0.3.0, from which most clusters are upgraded.
-const LAST_RELEASE: Level = Level(12);
+const RELEASE_0_3: Level = Level(12);
 
-/// The engines that have begun the run with an older release, by node and thread.
+/// The releases of a run.
 #[derive(Debug)]
-pub(crate) struct Releases(BTreeMap<(usize, usize), OlderEngine>);
+pub(crate) struct Releases {
+    /// The engines that have begun the run with an older release, by node and thread.
+    older: BTreeMap<(usize, usize), OlderEngine>,
+    /// The level of that release.
+    level: Level,
+    /// Whether a client has sent `RING UPGRADE`.
+    is_upgrade_ordered: bool,
+}
 
 impl Releases {
     /// The remainders of the seed choose the level and the nodes, so scenarios can choose too.
@@ -26,24 +32,36 @@ impl Releases {
             0 => RELEASE_0_2,
             1 => Level::FIRST,
             2 => Level((options.seed / 5 % u64::from(Level::SPOKEN.0)) as u8),
-            _ => LAST_RELEASE,
+            _ => RELEASE_0_3,
         };
         let level = if options.eventual.is_empty() { level } else { level.max(Level::EVENTUAL) };
         // Without an older founder, the cluster is too new for an older node that joins.
         let founder = (options.seed % 7 != 6).then(|| options.founders() - 1);
         let nodes = founder.into_iter().chain([options.nodes - 1]).filter(|_| options.older_node);
         let places = nodes.flat_map(|node| (0..options.engines.into()).map(move |at| (node, at)));
-        Self(places.map(|place| (place, OlderEngine::new(id_of(place.0), level))).collect())
+        let older = places.map(|place| (place, OlderEngine::new(id_of(place.0), level))).collect();
+        Self { older, level, is_upgrade_ordered: false }
     }
 
-    /// Whether the run has had older nodes.
+    /// Whether the run has had nodes from before release 0.3.0.
     pub(crate) fn were_mixed(&self) -> bool {
-        !self.0.is_empty()
+        !self.older.is_empty() && self.level < RELEASE_0_3
+    }
+
+    /// A client sends a command.
+    pub(crate) fn note_command(&mut self, words: &[&[u8]]) {
+        self.is_upgrade_ordered |= matches!(words, [ring, upgrade]
+            if ring.eq_ignore_ascii_case(b"ring") && upgrade.eq_ignore_ascii_case(b"upgrade"));
+    }
+
+    /// Whether a founded cluster may rise to a level.
+    pub(crate) fn allow(&self, level: Level) -> bool {
+        level <= RELEASE_0_3 || self.is_upgrade_ordered
     }
 
     /// The level that a node announces.
     pub(crate) fn level_of(&self, node: NodeId) -> Level {
-        self.0.get(&(node.0 as usize - 1, 0)).map_or(Level::SPOKEN, OlderEngine::level)
+        self.older.get(&(node.0 as usize - 1, 0)).map_or(Level::SPOKEN, OlderEngine::level)
     }
 }
 
@@ -55,7 +73,7 @@ impl Context<'_> {
         (node, thread): (usize, usize),
         hook: impl FnOnce(&mut OlderEngine, &Engine) -> Option<String>,
     ) {
-        if let Some(older) = self.machines.releases.0.get_mut(&(node, thread))
+        if let Some(older) = self.machines.releases.older.get_mut(&(node, thread))
             && let Some(engine) = &self.machines.nodes[node].threads[thread].engine
             && older.can_connect(self.machines.rings.newest())
             && let Some(what) = hook(older, engine)
@@ -66,7 +84,7 @@ impl Context<'_> {
 
     /// From now on all nodes speak the newest level.
     pub(crate) fn upgrade_nodes(&mut self) {
-        self.machines.releases.0.values_mut().for_each(OlderEngine::upgrade);
+        self.machines.releases.older.values_mut().for_each(OlderEngine::upgrade);
         for node in 0..self.machines.nodes.len() {
             for thread in 0..self.options.engines.into() {
                 self.machines.input(node, thread, Input::Addresses);

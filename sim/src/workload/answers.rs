@@ -39,6 +39,10 @@ impl Workloads {
                         // It no longer knows the state of its keys, and begins anew.
                         return self.connection_closed(ClientId(client as u32), clients);
                     }
+                    if lacks_reply_of_applied_write(client, &rest[..used], clients) {
+                        clients.end_judging(client, command, &rest[..used]);
+                        return self.connection_closed(ClientId(client as u32), clients);
+                    }
                     self.replied(client, &rest[..used], clients);
                     self.answered(client, answer, failed, &rest[..used], clients);
                     clients.end_judging(client, command, &rest[..used]);
@@ -159,6 +163,18 @@ impl Workloads {
         }
         clients.disconnect_client(client);
     }
+}
+
+/// Whether a generated client gets `PARTIAL` for a write at the level `all`. It has to begin anew
+/// then, like one whose outcome is lost. Checks the cause of that error.
+fn lacks_reply_of_applied_write(client: usize, bytes: &[u8], clients: &mut Clients<'_>) -> bool {
+    let state = &mut clients.connections[client];
+    let lacks = state.name.is_none() && bytes.starts_with(b"-PARTIAL The write is applied");
+    let Some(pending) = state.pending.pop_front_if(|_| lacks) else { return false };
+    clients.check_unnoticed(client, bytes);
+    check_error(client, &pending, bytes, clients);
+    clients.connections[client].pending.push_front(pending);
+    true
 }
 
 /// Checks an error, or notes the features of a command that has succeeded.

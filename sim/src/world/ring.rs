@@ -28,6 +28,11 @@ impl World {
         }
         let rises = before.level() < Level::SPOKEN && ring.level() == Level::SPOKEN;
         Rare::UpgradedAmidFaults.count_if(rises && self.machines.faulty && before.epoch().0 > 0);
+        let level = ring.level();
+        if before.epoch().0 > 0 && level > before.level() && !self.machines.releases.allow(level) {
+            let what = format!("the level rises to {} without RING UPGRADE", level.0);
+            self.report_violation(rings::RAISED, what);
+        }
         let older = ring.nodes().find(|it| self.machines.releases.level_of(*it) < ring.level());
         if let Some(older) = older {
             let what = format!("level {} is too high for node {}", ring.level().0, older.0);

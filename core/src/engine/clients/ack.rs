@@ -1,16 +1,17 @@
 //! Writes with another acknowledgement level than `majority`. See [`Ack`].
 //!
 //! A write of level `all` runs as usual. An empty answer stands before its own, and holds that back
-//! until the leaders have counted all voters, as for WAIT.
+//! until the leaders have counted all voters, as for WAIT. If a voter fails meanwhile, the write
+//! is applied all the same, and the client gets `PARTIAL`.
 
 use alloc::collections::BTreeSet;
 
 use crate::command::{self, Scope};
 use crate::context::{Context, always_answers_ok};
+use crate::engine::clients::wait::silent_voter;
 use crate::engine::clients::{Asked, Clients, across};
 use crate::engine::partitions::Partitions;
 use crate::ids::PartitionId;
-use crate::peers::Peers;
 use crate::ring::Ack;
 
 impl Clients {
@@ -23,16 +24,11 @@ impl Clients {
         partitions: &mut Partitions,
         context: &mut Context<'_>,
     ) {
-        let client = context.sessions.client_mut(asked.ticket.client).expect("it has just asked");
         if level == Ack::Local && always_answers_ok(asked.spec, &asked.args) {
             asked.agreed.local = true;
-            client.unconfirmed_since.get_or_insert(self.router.leaders_lost);
         } else if level == Ack::All {
             let written = written_by(&asked, context);
-            let mut voters = written.iter().flat_map(|id| context.ring.row(*id).voters());
-            let me = context.config.node;
-            let heard = |node| context.peers.seems(node, context.now.mono, Peers::connected);
-            if let Some(node) = voters.find(|it| **it != me && !heard(**it)) {
+            if let Some(node) = written.iter().find_map(|id| silent_voter(*id, context)) {
                 return refuse(&asked, node.0, context);
             }
             let before = asked.ticket;

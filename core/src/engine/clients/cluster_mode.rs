@@ -48,7 +48,6 @@ impl Router {
         }
         cold_path();
         self.changed = true;
-        self.leaders_lost += u64::from(before.is_some());
         self.notices.note(partition, before == Some(me), leader);
         true
     }

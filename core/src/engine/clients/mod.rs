@@ -29,6 +29,7 @@ mod raising;
 mod removal;
 mod report;
 mod reshard;
+pub(super) mod rise;
 mod router;
 mod saves;
 mod scripts;

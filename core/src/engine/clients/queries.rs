@@ -8,7 +8,7 @@ use crate::context::{Context, Origin};
 use crate::engine::clients::questions::Place;
 use crate::engine::clients::{Clients, backup};
 use crate::engine::partitions::Partitions;
-use crate::ids::{NodeId, Term};
+use crate::ids::{Index, NodeId, Term};
 use crate::message::{self, BackupQuestion, Finding, Message, Query, QueryReply, Question};
 
 impl Partitions {
@@ -28,6 +28,17 @@ impl Partitions {
             return eventual.ask(query, context);
         }
         let Some(partition) = self.open(id, context) else { return };
+        if let Question::Kept { term, index } = query.question
+            && !context.forwards_local_writes()
+            && partition.replica.as_ref().is_none_or(|replica| !replica.raft().leads())
+        {
+            // The leader may not know this question. But the replica here has taken the write.
+            let kept = partition.replica.as_ref().map_or(Some(Index(0)), |it| it.kept(term, index));
+            if let Some(kept) = kept {
+                context.answer_query(me, &query.reply(Finding::Kept { term, index, kept }));
+            }
+            return;
+        }
         let leader = match &mut partition.replica {
             Some(replica) if replica.raft().leads() || !query.question.needs_leader() => {
                 return self.on_query(me, query, context);
@@ -144,13 +155,10 @@ impl Clients {
                 }
                 Finding::Users(list) => self.users.take(reply.partition, &list, context),
                 Finding::Replicas { ticket, reached } => {
-                    self.waits.take(
-                        ticket,
-                        reply.partition,
-                        reached,
-                        self.router.leaders_lost,
-                        context,
-                    );
+                    self.waits.take(ticket, reply.partition, reached, context);
+                }
+                Finding::Kept { term, index, kept } => {
+                    self.waits.settle(reply.partition, (term, index), kept, context);
                 }
                 Finding::Elements { series, place, number } => {
                     let answer = Place { series, place };
@@ -174,6 +182,7 @@ impl Clients {
                 }
                 // The part will ask again.
                 Finding::NotLeader { .. } => {}
+                Finding::Early { .. } => unreachable!("it passes the inbox"),
                 Finding::Forwarded { .. } => unreachable!("the engine of its partition takes it"),
             }
         }

@@ -10,7 +10,8 @@ use alloc::string::String;
 
 use crate::command::{self, Scope, Spec};
 use crate::context::Context;
-use crate::engine::Admission;
+use crate::engine::clients::rise::{Rise, UPGRADE};
+use crate::engine::{Admission, Engine};
 use crate::ids::{ClientId, NodeId};
 use crate::resp::Args;
 use crate::ring::{Ack, Change, Level};
@@ -19,12 +20,17 @@ use crate::time::Instant;
 
 const RING_STUCK: &str =
     "TRYAGAIN The ring cannot raise the level of the cluster; nothing was done";
+const NOT_UPGRADED: &str = "ERR this command needs `driftless ring upgrade` first";
 
 /// The commands of one engine that wait for a level.
 #[derive(Debug, Default)]
 pub(in crate::engine) struct Raising {
     /// The highest level that a command has asked for since the last heartbeat.
-    wanted: Level,
+    wanted: Option<Rise>,
+    /// The level that the ring was asked for at the last heartbeat.
+    asked: Level,
+    /// The latest request that the driver has not taken.
+    unreported: Option<Rise>,
     /// The heartbeat at which commands began to wait.
     since: Option<Instant>,
 }
@@ -40,6 +46,7 @@ impl Raising {
         context: &mut Context<'_>,
     ) -> Option<Admission> {
         let level = match spec.name {
+            _ if spec.id == UPGRADE => Level::SPOKEN,
             "acl|setuser" => command::access::level_of_rules(args),
             _ if spec.has_new_options(args, context.ring.level()) => Level::RELEASE_0_3,
             _ if command::needs_its_level(spec, args, context.ring) => spec.level,
@@ -52,11 +59,20 @@ impl Raising {
         let stuck = waited >= Some(context.config.timing.patience);
         // The founding brings its level in a moment.
         let obstacle = obstacle(level, context).filter(|_| context.ring.epoch().0 > 0);
-        let Some(refusal) = obstacle.or(stuck.then(|| RING_STUCK.into())) else {
-            self.wanted = self.wanted.max(level);
-            return Some(Admission::Busy);
-        };
         let connection = &mut context.sessions.client_mut(client)?.connection;
+        if spec.id == UPGRADE && connection.transaction.is_some() {
+            // A transaction refuses it, so it must have no effect.
+            return None;
+        }
+        let refusal = match (Rise::for_command(level, spec, connection, context.flaw), obstacle) {
+            (None, _) => NOT_UPGRADED.into(),
+            (_, Some(obstacle)) => obstacle,
+            _ if stuck => RING_STUCK.into(),
+            (Some(rise), None) => {
+                self.note(rise);
+                return Some(Admission::Busy);
+            }
+        };
         let (answers, proto) = (connection.begin_unknown(context.now), connection.proto);
         connection.fail_transaction();
         let ticket = context.sessions.begin(client, !answers, Kind::Other, None);
@@ -67,12 +83,20 @@ impl Raising {
 
     /// Asks for a level at the next heartbeat, without a command.
     pub(in crate::engine) fn want(&mut self, level: Level) {
-        self.wanted = self.wanted.max(level);
+        if level > Level::FIRST {
+            self.note(Rise::for_feature(level));
+        }
+    }
+
+    fn note(&mut self, rise: Rise) {
+        if self.wanted.as_ref().is_none_or(|wanted| wanted.level() < rise.level()) {
+            self.wanted = Some(rise);
+        }
     }
 
     /// The same, if all members speak the level. Returns whether they do.
     pub(in crate::engine) fn ask(&mut self, level: Level, context: &Context<'_>) -> bool {
-        let is_possible = obstacle(level, context).is_none();
+        let is_possible = level <= Level::LAST_ON_USE && obstacle(level, context).is_none();
         if is_possible {
             self.want(level);
         }
@@ -103,19 +127,32 @@ impl Raising {
         let stuck = waited >= Some(context.config.timing.patience);
         let holds = multiplies && !stuck && context.may_rise_to(Level::BOUNDED);
         if holds {
-            self.wanted = self.wanted.max(Level::BOUNDED);
+            self.want(Level::BOUNDED);
         }
         holds
     }
 
     /// At each heartbeat: the change to ask for, while commands wait.
     pub(in crate::engine) fn tick(&mut self, context: &Context<'_>) -> Option<Change> {
-        let wanted = core::mem::take(&mut self.wanted);
-        let waits = wanted > context.ring.level();
-        self.since = waits.then(|| self.since.unwrap_or(context.now.mono));
+        let wanted = self.wanted.take().filter(|rise| rise.level() > context.ring.level());
+        self.since = wanted.is_some().then(|| self.since.unwrap_or(context.now.mono));
+        let before = core::mem::take(&mut self.asked);
         // The ring may have got another member since the command was held back.
-        let possible = waits && obstacle(wanted, context).is_none();
-        possible.then(|| Change::Raise(context.ring.epoch(), wanted))
+        let rise = wanted.filter(|rise| obstacle(rise.level(), context).is_none())?;
+        self.asked = rise.level();
+        if self.asked != before && context.ring.epoch().0 > 0 {
+            self.unreported = Some(rise);
+        }
+        Some(Change::Raise(context.ring.epoch(), self.asked))
+    }
+}
+
+impl Engine {
+    /// The rise that this engine has begun to ask for since the last call, for the log of the node.
+    /// Taking it has no effect on later turns.
+    #[inline]
+    pub fn take_rise(&mut self) -> Option<Rise> {
+        self.clients.raising.unreported.take()
     }
 }
 
@@ -125,6 +162,7 @@ pub(super) fn may_stop(spec: &Spec, args: &Args<'_>, level: Level) -> bool {
     command::exceeds_level(spec, args, level)
         || spec.has_new_options(args, level)
         || spec.scope == Scope::WriteUsers
+        || spec.id == UPGRADE
 }
 
 /// The error that names a member whose level is unknown, or too low.

@@ -38,8 +38,6 @@ pub(in crate::engine) struct Router {
     pub(super) leaders: Vec<Option<NodeId>>,
     /// Whether one of them is new. Waiting commands have to ask again.
     pub(super) changed: bool,
-    /// How often a known leader was lost or replaced.
-    pub(super) leaders_lost: u64,
     pub(in crate::engine) notices: Notices,
     /// Where clients find the nodes.
     pub(in crate::engine) addresses: Vec<NodeAddress>,

@@ -5,12 +5,14 @@ use alloc::collections::BTreeSet;
 use alloc::vec::Vec;
 use core::hint::cold_path;
 
+use crate::config::Flaw;
 use crate::context::Context;
 use crate::engine::clients::Asked;
 use crate::engine::clients::blocking::put_unblocked;
 use crate::engine::partitions::Partitions;
-use crate::ids::{ClientId, PartitionId};
+use crate::ids::{ClientId, Index, NodeId, PartitionId, Term};
 use crate::message::{self, Eventual, Message, Query, Question, Ticket};
+use crate::peers::Peers;
 use crate::resp::Proto;
 use crate::time::{Instant, Span};
 
@@ -21,6 +23,8 @@ const LEAST_HOLD: Span = Span::millis(1);
 const LOST_AFTER: Span = Span::millis(400);
 /// Time between two checks whether the earlier commands of a client are answered.
 const CHECK_EVERY: Span = Span::millis(5);
+
+const NOT_ON_ALL: &str = "PARTIAL The write is applied on a majority, but";
 
 /// A client that waits for replicas.
 #[derive(Debug)]
@@ -33,8 +37,6 @@ struct Wait {
     written: Vec<Written>,
     /// `None`: no timeout.
     until: Option<Instant>,
-    /// The number of leaders lost before a write of level `local`. A later loss may have taken it.
-    unconfirmed_since: Option<u64>,
 }
 
 /// A partition that the client has written.
@@ -125,7 +127,6 @@ impl Waits {
             wanted: Question::ALL_VOTERS,
             written: written.iter().map(part).collect(),
             until: None,
-            unconfirmed_since: None,
         });
     }
 
@@ -158,12 +159,12 @@ impl Waits {
         };
         let now = context.now.mono;
         let state = context.sessions.client(ticket.client).expect("it has just asked");
-        let (unconfirmed_since, has_lost_writer) = (state.unconfirmed_since, state.has_lost_writer);
+        let has_lost_writer = state.has_lost_writer;
         let part = |partition| Written { partition, reached: 0, ask_at: now };
         let written: Vec<Written> = state.written.iter().map(part).collect();
         let until = (timeout > 0).then(|| now.plus(Span::millis(timeout)));
         let aof = spec.name == "waitaof";
-        let wait = Wait { ticket, aof, proto, wanted, written, until, unconfirmed_since };
+        let wait = Wait { ticket, aof, proto, wanted, written, until };
         if wait.written.is_empty() {
             let ring = context.ring;
             let is_eventual = ring.eventual_keyspaces().has(state.connection.keyspace);
@@ -203,14 +204,10 @@ impl Waits {
         ticket: Ticket,
         partition: PartitionId,
         reached: i64,
-        leaders_lost: u64,
         context: &mut Context<'_>,
     ) {
         let Some(at) = self.counting.iter().position(|wait| wait.ticket == ticket) else { return };
         let wait = &mut self.counting[at];
-        if wait.unconfirmed_since.is_some_and(|before| before != leaders_lost) {
-            return self.counting.swap_remove(at).end(0, context);
-        }
         for written in wait.written.iter_mut().filter(|written| written.partition == partition) {
             written.reached = written.reached.max(reached);
             written.ask_at = context.now.mono;
@@ -221,12 +218,55 @@ impl Waits {
         }
     }
 
-    /// Answers clients whose wait is over, and asks leaders for the others.
+    /// Takes the fate of writes of level `local`, as in [`message::Finding::Kept`].
+    pub(super) fn settle(
+        &mut self,
+        id: PartitionId,
+        asked: (Term, Index),
+        kept: Index,
+        context: &mut Context<'_>,
+    ) {
+        for lost in context.sessions.unconfirmed.settle(id, asked, kept) {
+            if context.sessions.is_open(lost) && !Flaw::LostLocalWriteCounted.active(context.flaw) {
+                let client = context.sessions.client_mut(lost.client).expect("it is connected");
+                client.has_lost_writer = true;
+                self.end(lost.client, false, context);
+            }
+        }
+        self.due = Some(context.now.mono);
+    }
+
+    /// Does what is due.
     pub(in crate::engine) fn go_on(
         &mut self,
         partitions: &mut Partitions,
         context: &mut Context<'_>,
     ) {
+        self.count(partitions, context);
+        if !context.sessions.unconfirmed.is_empty() {
+            self.confirm(partitions, context);
+        }
+    }
+
+    /// Asks whether the writes of level `local` are committed.
+    #[cold]
+    fn confirm(&mut self, partitions: &mut Partitions, context: &mut Context<'_>) {
+        let (now, engine, life) = (context.now.mono, context.config.engine, context.life);
+        if context.ring.pause().is_some() {
+            context.sessions.unconfirmed.hurry(None, now);
+        }
+        for (partition, term, index) in context.sessions.unconfirmed.take_due(now) {
+            if context.ring.has_dropped(partition) {
+                self.settle(partition, (term, index), Index(0), context);
+            } else {
+                let question = Question::Kept { term, index };
+                partitions.ask(&Query { partition, engine, life, question }, context);
+            }
+        }
+    }
+
+    /// Answers clients whose wait is over, and asks leaders for the others.
+    fn count(&mut self, partitions: &mut Partitions, context: &mut Context<'_>) {
         let now = context.now.mono;
         if self.due.is_none_or(|due| due > now) {
             return;
@@ -236,7 +276,9 @@ impl Waits {
         for mut wait in core::mem::take(&mut self.counting) {
             let client = context.sessions.client(wait.ticket.client);
             let closing = client.is_none_or(|client| client.closing);
-            if (closing && !wait.is_for_all()) || wait.until.is_some_and(|until| until <= now) {
+            let is_in_vain =
+                if wait.is_for_all() { wait.silent_voter(context).is_some() } else { closing };
+            if is_in_vain || wait.until.is_some_and(|until| until <= now) {
                 wait.end_with_count(context);
                 continue;
             }
@@ -245,6 +287,14 @@ impl Waits {
             self.counting.push(wait);
         }
     }
+}
+
+/// A voter of a partition that this node does not hear.
+pub(super) fn silent_voter(id: PartitionId, context: &Context<'_>) -> Option<NodeId> {
+    let is_heard = |node| {
+        node == context.config.node || context.peers.seems(node, context.now.mono, Peers::connected)
+    };
+    context.ring.row(id).voters().iter().copied().find(|node| !is_heard(*node))
 }
 
 /// Reads the number of replicas and the timeout in milliseconds. `Err` is the text to answer.
@@ -271,11 +321,20 @@ impl Wait {
         self.written.iter().map(|written| written.reached).min().unwrap_or_default()
     }
 
+    /// A silent voter of a partition whose leader has not counted enough replicas.
+    fn silent_voter(&self, context: &Context<'_>) -> Option<NodeId> {
+        let mut missing = self.written.iter().filter(|written| written.reached < self.wanted);
+        missing.find_map(|written| silent_voter(written.partition, context))
+    }
+
     /// Asks the leaders that have not counted enough replicas. Returns when to ask again.
     fn ask(&mut self, partitions: &mut Partitions, context: &mut Context<'_>) -> Option<Instant> {
         let (now, ticket, wanted) = (context.now.mono, self.ticket, self.wanted);
-        // Earlier writes of the client may not have reached their leader yet.
-        if !self.is_for_all() && !context.sessions.is_first(ticket) {
+        // Earlier writes of the client may not have reached their leader yet, or may still be lost.
+        let sessions = &mut *context.sessions;
+        if !self.is_for_all()
+            && (!sessions.is_first(ticket) || sessions.unconfirmed.hurry(Some(ticket), now))
+        {
             return Some(now.plus(CHECK_EVERY));
         }
         // A count below the wanted one comes at the end of the hold, before the timeout.
@@ -300,7 +359,14 @@ impl Wait {
     fn end_with_count(&self, context: &mut Context<'_>) {
         if self.is_for_all() && self.reached() < self.wanted {
             // The write is applied, so neither its answer nor a refusal would be true.
-            return context.sessions.lose_next(self.ticket, context.out);
+            context.sessions.discard_next(self.ticket);
+            let silent = self.silent_voter(context);
+            return context.reply(self.ticket, self.proto, |reply| match silent {
+                Some(NodeId(node)) => {
+                    reply.error_format(format_args!("{NOT_ON_ALL} node {node} is not heard"))
+                }
+                None => reply.error_format(format_args!("{NOT_ON_ALL} a replica is too slow")),
+            });
         }
         self.end(self.reached(), context);
     }

@@ -355,13 +355,18 @@ pub(super) fn silent(ring: &Ring, context: &Context<'_>) -> Silent {
     for node in ring.members().iter().map(|(member, _)| member.node) {
         if node != context.config.node && !context.seems_fit(node) {
             silent.nodes.push(node);
-            let peer = context.peers.peer(node).filter(|it| it.contact.is_open());
-            if peer.is_some_and(|peer| context.now.mono.since(peer.changed_at) >= grace) {
-                silent.overdue.push(node);
-            }
         }
     }
-    silent
+    Silent { overdue: silent_for(grace, &silent, context), ..silent }
+}
+
+/// The nodes whose silence has lasted this long.
+fn silent_for(span: Span, silent: &Silent, context: &Context<'_>) -> Vec<NodeId> {
+    let has_lasted = |node: &NodeId| {
+        let peer = context.peers.peer(*node).filter(|it| it.contact.is_open());
+        peer.is_some_and(|peer| context.now.mono.since(peer.changed_at) >= span)
+    };
+    silent.nodes.iter().copied().filter(has_lasted).collect()
 }
 
 /// The members that lack room for plans, as far as their reports show.

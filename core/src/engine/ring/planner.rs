@@ -13,7 +13,7 @@ use crate::context::{Context, Done, Origin, Request};
 use crate::engine::partitions::Partitions;
 use crate::engine::ring::closing::ClosingTally;
 use crate::engine::ring::coordinator::Coordinator;
-use crate::engine::ring::{silent, space};
+use crate::engine::ring::{silent, silent_for, space};
 use crate::ids::{Epoch, Index, Keyspace, NodeId, PartitionId};
 use crate::outputs::Work;
 use crate::placement::Colocation;
@@ -39,7 +39,7 @@ pub(in crate::engine) struct Planner {
     coordinator: Coordinator,
     closing: ClosingTally,
     /// What the last plan was made from.
-    planned: Option<(Epoch, Silent, Space)>,
+    planned: Option<(Epoch, Silent, Vec<NodeId>, Space)>,
     /// Whether another thread makes a plan.
     planning: bool,
     /// The last entry applied when the planner last ran.
@@ -173,13 +173,15 @@ impl Planner {
                 context.need(node);
             }
         }
-        let inputs = Some((ring.epoch(), silent.clone(), space.clone()));
+        let mut absent = silent_for(context.config.timing.patience, &silent, context);
+        absent.retain(|_| !Flaw::MoveAwaitsDeadReceiver.active(context.flaw));
+        let inputs = Some((ring.epoch(), silent.clone(), absent.clone(), space.clone()));
         let wishes = core::mem::take(&mut self.wishes);
         if (self.planned != inputs || !wishes.is_empty()) && ring.pause().is_none() {
             (self.planned, self.planning) = (inputs, true);
             let plan = move || {
                 let granted = || wishes.iter().find_map(|&(id, node)| ring.grant_leader(id, node));
-                Done::Plan(ring.plan_within(&space, &silent, bug).or_else(granted))
+                Done::Plan(ring.plan_around(&absent, &space, &silent, bug).or_else(granted))
             };
             context.out.work.push(Work::new(plan));
         }

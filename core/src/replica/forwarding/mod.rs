@@ -158,6 +158,7 @@ pub(crate) fn receive(
     }
     let write = forward.write.filter(|_| writes(spec));
     let local = write.is_some_and(|write| receiver.is_unbroken(write)) && forward.local;
+    let local = local && context.forwards_local_writes();
     replica.demand.note_forwarded(from);
     let forwarded = forward.write.map(|sequence| Forwarded { node: from, sequence, proto });
     let request = Request { origin, spec, keyspace, proto, args, forwarded, local };

@@ -201,7 +201,7 @@ impl Outbox {
                 place: self.place,
                 id: number,
                 write: named.map(|number| Sequence { life: context.life, number, settled }),
-                local: item.local,
+                local: item.local && context.forwards_local_writes(),
                 proto: item.proto,
                 keyspace: item.keyspace,
                 args: &item.args,
@@ -379,14 +379,14 @@ impl Outbox {
             return false;
         }
         // Word of later commands must not hide for ever that the oldest one is lost.
-        if fate != Fate::Done
+        if !matches!(fate, Fate::Done | Fate::Early)
             && (id <= self.queue.first() || !self.queue.is_first_overdue(context.now.mono))
         {
             self.heard(context);
         }
         match fate {
             Fate::Done if self.keeps(answer, answer.bytes, context) => {}
-            Fate::Done => self.deliver(answer, answer.bytes, context),
+            Fate::Done | Fate::Early => self.deliver(answer, answer.bytes, context),
             Fate::Running => self.queue.note_running(id, attempt, context),
             Fate::Overwritten => {
                 if self.queue.rewind_to(id, attempt) {

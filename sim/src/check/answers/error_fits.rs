@@ -113,6 +113,9 @@ pub fn judge(error: &[u8], causes: Causes) -> Option<String> {
         "OOM" => (causes.may_be_full, "no node has a limit"),
         "MOVED" => (causes.in_cluster_mode, "its client is not in cluster mode"),
         "UNKNOWN" => (causes.publishes, "it is no PUBLISH"),
+        "PARTIAL" if error.contains("on a majority") => {
+            (causes.wants_all, "its level is not `all`")
+        }
         "PARTIAL" | "CROSSSLOT" => (causes.is_split, "there is one partition"),
         "NOAUTH" | "WRONGPASS" | "NOPERM" => (causes.has_users, "there are no users"),
         _ => (!causes.is_faultless, "the command is right"),

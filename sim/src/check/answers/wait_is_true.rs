@@ -4,7 +4,7 @@
 //! Redis's documentation of WAIT: the command returns the number of replicas that acknowledged the
 //! writes of the connection. Ongaro's thesis, section 3.8, says what an acknowledgement means.
 //!
-//! Finds: `WaitCountsConnected`, `AllIsMajority`.
+//! Finds: `WaitCountsConnected`, `AllIsMajority`, `LostLocalWriteCounted`.
 
 use std::collections::BTreeMap;
 
@@ -12,7 +12,7 @@ use driftless_core::{Index, PartitionId, Role};
 
 use crate::check::cluster_view::{ClusterView, Partition, Replica, Violations};
 use crate::check::observe::Moment;
-use crate::check::reply_matches_commit::Copies;
+use crate::check::reply_matches_commit::{Copies, ReplyMatchesCommit};
 
 /// The name in violations.
 pub const NAME: &str = "WaitIsTrue";
@@ -21,6 +21,8 @@ pub const NAME: &str = "WaitIsTrue";
 #[derive(Debug, Default)]
 pub struct WaitIsTrue {
     written: BTreeMap<u32, BTreeMap<PartitionId, Index>>,
+    /// By client, the tokens of writes that were answered before their commit.
+    early: BTreeMap<u32, Vec<u32>>,
 }
 
 impl WaitIsTrue {
@@ -32,8 +34,33 @@ impl WaitIsTrue {
         *last = write.first.index.max(*last);
     }
 
+    /// A write of level `local` is acknowledged before its commit.
+    pub(in crate::check) fn wrote_early(&mut self, client: u32, token: u32) {
+        self.early.entry(client).or_default().push(token);
+    }
+
+    /// WAIT has counted a replica for a client, so all such writes must be committed by now.
+    pub(in crate::check) fn confirm(
+        &mut self,
+        client: u32,
+        log: &ReplyMatchesCommit,
+        found: &mut Violations,
+    ) {
+        for token in self.early.remove(&client).into_iter().flatten() {
+            match log.copies(token) {
+                Some(write) => self.wrote(client, write),
+                None if log.is_blind() => {}
+                None => found.report(NAME, || {
+                    format!("WAIT counts replicas for client {client}, whose write {token} is lost")
+                }),
+            }
+        }
+    }
+
     /// Forgets the writes of a partition from an index on, because a power cut has taken them.
     pub fn forget(&mut self, partition: PartitionId, from: Index) {
+        // These may have been committed there.
+        self.early.clear();
         for written in self.written.values_mut() {
             written.retain(|id, index| *id != partition || *index < from);
         }
@@ -42,6 +69,7 @@ impl WaitIsTrue {
     /// A connection has ended.
     pub fn gone(&mut self, client: u32) {
         self.written.remove(&client);
+        self.early.remove(&client);
     }
 
     /// Checks the writes of a client with the level `all`. A voter that was added later may lag.

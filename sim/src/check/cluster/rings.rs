@@ -6,7 +6,10 @@
 //! **`ZonesKept`**: in a settled ring, no zone has more replicas of a partition than it must.
 //!
 //! **`FewMoves`**: no node is replaced within its grace period. If equal nodes only join, each
-//! takes its share and nothing else moves.
+//! takes its share and nothing else moves, unless a move is called off and begins anew.
+//!
+//! **`RaisedByOperator`**: a founded cluster rises above the level of release 0.3.0 only after a
+//! client has sent `RING UPGRADE`. Finds `UseFinishesUpgrade`.
 //!
 //! Find: `ConfigNotSynced`, `OldPlanApplied`, `ZonesIgnored`, `NoGracePeriod`, `TableFromNothing`.
 
@@ -25,6 +28,8 @@ pub const AGREEMENT: &str = "RingAgreement";
 pub const ZONES: &str = "ZonesKept";
 /// The name in violations.
 pub const FEW_MOVES: &str = "FewMoves";
+/// The name in violations.
+pub(crate) const RAISED: &str = "RaisedByOperator";
 /// Name of a check that `world` makes itself: after the faults, all targets are reached, and no
 /// other replica is left.
 pub const AT_REST: &str = "CameToRest";
@@ -92,9 +97,25 @@ impl Rings {
         // Eventual partitions have a table of their own.
         let tables = 1 + usize::from(ring.eventual_partitioning().is_some());
         let share = |nodes: usize| tables * (partitions * ring.factor().min(nodes)).div_ceil(nodes);
-        let most = (self.first().members().len() + 1..=ring.members().len()).map(share).sum();
-        (self.only_joins && moved > most)
+        let most: usize =
+            (self.first().members().len() + 1..=ring.members().len()).map(share).sum();
+        (self.only_joins && moved > most && moved > most + 2 * self.called_off())
             .then(|| (FEW_MOVES, format!("{moved} replicas have moved, and {most} were enough")))
+    }
+
+    /// The replicas that were on their way to a node, and have not arrived there.
+    fn called_off(&self) -> usize {
+        let mut count = 0;
+        for (before, after) in self.all().zip(self.all().skip(1)) {
+            for (id, row) in before.rows() {
+                let later = after.row(id);
+                let is_dropped = |node: &&NodeId| {
+                    [row.voters(), later.voters(), later.target].iter().all(|it| !it.contains(node))
+                };
+                count += row.target.iter().filter(is_dropped).count();
+            }
+        }
+        count
     }
 }
 

@@ -130,6 +130,10 @@ impl Clients {
             self.resharding.due = Some(pause.spares_until);
             return false;
         }
+        if !context.sessions.unconfirmed.is_empty() {
+            // Only the old partitions know the fate of these writes.
+            return false;
+        }
         let open: usize = context.sessions.iter().map(|(_, client)| client.unanswered()).sum();
         pause.reported = open <= self.blocked.len() + self.waits.len() && !self.blocked.is_taking();
         pause.reported
@@ -141,7 +145,6 @@ impl Clients {
             client.written.switch(context.ring);
             transaction::switch(client, context.ring);
         }
-        self.router.leaders_lost += 1;
         self.waits.switch(context);
         self.switch_blocked(context);
         self.resharding.rerouting.begin(context.sessions);

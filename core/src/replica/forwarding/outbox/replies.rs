@@ -4,7 +4,7 @@ use alloc::vec::Vec;
 
 use crate::context::{Context, Origin};
 use crate::ids::PartitionId;
-use crate::message::Answer;
+use crate::message::{Answer, Fate};
 use crate::replica::forwarding::Outbox;
 
 /// Commands that may always be on their way, whatever the expected size of their answers.
@@ -63,7 +63,10 @@ impl Outbox {
 
     #[inline]
     pub(super) fn deliver(&mut self, answer: &Answer<'_>, bytes: &[u8], context: &mut Context<'_>) {
-        if let Some(origin) = self.receiver_of(answer, bytes.len(), context) {
+        let Some(origin) = self.receiver_of(answer, bytes.len(), context) else { return };
+        if answer.fate == Fate::Early {
+            context.answer_early(answer.partition, origin, answer.entry());
+        } else {
             context.answer_bytes(answer.partition, origin, bytes);
         }
     }
@@ -81,7 +84,9 @@ impl Outbox {
         }
         self.queue.note_answer(answer.id, answer.attempt);
         let origin = self.complete(answer.id, length, context)?;
-        context.count_lookups(origin, answer.lookups());
+        if answer.fate == Fate::Done {
+            context.count_lookups(origin, answer.lookups());
+        }
         Some(origin)
     }
 

@@ -69,7 +69,7 @@ const MESSAGES: &[Variant] = &[
     ([12, 12], 0, &[Fixed(12)]),                                 // Resigned
     ([13, 13], 0, &[Fixed(29)]),                                 // Digest
     ([14, 14], 0, &[Fixed(44), IfSet(1, &[Fixed(24)]), Fixed(3), Within(&[Command])]), // Forward
-    ([15, 15], 0, &[Fixed(28), OneOf("fate", &[([0, 6], 0, &[])]), Fixed(12), Bytes]), // Answer
+    ([15, 15], 0, &[Fixed(28), OneOf("fate", FATES), Fixed(12), Bytes]), // Answer
     ([18, 18], 0, &[Fixed(5)]),                                  // Blank
     ([19, 19], 0, &[]),                                          // AskUsers
     ([20, 20], 0, &[Fixed(13), QUESTION]),
@@ -91,6 +91,8 @@ const MESSAGES: &[Variant] = &[
 
 const VERSION: Field = OneOf("version", &[([1, 1], 0, &[])]);
 
+const FATES: &[Variant] = &[([0, 6], 0, &[]), ([7, 7], 13, &[])];
+
 const QUESTION: Field = OneOf(
     "question",
     &[
@@ -101,6 +103,7 @@ const QUESTION: Field = OneOf(
         ([6, 6], 0, &[Fixed(16)]),                               // Received
         ([9, 9], 12, &[Fixed(21), Bytes, Bytes]),                // Transaction
         ([7, 7], 10, &[Fixed(18)]),                              // Changes
+        ([10, 10], 13, &[Fixed(16)]),                            // Kept
         (
             [8, 8],
             11,
@@ -122,6 +125,7 @@ const FINDINGS: &[Variant] = &[
     ([9, 9], 11, &[Fixed(20), OneOf("backup outcome", BACKUP_OUTCOMES)]),
     ([10, 10], 12, &[Fixed(34), Bytes]), // Users, with a term
     ([11, 11], 12, &[Fixed(21), Bytes, Bytes]), // Transaction
+    ([13, 13], 13, &[Fixed(24)]),        // Kept
 ];
 
 const CHANGED_KEYS: &[Variant] = &[

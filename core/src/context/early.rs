@@ -1,0 +1,37 @@
+//! The reply to a write of level `local`. It names the entry of the write, so that the engine of
+//! the client can learn whether that was committed.
+
+use crate::context::{Context, Origin};
+use crate::ids::{Index, PartitionId, Term};
+use crate::message::{self, Answer, Fate, Finding, Message, QueryReply};
+use crate::ring::Level;
+
+impl Context<'_> {
+    /// Whether all nodes know such replies. Until then, a forwarded write waits for its commit.
+    pub(crate) fn forwards_local_writes(&self) -> bool {
+        self.ring.level() >= Level::RELEASE_0_4
+    }
+
+    /// Answers a write with OK, although its entry is not committed yet.
+    pub(crate) fn answer_early(
+        &mut self,
+        partition: PartitionId,
+        origin: Origin,
+        (term, index): (Term, Index),
+    ) {
+        let (engine, ticket) = match origin {
+            Origin::None => return,
+            Origin::Client(ticket) => (self.config.engine, ticket),
+            Origin::Engine(engine, ticket) => (engine, ticket),
+            Origin::Peer { node, life, attempt, id } => {
+                assert!(self.forwards_local_writes(), "an older node could not read the answer");
+                let (fate, leader, bytes) = (Fate::Early, None, &index.0.to_le_bytes());
+                let answer = Answer { partition, life, attempt, id, fate, term, leader, bytes };
+                return message::send(&mut self.out.sends, node.0, &Message::Answer(answer));
+            }
+        };
+        let (life, finding) = (self.life, Finding::Early { ticket, term, index });
+        self.answer_query(self.config.node, &QueryReply { partition, engine, life, finding });
+        self.answer_bytes(partition, origin, b"+OK\r\n");
+    }
+}
