@@ -5,7 +5,7 @@ use std::fmt::Display;
 use std::net::SocketAddr;
 use std::time::{Duration, UNIX_EPOCH};
 
-use driftless_core::engine::Flush;
+use driftless_core::engine::{Engine, Flush};
 use driftless_core::event::{MoveStep, StepDown};
 use driftless_core::ids::Epoch;
 use driftless_core::room::Resource;
@@ -370,8 +370,20 @@ fn ranges(mut partitions: Vec<PartitionId>) -> String {
     ranges.collect::<Vec<_>>().join(",")
 }
 
+/// Logs the requests of an engine that cannot be taken back.
+pub(crate) fn report_requests(engine: &mut Engine, status: &NodeStatus) {
+    for flush in engine.take_flushes() {
+        report_flush(&flush, status);
+    }
+    if let Some(rise) = engine.take_rise() {
+        let (to, cause) = (rise.level().0, rise.cause());
+        tracing::warn!(to, cause, "asks to raise the feature level");
+        status.record_event(format!("asks for feature level {to}: {cause}"));
+    }
+}
+
 /// Logs a flush, with the time that `driftless export --until` takes to undo it.
-pub(crate) fn report_flush(flush: &Flush, status: &NodeStatus) {
+fn report_flush(flush: &Flush, status: &NodeStatus) {
     let Flush { keyspace, user, address, .. } = flush;
     let (command, at) = (flush.command.to_ascii_uppercase(), crate::calendar::show(flush.at));
     tracing::warn!(%at, user, %address, keyspace = keyspace.0, "a client sent {command}");

@@ -1,6 +1,7 @@
 //! The status of this node and of the cluster, as its doors report it. The owners of the facts copy
 //! them here from time to time, so a reader never delays an engine.
 
+mod apart;
 mod backups;
 mod eventual;
 mod health;
@@ -31,6 +32,7 @@ pub use eventual::{
     EventualPartitionFacts, EventualReplicaFacts, eventual_counts, eventual_partitions,
     eventual_replicas,
 };
+pub(crate) use health::named;
 pub use health::{Health, Obstacle};
 pub(crate) use names::announced_host;
 pub use progress::Progress;
@@ -53,6 +55,7 @@ pub struct NodeStatus {
     pub node: NodeId,
     /// The backups that it writes.
     pub backups: Backups,
+    pub(crate) apart: apart::FoundedApart,
     ring: Mutex<Arc<Ring>>,
     engines: Vec<Mutex<EngineFacts>>,
     /// See [`Engine::commands_by_partition`].
@@ -230,6 +233,7 @@ impl NodeStatus {
         Self {
             node,
             backups: Backups::default(),
+            apart: apart::FoundedApart::default(),
             ring: Mutex::new(Arc::new(ring)),
             engines,
             commands: Mutex::default(),
@@ -266,6 +270,11 @@ impl NodeStatus {
     pub fn update_ring(&self, ring: &Arc<Ring>) {
         let mut known = lock(&self.ring);
         if ring.epoch() > known.epoch() {
+            let (from, to) = (known.level().0, ring.level().0);
+            if known.epoch().0 > 0 && to > from {
+                let adds = ring.level().feature();
+                tracing::warn!(from, to, adds, "the feature level has risen, and never falls");
+            }
             *known = ring.clone();
             self.changes.send_replace(());
         }

@@ -545,9 +545,7 @@ impl Driver {
             self.changes.gather(self.id, now, &event, &self.status);
             events::report(Some(self.id), &event, &self.status);
         }
-        for flush in self.engine.take_flushes() {
-            events::report_flush(&flush, &self.status);
-        }
+        events::report_requests(&mut self.engine, &self.status);
         self.changes.report_in_time(self.id, now, &self.status);
     }
 

@@ -141,6 +141,9 @@ impl Links {
             self.fail(error);
             return false;
         }
+        if theirs.shared == self.shared && theirs.origin == self.origin {
+            self.status.apart.note(theirs.node, self.is_stranger(theirs));
+        }
         if self.is_stranger(theirs) {
             self.log_stranger(theirs.address);
             return false;

@@ -3,7 +3,8 @@
 //! A founder takes the secret of any peer that runs. Otherwise it draws one, and founders with
 //! higher numbers wait a little first. Two founders may still draw different ones, if they cannot
 //! reach each other then. Their engines never connect, so no cluster begins. When they meet, one of
-//! them takes the secret of the other, and starts again.
+//! them takes the secret of the other, and starts again. It has no keys, because no partition
+//! begins without the voters of the ring.
 
 use std::io;
 use std::time::Duration;

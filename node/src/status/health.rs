@@ -118,7 +118,7 @@ fn is_beginning(ring: &Ring, engines: &[EngineFacts]) -> bool {
 }
 
 /// `node 2`, or `nodes 2, 3`.
-pub(super) fn named(nodes: &[NodeId]) -> String {
+pub(crate) fn named(nodes: &[NodeId]) -> String {
     let numbers: Vec<_> = nodes.iter().map(|node| node.0.to_string()).collect();
     format!("node{} {}", if nodes.len() == 1 { "" } else { "s" }, numbers.join(", "))
 }

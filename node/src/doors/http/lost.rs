@@ -1,10 +1,13 @@
-//! Partitions that have lost most of their copies, and the way out, for `GET /status`.
+//! States that a cluster cannot leave by itself, and their ways out, for `GET /status`.
+
+use std::collections::BTreeSet;
 
 use driftless_core::ring::{Ring, Row};
 use driftless_core::{NodeId, PartitionId};
 use serde_json::Value;
 
 use super::cluster;
+use crate::status::named;
 
 /// The remedy that loses nothing, once disks are empty or damaged.
 const INTACT: &str = "start their nodes on intact disks, if there are any. Otherwise";
@@ -14,11 +17,7 @@ const WAY_OUT: &str = "restart all nodes with `driftless serve --accept-loss` to
 /// What an operator can do about partitions that elect no leader by themselves. `nodes` and
 /// `partitions` are as in `GET /live`.
 pub(super) fn way_out(ring: &Ring, nodes: &[Value], partitions: &[Value]) -> Option<String> {
-    let told = |node| nodes.iter().find(|told| told["node_id"] == cluster::name(node));
-    let is_damaged = |node, id: PartitionId| {
-        let damaged = told(node).and_then(|told| told["stats"]["damaged_partitions"].as_array());
-        damaged.is_some_and(|damaged| damaged.contains(&id.0.into()))
-    };
+    let is_damaged = |node, id| is_damaged(nodes, node, id);
     // All replicas of a new partition are empty.
     let rows = || ring.rows().filter(|(id, row)| !ring.is_eventual(*id) && !row.is_new());
     let lost = rows().filter(|(id, row)| lacks_majority(*row, |node| is_damaged(node, *id)));
@@ -32,9 +31,7 @@ pub(super) fn way_out(ring: &Ring, nodes: &[Value], partitions: &[Value]) -> Opt
     if !lost.is_empty() {
         return Some(format!("{loss}: {INTACT} {WAY_OUT}"));
     }
-    let is_down =
-        |node| told(node).is_none_or(|it| it["status"] == "dead" || it["status"] == "left");
-    let is_out = |id| move |node| is_down(node) || is_damaged(node, id);
+    let is_out = |id| move |node| is_down(nodes, node) || is_damaged(node, id);
     let waits = |(id, row): (_, Row<'_>)| {
         2 * row.voters().iter().filter(|node| is_out(id)(**node)).count() >= row.voters().len()
     };
@@ -49,6 +46,72 @@ pub(super) fn way_out(ring: &Ring, nodes: &[Value], partitions: &[Value]) -> Opt
              their numbers. {next}"
         )
     })
+}
+
+/// The founding or the resharding that cannot end, and what it needs.
+pub(super) fn stalls(ring: &Ring, nodes: &[Value], partitions: &[Value]) -> Vec<String> {
+    stalled_founding(ring, nodes, partitions)
+        .into_iter()
+        .chain(stalled_cutover(ring, nodes))
+        .collect()
+}
+
+/// A first election needs all replicas, because an empty disk may be a lost one.
+fn stalled_founding(ring: &Ring, nodes: &[Value], partitions: &[Value]) -> Option<String> {
+    let lacks_leader = |id: PartitionId| match id {
+        PartitionId::RING => ring.epoch().0 == 0,
+        _ => partitions.iter().any(|it| it["partition"] == id.0 && it["leader"].is_null()),
+    };
+    let rows: Vec<_> = ring.rows().filter(|(id, row)| row.is_new() && lacks_leader(*id)).collect();
+    let replicas: BTreeSet<_> = rows.iter().flat_map(|(_, row)| row.nodes()).collect();
+    let missing: Vec<_> = replicas.into_iter().filter(|node| is_down(nodes, *node)).collect();
+    if !missing.is_empty() {
+        return Some(format!(
+            "new partitions need all their replicas to elect a first leader: start {}, on an empty \
+             data directory if the disk is lost",
+            named(&missing)
+        ));
+    }
+    let is_lost = |&(id, row): &(PartitionId, Row<'_>)| {
+        let is_empty = |node| is_damaged(nodes, node, id);
+        lacks_majority(row, is_empty) && !row.nodes().all(is_empty)
+    };
+    rows.iter().any(is_lost).then(|| {
+        format!(
+            "a new partition has begun, but most of its disks are empty: if this lasts, {WAY_OUT}"
+        )
+    })
+}
+
+/// Only the ring knows whether the old partitions or the new ones have the keys.
+fn stalled_cutover(ring: &Ring, nodes: &[Value]) -> Option<String> {
+    ring.pause()?;
+    let voters = ring.row(PartitionId::RING).voters();
+    let is_out =
+        |node: &NodeId| is_down(nodes, *node) || is_damaged(nodes, *node, PartitionId::RING);
+    let missing: Vec<_> = voters.iter().copied().filter(is_out).collect();
+    (2 * missing.len() >= voters.len()).then(|| {
+        format!(
+            "the ring has lost its majority in the cutover of a resharding, and sealed partitions \
+             serve no keys: start {} again. If the disks are lost, start empty nodes with their \
+             numbers, and {WAY_OUT}",
+            named(&missing)
+        )
+    })
+}
+
+fn report_of(nodes: &[Value], node: NodeId) -> Option<&Value> {
+    nodes.iter().find(|told| told["node_id"] == cluster::name(node))
+}
+
+fn is_down(nodes: &[Value], node: NodeId) -> bool {
+    report_of(nodes, node).is_none_or(|it| it["status"] == "dead" || it["status"] == "left")
+}
+
+fn is_damaged(nodes: &[Value], node: NodeId, id: PartitionId) -> bool {
+    let damaged =
+        report_of(nodes, node).and_then(|it| it["stats"]["damaged_partitions"].as_array());
+    damaged.is_some_and(|damaged| damaged.contains(&id.0.into()))
 }
 
 /// Whether the voters beside the damaged ones are too few to elect a leader. Of two, one is enough.

@@ -47,6 +47,7 @@ pub(super) async fn gather(context: &Context, headers: &HeaderMap) -> (Value, Re
             facts
         })
         .collect();
+    let stalls = lost::stalls(&status.ring(), &nodes, &partitions);
     let mut state = json!({
         "at": clock::wall().0,
         "node_id": cluster::name(context.node),
@@ -62,6 +63,8 @@ pub(super) async fn gather(context: &Context, headers: &HeaderMap) -> (Value, Re
         (overview(&state, context.node, &members), status.replication());
     // The remedy that loses nothing comes first.
     overview.problems.extend(replication.problem());
+    overview.problems.extend(status.apart.problem(status));
+    overview.problems.extend(stalls);
     overview.problems.extend(state["way_out"].as_str().map(str::to_owned));
     let partitions_under_replicated = replication.under_replicated.len() as u64;
     let notes = status.ring().advice();

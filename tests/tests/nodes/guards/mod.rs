@@ -6,6 +6,7 @@ mod outages;
 mod pages;
 mod returning;
 mod secrets;
+mod stalls;
 mod strangers;
 mod versions;
 
