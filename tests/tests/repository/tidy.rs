@@ -372,7 +372,7 @@ const OLD_WORDS: &[(&str, &str, &[&str])] = &[
             "tests/tests/nodes/bounds/",
             "tests/tests/nodes/cli.rs",
             "tests/tests/nodes/clients.rs",
-            "tests/tests/nodes/releases/second.rs",
+            "tests/tests/nodes/releases/contents.rs",
             "tests/tests/repository/manual.rs",
         ],
     ),

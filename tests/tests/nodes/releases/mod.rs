@@ -1,7 +1,9 @@
 //! Data that a release has stored opens whole: every key, deadline and user. The samples are in
 //! `tests/releases/`.
 
+mod contents;
 mod second;
+mod third;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs;

@@ -1,0 +1,180 @@
+//! Reads all that a node serves, to compare it with the lists beside the samples from 0.2.0 on.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::fmt::Write as _;
+use std::fs;
+
+use driftless_tests::cluster::{Cluster, until};
+use driftless_tests::http::get;
+use driftless_tests::info::connect;
+use driftless_tests::ring;
+use redis::{Commands as _, Connection, FromRedisValue, RedisResult, Value, cmd};
+use sha1_smol::Sha1;
+
+use crate::releases::{KEYSPACES, Unpacked};
+
+/// The lists show a longer value by its hash.
+const LONGEST_VALUE: usize = 500;
+const NEWEST_FORMAT: u32 = 17;
+
+/// Compares all nodes, and again after `ring upgrade` and a crash.
+pub(super) fn check(unpacked: &Unpacked, nodes: usize, format: u32, expected: &str) {
+    let mut cluster = Cluster::start_on(Some(&unpacked.0), nodes, &[]);
+    let check_nodes = |cluster: &Cluster, format: u32| {
+        for at in 0..cluster.len() {
+            assert_eq!(contents(cluster, at), expected, "at node {}", at + 1);
+            let identity = fs::read_to_string(cluster.data_dir(at).join("node.toml")).unwrap();
+            assert!(identity.starts_with(&format!("format = {format}\n")), "{identity}");
+            let notes = get(cluster.http_address(at), "/status").json()["notes"].to_string();
+            assert_eq!(
+                notes.contains("`driftless ring upgrade`"),
+                format < NEWEST_FORMAT,
+                "{notes}"
+            );
+        }
+    };
+    check_nodes(&cluster, format);
+    ring::change(&cluster, &["upgrade"]);
+    (0..cluster.len()).for_each(|at| cluster.kill(at));
+    (0..cluster.len()).for_each(|at| cluster.restart(at));
+    check_nodes(&cluster, NEWEST_FORMAT);
+}
+
+/// All that a node serves, in the form of the lists beside the samples.
+pub(super) fn contents(cluster: &Cluster, at: usize) -> String {
+    until("all is read", || {
+        let mut reader = Reader { node: connect(&cluster.url(at)).ok()?, lines: Vec::new() };
+        (0..KEYSPACES).try_for_each(|keyspace| reader.keyspace(keyspace)).ok()?;
+        reader.scripts_and_users().ok()?;
+        Some(reader.lines.join("\n") + "\n")
+    })
+}
+
+struct Reader {
+    node: Connection,
+    lines: Vec<String>,
+}
+
+type Fields = BTreeMap<String, Value>;
+
+impl Reader {
+    /// Runs a command, in which `@` stands for the key.
+    fn ask<T: FromRedisValue>(&mut self, line: &str, key: &[u8]) -> RedisResult<T> {
+        let words = line.split(' ').map(|word| if word == "@" { key } else { word.as_bytes() });
+        redis::Cmd::new().arg(words.collect::<Vec<_>>()).query(&mut self.node)
+    }
+
+    fn keyspace(&mut self, keyspace: u8) -> RedisResult<()> {
+        cmd("SELECT").arg(keyspace).exec(&mut self.node)?;
+        let names: BTreeSet<Vec<u8>> = self.node.keys("*")?;
+        if self.ask::<()>("WATCH @", b"").is_err_and(|it| it.to_string().contains("eventual")) {
+            self.lines.push(format!("{keyspace} is eventual"));
+        }
+        cmd("UNWATCH").exec(&mut self.node)?;
+        for key in names {
+            let kind: String = self.ask("TYPE @", &key)?;
+            let mut value = json(&self.value(&kind, &key)?);
+            if value.len() > LONGEST_VALUE {
+                value = format!("sha1:{}", Sha1::from(&value).digest());
+            }
+            let ends: i64 = self.node.pexpire_time(&key)?;
+            self.lines.push(format!("{keyspace} {} {kind} {value} {ends}", quoted(&key)));
+        }
+        Ok(())
+    }
+
+    fn value(&mut self, kind: &str, key: &[u8]) -> RedisResult<Value> {
+        match kind {
+            "string" => self.ask("GET @", key),
+            "list" => self.ask("LRANGE @ 0 -1", key),
+            "zset" => self.ask("ZRANGE @ 0 -1 WITHSCORES", key),
+            "set" => {
+                let members: BTreeSet<Vec<u8>> = self.node.smembers(key)?;
+                Ok(array(members.into_iter().map(Value::BulkString)))
+            }
+            "hash" => {
+                let fields: BTreeMap<Vec<u8>, Value> = self.node.hgetall(key)?;
+                let names: Vec<_> = fields.keys().collect();
+                let ends: Vec<i64> = self.node.hpexpire_time(key, names)?;
+                let field = |((name, value), ends)| {
+                    array([Value::BulkString(name), value, Value::Int(ends)])
+                };
+                Ok(array(fields.into_iter().zip(ends).map(field)))
+            }
+            _ => self.stream(key),
+        }
+    }
+
+    fn stream(&mut self, key: &[u8]) -> RedisResult<Value> {
+        let mut groups = Vec::new();
+        for group in self.ask::<Vec<Fields>>("XINFO GROUPS @", key)? {
+            let name = String::from_redis_value_ref(&group["name"])?;
+            let consumers: Vec<Fields> = self.ask(&format!("XINFO CONSUMERS @ {name}"), key)?;
+            let pending: Vec<[Value; 4]> = self.ask(&format!("XPENDING @ {name} - + 99"), key)?;
+            let marks = ["name", "last-delivered-id", "entries-read"].map(|it| group[it].clone());
+            groups.push(array(marks.into_iter().chain([
+                array(consumers.iter().map(|consumer| consumer["name"].clone())),
+                array(pending.into_iter().map(|[id, owner, _, count]| array([id, owner, count]))),
+            ])));
+        }
+        let info: Fields = self.ask("XINFO STREAM @", key)?;
+        let marks = ["last-generated-id", "max-deleted-entry-id", "entries-added"];
+        let marks = array(marks.map(|name| info[name].clone()));
+        Ok(array([self.ask("XRANGE @ - +", key)?, marks, array(groups)]))
+    }
+
+    fn scripts_and_users(&mut self) -> RedisResult<()> {
+        let libraries: Vec<Fields> = self.ask("FUNCTION LIST WITHCODE", b"")?;
+        let codes: BTreeSet<_> = libraries.iter().map(|it| json(&it["library_code"])).collect();
+        self.lines.extend(codes.iter().map(|code| format!("library {code}")));
+        for text in ["return 'early'", "return 'tail'"] {
+            let [exists]: [i64; 1] =
+                self.ask(&format!("SCRIPT EXISTS {}", Sha1::from(text).digest()), b"")?;
+            self.lines.push(format!("script \"{text}\" {exists}"));
+        }
+        for user in self.ask::<BTreeSet<String>>("ACL LIST", b"")? {
+            // Release 0.2 lists the same channels without this rule.
+            let user = user.replace("resetchannels &", "&");
+            let words = user.split(' ').map(|it| if it.starts_with('#') { "#HASH" } else { it });
+            self.lines.push(words.collect::<Vec<_>>().join(" "));
+        }
+        for user in ["alice", "early", "tail"] {
+            let reply: String = match self.ask("AUTH @ swordfish", user.as_bytes()) {
+                Err(error) if error.code() == Some("WRONGPASS") => {
+                    format!("WRONGPASS {}", error.detail().unwrap_or_default())
+                }
+                reply => reply?,
+            };
+            self.lines.push(format!("login {user} {reply}"));
+        }
+        Ok(())
+    }
+}
+
+fn array(items: impl IntoIterator<Item = Value>) -> Value {
+    Value::Array(items.into_iter().collect())
+}
+
+fn json(value: &Value) -> String {
+    match value {
+        Value::Nil => "null".into(),
+        Value::Int(number) => number.to_string(),
+        Value::BulkString(bytes) => quoted(bytes),
+        Value::Array(items) => {
+            format!("[{}]", items.iter().map(json).collect::<Vec<_>>().join(", "))
+        }
+        other => panic!("no sample has {other:?}"),
+    }
+}
+
+/// A string of JSON with one character for each byte, in ASCII.
+fn quoted(bytes: &[u8]) -> String {
+    let text = serde_json::Value::from(bytes.iter().copied().map(char::from).collect::<String>());
+    text.to_string().chars().fold(String::new(), |mut ascii, letter| {
+        match letter {
+            ' '..='~' => ascii.push(letter),
+            _ => write!(ascii, "\\u{:04x}", u32::from(letter)).unwrap(),
+        }
+        ascii
+    })
+}
