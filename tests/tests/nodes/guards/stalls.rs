@@ -7,7 +7,7 @@ use driftless_tests::cluster::{Cluster, binary, until};
 use driftless_tests::http::get;
 use driftless_tests::info::connect;
 use driftless_tests::ring::{self, Layout};
-use redis::{Commands as _, cmd};
+use redis::{Commands as _, Value, cmd};
 
 /// Waits until the status at the first node has a text.
 fn await_status(cluster: &Cluster, text: &str) {
@@ -80,15 +80,18 @@ fn status_names_the_nodes_and_disks_that_a_founding_lacks() {
     await_status(&cluster, "to elect a first leader: start nodes 4, 5, on an empty data directory");
 
     // Without its majority, the ring does not learn that a partition has begun.
-    (1..3).for_each(|at| cluster.kill(at));
+    let layout = Layout::at(&cluster, 0);
+    let new = layout.held(3).into_iter().find(|id| layout.held(4).contains(id)).unwrap();
+    let third = (0..3).find(|at| layout.held(*at).contains(&new)).unwrap();
+    (0..3).filter(|at| *at != third).for_each(|at| cluster.kill(at));
     (3..5).for_each(|at| cluster.restart(at));
-    until("a partition of nodes 1, 4 and 5 has a leader", || {
-        let ring = get(cluster.http_address(0), "/ring/status").json();
-        let mut led = ring["partitions"].as_array()?.iter().filter(|it| it["leader"].is_string());
-        led.any(|it| !it["replicas"].to_string().contains(['2', '3'])).then_some(())
+    until("the partition has a leader", || {
+        let ring = get(cluster.http_address(third), "/ring/status").json();
+        let mut all = ring["partitions"].as_array()?.iter();
+        all.any(|it| it["partition"] == new && it["leader"].is_string()).then_some(())
     });
     lose_disks(&mut cluster, &[3, 4]);
-    cluster.kill(0);
+    assert_eq!(cluster.stop(third), Some(0));
     (0..5).for_each(|at| cluster.restart(at));
     await_status(&cluster, "most of its disks are empty: if this lasts, restart all nodes with");
     let peers = cluster.nodes_address(0).to_string();
@@ -134,14 +137,17 @@ fn status_names_a_member_of_an_earlier_founding() {
 
 #[test]
 fn status_names_a_cutover_without_the_majority_of_the_ring() {
-    let flags = ["--partitions", "1", "--probe-ms", "200", "--probe-timeout-ms", "100"];
-    let mut cluster = Cluster::start_steady(4, &flags);
+    let flags = ["--partitions=1", "--probe-ms=200", "--election-timeout-ms=10s", "--lease-ms=400"];
+    let mut cluster = Cluster::start(4, &flags);
     write(&cluster, 0);
     ring::change(&cluster, &["drain", "4"]);
     // The pause waits for this member, until it is missed.
     signal(&cluster, 3, "-STOP");
-    ring::begin(&cluster, &["set", "partitions", "2"]);
-    until("the cutover begins", || ring::command(&cluster, &["status"]).ok()?.find("pausing"));
+    let mut node = connect(&cluster.url(0)).unwrap();
+    cmd("RING").arg(&["SET", "partitions", "2"]).exec(&mut node).unwrap();
+    until("the cutover begins", || {
+        format!("{:?}", cmd("RING").arg("STATUS").query::<Value>(&mut node)).find("pausing")
+    });
     (1..4).for_each(|at| cluster.kill(at));
     await_status(&cluster, "sealed partitions serve no keys: start nodes 2, 3 again");
     let peers = cluster.nodes_address(0).to_string();
