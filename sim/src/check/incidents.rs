@@ -29,8 +29,11 @@ struct Partition {
     pace: Pace,
     /// When a leader last had a seal, and whether it still has.
     sealed: (Moment, bool),
-    /// The locks at its leader, and when that last was free of them and of unapplied entries.
-    locks: Option<Version>,
+    /// The locks at its leader, and when they were first seen there.
+    locks: Option<(Version, Moment)>,
+    /// The end of that log at some moment, until it is applied.
+    end: Option<(Index, Moment)>,
+    /// The present locks, or the next ones, have entered the log after this.
     free: Moment,
     /// When it has last been held up by the same locks for a whole patience.
     stuck: Moment,
@@ -120,13 +123,16 @@ impl Partition {
         }
         let locks = store.get(LOCKS).map(|value| value.version);
         // Clocks may run fast by a third.
-        if locks.or(self.locks).is_some() && at.0 - self.free.0 >= patience.0 * 2 / 3 {
+        if (locks.is_some() || self.locks.is_some()) && at.0 - self.free.0 >= patience.0 * 2 / 3 {
             self.stuck = at;
         }
-        let has_ended =
-            std::mem::replace(&mut self.locks, locks).is_some_and(|it| Some(it) != locks);
-        if (locks.is_none() || has_ended) && self.pace.stalled(at) < at {
-            self.free = at;
+        if let Some((_, since)) = self.locks.take_if(|(version, _)| Some(*version) != locks) {
+            self.free = since;
+        }
+        self.locks = self.locks.or(locks.map(|version| (version, at)));
+        if locks.is_none() && self.end.is_none_or(|(index, _)| index <= view.applied) {
+            self.free = self.end.map_or(at, |(_, since)| since);
+            self.end = (view.applied < view.last).then_some((view.last, at));
         }
     }
 

@@ -52,6 +52,7 @@ impl Queue {
             let (args, mut error) = (buffer.decode(&item.args).expect("it was encoded here"), None);
             if let Some(number) = item.number {
                 written.add(client, item.spec, &args);
+                written.add_consulted(client, item.spec, &args);
                 next_writes.insert(client, number);
             } else if item.may_be_published() {
                 error = Some(PERHAPS_PUBLISHED);
