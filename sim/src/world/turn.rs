@@ -69,8 +69,7 @@ impl World {
         let is_request = |input: &Input| matches!(input, Input::Request(..));
         self.machines.only_requests = !state.inbox.is_empty() && state.inbox.iter().all(is_request);
         let caused = !state.inbox.is_empty() || !state.stalled.is_empty();
-        let (at, name) = (Moment(now), NodeId(node as u32 + 1));
-        self.checkers.clock_shows(at, name, time.wall);
+        self.checkers.clock_shows(Moment(now), id_of(node), time.wall);
         let taken: usize = state.inbox.iter().map(Input::bytes).sum();
         let mut turn = engine.turn(time, &mut out);
         capacity.inspect(|capacity| turn.capacity(*capacity));

@@ -120,22 +120,30 @@ fn an_invalidation_is_repeated_behind_an_answer_that_it_overtakes() {
 }
 
 #[test]
-fn keys_are_invalidated_by_name_after_the_loss_of_the_leader() {
-    for others_stop in [false, true] {
-        let mut three = speaking(1);
-        let leads = leader(&three);
-        let at = (leads + 1) % 3;
-        say(&mut three, at, "CLIENT TRACKING ON; GET k");
-        three.run(5_000 * MS);
-        assert_eq!(three.answers(at), "", "a quiet leader is no lost one");
-        three.stop(leads);
-        if others_stop {
-            three.stop((leads + 2) % 3);
-        }
-        three.run(1_000 * MS);
-        assert_eq!(three.answers(at), invalidation(&["k"]));
-        assert_eq!(three.nodes[at].closed, []);
-    }
+fn keys_are_invalidated_by_name_while_no_leader_answers() {
+    let mut three = speaking(1);
+    let leads = leader(&three);
+    let at = (leads + 1) % 3;
+    say(&mut three, at, "CLIENT TRACKING ON; GET k");
+    three.run(5_000 * MS);
+    assert_eq!(three.answers(at), "", "a quiet leader is no lost one");
+    three.stop(leads);
+    three.stop((leads + 2) % 3);
+    three.run(1_000 * MS);
+    assert_eq!(three.answers(at), invalidation(&["k"]));
+    assert_eq!(three.nodes[at].closed, []);
+}
+
+#[test]
+fn a_write_under_the_next_leader_invalidates_its_key() {
+    let mut three = speaking(1);
+    let leads = leader(&three);
+    let at = (leads + 1) % 3;
+    say(&mut three, at, "CLIENT TRACKING ON; GET k");
+    three.stop(leads);
+    three.command((leads + 2) % 3, &["SET", "k", "1"]);
+    three.run(2_000 * MS);
+    assert_eq!(three.answers(at), invalidation(&["k"]));
 }
 
 #[test]
@@ -170,7 +178,7 @@ fn a_full_table_invalidates_keys() {
 }
 
 #[test]
-fn a_listener_and_its_target_are_closed_after_the_loss_of_the_leader() {
+fn a_listener_and_its_target_are_closed_while_no_leader_answers() {
     let mut three = speaking(1);
     let leads = leader(&three);
     let (at, target) = ((leads + 1) % 3, ClientId(1));
@@ -182,6 +190,7 @@ fn a_listener_and_its_target_are_closed_after_the_loss_of_the_leader() {
     three.run(5_000 * MS);
     assert_eq!(three.nodes[at].closed, []);
     three.stop(leads);
+    three.stop((leads + 2) % 3);
     three.run(1_000 * MS);
     assert_eq!(three.nodes[at].closed, [target, ClientId(0)]);
 }

@@ -1,5 +1,5 @@
-//! The part of [`EvictsByPolicy`](super::evicts_by_policy) that knows how full nodes are. It measures
-//! their stores after each turn, and takes their limits from the nemesis.
+//! The part of [`EvictsByPolicy`](super::evicts_by_policy) that knows how full nodes are. It
+//! measures their stores after each turn, and takes their limits from the nemesis.
 //!
 //! Only keys count, since a simulated process has room for all else. Those of a resharding count
 //! once, and a replica that catches up after a start counts no more than its leader has.

@@ -294,7 +294,7 @@ impl Copier {
         let since = seal.map(|(since, _)| since);
         let was_last = self.pass.seal.map(|(since, _)| since) == since && !self.is_mistimed;
         if seal.is_some() && planted!(was_last, context.config.bug, LastPassSkipped => true) {
-            // The new logs catch up with this time. The answers since have shown that they are near.
+            // The new logs catch up with this time. Later answers have shown that they are near.
             let seal = self.pass.seal.filter(|_| was_last && shifts_times(context)).or(seal);
             for (id, stream) in &mut self.streams {
                 let mut last = Batch { seal, ..Batch::default() };

@@ -285,7 +285,7 @@ impl AsModelled {
             self.partitionings[session.outdated..].iter().map(|it| it.0).collect();
         let (user, way) = (session.user.clone(), Way::Direct(session.proto));
         let watched = session.watched.clone();
-        session.watches_since = if watched.is_empty() { sent.at } else { session.watches_since };
+        self.aborts.extend(session.abort((at, client), sent, answer, &partitionings));
         session.must_cross = self.must_cross && !reader.in_cluster_mode;
         let due = session.answered(words, answer, (&partitionings, &self.users), rows);
         let wrong = |shown: String, right: String| {
@@ -295,17 +295,6 @@ impl AsModelled {
             (NAME, format!("{who} got `{got}` for {shown}, but should get {right}"))
         };
         let alone = || format!("`{}`", request::show(words));
-        let is_exec = sent.spec.is_some_and(|spec| spec.name == "exec");
-        if is_exec && matches!(answer, b"*-1\r\n" | b"_\r\n") && partitionings.len() == 1 {
-            let watched = Work { requests: watched.clone(), is_transaction: false }.places();
-            let complaint =
-                wrong(alone(), "its replies, since no watched key has changed".into()).1;
-            self.aborts.push(aborts::Abort {
-                watched,
-                span: [session.watches_since, at],
-                complaint,
-            });
-        }
         match due {
             Due::Nothing => Ok(()),
             Due::Wrong(right) => Err(wrong(alone(), format!("`{right}`"))),
@@ -313,9 +302,8 @@ impl AsModelled {
             Due::Refused(requests) => requests.iter().try_for_each(|it| self.writes.refused(it)),
             Due::Answer(work, answer) => {
                 let request = work.requests.first().filter(|_| !work.is_transaction);
-                if let Some((request, millis @ 1..)) =
-                    request.and_then(|it| Some((it, it.timeout()?)))
-                {
+                let timeout = request.and_then(Request::timeout);
+                if let Some((request, millis @ 1..)) = request.zip(timeout) {
                     let over = began.plus_ms(self.shortest(millis)).minus_ms(1);
                     self.check_wait(request, [began, over, at], &partitionings);
                 }
@@ -333,20 +321,15 @@ impl AsModelled {
             Due::Timeout(request, millis) => {
                 let least = self.shortest(millis);
                 let shown = format!("`{request}` after {} ms", (at.0 - sent.at.0) / 1_000_000);
-                if (millis == 0 || at.plus_ms(1) < sent.at.plus_ms(least))
-                    && self.unblocked_at < Some(sent.at)
-                {
+                let is_unblocked = self.unblocked_at >= Some(sent.at);
+                if (millis == 0 || at.plus_ms(1) < sent.at.plus_ms(least)) && !is_unblocked {
                     return Err(wrong(shown, "no nil before its timeout".into()));
                 }
                 let over = sent.at.plus_ms(least).minus_ms(1).max(began);
                 let missed = self.look_back(&request, [began, at, at], &partitionings);
-                if let Some(it) =
-                    missed.filter(|it| it.ready <= over && self.unblocked_at < Some(sent.at))
-                {
-                    return Err(wrong(
-                        shown,
-                        format!("`{}`, which is there all the time", it.right),
-                    ));
+                if let Some(it) = missed.filter(|it| it.ready <= over && !is_unblocked) {
+                    let right = format!("`{}`, which is there all the time", it.right);
+                    return Err(wrong(shown, right));
                 }
                 self.check_wait(&request, [began, over, at], &partitionings);
                 self.writes.refused(&request)

@@ -6,13 +6,14 @@ use driftless_core::command::{Scope, may_join};
 use driftless_core::placement::Partitioning;
 use driftless_core::resp::{Proto, Value, decode};
 
+use super::aborts::Abort;
 use super::fits::Way;
 use super::judge::{Floors, array_of};
 use super::request::{Limits, Request, Work};
 use super::scripts::TOO_MANY_STEPS;
 use super::texts::Texts;
 use super::users::{Rights, Users};
-use super::{DOUBTS, REFUSALS, is_error};
+use super::{DOUBTS, REFUSALS, Sent, is_error};
 use crate::check::model::connection::Connection;
 use crate::check::model::database::{Answer, Bytes};
 use crate::check::model::permissions::Denial;
@@ -63,7 +64,7 @@ pub(super) struct Session {
     connection: Connection,
     pub(super) watched: Vec<Request>,
     /// When it sent the first of these.
-    pub(super) watches_since: Moment,
+    watches_since: Moment,
     transaction: Option<Transaction>,
 }
 
@@ -91,6 +92,27 @@ impl Session {
     /// Whether it has neither a transaction nor watched keys.
     pub(super) fn is_idle(&self) -> bool {
         self.transaction.is_none() && self.watched.is_empty()
+    }
+
+    /// The transaction that a reply aborts, unless a resharding may have done that. It needs each
+    /// reply before [`Self::answered`].
+    pub(super) fn abort(
+        &mut self,
+        (at, client): (Moment, u32),
+        sent: &Sent,
+        answer: &[u8],
+        partitionings: &[Partitioning],
+    ) -> Option<Abort> {
+        if self.watched.is_empty() {
+            self.watches_since = sent.at;
+        }
+        let is_aborted = sent.spec?.name == "exec" && matches!(answer, b"*-1\r\n" | b"_\r\n");
+        (is_aborted && partitionings.len() == 1).then(|| {
+            let work = Work { requests: self.watched.clone(), is_transaction: false };
+            let complaint =
+                format!("client {client} got `nil` for `EXEC`, but no key of `{work}` has changed");
+            Abort { watched: work.places(), span: [self.watches_since, at], complaint }
+        })
     }
 
     /// `partitionings` are all that its engine may go by.
