@@ -65,7 +65,7 @@ impl Checkers {
             self.ttl_bounds.leads(self.found.at);
             self.exports.past.switched(self.found.at, ring.partitioning().first());
             if !self.has_lost_rings {
-                self.ttl_kept.switches(&mut self.found);
+                self.ttl_kept.switches(self.setup.clock_errors.ppm, &mut self.found);
                 self.owners.switches(before.partitioning(), ring.partitioning(), &mut self.found);
             }
         }

@@ -24,8 +24,10 @@ use crate::excuse::Excuse;
 pub(crate) const NAME: &str = "TtlKept";
 
 const TOLERANCE_MS: u64 = 100;
-/// While keys are copied, two logs drift apart by at most one part in this many.
-const DRIFT_PART: u64 = 250;
+/// While keys are copied, two logs may drift apart by this many times the slew and the error of a
+/// clock, in parts per million.
+const DRIFTS: u64 = 4;
+const SLEW_PPM: u64 = 1_000;
 
 /// The clocks of all logs, and the times in the partitions of a resharding.
 #[derive(Debug, Default)]
@@ -88,12 +90,12 @@ impl TtlKept {
         }
     }
 
-    /// The new partitions take over.
-    pub(crate) fn switches(&mut self, found: &mut Violations) {
+    /// The new partitions take over. `ppm` is the largest error of a clock.
+    pub(crate) fn switches(&mut self, ppm: u64, found: &mut Violations) {
         let Some(Seal { reshard, at, translates, sides }) = self.seal.take() else { return };
         let now = found.at;
         let since = |earlier: Moment| (now.0 - earlier.0) / 1_000_000;
-        let drift = since(self.began.unwrap_or(at)) / DRIFT_PART;
+        let drift = since(self.began.unwrap_or(at)) * DRIFTS * (SLEW_PPM + ppm) / 1_000_000;
         let slipped: u64 =
             sides.iter().map(|(id, it)| self.clocks.of(*id).slipped - it.slipped).sum();
         let allowed = TOLERANCE_MS + since(at) + drift + slipped;

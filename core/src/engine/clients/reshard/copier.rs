@@ -30,6 +30,9 @@ use crate::time::{Instant, Span, Stamp, WallTime};
 const SCANNED: Size = Size::new(64, 2);
 /// After this many passes, further ones will not get shorter.
 const MOST_PASSES: u32 = 4;
+/// How often all keys are copied again for a new shift. A clock that drifts beyond its allowance
+/// would cause that without end.
+const MOST_REPEATS: u32 = 6;
 /// Bytes of scripts in one import. They are copied under the seal, so few imports are better.
 const SCRIPTS_AT_ONCE: usize = 1 << 20;
 /// The least time between two passes, and between two tries of an import.
@@ -56,6 +59,7 @@ pub(super) struct Copier {
     refused: bool,
     /// Whether keys were sent with a wrong shift, so that the next pass takes all.
     is_mistimed: bool,
+    repeats: u32,
     /// The phase for which this copier has reported that it is ready.
     pub(super) reported: Option<Epoch>,
 }
@@ -127,6 +131,7 @@ impl Copier {
             completed: None,
             refused: false,
             is_mistimed: false,
+            repeats: 0,
             reported: None,
         })
     }
@@ -183,11 +188,12 @@ impl Copier {
     }
 
     /// Corrects the shifts by the answers of this turn. The log here shows `clock`.
-    pub(super) fn compare_clocks(&mut self, clock: WallTime) {
+    pub(super) fn compare_clocks(&mut self, clock: WallTime, drift_ppm: u64) {
         for stream in self.streams.values_mut() {
             if let Some(there) = stream.clocks.1.take() {
-                let was_wrong = stream.shift.measure([stream.clocks.0, clock], there);
-                self.is_mistimed |= was_wrong && stream.has_sent_records;
+                let was_wrong = stream.shift.measure([stream.clocks.0, clock], there, drift_ppm);
+                self.is_mistimed |=
+                    was_wrong && stream.has_sent_records && self.repeats < MOST_REPEATS;
             }
         }
     }
@@ -325,6 +331,7 @@ impl Copier {
             let keys = core::mem::take(replica.store.dirty_keys().expect("the attempt goes on"));
             self.pass = Pass { keys, begun: now, seal, ..Pass::default() };
             if core::mem::take(&mut self.is_mistimed) {
+                self.repeats += 1;
                 context.drop_apart(core::mem::take(&mut self.exporter));
                 (self.pass.cursor, self.caught_up) = (Some((Keyspace(0), 0)), None);
             }

@@ -130,7 +130,7 @@ impl Clients {
             let replica = partitions.replica_mut(*id).expect("its replica leads");
             copier.ask_for_level(raising, &replica.store, context);
             let clock = replica.clock(context);
-            copier.compare_clocks(clock);
+            copier.compare_clocks(clock, context.config.timing.drift_ppm);
             copier.fill(replica, context);
             copier.send(&mut room, clock, router, partitions, context);
         }

@@ -12,8 +12,8 @@ use crate::time::WallTime;
 /// A shift stays while it is wrong by at most this much. So it is 0 while clocks agree, and keys
 /// keep their Unix times too.
 const TOLERANCE_MS: u64 = 50;
-/// Two logs drift apart by at most one part in this many: each slews, on a clock that may drift.
-const DRIFT_PART: u64 = 250;
+/// How fast a log approaches a wall clock, in parts per million.
+const SLEW_PPM: u64 = 1_000;
 
 /// The shift from one old partition to one new one.
 #[derive(Debug, Default)]
@@ -30,14 +30,19 @@ impl Shift {
 
     /// The new log showed `there` between two times of the old one. Returns whether the keys that
     /// were sent so far have wrong times.
-    pub(super) fn measure(&mut self, [sent, answered]: [WallTime; 2], there: WallTime) -> bool {
+    pub(super) fn measure(
+        &mut self,
+        [sent, answered]: [WallTime; 2],
+        there: WallTime,
+        drift_ppm: u64,
+    ) -> bool {
         let (least, most) = (there.ahead_of(answered.max(sent)), there.ahead_of(sent));
         let error = |shift: i64| shift.abs_diff(shift.clamp(least, most));
         if self.chosen_at.is_some() && error(self.millis) <= TOLERANCE_MS {
             return false;
         }
-        let age = self.chosen_at.replace(sent).map_or(0, |at| sent.0.saturating_sub(at.0));
-        if error(self.millis) <= age / DRIFT_PART {
+        let age = self.chosen_at.replace(sent).map_or(0, |at| answered.0.saturating_sub(at.0));
+        if error(self.millis) <= age.saturating_mul(2 * (SLEW_PPM + drift_ppm)) / 1_000_000 {
             self.millis = self.millis.clamp(least, most);
             return false;
         }
@@ -56,7 +61,10 @@ mod tests {
         let mut shift = Shift::default();
         for &(times, millis, repeats) in imports {
             let [sent, there, answered] = times.map(WallTime);
-            assert_eq!((shift.measure([sent, answered], there), shift.millis()), (repeats, millis));
+            assert_eq!(
+                (shift.measure([sent, answered], there, 1_000), shift.millis()),
+                (repeats, millis)
+            );
         }
     }
 
