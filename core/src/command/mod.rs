@@ -98,7 +98,7 @@ pub use operation::{
     encode_seal, is_import, items_for, verify, writes_users, written,
 };
 pub(crate) use operation::{consulted, encode_offset, encode_trace_removals, offset_in};
-pub(crate) use operation::{encode_retention, first_key, is_transaction, words_of};
+pub(crate) use operation::{encode_retention, first_key, is_seal, is_transaction, words_of};
 pub use planted::{half_of, spoil};
 pub(crate) use quota::{Built, OOM, Quota, builds, needs_memory};
 pub use ring::{RING_APPLY, named_node, needs_its_level, stored_ring};

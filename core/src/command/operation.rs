@@ -262,6 +262,11 @@ pub(crate) fn first_key(op: &[u8]) -> Option<Key<'_>> {
     Some(Key { keyspace, name: Reader::new(&bytes[start..]).short().ok()? })
 }
 
+/// Whether an operation seals a store.
+pub(crate) fn is_seal(op: &[u8]) -> bool {
+    matches!(Operation::take(op), Ok(Operation::Seal { sealed: true, .. }))
+}
+
 /// Whether an operation is a transaction.
 pub(crate) fn is_transaction(op: &[u8]) -> bool {
     command_of(op).is_some_and(|command| command.spec.name == "exec")

@@ -184,7 +184,6 @@ impl Replica {
             let mut reader = Reader::new(&body[place.start..]);
             let operation = entry::take_operation(&mut reader).expect(READABLE);
             let Some(Operation { forwarded, bytes }) = operation else { break };
-            let version = version_of(index, place.number);
             let next = Place { number: place.number + 1, start: body.len() - reader.len() };
             let mine =
                 |waiter: &mut Waiter| waiter.index == index && (waiter.term == term || by_index);
@@ -200,8 +199,8 @@ impl Replica {
             }
             self.answer_earlier_reads(&waiter, forwarded, outbox, context);
             let mut reply = reply_for(&waiter, forwarded, &mut answer, context.config);
+            let (version, before) = (version_of(index, place.number), context.visited.get());
             let applying = command::Applying { now, version, steps, visited: context.visited, bug };
-            let before = context.visited.get();
             match self.apply_operation(bytes, applying, known.is_some(), &mut reply, context) {
                 Applied::Whole(expired) => {
                     context.visited.update(|visited| before + (visited - before) * weight);

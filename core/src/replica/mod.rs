@@ -123,6 +123,8 @@ pub(crate) struct Replica {
     seal_proposed: (Term, Epoch),
     /// The same for the last operation that closes keyspaces.
     close_proposed: (Term, Epoch),
+    /// No entry of this leader's log after this one has a seal.
+    last_seal: Index,
     /// The reads and writes that it has taken as a leader.
     pub(crate) commands: u64,
     pub(crate) demand: demand::Demand,
@@ -181,6 +183,7 @@ impl Replica {
             expiry: Index(0),
             seal_proposed: (Term(0), Epoch(0)),
             close_proposed: (Term(0), Epoch(0)),
+            last_seal: Index(0),
             commands: 0,
             demand: demand::Demand::default(),
             snapshot: snapshot::Snapshots::default(),

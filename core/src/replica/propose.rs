@@ -312,6 +312,7 @@ impl Replica {
     fn propose_first(&mut self, context: &mut Context<'_>) {
         assert!(self.batch.is_empty(), "nothing is taken before the term is opened");
         participant::inherit(self, context.now.mono);
+        self.find_last_seal(context.config.bug);
         if self.raft.term().is_unclean() {
             self.report_loss(context);
         }

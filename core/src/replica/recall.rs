@@ -25,6 +25,7 @@ use crate::replica::forwarding::{NO_LEADER, OVERTAKEN};
 use crate::replica::{Outbox, Replica};
 use crate::resp::{ArgsBuffer, Proto};
 use crate::session::ENGINE;
+use crate::time::{Instant, Span, Stamp};
 
 /// A client, the number of its command, and the part of that.
 type Place = (Caller, u64, u16);
@@ -106,8 +107,8 @@ impl Recalled {
             && self.add(request, context)
     }
 
-    /// Gives the outbox the commands of the clients that have no write in the log. Those that have
-    /// waited too long fail, because a late write may overwrite what others have written since.
+    /// Gives the outbox the commands of the clients that have no write in the log. They fail if they have
+    /// waited too long, or their client has left: it may have written newer values elsewhere since.
     #[cold]
     pub(super) fn pass_on(
         &mut self,
@@ -120,7 +121,8 @@ impl Recalled {
         let is_free = |place: &Place| logged.range(all_of(place.0)).next().is_none();
         for (_, command) in self.unsent.extract_if(.., |place, _| is_free(place)) {
             self.bytes -= size(&command);
-            if context.now.mono.since(command.since) < context.config.timing.patience {
+            let waited = context.now.mono.since(command.since);
+            if waited < context.config.timing.patience && !context.has_left(command.origin) {
                 outbox.accept(id, &command.request(&mut buffer), context);
             } else {
                 context.answer(id, command.origin, command.proto, |reply| reply.error(NO_LEADER));
@@ -143,7 +145,7 @@ impl Recalled {
     /// Copies the last operations of a batch, one for each of these waiters.
     fn copy(
         &mut self,
-        batch: &[u8],
+        (batch, since): (&[u8], Instant),
         waiters: impl DoubleEndedIterator<Item = (Origin, Proto)>,
         context: &mut Context<'_>,
     ) {
@@ -164,7 +166,8 @@ impl Recalled {
             let request =
                 Request { origin, spec, keyspace, proto, args, forwarded: None, local: false };
             let original = self.originals.remove(&place);
-            let write = original.unwrap_or_else(|| self.store(&request, context));
+            let mut write = original.unwrap_or_else(|| self.store(&request, context));
+            write.since = since;
             self.logged.insert(place, write);
             self.has_new = true;
         }
@@ -214,30 +217,35 @@ fn take_back(replica: &mut Replica, outbox: &mut Outbox, context: &mut Context<'
 /// Copies the unapplied writes of this node's clients, before the log or the batch drops them.
 #[cold]
 pub(super) fn copy_writes(replica: &mut Replica, context: &mut Context<'_>) {
-    let Replica { raft, recalled, waiters, batch, commands, .. } = replica;
+    let Replica { raft, recalled, waiters, batch, commands, log_clock, .. } = replica;
     if core::mem::replace(&mut recalled.copied_at, *commands) == *commands {
         return;
     }
     // A corrupt leader still commits its log. From now on, only that gives these writes a reply.
-    waiters.iter_mut().for_each(|waiter| waiter.local = false);
+    for waiter in &mut *waiters {
+        waiter.local = false;
+    }
     batch.reply_after_commit();
     for same in waiters.make_contiguous().chunk_by(|a, b| (a.index, a.term) == (b.index, b.term)) {
         if same.iter().any(|waiter| place_of(waiter.origin).is_some())
-            && let Some(body) = batch_at(same[0].index, same[0].term, &raft.log)
+            && let Some((body, stamp)) = batch_at(same[0].index, same[0].term, &raft.log)
         {
-            recalled.copy(&body, same.iter().map(|it| (it.origin, it.proto)), context);
+            // The process may have been paused for long before it noticed anything.
+            let age = log_clock.read(context.now).wall().0.saturating_sub(stamp.wall().0);
+            let since = Instant(context.now.mono.0.saturating_sub(Span::millis(age).0));
+            recalled.copy((&body, since), same.iter().map(|it| (it.origin, it.proto)), context);
         }
     }
-    recalled.copy(batch.operations(), batch.origins(), context);
+    recalled.copy((batch.operations(), context.now.mono), batch.origins(), context);
 }
 
-/// The operations of the batch that ends with an entry, unless another entry has replaced that.
-fn batch_at(last: Index, term: Term, log: &Log) -> Option<Vec<u8>> {
+/// The operations and the stamp of the batch that ends with an entry, unless that was replaced.
+fn batch_at(last: Index, term: Term, log: &Log) -> Option<(Vec<u8>, Stamp)> {
     let at = |index| entry::decode(log.entry(Index(index)).filter(|it| it.0 == term)?.1).ok();
     let earlier = (1..last.0).rev().map_while(at).take_while(|entry| entry.kind == Kind::Part);
     let mut parts: Vec<_> = [at(last.0)?].into_iter().chain(earlier).map(|it| it.body).collect();
     parts.reverse();
-    Some(parts.concat())
+    Some((parts.concat(), at(last.0)?.stamp))
 }
 
 /// A write will never be applied from this log, so it goes to the next leader.

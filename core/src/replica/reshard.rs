@@ -2,21 +2,42 @@
 
 use core::hint::cold_path;
 
+use crate::bytes::Reader;
 use crate::command::{self, Import};
 use crate::config::{Bug, Flaw, planted};
 use crate::context::Context;
+use crate::entry;
 use crate::event::StepDown;
-use crate::ids::Epoch;
+use crate::ids::{Epoch, Index};
 use crate::replica::{Outbox, Replica, recall};
 use crate::resp::Args;
 use crate::ring::Phase;
 use crate::time::{Stamp, WallTime};
 
 impl Replica {
-    /// Whether this replica takes commands of clients now.
+    /// Whether this replica takes commands of clients now. Behind a seal they would only fail.
     #[inline]
     pub(crate) fn serves(&self) -> bool {
-        self.accepts() && !self.store.is_sealed()
+        self.accepts() && !self.store.is_sealed() && self.last_seal <= self.applied
+    }
+
+    /// Looks for a seal among the entries that this leader has yet to apply.
+    pub(super) fn find_last_seal(&mut self, bug: Bug) {
+        let log = &self.raft.log;
+        let has_seal = |index: &Index| {
+            let bytes = log.entry(*index).filter(|(_, bytes)| entry::needs_sync(bytes));
+            let entry = bytes.and_then(|(_, bytes)| entry::decode(bytes).ok());
+            // It has an entry of its own.
+            entry.filter(|entry| entry.kind == entry::Kind::Batch).is_some_and(|entry| {
+                let first = entry::take_operation(&mut Reader::new(entry.body));
+                first.ok().flatten().is_some_and(|first| command::is_seal(first.bytes))
+            })
+        };
+        let is_ignored = planted!(WritesAfterSeal, bug)
+            || planted!(LocalBehindSeal, bug)
+            || planted!(SealWithoutPause, bug);
+        let last = (self.applied.0 + 1..=log.last().0).map(Index).rfind(has_seal);
+        self.last_seal = last.filter(|_| !is_ignored).unwrap_or_default();
     }
 
     /// Whether this leader has applied every entry that may hold a seal. Such a seal would refuse a
@@ -58,6 +79,7 @@ impl Replica {
         }
         self.propose_barrier(|entry| command::encode_seal(epoch, sealed, entry), context);
         self.seal_proposed = proposal;
+        self.find_last_seal(context.config.bug);
     }
 
     /// The time of the log, once the seal of this epoch is applied and all events are published.

@@ -50,6 +50,7 @@ pub(crate) async fn resolve_once(peer: &str) -> Option<SocketAddr> {
 impl Links {
     /// Resolves all names regularly, and contacts the nodes at new addresses. Sends their node
     /// addresses to `tell`. Peers that are given by address need no lookup.
+    #[expect(clippy::needless_pass_by_value, reason = "the signature is released")]
     pub fn keep_looking_up(self: &Arc<Self>, peers: &[String], tell: mpsc::Sender<SocketAddr>) {
         // A name whose lookups hang holds up no other.
         for name in peers.iter().filter(|peer| peer.parse::<SocketAddr>().is_err()) {

@@ -74,7 +74,8 @@ impl Clients<'_> {
                 later.next().is_some()
                     && (is_older || is_large || second >= sent || self.has_waited(pending))
             }
-            Seen::Switch => switched.max(incidents.sealed()) >= sent,
+            Seen::Switch => switched >= sent,
+            Seen::Seal => incidents.sealed() >= sent,
             Seen::StuckLocks => incidents.stuck() >= sent,
             Seen::KindChange => machines.rings.all().any(|ring| ring.wanted_closed().is_some()),
             Seen::RecordLost => {

@@ -392,7 +392,7 @@ impl Clients {
                 match (left - 1, found || !is_empty) {
                     (0, true) => self.blocked.set(number, State::Ready, Some(now)),
                     (0, false) if wait.unblocked => {
-                        self.end_blocked(number, put_unblocked, context)
+                        self.end_blocked(number, put_unblocked, context);
                     }
                     (0, false) => self.end_blocked(number, put_nothing, context),
                     (left, found) => self.blocked.set(number, State::Looking { left, found }, None),

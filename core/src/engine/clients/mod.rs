@@ -295,7 +295,6 @@ impl Clients {
         }
         let cramped = self.room_check.holds(client, (spec, args), &mut bar, partitions, context);
         let paused = (self.resharding.holds(client, (spec, args), context) && eventual.is_none())
-            || self.resharding.rerouting.holds(client, context.sessions)
             || (spec.scope == Scope::WriteRing && self.removals.holds(spec, args, context));
         let partitioning = router::partitioning_for(eventual, context);
         let home = router::home_of_only_key(spec, args, keyspace, partitioning);

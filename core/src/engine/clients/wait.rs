@@ -363,7 +363,7 @@ impl Wait {
             let silent = self.silent_voter(context);
             return context.reply(self.ticket, self.proto, |reply| match silent {
                 Some(NodeId(node)) => {
-                    reply.error_format(format_args!("{NOT_ON_ALL} node {node} is not heard"))
+                    reply.error_format(format_args!("{NOT_ON_ALL} node {node} is not heard"));
                 }
                 None => reply.error_format(format_args!("{NOT_ON_ALL} a replica is too slow")),
             });

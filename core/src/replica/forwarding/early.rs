@@ -31,7 +31,11 @@ impl EarlyReplies {
 
     /// Whether a command is a read, and its client waits for an earlier one.
     pub(super) fn is_early(&mut self, id: u64, queue: &Queue) -> bool {
-        let Some(client) = queue.reader(id) else { return false };
+        queue.reader(id).is_some_and(|client| self.follows_read(client, id, queue))
+    }
+
+    /// Whether the last read of a client before an open command is open too.
+    pub(super) fn follows_read(&mut self, client: Caller, id: u64, queue: &Queue) -> bool {
         if self.passed.len() > 2 * queue.len() {
             self.passed.retain(|(_, read)| *read >= queue.first());
         }

@@ -7,10 +7,8 @@
 //! **Invariant: only a replica that has applied the last seal says that a write was not applied.**
 
 use alloc::collections::BTreeMap;
-use alloc::format;
 use alloc::vec::Vec;
 
-use crate::command::SEALED;
 use crate::config::Flaw;
 use crate::context::{Context, Origin, Request, StoredRequest};
 use crate::entry::Forwarded;
@@ -212,7 +210,7 @@ fn name_of(command: Option<&StoredRequest>) -> Option<Forwarded> {
 fn outcome(kept: Option<&(Answers, bool)>, write: Forwarded) -> Option<Outcome> {
     let (answers, is_complete) = kept?;
     match answers.answer(write.node, write.sequence) {
-        Some(reply) => Some((reply != format!("-{SEALED}\r\n").as_bytes()).then_some(reply)),
+        Some(reply) => Some(Some(reply)),
         None => (*is_complete && !answers.has_applied(write)).then_some(None),
     }
 }

@@ -46,8 +46,10 @@ pub(crate) enum Seen {
     LaterWrite,
     /// Its connection has a later command, and an earlier release or a second fault is involved.
     LaterCommandLost,
-    /// Its node had outdated partitions, or a leader had a seal.
+    /// Its node had outdated partitions.
     Switch,
+    /// A leader had a seal.
+    Seal,
     /// The locks of one batch have lasted for the whole patience.
     StuckLocks,
     /// The ring closes a keyspace, or has done so.
@@ -67,14 +69,14 @@ pub(crate) enum Seen {
 const TRANSIENT: [(&str, &[&[Seen]]); 16] = {
     use Seen::{
         EarlierOutage, Idle, KindChange, LaterCommandLost, LaterWrite, LongWait, MemoryLimit,
-        Outage, QueueError, RecordLost, StuckLocks, Switch, Unrepeatable,
+        Outage, QueueError, RecordLost, Seal, StuckLocks, Switch, Unrepeatable,
     };
     [
         ("has not asked for the next page", &[&[Idle]]),
         ("TRYAGAIN The backup has failed", &[&[Outage], &[Switch], &[MemoryLimit], &[LongWait]]),
         ("the key was written since", &[&[Outage, LaterWrite], &[LaterCommandLost]]),
         ("a later read went ahead", &[&[LaterCommandLost]]),
-        ("TRYAGAIN The keys move", &[&[Switch]]),
+        ("TRYAGAIN The keys move", &[&[Switch], &[Seal, LongWait]]),
         ("has locked the key", &[&[StuckLocks]]),
         ("TRYAGAIN The keyspace changes", &[&[KindChange]]),
         ("no memory for the reply", &[&[MemoryLimit]]),

@@ -62,17 +62,17 @@ fn names(entry: &[u8], dot: Dot) -> Result<bool, Malformed> {
 /// Visits the entries that a turn writes to the log.
 pub(super) fn each_written(out: &Outputs, mut visit: impl FnMut(PartitionId, Index, &[u8])) {
     // A long entry is a write of its own, between its head and its padding.
-    let mut runs: Vec<((FileId, u64), Cow<'_, [u8]>)> = Vec::new();
+    let mut runs: Vec<(FileId, u64, Cow<'_, [u8]>)> = Vec::new();
     for (op, bytes) in out.disk.steps() {
         let DiskOp::Write { file: file @ FileId::Segment(_), offset, .. } = *op else { continue };
         match runs.last_mut() {
-            Some(((of, start), run)) if (*of, *start + run.len() as u64) == (file, offset) => {
+            Some((of, start, run)) if (*of, *start + run.len() as u64) == (file, offset) => {
                 run.to_mut().extend_from_slice(bytes);
             }
-            _ => runs.push(((file, offset), bytes.into())),
+            _ => runs.push((file, offset, bytes.into())),
         }
     }
-    for (_, run) in &runs {
+    for (.., run) in &runs {
         let mut reader = Reader::new(run);
         while take_record(&mut reader, &mut visit).is_ok() {}
     }

@@ -66,11 +66,14 @@ impl Resharding {
     /// Whether this command has to wait.
     #[inline]
     pub(in crate::engine) fn holds(
-        &self,
+        &mut self,
         client: ClientId,
         (spec, args): (&Spec, &Args<'_>),
         context: &Context<'_>,
     ) -> bool {
+        if self.rerouting.holds(client, context.sessions) {
+            return true;
+        }
         let spares = |pause: &Pause| {
             context.sessions.client(client).is_some_and(|it| pause.spares(it, context))
         };

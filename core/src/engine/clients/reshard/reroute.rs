@@ -29,10 +29,14 @@ impl Rerouting {
     /// Whether the next command of a client has to wait.
     #[inline]
     pub(in crate::engine) fn holds(&mut self, client: ClientId, sessions: &Sessions) -> bool {
-        !self.0.is_empty() && self.0.contains(&client) && {
-            self.0.retain(|id| sessions.client(*id).is_some_and(|it| it.unanswered() > 0));
-            self.0.contains(&client)
+        if self.0.is_empty() || !self.0.contains(&client) {
+            return false;
         }
+        let waits = sessions.client(client).is_some_and(|it| it.unanswered() > 0);
+        if !waits {
+            self.0.remove(&client);
+        }
+        waits
     }
 
     pub(in crate::engine) fn client_gone(&mut self, client: ClientId) {

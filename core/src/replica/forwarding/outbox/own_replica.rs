@@ -22,7 +22,7 @@ impl Outbox {
             // It withholds answers. So all commands are sent again, even if it remains the leader.
             self.target = None;
         }
-        self.awaits_own_log = false;
+        self.awaits_own_log = !self.queue.is_empty() && replica.store.is_sealed();
         if self.queue.is_empty() || !replica.serves() || replica.is_proposing() || replica.is_held()
         {
             return;
@@ -96,8 +96,10 @@ impl Outbox {
         context: &mut Context<'_>,
     ) {
         let is_own = node == context.config.node && sequence.life == context.life;
-        let reads = is_own.then(|| self.queue.reads_before(sequence.number));
-        let Some((attempt, ids)) = reads.flatten() else { return };
+        let Some(id) = is_own.then(|| self.queue.find(sequence.number)).flatten() else { return };
+        let client = self.queue.origin(id).and_then(Origin::client);
+        let reader = client.filter(|client| self.early.follows_read(*client, id, &self.queue));
+        let Some((attempt, ids)) = reader.and_then(|_| self.queue.reads_before(id)) else { return };
         let mut buffer = ArgsBuffer::default();
         let read = |id| {
             let reply =

@@ -88,8 +88,7 @@ impl Queue {
     /// The last attempt that has sent a write, and the open reads that its client has sent just
     /// before. All of them may see the state before that write. `None` if that could break their
     /// order: an earlier read is still open, or a later attempt may have shown one a newer state.
-    pub(crate) fn reads_before(&mut self, number: u64) -> Option<(u64, Vec<u64>)> {
-        let last = self.find(number)?;
+    pub(crate) fn reads_before(&self, last: u64) -> Option<(u64, Vec<u64>)> {
         let write = self.item(last).filter(|write| self.newest_read <= write.first_attempt)?;
         let earlier = (self.first..last).rev().filter_map(|id| Some((id, self.item(id)?)));
         let own = earlier.filter(|(_, item)| item.origin.client() == write.origin.client()).filter(
