@@ -64,10 +64,10 @@ fn a_pipeline_that_finds_no_leader_may_be_retried() {
 #[test]
 fn a_write_that_is_never_confirmed_keeps_its_connection() {
     for (lines, replies) in [
-        ("CLIENT ACK all; INCR a; EXISTS a", "+OK -UNKNOWN :1"),
+        ("CLIENT ACK all; INCR a; EXISTS a", "+OK -PARTIAL :1"),
         (
             "CLIENT ACK all; MULTI; INCR a; PING; EXEC; EXISTS a",
-            "+OK +OK +QUEUED +QUEUED -UNKNOWN :1",
+            "+OK +OK +QUEUED +QUEUED -PARTIAL :1",
         ),
     ] {
         let mut three = speaking(1);
