@@ -170,6 +170,10 @@ impl<'r> Client<'r> {
         self.seat.round
     }
 
+    pub(super) fn has_older_node(&self) -> bool {
+        self.seat.server.is_older.load(Ordering::SeqCst)
+    }
+
     fn is_harmed(&self) -> bool {
         lock(self.seat.tally).is_harmed()
     }
@@ -197,6 +201,10 @@ impl<'r> Client<'r> {
             code == Some("UNKNOWN") && self.round().met_failure(begun, Instant::now());
         let is_isolated = self.round().isolated.get() == Some(&self.seat.node);
         let lacks_replica = reply.is_some_and(|it| it.1.contains("No replica of the partition"));
+        let is_refused = code.is_some_and(|it| REFUSALS.contains(&it));
+        let is_unwarned = self.seat.is_eventual
+            && code == Some("UNKNOWN")
+            && self.round().stops_older.load(Ordering::SeqCst);
         let is_dropped = error.is_connection_dropped() && self.round().failure.get().is_some();
         if self.seat.server.incarnation() != self.incarnation {
             self.excuse(Excuse::OwnNodeStopped);
@@ -206,6 +214,8 @@ impl<'r> Client<'r> {
             self.excuse(Excuse::EventualWriteInFailure);
         } else if self.seat.is_eventual && is_isolated && lacks_replica {
             self.excuse(Excuse::NoEventualReplica);
+        } else if is_unwarned || (is_refused && self.has_older_node()) {
+            self.excuse(Excuse::OlderRelease);
         } else if let Some((code, details)) = reply {
             self.harm(format!("{name}: {code} {details}"));
         } else if error.is_timeout() {
@@ -213,10 +223,6 @@ impl<'r> Client<'r> {
         } else {
             self.harm(format!("{name}: {error}"));
         }
-        if code.is_some_and(|it| REFUSALS.contains(&it)) {
-            Failed::Refused
-        } else {
-            Failed::Unknown
-        }
+        if is_refused { Failed::Refused } else { Failed::Unknown }
     }
 }

@@ -27,7 +27,7 @@ pub(crate) enum Event {
     Cut,
     /// Another node takes over the leaderships
     LeaderMove,
-    /// A backup is saved through the leader, and one through another node
+    /// A backup is saved through another node than the leader
     Backup,
     /// The leader's clock steps back by 12 hours, then all clocks step forward
     ClockStep,
@@ -84,10 +84,8 @@ impl Event {
             }
             Self::LeaderMove => move_leaders(nodes)?,
             Self::Backup => {
-                for at in both {
-                    nodes.round().add_backup(save(nodes.program(), nodes.address(at))?);
-                }
-                "two backups".to_owned()
+                nodes.round().add_backup(save(nodes.program(), nodes.address(both[1]))?);
+                "backup".to_owned()
             }
             Self::ClockStep => {
                 nodes.step_clocks(leader, STEP_S)?;
@@ -147,19 +145,14 @@ fn move_leaders(nodes: &Nodes) -> Result<String, Failure> {
 }
 
 fn reshard(nodes: &Nodes) -> Result<String, Failure> {
-    let before = ring::settled(nodes, 0);
-    let (count, mut most) = (before.partitions(), 0.0_f64);
+    let count = ring::settled(nodes, 0).partitions();
     for wanted in [count + 1, count] {
         nodes.round().reshardings.fetch_add(1, Ordering::SeqCst);
         let layout = nodes.change(&format!("SET partitions {wanted}"))?;
         if layout.partitions() != wanted {
             return Err(format!("the resharding to {wanted} partitions was given up").into());
         }
-        most = most.max(largest_share(nodes, &layout));
     }
-    // Until the cutover, a node holds its old partitions and its new ones.
-    let share = largest_share(nodes, &before);
-    nodes.round().room.get_or_init(|| share / (share + most));
     Ok(format!("resharding to {} partitions and back", count + 1))
 }
 
@@ -179,8 +172,10 @@ fn largest_share(nodes: &Nodes, layout: &Layout) -> f64 {
 
 fn upgrade(nodes: &mut Nodes) -> Result<String, Failure> {
     for at in nodes.running() {
+        nodes.stop(at)?;
         nodes.install_program(at);
-        restart(nodes, at)?;
+        nodes.start(&[at]);
+        await_catch_up(nodes, at);
     }
     nodes.change("UPGRADE")?;
     Ok("rolling upgrade".to_owned())

@@ -8,6 +8,7 @@ pub(super) enum Excuse {
     EventualWriteInFailure,
     NoEventualReplica,
     FurtherCopies,
+    OlderRelease,
     WatchAcrossCutover,
 }
 
@@ -34,9 +35,13 @@ impl Excuse {
                 "EXEC returned nil for a WATCH that was open at the cutover of a resharding. A \
                  version is a place in one log, so the new partition cannot compare it."
             }
+            Self::OlderRelease => {
+                "In a rolling upgrade, a node of the older release refused a command, ended a pop \
+                 early, or stopped with an eventual write in flight. That release cannot change."
+            }
             Self::FurtherCopies => {
-                "A full cache evicted keys for the copies that a resharding or a drain puts on a \
-                 node. Both do not fit within its limit."
+                "A full cache evicted keys for the copies that a drain puts on the other \
+                 nodes. Both do not fit within its limit."
             }
         }
     }

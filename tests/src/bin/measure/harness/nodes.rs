@@ -5,6 +5,7 @@ use std::ops::Deref;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 use std::sync::Arc;
+use std::sync::atomic::Ordering;
 use std::time::{Duration, Instant};
 
 use driftless_tests::cluster::{Cluster, PATIENCE, binary, until};
@@ -120,6 +121,8 @@ impl Nodes {
     /// Stops a node by SIGTERM.
     pub(crate) fn stop(&mut self, at: usize) -> Result<(), Failure> {
         self.servers[at].set_serving(false);
+        let is_older = self.servers[at].is_older.load(Ordering::SeqCst);
+        self.round.stops_older.fetch_or(is_older, Ordering::SeqCst);
         match self.cluster.stop(at) {
             Some(0) => Ok(()),
             code => Err(format!("node {} stops with the exit code {code:?}", at + 1).into()),
@@ -175,6 +178,7 @@ impl Nodes {
     /// Gives a node the program under test for its next start.
     pub(super) fn install_program(&mut self, at: usize) {
         self.cluster.set_program(at, self.launch.program.path());
+        self.servers[at].is_older.store(false, Ordering::SeqCst);
     }
 
     pub(super) fn program(&self) -> &Path {
@@ -250,6 +254,7 @@ impl Nodes {
             self.set_flags(at, &format!("--node-num {} {flags} {}", at + 1, self.launch.flags));
             if let Some(older) = &self.launch.older {
                 self.cluster.set_program(at, older);
+                self.servers[at].is_older.store(true, Ordering::SeqCst);
             }
         }
         self.start(&all);
@@ -259,8 +264,8 @@ impl Nodes {
 
     fn reserve(&mut self) -> Result<usize, Failure> {
         let at = self.cluster.reserve();
-        self.install_program(at);
         self.servers.push(Server::new(self.address(at)));
+        self.install_program(at);
         let doors = [self.address(at), self.cluster_address(at), self.http_address(at)];
         if let Some(network) = &mut self.network {
             network.add(self.cluster.nodes_address(at), &doors)?;

@@ -11,13 +11,15 @@ use super::lock;
 /// A node as its clients see it.
 pub(super) struct Server {
     pub(super) address: SocketAddr,
+    /// Whether it runs the release before an upgrade.
+    pub(super) is_older: AtomicBool,
     /// Counts starts and stops, so it is odd while the node serves.
     changes: AtomicU64,
 }
 
 impl Server {
     pub(super) fn new(address: SocketAddr) -> Arc<Self> {
-        Arc::new(Self { address, changes: AtomicU64::new(0) })
+        Arc::new(Self { address, is_older: AtomicBool::new(false), changes: AtomicU64::new(0) })
     }
 
     /// A number that differs after each restart. `None` while the node is down.
@@ -44,6 +46,8 @@ pub(super) struct Round {
     pub(super) room: OnceLock<f64>,
     /// The number of reshardings that have begun.
     pub(super) reshardings: AtomicU64,
+    /// Whether a node of the older release was stopped.
+    pub(super) stops_older: AtomicBool,
     /// The backups that were saved.
     pub(super) backups: Mutex<Vec<Vec<u8>>>,
     is_over: AtomicBool,

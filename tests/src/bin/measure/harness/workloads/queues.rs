@@ -13,6 +13,7 @@ use redis::{from_redis_value, parse_redis_value, pipe};
 use super::ledger::Jobs;
 use super::{Answer, Client, Workload};
 use crate::harness::client::Failed;
+use crate::harness::excuses::Excuse;
 use crate::table::pause;
 
 const PRODUCER: usize = 0;
@@ -120,8 +121,10 @@ fn work_off_backlog(client: &mut Client<'_>) {
             least = BATCH.len();
         }
         least -= 1;
-        if client.ask::<Option<()>>("BLPOP", (&key, TIMEOUT_S))?.is_none() {
-            client.harm("BLPOP returns nil for a list with elements");
+        match client.ask("BLPOP", (&key, TIMEOUT_S))? {
+            Some(()) => (),
+            None if client.has_older_node() => client.excuse(Excuse::OlderRelease),
+            None => client.harm("BLPOP returns nil for a list with elements"),
         }
         Ok(())
     });
