@@ -23,6 +23,8 @@ use crate::table::pause;
 pub(super) const EVENTUAL_KEYSPACE: u8 = 1;
 /// The errors which promise that a command has no effect, now or later.
 const REFUSALS: [&str; 6] = ["TRYAGAIN", "CLUSTERDOWN", "NORETRY", "LOADING", "EXECABORT", "OOM"];
+/// The name of the pipeline that reads a key and then writes it.
+pub(super) const READ_BETWEEN_WRITES: &str = "INCR, GET, INCR";
 /// The pause after an error, and between two looks at a state.
 pub(super) const RETRY: Duration = Duration::from_millis(50);
 
@@ -196,26 +198,9 @@ impl<'r> Client<'r> {
         // The error of a pipeline holds those of its commands.
         let replies = error.clone().into_server_errors().unwrap_or_default();
         let reply = replies.first().map(|(_, it)| (it.code(), it.details().unwrap_or_default()));
-        let code = reply.map(|(code, _)| code);
-        let is_in_doubt =
-            code == Some("UNKNOWN") && self.round().met_failure(begun, Instant::now());
-        let is_isolated = self.round().isolated.get() == Some(&self.seat.node);
-        let lacks_replica = reply.is_some_and(|it| it.1.contains("No replica of the partition"));
-        let is_refused = code.is_some_and(|it| REFUSALS.contains(&it));
-        let is_unwarned = self.seat.is_eventual
-            && code == Some("UNKNOWN")
-            && self.round().stops_older.load(Ordering::SeqCst);
-        let is_dropped = error.is_connection_dropped() && self.round().failure.get().is_some();
-        if self.seat.server.incarnation() != self.incarnation {
-            self.excuse(Excuse::OwnNodeStopped);
-        } else if (name == "PUBLISH" && is_in_doubt) || (name == "SUBSCRIBE" && is_dropped) {
-            self.excuse(Excuse::MessageInFailure);
-        } else if self.seat.is_eventual && is_in_doubt {
-            self.excuse(Excuse::EventualWriteInFailure);
-        } else if self.seat.is_eventual && is_isolated && lacks_replica {
-            self.excuse(Excuse::NoEventualReplica);
-        } else if is_unwarned || (is_refused && self.has_older_node()) {
-            self.excuse(Excuse::OlderRelease);
+        let is_refused = reply.is_some_and(|(code, _)| REFUSALS.contains(&code));
+        if let Some(excuse) = self.excuse_for(name, begun, reply.unwrap_or_default(), error) {
+            self.excuse(excuse);
         } else if let Some((code, details)) = reply {
             self.harm(format!("{name}: {code} {details}"));
         } else if error.is_timeout() {
@@ -224,5 +209,36 @@ impl<'r> Client<'r> {
             self.harm(format!("{name}: {error}"));
         }
         if is_refused { Failed::Refused } else { Failed::Unknown }
+    }
+
+    /// `code` and `details` are empty unless the error is a reply.
+    fn excuse_for(
+        &self,
+        name: &str,
+        begun: Instant,
+        (code, details): (&str, &str),
+        error: &RedisError,
+    ) -> Option<Excuse> {
+        let Seat { round, node, is_eventual, .. } = *self.seat;
+        let in_failure = round.met_failure(begun, Instant::now());
+        let in_upgrade = round.stops_older.load(Ordering::SeqCst);
+        let lacks_value = in_upgrade || (in_failure && round.is_sharded.load(Ordering::SeqCst));
+        let is_isolated = round.isolated.get() == Some(&node);
+        let is_dropped = error.is_connection_dropped() && round.failure.get().is_some();
+        Some(match (name, code) {
+            _ if self.seat.server.incarnation() != self.incarnation => Excuse::OwnNodeStopped,
+            ("PUBLISH", "UNKNOWN") if in_failure => Excuse::MessageInFailure,
+            ("SUBSCRIBE" | "PSUBSCRIBE", "") if is_dropped => Excuse::MessageInFailure,
+            (_, "UNKNOWN") if is_eventual && in_failure => Excuse::EventualWriteInFailure,
+            (_, "UNKNOWN") if is_eventual && in_upgrade => Excuse::OlderRelease,
+            _ if is_eventual && is_isolated && details.contains("No replica of the partition") => {
+                Excuse::NoEventualReplica
+            }
+            (READ_BETWEEN_WRITES, _) if lacks_value && details.contains("was written since") => {
+                Excuse::OvertakenRead
+            }
+            _ if REFUSALS.contains(&code) && self.has_older_node() => Excuse::OlderRelease,
+            _ => return None,
+        })
     }
 }

@@ -5,6 +5,7 @@
 pub(super) enum Excuse {
     OwnNodeStopped,
     MessageInFailure,
+    OvertakenRead,
     EventualWriteInFailure,
     NoEventualReplica,
     FurtherCopies,
@@ -22,6 +23,10 @@ impl Excuse {
             Self::MessageInFailure => {
                 "A message was in flight when a node was killed, paused or cut off. Messages are \
                  not stored, so PUBLISH gets UNKNOWN, or a subscriber misses it or is disconnected."
+            }
+            Self::OvertakenRead => {
+                "A read was pipelined before a write of its key, and its reply was lost with the \
+                 leader. A node without a replica, or in an upgrade, cannot recover the old value."
             }
             Self::EventualWriteInFailure => {
                 "An eventual write got UNKNOWN when a node was killed, paused or cut off. Only the \

@@ -20,6 +20,8 @@ use super::{Event, clocks};
 use crate::Failure;
 use crate::table::pause;
 
+/// The default replication factor.
+const REPLICAS: usize = 3;
 /// The least time for which a node stays dead, paused or cut off.
 const AWAY: Duration = Duration::from_secs(2);
 
@@ -131,7 +133,7 @@ impl Nodes {
 
     /// Kills nodes, as `kill -9` does.
     pub(crate) fn kill(&mut self, nodes: &[usize]) {
-        self.round.failure.get_or_init(Instant::now);
+        self.record_failure();
         for &at in nodes {
             self.servers[at].set_serving(false);
         }
@@ -143,7 +145,7 @@ impl Nodes {
     /// Cuts a node off from the others until they have taken over. Its clients stay connected.
     pub(crate) fn cut(&self, at: usize) {
         let network = self.network.as_ref().expect("the launch has named this event");
-        self.round.failure.get_or_init(Instant::now);
+        self.record_failure();
         self.round.isolated.get_or_init(|| at);
         network.isolate(Some(at));
         self.await_failover(at);
@@ -152,7 +154,7 @@ impl Nodes {
 
     /// Suspends a node until the others have taken over.
     pub(super) fn suspend(&self, at: usize) {
-        self.round.failure.get_or_init(Instant::now);
+        self.record_failure();
         self.round.isolated.get_or_init(|| at);
         self.signal(at, Signal::STOP);
         self.await_failover(at);
@@ -241,6 +243,11 @@ impl Nodes {
         let log = self.log(at);
         let last: Vec<_> = log.lines().skip(log.lines().count().saturating_sub(6)).collect();
         Err(format!("node {} has ended:\n{}", at + 1, last.join("\n")).into())
+    }
+
+    fn record_failure(&self) {
+        self.round.is_sharded.store(self.len() > REPLICAS, Ordering::SeqCst);
+        self.round.failure.get_or_init(Instant::now);
     }
 
     fn found(&mut self) -> Result<(), Failure> {

@@ -48,6 +48,8 @@ pub(super) struct Round {
     pub(super) reshardings: AtomicU64,
     /// Whether a node of the older release was stopped.
     pub(super) stops_older: AtomicBool,
+    /// Whether there are more nodes than a partition has replicas.
+    pub(super) is_sharded: AtomicBool,
     /// The backups that were saved.
     pub(super) backups: Mutex<Vec<Vec<u8>>>,
     is_over: AtomicBool,

@@ -6,6 +6,7 @@ use redis::pipe;
 
 use super::ledger::Counts;
 use super::{Answer, Client, Workload};
+use crate::harness::client::READ_BETWEEN_WRITES;
 
 /// Counters of each client: enough to reach most partitions.
 const KEYS: usize = 32;
@@ -48,7 +49,7 @@ impl Workload for Counters {
                 return answer.map(drop);
             }
             let answer: Answer<[u64; 3]> =
-                client.send("INCR, GET, INCR", pipe().incr(key, 1).get(key).incr(key, 1));
+                client.send(READ_BETWEEN_WRITES, pipe().incr(key, 1).get(key).incr(key, 1));
             self.record(client, key, answer.map(|it| it[0]));
             if let (Ok([_, read, _]), false) = (answer, self.is_eventual) {
                 self.counts.observe(client, key, read);
