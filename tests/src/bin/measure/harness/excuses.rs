@@ -5,9 +5,11 @@
 pub(super) enum Excuse {
     OwnNodeStopped,
     MessageInFailure,
+    OvertakenRead,
     EventualWriteInFailure,
     NoEventualReplica,
     FurtherCopies,
+    OlderRelease,
     WatchAcrossCutover,
 }
 
@@ -22,6 +24,10 @@ impl Excuse {
                 "A message was in flight when a node was killed, paused or cut off. Messages are \
                  not stored, so PUBLISH gets UNKNOWN, or a subscriber misses it or is disconnected."
             }
+            Self::OvertakenRead => {
+                "A read was pipelined before a write of its key, and its reply was lost with the \
+                 leader. A node without a replica, or in an upgrade, cannot recover the old value."
+            }
             Self::EventualWriteInFailure => {
                 "An eventual write got UNKNOWN when a node was killed, paused or cut off. Only the \
                  replica that took it knows its outcome, and a second try could count twice."
@@ -34,9 +40,13 @@ impl Excuse {
                 "EXEC returned nil for a WATCH that was open at the cutover of a resharding. A \
                  version is a place in one log, so the new partition cannot compare it."
             }
+            Self::OlderRelease => {
+                "In a rolling upgrade, a node of the older release refused a command, ended a pop \
+                 early, or stopped with an eventual write in flight. That release cannot change."
+            }
             Self::FurtherCopies => {
-                "A full cache evicted keys for the copies that a resharding or a drain puts on a \
-                 node. Both do not fit within its limit."
+                "A full cache evicted keys for the copies that a drain puts on the other \
+                 nodes. Both do not fit within its limit."
             }
         }
     }

@@ -5,6 +5,7 @@ use std::ops::Deref;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 use std::sync::Arc;
+use std::sync::atomic::Ordering;
 use std::time::{Duration, Instant};
 
 use driftless_tests::cluster::{Cluster, PATIENCE, binary, until};
@@ -19,6 +20,8 @@ use super::{Event, clocks};
 use crate::Failure;
 use crate::table::pause;
 
+/// The default replication factor.
+const REPLICAS: usize = 3;
 /// The least time for which a node stays dead, paused or cut off.
 const AWAY: Duration = Duration::from_secs(2);
 
@@ -120,6 +123,8 @@ impl Nodes {
     /// Stops a node by SIGTERM.
     pub(crate) fn stop(&mut self, at: usize) -> Result<(), Failure> {
         self.servers[at].set_serving(false);
+        let is_older = self.servers[at].is_older.load(Ordering::SeqCst);
+        self.round.stops_older.fetch_or(is_older, Ordering::SeqCst);
         match self.cluster.stop(at) {
             Some(0) => Ok(()),
             code => Err(format!("node {} stops with the exit code {code:?}", at + 1).into()),
@@ -128,7 +133,7 @@ impl Nodes {
 
     /// Kills nodes, as `kill -9` does.
     pub(crate) fn kill(&mut self, nodes: &[usize]) {
-        self.round.failure.get_or_init(Instant::now);
+        self.record_failure();
         for &at in nodes {
             self.servers[at].set_serving(false);
         }
@@ -140,7 +145,7 @@ impl Nodes {
     /// Cuts a node off from the others until they have taken over. Its clients stay connected.
     pub(crate) fn cut(&self, at: usize) {
         let network = self.network.as_ref().expect("the launch has named this event");
-        self.round.failure.get_or_init(Instant::now);
+        self.record_failure();
         self.round.isolated.get_or_init(|| at);
         network.isolate(Some(at));
         self.await_failover(at);
@@ -149,7 +154,7 @@ impl Nodes {
 
     /// Suspends a node until the others have taken over.
     pub(super) fn suspend(&self, at: usize) {
-        self.round.failure.get_or_init(Instant::now);
+        self.record_failure();
         self.round.isolated.get_or_init(|| at);
         self.signal(at, Signal::STOP);
         self.await_failover(at);
@@ -175,6 +180,7 @@ impl Nodes {
     /// Gives a node the program under test for its next start.
     pub(super) fn install_program(&mut self, at: usize) {
         self.cluster.set_program(at, self.launch.program.path());
+        self.servers[at].is_older.store(false, Ordering::SeqCst);
     }
 
     pub(super) fn program(&self) -> &Path {
@@ -239,6 +245,11 @@ impl Nodes {
         Err(format!("node {} has ended:\n{}", at + 1, last.join("\n")).into())
     }
 
+    fn record_failure(&self) {
+        self.round.is_sharded.store(self.len() > REPLICAS, Ordering::SeqCst);
+        self.round.failure.get_or_init(Instant::now);
+    }
+
     fn found(&mut self) -> Result<(), Failure> {
         let count = self.launch.nodes;
         let all = (0..count).map(|_| self.reserve()).collect::<Result<Vec<_>, _>>()?;
@@ -250,6 +261,7 @@ impl Nodes {
             self.set_flags(at, &format!("--node-num {} {flags} {}", at + 1, self.launch.flags));
             if let Some(older) = &self.launch.older {
                 self.cluster.set_program(at, older);
+                self.servers[at].is_older.store(true, Ordering::SeqCst);
             }
         }
         self.start(&all);
@@ -259,8 +271,8 @@ impl Nodes {
 
     fn reserve(&mut self) -> Result<usize, Failure> {
         let at = self.cluster.reserve();
-        self.install_program(at);
         self.servers.push(Server::new(self.address(at)));
+        self.install_program(at);
         let doors = [self.address(at), self.cluster_address(at), self.http_address(at)];
         if let Some(network) = &mut self.network {
             network.add(self.cluster.nodes_address(at), &doors)?;
