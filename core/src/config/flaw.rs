@@ -130,6 +130,8 @@ pub enum Flaw {
     UntilSplitsTransactions,
     /// A change of the number of engines drops the votes.
     NewEnginesForgetVotes,
+    /// A restarted follower takes the last stamp of an idle log for the present time.
+    IdleTimeLost,
 }
 
 impl Flaw {

@@ -24,8 +24,6 @@ pub(crate) struct Leading {
     pub(crate) inherited: Index,
     /// The own entries that are not committed yet, and when they were made.
     created: VecDeque<(Index, Instant)>,
-    /// When this leader appended the last entry.
-    proposed_at: Instant,
     /// When the newest committed own entry was made: the lease begins there.
     pub(super) lease_from: Option<Instant>,
     /// The leases of earlier leaders are over by then: this leader commits nothing before.
@@ -63,7 +61,6 @@ impl Leading {
             opening: true,
             inherited: last,
             created: VecDeque::new(),
-            proposed_at: now,
             lease_from: None,
             hold_until,
             round: 0,
@@ -144,7 +141,7 @@ impl Raft {
         let leading = self.leading.as_mut().expect("a leader knows its followers");
         leading.opening = false;
         leading.created.push_back((index, context.now));
-        leading.proposed_at = context.now;
+        self.proposed_at = context.now;
         index
     }
 
@@ -390,7 +387,7 @@ impl Raft {
             round,
             reply: asks,
             heal: Index(0),
-            age: self.leading.as_ref().map_or(Span(0), |leading| now.since(leading.proposed_at)),
+            age: now.since(self.proposed_at),
             entries: &[],
         }
     }

@@ -138,6 +138,8 @@ pub(crate) struct Raft {
     campaign_at: Option<Instant>,
     /// When the newest entry of another leader arrived here, or this process began.
     foreign_at: Instant,
+    /// When it last appended an entry as a leader.
+    proposed_at: Instant,
     following: follow::Following,
     bootstrap: bootstrap::Bootstrap,
     electing: election::Electing,
@@ -189,6 +191,7 @@ impl Raft {
             has_readers: false,
             campaign_at: None,
             foreign_at: now,
+            proposed_at: now,
             following: follow::Following::default(),
             bootstrap: bootstrap::Bootstrap::default(),
             electing: election::Electing::default(),

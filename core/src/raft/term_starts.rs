@@ -9,7 +9,6 @@ use alloc::vec::Vec;
 use crate::ids::{Index, NodeId, Term};
 use crate::message::{self, AppendEntries};
 use crate::raft::{Context, Raft};
-use crate::time::Span;
 
 /// Terms whose first entries are kept. Few elections fit into the time that a client waits.
 const KEPT: usize = 4;
@@ -55,11 +54,11 @@ impl Raft {
                 term: self.term,
                 previous,
                 previous_term,
-                commit: previous.next(),
+                commit: self.commit,
                 round: 0,
                 reply: false,
                 heal: Index(0),
-                age: Span(0),
+                age: context.now.since(self.proposed_at),
                 entries: &[],
             };
             let buffer = context.sends.buffer(to.0);

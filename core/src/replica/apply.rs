@@ -228,8 +228,8 @@ impl Replica {
         self.note_cost(from, place, context);
     }
 
-    /// A write is applied next. Answers the earlier reads of its client that have lost their leader,
-    /// because no other one could repeat them afterwards.
+    /// A write is applied next. Answers the earlier reads of its client that have lost their
+    /// leader, because no other one could repeat them afterwards.
     #[inline(always)]
     fn answer_earlier_reads(
         &mut self,

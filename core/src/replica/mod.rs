@@ -46,7 +46,7 @@ use alloc::collections::{BTreeMap, VecDeque};
 use alloc::vec::Vec;
 
 use crate::bytes::{Malformed, Reader};
-use crate::config::planted;
+use crate::config::{Flaw, planted};
 use crate::context::{Context, Origin, Receiver};
 use crate::entry;
 use crate::ids::{Epoch, Index, NodeId, PartitionId, Term};
@@ -300,7 +300,13 @@ impl Replica {
         }
         self.raft.on_append(from, append, &mut context.raft())?;
         if self.raft.is_led_by(from) {
-            self.log_clock.follow(self.last_stamp(), append.age, context.now.mono);
+            let age = if Flaw::IdleTimeLost.active(context.flaw) { Span(0) } else { append.age };
+            if append.commit <= self.raft.log.last() {
+                self.log_clock.follow(self.last_stamp(), age, context.now.mono);
+            } else {
+                // The age is that of a later entry.
+                self.log_clock.replace(self.last_stamp(), context.now.mono);
+            }
             self.catch_up.hear(append.commit, last, context);
         }
         Ok(())

@@ -48,7 +48,7 @@ pub(super) struct Recalled {
     is_due: bool,
 }
 
-/// `None` unless a client of this node has sent the command. Engines repeat their own by themselves.
+/// `None` unless a client of this node has sent the command. Engines repeat their own.
 fn place_of(origin: Origin) -> Option<Place> {
     let ticket = origin.ticket().filter(|ticket| ticket.client != ENGINE)?;
     Some((origin.client()?, ticket.sequence, ticket.part))
@@ -107,8 +107,8 @@ impl Recalled {
             && self.add(request, context)
     }
 
-    /// Gives the outbox the commands of the clients that have no write in the log. They fail if they have
-    /// waited too long, or their client has left: it may have written newer values elsewhere since.
+    /// Gives the outbox the commands of the clients that have no write in the log. They fail if
+    /// they are too old, or their client has left: it may have written newer values since.
     #[cold]
     pub(super) fn pass_on(
         &mut self,

@@ -93,6 +93,7 @@ const WITNESSES: &[Witness] = &[
     witness!(ExportIgnoresStandIns, "ExportFits", "export_warns_without_a_stand_in"),
     witness!(UntilSplitsTransactions, "ExportFits", "export_until_keeps_a_transaction_whole"),
     witness!(NewEnginesForgetVotes, "TermMonotonic", "engines_change_with_all_promises"),
+    witness!(IdleTimeLost, "AsDocumented", "a_rolling_restart_keeps_ttls"),
 ];
 
 thread_local! {

@@ -242,7 +242,9 @@ impl Heartbeats {
         }
         context.peers.some_skip_syncs |= heartbeat.skips_syncs;
         context.peers.note_links(from, heartbeat.direct, heartbeat.unlinked);
-        context.peers.clock(from, heartbeat.wall, now);
+        if restarted || !is_delayed(from, &heartbeat, context) {
+            context.peers.clock(from, heartbeat.wall, now);
+        }
         if restarted && known != Life(0) {
             context.out.events.push(Event::PeerRestarted { node: from });
         }
@@ -293,4 +295,12 @@ fn patience(peer: &Peer, context: &Context<'_>) -> Span {
 fn link_patience(context: &Context<'_>) -> Span {
     let timing = &context.config.timing;
     Span((timing.heartbeat_every.0 * 2).min(timing.election_timeout.0))
+}
+
+/// Whether a heartbeat seems to have waited out a cut. Its time would look like a clock step.
+fn is_delayed(from: NodeId, heartbeat: &Heartbeat<'_>, context: &Context<'_>) -> bool {
+    let (peers, now, timing) = (&*context.peers, context.now.mono, &context.config.timing);
+    let lag = peers.wall_of(from, now).map_or(0, |known| known.0.saturating_sub(heartbeat.wall.0));
+    lag > timing.heartbeat_every.as_millis()
+        && peers.peer(from).is_some_and(|it| now.since(it.changed_at) < timing.heartbeat_every)
 }
