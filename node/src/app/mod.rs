@@ -237,10 +237,8 @@ fn serve(
         let kept = kept.map(|(flags, _)| Settings::check_founded(&flags));
         return config::print(&kept.unwrap_or_else(|| Settings::check(&flags))?, &extras);
     }
-    let runtime = tokio::runtime::Builder::new_current_thread()
-        .enable_all()
-        .build()
-        .map_err(NodeError::system("starting"))?;
+    let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();
+    let runtime = runtime.map_err(NodeError::system("starting"))?;
     let context = runtime.enter();
     let mut stop = pin!(signals::of_node().map_err(NodeError::system("listening to signals"))?);
     let (settings, joined) = if let Some((flags, membership)) = kept {

@@ -2,6 +2,7 @@
 
 use driftless_core::command::Scope;
 use driftless_core::command::spec::flag;
+use driftless_core::config::Limits;
 use driftless_core::ring::{Ack, Level};
 
 use crate::check::error_fits::{self, Seen};
@@ -87,6 +88,11 @@ impl Clients<'_> {
             }
             Seen::MemoryLimit => {
                 options.pressure.is_some() || within_budget::applies(&options.limits)
+            }
+            Seen::FullQueue => {
+                let Limits { waiting_reads, waiting_bytes, uncommitted_bytes, .. } = options.limits;
+                (waiting_reads <= 2 || waiting_bytes.min(uncommitted_bytes) <= 4 << 10)
+                    && self.connections.clients.iter().any(|it| it.answered_at > pending.since)
             }
             Seen::Unrepeatable => state.listens || state.has(role::CACHES | role::MODELLED),
             Seen::QueueError => {

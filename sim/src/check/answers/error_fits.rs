@@ -56,6 +56,8 @@ pub(crate) enum Seen {
     KindChange,
     /// Its node has lost the entry or the number of a write, and no other node could tell it more.
     RecordLost,
+    /// A few commands fill the queues of a leader, and other clients were served meanwhile.
+    FullQueue,
     /// Clients have a limit of memory.
     MemoryLimit,
     /// It is of a kind that is never repeated: a message, or a command of a subscriber.
@@ -68,8 +70,8 @@ pub(crate) enum Seen {
 /// of which one must be complete. The first row that matches counts.
 const TRANSIENT: [(&str, &[&[Seen]]); 16] = {
     use Seen::{
-        EarlierOutage, Idle, KindChange, LaterCommandLost, LaterWrite, LongWait, MemoryLimit,
-        Outage, QueueError, RecordLost, Seal, StuckLocks, Switch, Unrepeatable,
+        EarlierOutage, FullQueue, Idle, KindChange, LaterCommandLost, LaterWrite, LongWait,
+        MemoryLimit, Outage, QueueError, RecordLost, Seal, StuckLocks, Switch, Unrepeatable,
     };
     [
         ("has not asked for the next page", &[&[Idle]]),
@@ -83,7 +85,7 @@ const TRANSIENT: [(&str, &[&[Seen]]); 16] = {
         ("TRYAGAIN The ring cannot raise", &[&[EarlierOutage]]),
         ("still being founded", &[&[EarlierOutage]]),
         ("TRYAGAIN", &[&[LongWait, Outage]]),
-        ("CLUSTERDOWN", &[&[LongWait, Outage], &[LongWait, MemoryLimit]]),
+        ("CLUSTERDOWN", &[&[LongWait, Outage], &[LongWait, MemoryLimit], &[LongWait, FullQueue]]),
         ("LOADING", &[&[EarlierOutage]]),
         ("UNKNOWN The leader was lost", &[&[Outage], &[Switch]]),
         ("UNKNOWN The outcome", &[&[RecordLost], &[MemoryLimit], &[Unrepeatable, EarlierOutage]]),

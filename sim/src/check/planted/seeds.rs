@@ -91,7 +91,7 @@ pub(super) const GENERAL: &[Planted] = table! {
          leaders that crash just after a commit";
     ReplyBeforeCommit: ReplyMatchesCommit Linearizable,
         "any write with delays; the harm needs a leader that dies just after an append";
-    RefusalForgotten: ExactlyOnce Linearizable Liveness Converged,
+    RefusalForgotten: AsModelled ExactlyOnce Linearizable Liveness Converged,
         "forwarding nodes, and a leader that refuses some writes of an attempt but accepts later \
          ones";
     NoRelay: Liveness,
