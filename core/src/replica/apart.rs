@@ -170,8 +170,9 @@ impl Replica {
         cold_path();
         let write = self.long_commands.running.as_ref().map(|running| running.waiter.origin);
         let mut running: Vec<Origin> = self.reads.running().chain(write).collect();
-        // A node cannot repeat a PUBLISH that waits here for the end of earlier leases.
-        if self.raft.lease_age(context.now.mono).is_none() {
+        // A node cannot repeat a PUBLISH that waits here for earlier leases, or for subscribers.
+        let now = context.now.mono;
+        if self.raft.lease_age(now).is_none() || self.channels.awaits_subscribers(now) {
             running.extend(self.channels.origins());
         }
         self.long_commands.report_at = (!running.is_empty())

@@ -192,7 +192,8 @@ impl Replica {
             if !self.channels.awaits_subscribers(now) {
                 self.publish_events(context);
             }
-        } else if !waiting.is_empty() {
+        }
+        if !waiting.is_empty() && (!settled || self.channels.awaits_subscribers(now)) {
             self.long_commands.plan_report(context);
         }
         let lease = context.config.reads == Reads::Lease && self.raft.lease_holds(&context.raft());

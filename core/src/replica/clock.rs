@@ -6,7 +6,8 @@
 //! * The leader translates the Unix times in commands and answers, by the median of all clocks.
 //! * It notes the offset to its own wall clock in the log. After a restart, only a wall clock can
 //!   tell how much time has passed, and the offset keeps that from undoing the protection.
-//! * Once nothing has a deadline, the log jumps forward to the wall clock, or waits for it.
+//! * Once nothing has a deadline, the log jumps forward to the wall clock, or waits for it. One
+//!   that has had streams or scripts never does.
 
 use alloc::vec::Vec;
 use core::hint::cold_path;
@@ -68,7 +69,7 @@ impl Replica {
         let is_current = self.raft.leads() && self.applied == self.raft.log.last();
         // A piece may bring deadlines that count from the time of its locks.
         let is_free = self.store.next_deadline().is_none() && !self.store.has_locks();
-        if is_current && is_free && !self.is_resharded(context) {
+        if is_current && is_free && !self.keeps_pace(context) {
             return self.log_clock.nearest(now.wall);
         }
         if self.log_clock.is_running() {
@@ -89,6 +90,12 @@ impl Replica {
     /// A resharding relies on the differences between its logs, so none of them may jump.
     fn is_resharded(&self, context: &Context<'_>) -> bool {
         context.ring.reshard().is_some() && self.id != PartitionId::RING
+    }
+
+    /// Whether spans of its time matter even without deadlines. Idle times of streams and the clock
+    /// of scripts do, and the first such write sets the retention.
+    fn keeps_pace(&self, context: &Context<'_>) -> bool {
+        self.store.retention().is_some() || self.is_resharded(context)
     }
 
     /// The last offset in the log, applied or not. Each is the first operation of its entry.
@@ -132,7 +139,7 @@ impl Replica {
     pub(super) fn note_offset(&mut self, context: &mut Context<'_>) {
         self.noting.lacks_level = false;
         let noted = self.store.offset();
-        let matters = noted.is_some() || self.is_resharded(context);
+        let matters = noted.is_some() || self.keeps_pace(context);
         if !matters && !self.store.may_expire() {
             return;
         }

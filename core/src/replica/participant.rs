@@ -278,6 +278,8 @@ pub(super) fn serve(replica: &mut Replica, context: &mut Context<'_>) {
     };
     if is_sound && let Some(Locked { since, .. }) = own.locked.take_if(is_outdated) {
         own.locked = applied.map(|it| Locked::new(Some(it.batch), it.keys.0.to_vec(), since));
+        // Only now can it ask for their end, so commands wait a whole patience for that.
+        own.locked.iter_mut().for_each(|locked| locked.since = now);
         own.has_fewer_locks = true;
     }
     if let Some(locked) = own.locked.as_mut().filter(|locked| locked.remind_at <= now) {

@@ -144,6 +144,8 @@ impl Replica {
             return;
         }
         if Retention::concerns(spec) {
+            // Ids of entries and the Unix times of scripts go by the offset in the log.
+            self.note_offset(context);
             self.update_retention(context);
         }
         let is_dated = command::may_name_moment(spec, args);

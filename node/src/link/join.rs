@@ -106,7 +106,10 @@ impl Newcomer {
             return answers.iter().all(|it| it.node != self.settings.node)
                 && answers.iter().any(|it| Some(it.shared.total_nodes) == founders);
         }
+        // Without the setting, the count comes from the peers, which a joining node lists too.
+        let is_beyond = answers.iter().any(|it| it.shared.total_nodes < self.settings.node.0);
         founders.is_some_and(|founders| self.settings.node.0 <= founders)
+            && (self.flags.total_nodes.is_some() || !is_beyond)
     }
 
     /// The settings of a founder, which follows an earlier one if it has found any.
