@@ -60,7 +60,7 @@ impl Clients<'_> {
         }
     }
 
-    /// Why a blocked client of a node may have waited until its timeout, although an element was there.
+    /// Why a blocked client of a node may have timed out, although an element was there.
     fn excuse_timeout(&self, node: usize, missed: &Missed) -> Option<Excuse> {
         let (machines, since) = (&*self.machines, missed.began.minus_ms(RECOVERS_MS));
         let has_had = |millis| missed.ready.plus_ms(millis) <= missed.until;

@@ -483,9 +483,8 @@ fn is_any_full(
         | Scope::Scan
         | Scope::Subscribe(_)
         | Scope::Unsubscribe(_) => {
-            let is_eventual = |id| context.ring.is_eventual(id);
             let asks =
-                |id| spec.id == FLUSHALL || is_eventual(id) == is_eventual(partitioning.first());
+                |id| partitioning.has(id) || spec.id == FLUSHALL && context.ring.is_eventual(id);
             partitions.iter().any(|partition| asks(partition.id) && full(partition.id))
         }
         _ if spec.only_key().is_some() && home.is_some() => home.is_some_and(full),

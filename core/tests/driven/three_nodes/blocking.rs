@@ -65,16 +65,17 @@ fn the_client_that_has_waited_longest_is_first() {
 }
 
 #[test]
-fn the_time_ends_with_nil_and_without_an_entry() {
+fn the_time_ends_with_nil_at_the_cost_of_a_read() {
     for at in 0..3 {
         let mut three = started(1);
         let before = log_end(&three);
         three.command(at, &["BRPOP", "l", "0.7"]);
         three.run(690 * MS);
         assert_eq!(three.answers(at), "");
+        assert_eq!(log_end(&three), before, "who waits costs no entry");
         three.run(20 * MS);
         assert_eq!(three.answers(at), NIL);
-        assert_eq!(log_end(&three), before, "who waits costs no entry");
+        assert_eq!(log_end(&three), before + 1, "the last look renews the lease, as any read does");
         assert_eq!(three.ask(at, &["BLPOP", "l", "x"]).get(..4), Some("-ERR"));
         assert_eq!(three.ask(at, &["SET", "s", "v"]), "+OK\r\n");
         assert_eq!(three.ask(at, &["BLPOP", "l", "s", "0"]).get(..10), Some("-WRONGTYPE"));

@@ -138,5 +138,5 @@ fn a_read_whose_reply_is_lost_does_not_see_more_than_the_next_one() {
         three.run(5 * MS);
     }
     send(&mut three, leads, "SET a 1");
-    assert_eq!(codes(&mut three, at, "PING"), "-TRYAGAIN :0 +PONG");
+    assert_eq!(codes(&mut three, at, "PING"), ":1 :1 +PONG");
 }

@@ -40,6 +40,11 @@ impl Entries {
         self.recent.retain(|(index, _)| *index <= self.durable);
     }
 
+    /// Its disk counts as lost. A node that is cut off for good goes on logging.
+    pub(super) fn lose(&mut self) {
+        *self = Self { bytes: self.bytes, ..Self::default() };
+    }
+
     /// Whether a durable entry behind the last whole turn has a dot.
     pub(super) fn has_saved(&self, dot: Dot) -> bool {
         let mut saved = self.recent.iter().filter(|(index, _)| *index <= self.durable);

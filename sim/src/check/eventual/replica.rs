@@ -161,7 +161,7 @@ impl Replica {
     pub(super) fn clear(&mut self, at: Moment) {
         self.stop(at);
         self.removed.clear();
-        (self.entries, self.merged_at) = <_>::default();
+        self.entries.lose();
         self.cleared_at = Some(at);
         self.on_disk = self.passed;
     }

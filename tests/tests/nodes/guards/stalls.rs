@@ -140,6 +140,7 @@ fn status_names_a_cutover_without_the_majority_of_the_ring() {
     let flags = ["--partitions=1", "--probe-ms=200", "--election-timeout-ms=10s", "--lease-ms=400"];
     let mut cluster = Cluster::start(4, &flags);
     write(&cluster, 0);
+    await_founded(&cluster);
     ring::change(&cluster, &["drain", "4"]);
     // The pause waits for this member, until it is missed.
     signal(&cluster, 3, "-STOP");

@@ -26,7 +26,8 @@ pub(super) struct Cache {
 
 impl Cache {
     pub(super) fn new(capacity: Option<usize>, is_eventual: bool) -> Self {
-        let pages = capacity.unwrap_or(UNLIMITED_BYTES) / PAGE_BYTES;
+        // A limited cache is offered more pages than fit.
+        let pages = capacity.map_or(UNLIMITED_BYTES, |bytes| bytes * 3 / 2) / PAGE_BYTES;
         let keys = (0..pages).map(|page| format!("page:{page:05}")).collect();
         Self { keys, is_limited: capacity.is_some(), is_eventual, held: 0 }
     }
