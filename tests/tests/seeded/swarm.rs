@@ -1,6 +1,7 @@
 //! Plays a few hundred seeds of the simulator. `driftless-sim swarm` plays many more.
 
 use std::collections::BTreeMap;
+use std::ops::Range;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::mpsc::{RecvTimeoutError, channel};
@@ -14,16 +15,17 @@ use driftless_sim::rows::RowCounts;
 use driftless_sim::run::{Outcome, run};
 
 const SEEDS: u64 = driftless_sim::meetings::ENOUGH_SEEDS;
+/// Seeds that are added at a time, until each command was applied.
+const MORE: u64 = 25;
 /// Seeds that are played twice.
 const TWICE: u64 = 20;
 /// If no seed ends within this time, one never will. Most take a fraction of a second.
 const TIME_LIMIT: Duration = Duration::from_mins(4);
 
-/// Plays the seeds from 0 on, on all cores. Returns their outcomes in order. Panics if a seed does
-/// not end.
-fn play(count: u64) -> Vec<Outcome> {
+/// Plays seeds on all cores. Returns their outcomes in order. Panics if a seed does not end.
+fn play(Range { start, end }: Range<u64>) -> Vec<Outcome> {
     let begun = Instant::now();
-    let next = Arc::new(AtomicU64::new(0));
+    let next = Arc::new(AtomicU64::new(start));
     let (sender, receiver) = channel();
     for _ in 0..thread::available_parallelism().map_or(1, Into::into) {
         let (next, sender) = (Arc::clone(&next), sender.clone());
@@ -31,7 +33,7 @@ fn play(count: u64) -> Vec<Outcome> {
         thread::spawn(move || {
             loop {
                 let seed = next.fetch_add(1, Ordering::Relaxed);
-                if seed >= count {
+                if seed >= end {
                     return;
                 }
                 let is_closed = sender.send((seed, None)).is_err();
@@ -69,13 +71,22 @@ fn reproduce(seed: u64) -> String {
 #[test]
 fn no_seed_violates_an_invariant() {
     let (mut searched, mut coverage) = (Searched::default(), Coverage::default());
-    let (outcomes, mut rows) = (play(SEEDS), RowCounts::default());
+    let (mut outcomes, mut rows) = (play(0..SEEDS), RowCounts::default());
     assert_eq!(outcomes.len() as u64, SEEDS);
     check_determinism(&outcomes[..TWICE as usize]);
+    for outcome in &outcomes {
+        rows.add(&outcome.counts.rows);
+    }
+    // The rarest commands may need more seeds.
+    let mut next = SEEDS;
+    while !rows.missing().is_empty() && next < driftless_sim::rows::ENOUGH_SEEDS {
+        outcomes
+            .extend(play(next..next + MORE).into_iter().inspect(|it| rows.add(&it.counts.rows)));
+        next += MORE;
+    }
     for (seed, outcome) in (0..).zip(outcomes) {
         searched.add(outcome.counts.searched);
         coverage.add(&outcome.counts.coverage);
-        rows.add(&outcome.counts.rows);
         if let Some(finding) = outcome.failed {
             panic!("seed {seed}: {}: {}\n{}", finding.checker, finding.what, reproduce(seed));
         }
@@ -92,7 +103,7 @@ fn no_seed_violates_an_invariant() {
 
 /// Plays the first seeds again: equal seeds give equal hashes, and different ones do not.
 fn check_determinism(first: &[Outcome]) {
-    let second = play(TWICE);
+    let second = play(0..TWICE);
     for (seed, (first, second)) in (0..).zip(first.iter().zip(&second)) {
         assert_eq!(first.hash, second.hash, "seed {seed} gave two hashes; {}", reproduce(seed));
         assert_eq!(first.failed, second.failed, "seed {seed}");

@@ -71,7 +71,11 @@ fn a_muted_answer_asks_for_a_turn_if_commands_wait_behind_it() {
     assert_eq!(node.request(0, 0, "BLPOP q 0.01"), Admission::Taken);
     assert_eq!(node.request(0, 0, "PING"), Admission::Busy);
     node.now += 20 * MS;
-    node.turn(0, |_| ());
+    // The last look at the key goes through the other engine.
+    for at in [0, 1, 0] {
+        let handoffs = std::mem::take(&mut node.threads[at].handoffs);
+        node.turn(at, |turn| handoffs.iter().for_each(|(from, bytes)| turn.handoff(*from, bytes)));
+    }
     assert!(node.threads[0].wake <= node.now + 1, "the driver has seen no answer");
 }
 
