@@ -142,17 +142,27 @@ fn status_names_a_cutover_without_the_majority_of_the_ring() {
     write(&cluster, 0);
     await_founded(&cluster);
     ring::change(&cluster, &["drain", "4"]);
-    // The pause waits for this member, until it is missed.
-    signal(&cluster, 3, "-STOP");
-    let mut node = connect(&cluster.url(0)).unwrap();
-    cmd("RING").arg(&["SET", "partitions", "2"]).exec(&mut node).unwrap();
+    let (mut node, mut partitions) = (connect(&cluster.url(0)).unwrap(), 1);
+    // The pause waits for the fourth member, which runs just often enough not to be missed.
     until("the cutover begins", || {
-        format!("{:?}", cmd("RING").arg("STATUS").query::<Value>(&mut node)).find("pausing")
+        signal(&cluster, 3, "-STOP");
+        std::thread::sleep(Duration::from_millis(200));
+        let status = format!("{:?}", cmd("RING").arg("STATUS").query::<Value>(&mut node));
+        if status.contains("pausing") {
+            return Some(());
+        }
+        // A cutover that slips through is followed by another.
+        if !status.contains("copying") && !status.contains("sealing") {
+            let set = cmd("RING").arg(("SET", "partitions", partitions + 1)).exec(&mut node);
+            partitions += u32::from(set.is_ok());
+        }
+        signal(&cluster, 3, "-CONT");
+        None
     });
     (1..4).for_each(|at| cluster.kill(at));
     await_status(&cluster, "sealed partitions serve no keys: start nodes 2, 3 again");
     let peers = cluster.nodes_address(0).to_string();
     (1..4).for_each(|at| start(&mut cluster, at, &peers, &[]));
-    await_status(&cluster, "2 partitions, ");
+    await_status(&cluster, &format!("{partitions} partitions, "));
     assert_eq!(connect(&cluster.url(0)).unwrap().get::<_, u32>("key").unwrap(), 1);
 }
