@@ -146,8 +146,11 @@ fn status_names_a_cutover_without_the_majority_of_the_ring() {
     // The pause waits for the fourth member, which runs just often enough not to be missed.
     until("the cutover begins", || {
         signal(&cluster, 3, "-STOP");
-        std::thread::sleep(Duration::from_millis(200));
-        let status = format!("{:?}", cmd("RING").arg("STATUS").query::<Value>(&mut node));
+        let stopped = Instant::now();
+        let status = until("the member has been silent for one probe", || {
+            let status = cmd("RING").arg("STATUS").query::<Value>(&mut node).ok()?;
+            (stopped.elapsed() >= Duration::from_millis(200)).then(|| format!("{status:?}"))
+        });
         if status.contains("pausing") {
             return Some(());
         }
