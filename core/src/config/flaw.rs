@@ -132,6 +132,8 @@ pub enum Flaw {
     NewEnginesForgetVotes,
     /// A restarted follower takes the last stamp of an idle log for the present time.
     IdleTimeLost,
+    /// A heartbeat that has waited on its way counts as the present time of its sender.
+    LateHeartbeatSetsClock,
 }
 
 impl Flaw {

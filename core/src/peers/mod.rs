@@ -10,6 +10,7 @@ mod rooms;
 use alloc::vec::Vec;
 
 use crate::bytes::put_u32;
+use crate::config::Timing;
 use crate::ids::{Epoch, Life, NodeId};
 use crate::ring::Level;
 use crate::time::{Instant, Now, Span, WallTime};
@@ -43,6 +44,8 @@ pub(crate) struct Peer {
     /// Its wall clock in the last heartbeat, minus the monotonic clock here at that time, in
     /// nanoseconds.
     clock: Option<i64>,
+    /// Since when all its heartbeats have shown too early a time.
+    lags_since: Option<Instant>,
     /// Messages in channels for its subscribers, sent or not, and their number in the last
     /// heartbeat.
     pub(crate) published: u64,
@@ -89,6 +92,8 @@ pub(crate) struct Peers {
     places: Vec<u32>,
     /// The known clocks of all nodes, sorted.
     clocks: Vec<i64>,
+    /// When this engine began. No message has waited for it since before then.
+    begun_at: Instant,
     /// This node's disk does not answer.
     pub(crate) stalled: bool,
     /// This node knows of users of the cluster.
@@ -119,7 +124,7 @@ pub(crate) struct Peers {
 impl Peers {
     /// Begins with these neighbours.
     pub(crate) fn new(nodes: impl Iterator<Item = NodeId>, now: Instant) -> Self {
-        let mut peers = Self::default();
+        let mut peers = Self { begun_at: now, ..Self::default() };
         nodes.for_each(|node| peers.add(node, Contact::of_neighbour(now), now));
         peers
     }
@@ -139,6 +144,7 @@ impl Peers {
             doubted: false,
             changed_at: now,
             clock: None,
+            lags_since: None,
             published: 0,
             published_told: 0,
             received: 0,
@@ -185,12 +191,34 @@ impl Peers {
     /// A node was silent for too long.
     pub(crate) fn lose(&mut self, node: NodeId, now: Instant) {
         let peer = self.peer_mut(node).expect("a node is met before it is heard");
-        (peer.alive, peer.changed_at) = (false, now);
+        (peer.alive, peer.changed_at, peer.lags_since) = (false, now, None);
         // After the end of a contact, silence says nothing about the node.
         if peer.contact.is_open() {
             self.rooms.forget(node);
         }
         self.set_asked(node, false, now);
+    }
+
+    /// Whether the time in a heartbeat is that of its sender's clock. A late heartbeat looks like a
+    /// clock that is behind, but a backlog arrives at once. So an earlier time than expected counts
+    /// only after heartbeats have shown it for an election timeout.
+    pub(crate) fn believes(
+        &mut self,
+        node: NodeId,
+        wall: WallTime,
+        now: Now,
+        timing: &Timing,
+    ) -> bool {
+        let lag = |expected: WallTime| expected.0.saturating_sub(wall.0);
+        let may_be_late = match self.wall_of(node, now.mono) {
+            Some(known) => lag(known) > timing.heartbeat_every.as_millis(),
+            // A node that starts with a wrong clock has to learn that at once.
+            None => (timing.clock_error_ms..now.mono.since(self.begun_at).as_millis())
+                .contains(&lag(now.wall)),
+        };
+        let peer = self.peer_mut(node).expect("a node is met before it is heard");
+        peer.lags_since = may_be_late.then(|| peer.lags_since.unwrap_or(now.mono));
+        peer.lags_since.is_none_or(|since| now.mono.since(since) >= timing.election_timeout)
     }
 
     /// Takes the time of another node's wall clock.
@@ -397,6 +425,21 @@ mod tests {
             let believed = NOW.wall.0.strict_add_signed(median);
             assert_eq!(latest(others), believed, "{others:?}");
         }
+    }
+
+    #[test]
+    fn an_early_time_counts_once_heartbeats_have_kept_to_it() {
+        let (node, timing) = (NodeId(2), Timing::default());
+        let mut peers = Peers::new([node].into_iter(), Instant(0));
+        let mut hear = |after: Span, lag: u64| {
+            let wall = WallTime(NOW.wall.0 + after.as_millis());
+            let now = Now { mono: NOW.mono.plus(after), wall };
+            peers.believes(node, WallTime(wall.0 - lag), now, &timing)
+        };
+        assert!(hear(Span(0), 60_000), "this node has not run for that long");
+        assert!(!hear(Span(0), 3_000) && !hear(Span(0), 2_000) && hear(Span(0), 0), "a backlog");
+        assert!(!hear(Span(1), 3_000) && !hear(timing.election_timeout, 3_000));
+        assert!(hear(Span(timing.election_timeout.0 + 1), 3_000));
     }
 
     #[test]

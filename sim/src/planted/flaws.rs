@@ -94,6 +94,7 @@ const WITNESSES: &[Witness] = &[
     witness!(UntilSplitsTransactions, "ExportFits", "export_until_keeps_a_transaction_whole"),
     witness!(NewEnginesForgetVotes, "TermMonotonic", "engines_change_with_all_promises"),
     witness!(IdleTimeLost, "AsDocumented", "a_rolling_restart_keeps_ttls"),
+    witness!(LateHeartbeatSetsClock, "expect", "a_late_first_heartbeat_sets_no_clock"),
 ];
 
 thread_local! {

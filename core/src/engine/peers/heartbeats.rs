@@ -12,7 +12,7 @@ use crate::ids::{Life, NodeId};
 use crate::message::{self, Heartbeat, Message};
 use crate::peers::Peer;
 use crate::ring::Level;
-use crate::time::{Instant, Span, WallTime};
+use crate::time::{Instant, Now, Span, WallTime};
 
 /// The heartbeats of one engine.
 #[derive(Debug)]
@@ -242,7 +242,10 @@ impl Heartbeats {
         }
         context.peers.some_skip_syncs |= heartbeat.skips_syncs;
         context.peers.note_links(from, heartbeat.direct, heartbeat.unlinked);
-        if restarted || !is_delayed(from, &heartbeat, context) {
+        let (own, timing) = (Now { mono: now, wall: self.wall }, &context.config.timing);
+        if context.peers.believes(from, heartbeat.wall, own, timing)
+            || Flaw::LateHeartbeatSetsClock.active(context.flaw)
+        {
             context.peers.clock(from, heartbeat.wall, now);
         }
         if restarted && known != Life(0) {
@@ -295,12 +298,4 @@ fn patience(peer: &Peer, context: &Context<'_>) -> Span {
 fn link_patience(context: &Context<'_>) -> Span {
     let timing = &context.config.timing;
     Span((timing.heartbeat_every.0 * 2).min(timing.election_timeout.0))
-}
-
-/// Whether a heartbeat seems to have waited out a cut. Its time would look like a clock step.
-fn is_delayed(from: NodeId, heartbeat: &Heartbeat<'_>, context: &Context<'_>) -> bool {
-    let (peers, now, timing) = (&*context.peers, context.now.mono, &context.config.timing);
-    let lag = peers.wall_of(from, now).map_or(0, |known| known.0.saturating_sub(heartbeat.wall.0));
-    lag > timing.heartbeat_every.as_millis()
-        && peers.peer(from).is_some_and(|it| now.since(it.changed_at) < timing.heartbeat_every)
 }
