@@ -29,6 +29,8 @@ struct Partition {
     pace: Pace,
     /// When a leader last had a seal, and whether it still has.
     sealed: (Moment, bool),
+    /// The latest term with a leader.
+    term: Term,
     /// The locks at its leader, and when they were first seen there.
     locks: Option<(Version, Moment)>,
     /// The end of that log at some moment, until it is applied.
@@ -126,6 +128,11 @@ impl Partition {
         if (locks.is_some() || self.locks.is_some()) && at.0 - self.free.0 >= patience.0 * 2 / 3 {
             self.stuck = at;
         }
+        // A leader that has missed its successor may lack locks that still stand.
+        if view.term < self.term {
+            return;
+        }
+        self.term = if view.role == Role::Leader { view.term } else { self.term };
         if let Some((_, since)) = self.locks.take_if(|(version, _)| Some(*version) != locks) {
             self.free = since;
         }
