@@ -18,7 +18,7 @@ pub(crate) use size::Size;
 /// The version of Driftless.
 pub const VERSION: &str = env!("CARGO_PKG_VERSION");
 
-/// The configuration of an engine.
+/// The configuration of an engine. [`ExtraConfig`](crate::extra::ExtraConfig) extends it.
 #[derive(Clone, Debug)]
 #[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 pub struct EngineConfig {

@@ -8,7 +8,8 @@ use crate::outputs::FileId;
 use crate::room::Resource;
 use crate::time::WallTime;
 
-/// An event that a reader of the trace wants to know.
+/// An event that a reader of the trace wants to know. [`ExtraEvent`](crate::extra::ExtraEvent) has
+/// further ones.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[expect(missing_docs, reason = "the names of the fields say what they are")]
 pub enum Event {

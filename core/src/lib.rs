@@ -17,6 +17,7 @@ pub mod engine;
 mod entry;
 pub mod event;
 mod eventual;
+pub mod extra;
 pub mod ids;
 pub mod latency;
 mod message;

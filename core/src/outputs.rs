@@ -16,6 +16,7 @@ use crate::time::Instant;
 
 /// All work of one turn. The driver may carry it out at once, in any order across kinds. The engine
 /// holds back whatever has to wait for the disk or a quorum.
+/// [`ExtraOutputs`](crate::extra::ExtraOutputs) extends it.
 #[derive(Debug, Default)]
 pub struct Outputs {
     /// Bytes for the same engine of other nodes; one buffer for each [`crate::NodeId`].
@@ -428,7 +429,7 @@ pub enum DiskOp {
     },
     /// Report `token` once all earlier operations are done. Their bytes then survive the end of
     /// this process, but perhaps not a loss of power. See also
-    /// [`crate::Recovery::with_overlapping_syncs`].
+    /// [`crate::extra::ExtraConfig::syncs_overlap`].
     Report {
         /// Handed back through [`crate::Turn::disk_synced`].
         token: SyncToken,

@@ -5,8 +5,8 @@ use std::fmt::Display;
 use std::net::SocketAddr;
 use std::time::{Duration, UNIX_EPOCH};
 
-use driftless_core::engine::{Engine, Flush};
 use driftless_core::event::{MoveStep, StepDown};
+use driftless_core::extra::{ExtraEvent, Flush};
 use driftless_core::ids::Epoch;
 use driftless_core::room::Resource;
 use driftless_core::{
@@ -16,6 +16,7 @@ use driftless_core::{
 use tracing::Level;
 
 use crate::disk::file_name;
+use crate::log::Eviction;
 use crate::status::NodeStatus;
 
 /// Makes the function `report` from the table below.
@@ -370,15 +371,19 @@ fn ranges(mut partitions: Vec<PartitionId>) -> String {
     ranges.collect::<Vec<_>>().join(",")
 }
 
-/// Logs the requests of an engine that cannot be taken back.
-pub(crate) fn report_requests(engine: &mut Engine, status: &NodeStatus) {
-    for flush in engine.take_flushes() {
-        report_flush(&flush, status);
-    }
-    if let Some(rise) = engine.take_rise() {
-        let (to, cause) = (rise.level().0, rise.cause());
-        tracing::warn!(to, cause, "asks to raise the feature level");
-        status.record_event(format!("asks for feature level {to}: {cause}"));
+/// Writes a further event of an engine to the log, and to the recent events.
+pub(crate) fn report_extra(event: &ExtraEvent, status: &NodeStatus) {
+    match event {
+        ExtraEvent::Flush(flush) => report_flush(flush, status),
+        ExtraEvent::Rise(rise) => {
+            let (to, cause) = (rise.level().0, rise.cause());
+            tracing::warn!(to, cause, "asks to raise the feature level");
+            status.record_event(format!("asks for feature level {to}: {cause}"));
+        }
+        ExtraEvent::ClientEvicted { address, bytes, .. } => {
+            Eviction::Largest.log(address, *bytes as usize);
+        }
+        other => tracing::warn!(event = ?other, "an engine reports an event without a text"),
     }
 }
 

@@ -1,6 +1,7 @@
 //! The log of the process, as text or JSON on the standard error. If it cannot be written, it
 //! loses lines and counts them.
 
+mod eviction;
 mod queue;
 
 use std::backtrace::{Backtrace, BacktraceStatus};
@@ -15,6 +16,7 @@ use tracing_subscriber::filter::LevelFilter;
 use tracing_subscriber::reload::Handle;
 
 use crate::error::NodeError;
+pub(crate) use eviction::Eviction;
 use queue::{Queue, Sink};
 
 /// How long a process that ends waits for the reader of its log.

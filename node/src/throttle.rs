@@ -11,6 +11,10 @@ const APART: Duration = Duration::from_secs(10);
 pub(crate) struct Throttle(Mutex<(Option<Instant>, u64)>);
 
 impl Throttle {
+    pub(crate) const fn new() -> Self {
+        Self(Mutex::new((None, 0)))
+    }
+
     /// Counts an event. Returns the number of earlier unlogged events if this one should be logged.
     pub(crate) fn now(&self) -> Option<u64> {
         let mut state = self.0.lock().unwrap_or_else(PoisonError::into_inner);

@@ -15,6 +15,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::digest::Digest;
 use crate::input::{Input, MembershipInput};
+use crate::record::Record;
 
 /// Bytes that the fields of an entry may take: ten times the start of an engine with the most
 /// nodes and partitions.
@@ -24,7 +25,7 @@ pub(crate) fn encoding() -> impl Config {
     config::standard().with_limit::<FIELD_BYTES>()
 }
 
-/// An entry of a recording.
+/// An entry of a recording. [`Record`] has further kinds.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 #[serde(bound(deserialize = ""))]
 pub enum Entry<'a> {
@@ -66,8 +67,16 @@ impl<'a> Entry<'a> {
         block.extend_from_slice(bytes);
     }
 
-    /// Takes the first entry out of the rest of a block.
+    /// Takes the first entry out of the rest of a block, and skips other records before it.
     pub fn take(block: &mut &'a [u8]) -> Result<Self, Malformed> {
+        loop {
+            if let Record::Entry(entry) = Record::take(block)? {
+                return Ok(entry);
+            }
+        }
+    }
+
+    pub(crate) fn decode(block: &mut &'a [u8]) -> Result<Self, Malformed> {
         let decoded = bincode::serde::decode_from_slice::<(Self, usize), _>(block, encoding());
         let ((entry, length), used) = decoded.map_err(|_| Malformed)?;
         let (bytes, rest) = block[used..].split_at_checked(length).ok_or(Malformed)?;
@@ -113,6 +122,7 @@ impl<'a> Entry<'a> {
 pub struct EngineStart {
     pub(crate) now: Now,
     pub(crate) config: EngineConfig,
+    /// A [`Record::Config`] replaces these two.
     budget: Budget,
     syncs_overlap: bool,
     /// The settings of the server. The configuration has names that serde cannot restore.

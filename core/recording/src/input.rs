@@ -2,6 +2,7 @@
 
 use std::net::SocketAddr;
 
+use driftless_core::budget::Report;
 use driftless_core::cluster::ClusterTurn;
 use driftless_core::command::connection::{Buffered, Measured, NodeAddress, Saves};
 use driftless_core::resp::{Args, ArgsBuffer, Parsed, parse};
@@ -12,10 +13,11 @@ use serde::{Deserialize, Serialize};
 
 use crate::entry::encoding;
 
-/// No engine has this number. A hand-off from it holds the argument of [`Turn::memory_report`].
-pub(crate) const DRIVER: EngineId = EngineId(u8::MAX);
+/// No engine has this number. In format 1, a hand-off from it holds a memory report.
+const DRIVER: EngineId = EngineId(u8::MAX);
 
 /// An input of an engine. Most variants stand for the method of [`Turn`] with their name.
+/// [`ExtraInput`] has further ones.
 ///
 /// Borrowed bytes do not pass through serde: see [`crate::Entry::put`].
 #[derive(Clone, Debug, Serialize, Deserialize)]
@@ -73,7 +75,7 @@ impl Input<'_> {
             Self::Receive(from, bytes) => _ = turn.receive(from, bytes),
             Self::Handoff(DRIVER, bytes) => {
                 if let Ok((report, _)) = bincode::serde::decode_from_slice(bytes, encoding()) {
-                    turn.memory_report(&report);
+                    ExtraInput::MemoryReport(report).give(turn);
                 }
             }
             Self::Handoff(from, bytes) => turn.handoff(from, bytes),
@@ -100,6 +102,25 @@ impl Input<'_> {
             Self::ClientWaitsNoLonger(client) => turn.client_waits_no_longer(client),
             Self::ClientGone(client) => turn.client_gone(client),
             Self::Retire => turn.retire(),
+        }
+    }
+}
+
+/// An input of an engine that [`Input`] has no variant for: the method of [`Turn`] with its name.
+/// New variants go to the end, because recordings store their numbers.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+#[expect(missing_docs, reason = "the methods of `Turn` describe them")]
+#[non_exhaustive]
+pub enum ExtraInput {
+    MemoryReport(Box<Report>),
+}
+
+impl ExtraInput {
+    /// Gives the input to a turn.
+    #[inline]
+    pub fn give(&self, turn: &mut Turn<'_>) {
+        match *self {
+            Self::MemoryReport(ref report) => turn.memory_report(report),
         }
     }
 }

@@ -6,6 +6,7 @@ use std::panic::{AssertUnwindSafe, catch_unwind};
 
 use driftless_core::bytes::Malformed;
 use driftless_core::cluster::{Cluster, ClusterOutputs};
+use driftless_core::extra::ExtraConfig;
 use driftless_core::wal::WalError;
 use driftless_core::{
     Engine, EngineId, FileContent, NodeId, Now, Outputs, Recovery, Span, Work, WorkDone,
@@ -14,7 +15,8 @@ use driftless_core::{
 use crate::digest::Digest;
 use crate::entry::Entry;
 use crate::file::{Blocks, ReadError};
-use crate::input::Input;
+use crate::input::{ExtraInput, Input};
+use crate::record::Record;
 use crate::recorder::number_work;
 
 /// Replays an engine or a membership machine.
@@ -28,6 +30,7 @@ pub struct Player<R> {
     engine: Option<EngineId>,
     settings: Vec<(String, String)>,
     machine: Machine,
+    extra_inputs: Vec<ExtraInput>,
     /// When the recovery began.
     begun: Option<Now>,
     /// The time since 1970 at which the monotonic clock showed 0.
@@ -38,7 +41,8 @@ pub struct Player<R> {
 
 #[derive(Debug)]
 enum Machine {
-    Recovery(Option<Box<Recovery>>),
+    /// Also whether the recording has a [`Record::Config`].
+    Recovery(Option<Box<Recovery>>, bool),
     Engine(Box<Replayed>),
     Membership(Box<(Cluster, ClusterOutputs)>),
 }
@@ -48,6 +52,7 @@ enum Machine {
 struct Replayed {
     engine: Engine,
     out: Outputs,
+    has_extra: bool,
     /// Work whose result no turn has taken yet.
     waiting: BTreeMap<u64, Work>,
     works: u64,
@@ -58,7 +63,7 @@ struct Replayed {
 /// A step of a replay: a turn, or a part of the recovery.
 #[derive(Debug)]
 pub struct Played<'p> {
-    /// The entries between the time and the digest.
+    /// The entries between the time and the digest. See also [`Player::extra_inputs`].
     pub inputs: Vec<Entry<'p>>,
     /// The outputs of the replay.
     pub produced: Produced<'p>,
@@ -116,11 +121,14 @@ impl<R: BufRead> Player<R> {
             return Ok(None);
         }
         let mut rest = block.as_slice();
-        let start = guarded(|| match Entry::take(&mut rest)? {
+        let start = guarded(|| match Entry::decode(&mut rest)? {
             Entry::Engine(start) => {
                 let (node, engine, now) = (start.config.node, start.config.engine, start.now);
                 let settings = start.settings().to_vec();
-                let machine = Machine::Recovery(Some(Box::new(start.recovery()?)));
+                let (recovery, extra) = (start.recovery()?, take_config(&mut rest));
+                let has_extra = extra.is_some();
+                let recovery = extra.into_iter().fold(recovery, Recovery::with_extra);
+                let machine = Machine::Recovery(Some(Box::new(recovery)), has_extra);
                 Ok((node, Some(engine), settings, Some(now), machine))
             }
             Entry::Membership(start) => {
@@ -142,6 +150,7 @@ impl<R: BufRead> Player<R> {
             engine,
             settings,
             machine,
+            extra_inputs: Vec::new(),
             begun,
             origin,
             turns,
@@ -157,7 +166,7 @@ impl<R: BufRead> Player<R> {
                 return Ok(None);
             }
         }
-        let now = match Entry::take(&mut &self.block[self.at..]) {
+        let now = match Entry::decode(&mut &self.block[self.at..]) {
             Ok(Entry::Turn(now)) => Some(now),
             Ok(Entry::Piece { .. }) => self.begun,
             _ => None,
@@ -172,15 +181,15 @@ impl<R: BufRead> Player<R> {
     /// Takes the step that [`Player::next_time`] has found.
     pub fn step(&mut self) -> Result<Played<'_>, ReadError> {
         let malformed = ReadError::Malformed(self.blocks.offset());
-        let (mut rest, mut inputs) = (&self.block[self.at..], Vec::new());
-        let outcome = guarded(|| match Entry::take(&mut rest)? {
+        let (mut rest, mut records) = (&self.block[self.at..], Vec::new());
+        let outcome = guarded(|| match Entry::decode(&mut rest)? {
             Entry::Piece { bytes, unreadable, is_last } => {
                 self.machine.feed(FileContent { bytes: bytes.into(), unreadable }, is_last)
             }
             Entry::Turn(now) => {
-                let recorded = take_inputs(&mut rest, &mut inputs)?;
+                let recorded = take_inputs(&mut rest, &mut records)?;
                 self.turns += 1;
-                let digest = self.machine.turn(now, &inputs)?;
+                let digest = self.machine.turn(now, &records)?;
                 self.hash = digest.after(self.hash);
                 match recorded.map(|recorded| recorded.differences(digest)) {
                     Some(kinds) if kinds.is_empty() => Ok(()),
@@ -196,7 +205,21 @@ impl<R: BufRead> Player<R> {
             Err(Stop::Differs(difference)) => Some(difference),
             Err(Stop::Malformed) => return Err(malformed),
         };
+        let mut inputs = Vec::new();
+        self.extra_inputs.clear();
+        for record in records {
+            match record {
+                Record::Entry(entry) => inputs.push(entry),
+                Record::Input(input) => self.extra_inputs.push(input),
+                Record::Config(_) => return Err(malformed),
+            }
+        }
         Ok(Played { inputs, produced: self.machine.produced(), difference })
+    }
+
+    /// The further inputs of the latest step.
+    pub fn extra_inputs(&self) -> &[ExtraInput] {
+        &self.extra_inputs
     }
 
     /// The machine, and the outputs of its latest turn.
@@ -238,15 +261,23 @@ impl<R: BufRead> Player<R> {
 /// Takes the inputs of a turn. Returns its digest, unless the node ended within the turn.
 fn take_inputs<'a>(
     rest: &mut &'a [u8],
-    inputs: &mut Vec<Entry<'a>>,
+    inputs: &mut Vec<Record<'a>>,
 ) -> Result<Option<Digest>, Malformed> {
     while !rest.is_empty() {
-        match Entry::take(rest)? {
-            Entry::Finished(digest) => return Ok(Some(digest)),
+        match Record::take(rest)? {
+            Record::Entry(Entry::Finished(digest)) => return Ok(Some(digest)),
             input => inputs.push(input),
         }
     }
     Ok(None)
+}
+
+/// Takes the further configuration, if the start of an engine has one.
+fn take_config(rest: &mut &[u8]) -> Option<ExtraConfig> {
+    let mut behind = *rest;
+    let Ok(Record::Config(extra)) = Record::take(&mut behind) else { return None };
+    *rest = behind;
+    Some(*extra)
 }
 
 /// A panic of the core is a result: the recording of a crash should end with it.
@@ -261,19 +292,20 @@ fn guarded<T>(run: impl FnOnce() -> Result<T, Stop>) -> Result<T, Stop> {
 impl Machine {
     fn feed(&mut self, piece: FileContent<'_>, is_last: bool) -> Result<(), Stop> {
         match self {
-            Self::Recovery(Some(recovery)) => Ok(recovery.feed_piece(piece, is_last)?),
+            Self::Recovery(Some(recovery), _) => Ok(recovery.feed_piece(piece, is_last)?),
             _ => Err(Stop::Malformed),
         }
     }
 
-    fn turn(&mut self, now: Now, inputs: &[Entry<'_>]) -> Result<Digest, Stop> {
+    fn turn(&mut self, now: Now, inputs: &[Record<'_>]) -> Result<Digest, Stop> {
         match self {
-            Self::Recovery(recovery) => {
+            Self::Recovery(recovery, has_extra) => {
                 let recovery = recovery.take().filter(|_| inputs.is_empty()).ok_or(Malformed)?;
                 let mut out = Outputs::default();
                 let engine = recovery.finish(now, &mut out)?;
-                let waiting = BTreeMap::new();
-                let mut replayed = Replayed { engine, out, waiting, works: 0, clients: 0 };
+                let (waiting, has_extra) = (BTreeMap::new(), *has_extra);
+                let mut replayed =
+                    Replayed { engine, out, has_extra, waiting, works: 0, clients: 0 };
                 let digest = replayed.finish();
                 *self = Self::Engine(Box::new(replayed));
                 Ok(digest)
@@ -283,8 +315,10 @@ impl Machine {
                 let (cluster, out) = &mut **machine;
                 out.clear();
                 let mut turn = cluster.turn(now, out);
-                for entry in inputs {
-                    let Entry::MembershipInput(input) = entry else { return Err(Stop::Malformed) };
+                for record in inputs {
+                    let Record::Entry(Entry::MembershipInput(input)) = record else {
+                        return Err(Stop::Malformed);
+                    };
                     input.give(&mut turn);
                 }
                 turn.finish();
@@ -295,7 +329,7 @@ impl Machine {
 
     fn produced(&self) -> Produced<'_> {
         match self {
-            Self::Recovery(_) => Produced::Nothing,
+            Self::Recovery(..) => Produced::Nothing,
             Self::Engine(replayed) => Produced::Engine(&replayed.engine, &replayed.out),
             Self::Membership(machine) => Produced::Membership(&machine.0, &machine.1),
         }
@@ -303,24 +337,27 @@ impl Machine {
 }
 
 impl Replayed {
-    fn turn(&mut self, now: Now, inputs: &[Entry<'_>]) -> Result<Digest, Malformed> {
+    fn turn(&mut self, now: Now, inputs: &[Record<'_>]) -> Result<Digest, Malformed> {
         self.out.clear();
         let mut turn = self.engine.turn(now, &mut self.out);
-        for entry in inputs {
-            match entry {
+        for record in inputs {
+            match record {
+                Record::Input(input) => input.give(&mut turn),
                 // The engine keeps its clients in a vector.
-                Entry::Input(Input::ClientOpened(id)) if id.0 > self.clients => {
+                Record::Entry(Entry::Input(Input::ClientOpened(id))) if id.0 > self.clients => {
                     return Err(Malformed);
                 }
-                Entry::Input(input) => {
+                Record::Entry(Entry::Input(input)) => {
                     let opens = matches!(input, Input::ClientOpened(_));
                     self.clients = self.clients.saturating_add(opens.into());
                     input.give(&mut turn);
                 }
-                Entry::WorkDone(number) => {
+                Record::Entry(Entry::WorkDone(number)) => {
                     turn.work_done(self.waiting.remove(number).ok_or(Malformed)?.run());
                 }
-                Entry::Passed(bytes) => turn.work_done(WorkDone::decode_passed(bytes)?),
+                Record::Entry(Entry::Passed(bytes)) => {
+                    turn.work_done(WorkDone::decode_passed(bytes)?)
+                }
                 _ => return Err(Malformed),
             }
         }
@@ -331,7 +368,7 @@ impl Replayed {
     fn finish(&mut self) -> Digest {
         let first = self.works;
         number_work(&mut self.out, &mut self.works);
-        let digest = Digest::of(&self.out);
+        let digest = Digest::of_turn(&self.engine, &self.out, self.has_extra);
         self.waiting.extend((first..).zip(self.out.work.drain(..)));
         digest
     }

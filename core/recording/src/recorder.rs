@@ -5,14 +5,16 @@ use std::panic::{AssertUnwindSafe, catch_unwind, resume_unwind};
 
 use driftless_core::budget::Report;
 use driftless_core::cluster::{Cluster, ClusterOutputs};
+use driftless_core::extra::ExtraConfig;
 use driftless_core::wal::WalError;
 use driftless_core::{
     ClientId, Engine, FileContent, Instant, NodeId, Now, Outputs, Recovery, Span, Turn, WorkDone,
 };
 
 use crate::digest::Digest;
-use crate::entry::{Entry, encoding};
-use crate::input::{DRIVER, Input, MembershipInput};
+use crate::entry::Entry;
+use crate::input::{ExtraInput, Input, MembershipInput};
+use crate::record::Record;
 
 /// A block ends with the turn that reaches this size, or this age.
 const BLOCK_BYTES: usize = 256 << 10;
@@ -38,18 +40,36 @@ struct Active {
     now: Instant,
     due: Instant,
     works: u64,
+    /// Whether the recording has a [`Record::Config`].
+    has_extra: bool,
 }
 
 impl Recorder {
     /// A recorder that fills `sink`.
     pub fn new(sink: Box<dyn Sink>) -> Self {
         let (now, due) = (Instant(0), Instant(0));
-        Self(Some(Box::new(Active { sink, block: Vec::new(), now, due, works: 0 })))
+        Self(Some(Box::new(Active {
+            sink,
+            block: Vec::new(),
+            now,
+            due,
+            works: 0,
+            has_extra: false,
+        })))
     }
 
     /// Notes the first entry.
     pub fn start(&mut self, entry: impl FnOnce() -> Entry<'static>) {
         self.note(entry);
+    }
+
+    /// [`Recovery::with_extra`], right after [`Recorder::start`].
+    pub fn with_extra(&mut self, recovery: Recovery, extra: ExtraConfig) -> Recovery {
+        if let Some(active) = &mut self.0 {
+            active.has_extra = true;
+            Record::Config(Box::new(extra.clone())).put(&mut active.block);
+        }
+        recovery.with_extra(extra)
     }
 
     /// [`Recovery::feed_piece`].
@@ -73,7 +93,7 @@ impl Recorder {
     ) -> Result<Engine, WalError> {
         self.begin(now);
         let engine = recovery.finish(now, out)?;
-        self.finish(out);
+        self.finish(&engine, out);
         Ok(engine)
     }
 
@@ -90,7 +110,7 @@ impl Recorder {
         let mut recorded = RecordedTurn { turn: engine.turn(now, out), recorder: self };
         inputs(&mut recorded);
         recorded.turn.finish();
-        self.finish(out);
+        self.finish(engine, out);
     }
 
     /// Takes a turn of a membership machine.
@@ -129,10 +149,10 @@ impl Recorder {
     }
 
     #[inline]
-    fn finish(&mut self, out: &mut Outputs) {
+    fn finish(&mut self, engine: &Engine, out: &mut Outputs) {
         if let Some(active) = &mut self.0 {
             number_work(out, &mut active.works);
-            Entry::Finished(Digest::of(out)).put(&mut active.block);
+            Entry::Finished(Digest::of_turn(engine, out, active.has_extra)).put(&mut active.block);
             self.end_block(false);
         }
     }
@@ -192,13 +212,18 @@ impl<'t> RecordedTurn<'t> {
         input.give(&mut self.turn);
     }
 
-    /// [`Turn::memory_report`].
-    pub fn memory_report(&mut self, report: &Report) {
+    /// Gives a further input.
+    #[inline]
+    pub fn give_extra(&mut self, input: &ExtraInput) {
         if let Some(active) = &mut self.recorder.0 {
-            let bytes = bincode::serde::encode_to_vec(report, encoding()).expect("numbers encode");
-            Entry::Input(Input::Handoff(DRIVER, &bytes)).put(&mut active.block);
+            Record::Input(input.clone()).put(&mut active.block);
         }
-        self.turn.memory_report(report);
+        input.give(&mut self.turn);
+    }
+
+    /// Gives [`ExtraInput::MemoryReport`].
+    pub fn memory_report(&mut self, report: &Report) {
+        self.give_extra(&ExtraInput::MemoryReport(Box::new(*report)));
     }
 
     /// [`Turn::work_done`].

@@ -3,6 +3,7 @@
 mod accesses;
 mod channels;
 mod early;
+mod evict;
 pub(crate) mod portion;
 pub(crate) mod read_queue;
 mod receiver;
@@ -21,6 +22,7 @@ use crate::bytes::BufferPool;
 use crate::command::connection::EventualCounts;
 use crate::command::{Found, Interpreter, Publication};
 use crate::config::{EngineConfig, Flaw, planted};
+use crate::extra::ExtraOutputs;
 use crate::ids::{EngineId, Life, NodeId, PartitionId, Term};
 use crate::message::{
     self, Answer, BackupAnswer, BackupOutcome, Eventual, Fate, Finding, Forward, Handback, Lines,
@@ -65,6 +67,7 @@ pub(crate) struct Context<'a> {
     pub(crate) sessions: &'a mut Sessions,
     pub(crate) read_queue: &'a mut read_queue::ReadQueue,
     pub(crate) out: &'a mut Outputs,
+    pub(crate) extra: &'a mut ExtraOutputs,
     pub(crate) counts: &'a mut Counts,
     /// The latest known life of this node; see [`Fate::Outlived`].
     pub(crate) outlived: &'a mut Life,

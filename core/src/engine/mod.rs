@@ -6,6 +6,7 @@
 mod clients;
 mod disk;
 mod eventual;
+mod extra;
 mod finish;
 mod holdings;
 mod loading;
@@ -30,6 +31,7 @@ use crate::config::{EngineConfig, Flaw};
 use crate::context::Context;
 use crate::context::read_queue::ReadQueue;
 use crate::event::Event;
+use crate::extra::ExtraOutputs;
 use crate::ids::{ClientId, Index, Life, PartitionId};
 use crate::message::Lines;
 use crate::outputs::Outputs;
@@ -48,12 +50,11 @@ use ring::planner;
 pub use crate::command::connection::{EventualCounts, EventualFacts, EventualState};
 pub use crate::compat::engine::*;
 pub use crate::context::Counts;
+pub use crate::extra::{Flush, Rise};
 pub use crate::message::{END_OF_FRAMES, frames, kind_of_frame};
 pub use crate::quorum::Config;
 pub use crate::raft::Role;
 pub use crate::session::{AcrossCounts, Kind, Standing};
-pub use clients::flushes::Flush;
-pub use clients::rise::Rise;
 pub use recovery::Recovery;
 pub use turn::{Admission, Turn};
 pub use view::{
@@ -74,6 +75,7 @@ pub struct Engine {
     disk: disk::Disk,
     meter: meter::Meter,
     clients: clients::Clients,
+    untaken: extra::Untaken,
     /// Reused memory for [`Turn::prefetch`].
     ahead: crate::resp::ArgsBuffer,
     clock_ahead: bool,
@@ -120,6 +122,7 @@ struct Shared {
     interpreter: Interpreter,
     /// Messages of scripts that are not sent yet.
     published: Vec<Publication>,
+    extra: ExtraOutputs,
 }
 
 impl Shared {
@@ -139,6 +142,7 @@ impl Shared {
             sessions: &mut self.sessions,
             read_queue: &mut self.read_queue,
             out,
+            extra: &mut self.extra,
             counts: &mut self.counts,
             outlived: &mut self.outlived,
             scratch: &mut self.scratch,
@@ -159,6 +163,7 @@ impl Engine {
     pub fn turn<'t>(&'t mut self, now: Now, out: &'t mut Outputs) -> Turn<'t> {
         let Self { shared, heartbeats, .. } = self;
         assert!(!self.started || now.mono > shared.now.mono, "time must move between turns");
+        shared.extra.clear();
         shared.copied = 0;
         shared.visited.set(0);
         shared.sessions.begin_turn(now.mono);

@@ -26,6 +26,7 @@ use crate::engine::ring::RingFollower;
 use crate::engine::ring::planner::Planner;
 use crate::engine::{Engine, Shared, eventual};
 use crate::event::Event;
+use crate::extra::{ClientSettings, ExtraConfig};
 use crate::ids::{Epoch, Life, NodeId, PartitionId, Term};
 use crate::message::Lines;
 use crate::outputs::{FileId, Outputs};
@@ -46,7 +47,7 @@ use crate::wal::{
 #[derive(Debug)]
 pub struct Recovery {
     config: EngineConfig,
-    budget: Budget,
+    extra: ExtraConfig,
     placement: Arc<Placement>,
     ring: Option<(Ring, Member)>,
     seed: Seed,
@@ -56,7 +57,6 @@ pub struct Recovery {
     loaded: Loaded,
     /// Whether a loss is accepted, and the ring is not known yet.
     salvages_all: bool,
-    syncs_overlap: bool,
 }
 
 impl Recovery {
@@ -79,7 +79,7 @@ impl Recovery {
         let salvages_all = config.accept_loss;
         Self {
             config,
-            budget: Budget::default(),
+            extra: ExtraConfig::default(),
             placement,
             ring: None,
             seed,
@@ -87,7 +87,6 @@ impl Recovery {
             begins_with: None,
             loaded,
             salvages_all,
-            syncs_overlap: false,
         }
     }
 
@@ -98,19 +97,24 @@ impl Recovery {
         Self { ring: Some((first, me)), ..self }
     }
 
-    /// Keeps the recovery and the engine within a budget: see [`Budget::of_engine`]. Without this
-    /// call, only the limits of the configuration hold.
+    /// Takes the configuration that [`EngineConfig`] has no field for.
     #[must_use]
-    pub fn with_budget(self, budget: Budget) -> Self {
-        Self { budget, ..self }
+    pub fn with_extra(self, extra: ExtraConfig) -> Self {
+        Self { extra, ..self }
     }
 
-    /// Lets a sync of the log, a sync of a snapshot and a report be in flight at once. The driver
-    /// may finish them in any order, and a report then waits only for earlier writes of segments.
-    /// Without this call, there is one at a time.
+    /// Sets [`ExtraConfig::budget`].
     #[must_use]
-    pub fn with_overlapping_syncs(self, syncs_overlap: bool) -> Self {
-        Self { syncs_overlap, ..self }
+    pub fn with_budget(mut self, budget: Budget) -> Self {
+        self.extra.budget = budget;
+        self
+    }
+
+    /// Sets [`ExtraConfig::syncs_overlap`].
+    #[must_use]
+    pub fn with_overlapping_syncs(mut self, syncs_overlap: bool) -> Self {
+        self.extra.syncs_overlap = syncs_overlap;
+        self
     }
 
     /// Reads only terms and votes, for [`Recovery::hard_states`]. `earlier`: the result of an
@@ -164,7 +168,7 @@ impl Recovery {
         if self.begins_with.is_none() && self.wal.may_load() {
             self.begins_with = self.first_ring();
         }
-        let Self { config, budget, wal, begins_with, loaded, .. } = self;
+        let Self { config, extra: ExtraConfig { budget, .. }, wal, begins_with, loaded, .. } = self;
         let loading = &mut Loading { config, budget, ring: begins_with.as_ref(), loaded };
         wal.feed_piece(&piece.into(), is_last, loading)?;
         if self.salvages_all {
@@ -212,7 +216,7 @@ impl Recovery {
         assert!(self.needed_for_keys().is_none(), "an engine has all its keys");
         let ring =
             self.begins_with.take().or_else(|| self.first_ring()).expect("all files are fed");
-        let Self { config, budget, placement, ring: given, seed, wal, mut loaded, .. } = self;
+        let Self { config, extra, placement, ring: given, seed, wal, mut loaded, .. } = self;
         let me = given.map_or_else(|| Member::new(config.node), |(_, me)| me);
         let mut chance = Chance::new(seed, 1);
         let begin = Beginning {
@@ -222,7 +226,7 @@ impl Recovery {
             sync_every: config.timing.sync_every,
         };
         let (mut found, mut wal) = wal.finish(begin);
-        wal.set_overlap(self.syncs_overlap);
+        wal.set_overlap(extra.syncs_overlap);
         wal.flush(now.mono, &mut out.disk);
         out.events.append(&mut found.events);
         let users = UsersCopy::recover(&mut found);
@@ -261,7 +265,7 @@ impl Recovery {
         if config.accept_loss && ring.epoch() > Epoch(0) {
             follower.save_again(ring.clone());
         }
-        Ok(assemble(config, budget, (ring, follower, users), chance, partitions, wal, now))
+        Ok(assemble(config, extra, (ring, follower, users), chance, partitions, wal, now))
     }
 }
 
@@ -291,18 +295,19 @@ fn has_data(own: &RecoveredPartition) -> bool {
 
 fn assemble(
     config: EngineConfig,
-    budget: Budget,
+    extra: ExtraConfig,
     (ring, follower, users): (Ring, RingFollower, UsersCopy),
     chance: Chance,
     partitions: Vec<Partition>,
     wal: Wal,
     now: Now,
 ) -> Engine {
-    let settings = settings(&config);
+    let ExtraConfig { budget, flaw, .. } = extra;
+    let settings = settings(&config, extra.clients);
     // Other rings choose the neighbours in the first turn.
     let peers =
         Peers::new(ring.nodes().filter(|node| ring.is_fixed() && *node != config.node), now.mono);
-    Engine {
+    let mut engine = Engine {
         partitions: Partitions::new(partitions),
         heartbeats: Heartbeats::new(now.wall),
         ring: follower,
@@ -313,6 +318,7 @@ fn assemble(
         meter: Meter::default(),
         ahead: crate::resp::ArgsBuffer::default(),
         clients: Clients::new(&config, settings, users, now.mono),
+        untaken: <_>::default(),
         clock_ahead: false,
         started: false,
         wake: now.mono,
@@ -338,15 +344,18 @@ fn assemble(
             interpreter: Interpreter::within(budget.share(Holder::Scripts)),
             published: Vec::new(),
             read_queue: <_>::default(),
-            flaw: <_>::default(),
+            extra: <_>::default(),
+            flaw,
             books: Books::new(budget),
             config,
         },
-    }
+    };
+    engine.shared.interpreter.flaw = flaw;
+    engine
 }
 
-/// The settings that CONFIG shows and cannot change.
-fn settings(config: &EngineConfig) -> Settings {
+/// The settings that CONFIG shows at first.
+fn settings(config: &EngineConfig, clients: Option<ClientSettings>) -> Settings {
     let mut settings = Settings::default();
     settings.define("proto-max-bulk-len", &config.limits.command_bytes.to_string());
     settings.define("appendfsync", config.fsync.in_redis_words());
@@ -354,6 +363,9 @@ fn settings(config: &EngineConfig) -> Settings {
     settings.define("port", &config.server.port.to_string());
     for (name, value) in &config.server.settings {
         settings.define(name, value);
+    }
+    if let Some(clients) = clients {
+        settings.set_clients(clients);
     }
     settings
 }

@@ -589,6 +589,7 @@ impl<'t> Turn<'t> {
         engine.finish_partitions(out);
         engine.rise_if_outlived(out);
         engine.send(out);
+        engine.finish_extra(out);
         let wake = engine.next_wake();
         engine.wake = wake.0;
         out.wake_at = Some(wake);

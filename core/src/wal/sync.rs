@@ -16,7 +16,7 @@ use crate::time::Instant;
 /// The syncs and reports of a log.
 #[derive(Debug, Default)]
 pub(super) struct Syncs {
-    /// See [`crate::Recovery::with_overlapping_syncs`].
+    /// See [`crate::extra::ExtraConfig::syncs_overlap`].
     pub(super) overlap: bool,
     /// Whether every release that may open the log knows early segments.
     pub(super) allows_early: bool,
@@ -86,7 +86,7 @@ impl InFlight {
 }
 
 impl Wal {
-    /// See [`crate::Recovery::with_overlapping_syncs`].
+    /// See [`crate::extra::ExtraConfig::syncs_overlap`].
     pub(crate) fn set_overlap(&mut self, overlap: bool) {
         self.syncs.overlap = overlap;
     }

@@ -55,7 +55,8 @@ impl From<String> for Reply {
 pub(super) async fn serve(context: Arc<Context>, connection: Connection) {
     let Connection { stream, peer, local, place } = connection;
     let session = context.local_clients.open(peer.to_string(), local.to_string());
-    let (mut stream, meter) = (Draining::new(stream), Meter::new(&context.runtime_settings.memory));
+    let mut stream = Draining::new(stream);
+    let meter = Meter::new(&context.runtime_settings.memory, peer);
     let client = Client { context, session, peer };
     if meter.unless_evicted(answer_lines(client, &mut stream, &meter)).await.is_some() {
         drop((meter, place));

@@ -40,7 +40,7 @@ pub(super) struct SessionGuard<'a> {
 impl Sessions {
     pub(super) fn new(context: Arc<Context>, peer: SocketAddr, local: SocketAddr) -> Self {
         let addresses = (peer.to_string(), local.to_string());
-        let meter = Meter::new(&context.runtime_settings.memory);
+        let meter = Meter::new(&context.runtime_settings.memory, peer);
         Self { context, addresses, meter, idle: Mutex::default() }
     }
 

@@ -16,6 +16,7 @@ use super::connection::{Connection, READ_BYTES, ReadOutcome, State, Stream};
 use super::input_claim::InputClaim;
 use super::requests::{Halt, request_all, resume};
 use crate::inbox::{Inbox, ReadyQueue, Token};
+use crate::log::Eviction;
 use crate::memory::Pool;
 use crate::net::{self, Claimant};
 use crate::runtime_settings::ClientLimits;
@@ -241,7 +242,7 @@ impl Clients {
         let Some(connection) = &mut client.connection else { return false };
         connection.ready().reset();
         if client.input.owner().is_evicted() {
-            self.lose(id);
+            self.evict(id, Eviction::Stalled);
             return false;
         }
         if connection.unsent_len() > 0 {
@@ -331,7 +332,7 @@ impl Clients {
             stalled.extend(client.has_stalled(self.limits, now).then_some(id as u32));
         }
         for id in stalled {
-            self.drop_reader(id);
+            self.evict(id, Eviction::UnreadReplies);
         }
     }
 
@@ -521,9 +522,7 @@ impl Clients {
         if connection.unsent_len() > 0
             && Backlog::of(connection, standing(), limit).overflows_with_messages()
         {
-            let (address, _) = connection.addresses();
-            tracing::warn!(address, "disconnected a subscriber that does not read its messages");
-            return self.lose(id);
+            return self.evict(id, Eviction::UnreadMessages);
         }
         self.sent += bytes.len() as u64;
         let sent = connection.send_buffer(bytes);
@@ -535,7 +534,7 @@ impl Clients {
             return;
         }
         if connection.unsent_len() > limit {
-            return self.drop_reader(id);
+            return self.evict(id, Eviction::UnreadReplies);
         }
         client.standing = standing();
         // The client may be waiting until the node takes the rest of its pipeline.
@@ -574,9 +573,10 @@ impl Clients {
         }
     }
 
-    fn drop_reader(&mut self, id: u32) {
-        let address = self.peer(id);
-        tracing::warn!(address, "disconnected a client that does not read its answers");
+    fn evict(&mut self, id: u32, why: Eviction) {
+        if let Some(connection) = &self.open[id as usize].connection {
+            why.log(&self.peer(id), connection.input_capacity() + connection.unsent_len());
+        }
         self.lose(id);
     }
 

@@ -29,7 +29,7 @@ use driftless_core::command::connection::Process;
 use driftless_core::{
     ClientId, Engine, EngineId, Event, Instant as Moment, Liveness, NodeId, Now, Outputs, Span,
 };
-use driftless_recording::{Input, Recorder};
+use driftless_recording::{ExtraInput, Input, Recorder};
 use tokio::sync::mpsc;
 use tokio::time::Sleep;
 
@@ -438,8 +438,8 @@ impl Driver {
             if let Some(capacity) = capacity {
                 turn.give(&Input::Capacity(capacity));
             }
-            if let Some(report) = &memory {
-                turn.memory_report(report);
+            if let Some(report) = memory {
+                turn.give_extra(&ExtraInput::MemoryReport(report));
             }
             for token in self.inputs.synced.drain(..) {
                 turn.give(&Input::DiskSynced(token));
@@ -499,10 +499,10 @@ impl Driver {
         for work in self.out.work.drain(..) {
             self.long_commands.run(&self.inbox, work);
         }
+        for client in &self.engine.extra_outputs().rdb_files {
+            self.clients.send_rdb_file_at_close(client.0, &self.inbox);
+        }
         for client in self.out.closes.drain(..) {
-            if self.engine.owes_rdb_file(client) {
-                self.clients.send_rdb_file_at_close(client.0, &self.inbox);
-            }
             self.clients.close(client.0, self.engine.standing(client));
         }
         if let Some(now) = self.out.shutdown.take() {
@@ -545,7 +545,9 @@ impl Driver {
             self.changes.gather(self.id, now, &event, &self.status);
             events::report(Some(self.id), &event, &self.status);
         }
-        events::report_requests(&mut self.engine, &self.status);
+        for event in &self.engine.extra_outputs().events {
+            events::report_extra(event, &self.status);
+        }
         self.changes.report_in_time(self.id, now, &self.status);
     }
 

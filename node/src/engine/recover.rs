@@ -5,6 +5,7 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 
 use driftless_core::budget::{Budget, Holder};
 use driftless_core::config::EngineConfig;
+use driftless_core::extra::ExtraConfig;
 use driftless_core::placement::Placement;
 use driftless_core::ring::{Member, Ring};
 use driftless_core::rng::Seed;
@@ -36,25 +37,25 @@ pub fn recover(
     disk: &mut dyn Disk,
     clock: &mut Clock,
 ) -> Result<(Engine, Outputs), String> {
-    let config = (config, Budget::default(), &AtomicUsize::new(0));
-    recover_recorded(config, placement, ring, seed, (disk, false), clock, &mut Recorder::default())
+    let config = (config, ExtraConfig::default(), &AtomicUsize::new(0));
+    recover_recorded(config, placement, ring, seed, disk, clock, &mut Recorder::default())
 }
 
-/// Like [`recover`], but within a budget. Gives the recorder all that is read. The engines of a
-/// node add up the bytes of their keys in `all_keys`. Syncs of the disk may `overlap`.
+/// Like [`recover`], but with `extra`. Gives the recorder all that is read. The engines of a
+/// node add up the bytes of their keys in `all_keys`.
 pub(crate) fn recover_recorded(
-    (mut config, budget, all_keys): (EngineConfig, Budget, &AtomicUsize),
+    (mut config, extra, all_keys): (EngineConfig, ExtraConfig, &AtomicUsize),
     placement: &Arc<Placement>,
     (first, me): (Ring, Member),
     seed: Seed,
-    (disk, overlap): (&mut dyn Disk, bool),
+    disk: &mut dyn Disk,
     clock: &mut Clock,
     recorder: &mut Recorder,
 ) -> Result<(Engine, Outputs), String> {
     let listing = disk.list().map_err(|error| format!("cannot list its files: {error}"))?;
     let room =
         disk.room().map_err(|error| format!("cannot read the size of its volume: {error}"))?;
-    let limits = &mut config.limits;
+    let (limits, budget) = (&mut config.limits, extra.budget);
     limits.volume_bytes = limits.volume_bytes.min(room) / u64::from(config.engines.max(1));
     // Recovery reads a segment at once.
     limits.segment_bytes =
@@ -65,12 +66,10 @@ pub(crate) fn recover_recorded(
     recorder.start(|| {
         let start =
             EngineStart::new(clock.now(), &config, placement, (&first, &me), seed, &listing);
-        Entry::Engine(Box::new(start.with_budget(budget).with_overlapping_syncs(overlap)))
+        Entry::Engine(Box::new(start))
     });
-    let mut recovery = Recovery::new(config, placement, seed, &listing)
-        .with_ring(first, me)
-        .with_budget(budget)
-        .with_overlapping_syncs(overlap);
+    let recovery = Recovery::new(config, placement, seed, &listing).with_ring(first, me);
+    let mut recovery = recorder.with_extra(recovery, extra);
     // Recovery reads each segment twice.
     let times = |file: &FileId| if matches!(file, FileId::Segment(_)) { 2 } else { 1 };
     let about: u64 = listing.iter().map(|(file, bytes)| times(file) * bytes).sum();

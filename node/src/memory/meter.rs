@@ -5,6 +5,7 @@
 
 use std::future::poll_fn;
 use std::io::{self, IoSlice};
+use std::net::SocketAddr;
 use std::pin::{Pin, pin};
 use std::sync::{Arc, Mutex};
 use std::task::{Context, Poll, ready};
@@ -12,6 +13,7 @@ use std::task::{Context, Poll, ready};
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 
 use super::{Claim, MODEST_BYTES, Memory, Need, Owner, Pool, lock};
+use crate::log::Eviction;
 
 /// A request exists this many times at once: decoded, as a command, and in the engine's buffer.
 pub(super) const COPIES: usize = 3;
@@ -21,6 +23,7 @@ const READ_BYTES: usize = 64 << 10;
 /// The memory of one connection.
 #[derive(Debug)]
 pub(crate) struct Meter {
+    peer: SocketAddr,
     owner: Arc<Owner>,
     responses: Arc<Pool>,
     state: Mutex<State>,
@@ -47,11 +50,16 @@ pub(crate) struct Kept<'a> {
 }
 
 impl Meter {
-    pub(crate) fn new(memory: &Memory) -> Arc<Self> {
+    pub(crate) fn new(memory: &Memory, peer: SocketAddr) -> Arc<Self> {
         let owner = Arc::new(Owner::default());
         let input = memory.input.claim(owner.clone());
         let state = State { input, received: 0, kept: 0, running: 0, sending: Vec::new() };
-        Arc::new(Self { owner, responses: memory.responses.clone(), state: Mutex::new(state) })
+        Arc::new(Self {
+            peer,
+            owner,
+            responses: memory.responses.clone(),
+            state: Mutex::new(state),
+        })
     }
 
     /// Serves the connection to its end. `None` if it was evicted before.
@@ -60,6 +68,7 @@ impl Meter {
         poll_fn(|context| {
             self.owner.register(context.waker());
             if self.owner.is_evicted() {
+                Eviction::Stalled.log(&self.peer.to_string(), self.owner.evicted_bytes());
                 return Poll::Ready(None);
             }
             self.owner.note_polled();

@@ -47,11 +47,17 @@ pub(crate) struct Owner {
     moved: AtomicUsize,
     polls: AtomicUsize,
     is_protected: AtomicBool,
+    evicted_bytes: AtomicUsize,
     is_evicted: AtomicBool,
     waker: OnceLock<Waker>,
 }
 
 impl Owner {
+    /// The bytes for which it was evicted.
+    pub(crate) fn evicted_bytes(&self) -> usize {
+        self.evicted_bytes.load(Relaxed)
+    }
+
     /// Sets the task of the connection, which closes it once it is evicted.
     pub(crate) fn register(&self, waker: &Waker) {
         self.waker.get_or_init(|| waker.clone());
@@ -251,6 +257,7 @@ impl State {
         let before = self.evicted;
         while let Some((_, bytes, id)) = stalled.pop().filter(|_| wanted > 0) {
             let owner = &self.entries[id].owner;
+            owner.evicted_bytes.fetch_add(bytes, Relaxed);
             self.evicted += u64::from(!owner.is_evicted.swap(true, Relaxed));
             owner.wake();
             wanted = wanted.saturating_sub(bytes);

@@ -3,8 +3,10 @@
 use std::collections::BTreeMap;
 use std::io;
 
+use driftless_core::budget::Budget;
 use driftless_core::cluster::ClusterConfig;
 use driftless_core::config::{Bug, EngineConfig, Limits, Reads, Server};
+use driftless_core::extra::{ClientSettings, ExtraConfig};
 use driftless_core::placement::{Colocation, Placement, Site};
 use driftless_core::ring::{self, Member, Ring};
 use driftless_core::rng::Seed;
@@ -34,14 +36,28 @@ pub(crate) fn engine(settings: &Settings, server: &Server, engine: EngineId) -> 
     }
 }
 
+/// The further configuration of an engine with this budget.
+pub(super) fn extra(settings: &Settings, extras: &Extras, budget: Budget) -> ExtraConfig {
+    let (own, mut clients) = (&settings.own, ClientSettings::default());
+    clients.memory_bytes = extras.maxmemory_clients.0;
+    clients.timeout_s = own.client_timeout.into();
+    clients.ordered_pipelines = extras.ordered_pipelines;
+    clients.slow_from_us = own.slowlog_log_slower_than.0.into();
+    clients.slow_entries = own.slowlog_max_len.into();
+    clients.spike_from_ms = own.latency_monitor_threshold.into();
+    clients.master_name.clone_from(&own.sentinel_master_name);
+    clients.sentinel_port = extras.sentinel_port;
+    let mut extra = ExtraConfig::default();
+    (extra.budget, extra.syncs_overlap, extra.clients) = (budget, true, Some(clients));
+    extra
+}
+
 /// The facts about this process that clients can ask for.
 pub(super) fn server(settings: &Settings, extras: &Extras, seed: Seed) -> Server {
     let run_id = seed.0[..20].iter().map(|byte| format!("{byte:02x}")).collect::<Vec<_>>().concat();
     let directory = std::path::absolute(&settings.own.data_dir).unwrap_or_default();
     let mut shown = settings.in_redis_words();
     shown.extend(extras.listed());
-    // The last value of a name counts. CONFIG SET takes Redis's words for a switch.
-    shown.push(("ordered-pipelines", if extras.ordered_pipelines { "yes" } else { "no" }.into()));
     shown.push(("dir", directory.display().to_string()));
     Server {
         port: settings.clients_at.port(),

@@ -136,32 +136,22 @@ impl StartingEngine {
     /// Recovers the engine, reports the keys and entries that were read, and drives the engine to
     /// its end.
     async fn run(mut self, recovered: oneshot::Sender<(u64, u64)>) -> Result<(), NodeError> {
-        let Node { settings, inboxes, status, runtime_settings, links, .. } = self.node;
+        let Node { settings, extras, inboxes, status, runtime_settings, links, .. } = self.node;
         let id = self.config.engine;
         let inbox = inboxes[usize::from(id.0)].clone();
         self.config.limits.volume_bytes = runtime_settings.capacities.disk(u64::MAX);
-        let config = (
-            self.config,
-            runtime_settings.capacities.budget().of_engine(inboxes.len()),
-            &*self.all_keys,
-        );
+        let budget = runtime_settings.capacities.budget().of_engine(inboxes.len());
+        let config = (self.config, config::extra(&settings, &extras, budget), &*self.all_keys);
         let mut clock = Clock::new();
         let ring = (config::first_ring(&settings, &self.placement), config::member(&settings));
         let (placement, disk, recorder) = (&self.placement, self.disk.as_mut(), &mut self.recorder);
-        let (engine, outputs) = recover_recorded(
-            config,
-            placement,
-            ring,
-            self.seed,
-            (disk, true),
-            &mut clock,
-            recorder,
-        )
-        .map_err(|problem| NodeError::Log {
-            path: settings.own.data_dir.clone(),
-            engine: id.0,
-            problem,
-        })?;
+        let (engine, outputs) =
+            recover_recorded(config, placement, ring, self.seed, disk, &mut clock, recorder)
+                .map_err(|problem| NodeError::Log {
+                    path: settings.own.data_dir.clone(),
+                    engine: id.0,
+                    problem,
+                })?;
         status.update_ring(engine.ring());
         links.check_alone(engine.ring())?;
         links.check_member(id, engine.ring())?;

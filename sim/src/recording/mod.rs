@@ -154,7 +154,8 @@ impl Stream {
                         Kind::Violation,
                         format_args!("{what}"),
                     );
-                    let details = tracer::details(&played);
+                    let mut details = tracer::details(&played);
+                    details.extend(tracer::extra_details(player));
                     self.replayed.stop = Some(Stop::Differs { at, what, details });
                 }
             }

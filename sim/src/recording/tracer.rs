@@ -266,6 +266,14 @@ pub(super) fn details(played: &Played<'_>) -> Vec<String> {
     [listed("input", &inputs), listed("output", &outputs)].concat()
 }
 
+/// The further inputs and events of the latest turn, as lines.
+pub(super) fn extra_details(player: &Player<impl BufRead>) -> Vec<String> {
+    let Produced::Engine(engine, _) = player.produced() else { return Vec::new() };
+    let inputs: Vec<_> = player.extra_inputs().iter().map(|it| format!("{it:?}")).collect();
+    let events: Vec<_> = engine.extra_outputs().events.iter().map(|it| format!("{it:?}")).collect();
+    [listed("input", &inputs), listed("output", &events)].concat()
+}
+
 fn listed(word: &str, lines: &[String]) -> Vec<String> {
     let more = lines.len().checked_sub(MOST_LINES + 1).map(|more| format!("({} more)", more + 1));
     lines.iter().take(MOST_LINES).chain(&more).map(|line| format!("{word} {line}")).collect()

@@ -3,6 +3,7 @@
 use std::sync::Arc;
 
 use driftless_core::config::{Bug, Flaw, Fsync};
+use driftless_core::extra::ExtraConfig;
 use driftless_core::rng::{Chance, Seed};
 use driftless_core::wal::WalError;
 use driftless_core::{EngineId, FileContent, NodeId, Now, Recovery};
@@ -77,10 +78,11 @@ impl World {
         let listing = state.disk.written_listing();
         let seed = Seed::from_number(number);
         let limits = &self.options.limits;
-        let budget = within_budget::limit(within_budget::of_process(limits), limits);
-        let mut recovery = Recovery::new(config, placement, seed, &listing)
-            .with_budget(budget)
-            .with_overlapping_syncs(self.options.disk.snapshot_sync() > 0);
+        let mut extra = ExtraConfig::default();
+        extra.budget = within_budget::limit(within_budget::of_process(limits), limits);
+        extra.syncs_overlap = self.options.disk.snapshot_sync() > 0;
+        extra.flaw = crate::planted::flaws::planted();
+        let mut recovery = Recovery::new(config, placement, seed, &listing).with_extra(extra);
         if let Some(elastic) = &self.options.elastic {
             let first = self.machines.rings.first().clone();
             let first = if machine.joined { first.for_newcomer() } else { first };
@@ -102,8 +104,7 @@ impl World {
         };
         state.disk.readable_again();
         match recovered {
-            Ok(mut engine) => {
-                engine.plant(crate::planted::flaws::planted());
+            Ok(engine) => {
                 let (at, id) = (Moment(self.machines.now), NodeId(node as u32 + 1));
                 self.checkers.recovered(at, id, EngineId(thread as u8), &engine);
                 self.findings.eventual.recovered(at, id, &engine);

@@ -3,10 +3,11 @@
 use alloc::string::{String, ToString as _};
 use alloc::vec::Vec;
 
-use crate::command::connection::{Caller, Effect, MASTER_NAME, OPERATOR, container, help};
+use crate::command::connection::{Caller, Effect, OPERATOR, container, help};
 use crate::command::glob;
 use crate::command::run::Run;
 use crate::command::spec::{Argument, Spec};
+use crate::extra::ClientSettings;
 use crate::resp::{Args, Reply};
 use crate::room::{Policy, parse_bytes};
 use crate::store::EVENTS;
@@ -67,7 +68,7 @@ static PARAMETERS: &[Parameter] = &[
     row("protected-mode", "no", Kind::Without),
     row("proto-max-bulk-len", "536870912", Kind::Fixed),
     row("save", "", Kind::Without),
-    row(MASTER_NAME, "mymaster", Kind::Fixed),
+    row("sentinel-master-name", "mymaster", Kind::Fixed),
     row("slowlog-log-slower-than", "10000", Kind::Number(-1)),
     row("slowlog-max-len", "128", Kind::Number(0)),
     row("stop-writes-on-bgsave-error", "no", Kind::Without),
@@ -99,6 +100,7 @@ pub struct Settings {
     changed: Vec<(usize, String)>,
     /// Settings that only the server has, by name. They are fixed.
     further: Vec<(&'static str, String)>,
+    clients: ClientSettings,
 }
 
 /// New values of settings, checked.
@@ -106,6 +108,20 @@ pub struct Settings {
 pub struct Changes(Vec<(usize, String)>);
 
 impl Settings {
+    /// The settings that the engine acts on.
+    pub(crate) fn clients(&self) -> &ClientSettings {
+        &self.clients
+    }
+
+    /// Replaces these settings, and the texts that show them.
+    pub(crate) fn set_clients(&mut self, clients: ClientSettings) {
+        for (name, text) in clients.texts() {
+            self.further.retain(|(other, _)| *other != name);
+            self.define(name, &text);
+        }
+        assert_eq!(self.clients, clients, "CONFIG GET shows what the engine acts on");
+    }
+
     /// The value of a setting, if there is one of that name.
     pub fn value(&self, name: &str) -> Option<&str> {
         find(name.as_bytes()).map(|at| self.at(at))
@@ -142,13 +158,16 @@ impl Settings {
 
     /// Sets the value that the server starts with, whether or not CONFIG SET may change it.
     pub fn define(&mut self, name: &'static str, value: &str) {
-        match find(name.as_bytes()) {
-            Some(at) => self.put(at, value.to_string()),
-            None => self.further.push((name, value.to_string())),
+        if let Some(at) = find(name.as_bytes()) {
+            self.put(at, value.to_string());
+        } else {
+            self.clients.parse(name, value);
+            self.further.push((name, value.to_string()));
         }
     }
 
     fn put(&mut self, at: usize, value: String) {
+        self.clients.parse(PARAMETERS[at].name, &value);
         match self.changed.iter_mut().find(|(there, _)| *there == at) {
             Some((_, old)) => *old = value,
             None => self.changed.push((at, value)),

@@ -47,7 +47,7 @@ pub use hello::{Login, selected};
 pub(crate) use info::shows_keyspace;
 pub use multi::{MOST_BYTES, Other, TOO_LONG, Transaction};
 pub use sentinel::SentinelFacts;
-pub(crate) use sentinel::{MASTER_NAME, is_of_sentinel};
+pub(crate) use sentinel::is_of_sentinel;
 pub(crate) use shown::{monitor_line, monitor_line_of, put_shortened};
 pub use slowlog::SlowLog;
 pub use spikes::{LatencyEvent, Spikes};

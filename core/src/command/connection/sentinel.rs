@@ -15,12 +15,6 @@ use crate::command::spec::{Argument, Spec};
 use crate::ids::NodeId;
 use crate::resp::{Args, Reply};
 
-/// The setting with the name under which clients ask for the cluster.
-pub(crate) const MASTER_NAME: &str = "sentinel-master-name";
-
-/// The setting with the port at which a node calls itself a Sentinel.
-const PORT: &str = "sentinel-port";
-
 /// Whether Sentinel clients take the messages of a channel for news of the cluster.
 pub(crate) fn is_of_sentinel(channel: &[u8]) -> bool {
     match channel {
@@ -54,8 +48,10 @@ const EVENTS: [&str; 16] = [
 impl Caller<'_, '_> {
     /// Whether the client has connected to the Sentinel port.
     pub(super) fn is_at_sentinel_port(&self) -> bool {
-        let port = self.connection.local.rsplit_once(':').map(|(_, port)| port);
-        port.is_some_and(|port| port != "0" && self.facts.settings.further(PORT) == Some(port))
+        let port = self.connection.local.rsplit_once(':').and_then(|(_, port)| port.parse().ok());
+        port.is_some_and(|port: u16| {
+            port != 0 && port == self.facts.settings.clients().sentinel_port
+        })
     }
 
     /// The mode of the server, as HELLO names it.
@@ -128,7 +124,7 @@ struct Monitored<'a> {
 impl<'a> Monitored<'a> {
     /// The cluster, unless the command asks for another name.
     fn named(args: &Args<'_>, caller: &Caller<'a, '_>) -> Option<Self> {
-        let name = caller.facts.settings.value(MASTER_NAME)?;
+        let name = caller.facts.settings.clients().master_name.as_str();
         let facts = caller.facts.sentinel.as_ref()?;
         let master = &facts.nodes.iter().find(|it| it.address.node == facts.master)?.address;
         args.get(2).is_none_or(|asked| asked == name.as_bytes()).then_some(Self {

@@ -131,7 +131,7 @@ fn role(_: &Args<'_>, caller: &mut Caller<'_, '_>, reply: &mut Reply<'_>) {
         reply.array(2);
         reply.bulk(b"sentinel");
         reply.array(1);
-        return reply.bulk(facts.settings.value(super::MASTER_NAME).unwrap_or_default().as_bytes());
+        return reply.bulk(facts.settings.clients().master_name.as_bytes());
     }
     let replicas = facts.replicas.iter().filter(|replica| replica.alive);
     reply.array(3);

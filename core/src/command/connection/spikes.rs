@@ -195,7 +195,7 @@ fn doctor(_: &Args<'_>, caller: &mut Caller<'_, '_>, reply: &mut Reply<'_>) {
     let lines: Vec<String> = caller.facts.spikes.0.iter().map(describe).collect();
     if !lines.is_empty() {
         reply.verbatim(&lines.concat());
-    } else if caller.facts.settings.number("latency-monitor-threshold") > 0 {
+    } else if caller.facts.settings.clients().spike_from_ms > 0 {
         reply.verbatim("No event has taken as long as latency-monitor-threshold.\n");
     } else {
         reply.verbatim("Spikes are not recorded: use CONFIG SET latency-monitor-threshold MS.\n");

@@ -50,11 +50,11 @@ pub(super) fn needs_keeper(spec: &Spec) -> bool {
 impl Delays {
     /// Reads the settings.
     pub(in crate::engine) fn configure(&mut self, settings: &Settings, context: &mut Context<'_>) {
-        let micros = settings.value("slowlog-log-slower-than").and_then(|it| it.parse().ok());
-        self.slow_from = micros.map(|micros: u64| Span(micros.saturating_mul(1_000)));
-        self.most_entries = settings.number("slowlog-max-len") as usize;
+        let micros = u64::try_from(settings.clients().slow_from_us).ok();
+        self.slow_from = micros.map(|micros| Span(micros.saturating_mul(1_000)));
+        self.most_entries = settings.clients().slow_entries as usize;
         self.slow_log.truncate(self.most_entries);
-        let millis = settings.number("latency-monitor-threshold");
+        let millis = settings.clients().spike_from_ms;
         self.spike_from = (millis > 0).then(|| Span::millis(millis));
         self.longest = <_>::default();
         self.begin_period(context);

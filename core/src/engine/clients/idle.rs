@@ -23,7 +23,7 @@ pub(in crate::engine) struct Idle {
 impl Idle {
     /// Reads the settings.
     pub(super) fn new(settings: &Settings, now: Instant) -> Self {
-        let most = Span::millis(settings.number("timeout").saturating_mul(1_000));
+        let most = Span::millis(settings.clients().timeout_s.saturating_mul(1_000));
         let check_at = (most > Span(0)).then(|| now.plus(CHECK_EVERY));
         Self { most, check_at }
     }

@@ -168,7 +168,7 @@ impl Clients {
             share -= fixed.min(share / 2);
         }
         let engines = u64::from(context.config.engines);
-        let setting = (self.settings.number("maxmemory-clients") / engines) as usize;
+        let setting = (self.settings.clients().memory_bytes / engines) as usize;
         if setting > 0 {
             // Clients with NO-EVICT may exceed the setting, but not the memory of the node.
             share = setting.saturating_add(2 * spared).min(share.max(setting));
@@ -262,7 +262,7 @@ impl Memory {
             if is_enough {
                 break;
             }
-            context.sessions.client_mut(id).expect("it was just seen").evict(context.out);
+            context.evict(id);
             (used, theirs) = (used.saturating_sub(bytes), theirs - bytes);
             self.evicted += 1;
         }

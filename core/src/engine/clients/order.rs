@@ -21,7 +21,7 @@ pub(super) struct Order {
 impl Order {
     /// Reads the setting.
     pub(super) fn new(settings: &Settings) -> Self {
-        Self { is_on: settings.value("ordered-pipelines") == Some("yes"), runs: Vec::new() }
+        Self { is_on: settings.clients().ordered_pipelines, runs: Vec::new() }
     }
 
     /// Whether a command has to wait. `home` is the partition of its only key.

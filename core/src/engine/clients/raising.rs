@@ -10,8 +10,9 @@ use alloc::string::String;
 
 use crate::command::{self, Scope, Spec};
 use crate::context::Context;
+use crate::engine::Admission;
 use crate::engine::clients::rise::{Rise, UPGRADE};
-use crate::engine::{Admission, Engine};
+use crate::extra::ExtraEvent;
 use crate::ids::{ClientId, NodeId};
 use crate::resp::Args;
 use crate::ring::{Ack, Change, Level};
@@ -29,8 +30,6 @@ pub(in crate::engine) struct Raising {
     wanted: Option<Rise>,
     /// The level that the ring was asked for at the last heartbeat.
     asked: Level,
-    /// The latest request that the driver has not taken.
-    unreported: Option<Rise>,
     /// The heartbeat at which commands began to wait.
     since: Option<Instant>,
 }
@@ -133,7 +132,7 @@ impl Raising {
     }
 
     /// At each heartbeat: the change to ask for, while commands wait.
-    pub(in crate::engine) fn tick(&mut self, context: &Context<'_>) -> Option<Change> {
+    pub(in crate::engine) fn tick(&mut self, context: &mut Context<'_>) -> Option<Change> {
         let wanted = self.wanted.take().filter(|rise| rise.level() > context.ring.level());
         self.since = wanted.is_some().then(|| self.since.unwrap_or(context.now.mono));
         let before = core::mem::take(&mut self.asked);
@@ -141,18 +140,9 @@ impl Raising {
         let rise = wanted.filter(|rise| obstacle(rise.level(), context).is_none())?;
         self.asked = rise.level();
         if self.asked != before && context.ring.epoch().0 > 0 {
-            self.unreported = Some(rise);
+            context.extra.events.push(ExtraEvent::Rise(rise));
         }
         Some(Change::Raise(context.ring.epoch(), self.asked))
-    }
-}
-
-impl Engine {
-    /// The rise that this engine has begun to ask for since the last call, for the log of the node.
-    /// Taking it has no effect on later turns.
-    #[inline]
-    pub fn take_rise(&mut self) -> Option<Rise> {
-        self.clients.raising.unreported.take()
     }
 }
 

@@ -3,35 +3,18 @@
 //! **Invariant: only `RING UPGRADE` asks for more than [`Level::LAST_ON_USE`].** A rise ends the
 //! way back to the previous release, so an operator decides on it.
 
-use alloc::borrow::Cow;
 use alloc::format;
 use alloc::string::String;
 
 use crate::command::connection::Connection;
 use crate::command::{CommandId, Spec};
 use crate::config::Flaw;
+pub(super) use crate::extra::Rise;
 use crate::ring::Level;
 
 pub(super) const UPGRADE: CommandId = CommandId::named("ring|upgrade");
 
-/// An engine's request to raise the feature level of its cluster.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Rise {
-    level: Level,
-    cause: Cow<'static, str>,
-}
-
 impl Rise {
-    /// The level that the engine asks for.
-    pub fn level(&self) -> Level {
-        self.level
-    }
-
-    /// The command and its client, or the feature that the node itself needs.
-    pub fn cause(&self) -> &str {
-        &self.cause
-    }
-
     /// The node needs a feature. It gets as far as a cluster rises without an operator.
     pub(super) fn for_feature(level: Level) -> Self {
         let level = level.min(Level::LAST_ON_USE);

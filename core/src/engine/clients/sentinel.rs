@@ -9,7 +9,7 @@ use alloc::string::String;
 use alloc::vec::Vec;
 
 use crate::command::connection::{
-    Connection, MASTER_NAME, NodeAddress, NodeFacts, SentinelFacts, Settings, is_of_sentinel,
+    Connection, NodeAddress, NodeFacts, SentinelFacts, Settings, is_of_sentinel,
 };
 use crate::context::Context;
 use crate::engine::clients::router::Router;
@@ -38,7 +38,7 @@ impl Sentinel {
         };
         // A node that was removed has no address any more.
         let old = router.anywhere(old).unwrap_or(new);
-        let name = settings.value(MASTER_NAME).unwrap_or_default();
+        let name = &settings.clients().master_name;
         let text = format!("{name} {} {} {} {}", old.host, old.clients, new.host, new.clients);
         publish("+switch-master", &text, context);
         // node-redis does not listen to `+switch-master`.
@@ -74,7 +74,7 @@ impl Sentinel {
 
 /// A node, as the events of Sentinel name it.
 fn describe(address: &NodeAddress, master: &NodeAddress, settings: &Settings) -> String {
-    let name = settings.value(MASTER_NAME).unwrap_or_default();
+    let name = &settings.clients().master_name;
     let NodeAddress { node, host, clients: port, .. } = address;
     if *node == master.node {
         format!("master {name} {host} {port}")

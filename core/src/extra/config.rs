@@ -1,0 +1,98 @@
+//! The open part of an engine's configuration.
+
+use alloc::string::{String, ToString as _};
+
+use crate::budget::Budget;
+use crate::config::Flaw;
+
+/// The configuration that [`EngineConfig`](crate::config::EngineConfig) has no field for. With the
+/// default, an engine asks nothing further of its driver.
+#[derive(Clone, Debug, Default)]
+#[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
+#[non_exhaustive]
+pub struct ExtraConfig {
+    /// The shares of the recovery and the engine: see [`Budget::of_engine`]. By default, only the
+    /// limits of the configuration hold.
+    pub budget: Budget,
+    /// Whether a sync of the log, a sync of a snapshot and a report may be in flight at once. The
+    /// driver may finish them in any order, and a report then waits only for earlier writes of
+    /// segments. By default, there is one at a time.
+    pub syncs_overlap: bool,
+    /// The settings that the engine begins with. `None`: it reads them from their texts in
+    /// [`Server::settings`](crate::config::Server::settings).
+    pub clients: Option<ClientSettings>,
+    /// The active planted bug. Has no effect without the feature `planted`.
+    #[cfg_attr(feature = "serde", serde(skip))]
+    pub flaw: Flaw,
+}
+
+/// The settings of CONFIG that an engine acts on. It only shows the others, or passes them to its
+/// driver.
+#[derive(Clone, Debug, PartialEq, Eq)]
+#[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
+#[non_exhaustive]
+pub struct ClientSettings {
+    /// `maxmemory-clients`: bytes for the clients of all engines. With 0, the budget decides.
+    pub memory_bytes: u64,
+    /// `timeout`: the silence after which a client is closed. With 0, none is.
+    pub timeout_s: u64,
+    /// `ordered-pipelines`: whether the commands of a client keep their order across partitions.
+    pub ordered_pipelines: bool,
+    /// `slowlog-log-slower-than`: the least duration of a slow command. If negative, none is slow.
+    pub slow_from_us: i64,
+    /// `slowlog-max-len`: the number of entries in the slow log.
+    pub slow_entries: u64,
+    /// `latency-monitor-threshold`: the least duration of a spike. With 0, none is recorded.
+    pub spike_from_ms: u64,
+    /// `sentinel-master-name`: the name under which Sentinel clients ask for the cluster.
+    pub master_name: String,
+    /// `sentinel-port`: the port at which the node calls itself a Sentinel; 0 if there is none.
+    pub sentinel_port: u16,
+}
+
+impl Default for ClientSettings {
+    fn default() -> Self {
+        Self {
+            memory_bytes: 0,
+            timeout_s: 0,
+            ordered_pipelines: false,
+            slow_from_us: 10_000,
+            slow_entries: 128,
+            spike_from_ms: 0,
+            master_name: "mymaster".into(),
+            sentinel_port: 0,
+        }
+    }
+}
+
+impl ClientSettings {
+    /// Their names and values, as CONFIG GET shows them.
+    pub(crate) fn texts(&self) -> [(&'static str, String); 8] {
+        [
+            ("maxmemory-clients", self.memory_bytes.to_string()),
+            ("timeout", self.timeout_s.to_string()),
+            ("ordered-pipelines", if self.ordered_pipelines { "yes" } else { "no" }.into()),
+            ("slowlog-log-slower-than", self.slow_from_us.to_string()),
+            ("slowlog-max-len", self.slow_entries.to_string()),
+            ("latency-monitor-threshold", self.spike_from_ms.to_string()),
+            ("sentinel-master-name", self.master_name.clone()),
+            ("sentinel-port", self.sentinel_port.to_string()),
+        ]
+    }
+
+    /// Takes the text of a setting, if it is one of these. A text that is no number turns it off.
+    pub(crate) fn parse(&mut self, name: &str, text: &str) {
+        let number = text.parse().unwrap_or(0);
+        match name {
+            "maxmemory-clients" => self.memory_bytes = number,
+            "timeout" => self.timeout_s = number,
+            "ordered-pipelines" => self.ordered_pipelines = text == "yes",
+            "slowlog-log-slower-than" => self.slow_from_us = text.parse().unwrap_or(-1),
+            "slowlog-max-len" => self.slow_entries = number,
+            "latency-monitor-threshold" => self.spike_from_ms = number,
+            "sentinel-master-name" => self.master_name = text.into(),
+            "sentinel-port" => self.sentinel_port = text.parse().unwrap_or(0),
+            _ => {}
+        }
+    }
+}
