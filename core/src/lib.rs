@@ -48,7 +48,7 @@ pub use ids::{
 };
 pub use outputs::{
     Buffers, DiskBatch, DiskOp, FileId, Given, Outputs, Secret, SecretOutcome, SecretWork,
-    SyncToken, Work, WorkDone,
+    SharedPart, SyncToken, Work, WorkDone,
 };
 pub use time::{Instant, Now, Span, Stamp, WallTime};
 pub use wal::{FileContent, Outline, Scans};

@@ -1,7 +1,10 @@
 //! The work that a turn leaves to its driver. The driver owns the buffers, clears them and uses
 //! them again.
 
+mod shared;
+
 use alloc::boxed::Box;
+use alloc::collections::BTreeMap;
 use alloc::string::String;
 use alloc::sync::Arc;
 use alloc::vec::Vec;
@@ -13,6 +16,7 @@ pub use crate::compat::outputs::*;
 use crate::event::Event;
 use crate::ids::{ClientId, EngineId, Index, PartitionId};
 use crate::time::Instant;
+pub use shared::SharedPart;
 
 /// All work of one turn. The driver may carry it out at once, in any order across kinds. The engine
 /// holds back whatever has to wait for the disk or a quorum.
@@ -256,6 +260,8 @@ pub struct Buffers {
     filled: Vec<u32>,
     /// Large empty buffers, for any number that has none.
     spare: Vec<Vec<u8>>,
+    /// The parts between the own bytes of some buffers.
+    shared: BTreeMap<u32, Vec<SharedPart>>,
 }
 
 impl Buffers {
@@ -276,13 +282,14 @@ impl Buffers {
         &mut self.numbered[at]
     }
 
-    /// Bytes in one buffer.
+    /// Own bytes in one buffer.
     pub(crate) fn len(&self, id: u32) -> usize {
         self.numbered.get(id as usize).map_or(0, Vec::len)
     }
 
     /// Takes the bytes of one buffer out. An empty buffer keeps its memory.
     pub(crate) fn take(&mut self, id: u32) -> Vec<u8> {
+        self.shared.remove(&id);
         self.filled.retain(|&filled| filled != id);
         let filled = self.numbered.get_mut(id as usize).filter(|buffer| !buffer.is_empty());
         filled.map(core::mem::take).unwrap_or_default()
@@ -291,6 +298,9 @@ impl Buffers {
     /// Visits each buffer that has bytes, in the order they were first written to. The visitor may
     /// swap in an empty buffer, and so take the bytes without a copy.
     pub fn drain(&mut self, mut visit: impl FnMut(u32, &mut Vec<u8>)) {
+        if !self.shared.is_empty() {
+            self.copy_shared();
+        }
         for &id in &self.filled {
             let buffer = &mut self.numbered[id as usize];
             if !buffer.is_empty() {
@@ -316,7 +326,8 @@ impl Buffers {
         self.spare = spare;
     }
 
-    /// The buffers that have bytes, in the order they were first written to.
+    /// The buffers that have bytes, in the order they were first written to. These bytes lack the
+    /// [shared parts](Buffers::shared).
     pub fn filled(&self) -> impl Iterator<Item = (u32, &[u8])> {
         self.filled.iter().map(|&id| (id, self.numbered[id as usize].as_slice()))
     }
@@ -325,11 +336,13 @@ impl Buffers {
     pub(crate) fn drop_buffer(&mut self, id: u32) {
         if let Some(buffer) = self.numbered.get_mut(id as usize) {
             buffer.clear();
+            self.shared.remove(&id);
             self.filled.retain(|&filled| filled != id);
         }
     }
 
     fn clear(&mut self) {
+        self.drain_shared(|_, _, _| ());
         self.drain(|_, _| ());
     }
 }

@@ -10,7 +10,7 @@ use tokio::sync::Semaphore;
 
 use crate::bounds::Bounds;
 use crate::capacity::Capacities;
-use crate::memory::Memory;
+use crate::memory::{Memory, Messages};
 use crate::settings::Settings;
 use crate::{log, net};
 
@@ -31,6 +31,7 @@ pub struct RuntimeSettings {
     /// The limits of memory and disk.
     pub capacities: Capacities,
     pub(crate) memory: Memory,
+    pub(crate) messages: Messages,
     engines: usize,
     bounds: Bounds,
     most_clients: AtomicUsize,
@@ -57,6 +58,7 @@ impl RuntimeSettings {
         let engines = usize::from(settings.shared.engines);
         Self {
             memory: Memory::new(capacities.budget(), engines, bounds.request),
+            messages: Messages::default(),
             capacities,
             engines,
             bounds,

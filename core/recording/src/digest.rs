@@ -1,6 +1,8 @@
 //! Hashes of the outputs of a turn.
 
+use std::collections::BTreeMap;
 use std::fmt::Debug;
+use std::sync::Arc;
 
 use driftless_core::cluster::ClusterOutputs;
 use driftless_core::extra::ExtraOutputs;
@@ -54,7 +56,7 @@ impl Digest {
         Self::from_hashes([
             Hash::default().buffers(&out.sends),
             handoffs,
-            Hash::default().buffers(&out.replies).rare(&out.closes),
+            Hash::default().buffers(&out.replies).shared(&out.replies).rare(&out.closes),
             disk,
             Hash::default().rare(&out.events).rare(&extra.events),
             requests,
@@ -107,6 +109,19 @@ impl Hash {
 
     fn buffers(self, buffers: &Buffers) -> Self {
         buffers.filled().fold(self, |hash, (id, bytes)| hash.number(id.into()).bytes(bytes))
+    }
+
+    /// Reads the bytes of a shared part once, however many buffers have it.
+    fn shared(mut self, buffers: &Buffers) -> Self {
+        let mut known = BTreeMap::new();
+        for (id, parts) in buffers.shared() {
+            for part in parts {
+                let place = known.entry(Arc::as_ptr(&part.bytes));
+                let bytes = *place.or_insert_with(|| Self::default().bytes(&part.bytes).0);
+                self = self.number(id.into()).number(part.at as u64).number(bytes);
+            }
+        }
+        self
     }
 
     fn file(self, file: FileId) -> Self {

@@ -113,6 +113,7 @@ impl Input<'_> {
 #[non_exhaustive]
 pub enum ExtraInput {
     MemoryReport(Box<Report>),
+    SharedSent(ClientId, usize),
 }
 
 impl ExtraInput {
@@ -121,6 +122,7 @@ impl ExtraInput {
     pub fn give(&self, turn: &mut Turn<'_>) {
         match *self {
             Self::MemoryReport(ref report) => turn.memory_report(report),
+            Self::SharedSent(client, count) => turn.shared_sent(client, count),
         }
     }
 }

@@ -76,6 +76,7 @@ impl Node {
             let (mut extra, mut clients) = (ExtraConfig::default(), ClientSettings::default());
             clients.slow_from_us = 0;
             (extra.budget, extra.clients) = (budget, Some(clients));
+            extra.shares_from = Some(1_000);
             recorder.with_extra(recovery, extra)
         };
         let mut out = Outputs::default();
@@ -290,4 +291,35 @@ fn a_further_event_lasts_a_turn_and_the_former_method_keeps_it() {
     assert_eq!(node.engine.extra_outputs().events, []);
     assert_eq!(node.engine.take_flushes(), std::slice::from_ref(flush));
     assert_eq!(node.engine.take_flushes(), []);
+}
+
+#[test]
+fn a_shared_message_has_the_same_bytes_and_counts_once_until_it_is_sent() {
+    let [former, extra] = [Form::Former, Form::Extra].map(|form| {
+        let (mut node, mut held) = (Node::start_in(form), Vec::new());
+        let (one, other) = (ClientId(1), ClientId(2));
+        for client in [one, other] {
+            node.turn(|turn| turn.give(&Input::ClientOpened(client)));
+        }
+        node.send(one, "SUBSCRIBE news");
+        node.send(other, "PSUBSCRIBE n*");
+        // The publisher gets its own message behind the reply.
+        node.send(CLIENT, "HELLO 3");
+        node.send(CLIENT, "SUBSCRIBE news");
+        node.replies.clear();
+        node.send(CLIENT, &format!("PUBLISH news {}", "x".repeat(5_000)));
+        for client in [None, Some(one), Some(other), Some(CLIENT)] {
+            if let Some(client) = client.filter(|_| form == Form::Extra) {
+                node.turn(|turn| turn.give_extra(&ExtraInput::SharedSent(client, 1)));
+            }
+            (0..60).for_each(|_| node.turn(|_| ()));
+            held.push(node.engine.books().held(Holder::Output));
+        }
+        let replies = node.replies.clone();
+        assert_eq!(replay(&file_of(&node.blocks())).unwrap().1, None);
+        (replies, held)
+    });
+    assert!(former.0 == extra.0 && extra.0.contains(":3\r\n>3\r\n$7\r\nmessage"), "{}", extra.0);
+    assert_eq!(extra.0.matches('x').count(), 3 * 5_000);
+    assert_eq!((former.1, extra.1), (vec![0; 4], vec![5_019, 5_019, 5_019, 0]));
 }

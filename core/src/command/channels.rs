@@ -164,14 +164,23 @@ pub fn encode_message(
 ) -> Vec<u8> {
     let mut bytes = Vec::with_capacity(64 + channel.len() + message.len());
     let mut reply = Reply::new(&mut bytes, proto);
+    begin_message(&mut reply, pattern, shard);
+    reply.bulk(channel);
+    reply.bulk(message);
+    bytes
+}
+
+/// Writes a message up to its channel.
+pub(crate) fn begin_message(reply: &mut Reply<'_>, pattern: Option<&[u8]>, shard: bool) {
     reply.push(3 + usize::from(pattern.is_some()));
     reply.bulk(match pattern {
         Some(_) => b"pmessage",
         None if shard => b"smessage",
         None => b"message",
     });
-    pattern.into_iter().chain([channel, message]).for_each(|part| reply.bulk(part));
-    bytes
+    if let Some(pattern) = pattern {
+        reply.bulk(pattern);
+    }
 }
 
 /// Whether a channel is for events of keys. Every partition sends messages there.

@@ -74,6 +74,7 @@ pub(crate) use across::{
 pub use blocking::{awaited_keys, awaited_kind, put_back, timeout};
 pub(crate) use budget::{Budget, may_multiply, multiplies};
 pub use changes::ChangesOptions;
+pub(crate) use channels::begin_message;
 pub use channels::{
     ByChannel, ChannelKind, Subscribers, encode_message, is_of_events, put_subscription,
 };

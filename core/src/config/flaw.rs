@@ -96,6 +96,8 @@ pub enum Flaw {
     BackupIgnoresLocks,
     /// The commands of open transactions do not count towards the memory of clients.
     TransactionsNotCounted,
+    /// A message that several subscribers share does not count towards the memory of clients.
+    SharedMessagesNotCounted,
     /// A resharding to another list of prefixes copies keys only to the partitions of their slots.
     ColocatedKeysNotCopied,
     /// A script that reaches a key of another partition keeps its earlier writes.

@@ -1,9 +1,10 @@
-//! The [`ExtraOutputs`] of an engine, and the methods by which drivers of release 0.3 get them.
+//! The methods for drivers that know the extensions of the boundary, and their forerunners.
 
 use alloc::vec::Vec;
 
-use crate::engine::Engine;
+use crate::engine::{Engine, Turn};
 use crate::extra::{ExtraEvent, ExtraOutputs, Flush, Rise};
+use crate::ids::ClientId;
 use crate::outputs::Outputs;
 
 /// Flushes that wait for [`Engine::take_flushes`]. The driver need not take any.
@@ -44,6 +45,14 @@ impl Engine {
         for event in &self.shared.extra.events {
             self.untaken.note(event);
         }
+    }
+}
+
+impl Turn<'_> {
+    /// The driver has sent or dropped `count` more [shared parts](crate::SharedPart) of a client's
+    /// replies. Until then they count as memory of clients.
+    pub fn shared_sent(&mut self, client: ClientId, count: usize) {
+        self.engine.shared.sessions.note_shared_sent(client, count);
     }
 }
 

@@ -302,7 +302,7 @@ fn assemble(
     wal: Wal,
     now: Now,
 ) -> Engine {
-    let ExtraConfig { budget, flaw, .. } = extra;
+    let ExtraConfig { budget, flaw, shares_from, .. } = extra;
     let settings = settings(&config, extra.clients);
     // Other rings choose the neighbours in the first turn.
     let peers =
@@ -351,6 +351,7 @@ fn assemble(
         },
     };
     engine.shared.interpreter.flaw = flaw;
+    engine.shared.sessions.channels.shared.from = shares_from;
     engine
 }
 

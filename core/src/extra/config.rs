@@ -18,6 +18,10 @@ pub struct ExtraConfig {
     /// driver may finish them in any order, and a report then waits only for earlier writes of
     /// segments. By default, there is one at a time.
     pub syncs_overlap: bool,
+    /// The bytes of a channel and its message from which subscribers get them as one
+    /// [`SharedPart`](crate::SharedPart) of their replies. The driver must then report
+    /// [`Turn::shared_sent`](crate::Turn::shared_sent). `None`: each subscriber gets a copy.
+    pub shares_from: Option<usize>,
     /// The settings that the engine begins with. `None`: it reads them from their texts in
     /// [`Server::settings`](crate::config::Server::settings).
     pub clients: Option<ClientSettings>,

@@ -118,7 +118,7 @@ impl Client {
             self.stashed -= 1;
             self.first += 1;
             if !self.messages.is_empty() && !self.is_within_answer() {
-                buffers.buffer(number).append(&mut self.messages);
+                self.messages.release(number, buffers);
             }
         }
         if self.stashed == 0 {

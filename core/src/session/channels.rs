@@ -7,12 +7,16 @@ use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::vec::Vec;
 
 use crate::command::connection::Connection;
-use crate::command::{ByChannel, ChannelKind, Scope, Subscribers, encode_message, is_of_events};
+use crate::command::{
+    ByChannel, ChannelKind, Scope, Subscribers, begin_message, encode_message, is_of_events,
+};
+use crate::extra::ExtraOutputs;
 use crate::ids::{ClientId, EngineId, PartitionId, Term};
 use crate::message::{EventPlace, Published, Ticket};
 use crate::outputs::{Buffers, Outputs};
 use crate::placement::Partitioning;
 use crate::resp::{Proto, Reply};
+use crate::session::messages::{REFERENCE_BYTES, SharedMessages};
 use crate::session::{Client, NAME_BYTES, Sessions};
 
 /// The subscriptions that an engine knows of.
@@ -20,6 +24,7 @@ use crate::session::{Client, NAME_BYTES, Sessions};
 pub(crate) struct Channels {
     /// Bytes of the messages that this turn has delivered.
     pub(super) delivered: usize,
+    pub(crate) shared: SharedMessages,
     /// The number of partitions that the sizes of subscriptions go by. It is fixed while any exist.
     spread: usize,
     /// The clients of this engine.
@@ -119,7 +124,8 @@ impl Client {
         buffers: &mut Buffers,
         write: impl Fn(&Connection, &mut Reply<'_>),
     ) {
-        let bytes = if self.is_within_answer() { &mut self.messages } else { buffers.buffer(id.0) };
+        let bytes =
+            if self.is_within_answer() { &mut self.messages.waiting } else { buffers.buffer(id.0) };
         write(&self.connection, &mut Reply::new(bytes, Proto::Resp3));
     }
 }
@@ -175,7 +181,7 @@ impl Sessions {
         id: ClientId,
         bytes: &[u8],
         most: usize,
-        out: &mut Outputs,
+        (out, extra): (&mut Outputs, &mut ExtraOutputs),
     ) {
         let has_room = self.channels.delivered <= most;
         let Some(client) = self.client_mut(id).filter(|client| !client.closing) else { return };
@@ -184,7 +190,8 @@ impl Sessions {
             self.room.take(bytes.len());
             self.channels.delivered += bytes.len();
         } else {
-            client.killed = true;
+            extra.events.push(client.eviction(&out.replies));
+            (client.killed, client.messages) = (true, <_>::default());
             client.hang_up(out);
         }
     }
@@ -192,8 +199,14 @@ impl Sessions {
     /// Sends a message to the subscribed clients of this engine. A client gets it only after the
     /// answer to its SUBSCRIBE, and not in the middle of an answer. Once a turn has delivered
     /// `most` bytes, further subscribers are closed instead, so that they notice the loss.
-    pub(crate) fn deliver(&mut self, published: &Published<'_>, most: usize, out: &mut Outputs) {
+    pub(crate) fn deliver(
+        &mut self,
+        published: &Published<'_>,
+        most: usize,
+        (out, extra): (&mut Outputs, &mut ExtraOutputs),
+    ) {
         let Published { shard, channel, message, .. } = *published;
+        let (is_shared, mut shared) = (self.channels.shared.takes([channel, message]), None);
         for (pattern, clients) in self.channels.clients.matching(shard, channel) {
             let kind = match pattern {
                 Some(_) => ChannelKind::Pattern,
@@ -208,22 +221,29 @@ impl Sessions {
                     continue;
                 }
                 if self.channels.delivered > most {
+                    extra.events.push(client.eviction(&out.replies));
                     client.hang_up(out);
                     continue;
                 }
                 let proto = client.connection.proto;
                 let bytes = &mut encoded[usize::from(proto == Proto::Resp3)];
-                if bytes.is_empty() {
+                if bytes.is_empty() && is_shared {
+                    begin_message(&mut Reply::new(bytes, proto), pattern, shard);
+                    shared.get_or_insert_with(|| self.channels.shared.add([channel, message]));
+                } else if bytes.is_empty() {
                     *bytes = encode_message(proto, pattern, shard, [channel, message]);
                 }
-                self.channels.delivered += bytes.len();
-                self.room.take(bytes.len());
-                if client.is_within_answer() || client.is_publishing() {
-                    client.messages.extend_from_slice(bytes);
-                } else {
-                    out.replies.buffer(id.0).extend_from_slice(bytes);
-                }
+                let own = bytes.len() + if is_shared { REFERENCE_BYTES } else { 0 };
+                self.channels.delivered += own;
+                self.room.take(own);
+                let waits = client.is_within_answer() || client.is_publishing();
+                client.put_message((bytes, shared.as_ref()), waits, &mut out.replies);
             }
+        }
+        // It counts last, so that its own size closes none of its subscribers.
+        if let Some(shared) = shared {
+            self.channels.delivered += shared.len();
+            self.room.take(shared.len());
         }
     }
 }

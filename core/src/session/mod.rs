@@ -5,6 +5,7 @@ mod answers;
 mod channels;
 mod gather;
 mod joined;
+mod messages;
 mod pause;
 mod retries;
 mod room;
@@ -108,8 +109,7 @@ pub(crate) struct Client {
     slots: VecDeque<Slot>,
     /// Answers that wait for earlier ones.
     stash: Vec<u8>,
-    /// Messages in channels that wait until the client has a whole answer.
-    messages: Vec<u8>,
+    messages: messages::Messages,
     /// The number of slots that are answered and wait for earlier ones.
     stashed: usize,
     /// The number of open reads.
@@ -199,7 +199,7 @@ impl Sessions {
             first: 0,
             slots: VecDeque::new(),
             stash: Vec::new(),
-            messages: Vec::new(),
+            messages: <_>::default(),
             stashed: 0,
             reads: 0,
             gathered: 0,

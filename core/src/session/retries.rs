@@ -121,7 +121,7 @@ impl Client {
             drop(out.replies.take(self.number));
         }
         self.slots.iter_mut().for_each(Slot::discard_reply);
-        (self.stash, self.messages) = (Vec::new(), Vec::new());
+        self.stash = Vec::new();
         self.kill(&mut out.closes);
     }
 

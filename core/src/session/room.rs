@@ -6,6 +6,8 @@
 use alloc::collections::VecDeque;
 
 use crate::command::connection::Connection;
+use crate::extra::ExtraEvent;
+use crate::ids::ClientId;
 use crate::message::Ticket;
 use crate::outputs::Buffers;
 use crate::resp::Args;
@@ -162,7 +164,7 @@ pub(crate) struct Elsewhere {
 }
 
 impl Client {
-    /// What closing the client would free.
+    /// What closing the client would free, besides its [shared messages](Client::shared_bytes).
     pub(crate) fn holding(&self, buffers: &Buffers) -> Holding {
         if self.killed {
             return Holding::default();
@@ -179,17 +181,24 @@ impl Client {
                 + self.sent.bytes
                 + transaction.as_ref().map_or(0, |it| it.memory())
                 + if *blocked { self.elsewhere.blocked } else { 0 },
-            replies: stash + self.long_bytes + self.gathered + self.messages.len() + leaving,
+            replies: stash + self.long_bytes + self.gathered + self.messages.own_bytes() + leaving,
             sessions: self.elsewhere.subscribed + prefixes.sum::<usize>() + names,
             output: if buffered.output > 0 { buffered.output_capacity } else { 0 },
             unread: buffered.output + leaving + if is_next { self.long_bytes } else { 0 },
         }
     }
 
+    /// The event for closing it because of its memory.
+    pub(crate) fn eviction(&self, buffers: &Buffers) -> ExtraEvent {
+        let bytes = (self.holding(buffers).total() + self.shared_bytes()) as u64;
+        let address = self.connection.address_or_unknown().into();
+        ExtraEvent::ClientEvicted { client: ClientId(self.number), address, bytes }
+    }
+
     /// Frees what its answered commands have left. Returns the bytes that other engines still have.
     pub(crate) fn tidy(&mut self) -> usize {
         self.slots.shrink_to(KEPT_SLOTS.max(4 * self.slots.len()));
-        self.messages.shrink_to(2 * self.messages.len());
+        self.messages.tidy();
         let Elsewhere { handed, handed_bytes, .. } = &mut self.elsewhere;
         while let Some((_, bytes)) = handed.pop_front_if(|it| it.0 < self.first) {
             *handed_bytes -= bytes;

@@ -41,7 +41,7 @@ impl Client {
 
     /// Closes the client at once, even if it reads nothing. No further command of it runs.
     pub(crate) fn kill(&mut self, closes: &mut Vec<ClientId>) {
-        (self.closing, self.killed) = (true, true);
+        (self.closing, self.killed, self.messages) = (true, true, <_>::default());
         closes.push(ClientId(self.number));
     }
 }

@@ -1,12 +1,14 @@
 //! The clients of one engine: reads their commands and sends their answers.
 
+mod replies;
+
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use driftless_core::command::connection::Buffered;
 use driftless_core::resp::ArgsBuffer;
 use driftless_core::{ClientId, Instant, Span, Standing};
-use driftless_recording::{Input, RecordedTurn};
+use driftless_recording::{ExtraInput, Input, RecordedTurn};
 use slab::Slab;
 use tokio::sync::OwnedSemaphorePermit;
 
@@ -25,8 +27,6 @@ use crate::runtime_settings::ClientLimits;
 const PARTIAL_BYTES: usize = 64 << 10;
 /// A client whose commands have this many bytes is read in larger pieces.
 const LARGE_COMMAND: usize = 1 << 10;
-/// A client keeps no larger buffer for answers.
-pub(super) const KEEP_REPLY_BYTES: usize = 4 << 10;
 /// Time between two searches for clients that have stalled.
 const STALLS_EVERY: Span = Span::millis(1_000);
 
@@ -315,7 +315,8 @@ impl Clients {
             client.input.count(connection, client.needs, client.halted && !is_own_wait);
         }
         let buffered = connection.buffered();
-        if client.reported.take_if(|reported| *reported != buffered).is_some() {
+        let has_changed = |known: &mut Buffered| *known != buffered || connection.shared_sent > 0;
+        if client.reported.take_if(has_changed).is_some() {
             self.resized.push(id);
         }
     }
@@ -370,6 +371,10 @@ impl Clients {
             let Some(client) = self.open.get_mut(id as usize) else { continue };
             client.reported = client.connection.as_ref().map(Connection::buffered);
             turn.give(&Input::ClientBuffered(ClientId(id), client.reported.unwrap_or_default()));
+            let sent = client.connection.as_mut().map(|it| std::mem::take(&mut it.shared_sent));
+            if let Some(count @ 1..) = sent {
+                turn.give_extra(&ExtraInput::SharedSent(ClientId(id), count));
+            }
         }
         (self.resume, self.taken) = (false, 0);
         // The first clients may take all room, so each gets to be the first.
@@ -512,34 +517,6 @@ impl Clients {
                 turn.give(&Input::ClientEnded(client_id, Some(error.to_string())));
             }
         }
-    }
-
-    /// Sends an answer, or a message in a channel.
-    pub(super) fn reply(&mut self, id: u32, bytes: &mut Vec<u8>, standing: impl Fn() -> Standing) {
-        let Some(client) = self.open.get_mut(id as usize) else { return };
-        let Some(connection) = &mut client.connection else { return };
-        let limit = self.limits.output_bytes;
-        if connection.unsent_len() > 0
-            && Backlog::of(connection, standing(), limit).overflows_with_messages()
-        {
-            return self.evict(id, Eviction::UnreadMessages);
-        }
-        self.sent += bytes.len() as u64;
-        let sent = connection.send_buffer(bytes);
-        if sent.is_err() {
-            return self.hang_up(id, State::Unwritable);
-        }
-        if connection.unsent_len() == 0 {
-            self.resume |= client.halted;
-            return;
-        }
-        if connection.unsent_len() > limit {
-            return self.evict(id, Eviction::UnreadReplies);
-        }
-        client.standing = standing();
-        // The client may be waiting until the node takes the rest of its pipeline.
-        connection.ready().notify();
-        self.stalls_due.get_or_insert_default();
     }
 
     pub(super) fn send_rdb_file_at_close(&mut self, id: u32, engine: &Arc<Inbox>) {

@@ -7,11 +7,12 @@ use std::pin::Pin;
 use std::sync::Arc;
 use std::task::{Context, Poll, Waker};
 
+use driftless_core::SharedPart;
 use driftless_core::command::connection::Buffered;
 use tokio::io::{AsyncWrite as _, DuplexStream};
 
 use super::arena::Arena;
-use super::pieces::Pieces;
+use super::pieces::{Piece, Pieces};
 use crate::inbox::{Inbox, ReadyWaker};
 use crate::net;
 
@@ -61,6 +62,8 @@ pub(super) struct Connection {
     unsent: Pieces<PIECE_BYTES>,
     /// Bytes of its first piece that are sent.
     sent: usize,
+    /// The shared parts that have left `unsent`, until the engine learns of them.
+    pub(super) shared_sent: usize,
     /// Bytes that were ever sent out of `unsent`.
     drained: u64,
     /// Bytes that were ever received, except into the arena.
@@ -117,6 +120,7 @@ impl Connection {
             unused,
             unsent,
             sent,
+            shared_sent: 0,
             drained,
             stored: 0,
             received_behind,
@@ -166,6 +170,7 @@ impl Connection {
     pub(super) fn degrade(&mut self, state: State) {
         self.state = self.state.max(state);
         (self.sent, self.received_behind) = (0, 0);
+        self.shared_sent += self.unsent.iter().filter(|piece| piece.is_shared()).count();
         free(self.unsent.len(), std::mem::take(&mut self.unsent));
     }
 
@@ -194,13 +199,13 @@ impl Connection {
         self.stored + self.drained
     }
 
-    /// The sizes of all buffers.
+    /// The sizes of all buffers. The capacity lacks shared parts, which the engine counts itself.
     pub(super) fn buffered(&self) -> Buffered {
         Buffered {
             input: self.unused.len() + self.ahead.len(),
             input_free: self.unused.capacity() - self.unused.len(),
             output: self.unsent.len() - self.sent,
-            output_capacity: self.unsent.len(),
+            output_capacity: self.unsent.own_len(),
             drained: self.drained,
         }
     }
@@ -228,7 +233,7 @@ impl Connection {
     /// returns whether there may be more. If not, the connection becomes ready again once more
     /// bytes arrive.
     pub(super) fn read(&mut self, arena: &mut Arena, most: usize) -> (ReadOutcome, bool) {
-        if let Some(piece) = self.ahead.pop() {
+        if let Some(piece) = self.ahead.pop_within(usize::MAX) {
             self.stored += piece.len() as u64;
             self.unused.reserve_exact(piece.len());
             arena.read_elsewhere(piece.len());
@@ -338,22 +343,37 @@ impl Connection {
         if bytes.len() < MOVED_AT_ONCE {
             return self.send(bytes);
         }
-        self.unsent.push_whole(std::mem::take(bytes));
+        self.unsent.push_whole(Piece::Own(std::mem::take(bytes)));
         self.flush()
+    }
+
+    /// The same for bytes with shared parts between them, which it never copies to keep them.
+    pub(super) fn send_shared(&mut self, own: &[u8], parts: Vec<SharedPart>) -> io::Result<()> {
+        if self.is_broken() {
+            self.shared_sent += parts.len();
+            return Ok(());
+        }
+        let (was_idle, mut from) = (self.unsent.is_empty(), 0);
+        for part in parts {
+            self.unsent.push(&own[from..part.at]);
+            self.unsent.push_whole(Piece::Shared(part.bytes));
+            from = part.at;
+        }
+        self.unsent.push(&own[from..]);
+        if was_idle { self.flush() } else { Ok(()) }
     }
 
     /// Sends as many waiting bytes as the socket takes, up to a limit. The connection becomes ready
     /// again for the rest.
     pub(super) fn flush(&mut self) -> io::Result<()> {
         let mut context = Context::from_waker(&self.waker);
-        let mut left = SENT_AT_ONCE;
-        while let Some(piece) = self.unsent.first() {
+        let (mut left, mut joined) = (SENT_AT_ONCE, Vec::new());
+        while let Some(bytes) = self.unsent.next(self.sent, &mut joined) {
             if left == 0 {
                 self.ready.notify();
                 return Ok(());
             }
-            let length = piece.len();
-            let bytes = &piece[self.sent..length.min(self.sent + left)];
+            let bytes = &bytes[..bytes.len().min(left)];
             let count = match self.stream.poll_write(&mut context, bytes)? {
                 Poll::Ready(0) => return Err(io::ErrorKind::WriteZero.into()),
                 Poll::Ready(count) => count,
@@ -362,9 +382,10 @@ impl Connection {
             left -= count;
             self.sent += count;
             self.drained += count as u64;
-            if self.sent == length {
-                self.sent = 0;
-                free(length, self.unsent.pop());
+            while let Some(piece) = self.unsent.pop_within(self.sent) {
+                self.sent -= piece.len();
+                self.shared_sent += usize::from(piece.is_shared());
+                free(piece.len(), piece);
             }
         }
         self.received_behind = 0;

@@ -27,7 +27,7 @@ use std::time::Duration;
 use driftless_core::budget::{Holder, Report};
 use driftless_core::command::connection::Process;
 use driftless_core::{
-    ClientId, Engine, EngineId, Event, Instant as Moment, Liveness, NodeId, Now, Outputs, Span,
+    Engine, EngineId, Event, Instant as Moment, Liveness, NodeId, Now, Outputs, Span,
 };
 use driftless_recording::{ExtraInput, Input, Recorder};
 use tokio::sync::mpsc;
@@ -54,7 +54,7 @@ use crate::status::{self, NodeStatus};
 use acceptor::Acceptor;
 use arena::Arena;
 use batching::Batching;
-use clients::{Clients, KEEP_REPLY_BYTES, NewClient};
+use clients::{Clients, NewClient};
 use connection::{READ_BYTES, Stream};
 use inputs::Inputs;
 use peers::Peers;
@@ -485,9 +485,8 @@ impl Driver {
                 inbox.push(Note::Handoff(self.id, std::mem::take(bytes)));
             }
         });
-        self.out.replies.drain_sharing(KEEP_REPLY_BYTES, |client, bytes| {
-            self.clients.reply(client, bytes, || self.engine.standing(ClientId(client)));
-        });
+        let messages = (self.engines.len() > 1).then_some(&self.runtime_settings.messages);
+        self.clients.send_replies(&mut self.out.replies, &self.engine, messages);
         for work in self.out.secrets.drain(..) {
             self.passwords.ask(&self.inbox, &self.clients.peer(work.client.0), work);
         }

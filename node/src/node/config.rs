@@ -19,6 +19,9 @@ use crate::settings::{Extras, Settings, Shared};
 use crate::status::DoorPorts;
 use crate::{clock, disk, gossip, net};
 
+/// Each subscriber gets a copy of a smaller message: that costs little more than a reference.
+const SHARES_FROM: usize = 1 << 10;
+
 pub(crate) fn engine(settings: &Settings, server: &Server, engine: EngineId) -> EngineConfig {
     EngineConfig {
         cluster: settings.shared.cluster_id(),
@@ -49,6 +52,7 @@ pub(super) fn extra(settings: &Settings, extras: &Extras, budget: Budget) -> Ext
     clients.sentinel_port = extras.sentinel_port;
     let mut extra = ExtraConfig::default();
     (extra.budget, extra.syncs_overlap, extra.clients) = (budget, true, Some(clients));
+    extra.shares_from = Some(SHARES_FROM);
     extra
 }
 

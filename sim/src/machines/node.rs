@@ -87,6 +87,8 @@ pub(crate) struct Thread {
     pub(crate) sends: bool,
     /// Commands that were refused by a full queue, in order.
     pub(crate) stalled: VecDeque<(ClientId, Vec<u8>)>,
+    /// The shared parts of replies that clients have read. As in a node, that causes no turn.
+    pub(crate) shared_sent: Vec<(ClientId, usize)>,
     /// By other node: bytes of an incomplete frame.
     pub(crate) partial: Vec<Vec<u8>>,
     /// By other node: the rest of a split message, which is still in flight.
@@ -232,6 +234,7 @@ impl Thread {
             partial: vec![Vec::new(); nodes],
             tails: vec![Vec::new(); nodes],
             busy_until: 0,
+            shared_sent: Vec::new(),
             turn_planned: false,
             wake: None,
             armed: NEVER,

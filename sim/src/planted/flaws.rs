@@ -76,6 +76,7 @@ const WITNESSES: &[Witness] = &[
     witness!(SealIgnoresLocks, "AsDocumented", "across_resharding_waits_for_locks"),
     witness!(BackupIgnoresLocks, "StrictlySerializable", "across_backup_waits_for_locks"),
     witness!(TransactionsNotCounted, "WithinBudget", "greedy_clients_stay_within_their_share"),
+    witness!(SharedMessagesNotCounted, "WithinBudget", "greedy_clients_stay_within_their_share"),
     witness!(ColocatedKeysNotCopied, "OneOwner", "colocation_brings_keys_together"),
     witness!(StrayScriptKept, "AsModelled", "a_script_that_leaves_its_partition_is_undone"),
     witness!(FloorLostWithType, "LastWriteWins", "eventual_floor_outlasts_a_change_of_type"),

@@ -126,7 +126,8 @@ impl<'t> Tracer<'t> {
             self.trace.sent(at, node, NodeId(to), bytes);
             self.leave_open(node, NodeId(to), bytes);
         }
-        for (client, bytes) in filled(&out.replies) {
+        for (client, _) in filled(&out.replies) {
+            let bytes = &out.replies.whole(client);
             let client = self.client(file, ClientId(client));
             let kind = Kind::Answer { since: client.since.take().unwrap_or(at) };
             let (party, text) = (Party::Client(client.number), show_bytes(bytes));
@@ -249,7 +250,9 @@ pub(super) fn details(played: &Played<'_>) -> Vec<String> {
                 filled(&out.handoffs).map(|(to, it)| format!("engine {to}: {}", kinds(it))),
             );
             outputs.extend(
-                filled(&out.replies).map(|(to, it)| format!("connection {to}: {}", show_bytes(it))),
+                filled(&out.replies).map(|(to, _)| {
+                    format!("connection {to}: {}", show_bytes(&out.replies.whole(to)))
+                }),
             );
             outputs.extend(out.disk.ops.iter().map(|op| format!("{op:?}")));
             outputs.extend(out.events.iter().map(|event| format!("{event:?}")));

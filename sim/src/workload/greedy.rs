@@ -31,6 +31,8 @@ const COPIES: usize = 4;
 enum Greed {
     ReadsMuch,
     LeavesRepliesUnread,
+    /// It publishes to a channel that all such clients subscribe to.
+    LeavesMessagesUnread,
     NeverExecutes,
     Subscribes,
     Watches,
@@ -40,7 +42,7 @@ enum Greed {
 const GREEDS: [Greed; 8] = [
     Greed::ReadsMuch,
     Greed::LeavesRepliesUnread,
-    Greed::LeavesRepliesUnread,
+    Greed::LeavesMessagesUnread,
     Greed::NeverExecutes,
     Greed::NeverExecutes,
     Greed::Subscribes,
@@ -53,6 +55,8 @@ const GREEDS: [Greed; 8] = [
 pub(crate) struct Greedy {
     chance: Chance,
     greeds: BTreeMap<usize, Greed>,
+    /// By client: the bytes in its inbox that it may share with others.
+    shared: BTreeMap<usize, usize>,
     /// The number of unique names so far.
     names: u64,
 }
@@ -88,16 +92,27 @@ impl Workload for Greedy {
 impl Greedy {
     pub(crate) fn new(options: &Options) -> Self {
         let chance = Chance::new(Seed::from_number(options.seed), stream::GREEDS);
-        Self { chance, greeds: BTreeMap::new(), names: 0 }
+        Self { chance, greeds: BTreeMap::new(), shared: BTreeMap::new(), names: 0 }
+    }
+
+    /// Shared bytes are about to reach a client. Returns whether they stay in the node.
+    pub(crate) fn leaves_unread(&mut self, client: usize, bytes: usize) -> bool {
+        self.shared.get_mut(&client).map(|shared| *shared += bytes).is_some()
+    }
+
+    /// The part of a client's inbox that it may share with others.
+    fn shared_by(&self, client: usize) -> usize {
+        self.shared.get(&client).copied().unwrap_or(0)
     }
 
     /// Replies have reached the inbox of a client. The driver reports those that stay unread.
     pub(crate) fn note_inbox(&self, client: usize, clients: &mut Clients<'_>) {
         let inbox = clients.connections[client].inbox.as_mut().expect("it has got replies");
         match self.greeds.get(&client) {
-            Some(Greed::LeavesRepliesUnread) => {
+            Some(Greed::LeavesRepliesUnread | Greed::LeavesMessagesUnread) => {
                 let output = inbox.len();
-                let buffered = Buffered { output, output_capacity: output, ..Buffered::default() };
+                let output_capacity = output - self.shared_by(client);
+                let buffered = Buffered { output, output_capacity, ..Buffered::default() };
                 clients.report(client, Report::Buffered(buffered));
             }
             None | Some(Greed::NeverExecutes) => {}
@@ -115,7 +130,13 @@ impl Greedy {
         self.greeds.insert(client, greed);
         clients.open_unchecked(client, (node, clients.connections[client].thread));
         clients.send_unchecked(client, &[b"SELECT", KEYSPACE], false);
+        self.shared.remove(&client);
+        if greed == Greed::LeavesMessagesUnread {
+            self.shared.insert(client, 0);
+            clients.send_unchecked(client, &[b"HELLO", b"3"], false);
+        }
         let first: &[&[u8]] = match greed {
+            Greed::LeavesMessagesUnread => &[b"SUBSCRIBE", KEY],
             Greed::NeverExecutes => &[b"MULTI"],
             _ => &[b"SETRANGE", KEY, b"4199", b"g"],
         };
@@ -128,6 +149,7 @@ impl Greedy {
             let name = [format!("{{greedy}}{}", self.names).as_bytes(), VALUE].concat();
             let words: &[&[u8]] = match self.greeds[&client] {
                 Greed::ReadsMuch | Greed::LeavesRepliesUnread => &[b"MGET", KEY, KEY, KEY, KEY],
+                Greed::LeavesMessagesUnread => &[b"PUBLISH", KEY, &VALUE.repeat(COPIES)],
                 Greed::NeverExecutes => &[b"ECHO", &VALUE.repeat(COPIES)],
                 Greed::Subscribes => &[b"SUBSCRIBE", &name],
                 Greed::Watches => &[b"WATCH", &name],
@@ -139,7 +161,7 @@ impl Greedy {
 
     /// Judges what the engine of a client must hold by the replies that it has given.
     fn check(&self, client: usize, clients: &mut Clients<'_>) {
-        let (connections, mut bytes) = (&*clients.connections, 0);
+        let (connections, mut bytes, mut shared) = (&*clients.connections, 0, 0);
         let place = connections.place_of(client);
         for (other, greed) in self.greeds.iter().filter(|it| connections.place_of(*it.0) == place) {
             let state = &connections[*other];
@@ -149,13 +171,14 @@ impl Greedy {
                 inbox.windows(QUEUED.len()).filter(|it| *it == QUEUED).count()
                     * COPIES
                     * VALUE.len()
-            } else if *greed == Greed::LeavesRepliesUnread {
-                inbox.len()
+            } else if matches!(greed, Greed::LeavesRepliesUnread | Greed::LeavesMessagesUnread) {
+                shared = shared.max(self.shared_by(*other));
+                inbox.len() - self.shared_by(*other)
             } else {
                 0
             };
         }
-        if let Some(what) = within_budget::judge(place.0, bytes) {
+        if let Some(what) = within_budget::judge(place.0, bytes + shared) {
             clients.report_violation(within_budget::NAME, what);
         }
     }

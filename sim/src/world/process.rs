@@ -33,6 +33,9 @@ pub enum Stop {
     DiskFailed,
 }
 
+/// The first ten messages of the usual workload are copied, and later ones are shared.
+const SHARES_FROM: usize = 4;
+
 impl World {
     /// Starts a process, unless it runs or its node is permanently broken.
     pub fn start(&mut self, node: usize) {
@@ -81,6 +84,8 @@ impl World {
         let mut extra = ExtraConfig::default();
         extra.budget = within_budget::limit(within_budget::of_process(limits), limits);
         extra.syncs_overlap = self.options.disk.snapshot_sync() > 0;
+        extra.shares_from = limits.shares_entries.then_some(SHARES_FROM);
+        state.shared_sent.clear();
         extra.flaw = crate::planted::flaws::planted();
         let mut recovery = Recovery::new(config, placement, seed, &listing).with_extra(extra);
         if let Some(elastic) = &self.options.elastic {

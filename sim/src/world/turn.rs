@@ -7,7 +7,7 @@ use std::mem;
 use driftless_core::engine::longest_frame;
 use driftless_core::event::MoveStep;
 use driftless_core::resp::ArgsBuffer;
-use driftless_core::{Engine, EngineId, Event, NodeId, Outputs};
+use driftless_core::{Buffers, ClientId, Engine, EngineId, Event, NodeId, Outputs};
 
 use crate::check::message_loop::{self, Chain};
 use crate::check::older_node::OlderEngine;
@@ -73,6 +73,7 @@ impl World {
         let taken: usize = state.inbox.iter().map(Input::bytes).sum();
         let mut turn = engine.turn(time, &mut out);
         capacity.inspect(|capacity| turn.capacity(*capacity));
+        state.shared_sent.drain(..).for_each(|(client, count)| turn.shared_sent(client, count));
         let sends = self.machines.network.is_sending(node, now);
         if mem::replace(&mut state.sends, sends) || sends {
             for to in (0..self.machines.network.nodes()).filter(|other| *other != node) {
@@ -154,7 +155,8 @@ impl World {
     /// Number of bytes that a turn has written and sent.
     fn weigh(&mut self, node: usize, out: &Outputs) -> usize {
         let mut bytes = out.disk.written();
-        bytes += out.replies.filled().map(|(_, bytes)| bytes.len()).sum::<usize>();
+        bytes +=
+            out.replies.filled().map(|(client, _)| out.replies.whole(client).len()).sum::<usize>();
         for event in &out.events {
             if let Event::SnapshotSending { partition, .. } = *event {
                 let answers =
@@ -234,6 +236,7 @@ impl World {
             mem::swap(&mut taken, bytes);
             self.machines.input(node, to as usize, Input::Handoff(EngineId(thread as u8), taken));
         });
+        self.note_shared(node, thread, &out.replies);
         out.replies.drain(|client, bytes| {
             self.hash.bytes(tag::REPLY, (whose.0, client), bytes);
             self.answer(client as usize, bytes);
@@ -248,6 +251,17 @@ impl World {
         }
         if let Some(peer) = malformed {
             self.machines.reset(node, peer);
+        }
+    }
+
+    /// Notes the shared parts of replies: as sent, or as unread.
+    fn note_shared(&mut self, node: usize, thread: usize, replies: &Buffers) {
+        for (client, parts) in replies.shared() {
+            let bytes = parts.iter().map(|part| part.bytes.len()).sum();
+            if !self.workloads.greedy.leaves_unread(client as usize, bytes) {
+                let sent = &mut self.machines.nodes[node].threads[thread].shared_sent;
+                sent.push((ClientId(client), parts.len()));
+            }
         }
     }
 

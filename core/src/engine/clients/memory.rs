@@ -146,9 +146,13 @@ impl Clients {
                 own.commands = 0;
             }
             own.commands += client.tidy();
-            spared += if client.connection.no_evict { own.total() } else { 0 };
+            spared +=
+                if client.connection.no_evict { own.total() + client.shared_bytes() } else { 0 };
             held.add(own);
             fixed += if client.connection.within { TRANSLATED_BYTES } else { CONNECTION_BYTES };
+        }
+        if !Flaw::SharedMessagesNotCounted.active(context.flaw) {
+            held.output += context.sessions.channels.shared.bytes();
         }
         let mut kept = context.sessions.room.portion();
         partitions.each(context, |partition, _| {
@@ -242,16 +246,18 @@ impl Memory {
         }
         let (share, small, most) = (room.share(), room.small(), room.most());
         let closable = context.sessions.iter().filter(|(_, it)| !it.connection.is_of_node);
+        let mut theirs = context.sessions.channels.shared.bytes();
         let mut clients: Vec<(bool, Reverse<usize>, ClientId)> = closable
             .map(|(id, it)| {
-                let bytes = it.holding(&context.out.replies).total();
+                let own = it.holding(&context.out.replies).total();
+                let bytes = own + it.shared_bytes();
+                theirs += own;
                 (it.connection.no_evict || bytes <= small, Reverse(bytes), id)
             })
             .collect();
         let (mut used, before) = (self.held.total(), self.evicted);
         clients.sort_unstable();
-        let mut theirs: usize = clients.iter().map(|(_, bytes, _)| bytes.0).sum();
-        for (is_spared, Reverse(bytes), id) in clients {
+        for (is_spared, _, id) in clients {
             // Waiting commands get much room at once, or each would have to wait as long again.
             let is_enough = match (is_overdue, is_spared) {
                 (true, false) => theirs <= share / 4,
@@ -262,7 +268,7 @@ impl Memory {
             if is_enough {
                 break;
             }
-            context.evict(id);
+            let bytes = context.evict(id);
             (used, theirs) = (used.saturating_sub(bytes), theirs - bytes);
             self.evicted += 1;
         }

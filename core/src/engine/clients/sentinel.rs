@@ -94,7 +94,11 @@ fn publish(channel: &str, message: &str, context: &mut Context<'_>) {
         channel: channel.as_bytes(),
         message: message.as_bytes(),
     };
-    context.sessions.deliver(&published, context.config.limits.result_bytes, context.out);
+    context.sessions.deliver(
+        &published,
+        context.config.limits.result_bytes,
+        (context.out, context.extra),
+    );
 }
 
 /// The facts that SENTINEL shows a client.

@@ -3,7 +3,7 @@
 //!
 //! The books may be wrong, so the first also goes by what clients know to be in the node.
 //!
-//! Finds: `TransactionsNotCounted`, `ForwardedReadKeepsRoom`.
+//! Finds: `TransactionsNotCounted`, `SharedMessagesNotCounted`, `ForwardedReadKeepsRoom`.
 
 use driftless_core::Engine;
 use driftless_core::budget::{Books, Budget, Holder};

@@ -16,7 +16,7 @@ use crate::bounds::{BOUND, Client, LARGE, encoded, small_node};
 /// Less than one large request, so that such requests take turns.
 const TIGHT: &[&str] = &["--maxmemory-clients", "512kb"];
 
-fn figure(cluster: &Cluster, name: &str) -> usize {
+pub(super) fn figure(cluster: &Cluster, name: &str) -> usize {
     let Answer::Bulk(info) = Client::to(cluster.address(0)).call(&["INFO"]) else {
         panic!("INFO is a text")
     };
@@ -104,6 +104,7 @@ fn a_stalled_request_gives_way_to_a_waiting_one() {
         until("it is counted", || (figure(&cluster, "evicted_clients") == count).then_some(()));
         all_memory_returns(&cluster);
     }
+    until("it is logged", || cluster.log(0).contains("memory: it makes no progress").then_some(()));
 }
 
 #[test]

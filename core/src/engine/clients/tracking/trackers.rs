@@ -345,7 +345,12 @@ pub(super) fn deliver(id: ClientId, keys: &[u8], context: &mut Context<'_>) {
     } else {
         reply.raw(keys);
     }
-    context.sessions.send_message(id, &bytes, context.config.limits.result_bytes, context.out);
+    context.sessions.send_message(
+        id,
+        &bytes,
+        context.config.limits.result_bytes,
+        (context.out, context.extra),
+    );
 }
 
 /// The other engine of this node that a connection belongs to, by the last byte of its number.
