@@ -55,10 +55,8 @@ impl World {
             return;
         }
         let (time, cost) = (machine.turn_time(now), machine.turn_cost);
-        let (lone, capacity) = (
-            self.lone_write(node, thread),
-            self.nemesis.capacity(node, thread, &self.options, &self.machines),
-        );
+        let lone = self.lone_write(node, thread);
+        let capacity = self.nemesis.capacity(node, thread, &self.options, &self.machines);
         let state = &mut self.machines.nodes[node].threads[thread];
         let Some(engine) = &mut state.engine else { return };
         (self.counts.turns, state.turns) = (self.counts.turns + 1, state.turns + 1);

@@ -54,7 +54,7 @@ impl Subscriber {
 
 #[test]
 fn a_message_is_held_once_for_all_its_subscribers() {
-    let cluster = small_node(&["--engines", "2"]);
+    let cluster = small_node(&["--engines", "2", "--partitions", "2"]);
     let mut subscribers: Vec<_> =
         (0..SUBSCRIBERS).map(|at| Subscriber::new(&cluster, at & 2 > 0, at & 4 > 0)).collect();
     // Small messages are copied, and keep their places between the shared ones.
