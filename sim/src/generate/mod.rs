@@ -8,6 +8,8 @@ pub mod grammar;
 pub mod script;
 mod words;
 
+use std::collections::BTreeMap;
+
 use driftless_core::command::spec::flag;
 use driftless_core::command::{self, Spec};
 use driftless_core::resp::ArgsBuffer;
@@ -59,6 +61,10 @@ pub struct Generator {
     heard: Heard,
     /// Whether its commands on keys keep to release 0.2. The model knows only the latest rules.
     pub(crate) avoids_revised: bool,
+    /// By name in the grammar: the words that stand for it in turn.
+    fixed: BTreeMap<&'static str, Vec<Bytes>>,
+    /// The count of every repetition, if it is not drawn.
+    repeats: Option<u64>,
 }
 
 impl Generator {
@@ -88,7 +94,23 @@ impl Generator {
             heard: Heard::default(),
             avoids_revised: false,
             crosses: false,
+            fixed: BTreeMap::new(),
+            repeats: None,
         }
+    }
+
+    /// Lets these words stand in turn for a name in the grammar, such as `value`.
+    #[must_use]
+    pub fn with_words(mut self, name: &'static str, words: Vec<Vec<u8>>) -> Self {
+        assert!(!words.is_empty(), "a name stands for a word");
+        self.fixed.insert(name, words);
+        self
+    }
+
+    /// Gives every repetition in the grammar this count.
+    #[must_use]
+    pub fn with_repeats(self, count: u64) -> Self {
+        Self { repeats: Some(count), ..self }
     }
 
     /// Adds scripts with other ways to call and to end. If `may_loop`, one runs into its limit.

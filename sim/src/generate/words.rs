@@ -68,12 +68,14 @@ pub(super) struct Words<'a> {
     tag: &'static str,
     /// The count of the latest repetition.
     repeats: u64,
+    /// The number of fixed words so far that have alternatives.
+    turns: usize,
 }
 
 impl<'a> Words<'a> {
     pub(super) fn new(generator: &'a Generator, chance: &'a mut Chance, unix_millis: u64) -> Self {
         let tag = if chance.chance(1, 10) { "{b}" } else { "{a}" };
-        Self { generator, chance, may_stray: true, unix_millis, tag, repeats: 0 }
+        Self { generator, chance, may_stray: true, unix_millis, tag, repeats: 0, turns: 0 }
     }
 
     pub(super) fn command(&mut self, row: &Row) -> Command {
@@ -123,6 +125,10 @@ impl<'a> Words<'a> {
     fn expand(&mut self, part: &Part, group: &str, out: &mut Command) {
         match part {
             Part::Literal(text) => out.push((*text).into()),
+            Part::Name(name) if let Some(words) = self.generator.fixed.get(name) => {
+                out.push(words[self.turns % words.len()].clone());
+                self.turns += usize::from(words.len() > 1);
+            }
             Part::Name("multitude") => {
                 // So many elements make a HyperLogLog dense.
                 let count = if self.chance.chance(1, 30) { 2_500 } else { 30 };
@@ -149,6 +155,7 @@ impl<'a> Words<'a> {
             Part::Repeated(repeat, part) => {
                 self.repeats = match repeat {
                     Repeat::AsBefore => self.repeats,
+                    _ if let Some(count) = self.generator.repeats => count,
                     Repeat::Many if self.chance.chance(1, 5) => {
                         self.chance.between(1, self.generator.many)
                     }

@@ -13,8 +13,6 @@ mod elastic;
 mod engines;
 mod eviction;
 mod follow;
-#[cfg(not(madsim))]
-mod greedy;
 mod harness;
 #[cfg(not(madsim))]
 mod hollow;
@@ -97,10 +95,10 @@ enum Command {
     Engines(engines::Engines),
     /// Uses three nodes as a cache: measures their memory, and compares the hit rate with Redis.
     Eviction(eviction::Eviction),
-    /// Sends greedy clients to three nodes with 256 MB each. No node may end, stop serving a modest
-    /// client, lose a write or fail to restart.
+    /// Sends greedy clients to three nodes with 256 MB each. No node may end, pass its limit, stop
+    /// serving a modest client, lose a write or fail to restart.
     #[cfg(not(madsim))]
-    Greedy(greedy::Greedy),
+    Greedy(harness::greedy::Greedy),
     /// Carries values of each type to redis-server and back, by DUMP and RESTORE.
     DumpRestore(dump_restore::DumpRestore),
     /// Carries keys of all types from redis-server into three nodes and back, by RDB files.
@@ -204,7 +202,7 @@ fn run(command: Command) -> Result<(), Failure> {
         Command::Engines(arguments) => engines::run(&arguments),
         Command::Eviction(arguments) => eviction::run(&arguments),
         #[cfg(not(madsim))]
-        Command::Greedy(arguments) => greedy::run(&arguments),
+        Command::Greedy(preset) => preset.run(),
         Command::DumpRestore(arguments) => dump_restore::run(&arguments),
         Command::RdbFiles(arguments) => rdb_files::run(&arguments),
         Command::Follow(arguments) => follow::run(&arguments),

@@ -15,7 +15,7 @@ use redis::{
 
 use super::excuses::Excuse;
 use super::lock;
-use super::round::{Round, Server};
+use super::round::{Doors, Round, Server};
 use super::tally::Tally;
 use crate::table::pause;
 
@@ -44,6 +44,7 @@ pub(super) struct Seat<'r> {
     pub(super) round: &'r Round,
     pub(super) tally: &'r Mutex<Tally>,
     pub(super) is_eventual: bool,
+    pub(super) keyspace: u8,
     /// The mean pause between two operations.
     pub(super) pause: Duration,
     /// The operations that the client has begun.
@@ -165,7 +166,11 @@ impl<'r> Client<'r> {
     }
 
     pub(super) fn address(&self) -> SocketAddr {
-        self.seat.server.address
+        self.doors().redis
+    }
+
+    pub(super) fn doors(&self) -> &'r Doors {
+        &self.seat.server.doors
     }
 
     pub(super) fn round(&self) -> &'r Round {
@@ -182,7 +187,7 @@ impl<'r> Client<'r> {
 
     fn connect(&mut self) -> Answer<Connection> {
         self.incarnation = Some(self.seat.server.incarnation().ok_or(Failed::Refused)?);
-        let keyspace = if self.seat.is_eventual { EVENTUAL_KEYSPACE } else { 0 };
+        let keyspace = self.seat.keyspace;
         let url = format!("redis://{}/{keyspace}?protocol={}", self.address(), self.protocol);
         let made = redis::Client::open(url).and_then(|client| {
             let connection = client.get_connection_with_timeout(PATIENCE)?;
@@ -204,7 +209,7 @@ impl<'r> Client<'r> {
         } else if let Some((code, details)) = reply {
             self.harm(format!("{name}: {code} {details}"));
         } else if error.is_timeout() {
-            self.harm(format!("{name}: no reply within {PATIENCE:?}"));
+            self.harm(format!("{name}: no reply within {:.0?}", begun.elapsed()));
         } else {
             self.harm(format!("{name}: {error}"));
         }

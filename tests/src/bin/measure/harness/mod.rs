@@ -11,6 +11,8 @@ mod clocks;
 mod configuration;
 mod events;
 mod excuses;
+#[cfg(not(madsim))]
+pub(crate) mod greedy;
 mod moves;
 mod network;
 mod nodes;

@@ -104,7 +104,7 @@ impl Nodes {
     /// See [`Cluster::join_from_another_host`].
     pub(crate) fn join_from_another_host(&mut self) {
         let at = self.cluster.join_from_another_host();
-        self.servers.push(Server::new(self.address(at)));
+        self.servers.push(Server::new(&self.cluster, at));
         self.await_service(at);
         self.servers[at].set_serving(true);
     }
@@ -271,7 +271,7 @@ impl Nodes {
 
     fn reserve(&mut self) -> Result<usize, Failure> {
         let at = self.cluster.reserve();
-        self.servers.push(Server::new(self.address(at)));
+        self.servers.push(Server::new(&self.cluster, at));
         self.install_program(at);
         let doors = [self.address(at), self.cluster_address(at), self.http_address(at)];
         if let Some(network) = &mut self.network {

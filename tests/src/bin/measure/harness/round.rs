@@ -6,11 +6,24 @@ use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, OnceLock};
 use std::time::{Duration, Instant};
 
+use driftless_tests::cluster::Cluster;
+
 use super::lock;
+
+/// The addresses at which a node listens.
+#[cfg_attr(madsim, expect(dead_code, reason = "greedy clients need real sockets"))]
+pub(super) struct Doors {
+    pub(super) redis: SocketAddr,
+    pub(super) cluster_mode: SocketAddr,
+    pub(super) http: SocketAddr,
+    pub(super) lines: SocketAddr,
+    pub(super) grpc: SocketAddr,
+    pub(super) peers: SocketAddr,
+}
 
 /// A node as its clients see it.
 pub(super) struct Server {
-    pub(super) address: SocketAddr,
+    pub(super) doors: Doors,
     /// Whether it runs the release before an upgrade.
     pub(super) is_older: AtomicBool,
     /// Counts starts and stops, so it is odd while the node serves.
@@ -18,8 +31,16 @@ pub(super) struct Server {
 }
 
 impl Server {
-    pub(super) fn new(address: SocketAddr) -> Arc<Self> {
-        Arc::new(Self { address, is_older: AtomicBool::new(false), changes: AtomicU64::new(0) })
+    pub(super) fn new(cluster: &Cluster, at: usize) -> Arc<Self> {
+        let doors = Doors {
+            redis: cluster.address(at),
+            cluster_mode: cluster.cluster_address(at),
+            http: cluster.http_address(at),
+            lines: cluster.lines_address(at),
+            grpc: cluster.grpc_address(at),
+            peers: cluster.nodes_address(at),
+        };
+        Arc::new(Self { doors, is_older: AtomicBool::new(false), changes: AtomicU64::new(0) })
     }
 
     /// A number that differs after each restart. `None` while the node is down.

@@ -156,7 +156,7 @@ impl Summary {
 }
 
 /// Values as the command line takes them.
-fn names(values: &[impl ValueEnum]) -> String {
+pub(super) fn names(values: &[impl ValueEnum]) -> String {
     let values = values.iter().filter_map(ValueEnum::to_possible_value);
     values.map(|value| value.get_name().to_owned()).collect::<Vec<_>>().join(",")
 }

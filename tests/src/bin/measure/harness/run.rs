@@ -65,7 +65,11 @@ impl Run {
         self.round(|nodes| event(nodes).map(|()| what.to_owned())).report()
     }
 
-    fn round(&mut self, event: impl FnOnce(&mut Nodes) -> Result<String, Failure>) -> Outcome {
+    /// Plays a round with an event that describes itself.
+    pub(super) fn round(
+        &mut self,
+        event: impl FnOnce(&mut Nodes) -> Result<String, Failure>,
+    ) -> Outcome {
         let round = self.nodes.begin_round();
         let tallies: Vec<Mutex<Tally>> = self.workloads.iter().map(|_| Mutex::default()).collect();
         for (at, tally) in tallies.iter().enumerate() {
@@ -128,6 +132,7 @@ impl Run {
             round,
             tally,
             is_eventual,
+            keyspace: self.workloads[workload].keyspace(),
             pause,
             attempts: AtomicU64::new(0),
         };

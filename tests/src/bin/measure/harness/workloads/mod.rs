@@ -3,8 +3,12 @@
 mod cache;
 mod channels;
 mod counters;
+#[cfg(not(madsim))]
+pub(super) mod greedy;
 mod ledger;
 mod locks;
+#[cfg(not(madsim))]
+mod modest;
 mod queues;
 mod scripts;
 mod sessions;
@@ -15,11 +19,13 @@ mod watches;
 
 pub(super) use channels::Channels;
 pub(crate) use counters::Counters;
+#[cfg(not(madsim))]
+pub(super) use modest::Modest;
 pub(super) use queues::Queues;
 pub(super) use transfers::Transfers;
 pub(super) use watches::Watches;
 
-use super::client::{Answer, Client};
+use super::client::{Answer, Client, EVENTUAL_KEYSPACE};
 use super::configuration::Configuration;
 
 /// An application. Its clients judge errors, so it judges only the contents of replies.
@@ -32,6 +38,11 @@ pub(crate) trait Workload: Sync {
     /// Whether its keys are in the eventual keyspace.
     fn is_eventual(&self) -> bool {
         false
+    }
+
+    /// The keyspace of its clients.
+    fn keyspace(&self) -> u8 {
+        if self.is_eventual() { EVENTUAL_KEYSPACE } else { 0 }
     }
 
     /// Runs before the clients of each round start.

@@ -1,35 +1,27 @@
-//! What greedy clients do. Each holder of memory has at least one row.
+//! Greedy behaviours that no single command shows. Each holder of memory has at least one row.
 //!
 //! In a request, `#` is a unique name, `<n>` is n KB of filler, and `;` separates commands.
 
-/// The listener that a client uses, and its protocol there.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Door {
-    Redis,
-    ClusterMode,
-    /// The Redis port, with requests that are encoded already.
-    RawRedis,
-    Http,
-    Lines,
-    Grpc,
-    Peers,
-}
+use redis::{Cmd, cmd};
+
+use super::generated::words;
+use super::load::{Door, Load, UNIQUE};
 
 /// One way to make a node hold memory.
 #[derive(Clone, Copy, Debug)]
-pub(super) struct Behaviour {
-    pub(super) name: &'static str,
-    pub(super) door: Door,
+pub(crate) struct Behaviour {
+    pub(crate) name: &'static str,
+    door: Door,
     /// What each client sends first.
-    pub(super) opening: &'static str,
+    opening: &'static str,
     /// What the clients then repeat without waiting for replies, and how often in all.
-    pub(super) request: &'static str,
-    pub(super) times: usize,
-    pub(super) reads: bool,
+    request: &'static str,
+    times: usize,
+    reads: bool,
     /// Commands that one further client repeats meanwhile.
-    pub(super) feed: &'static str,
+    feed: &'static str,
     /// Whether it leaves the nodes full.
-    pub(super) fills: bool,
+    pub(crate) fills: bool,
 }
 
 const fn row(name: &'static str, door: Door, request: &'static str, times: usize) -> Behaviour {
@@ -41,9 +33,21 @@ const fn redis(name: &'static str, request: &'static str, times: usize) -> Behav
 }
 
 impl Behaviour {
-    /// The further client, if it has one.
-    pub(super) fn feeder(self) -> Option<Self> {
-        (!self.feed.is_empty()).then_some(redis(self.name, self.feed, 5_000))
+    /// The loads of its clients.
+    pub(super) fn loads(self, clients: usize) -> Vec<Load> {
+        let commands = |text: &str| {
+            let text = text.replace('#', UNIQUE).replace('<', "«").replace('>', "»");
+            if self.door.is_raw() {
+                vec![vec![text.into()]]
+            } else {
+                text.split_terminator(';').map(words).collect()
+            }
+        };
+        let (opening, request) = (commands(self.opening), commands(self.request));
+        let times = self.times.div_ceil(clients);
+        let load = Load { door: self.door, opening, request, times, reads: self.reads };
+        let feeder = (!self.feed.is_empty()).then(|| redis(self.name, self.feed, 5_000).loads(1));
+        [vec![load; clients], feeder.unwrap_or_default()].concat()
     }
 
     const fn after(self, opening: &'static str) -> Self {
@@ -76,8 +80,14 @@ const HTTP_PUT: &str = "POST /put HTTP/1.1\r\nhost: localhost\r\ncontent-type: a
                         content-length: 2097174\r\n\r\n{\"key\":\"k\",\"value\":\"<2048>\"}";
 const HTTP_HALF: &str = HTTP_PUT.split_at(HTTP_PUT.len() - 1).0;
 
-/// The nodes have a string `page` of 1 MB, and a hash `fields` that takes a long command to read.
-pub(super) const ALL: &[Behaviour] = &[
+/// Makes a string `page` of 1 MB, and a hash `fields` that takes a long command to read.
+pub(super) fn stock() -> [Cmd; 2] {
+    let page = "x".repeat(1 << 20);
+    let fields: Vec<_> = (0..21_000).map(|field| (field, &page[..40])).collect();
+    [cmd("SET").arg("page").arg(&page).clone(), cmd("HSET").arg("fields").arg(&fields).clone()]
+}
+
+pub(crate) const ALL: &[Behaviour] = &[
     redis("writers", "SET k <4096>", 200),
     redis("small-writers", "SET k <1>", 500_000).unread(),
     redis("oversized", "SET k <8192><8192><8192>", 20),

@@ -1,0 +1,298 @@
+//! `measure greedy`: waves of greedy clients at three nodes with little memory, beside modest
+//! clients. A seed chooses the cluster and the waves, but not the timing.
+
+use std::fs;
+use std::os::unix::fs::PermissionsExt as _;
+use std::path::{Path, PathBuf};
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::time::{Duration, Instant};
+
+use clap::ValueEnum;
+use driftless_core::rng::{Chance, Seed};
+use driftless_tests::process::processor_time;
+use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
+
+use super::routine::names;
+use super::run::catch;
+use super::workloads::greedy::{self, ALL, Behaviour, Greed, HANDS, Wave, Wrapping, pick};
+use super::workloads::{Modest, Workload};
+use super::{Event, Launch, Nodes, Pace, Program, Run};
+use crate::Failure;
+use crate::table::pause;
+
+/// The memory of a node.
+const CAP: u64 = 256 << 20;
+const NODES: usize = 3;
+/// Written behaviours in one wave.
+const MIXED: usize = 4;
+const CLIENTS: [usize; 6] = [1, 10, 100, 300, 1_000, 1_000];
+
+#[derive(clap::Args, Debug)]
+pub(crate) struct Greedy {
+    /// The first seed. Odd seeds have 16 partitions, and every other pair an eventual keyspace 0.
+    /// Twenty seeds in a row send each command in each wrapping.
+    #[arg(long, default_value_t = 0)]
+    seed: u32,
+    /// Number of seeds.
+    #[arg(long, default_value_t = 1)]
+    seeds: u32,
+    #[command(flatten)]
+    program: Program,
+    /// Plays these waves instead: a behaviour such as `slow-readers`, a wrapping (alone, forwarded,
+    /// multi, script, protocol, across), or commands in a wrapping such as `get+hgetall:multi`.
+    #[arg(long, value_delimiter = ',', value_parser = |name: &str| greed(name, 0).map(|_| name.to_owned()))]
+    only: Vec<String>,
+    /// Clients in each wave, instead of 1 to 1,000.
+    #[arg(long)]
+    clients: Option<usize>,
+    /// CPU seconds that the nodes spend on a wave. It lasts at most three times as long.
+    #[arg(long, default_value_t = 2)]
+    seconds: u32,
+    /// The allocator of the nodes [default: each for four seeds in turn]
+    #[arg(long)]
+    allocator: Option<Allocator>,
+}
+
+/// The kind of limit decides which allocator a node uses.
+#[derive(ValueEnum, Clone, Copy, Debug)]
+enum Allocator {
+    /// That of the system, under `ulimit -d`, which the kernel enforces
+    System,
+    /// The usual one, under `ulimit -m`, which only the node heeds
+    Shipped,
+}
+
+impl Greedy {
+    pub(crate) fn run(&self) -> Result<(), Failure> {
+        let maximum = getrlimit(Resource::Nofile).maximum;
+        setrlimit(Resource::Nofile, Rlimit { current: maximum, maximum })?;
+        let (mut failures, mut waits) = (0, Vec::new());
+        for seed in (self.seed..).take(self.seeds as usize) {
+            let usual = [Allocator::System, Allocator::Shipped][seed as usize / 4 % 2];
+            let allocator = self.allocator.unwrap_or(usual);
+            let program = capped(self.program.path(), allocator)?;
+            println!("seed {seed}, with the {} allocator", names(&[allocator]));
+            match catch(|| self.play(seed, &Program { given: Some(program.clone()) })) {
+                Ok(wait) => waits.push(wait),
+                Err(cause) => {
+                    println!("  FAILED: {cause}\n  reproduce: {}", self.command_for(seed));
+                    failures += 1;
+                }
+            }
+            fs::remove_file(program)?;
+        }
+        waits.sort();
+        if let Some(worst) = waits.last() {
+            let median = waits[waits.len() / 2];
+            println!(
+                "the longest wait of a modest client: {median:.1?} in the median seed, and \
+                 {worst:.1?} in the worst (goal: 1 s)"
+            );
+        }
+        if failures > 0 {
+            Err(format!("{failures} of {} seeds", self.seeds).into())
+        } else {
+            Ok(())
+        }
+    }
+
+    fn command_for(&self, seed: u32) -> String {
+        let mut words = Vec::from_iter(std::env::args().next());
+        words.push(format!("greedy --seed {seed} --seconds {}", self.seconds));
+        words.extend(self.program.given.iter().map(|it| format!("--program {}", it.display())));
+        words.extend(self.only.iter().map(|name| format!("--only '{name}'")));
+        words.extend(self.clients.map(|clients| format!("--clients {clients}")));
+        words.extend(self.allocator.map(|it| format!("--allocator {}", names(&[it]))));
+        words.join(" ")
+    }
+
+    /// Three generated waves between two written ones. Behaviours that fill the nodes come last,
+    /// because full nodes refuse the writes of others.
+    fn greeds(&self, seed: u32, chance: &mut Chance) -> Result<Vec<Greed>, String> {
+        if !self.only.is_empty() {
+            return self.only.iter().map(|name| greed(name, seed)).collect();
+        }
+        let mut drawn = ALL.to_vec();
+        drawn.sort_by_cached_key(|_| chance.bits());
+        drawn.truncate(2 * MIXED);
+        drawn.sort_by_key(|behaviour| behaviour.fills);
+        let [first, last] = [&drawn[..MIXED], &drawn[MIXED..]].map(|it| Greed::Written(it.into()));
+        let generated = wrappings(seed).into_iter().map(|wrapping| hand(wrapping, seed));
+        Ok([first].into_iter().chain(generated).chain([last]).collect())
+    }
+
+    /// Returns the longest wait of a modest client.
+    fn play(&self, seed: u32, program: &Program) -> Result<Duration, Failure> {
+        let chance = &mut Chance::new(Seed::from_number(seed.into()), 0);
+        // Only greedy keys have a TTL, so eviction excuses no loss.
+        let flags = format!(
+            "--partitions {} --eventual {} --maxmemory-policy {}",
+            ["1", "16"][seed as usize % 2],
+            ["3", "0,3"][seed as usize / 2 % 2],
+            pick(&["noeviction", "volatile-lru"], chance),
+        );
+        println!("  {flags}");
+        // The last node may miss half of the last wave, and then has to catch up under load.
+        let steady = NODES - usize::from(self.only.is_empty() && chance.chance(1, 3));
+        let mut waves = Vec::new();
+        for greed in self.greeds(seed, chance)? {
+            let few = if matches!(greed, Greed::Written(_)) { 0 } else { 2 };
+            let clients = self.clients.unwrap_or(pick(&CLIENTS[few..], chance));
+            waves.push(Wave { greed, clients, node: chance.up_to(steady as u64 - 1) as usize });
+        }
+        let switch = Arc::default();
+        let workloads: Vec<Box<dyn Workload>> = vec![
+            Box::new(greedy::Greedy::new(seed, &waves, &switch)),
+            Box::new(Modest::new(1, false)),
+            Box::new(Modest::new(3, true)),
+        ];
+        let nodes = Launch::new(program, NODES, &flags).start()?;
+        let mut run = Run::new(nodes, workloads, Pace::default());
+        let played = self.pass(&mut run, &waves, &switch, steady < NODES);
+        played.or_else(|error| run.keep_logs().and(Err(error)))
+    }
+
+    /// Passes the waves over the nodes. Then it kills them all, and starts them again.
+    fn pass(
+        &self,
+        run: &mut Run,
+        waves: &[Wave],
+        switch: &AtomicBool,
+        misses_last: bool,
+    ) -> Result<Duration, Failure> {
+        let mut longest = Duration::ZERO;
+        for (number, wave) in (1..).zip(waves) {
+            let is_missed = misses_last && number == waves.len();
+            let absence = if is_missed { ", while node 3 is down for a time" } else { "" };
+            println!("  {} clients: {}{absence}", wave.clients, name_of(&wave.greed));
+            let mut outcome = run.round(|nodes| {
+                switch.store(true, Ordering::SeqCst);
+                let worked = self.let_work(nodes, is_missed);
+                switch.store(false, Ordering::SeqCst);
+                worked.and_then(|()| peaks(nodes)).map(|peaks| format!("  {peaks}"))
+            });
+            // The first workload is the greedy one.
+            let greedy = &mut outcome.tallies[0];
+            (greedy.operations, greedy.longest) = <_>::default();
+            let waits = outcome.tallies.iter().map(|tally| tally.longest);
+            longest = waits.fold(longest, Duration::max);
+            outcome.report()?;
+        }
+        peaks(&run.nodes)?;
+        run.play(Event::KillAll).report()?;
+        println!("    {}, and no write is lost", peaks(&run.nodes)?);
+        Ok(longest)
+    }
+
+    fn let_work(&self, nodes: &mut Nodes, is_missed: bool) -> Result<(), Failure> {
+        let half = Duration::from_secs(self.seconds.into()) / 2;
+        if is_missed {
+            peaks(nodes)?;
+            nodes.kill(&[NODES - 1]);
+        }
+        spend(half, nodes)?;
+        if is_missed {
+            nodes.start(&[NODES - 1]);
+        }
+        spend(half, nodes)
+    }
+}
+
+/// The wrappings of a seed. Each pair of seeds has all, and the odd one has several partitions.
+fn wrappings(seed: u32) -> Vec<Wrapping> {
+    let mut all = Wrapping::value_variants().to_vec();
+    let across = all.iter().position(|it| *it == Wrapping::Across).expect("it is a variant");
+    all[..across].rotate_left(seed as usize / 2 % across);
+    all.chunks(all.len() / 2).nth(seed as usize % 2).expect("there are two halves").to_vec()
+}
+
+/// The part of the table that a seed sends in a wrapping.
+fn hand(wrapping: Wrapping, seed: u32) -> Greed {
+    let rows = wrapping.rows().skip(seed as usize / 2 % HANDS).step_by(HANDS);
+    Greed::Generated(wrapping, rows.collect())
+}
+
+/// Reads a name of `--only`.
+fn greed(name: &str, seed: u32) -> Result<Greed, String> {
+    if let Some((rows, wrapping)) = name.split_once(':') {
+        let wrapping = Wrapping::from_str(wrapping, true)?;
+        let row = |name| {
+            let row = wrapping.rows().find(|row| row.spec.name == name);
+            row.ok_or_else(|| format!("this wrapping carries no command {name}"))
+        };
+        return Ok(Greed::Generated(wrapping, rows.split('+').map(row).collect::<Result<_, _>>()?));
+    }
+    Wrapping::from_str(name, true).map(|wrapping| hand(wrapping, seed)).or_else(|_| {
+        let all = || ALL.iter().map(|it| it.name).collect::<Vec<_>>().join(", ");
+        let behaviour = |name| ALL.iter().copied().find(|it| it.name == name);
+        let behaviours: Option<Vec<Behaviour>> = name.split('+').map(behaviour).collect();
+        behaviours.map(Greed::Written).ok_or_else(|| format!("the behaviours are {}", all()))
+    })
+}
+
+/// The name for `--only`.
+fn name_of(greed: &Greed) -> String {
+    match greed {
+        Greed::Written(all) => all.iter().map(|it| it.name).collect::<Vec<_>>().join("+"),
+        Greed::Generated(wrapping, rows) => {
+            let rows: Vec<_> = rows.iter().map(|row| row.spec.name).collect();
+            format!("{}:{}", rows.join("+"), names(&[*wrapping]))
+        }
+    }
+}
+
+/// Writes a script that runs a program within [`CAP`].
+fn capped(program: &Path, allocator: Allocator) -> Result<PathBuf, Failure> {
+    let program = program.canonicalize().map_err(|it| format!("{}: {it}", program.display()))?;
+    let path = std::env::temp_dir().join(format!("driftless-capped-{}", std::process::id()));
+    let flag = if matches!(allocator, Allocator::System) { "-d" } else { "-m" };
+    let limits = format!("ulimit -c 0 && ulimit {flag} {}", CAP >> 10);
+    fs::write(&path, format!("#!/bin/sh\n{limits} && exec '{}' \"$@\"\n", program.display()))?;
+    fs::set_permissions(&path, fs::Permissions::from_mode(0o755))?;
+    Ok(path)
+}
+
+/// Waits until the nodes have spent some CPU time, so that a busy machine does not weaken a wave.
+fn spend(time: Duration, nodes: &mut Nodes) -> Result<(), Failure> {
+    let processes: Vec<_> = nodes.running().into_iter().map(|at| nodes.process(at)).collect();
+    let spent = || processes.iter().copied().map(processor_time).sum::<Duration>();
+    let (enough, begun) = (spent() + time, Instant::now());
+    while spent() < enough && begun.elapsed() < 3 * time {
+        pause(Duration::from_millis(100));
+        nodes.check_processes()?;
+    }
+    Ok(())
+}
+
+/// Describes the peak resident memory of the nodes. Fails if one has passed its limit.
+fn peaks(nodes: &Nodes) -> Result<String, Failure> {
+    let peaks: Vec<_> = (0..NODES).map(|at| nodes.most_memory(at)).collect();
+    let text = format!("peak memory {:?} MB", peaks.iter().map(|it| it >> 20).collect::<Vec<_>>());
+    if peaks.iter().all(|peak| *peak <= CAP) {
+        Ok(text)
+    } else {
+        Err(format!("a node has passed its limit: {text}").into())
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::collections::BTreeSet;
+
+    use super::*;
+
+    #[test]
+    fn twenty_seeds_send_each_command_in_each_wrapping() {
+        let mut sent = BTreeSet::new();
+        for seed in 40..60 {
+            for wrapping in wrappings(seed) {
+                assert!(wrapping != Wrapping::Across || seed % 2 == 1, "it needs partitions");
+                let Greed::Generated(_, rows) = hand(wrapping, seed) else { unreachable!() };
+                sent.extend(rows.iter().map(|row| (wrapping as u8, row.spec.name)));
+            }
+        }
+        let all: usize = Wrapping::value_variants().iter().map(|it| it.rows().count()).sum();
+        assert_eq!(sent.len(), all);
+    }
+}

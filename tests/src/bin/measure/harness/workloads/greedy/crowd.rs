@@ -1,0 +1,84 @@
+//! Greedy clients. A node may delay, refuse or close them, so they ignore all errors.
+
+use std::future::pending;
+use std::io;
+use std::net::SocketAddr;
+use std::time::Duration;
+
+use driftless::proto::kv_client::KvClient;
+use driftless::proto::watch_request::Keys;
+use driftless::proto::{CallRequest, WatchRequest};
+use tokio::io::{AsyncWriteExt as _, BufWriter};
+use tokio::net::TcpSocket;
+use tokio::runtime::{Builder, Runtime};
+use tonic::transport::Channel;
+
+use super::load::{Door, Load, Piece, pieces};
+use crate::harness::round::Doors;
+
+/// Small socket buffers leave the bytes with the node, rather than with the kernel.
+const SOCKET_BYTES: u32 = 128 << 10;
+
+/// Clients that stay connected until it is dropped.
+pub(super) struct Crowd(Runtime);
+
+impl Crowd {
+    /// Connects one client for each load to a node.
+    pub(super) fn connect(loads: Vec<Load>, doors: &Doors) -> Self {
+        let runtime = Builder::new_current_thread().enable_all().build().expect("it needs 3 files");
+        for load in loads {
+            let address = load.door.address(doors);
+            if load.door == Door::Grpc {
+                runtime.spawn(call(load, address));
+            } else {
+                runtime.spawn(send(load, address));
+            }
+        }
+        Self(runtime)
+    }
+
+    /// Lets the clients work.
+    pub(super) fn run_for(&self, time: Duration) {
+        _ = self.0.block_on(async { tokio::time::timeout(time, pending::<()>()).await });
+    }
+}
+
+async fn send(load: Load, address: SocketAddr) -> io::Result<()> {
+    let Load { door, opening, request, times, reads } = load;
+    let socket = TcpSocket::new_v4()?;
+    socket.set_send_buffer_size(SOCKET_BYTES)?;
+    socket.set_recv_buffer_size(SOCKET_BYTES)?;
+    let (mut input, output) = socket.connect(address).await?.into_split();
+    if reads {
+        tokio::spawn(async move { tokio::io::copy(&mut input, &mut tokio::io::sink()).await });
+    }
+    let mut output = BufWriter::new(output);
+    let (opening, request) = (door.encode(&opening), door.encode(&request));
+    for pieces in std::iter::once(&opening).chain(std::iter::repeat_n(&request, times)) {
+        for piece in pieces {
+            output.write_all(&piece.bytes()).await?;
+        }
+    }
+    output.flush().await?;
+    pending().await
+}
+
+/// Makes all its calls at once, on one connection.
+async fn call(Load { opening, request, times, reads, .. }: Load, address: SocketAddr) {
+    let endpoint = Channel::from_shared(format!("http://{address}")).expect("it is an address");
+    let endpoint = endpoint.initial_stream_window_size((!reads).then_some(0));
+    let Ok(channel) = endpoint.connect().await else { return };
+    for command in opening.iter().chain(std::iter::repeat_n(&request, times).flatten()) {
+        let (mut client, command) = (KvClient::new(channel.clone()), command.clone());
+        tokio::spawn(async move {
+            if command == [b"WATCH"] {
+                let keys = Some(Keys::Prefix(Vec::new()));
+                let _unread = client.watch(WatchRequest { keys, after: Vec::new() }).await;
+                return pending().await;
+            }
+            let expand = |word| pieces(word).iter().map(Piece::bytes).collect::<Vec<_>>().concat();
+            let arguments = command.iter().map(Vec::as_slice).map(expand).collect();
+            drop(client.call(CallRequest { arguments }).await);
+        });
+    }
+}

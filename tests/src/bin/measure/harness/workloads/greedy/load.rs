@@ -1,0 +1,143 @@
+//! What one greedy client sends, and its encoding for each protocol.
+//!
+//! In a word, `«»` stands for a unique name, and `«n»` for n KB of filler.
+
+use std::borrow::Cow;
+use std::fmt::Write as _;
+use std::sync::LazyLock;
+use std::sync::atomic::{AtomicU64, Ordering};
+
+use driftless_sim::generate::Command;
+
+use crate::harness::round::Doors;
+
+/// The mark for a unique name.
+pub(super) const UNIQUE: &str = "«»";
+/// The digits of such a name.
+const DIGITS: usize = 10;
+
+/// The listener that a client uses, and its protocol there.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Door {
+    Redis,
+    ClusterMode,
+    /// `POST /command`.
+    HttpCommand,
+    Grpc,
+    /// Behind the following ones, the words are requests that are encoded already.
+    RawRedis,
+    Http,
+    Lines,
+    Peers,
+}
+
+impl Door {
+    pub(super) fn is_raw(self) -> bool {
+        matches!(self, Self::RawRedis | Self::Http | Self::Lines | Self::Peers)
+    }
+
+    pub(super) fn address(self, doors: &Doors) -> std::net::SocketAddr {
+        match self {
+            Self::Redis | Self::RawRedis => doors.redis,
+            Self::ClusterMode => doors.cluster_mode,
+            Self::Http | Self::HttpCommand => doors.http,
+            Self::Lines => doors.lines,
+            Self::Grpc => doors.grpc,
+            Self::Peers => doors.peers,
+        }
+    }
+
+    /// The bytes of some commands.
+    pub(super) fn encode(self, commands: &[Command]) -> Vec<Piece> {
+        let mut all = Vec::new();
+        for command in commands {
+            match self {
+                Self::HttpCommand => put_post(command, &mut all),
+                _ if self.is_raw() => all.extend(pieces(&command.concat())),
+                _ => put_resp(command, &mut all),
+            }
+        }
+        all
+    }
+}
+
+/// The work of one client.
+#[derive(Clone, Debug)]
+pub(super) struct Load {
+    pub(super) door: Door,
+    /// What it sends first.
+    pub(super) opening: Vec<Command>,
+    /// What it then repeats without waiting for replies, and how often.
+    pub(super) request: Vec<Command>,
+    pub(super) times: usize,
+    pub(super) reads: bool,
+}
+
+/// A part of a request. All clients share the filler.
+#[derive(Debug)]
+pub(super) enum Piece {
+    Text(Vec<u8>),
+    Filler(usize),
+    Name,
+}
+
+impl Piece {
+    pub(super) fn bytes(&self) -> Cow<'_, [u8]> {
+        static FILLER: LazyLock<Vec<u8>> = LazyLock::new(|| vec![b'x'; 8 << 20]);
+        static NAMES: AtomicU64 = AtomicU64::new(0);
+        match self {
+            Self::Text(text) => text.into(),
+            Self::Filler(bytes) => FILLER[..*bytes].into(),
+            Self::Name => {
+                format!("{:0DIGITS$}", NAMES.fetch_add(1, Ordering::Relaxed)).into_bytes().into()
+            }
+        }
+    }
+}
+
+/// The mark for some filler.
+pub(super) fn filler(kilobytes: usize) -> String {
+    format!("«{kilobytes}»")
+}
+
+/// Splits a word at its marks. A word that is no text has none.
+pub(super) fn pieces(word: &[u8]) -> Vec<Piece> {
+    let Ok(mut rest) = str::from_utf8(word) else { return vec![Piece::Text(word.into())] };
+    let mut all = Vec::new();
+    while let Some((text, marked)) = rest.split_once('«') {
+        let size;
+        (size, rest) = marked.split_once('»').expect("a mark ends");
+        let mark = size.parse().map_or(Piece::Name, |size: usize| Piece::Filler(size << 10));
+        all.extend([Piece::Text(text.into()), mark]);
+    }
+    all.push(Piece::Text(rest.into()));
+    all
+}
+
+fn length(pieces: &[Piece]) -> usize {
+    pieces.iter().map(|piece| piece.bytes().len()).sum()
+}
+
+fn put_resp(command: &Command, all: &mut Vec<Piece>) {
+    all.push(Piece::Text(format!("*{}\r\n", command.len()).into()));
+    for word in command.iter().map(|word| pieces(word)) {
+        all.push(Piece::Text(format!("${}\r\n", length(&word)).into()));
+        all.extend(word);
+        all.push(Piece::Text("\r\n".into()));
+    }
+}
+
+fn put_post(command: &Command, all: &mut Vec<Piece>) {
+    let json = |word: &Vec<u8>| {
+        let percent = word.iter().fold(String::new(), |mut text, byte| {
+            _ = write!(text, "%{byte:02X}");
+            text
+        });
+        str::from_utf8(word).map_or_else(|_| serde_json::json!({ "percent": percent }), Into::into)
+    };
+    let body: serde_json::Value = command.iter().map(json).collect();
+    let body = pieces(body.to_string().as_bytes());
+    let head = "POST /command HTTP/1.1\r\nhost: localhost\r\ncontent-type: application/json";
+    all.push(Piece::Text(format!("{head}\r\ncontent-length: {}\r\n\r\n", length(&body)).into()));
+    all.extend(body);
+}
