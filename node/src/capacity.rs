@@ -70,7 +70,7 @@ impl Capacities {
         let (set, derived) = (self.state().max_memory, self.derived());
         match (set, self.bound) {
             (0, None) => tracing::warn!("the memory of this machine is unknown: set maxmemory"),
-            (0, Some(Bound { bytes, origin })) => {
+            (0, Some(Bound { bytes, origin, .. })) => {
                 tracing::info!(
                     maxmemory = derived,
                     from = origin,
@@ -78,7 +78,7 @@ impl Capacities {
                     "derived the limit of memory"
                 );
             }
-            (_, Some(Bound { bytes, origin })) if set > bytes => {
+            (_, Some(Bound { bytes, origin, .. })) if set > bytes => {
                 tracing::warn!(
                     maxmemory = set,
                     from = origin,
@@ -88,6 +88,11 @@ impl Capacities {
             }
             _ => tracing::info!(maxmemory = set, "the limit of memory is set"),
         }
+    }
+
+    /// The memory of the process, if it is known.
+    pub(crate) fn bound(&self) -> Option<Bound> {
+        self.bound
     }
 
     /// The shares of the whole node.

@@ -12,6 +12,16 @@ pub(crate) const SMALL_STACK: usize = 256 << 10;
 pub(crate) struct Bound {
     pub(crate) bytes: u64,
     pub(crate) origin: &'static str,
+    pub(crate) counts: Counted,
+}
+
+/// The memory that counts towards a limit.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Counted {
+    Resident,
+    /// Private mappings that can be written to.
+    Data,
+    Mapped,
 }
 
 /// The least of the limits of the machine, the cgroup and the process. A simulated node has none.
@@ -21,13 +31,16 @@ pub(crate) fn memory() -> Option<Bound> {
     }
     let read = |path: &Path| std::fs::read_to_string(path).ok();
     let bounds = [
-        (of_machine(read), "the machine"),
-        (of_cgroup(read), "the cgroup"),
-        (getrlimit(Resource::Data).current, "ulimit -d"),
-        (getrlimit(Resource::As).current, "ulimit -v"),
+        (of_machine(read), "the machine", Counted::Resident),
+        (of_cgroup(read), "the cgroup", Counted::Resident),
+        // Linux does not enforce this one, so it is a way to tell the node its part of a machine.
+        (getrlimit(Resource::Rss).current, "ulimit -m", Counted::Resident),
+        (getrlimit(Resource::Data).current, "ulimit -d", Counted::Data),
+        (getrlimit(Resource::As).current, "ulimit -v", Counted::Mapped),
     ];
-    let known =
-        bounds.into_iter().filter_map(|(bytes, origin)| Some(Bound { bytes: bytes?, origin }));
+    let known = bounds
+        .into_iter()
+        .filter_map(|(bytes, origin, counts)| Some(Bound { bytes: bytes?, origin, counts }));
     known.min_by_key(|bound| bound.bytes)
 }
 

@@ -1,9 +1,45 @@
 //! Measurements of the operating system for this process.
 
 use std::path::Path;
+use std::sync::OnceLock;
 use std::time::Duration;
 
 use driftless_core::command::connection::Process;
+
+use crate::machine::Counted;
+
+/// The stack of a thread. All of it is mapped.
+const STACK_BYTES: usize = 2 << 20;
+
+static ALLOCATOR: OnceLock<Box<dyn Fn() -> Option<usize> + Send + Sync>> = OnceLock::new();
+
+/// Tells the nodes of this process about its allocator, once. Near their limit of memory they call
+/// `settle`. It gives freed memory back to the system and returns `None`, or else returns the bytes
+/// that are in use. Without it, freed memory counts as held.
+pub fn describe_allocator(settle: impl Fn() -> Option<usize> + Send + Sync + 'static) {
+    _ = ALLOCATOR.set(Box::new(settle));
+}
+
+/// The bytes of this process that count towards a limit, if known. With `settles`, it takes the
+/// time to leave out freed memory.
+pub(crate) fn held_bytes(counted: Counted, settles: bool) -> Option<usize> {
+    let in_use = ALLOCATOR.get().filter(|_| settles).and_then(|settle| settle());
+    held_by_status(&std::fs::read_to_string("/proc/self/status").ok()?, counted, in_use)
+}
+
+fn held_by_status(status: &str, counted: Counted, in_use: Option<usize>) -> Option<usize> {
+    let number = |name| status.split_once(name)?.1.split_whitespace().next()?.parse::<usize>().ok();
+    let (total, heap) = match counted {
+        Counted::Resident => ("VmRSS:", "RssAnon:"),
+        Counted::Data => ("VmData:", "VmData:"),
+        Counted::Mapped => ("VmSize:", "VmData:"),
+    };
+    let total = number(total)? << 10;
+    let Some(in_use) = in_use else { return Some(total) };
+    let stacks = if counted == Counted::Resident { 0 } else { number("Threads:")? * STACK_BYTES };
+    // Freed memory lies in gaps, of which a large block can use only some.
+    Some(total.saturating_sub((number(heap)? << 10).saturating_sub(stacks + in_use) / 2))
+}
 
 /// Memory and processor time of this process, if known.
 #[cfg(all(target_os = "linux", not(madsim)))]
@@ -77,7 +113,20 @@ pub fn volume(directory: &Path) -> Option<Volume> {
 
 #[cfg(all(test, target_os = "linux", not(madsim)))]
 mod tests {
-    use crate::usage::{usage, volume};
+    use crate::machine::Counted;
+    use crate::usage::{held_by_status, usage, volume};
+
+    #[test]
+    fn half_of_the_freed_memory_counts_as_held() {
+        let status = "VmSize:\t 307200 kB\nVmRSS:\t 102400 kB\nRssAnon:\t 81920 kB\n\
+                      VmData:\t 204800 kB\nThreads:\t10\n";
+        for (counted, all, settled) in
+            [(Counted::Resident, 100, 90), (Counted::Data, 200, 140), (Counted::Mapped, 300, 240)]
+        {
+            let held = [None, Some(60 << 20)].map(|it| held_by_status(status, counted, it));
+            assert_eq!(held, [Some(all << 20), Some(settled << 20)], "{counted:?}");
+        }
+    }
 
     #[test]
     fn a_volume_without_a_size_is_not_full() {

@@ -2,7 +2,7 @@
 
 use std::net::SocketAddr;
 
-use driftless_core::budget::Report;
+use driftless_core::budget::{Heap, Report};
 use driftless_core::cluster::ClusterTurn;
 use driftless_core::command::connection::{Buffered, Measured, NodeAddress, Saves};
 use driftless_core::resp::{Args, ArgsBuffer, Parsed, parse};
@@ -114,6 +114,7 @@ impl Input<'_> {
 pub enum ExtraInput {
     MemoryReport(Box<Report>),
     SharedSent(ClientId, usize),
+    Heap(Box<Heap>),
 }
 
 impl ExtraInput {
@@ -123,6 +124,7 @@ impl ExtraInput {
         match *self {
             Self::MemoryReport(ref report) => turn.memory_report(report),
             Self::SharedSent(client, count) => turn.shared_sent(client, count),
+            Self::Heap(ref heap) => turn.heap(**heap),
         }
     }
 }

@@ -2,7 +2,7 @@
 
 use core::cell::Cell;
 
-use super::{Budget, HOLDERS, Holder};
+use super::{Budget, HOLDERS, Heap, Holder};
 
 /// Bytes by holder, at one moment.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -35,12 +35,22 @@ impl Held {
 pub struct Books {
     budget: Budget,
     held: [Cell<usize>; HOLDERS],
+    heap: Heap,
 }
 
 impl Books {
     /// Books without a reservation.
     pub fn new(budget: Budget) -> Self {
-        Self { budget, held: <_>::default() }
+        Self { budget, held: <_>::default(), heap: Heap::default() }
+    }
+
+    /// What the process really held at the driver's last measurement.
+    pub fn heap(&self) -> Heap {
+        self.heap
+    }
+
+    pub(crate) fn set_heap(&mut self, heap: Heap) {
+        self.heap = heap;
     }
 
     /// The shares.

@@ -7,9 +7,11 @@
 //! by more than one item of bounded size.**
 
 mod books;
+mod heap;
 mod report;
 
 pub use books::{Books, Held};
+pub use heap::Heap;
 pub use report::Report;
 
 /// Memory that a node needs without keys and clients: its code, the stacks of its threads, and the

@@ -30,6 +30,8 @@ const REPEAT_EVERY: Span = Span::millis(1_000);
 const VALID_FOR: Span = Span::millis(3_000);
 /// Every process has room for overhead of this part of the memory limit.
 const OVERHEAD_PART: u64 = 10;
+/// More than any memory, and small enough for a sum over all engines.
+const MOST_PENDING: u64 = 1 << 50;
 
 /// The measurements of one engine.
 #[derive(Debug)]
@@ -236,6 +238,10 @@ impl Meter {
         note_peak(partitions, context);
         if has_budget(context) {
             self.holdings.book(partitions, &mut self.usage, context);
+        }
+        if context.books.heap().is_critical() {
+            // The rest of the memory for keys is gone, so growing writes wait at every node.
+            self.usage.pending = self.usage.pending.max(capacity.memory.min(MOST_PENDING));
         }
         let first = context.partitioning.first();
         if self.first.replace(first).is_some_and(|before| before != first) {

@@ -137,7 +137,7 @@ impl Recovery {
         self.loaded.gauge.limit = Some(bytes);
     }
 
-    /// Bytes of the keys that are built so far.
+    /// Bytes of the keys that are built so far, and of long runs of entries that wait for a leader.
     pub fn key_bytes(&self) -> usize {
         self.loaded.gauge.keys
     }

@@ -91,6 +91,8 @@ pub(crate) struct Restore {
     changes_bytes: usize,
     /// See [`Replica::limit_spare_memory`].
     spare_bytes: usize,
+    /// Whether the ring gives the partition no other replica.
+    is_alone: bool,
     /// Whether bytes with the right checksum made no sense, or entries are missing.
     damaged: bool,
     corrupt: bool,
@@ -121,6 +123,7 @@ impl Restore {
             log_bytes: log_bytes as u64,
             changes_bytes: config.limits.changes_bytes / beside,
             spare_bytes: usize::MAX,
+            is_alone: ring.holds_alone(config.node, id),
             damaged: false,
             corrupt: false,
             loss: Loss::default(),
@@ -139,9 +142,10 @@ impl Restore {
         self
     }
 
-    /// Bytes of the keys so far.
+    /// Bytes of the keys so far, and of the entries that wait beyond the usual length of a log.
     pub(crate) fn memory(&self) -> usize {
-        self.state.store.live_memory()
+        let waiting = self.reading.log.bytes().saturating_sub(self.log_bytes);
+        self.state.store.live_memory() + waiting as usize
     }
 
     /// Takes the next chunk of the snapshot. An unreadable one is empty.
@@ -177,12 +181,18 @@ impl Restore {
             self.damaged = true;
             return;
         }
+        // The records of release 0.1 name no committed entry. A sole voter commits all that it has.
+        let is_sole = self.is_alone && reading.configs.current().is_alone();
+        let committed = match entry.committed {
+            Index(0) if is_sole => entry.index.previous(),
+            known => known,
+        };
         while reading.log.bytes() > self.log_bytes {
             if reading.log.before() == self.snapshot {
                 changes::remember_after(self.snapshot, self.changes_bytes, &mut state.store);
                 state.store.limit_changes(self.spare_bytes.max(changes::LEAST_BYTES));
             }
-            if !replay::advance((state, interpreter), &mut reading.log, entry.committed, config) {
+            if !replay::advance((state, interpreter), &mut reading.log, committed, config) {
                 break;
             }
         }
@@ -267,5 +277,34 @@ impl Replica {
     /// The lost data, if this replica goes on without it.
     pub(crate) fn loss(&self) -> Option<Loss> {
         self.loss
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::ids::ClusterId;
+    use crate::placement::{Placement, Site};
+
+    #[test]
+    fn entries_of_the_first_release_are_applied_by_a_sole_voter_and_counted_by_others() {
+        let mut config = EngineConfig::new(ClusterId(7), NodeId(1));
+        config.limits.log_bytes = 4_000;
+        let mut bytes = Vec::new();
+        entry::begin(&mut bytes, Kind::Open, Stamp(1));
+        let sites = [1, 2, 3].map(|id| Site { node: NodeId(id), weight: 100, zone: 0 });
+        let [alone, shared] = [1, 3].map(|count| {
+            let ring = Ring::fixed(&Placement::first(&sites[..count], 1, count));
+            let mut restore = Restore::new(PartitionId(1), &config, &ring);
+            let empty = restore.memory();
+            for index in (1..=10_000).map(Index) {
+                let entry =
+                    LoggedEntry { term: Term(1), index, committed: Index(0), bytes: &bytes };
+                restore.add_entry(entry, &config);
+            }
+            (restore.reading.log.before().0, restore.memory() - empty)
+        });
+        assert!(alone.0 > 9_000 && alone.1 == 0, "{alone:?}");
+        assert!(shared.0 == 0 && shared.1 > 9_000 * bytes.len(), "{shared:?}");
     }
 }

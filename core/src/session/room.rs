@@ -105,6 +105,11 @@ impl ClientShare {
         self.open = if is_kept { 0 } else { self.tight };
     }
 
+    /// Leaves room only for modest clients, however little is used.
+    pub(crate) fn keep_for_modest(&mut self) {
+        (self.tight, self.open) = (0, 0);
+    }
+
     /// Whether a new read may build a reply of this size, whatever else it competes with.
     #[inline]
     pub(crate) fn has(&self, bytes: usize) -> bool {

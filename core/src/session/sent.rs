@@ -11,7 +11,7 @@ use alloc::vec::Vec;
 use crate::command::connection::put_shortened;
 use crate::ids::ClientId;
 use crate::resp::{Args, ArgsBuffer, Parsed, Proto, Reply, parse};
-use crate::session::{Client, Sessions};
+use crate::session::{Client, NAME_BYTES, Sessions};
 
 /// Commands that are larger on average are shortened at once, instead of copied.
 const COPIED_BYTES: usize = 2 << 10;
@@ -24,6 +24,8 @@ const IDLE_BYTES: usize = 1 << 10;
 #[derive(Debug, Default)]
 pub(super) struct Sent {
     count: u64,
+    /// The bytes of all of them.
+    total: u64,
     /// The number of those that the driver has handed over.
     handed_over: u64,
     batches: VecDeque<Batch>,
@@ -60,6 +62,7 @@ impl Sessions {
         let is_logging = self.tally.is_logging();
         let Some(client) = self.client_mut(id) else { return };
         let sent = &mut client.sent;
+        sent.total += bytes.len() as u64;
         let (first, last) = (core::mem::replace(&mut sent.handed_over, sent.count) + 1, sent.count);
         if first > last || !is_logging || client.slots.is_empty() && !sent.has_slow {
             return;
@@ -95,6 +98,12 @@ impl Sessions {
 }
 
 impl Client {
+    /// The bytes that all its requests would take if the engine kept them; 0 once it is closed.
+    pub(crate) fn traffic(&self) -> usize {
+        let bytes = self.sent.total + self.sent.count * NAME_BYTES as u64;
+        if self.killed { 0 } else { usize::try_from(bytes).unwrap_or(usize::MAX) }
+    }
+
     /// The encoded arguments of a request for the slow log, if the driver has handed it over.
     pub(crate) fn shown_request(&mut self, number: u64) -> Option<Vec<u8>> {
         let batches = &mut self.sent.batches;

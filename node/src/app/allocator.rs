@@ -2,31 +2,30 @@
 //!
 //! These limits count mapped memory. mimalloc never unmaps the pages that it frees, and keeps them
 //! apart by size class. So a node would reach such a limit with half of it unused.
+//!
+//! **Invariant: a node never aborts for lack of memory.** It says what it lacks, and exits.
 #![expect(unsafe_code, reason = "an allocator works with raw pointers")]
 
 use std::alloc::{GlobalAlloc, Layout, System};
-use std::ffi::c_long;
+use std::io::{self, Write as _};
 use std::sync::LazyLock;
-use std::time::Duration;
-use std::{io, thread};
+use std::sync::atomic::Ordering::Relaxed;
+use std::sync::atomic::{AtomicBool, AtomicUsize};
 
-use libmimalloc_sys::{mi_collect, mi_malloc, mi_option_set, mi_option_t, mi_realloc};
-use mimalloc::MiMalloc;
 use rustix::process::{Resource, getrlimit};
 
-/// How long mimalloc waits before it returns freed memory, in milliseconds.
-const PURGE_DELAY: mi_option_t = 15;
-/// Longer than the thread of [`return_freed`] ever pauses.
-const HOUR: c_long = 3_600_000;
-/// The pause of that thread. Meanwhile, freed memory can be reused without page faults.
-const PAUSE: Duration = Duration::from_millis(200);
-/// Each block of mimalloc has this alignment, and asking for it takes a slower path.
-const WORD: usize = size_of::<usize>();
+/// The limits under which the system's allocator is used.
+const LIMITS: [Resource; 2] = [Resource::Data, Resource::As];
+/// What that allocator adds to a block.
+const OVERHEAD: usize = 16;
 
 /// The first allocation decides this, without allocating.
-static USES_SYSTEM: LazyLock<bool> = LazyLock::new(|| {
-    [Resource::Data, Resource::As].into_iter().any(|limit| getrlimit(limit).current.is_some())
-});
+static USES_SYSTEM: LazyLock<bool> =
+    LazyLock::new(|| !cfg!(feature = "mimalloc") || limit().is_some());
+/// The bytes in the blocks of the system's allocator.
+static IN_USE: AtomicUsize = AtomicUsize::new(0);
+/// Whether the process is a node. The tools handle some failed allocations by themselves.
+static SERVES: AtomicBool = AtomicBool::new(false);
 
 #[global_allocator]
 static ALLOCATOR: Allocator = Allocator;
@@ -38,33 +37,37 @@ unsafe impl GlobalAlloc for Allocator {
     #[inline]
     unsafe fn alloc(&self, layout: Layout) -> *mut u8 {
         // SAFETY: see above.
-        unsafe {
-            match layout.align() {
-                _ if *USES_SYSTEM => System.alloc(layout),
-                ..=WORD => mi_malloc(layout.size()).cast(),
-                _ => MiMalloc.alloc(layout),
-            }
-        }
+        let block = unsafe {
+            if *USES_SYSTEM { counted(System.alloc(layout), layout) } else { fast::alloc(layout) }
+        };
+        checked(block, layout.size())
     }
 
     #[inline]
     unsafe fn alloc_zeroed(&self, layout: Layout) -> *mut u8 {
         // SAFETY: see above.
-        unsafe {
-            if *USES_SYSTEM { System.alloc_zeroed(layout) } else { MiMalloc.alloc_zeroed(layout) }
-        }
+        let block = unsafe {
+            if *USES_SYSTEM {
+                counted(System.alloc_zeroed(layout), layout)
+            } else {
+                Fast.alloc_zeroed(layout)
+            }
+        };
+        checked(block, layout.size())
     }
 
     #[inline]
     unsafe fn realloc(&self, block: *mut u8, layout: Layout, size: usize) -> *mut u8 {
-        // SAFETY: see above.
-        unsafe {
-            match layout.align() {
-                _ if *USES_SYSTEM => System.realloc(block, layout, size),
-                ..=WORD => mi_realloc(block.cast(), size).cast(),
-                _ => MiMalloc.realloc(block, layout, size),
-            }
+        if !*USES_SYSTEM {
+            // SAFETY: see above.
+            return checked(unsafe { fast::realloc(block, layout, size) }, size);
         }
+        // SAFETY: see above.
+        let block = unsafe { System.realloc(block, layout, size) };
+        if !block.is_null() {
+            IN_USE.fetch_add(size.wrapping_sub(layout.size()), Relaxed);
+        }
+        checked(block, size)
     }
 
     #[inline]
@@ -72,19 +75,25 @@ unsafe impl GlobalAlloc for Allocator {
         // SAFETY: see above.
         unsafe {
             if *USES_SYSTEM {
+                IN_USE.fetch_sub(layout.size() + OVERHEAD, Relaxed);
                 System.dealloc(block, layout);
             } else {
-                MiMalloc.dealloc(block, layout);
+                Fast.dealloc(block, layout);
             }
         }
     }
 }
 
-/// Arranges that freed memory returns to the system. No other thread may run yet.
-pub(super) fn return_freed() -> io::Result<()> {
-    if *USES_SYSTEM {
-        // All threads and sizes share one heap, which reuses its pages without faults.
-        #[cfg(all(target_os = "linux", target_env = "gnu"))]
+/// Prepares the allocator for a node. No other thread may run yet.
+pub(super) fn serve() -> io::Result<()> {
+    SERVES.store(true, Relaxed);
+    if !*USES_SYSTEM {
+        return fast::return_freed();
+    }
+    driftless::usage::describe_allocator(|| Some(IN_USE.load(Relaxed)));
+    // All threads and sizes share one heap, which reuses its pages without faults.
+    #[cfg(all(target_os = "linux", target_env = "gnu"))]
+    if limit().is_some() {
         for (option, value) in [
             (libc::M_ARENA_MAX, 1),
             (libc::M_MMAP_THRESHOLD, 32 << 20),
@@ -93,16 +102,128 @@ pub(super) fn return_freed() -> io::Result<()> {
             // SAFETY: the values are valid, and no other thread runs.
             unsafe { libc::mallopt(option, value) };
         }
-        return Ok(());
     }
-    // SAFETY: any number is valid, and no other thread runs.
-    unsafe { mi_option_set(PURGE_DELAY, HOUR) };
-    let collect = || {
-        loop {
-            thread::sleep(PAUSE);
-            // SAFETY: all threads may call it at any time.
-            unsafe { mi_collect(true) };
+    Ok(())
+}
+
+fn limit() -> Option<u64> {
+    LIMITS.into_iter().filter_map(|limit| getrlimit(limit).current).min()
+}
+
+#[inline]
+fn counted(block: *mut u8, layout: Layout) -> *mut u8 {
+    if !block.is_null() {
+        IN_USE.fetch_add(layout.size() + OVERHEAD, Relaxed);
+    }
+    block
+}
+
+#[inline]
+fn checked(block: *mut u8, size: usize) -> *mut u8 {
+    if block.is_null() {
+        give_up(size);
+    }
+    block
+}
+
+/// Ends a node without allocating. Its log on disk needs no orderly stop.
+#[cold]
+fn give_up(size: usize) {
+    if !SERVES.load(Relaxed) {
+        return;
+    }
+    let mut line = io::Cursor::new([0; 256]);
+    _ = write!(line, "driftless: out of memory: cannot allocate {size} bytes");
+    _ = match limit().map(|bytes| bytes.div_ceil(1 << 20)) {
+        Some(had) => {
+            let needed = had + had / 2 + size.div_ceil(1 << 20) as u64;
+            writeln!(
+                line,
+                " in a process with {had} MB of memory: start it with at least {needed} MB"
+            )
         }
+        None => writeln!(line, ": the system has no more"),
     };
-    thread::Builder::new().name("memory".into()).stack_size(256 << 10).spawn(collect).map(drop)
+    _ = rustix::io::write(io::stderr(), &line.get_ref()[..line.position() as usize]);
+    // SAFETY: it may be called at any time. Unlike `exit`, it runs no code that could allocate.
+    unsafe { libc::_exit(1) }
+}
+
+#[cfg(feature = "mimalloc")]
+use mimalloc::MiMalloc as Fast;
+
+#[cfg(feature = "mimalloc")]
+mod fast {
+    use std::alloc::{GlobalAlloc as _, Layout};
+    use std::ffi::c_long;
+    use std::time::Duration;
+    use std::{io, thread};
+
+    use libmimalloc_sys::{mi_collect, mi_malloc, mi_option_set, mi_option_t, mi_realloc};
+
+    use super::Fast;
+
+    /// How long mimalloc waits before it returns freed memory, in milliseconds.
+    const PURGE_DELAY: mi_option_t = 15;
+    /// Longer than the thread of [`return_freed`] ever pauses.
+    const HOUR: c_long = 3_600_000;
+    /// The pause of that thread. Meanwhile, freed memory can be reused without page faults.
+    const PAUSE: Duration = Duration::from_millis(200);
+    /// Each block of mimalloc has this alignment, and asking for it takes a slower path.
+    const WORD: usize = size_of::<usize>();
+
+    #[inline]
+    pub(super) unsafe fn alloc(layout: Layout) -> *mut u8 {
+        // SAFETY: the caller makes the promises of `GlobalAlloc`.
+        unsafe {
+            if layout.align() <= WORD {
+                mi_malloc(layout.size()).cast()
+            } else {
+                Fast.alloc(layout)
+            }
+        }
+    }
+
+    #[inline]
+    pub(super) unsafe fn realloc(block: *mut u8, layout: Layout, size: usize) -> *mut u8 {
+        // SAFETY: the caller makes the promises of `GlobalAlloc`.
+        unsafe {
+            match layout.align() {
+                ..=WORD => mi_realloc(block.cast(), size).cast(),
+                _ => Fast.realloc(block, layout, size),
+            }
+        }
+    }
+
+    /// Arranges that freed memory returns to the system. No other thread may run yet.
+    pub(super) fn return_freed() -> io::Result<()> {
+        // SAFETY: any number is valid, and no other thread runs.
+        unsafe { mi_option_set(PURGE_DELAY, HOUR) };
+        // SAFETY: all threads may call it at any time.
+        let collect = || unsafe { mi_collect(true) };
+        driftless::usage::describe_allocator(move || {
+            collect();
+            None
+        });
+        let repeat = move || {
+            loop {
+                thread::sleep(PAUSE);
+                collect();
+            }
+        };
+        thread::Builder::new().name("memory".into()).stack_size(256 << 10).spawn(repeat).map(drop)
+    }
+}
+
+#[cfg(not(feature = "mimalloc"))]
+use System as Fast;
+
+/// Stands in for mimalloc in a program without it.
+#[cfg(not(feature = "mimalloc"))]
+mod fast {
+    pub(super) use std::alloc::{alloc, realloc};
+
+    pub(super) fn return_freed() -> std::io::Result<()> {
+        unreachable!("such a program uses the system's allocator")
+    }
 }

@@ -5,9 +5,7 @@ use driftless::NodeError;
 /// Lets a thread of its own return freed memory to the system. To take memory back costs the kernel
 /// a millisecond for about 10 MB. Call this before any other thread starts.
 pub(super) fn set_up() -> Result<(), NodeError> {
-    #[cfg(feature = "mimalloc")]
-    super::allocator::return_freed().map_err(NodeError::system("starting"))?;
-    Ok(())
+    super::allocator::serve().map_err(NodeError::system("starting"))
 }
 
 /// Logs if the allocator was compiled without the flag in `.cargo/config.toml`. Cargo does not read

@@ -9,7 +9,6 @@ macro_rules! say {
     }};
 }
 
-#[cfg(feature = "mimalloc")]
 mod allocator;
 mod arguments;
 mod cli;

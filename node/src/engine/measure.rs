@@ -1,13 +1,17 @@
 //! What the driver measures for its engine: the process, and the capacity of the node.
 
+use std::io::{self, ErrorKind};
 use std::time::Duration;
 
 use driftless_core::budget::{Holder, Report};
 use driftless_core::command::connection::Measured;
 use driftless_core::room::Capacity;
 use driftless_core::{Instant, Span};
+use driftless_recording::ExtraInput;
 
 use super::Driver;
+use super::recover::too_large;
+use crate::error::NodeError;
 use crate::usage::{thread_time, usage};
 
 /// Greatest age of the measurements of this process.
@@ -45,8 +49,32 @@ impl Driver {
         }
     }
 
+    /// The news about the memory of the node.
+    pub(super) fn memory_inputs(
+        &mut self,
+        max_memory: u64,
+        now: Instant,
+    ) -> [Option<ExtraInput>; 2] {
+        let report = self.memory_report(max_memory).map(ExtraInput::MemoryReport);
+        let (settings, held) = (&self.runtime_settings, self.memory.held);
+        // Keys that do not count towards `maxmemory` are known all the same.
+        let data = self.engine.room().map_or(0, |room| room.used.data as usize);
+        let booked = held.with(Holder::Keys, held.by(Holder::Keys).max(data));
+        let heap = settings.capacities.bound().and_then(|it| self.heap.measure(now, it, booked));
+        [report, heap.map(|heap| ExtraInput::Heap(Box::new(heap)))]
+    }
+
+    /// Fails if the node cannot hold the keys that its logs demand.
+    #[inline]
+    pub(super) fn check_memory(&self) -> Result<(), NodeError> {
+        let outgrown = self.heap.is_short().then(|| self.engine.outgrown_by()).flatten();
+        let Some(keys) = outgrown else { return Ok(()) };
+        let problem = too_large(keys, self.engine.books().heap().limit);
+        Err(NodeError::system("out of memory")(io::Error::new(ErrorKind::OutOfMemory, problem)))
+    }
+
     /// Publishes what this engine holds. Returns what the node holds, if that has changed.
-    pub(super) fn memory_report(&mut self, max_memory: u64) -> Option<Box<Report>> {
+    fn memory_report(&mut self, max_memory: u64) -> Option<Box<Report>> {
         let (memory, engine) = (&self.runtime_settings.memory, &self.engine);
         let held = engine.books().all_held().with(Holder::Keys, engine.usage().memory as usize);
         let held = held.with(Holder::Links, self.peers.bytes() + engine.unsent_bytes());

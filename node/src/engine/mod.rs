@@ -29,12 +29,12 @@ use driftless_core::command::connection::Process;
 use driftless_core::{
     Engine, EngineId, Event, Instant as Moment, Liveness, NodeId, Now, Outputs, Span,
 };
-use driftless_recording::{ExtraInput, Input, Recorder};
+use driftless_recording::{Input, Recorder};
 use tokio::sync::mpsc;
 use tokio::time::Sleep;
 
-pub use recover::recover;
 pub(crate) use recover::{explain, recover_recorded};
+pub use recover::{plant, recover};
 
 use crate::clock::Clock;
 pub use crate::compat::engine::*;
@@ -47,6 +47,7 @@ use crate::inbox::Token;
 pub use crate::inbox::{Inbox, Note};
 use crate::link::Links;
 use crate::long_commands::LongCommands;
+use crate::memory::HeapWatch;
 use crate::net::{self, Listener};
 use crate::passwords::Passwords;
 use crate::runtime_settings::RuntimeSettings;
@@ -136,6 +137,7 @@ pub(crate) async fn drive_recorded(
             // The timer is not exact enough for an engine that has more to do.
             driver.soon |= driver.due.is_some_and(|due| due <= end);
             driver.update_status(now);
+            driver.check_memory()?;
         }
         if let Some(error) = driver.disk_error.take() {
             return Err(NodeError::Disk { engine: driver.id.0, problem: error });
@@ -205,6 +207,7 @@ struct Driver {
     capacity_due: Moment,
     /// The memory of the node, as the engine knows it.
     memory: Report,
+    heap: HeapWatch,
 }
 
 impl Driver {
@@ -256,6 +259,7 @@ impl Driver {
             process_due: Moment(0),
             capacity_due: Moment(0),
             memory: Report::default(),
+            heap: HeapWatch::default(),
         }
     }
 
@@ -432,14 +436,14 @@ impl Driver {
         }
         self.clients.close_stalled(now.mono);
         let (measured, capacity) = (self.measure(now.mono), self.capacity(now.mono));
-        let memory = capacity.and_then(|capacity| self.memory_report(capacity.memory));
+        let memory = capacity.map(|capacity| self.memory_inputs(capacity.memory, now.mono));
         self.recorder.turn(&mut self.engine, now, &mut self.out, |turn| {
             turn.give(&Input::Measured(measured));
             if let Some(capacity) = capacity {
                 turn.give(&Input::Capacity(capacity));
             }
-            if let Some(report) = memory {
-                turn.give_extra(&ExtraInput::MemoryReport(report));
+            for input in memory.iter().flatten().flatten() {
+                turn.give_extra(input);
             }
             for token in self.inputs.synced.drain(..) {
                 turn.give(&Input::DiskSynced(token));

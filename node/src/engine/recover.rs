@@ -1,10 +1,10 @@
 //! Recovery of an engine from its files.
 
-use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
+use std::sync::{Arc, OnceLock};
 
 use driftless_core::budget::{Budget, Holder};
-use driftless_core::config::EngineConfig;
+use driftless_core::config::{EngineConfig, Flaw};
 use driftless_core::extra::ExtraConfig;
 use driftless_core::placement::Placement;
 use driftless_core::ring::{Member, Ring};
@@ -26,6 +26,15 @@ const PIECE_BYTES: usize = 1 << 20;
 const BESIDE_KEYS: usize = 88 << 20;
 /// Time between two lines on the progress of a long recovery.
 const TELL_EVERY: Span = Span::millis(5_000);
+
+static PLANTED: OnceLock<Flaw> = OnceLock::new();
+
+/// Lets a test program plant a bug in all engines that it starts later. The node's own program
+/// never calls this, and it has no effect without the core's feature `planted`.
+#[doc(hidden)]
+pub fn plant(flaw: Flaw) {
+    _ = PLANTED.set(flaw);
+}
 
 /// Reads the files of an engine and continues from its last durable state. The error is one line
 /// that names the problem.
@@ -99,9 +108,10 @@ pub(crate) fn recover_recorded(
         return Err(too_large(all, process));
     }
     let mut outputs = Outputs::default();
-    let engine = recorder
+    let mut engine = recorder
         .finish_recovery(recovery, clock.now(), &mut outputs)
         .map_err(|error| explain(&error))?;
+    PLANTED.get().inspect(|flaw| engine.plant(**flaw));
     Ok((engine, outputs))
 }
 
@@ -129,11 +139,11 @@ fn feed(
     }
 }
 
-fn too_large(keys: usize, process: usize) -> String {
+pub(super) fn too_large(keys: usize, process: usize) -> String {
     let [keys, process, needed] =
         [keys, process, Budget::process_for_keys(keys)].map(|bytes| bytes.div_ceil(1 << 20));
     format!(
-        "its keys take about {keys} MB, too much for a process with {process} MB of memory: start \
+        "its data takes about {keys} MB, too much for a process with {process} MB of memory: start \
          it with at least {needed} MB"
     )
 }

@@ -3,6 +3,7 @@
 mod messages;
 mod meter;
 mod pool;
+mod watch;
 
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
@@ -12,6 +13,7 @@ use driftless_core::budget::{Budget, Held, Holder, Report};
 pub(crate) use messages::Messages;
 pub(crate) use meter::{Kept, Meter, Metered};
 pub(crate) use pool::{Claim, MODEST_BYTES, Need, Owner, Pool};
+pub(crate) use watch::HeapWatch;
 
 /// The process has this much memory for each connection at a port for HTTP, gRPC or lines. The
 /// buffers of one take up to an eighth of that.

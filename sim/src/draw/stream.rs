@@ -106,6 +106,8 @@ pub(crate) const OFFLINE: u64 = 1 << 56;
 pub const SETTINGS: u64 = 1 << 32;
 /// The limits of each node in each period, from this number on.
 pub const LIMITS: u64 = 1 << 48;
+/// The heap of each node in each period, from this number on.
+pub(crate) const HEAPS: u64 = 1 << 52;
 
 #[cfg(test)]
 mod tests {

@@ -6,6 +6,7 @@ mod contention;
 mod disk_copy;
 mod echoes;
 mod forgotten_vote;
+pub(crate) mod heap;
 mod late_messages;
 mod late_replies;
 mod lease_end;

@@ -7,7 +7,7 @@ use std::mem;
 use driftless_core::engine::longest_frame;
 use driftless_core::event::MoveStep;
 use driftless_core::resp::ArgsBuffer;
-use driftless_core::{Buffers, ClientId, Engine, EngineId, Event, NodeId, Outputs};
+use driftless_core::{Buffers, ClientId, Engine, EngineId, Event, NodeId, Outputs, Turn};
 
 use crate::check::message_loop::{self, Chain};
 use crate::check::older_node::OlderEngine;
@@ -19,6 +19,8 @@ use crate::machines::chances::Actor;
 use crate::machines::node::Input;
 use crate::machines::tracing::id_of;
 use crate::machines::wake_ups::{CHECK_EVERY, tag};
+use crate::nemesis::heap::new_heap;
+use crate::network::Network;
 use crate::queue::{MS, Time};
 use crate::workload::mixed::collections::count_pages;
 use crate::world::World;
@@ -57,6 +59,7 @@ impl World {
         let (time, cost) = (machine.turn_time(now), machine.turn_cost);
         let lone = self.lone_write(node, thread);
         let capacity = self.nemesis.capacity(node, thread, &self.options, &self.machines);
+        let heap = new_heap((node, thread), &self.options, &self.machines);
         let state = &mut self.machines.nodes[node].threads[thread];
         let Some(engine) = &mut state.engine else { return };
         (self.counts.turns, state.turns) = (self.counts.turns + 1, state.turns + 1);
@@ -72,13 +75,8 @@ impl World {
         let mut turn = engine.turn(time, &mut out);
         capacity.inspect(|capacity| turn.capacity(*capacity));
         state.shared_sent.drain(..).for_each(|(client, count)| turn.shared_sent(client, count));
-        let sends = self.machines.network.is_sending(node, now);
-        if mem::replace(&mut state.sends, sends) || sends {
-            for to in (0..self.machines.network.nodes()).filter(|other| *other != node) {
-                let unsent = self.machines.network.unsent((node, to), now);
-                turn.peer_unsent(NodeId(to as u32 + 1), unsent);
-            }
-        }
+        heap.inspect(|heap| turn.heap(*heap));
+        report_unsent((node, now), &self.machines.network, &mut state.sends, &mut turn);
         let mut player = Player {
             turn: &mut turn,
             hash: &mut self.hash,
@@ -421,6 +419,20 @@ impl World {
                 self.counts.coverage.reach(Situation::CommandRanLong);
             }
             self.machines.input(node, thread, Input::Worked(done));
+        }
+    }
+}
+
+/// Tells a turn of the bytes that its node has not sent yet. `sends`: whether there were any.
+fn report_unsent(
+    (node, now): (usize, Time),
+    network: &Network,
+    sends: &mut bool,
+    turn: &mut Turn<'_>,
+) {
+    if mem::replace(sends, network.is_sending(node, now)) || *sends {
+        for to in (0..network.nodes()).filter(|other| *other != node) {
+            turn.peer_unsent(NodeId(to as u32 + 1), network.unsent((node, to), now));
         }
     }
 }

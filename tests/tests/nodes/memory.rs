@@ -80,7 +80,8 @@ fn a_client_that_does_not_read_uses_bounded_memory() {
 
 #[test]
 fn capped_nodes_serve_a_modest_client_among_greedy_ones() {
-    let arguments = "greedy --seed 1 --seconds 1 --clients 100 --only slow-readers,writers";
+    let arguments =
+        "greedy --seed 1 --seconds 1 --clients 100 --only slow-readers+writers,get+append:alone";
     let mut measure = Command::new(env!("CARGO_BIN_EXE_measure"));
     let run = measure.args(arguments.split(' ')).arg("--program").arg(binary()).output();
     let output = run.expect("the program starts");

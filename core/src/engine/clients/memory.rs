@@ -13,13 +13,14 @@ use crate::config::Flaw;
 use crate::context::Context;
 use crate::context::read_queue::{PAUSE_LASTS, shed_outdated, start_reads};
 use crate::engine::Admission;
+use crate::engine::clients::suspects::Suspects;
 use crate::engine::clients::{Clients, kind_of};
 use crate::engine::partitions::Partitions;
 use crate::ids::ClientId;
 use crate::message::{self, Message};
 use crate::resp::Args;
 use crate::ring::Level;
-use crate::session::{COMMAND_BYTES, ClientShare, Holding, Kind, NAME_BYTES};
+use crate::session::{COMMAND_BYTES, Client, ClientShare, Holding, Kind, NAME_BYTES};
 use crate::time::{Instant, Span};
 
 /// The holders that draw on the share.
@@ -53,6 +54,7 @@ pub(in crate::engine) struct Memory {
     /// Whether another engine has passed a long reply in this turn.
     pub(in crate::engine) owes_receipt: bool,
     shed_at: Instant,
+    suspects: Suspects,
     pub(in crate::engine) wake: Option<Instant>,
     /// The clients that were closed for their memory.
     pub(in crate::engine) evicted: u64,
@@ -123,7 +125,9 @@ impl Clients {
         if is_due {
             self.count_memory(partitions, context);
         }
-        let has_closed = self.memory.close_greedy(context);
+        let suspects = self.memory.suspects.close(context);
+        self.memory.evicted += suspects;
+        let has_closed = suspects > 0 || self.memory.close_greedy(context);
         if has_closed {
             self.count_memory(partitions, context);
         }
@@ -142,7 +146,7 @@ impl Clients {
         held.commands += self.scripts.memory();
         for (_, client) in context.sessions.iter_mut() {
             let mut own = client.holding(&context.out.replies);
-            if Flaw::TransactionsNotCounted.active(context.flaw) {
+            if !counts_commands(context.flaw) {
                 own.commands = 0;
             }
             own.commands += client.tidy();
@@ -177,13 +181,17 @@ impl Clients {
             // Clients with NO-EVICT may exceed the setting, but not the memory of the node.
             share = setting.saturating_add(2 * spared).min(share.max(setting));
         }
-        let (room, now) = (&mut context.sessions.room, context.now.mono);
+        let heap = context.books.heap();
+        let (room, now, share) = (&mut context.sessions.room, context.now.mono, heap.shrink(share));
         // Only the budget of a whole process has room for an item that is larger than the share.
         let is_derived = setting == 0 && context.books.budget().process().is_some();
         let item = context.config.limits.result_bytes;
         *room =
             ClientShare::new(share, if is_derived { item } else { item.min(share) }, held.total());
         room.keep_for_waiting(self.memory.waiting.is_some() && context.read_queue.has_waiting());
+        if heap.is_critical() {
+            room.keep_for_modest();
+        }
         // Beyond half of the share, each turn counts.
         let mark = if room.used() < share / 2 { room.used() + share / 8 } else { 0 };
         (self.memory.held, self.memory.counted_at) = (held, now);
@@ -191,7 +199,22 @@ impl Clients {
     }
 }
 
+/// What a client holds by the books.
+pub(super) fn holding(client: &Client, context: &Context<'_>) -> Holding {
+    let own = client.holding(&context.out.replies);
+    Holding { commands: own.commands * usize::from(counts_commands(context.flaw)), ..own }
+}
+
+fn counts_commands(flaw: Flaw) -> bool {
+    !Flaw::TransactionsNotCounted.active(flaw)
+}
+
 impl Memory {
+    /// The heap has changed, so the end of this turn counts again.
+    pub(in crate::engine) fn count_soon(&mut self) {
+        self.due.0 = Instant(0);
+    }
+
     /// Whether a command runs although the room is tight.
     fn spares(&self, client: ClientId, args: &Args<'_>, context: &Context<'_>) -> bool {
         let room = &context.sessions.room;
@@ -205,11 +228,12 @@ impl Memory {
         });
         let is_unbounded =
             spec.is_some_and(|spec| kind_of(spec) == Kind::Read && !can_run_later(spec, args));
-        let own = client.holding(&context.out.replies);
+        let own = holding(client, context);
         let holds = if frees { own.unread } else { own.total() };
         let is_modest = client.pending() == 0
             && holds + args.bytes_len() + args.len() * NAME_BYTES <= room.small()
-            && !(is_unbounded && room.is_full());
+            && !(is_unbounded && (room.is_full() || context.books.heap().is_critical()))
+            && (frees || !self.suspects.include(client, context));
         // Small commands can have large replies, so each turn takes only so much beyond the share.
         let has_room = !room.is_full() || room.used() < self.held.total() + room.portion();
         client.connection.is_of_node || (is_modest && has_room)
@@ -249,7 +273,7 @@ impl Memory {
         let mut theirs = context.sessions.channels.shared.bytes();
         let mut clients: Vec<(bool, Reverse<usize>, ClientId)> = closable
             .map(|(id, it)| {
-                let own = it.holding(&context.out.replies).total();
+                let own = holding(it, context).total();
                 let bytes = own + it.shared_bytes();
                 theirs += own;
                 (it.connection.no_evict || bytes <= small, Reverse(bytes), id)

@@ -36,6 +36,7 @@ mod scripts;
 mod sentinel;
 mod shared_settings;
 mod spanning;
+mod suspects;
 mod tracking;
 mod transaction;
 pub(super) mod users;

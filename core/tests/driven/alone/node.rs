@@ -79,7 +79,7 @@ impl Node {
         Ok(node)
     }
 
-    fn turn(&mut self, play: impl FnOnce(&mut Turn<'_>)) {
+    pub(crate) fn turn(&mut self, play: impl FnOnce(&mut Turn<'_>)) {
         self.now += 1;
         let done: Vec<_> = self.out.work.drain(..).map(Work::run).collect();
         self.out.clear();

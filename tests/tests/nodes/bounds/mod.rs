@@ -4,6 +4,7 @@
 mod commands;
 mod crowds;
 mod doors;
+mod heap;
 mod messages;
 mod requests;
 mod restart;
@@ -30,20 +31,23 @@ const _: () = assert!(LARGE * REPEATS > CAP);
 /// A script that runs the program within [`CAP`].
 fn capped() -> &'static Path {
     static SCRIPT: OnceLock<PathBuf> = OnceLock::new();
-    SCRIPT.get_or_init(|| {
-        let (path, program) = (Path::new(env!("CARGO_TARGET_TMPDIR")).join("capped"), binary());
-        let text = format!(
-            "#!/bin/sh\nulimit -c 0 && ulimit -d {} && exec '{}' \"$@\"\n",
-            CAP >> 10,
-            program.display()
-        );
-        // A file that is open for writing cannot be run, and a process that another test starts
-        // would inherit it from this one.
-        let mut write = Command::new("sh");
-        write.args(["-c", r#"printf %s "$1" >"$0" && chmod +x "$0""#]).arg(&path).arg(text);
-        assert!(write.status().expect("there is a shell").success(), "the script is written");
-        path
-    })
+    SCRIPT.get_or_init(|| limited(binary(), "-d", "capped"))
+}
+
+/// Writes a script of this name that runs a program within [`CAP`], by a flag of `ulimit`.
+fn limited(program: &Path, flag: &str, name: &str) -> PathBuf {
+    let path = Path::new(env!("CARGO_TARGET_TMPDIR")).join(name);
+    let text = format!(
+        "#!/bin/sh\nulimit -c 0 && ulimit {flag} {} && exec '{}' \"$@\"\n",
+        CAP >> 10,
+        program.display()
+    );
+    // A file that is open for writing cannot be run, and a process that another test starts would
+    // inherit it from this one.
+    let mut write = Command::new("sh");
+    write.args(["-c", r#"printf %s "$1" >"$0" && chmod +x "$0""#]).arg(&path).arg(text);
+    assert!(write.status().expect("there is a shell").success(), "the script is written");
+    path
 }
 
 /// One node within [`CAP`] and [`BOUND`].

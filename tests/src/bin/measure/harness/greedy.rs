@@ -73,6 +73,7 @@ impl Greedy {
             let allocator = self.allocator.unwrap_or(usual);
             let program = capped(self.program.path(), allocator)?;
             println!("seed {seed}, with the {} allocator", names(&[allocator]));
+            let begun = Instant::now();
             match catch(|| self.play(seed, &Program { given: Some(program.clone()) })) {
                 Ok(wait) => waits.push(wait),
                 Err(cause) => {
@@ -80,6 +81,7 @@ impl Greedy {
                     failures += 1;
                 }
             }
+            println!("  the seed took {:.0?}", begun.elapsed());
             fs::remove_file(program)?;
         }
         waits.sort();

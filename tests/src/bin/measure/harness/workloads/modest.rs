@@ -80,7 +80,7 @@ impl Workload for Modest {
                 judge.verify(|judge| {
                     let values: Vec<Option<String>> =
                         patiently(judge, "MGET", |it| cmd("MGET").arg(keys).query(it))?;
-                    let lost = keys.iter().zip(values).find(|(key, it)| it.as_ref() != Some(*key));
+                    let lost = keys.iter().zip(values).find(|(key, it)| it.as_ref() != Some(**key));
                     Ok(lost.map(|(key, _)| format!("the write of {key} is lost")))
                 })?;
             }

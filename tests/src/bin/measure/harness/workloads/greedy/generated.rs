@@ -156,7 +156,8 @@ fn inflated(row: &'static Row, copies: usize, payload: &[u8], chance: &mut Chanc
     let size = filler(pick(&[1, 64, 512, 4_096], chance).min(REQUEST_KB / 2 / repeats / copies));
     let mut generator = Generator::new(chance, |_| true).with_repeats(repeats as u64);
     let member = format!("{UNIQUE}{size}");
-    let members = pick(&[&["0", "1", "4"][..], &[UNIQUE], &[&member]], chance);
+    let kinds: [&[&str]; 3] = [&["0", "1", "4"], &[UNIQUE], &[&member]];
+    let members = pick(&kinds, chance);
     for (name, choices) in [
         ("value", &[size.as_str()][..]),
         ("member", members),

@@ -1,0 +1,94 @@
+//! What the allocator of a node really holds: the last line of defence, for memory that the books
+//! miss.
+//!
+//! **Invariant: the heap decides what a node admits, never what an entry does.**
+
+use super::{Held, Holder};
+
+/// The reserve is an eighth of the process. A small one needs this much for its largest items.
+const LEAST_RESERVE: usize = 64 << 20;
+/// Clients keep this part of their share until the heap is critical.
+const LEAST_PART: usize = 8;
+
+/// A measurement of the whole process. The last part of its limit is a *reserve*.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
+#[non_exhaustive]
+pub struct Heap {
+    /// The bytes that the process may use.
+    pub limit: usize,
+    /// The bytes that count towards that limit.
+    pub held: usize,
+    /// What the books of the node know of them.
+    pub booked: Held,
+}
+
+impl Default for Heap {
+    /// A process without a limit.
+    fn default() -> Self {
+        Self::new(usize::MAX, 0, Held::default())
+    }
+}
+
+impl Heap {
+    /// A measurement.
+    pub fn new(limit: usize, held: usize, booked: Held) -> Self {
+        Self { limit, held, booked }
+    }
+
+    /// The bytes by which the books are off. They include the program and its stacks.
+    pub fn unbooked(&self) -> usize {
+        self.held.saturating_sub(Holder::all().map(|holder| self.booked.by(holder)).sum())
+    }
+
+    /// The bytes until the reserve begins.
+    pub fn room(&self) -> usize {
+        (self.limit - self.reserve()).saturating_sub(self.held)
+    }
+
+    /// Whether half of the reserve is used. Then only modest clients are served, and growing writes
+    /// wait at every node.
+    pub fn is_critical(&self) -> bool {
+        self.overdraft() > self.reserve() / 2
+    }
+
+    pub(crate) fn reserve(&self) -> usize {
+        (self.limit / 8).max(LEAST_RESERVE).min(self.limit / 4)
+    }
+
+    /// The bytes that are taken from the reserve.
+    pub(crate) fn overdraft(&self) -> usize {
+        self.held.saturating_sub(self.limit - self.reserve())
+    }
+
+    /// What is left of a share. It shrinks while the first half of the reserve is used up.
+    pub(crate) fn shrink(&self, share: usize) -> usize {
+        if self.overdraft() == 0 {
+            return share;
+        }
+        let half = (self.reserve() / 2).max(1);
+        let left = share as u128 * half.saturating_sub(self.overdraft()) as u128 / half as u128;
+        (left as usize).max(share / LEAST_PART)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_share_shrinks_before_the_heap_is_critical() {
+        for (limit, held, share, is_critical) in [
+            (256, 192, 32, false),
+            (256, 208, 16, false),
+            (256, 224, 4, false),
+            (256, 225, 4, true),
+            (256, 300, 4, true),
+            (2_048, 1_792, 32, false),
+            (2_048, 1_921, 4, true),
+        ] {
+            let heap = Heap::new(limit << 20, held << 20, Held::default());
+            assert_eq!((heap.shrink(32 << 20) >> 20, heap.is_critical()), (share, is_critical));
+        }
+    }
+}

@@ -1,0 +1,69 @@
+//! Finds the clients behind memory that the books miss, once the heap is critical.
+//!
+//! No list says what such memory is. But a client can only make a node hold it by sending commands.
+//! So the *weight* of a client is all that it has sent, plus what the books know of it.
+
+use alloc::vec::Vec;
+use core::cmp::Reverse;
+
+use crate::context::Context;
+use crate::engine::clients::memory::holding;
+use crate::session::Client;
+use crate::time::{Instant, Span};
+
+/// The time after which more clients are closed, if the heap is still critical.
+const RETRY_AFTER: Span = Span::millis(500);
+/// They are closed sooner if the heap grows by this part of its reserve.
+const GROWTH_PART: usize = 16;
+/// All clients that are no suspects together weigh less than this part of the missed memory.
+const INNOCENT_PART: usize = 8;
+
+/// The suspects among the clients of an engine.
+#[derive(Debug, Default)]
+pub(super) struct Suspects {
+    /// The weight above which a client is one. `None` while the books explain the heap.
+    floor: Option<usize>,
+    /// The next ones are closed at this time, or at this size of the heap.
+    due: (Instant, usize),
+}
+
+impl Suspects {
+    /// Whether the commands of a client have to wait.
+    pub(super) fn include(&self, client: &Client, context: &Context<'_>) -> bool {
+        self.floor.is_some_and(|floor| weight(client, context) > floor)
+    }
+
+    /// Closes the heaviest ones, if that is due. Returns their number.
+    pub(super) fn close(&mut self, context: &mut Context<'_>) -> u64 {
+        let (heap, now) = (context.books.heap(), context.now.mono);
+        if !heap.is_critical() || heap.unbooked() <= heap.reserve() {
+            *self = Self::default();
+            return 0;
+        } else if now < self.due.0 && heap.held < self.due.1 {
+            return 0;
+        }
+        self.due = (now.plus(RETRY_AFTER), heap.held + heap.reserve() / GROWTH_PART);
+        let closable = context.sessions.iter().filter(|(_, it)| !it.connection.is_of_node);
+        let mut clients: Vec<_> = closable
+            .map(|(id, it)| (it.connection.no_evict, Reverse(weight(it, context)), id))
+            .collect();
+        let engines = usize::from(context.config.engines);
+        let floor = heap.unbooked() / INNOCENT_PART / engines / clients.len().max(1);
+        self.floor = Some(floor);
+        clients.retain(|(_, weight, _)| weight.0 > floor);
+        clients.sort_unstable();
+        let (mut wanted, mut closed) = (heap.overdraft() / engines, 0);
+        for (_, Reverse(weight), id) in clients {
+            if wanted == 0 {
+                break;
+            }
+            context.evict(id);
+            (wanted, closed) = (wanted.saturating_sub(weight), closed + 1);
+        }
+        closed
+    }
+}
+
+fn weight(client: &Client, context: &Context<'_>) -> usize {
+    holding(client, context).total().saturating_add(client.traffic())
+}

@@ -1,0 +1,41 @@
+//! Takes the driver's measurements of the heap, and tells when the node cannot go on.
+
+use crate::budget::{Heap, Holder};
+use crate::engine::{Engine, Turn};
+use crate::ids::NodeId;
+
+impl Turn<'_> {
+    /// Takes what the process really holds. Near its limit, clients get less memory than their
+    /// share, and then none. The driver may leave this out while [`Heap::room`] stays above 0.
+    pub fn heap(&mut self, heap: Heap) {
+        let Engine { shared, clients, .. } = &mut *self.engine;
+        shared.books.set_heap(heap);
+        clients.memory.count_soon();
+    }
+}
+
+impl Engine {
+    /// An estimate of the keys that the logs of this node demand, if it cannot hold them. No client
+    /// can make room for committed entries, so the driver should stop the node.
+    pub fn outgrown_by(&self) -> Option<usize> {
+        let (heap, books) = (self.shared.books.heap(), &self.shared.books);
+        let room = self.room().filter(|_| heap.is_critical())?;
+        let share = books.budget().share(Holder::Snapshots);
+        let share = share.saturating_mul(self.shared.config.engines.into());
+        let borrowed = heap.booked.by(Holder::Snapshots).saturating_sub(share);
+        let keys = room.used.data + borrowed as u64;
+        // Up to its hard limit, the node has agreed to these keys, so something else is too large.
+        let most = room.hard_limit().max(heap.limit as u64 / 2);
+        (keys > most).then(|| keys.max(self.keys_by_peers()) as usize)
+    }
+
+    /// The keys that this node will have, if its replicas become as large as those of its peers.
+    fn keys_by_peers(&self) -> u64 {
+        let (ring, peers) = (&self.shared.ring, &self.shared.peers);
+        let replicas = |node: NodeId| ring.rows().filter(|(id, _)| ring.holds(node, *id)).count();
+        let own = replicas(self.shared.config.node) as u64;
+        let estimate =
+            |node| (peers.rooms.of(node)?.used.data * own).checked_div(replicas(node) as u64);
+        ring.nodes().filter_map(estimate).max().unwrap_or(0)
+    }
+}

@@ -1,0 +1,43 @@
+//! A node whose heap is nearly full.
+
+use driftless_core::budget::{Heap, Held, Holder};
+use driftless_core::config::Limits;
+use driftless_core::room::{Capacity, Policy, Resource, Usage};
+
+use crate::alone::node::{Files, Node};
+
+const LIMIT: usize = 16 << 20;
+
+fn node_with(heap: Heap, elsewhere: Usage) -> Node {
+    let mut node = Node::start(Files::new(), &Limits::default(), false).expect("it is empty");
+    assert_eq!(node.ask(&["SET", "k", "v"]), "+OK\r\n");
+    let capacity =
+        Capacity { memory: 1 << 20, policy: Policy::AllKeysLru, disk: 1 << 40, elsewhere };
+    node.turn(|turn| {
+        turn.heap(heap);
+        turn.capacity(capacity);
+    });
+    node
+}
+
+#[test]
+fn a_critical_heap_stops_growing_writes_and_evicts_no_key() {
+    let mut node = node_with(Heap::new(LIMIT, LIMIT, Held::default()), Usage::default());
+    node.run(6_000);
+    assert_eq!(node.engine.full(), Some(Resource::Memory));
+    assert!(node.ask(&["SET", "l", "v"]).starts_with("-OOM"));
+    assert_eq!(node.ask(&["GET", "k"]), "$1\r\nv\r\n");
+    node.turn(|turn| turn.heap(Heap::default()));
+    node.run(200);
+    assert_eq!(node.ask(&["SET", "l", "v"]), "+OK\r\n");
+}
+
+#[test]
+fn only_keys_beyond_the_hard_limit_stop_a_node() {
+    for (held, keys, stops) in [(16, 12, true), (16, 8, false), (13, 12, false)] {
+        let heap = Heap::new(LIMIT, held << 20, Held::default().with(Holder::Keys, keys << 20));
+        let node = node_with(heap, Usage { data: (keys as u64) << 20, ..Usage::default() });
+        let needed = node.engine.outgrown_by().map(|bytes| bytes >> 20);
+        assert_eq!(needed, stops.then_some(keys), "{held} MB with {keys} MB of keys");
+    }
+}

@@ -1,0 +1,62 @@
+//! Measures what the process really holds, more often the nearer it is to its limit.
+
+use driftless_core::budget::{Heap, Held};
+use driftless_core::{Instant, Span};
+
+use crate::machine::Bound;
+use crate::throttle::Throttle;
+use crate::usage::held_bytes;
+
+/// A process grows by at most about this many bytes in a millisecond.
+const FASTEST_GROWTH: usize = 2 << 20;
+/// The least and the most milliseconds between two measurements.
+const APART_MS: (usize, usize) = (5, 1_000);
+/// Measuring takes at most this part of an engine's time.
+const TIME_PART: u32 = 10;
+
+static WARNINGS: Throttle = Throttle::new();
+
+/// The measurements of one engine.
+#[derive(Debug, Default)]
+pub(crate) struct HeapWatch {
+    due: Instant,
+    was_short: bool,
+}
+
+impl HeapWatch {
+    /// Whether the last measurement has reached into the reserve.
+    #[inline]
+    pub(crate) fn is_short(&self) -> bool {
+        self.was_short
+    }
+
+    /// Measures if that is due. Returns the result if the engine has to know it.
+    pub(crate) fn measure(&mut self, now: Instant, bound: Bound, booked: Held) -> Option<Heap> {
+        if now < self.due {
+            return None;
+        }
+        let limit = usize::try_from(bound.bytes).unwrap_or(usize::MAX);
+        let measure = |settles| Some(Heap::new(limit, held_bytes(bound.counts, settles)?, booked));
+        let (begun, mut heap) = (std::time::Instant::now(), measure(self.was_short));
+        if !self.was_short && heap.is_some_and(|heap| heap.room() == 0) {
+            heap = measure(true);
+        }
+        // Without a file left to open, the engine keeps the last result.
+        let room = heap.map_or(usize::MAX, |heap| heap.room());
+        let pause = Span::millis((room / FASTEST_GROWTH).clamp(APART_MS.0, APART_MS.1) as u64);
+        let cost = Span((TIME_PART * begun.elapsed()).as_nanos() as u64);
+        // A busy machine makes a measurement look costly, so a small process does not rely on it.
+        let most = Span::millis((limit / 32 / FASTEST_GROWTH) as u64);
+        self.due = now.plus(pause.max(cost.min(most)));
+        let heap = heap?;
+        if heap.is_critical() && WARNINGS.now().is_some() {
+            tracing::warn!(
+                limit,
+                held = heap.held,
+                unbooked = heap.unbooked(),
+                "is nearly out of memory: admits only small commands, and closes the largest clients"
+            );
+        }
+        (std::mem::replace(&mut self.was_short, room == 0) || room == 0).then_some(heap)
+    }
+}

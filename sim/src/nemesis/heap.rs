@@ -1,0 +1,33 @@
+//! Nodes whose allocator holds far more than their books say, while faults go on.
+
+use driftless_core::budget::{Heap, Held};
+use driftless_core::rng::{Chance, Seed};
+
+use crate::check::within_budget;
+use crate::draw::stream;
+use crate::machines::Machines;
+use crate::options::Options;
+use crate::queue::{MS, Time};
+
+/// The memory of such a process. Its last quarter is the reserve.
+const LIMIT: usize = 16 * within_budget::SHARE;
+/// A heap keeps its size for this long.
+const PERIOD: Time = 700 * MS;
+
+/// What a driver measures now, if its engine does not know that yet. In every other seed with
+/// greedy clients, the heap reaches into its reserve in one period of four.
+pub(crate) fn new_heap(
+    (node, thread): (usize, usize),
+    options: &Options,
+    machines: &Machines,
+) -> Option<Heap> {
+    if !within_budget::applies(&options.limits) || options.seed % 2 == 1 {
+        return None;
+    }
+    let period = (machines.now / PERIOD) << 8 | node as u64;
+    let chance = &mut Chance::new(Seed::from_number(options.seed), stream::HEAPS + period);
+    let held = chance.between(LIMIT as u64 / 4 * 3, LIMIT as u64) as usize;
+    let is_short = machines.faulty && chance.chance(1, 4);
+    let heap = if is_short { Heap::new(LIMIT, held, Held::default()) } else { Heap::default() };
+    (machines.nodes[node].threads[thread].engine.as_ref()?.books().heap() != heap).then_some(heap)
+}
