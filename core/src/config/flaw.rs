@@ -58,6 +58,8 @@ pub enum Flaw {
     LockGapShiftsTtl,
     /// The pause of a resharding holds a client between its WATCH and its EXEC.
     PauseHoldsWatchers,
+    /// EXEC starts its next command although the one before it is parked.
+    ExecPassesParkedCommand,
     /// A transaction across partitions fails if it watches any key.
     WatchAcrossAlwaysFails,
     /// Each new leader closes the tracking clients in broadcast mode.

@@ -37,10 +37,10 @@ impl Engine {
         if core::mem::take(&mut self.planner.due) {
             self.planner.run(partitions, context);
         }
-        // Answers of this turn end the round in the next one, which takes the held commands.
-        clients.census.end_round(context.now.mono);
         clients.reroute(partitions, context);
         clients.take_caught(partitions, context);
+        clients.end_census(partitions, context);
+        clients.continue_transactions(partitions, context);
         clients.submitter.go_on(&clients.router, partitions, context);
         clients.transactions.go_on(partitions, context);
         clients.publish_for_scripts(partitions, context);
@@ -143,7 +143,8 @@ impl Engine {
         sooner(clients.resharding.due, "resharding");
         sooner(partitions.stranded.due(), "stranded");
         sooner(clients.blocked.wake(), "element");
-        sooner(clients.census.wake(now), "census");
+        sooner(clients.census.wake(), "census");
+        sooner(shared.sessions.resumed().map(|_| now), "transaction");
         sooner(clients.tracking.wake(now), "tracking");
         sooner(shared.sessions.urgent.then_some(now), "transaction");
         // The next turn takes the commands that were held back.

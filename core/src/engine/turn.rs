@@ -170,7 +170,7 @@ impl Turn<'_> {
         let users = &clients.users;
         match resp::check_stranger(bytes) {
             Err(_) if users.has_admitted(client, &shared.config) => Ok(Admission::Taken),
-            Err(_) if client.held || !users.ready() && users.may_come(shared.now.mono) => {
+            Err(_) if client.is_parked() || !users.ready() && users.may_come(shared.now.mono) => {
                 Ok(Admission::Busy)
             }
             checked => checked.map(|()| Admission::Taken),

@@ -6,6 +6,7 @@ mod channels;
 mod gather;
 mod joined;
 mod messages;
+mod parking;
 mod pause;
 mod retries;
 mod room;
@@ -63,6 +64,8 @@ pub(crate) struct Sessions {
     lost: Vec<u8>,
     /// Answers that the engine has asked for, instead of the clients.
     caught: Vec<(Ticket, Vec<u8>)>,
+    /// Clients whose EXEC has commands left.
+    stopped: BTreeSet<ClientId>,
     /// Clients whose next answer is long, and waits for the next turn.
     long: Vec<ClientId>,
     /// Clients whose next answer is an error that libraries retry.
@@ -130,6 +133,7 @@ pub(crate) struct Client {
     /// Further commands of the client wait while one of its passwords is checked, or an answer is
     /// caught.
     pub(crate) held: bool,
+    rest: parking::Rest,
     /// The client is closed once all its commands are answered.
     pub(crate) closing: bool,
     /// It is closed without its unread answers.
@@ -212,6 +216,7 @@ impl Sessions {
             written: WrittenPartitions::default(),
             has_lost_writer: false,
             held: false,
+            rest: <_>::default(),
             closing: false,
             killed: false,
             refused: false,
@@ -223,6 +228,7 @@ impl Sessions {
         if self.clients.get_mut(client.0 as usize).and_then(Option::take).is_some() {
             self.count -= 1;
             self.tally.forget(client);
+            self.stopped.remove(&client);
         }
     }
 

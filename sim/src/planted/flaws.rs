@@ -57,6 +57,7 @@ const WITNESSES: &[Witness] = &[
     witness!(ReshardingKeepsDeadlines, "TtlKept", "a_resharding_keeps_ttls_after_clock_steps"),
     witness!(LockGapShiftsTtl, "AsDocumented", "across_moved_keys_keep_their_times"),
     witness!(PauseHoldsWatchers, "AsDocumented", "a_resharding_waits_for_a_watcher"),
+    witness!(ExecPassesParkedCommand, "AsDocumented", "exec_waits_for_a_password"),
     witness!(WatchAcrossAlwaysFails, "AsModelled", "across_unchanged_watch_aborts_nothing"),
     witness!(NewLeaderClosesTrackers, "StaysConnected", "a_rolling_restart_closes_no_client"),
     witness!(RestartClosesSubscribers, "StaysConnected", "a_rolling_restart_closes_no_client"),

@@ -31,6 +31,10 @@ pub(crate) struct Modelled {
     awaiting: Option<&'static str>,
     /// The clients that only use queues. The first one feeds them, and the others block.
     of_queues: Vec<usize>,
+    /// Chooses the commands that wait inside transactions.
+    parking: Chance,
+    /// The number of users that transactions have created and removed.
+    guests: u64,
 }
 
 /// The state of such a client's connection.
@@ -103,7 +107,9 @@ impl Modelled {
             [head.map(Vec::from).to_vec(), generator.of_rule("user", chance, 0)].concat()
         });
         let users = users.collect();
-        Self { generator, stages: PerClient::default(), users, awaiting, of_queues: Vec::new() }
+        let (stages, of_queues) = (PerClient::default(), Vec::new());
+        let parking = Chance::new(Seed::from_number(options.seed), stream::PARKING);
+        Self { generator, stages, users, awaiting, of_queues, parking, guests: 0 }
     }
 
     /// A client in cluster mode stays with the node that MOVED has named, unless that is gone.
@@ -135,10 +141,10 @@ impl Modelled {
         } else if self.of_queues.first() == Some(&client) {
             if chance.chance(1, 2) { generator.feed(chance, now) } else { Vec::new() }
         } else if let Some(rule) = self.awaiting.filter(|_| self.of_queues.contains(&client)) {
-            let words = generator.of_rule(rule, chance, now);
-            words.split(|word| word == b",").map(<[_]>::to_vec).collect()
+            commands_in(&generator.of_rule(rule, chance, now))
         } else {
-            let burst = generator.burst(chance, now);
+            let mut burst = generator.burst(chance, now);
+            self.add_parking(&mut burst.commands, clients.options);
             if burst.is_last {
                 self.stages[client] = Some(Stage::Spent);
             }
@@ -148,6 +154,31 @@ impl Modelled {
             let words: Vec<_> = command.iter().map(Vec::as_slice).collect();
             clients.send_untagged(client, &words);
         }
+    }
+
+    /// Puts commands that wait at their engine into some transactions. The reply to the command
+    /// behind such a one shows whether it has waited too.
+    fn add_parking(&mut self, commands: &mut Vec<Command>, options: &Options) {
+        let chance = &mut self.parking;
+        let end = commands.iter().position(|command| command[0] == b"EXEC");
+        let Some(end) = end.filter(|_| chance.chance(1, 4)) else { return };
+        let has_users = !self.users.is_empty();
+        let line = match chance.up_to(2) {
+            0 if has_users && !options.may_lose_writes() => {
+                self.guests += 1;
+                format!("ACL SETUSER guest{0} on >any , ACL DELUSER guest{0}", self.guests)
+            }
+            1 if has_users => format!("AUTH m{} any , ACL WHOAMI", chance.index(self.users.len())),
+            _ => String::new(),
+        };
+        let words = if line.is_empty() {
+            self.generator.of_rule("parking", chance, 0)
+        } else {
+            line.split(' ').map(Vec::from).collect()
+        };
+        let start = commands[..end].iter().rposition(|command| command[0] == b"MULTI");
+        let at = chance.between(start.expect("EXEC ends a transaction") as u64 + 1, end as u64);
+        commands.splice(at as usize..at as usize, commands_in(&words));
     }
 
     /// The generator learns from the answers to these clients.
@@ -165,4 +196,9 @@ impl Modelled {
     pub(super) fn is_spent(&self, client: usize, clients: &Clients<'_>) -> bool {
         self.stages[client] == Some(Stage::Spent) && !clients.connections.waits(client)
     }
+}
+
+/// The commands in some words. A comma ends a command.
+fn commands_in(words: &Command) -> Vec<Command> {
+    words.split(|word| word == b",").map(<[_]>::to_vec).collect()
 }

@@ -1,21 +1,22 @@
 //! The keys of partitions that this node does not hold. INFO needs them at the port that looks like
 //! one Redis.
 //!
-//! The engine asks for them with DBSIZE, and holds INFO back meanwhile. INFO must also work in an
+//! The engine asks for them with DBSIZE, and parks INFO meanwhile. INFO must also work in an
 //! outage. So it waits only briefly, and a silent partition counts with its last answer.
 
 use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::vec::Vec;
 
 use crate::command::connection::{Facts, shows_keyspace};
-use crate::command::{self, CommandId, Spec, parse_integer};
+use crate::command::{self, CommandId, parse_integer};
 use crate::context::Context;
+use crate::engine::clients::login::Looked;
 use crate::engine::clients::router::{Router, partitioning_for};
 use crate::engine::clients::{Asked, Clients};
 use crate::engine::partitions::Partitions;
 use crate::ids::{ClientId, KEYSPACES, Keyspace, PartitionId};
 use crate::message::{Agreed, Ticket};
-use crate::resp::{Args, ArgsBuffer, Proto};
+use crate::resp::{ArgsBuffer, Proto};
 use crate::ring::Ack;
 use crate::session::ENGINE;
 use crate::time::{Instant, Span};
@@ -37,55 +38,85 @@ pub(in crate::engine) struct Census {
     keys: BTreeMap<Part, u64>,
     /// The parts that were asked and have not answered, perhaps since an earlier round.
     open: BTreeSet<Part>,
-    /// When the present round ends, and the clients that wait for it.
-    round: Option<(Instant, BTreeSet<ClientId>)>,
-    /// The clients whose round is over.
-    served: BTreeSet<ClientId>,
+    /// When the present round ends.
+    until: Option<Instant>,
+    /// The commands that wait for that.
+    waiting: BTreeMap<ClientId, Info>,
+}
+
+#[derive(Debug)]
+struct Info {
+    ticket: Ticket,
+    keyspace: Keyspace,
+    proto: Proto,
+    args: Vec<u8>,
 }
 
 impl Clients {
-    /// Whether a command has to wait until the keys elsewhere are counted.
-    #[inline]
-    pub(super) fn awaits_census(
+    /// Runs the commands whose round is over.
+    pub(in crate::engine) fn end_census(
         &mut self,
-        client: ClientId,
-        spec: &Spec,
-        args: &Args<'_>,
-        partitions: &mut Partitions,
+        partitions: &Partitions,
         context: &mut Context<'_>,
-    ) -> bool {
-        spec.id == INFO && self.census.holds((client, args), &self.router, partitions, context)
+    ) {
+        let now = context.now.mono;
+        if self.census.until.take_if(|until| self.census.open.is_empty() || *until <= now).is_none()
+        {
+            return;
+        }
+        let mut buffer = ArgsBuffer::default();
+        for info in core::mem::take(&mut self.census.waiting).into_values() {
+            let Info { ticket, keyspace, proto, .. } = info;
+            context.sessions.client_mut(ticket.client).expect("it would have left").held = false;
+            context.sessions.begin_now(ticket, now);
+            let args = buffer.decode(&info.args).expect("it was encoded here");
+            let (spec, agreed) = (INFO.spec(), Agreed::default());
+            let asked = Asked { spec, args, ticket, keyspace, proto, agreed, home: None };
+            self.on_connection(&asked, &Looked::NotYet, partitions, context);
+        }
     }
 }
 
+/// Whether a command shows the number of keys, and other nodes hold some of them.
+#[inline]
+pub(super) fn is_needed(asked: &Asked<'_>, context: &Context<'_>) -> bool {
+    asked.spec.id == INFO
+        && shows_keyspace(&asked.args)
+        && context
+            .sessions
+            .client(asked.ticket.client)
+            .is_some_and(|it| !it.connection.in_cluster_mode)
+        && !elsewhere(context).is_empty()
+}
+
 impl Census {
-    /// Whether the INFO of a client has to wait. Begins a round if none is under way.
+    /// Parks an INFO until the end of a round. Begins one if none is under way.
     #[cold]
-    fn holds(
+    pub(super) fn begin(
         &mut self,
-        (client, args): (ClientId, &Args<'_>),
+        asked: &Asked<'_>,
         router: &Router,
         partitions: &mut Partitions,
         context: &mut Context<'_>,
-    ) -> bool {
-        let connection = context.sessions.client(client).map(|it| &it.connection);
-        if !shows_keyspace(args) || connection.is_none_or(|it| it.in_cluster_mode) {
-            return false;
-        }
-        self.end_round(context.now.mono);
-        let parts = elsewhere(context);
-        if self.served.remove(&client) || parts.is_empty() {
-            return false;
-        }
-        if self.round.is_none() {
+    ) {
+        let Asked { ticket, keyspace, proto, .. } = *asked;
+        let mut args = Vec::with_capacity(asked.args.encoded_len());
+        asked.args.put(&mut args);
+        context.sessions.client_mut(ticket.client).expect("it has just asked").held = true;
+        self.waiting.insert(ticket.client, Info { ticket, keyspace, proto, args });
+        if self.until.is_none() {
+            self.until = Some(context.now.mono.plus(PATIENCE));
+            let parts = elsewhere(context);
             self.keys.retain(|part, _| parts.contains(part));
             for part in parts.into_iter().filter(|part| self.open.insert(*part)) {
                 ask(part, router, partitions, context);
             }
         }
-        let until = context.now.mono.plus(PATIENCE);
-        self.round.get_or_insert_with(|| (until, BTreeSet::new())).1.insert(client);
-        true
+    }
+
+    /// The bytes of the parked commands.
+    pub(super) fn memory(&self) -> usize {
+        self.waiting.values().map(|info| info.args.capacity()).sum()
     }
 
     /// Takes the answer to a question.
@@ -96,20 +127,14 @@ impl Census {
         self.keys.extend(keys.map(|keys| (part, keys.unsigned_abs())));
     }
 
-    /// Ends the round if all parts have answered, or its time is over.
-    pub(in crate::engine) fn end_round(&mut self, now: Instant) {
-        let over = self.round.take_if(|(until, _)| self.open.is_empty() || *until <= now);
-        self.served.extend(over.into_iter().flat_map(|(_, clients)| clients));
-    }
-
-    /// When the round needs a turn.
-    pub(in crate::engine) fn wake(&self, now: Instant) -> Option<Instant> {
-        self.round.as_ref().map(|(until, _)| if self.open.is_empty() { now } else { *until })
+    /// When the round needs a turn even if nothing arrives.
+    pub(in crate::engine) fn wake(&self) -> Option<Instant> {
+        self.until
     }
 
     /// A client has disconnected.
     pub(super) fn client_gone(&mut self, client: ClientId) {
-        self.served.remove(&client);
+        self.waiting.remove(&client);
     }
 
     /// Adds the keys elsewhere to those here.

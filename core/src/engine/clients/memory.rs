@@ -163,7 +163,7 @@ impl Clients {
             held.add(partition.count_for_clients(&mut kept));
             false
         });
-        held.commands += self.submitter.memory() + self.spans.memory();
+        held.commands += self.submitter.memory() + self.spans.memory() + self.census.memory();
         held.sessions += self.tracking.count_memory(context);
         let counts = [held.commands, held.replies, held.sessions, held.output];
         let mut share = 0_usize;

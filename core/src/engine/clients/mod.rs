@@ -257,7 +257,7 @@ impl Clients {
         if state.closing || args.is_empty() {
             return Admission::Taken;
         }
-        if state.held || !state.has_room(&context.out.replies, limits) {
+        if state.is_parked() || !state.has_room(&context.out.replies, limits) {
             return Admission::Busy;
         }
         let spec = match command::resolve(args) {
@@ -303,8 +303,7 @@ impl Clients {
         let runs = bar.is_none() && !queues;
         let paused = paused || runs && self.raising.holds(client, (spec, args), eventual, context);
         let paused = paused || runs && self.order.holds(client, spec, home, context);
-        let waits = || paused || cramped || router::is_busy(spec, args, place, partitions, context);
-        if runs && (waits() || self.awaits_census(client, spec, args, partitions, context)) {
+        if runs && (paused || cramped || router::is_busy(spec, args, place, partitions, context)) {
             return Admission::Busy;
         }
         let checked = Checked { spec, home, eventual, queues, bar };
@@ -417,7 +416,11 @@ impl Clients {
             }
             Scope::Connection => {
                 context.sessions.room.take(asked.args.bytes_len());
-                self.on_connection(asked, &Looked::NotYet, partitions, context);
+                if census::is_needed(asked, context) {
+                    self.census.begin(asked, &self.router, partitions, context);
+                } else {
+                    self.on_connection(asked, &Looked::NotYet, partitions, context);
+                }
             }
             Scope::Wait => self.waits.begin(asked, context),
             Scope::WriteRing => self.change_ring(asked, partitions, context),

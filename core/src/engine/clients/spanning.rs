@@ -4,10 +4,9 @@
 //! **Invariant: later commands of the client wait for the last stage**, also within a transaction.
 //! Earlier ones need not be answered, because each partition keeps the order of a client.
 
-use alloc::collections::{BTreeMap, VecDeque};
+use alloc::collections::BTreeMap;
 use alloc::vec::Vec;
 
-use crate::command::connection::Other;
 use crate::command::{self, Merge, Queued, Spanning, Spec, Stage, each_reply};
 use crate::context::{Context, Done, writes};
 use crate::engine::clients::Asked;
@@ -20,13 +19,10 @@ use crate::resp::{ArgsBuffer, Proto};
 use crate::ring::{Level, Ring};
 use crate::session::{LOST, PARTIAL};
 
-/// The commands of a transaction that have not begun, each with its place among the replies.
-pub(super) type Rest = VecDeque<(Other, Ticket)>;
-
 /// The open commands of one engine's clients.
 #[derive(Debug, Default)]
 pub(super) struct Spans {
-    open: BTreeMap<(ClientId, u64), Job>,
+    open: BTreeMap<ClientId, Job>,
 }
 
 #[derive(Debug)]
@@ -44,7 +40,6 @@ struct Job {
     has_written: bool,
     /// Bytes of all commands and replies so far.
     bytes: usize,
-    rest: Rest,
 }
 
 /// Whether a command may use keys of several eventual partitions. All replicas must know DUMP.
@@ -64,9 +59,7 @@ pub(super) fn spans(asked: &Asked<'_>, context: &Context<'_>) -> bool {
 impl Spans {
     /// Bytes of memory. Copies exist as dumps and as values.
     pub(super) fn memory(&self) -> usize {
-        let queued =
-            self.open.values().flat_map(|job| &job.rest).map(|(other, _)| other.args.len());
-        self.open.values().map(|job| 2 * job.bytes).chain(queued).sum()
+        self.open.values().map(|job| 2 * job.bytes).sum()
     }
 
     pub(super) fn begin(
@@ -87,40 +80,33 @@ impl Spans {
             is_writing: false,
             has_written: false,
             bytes: args.encoded_len(),
-            rest: Rest::new(),
         };
         context.sessions.room.take(job.bytes);
         match job.advance(router, partitions, context) {
             Some(reply) => context.reply_bytes(ticket, &reply),
-            None => _ = self.open.insert((ticket.client, ticket.sequence), job),
+            None => _ = self.open.insert(ticket.client, job),
         }
     }
 
-    /// Takes the rest of a transaction, if the command with this ticket runs in stages.
-    pub(super) fn hold_behind(&mut self, ticket: Ticket, rest: &mut Rest) {
-        if let Some(job) = self.open.get_mut(&(ticket.client, ticket.sequence)) {
-            job.rest = core::mem::take(rest);
-        }
-    }
-
-    /// Takes a caught answer, unless it is for another command. Returns what may begin now.
+    /// Takes a caught answer. Returns false if it is to another command.
     pub(super) fn take(
         &mut self,
         (ticket, answer): (Ticket, &[u8]),
         router: &Router,
         partitions: &mut Partitions,
         context: &mut Context<'_>,
-    ) -> Option<Rest> {
-        let name = (ticket.client, ticket.sequence);
-        let job = self.open.get_mut(&name)?;
+    ) -> bool {
+        let Some(job) = self.open.get_mut(&ticket.client) else { return false };
         let reply = job.take(answer, context).or_else(|| job.advance(router, partitions, context));
-        let Some(reply) = reply else { return Some(Rest::new()) };
-        context.reply_bytes(job.ticket, &reply);
-        self.open.remove(&name).map(|job| job.rest)
+        if let Some(reply) = reply {
+            context.reply_bytes(job.ticket, &reply);
+            self.open.remove(&ticket.client);
+        }
+        true
     }
 
     pub(super) fn client_gone(&mut self, client: ClientId) {
-        self.open.retain(|(of, _), _| *of != client);
+        self.open.remove(&client);
     }
 }
 

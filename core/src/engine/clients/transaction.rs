@@ -7,6 +7,9 @@
 //! are applied, each with a place of its own in the order of answers. The answers leave one behind
 //! the other, so together they are the array that EXEC returns. All commands run that way if their
 //! keys lie in several eventual partitions.
+//!
+//! **Invariant: such a command begins only while no earlier one is parked.** It does not pass the
+//! checks again: some of them wait for all open commands, and so would wait for its own EXEC.
 
 use alloc::vec;
 use alloc::vec::Vec;
@@ -23,11 +26,11 @@ use crate::context::Context;
 use crate::engine::clients::blocking::put_nothing;
 use crate::engine::clients::eventual::{FLUSHALL, level_of};
 use crate::engine::clients::router::{CROSS_SLOT, homes_of, partition_of};
-use crate::engine::clients::spanning::{self, Rest};
+use crate::engine::clients::spanning;
 use crate::engine::clients::{Asked, Clients, WATCH, across, kind_of};
 use crate::engine::partitions::Partitions;
 use crate::eventual::uses_keys;
-use crate::ids::{Key, Keyspace, PartitionId};
+use crate::ids::{ClientId, Key, Keyspace, PartitionId};
 use crate::message::{Agreed, Ticket};
 use crate::resp::{Args, ArgsBuffer, Proto, Reply, Value, decode};
 use crate::ring::Ring;
@@ -144,7 +147,8 @@ impl Clients {
         }
         let first = transaction.has_script.then(|| context.partitioning.first());
         let Some(home) = transaction.partition.or(first) else {
-            return self.run_others(ticket, transaction.others, b"*0\r\n", partitions, context);
+            join_others(ticket, transaction.others, b"*0\r\n", context);
+            return self.run_rest(ticket.client, partitions, context);
         };
         if transaction.has_script {
             let home = Some(home).filter(|_| !transaction.is_across);
@@ -206,13 +210,8 @@ impl Clients {
                 }
                 continue;
             }
-            if let Some(rest) =
-                self.spans.take((ticket, &answer), &self.router, partitions, context)
-            {
-                self.run_rest(rest, partitions, context);
-                continue;
-            }
-            if self.end_trial(ticket, &answer, partitions, context)
+            if self.spans.take((ticket, &answer), &self.router, partitions, context)
+                || self.end_trial(ticket, &answer, partitions, context)
                 || self.submitter.take(ticket, &answer, context)
             {
                 continue;
@@ -220,57 +219,28 @@ impl Clients {
             let own = &mut connection(ticket, context).transaction;
             // Only EXEC leaves other commands to run.
             match own.take_if(|transaction| !transaction.others.is_empty()) {
-                Some(transaction) => {
-                    self.run_others(ticket, transaction.others, &answer, partitions, context);
-                }
+                Some(transaction) => join_others(ticket, transaction.others, &answer, context),
                 None => take_watched(ticket, &answer, context),
             }
         }
     }
 
-    /// Runs the commands of a transaction that use no keys. `answer` has the answers of the rest.
-    fn run_others(
+    /// Goes on with the transactions whose clients are not parked any more.
+    #[inline]
+    pub(in crate::engine) fn continue_transactions(
         &mut self,
-        ticket: Ticket,
-        others: Vec<Other>,
-        answer: &[u8],
         partitions: &mut Partitions,
         context: &mut Context<'_>,
     ) {
-        let Ok(Some((Value::Array(mut answers), _))) = decode(answer) else {
-            // Nothing was done.
-            return context.reply_bytes(ticket, answer);
-        };
-        // The array, cut where the answers of the other commands belong.
-        let mut pieces = vec![(ticket, Vec::new())];
-        let mut tickets = Vec::new();
-        let mut place = 0;
-        Reply::new(&mut pieces[0].1, Proto::Resp2).array(others.len() + answers.len());
-        for other in &others {
-            let piece = &mut pieces.last_mut().expect("there is a first one").1;
-            while place < other.place {
-                piece.extend_from_slice(answers.next_encoded().unwrap_or_default());
-                place += 1;
-            }
-            place += 1;
-            let (kind, id) = (kind_of(other.spec), Some(other.spec.id));
-            tickets.push(context.sessions.begin_behind(ticket, kind, id));
-            let next = context.sessions.begin_behind(ticket, Kind::Other, None);
-            pieces.push((next, Vec::new()));
+        while let Some(client) = context.sessions.resumed() {
+            self.run_rest(client, partitions, context);
         }
-        pieces.last_mut().expect("there is a first one").1.extend_from_slice(answers.encoded());
-        for (ticket, bytes) in &pieces {
-            context.reply_bytes(*ticket, bytes);
-        }
-        let most = answers_most(context.config.limits.result_bytes);
-        client(ticket, context).joined.begin(most);
-        self.run_rest(others.into_iter().zip(tickets).collect(), partitions, context);
     }
 
-    /// Begins such commands in their order, up to one that spans eventual partitions.
-    fn run_rest(&mut self, mut rest: Rest, partitions: &mut Partitions, context: &mut Context<'_>) {
+    /// Begins the commands that an EXEC has left, in their order, up to one that parks.
+    fn run_rest(&mut self, id: ClientId, partitions: &mut Partitions, context: &mut Context<'_>) {
         let (most, long) = (answers_most(context.config.limits.result_bytes), context.counts.long);
-        while let Some((other, ticket)) = rest.pop_front() {
+        while let Some((other, ticket)) = context.sessions.next_in_exec(id, context.flaw) {
             let running = context.counts.long.saturating_sub(long) as usize;
             let is_full = client(ticket, context).joined.is_full() || running > most / LONG_BYTES;
             if is_full && other.spec.only_answers() {
@@ -288,9 +258,41 @@ impl Clients {
                 partitions,
                 context,
             );
-            self.spans.hold_behind(ticket, &mut rest);
         }
     }
+}
+
+/// Gives the commands of a transaction that use no keys their places in the reply to EXEC. `answer`
+/// has the replies to the rest.
+fn join_others(ticket: Ticket, others: Vec<Other>, answer: &[u8], context: &mut Context<'_>) {
+    let Ok(Some((Value::Array(mut answers), _))) = decode(answer) else {
+        // Nothing was done.
+        return context.reply_bytes(ticket, answer);
+    };
+    // The array, cut where the answers of the other commands belong.
+    let mut pieces = vec![(ticket, Vec::new())];
+    let mut tickets = Vec::new();
+    let mut place = 0;
+    Reply::new(&mut pieces[0].1, Proto::Resp2).array(others.len() + answers.len());
+    for other in &others {
+        let piece = &mut pieces.last_mut().expect("there is a first one").1;
+        while place < other.place {
+            piece.extend_from_slice(answers.next_encoded().unwrap_or_default());
+            place += 1;
+        }
+        place += 1;
+        let (kind, id) = (kind_of(other.spec), Some(other.spec.id));
+        tickets.push(context.sessions.begin_behind(ticket, kind, id));
+        let next = context.sessions.begin_behind(ticket, Kind::Other, None);
+        pieces.push((next, Vec::new()));
+    }
+    pieces.last_mut().expect("there is a first one").1.extend_from_slice(answers.encoded());
+    for (ticket, bytes) in &pieces {
+        context.reply_bytes(*ticket, bytes);
+    }
+    let most = answers_most(context.config.limits.result_bytes);
+    client(ticket, context).joined.begin(most);
+    context.sessions.leave_rest(ticket.client, others.into_iter().zip(tickets).collect());
 }
 
 /// Finds the new partition of a client's transaction. Versions of keys mean nothing there.

@@ -219,7 +219,10 @@ impl Session {
             _ => {}
         }
         if !may_join(spec) && !Texts::concern(&request) || spec.name == "config|setshared" {
-            let right = self.connection.run(spec.name, request.args());
+            let right = match spec.name {
+                "acl|whoami" => Answer::bulk(&self.user),
+                name => self.connection.run(name, request.args()),
+            };
             self.proto = if self.connection.speaks_resp3 { Proto::Resp3 } else { Proto::Resp2 };
             return self.expect(right, answer);
         }
@@ -317,17 +320,41 @@ impl Session {
             }
             _ => return Due::Answer(work, answer.to_vec()),
         };
-        let mut of_keys = Vec::new();
-        for request in queued {
-            let answer = answers.next_encoded().unwrap_or_default();
+        let answers = std::iter::from_fn(|| answers.next_encoded());
+        match self.run_keyless(queued.into_iter().zip(answers), rows) {
+            Err(right) => Due::Wrong(right),
+            Ok(of_keys) if is_modelled => Due::Answer(work, array_of(&of_keys)),
+            Ok(_) => Due::Nothing,
+        }
+    }
+
+    /// Judges the commands of a transaction that use no keys, in their order. Returns the answers
+    /// to the others, or else the right answer to the first wrong one.
+    fn run_keyless<'a>(
+        &mut self,
+        answered: impl Iterator<Item = (Request, &'a [u8])>,
+        rows: &mut RowCounts,
+    ) -> Result<Vec<Bytes>, Answer> {
+        let (mut of_keys, mut created) = (Vec::new(), None);
+        for (request, answer) in answered {
             rows.answered(request.spec, answer);
             if may_join(request.spec) {
                 of_keys.push(answer.to_vec());
-            } else if let wrong @ Due::Wrong(_) = self.outside_of_transaction(request, answer) {
-                return wrong;
+                continue;
+            }
+            let user = request.args().first();
+            match (request.spec.name, answer) {
+                ("acl|setuser", b"+OK\r\n") => created = user.cloned(),
+                ("acl|deluser", b":0\r\n") if created.as_ref() == user => {
+                    return Err(Answer::Integer(1));
+                }
+                _ => {}
+            }
+            if let Due::Wrong(right) = self.outside_of_transaction(request, answer) {
+                return Err(right);
             }
         }
-        if is_modelled { Due::Answer(work, array_of(&of_keys)) } else { Due::Nothing }
+        Ok(of_keys)
     }
 
     fn expect(&self, right: Answer, answer: &[u8]) -> Due {
